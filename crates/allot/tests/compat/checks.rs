@@ -2,12 +2,13 @@
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{Api, ResourceExt as _};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::corrections::correct_etcd_versions;
 use crate::etcd::Etcd;
 use crate::fixture::{Fixture, eventually};
-use crate::responses::{assert_access, assert_routes};
+use crate::objects::{INSTALLED_BY, get};
+use crate::responses::{assert_access, assert_routes, check_response};
 use crate::superset::check_superset;
 
 const DATA: &str = "--data-dir data";
@@ -68,13 +69,18 @@ pub(crate) async fn commands_keep_their_flags(fixture: Fixture) {
     }
 }
 
-/// Version 0.1 replaces CRDs that have its own version. After a rollback, that would prune `requesterGroups`.
+/// An earlier release replaces every CRD without this mark, which would prune the fields that it does not know.
 pub(crate) async fn upgraded_crds_are_marked_as_newer(fixture: Fixture) {
     let fixture = fixture.start(DATA).await;
     let crds = Api::<CustomResourceDefinition>::all(fixture.client("admin").await);
-    let crd = crds.get_metadata("purposes.cluster.openmcp.cloud").await.expect("the CRD");
-    let version = &crd.annotations()["cluster.openmcp.cloud/installed-by"];
-    assert!(version == env!("CARGO_PKG_VERSION") && version != "0.1.0", "{version}");
+    for name in allotment_api::crds().iter().map(|crd| crd.name_any()) {
+        let crd = crds.get_metadata(&name).await.expect("the CRD");
+        assert_eq!(crd.annotations()[INSTALLED_BY], env!("CARGO_PKG_VERSION"), "{name}");
+    }
+}
+
+pub(crate) async fn snapshot_yields_a_new_copy(fixture: Fixture) {
+    assert_copies(&fixture.start(DATA).await).await;
 }
 
 pub(crate) async fn metrics_keep_their_names_types_and_labels(fixture: Fixture) {
@@ -111,8 +117,7 @@ pub(crate) async fn encrypted_etcd_prefix_opens(fixture: Fixture) {
 }
 
 async fn assert_restores(fixture: Fixture, backup: &str, content: Content) {
-    let output = fixture.run(&format!("restore {backup} --data-dir restored{}", content.key_flag));
-    assert!(output.status.success(), "{output:?}");
+    fixture.assert_runs(&format!("restore {backup} --data-dir restored{}", content.key_flag));
     assert_serves(fixture, "--data-dir restored", content).await;
 }
 
@@ -127,6 +132,27 @@ async fn assert_serves(fixture: Fixture, flags: &str, content: Content) {
     let fixture = fixture.start(&format!("{flags}{}", content.key_flag)).await;
     assert_routes(&fixture, content.routes).await;
     assert_access(&fixture).await;
+    if fixture.path("copy.kubeconfig").exists() {
+        assert_copies(&fixture).await;
+    }
+}
+
+/// Asserts that a new copy of the recorded snapshot has the source's objects, and none of the recorded copy's changes.
+async fn assert_copies(fixture: &Fixture) {
+    fixture.assert_runs("create cluster second -n team-a --from golden --write-kubeconfig second.kubeconfig");
+    let (source, copy) = (fixture.client("dev").await, fixture.client("second").await);
+    let large = "/api/v1/namespaces/default/configmaps/large";
+    for path in [
+        large,
+        "/api/v1/namespaces/default/configmaps/hello",
+        "/api/v1/namespaces/default/secrets/password",
+        "/apis/example.com/v1/namespaces/default/widgets/first",
+    ] {
+        assert_eq!(check_superset(&get(&source, path).await, &get(&copy, path).await), Ok(()), "{path}");
+    }
+    // The comparison of routes accepts additional objects, so it would miss a lost deletion.
+    let deleted = json!({"kubeconfig": "copy", "path": large, "code": 404});
+    assert_eq!(check_response(&fixture.client("copy").await, &deleted).await, Ok(()));
 }
 
 /// Checks that `metrics` has the name, type and labels on a line of `metrics.txt`.

@@ -1,4 +1,4 @@
-//! A temporary copy of one release's recorded files, and the current `allot` running on it.
+//! A temporary copy of one release's recorded files, and an `allot` running on it.
 
 use std::fs::{self, File, Permissions};
 use std::io;
@@ -13,10 +13,13 @@ use jiff::Timestamp;
 use kube::api::ListParams;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Api, Client, Config};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
 
-const ALLOT: &str = env!("CARGO_BIN_EXE_allot");
+pub(crate) const ALLOT: &str = env!("CARGO_BIN_EXE_allot");
+pub(crate) const RECORDINGS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compat");
+const SERVER_LOG: &str = "server.log";
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -24,6 +27,8 @@ pub(crate) struct Fixture {
     /// The server and the lock on its address. Declared before `dir`, so that it stops before its data is removed.
     server: Option<(Process, File)>,
     dir: TempDir,
+    /// The `allot` that runs the next server and the commands.
+    program: PathBuf,
 }
 
 /// A child process that is killed on drop.
@@ -33,32 +38,57 @@ impl Fixture {
     /// Copies the recordings in the directory `release`.
     pub(crate) fn new(release: &str) -> Self {
         rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
-        let fixture = Self { server: None, dir: TempDir::new().expect("a temporary directory") };
-        let recorded = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat").join(release);
-        fixture.copy(&recorded, fixture.dir.path()).expect("copy the recordings");
+        let fixture = Self { server: None, dir: TempDir::new().expect("a temporary directory"), program: ALLOT.into() };
+        fixture.copy(&Path::new(RECORDINGS).join(release), fixture.dir.path()).expect("copy the recordings");
         fixture
     }
 
     /// Runs `allot up` with `flags`, and waits until it has renewed the recorded AccessRequests' expired tokens.
-    pub(crate) async fn start(mut self, flags: &str) -> Self {
-        // The tokens name the recorded address as their issuer, so the tests take turns listening on it.
-        let name = format!("allot-compat-{}.lock", self.address().replace(':', "-"));
-        let lock = File::create(std::env::temp_dir().join(name)).expect("create the lock file");
-        lock.lock().expect("lock the address");
-        let mut up = self.command(&format!("up --pid-file pid {flags}"));
-        let mut server = Process(up.stdout(Stdio::null()).spawn().expect("start allot up"));
-        eventually(async || {
-            assert_eq!(server.0.try_wait().expect("the server's status"), None, "allot up {flags} exited");
-            fs::read(self.path("pid")).map(drop).map_err(|error| format!("the platform is not ready: {error}"))
-        })
-        .await;
-        self.server = Some((server, lock));
-        let api = Api::<AccessRequest>::all(self.client("admin").await);
+    pub(crate) async fn start(self, flags: &str) -> Self {
+        let fixture = self.serve(&format!("up {flags}")).await;
+        let api = Api::<AccessRequest>::all(fixture.client("admin").await);
         eventually(async || {
             let requests = api.list(&ListParams::default()).await.map_err(|error| error.to_string())?;
             requests.iter().try_for_each(check_token)
         })
         .await;
+        fixture
+    }
+
+    /// Runs a command that serves a platform, and waits until it is ready.
+    pub(crate) async fn serve(mut self, command: &str) -> Self {
+        // The tokens name the recorded address as their issuer, so the tests take turns listening on it.
+        let name = format!("allot-compat-{}.lock", self.address().replace(':', "-"));
+        let path = std::env::temp_dir().join(name);
+        // Another user may own the file.
+        let lock = File::open(&path).or_else(|_| File::create(&path)).expect("open the lock file");
+        lock.lock().expect("lock the address");
+        let mut up = self.command(&format!("{command} --pid-file pid"));
+        let log = File::options().create(true).append(true).open(self.path(SERVER_LOG)).expect("open the log");
+        let mut server = Process(up.stdout(Stdio::null()).stderr(log).spawn().expect("start allot"));
+        eventually(async || {
+            assert_eq!(server.0.try_wait().expect("the server's status"), None, "allot {command} exited");
+            fs::read(self.path("pid")).map(drop).map_err(|error| format!("the platform is not ready: {error}"))
+        })
+        .await;
+        self.server = Some((server, lock));
+        self
+    }
+
+    /// Stops the server, if one runs, and continues with `program`.
+    pub(crate) async fn switch_to(mut self, program: impl Into<PathBuf>) -> Self {
+        if let Some((server, _)) = &mut self.server {
+            // A killed leader would keep its lease.
+            kill_process(Pid::from_child(&server.0), Signal::TERM).expect("signal the server");
+            eventually(async || {
+                let status = server.0.try_wait().expect("the server's status").ok_or("the server still runs")?;
+                assert!(status.success(), "the server exited with {status}");
+                Ok(())
+            })
+            .await;
+            assert!(!self.path("pid").exists(), "the server left its pid file");
+        }
+        (self.server, self.program) = (None, program.into());
         self
     }
 
@@ -86,6 +116,12 @@ impl Fixture {
         self.command(arguments).env("KUBECONFIG", "admin.kubeconfig").output().expect("run allot")
     }
 
+    #[track_caller]
+    pub(crate) fn assert_runs(&self, arguments: &str) {
+        let output = self.run(arguments);
+        assert!(output.status.success(), "allot {arguments}: {output:?}");
+    }
+
     pub(crate) async fn client(&self, name: &str) -> Client {
         let kubeconfig = Kubeconfig::read_from(self.path(&format!("{name}.kubeconfig"))).expect(name);
         let mut config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await.expect(name);
@@ -94,7 +130,7 @@ impl Fixture {
     }
 
     fn command(&self, arguments: &str) -> Command {
-        let mut command = Command::new(ALLOT);
+        let mut command = Command::new(&self.program);
         command.args(arguments.split(' ')).current_dir(&self.dir).env("HOME", self.dir.path());
         command.env_remove("KUBECONFIG").env_remove("XDG_DATA_HOME");
         command
@@ -119,6 +155,13 @@ impl Fixture {
             _ => _ = fs::copy(from, to)?,
         }
         fs::set_permissions(to, Permissions::from_mode(0o600))
+    }
+}
+
+impl Drop for Fixture {
+    #[expect(clippy::print_stderr, reason = "the harness shows the output only for a failed test")]
+    fn drop(&mut self) {
+        eprint!("{}", fs::read_to_string(self.path(SERVER_LOG)).unwrap_or_default());
     }
 }
 

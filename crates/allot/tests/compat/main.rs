@@ -1,12 +1,21 @@
 //! Verifies that data, kubeconfigs, scripts and Rust programs from earlier releases keep working.
 
+#![expect(clippy::disallowed_types, reason = "the tests use the released types, as existing programs do")]
+
 mod checks;
 mod corrections;
+mod crd_guard;
+mod downgrade;
 mod etcd;
 mod fixture;
+mod newer_data;
+mod objects;
 mod responses;
 mod rust_api;
 mod superset;
+
+/// The recordings of the last release.
+const LAST_RELEASE: &str = "v0.3";
 
 /// Declares a module that runs the common `checks`, and the listed ones, on the recordings in one directory.
 macro_rules! release {
@@ -39,6 +48,18 @@ release! { v0_1 in "v0.1": }
 
 release! { v0_2 in "v0.2":
     metrics_keep_their_names_types_and_labels,
+    encrypted_store_opens_with_its_key,
+    backup_restores,
+    encrypted_backup_restores,
+    #[ignore = "needs etcd"]
+    etcd_prefix_opens,
+    #[ignore = "needs etcd"]
+    encrypted_etcd_prefix_opens,
+}
+
+release! { v0_3 in "v0.3":
+    metrics_keep_their_names_types_and_labels,
+    snapshot_yields_a_new_copy,
     encrypted_store_opens_with_its_key,
     backup_restores,
     encrypted_backup_restores,

@@ -63,7 +63,7 @@ async fn clients<'a>(fixture: &Fixture, cases: &'a [Value]) -> BTreeMap<&'a str,
 }
 
 /// Gets the case's `path`. The response must be an error with its `code`, or else a success that contains its `body`.
-async fn check_response(client: &Client, case: &Value) -> Result<(), String> {
+pub(crate) async fn check_response(client: &Client, case: &Value) -> Result<(), String> {
     let path = case["path"].as_str().expect("a path");
     let request = http::Request::get(path).body(Vec::new()).expect("a valid request");
     let result = match (client.request_text(request).await, case.get("code")) {

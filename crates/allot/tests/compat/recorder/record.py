@@ -1,6 +1,7 @@
-"""Records a release for the compatibility tests. README.md describes the result.
+"""Records a release for the compatibility tests. ../README.md describes the result.
 
-Usage: record.py ALLOT CHECKOUT OUTPUT, with etcd, etcdctl, kubectl and openssl on the PATH.
+Usage: record.py ALLOT CHECKOUT OUTPUT PORT, with etcd, kubectl and openssl on the PATH, but no kube-apiserver.
+The platform listens on PORT, and etcd on the next two ports.
 """
 
 import base64
@@ -23,14 +24,13 @@ Json: TypeAlias = Any
 ALLOT, CHECKOUT, OUTPUT = (Path(argument).resolve() for argument in sys.argv[1:4])
 HERE = Path(__file__).resolve().parent
 DIR = Path("/tmp/recording")
-ADDRESS = "127.0.0.1:17444"
-ETCD, ETCD_PEER = "http://127.0.0.1:17445", "http://127.0.0.1:17446"
+ADDRESS, ETCD, ETCD_PEER = (f"127.0.0.1:{int(sys.argv[4]) + offset}" for offset in range(3))
 TEN_YEARS = "87600h"
 PATH = f"{ALLOT.parent}:{os.environ['PATH']}"
 ENVIRONMENT = {"PATH": PATH, "HOME": str(DIR), "HOSTNAME": "recorder", "KUBECONFIG": "admin.kubeconfig"}
 
 # Kubeconfigs that can list every object of their cluster, and those with limited access.
-UNRESTRICTED = ["admin", "dev", "edge", "store", "books", "inner", "demo", "vault"]
+UNRESTRICTED = ["admin", "dev", "edge", "store", "books", "inner", "demo", "vault", "copy", "pods"]
 RESTRICTED = ["shop", "alice", "reader", "token"]
 ROUTES = [
     "/healthz",
@@ -44,12 +44,21 @@ ROUTES = [
     "/.well-known/openid-configuration",
     "/openid/v1/jwks",
 ]
-HIDDEN_COMMANDS = ["list", "credential", "etcd-stand-in", "provider-guard"]
+HIDDEN_COMMANDS = ["list", "credential", "etcd-stand-in", "provider-guard", "complete", "relay"]
 ALIASES = ["create manifest", "get cluster", "delete clusters", "explain nestedcontrolplane", "explain pcp"]
 # The names of Secrets with tokens and leaf certificates end like this.
 RENEWED_SECRETS = ("-kubeconfig", "-apiserver", "-client", "-controller-manager")
 # Fields whose values depend on the time or the machine. The tests know some more.
-VARIABLE_FIELDS = {"bytes", "keyIds", "lastReconcileTime", "lastUpdateTime", "pid", "renewAfter", "sha256"}
+VARIABLE_FIELDS = {
+    "bytes",
+    "countedAge",
+    "keyIds",
+    "lastReconcileTime",
+    "lastUpdateTime",
+    "pid",
+    "renewAfter",
+    "sha256",
+}
 # Fields that hold either a code or text for people.
 TEXT_FIELDS = {"answer", "cause", "deletionWaitsFor", "detail", "reason", "remedy"}
 
@@ -87,12 +96,16 @@ def save(name: str, content: str | bytes) -> None:
     (OUTPUT / name).write_bytes(gzip.compress(content, mtime=0) if name.endswith(".gz") else content)
 
 
+def compact(value: Json) -> str:
+    return json.dumps(value, separators=(",", ":"))
+
+
 def save_lines(name: str, lines: list[Json]) -> None:
-    save(name, "".join(json.dumps(line, separators=(",", ":")) + "\n" for line in lines))
+    save(name, "".join(compact(line) + "\n" for line in lines))
 
 
-def create_cluster(name: str, flags: str) -> None:
-    run(f"allot create cluster {name} -n team-a {flags} --write-kubeconfig {name}.kubeconfig")
+def create_cluster(name: str, flags: str, namespace: str = "team-a") -> None:
+    run(f"allot create cluster {name} -n {namespace} {flags} --write-kubeconfig {name}.kubeconfig")
 
 
 def populate_access() -> None:
@@ -121,9 +134,42 @@ def populate_access() -> None:
     (DIR / "token.kubeconfig").write_text(re.sub(r"token: \S+", f"token: {token}", static))
 
 
+def populate_snapshots() -> None:
+    """Creates a snapshot, and a copy with a lifetime that changes, deletes and adds an object."""
+    run("allot create snapshot golden -n team-a --cluster dev")
+    create_cluster("copy", f"--from golden --lifetime {TEN_YEARS}")
+    kubectl = "kubectl --kubeconfig copy.kubeconfig"
+    run(f"{kubectl} patch configmap hello -p {compact({'data': {'from': 'copy'}})}")
+    run(f"{kubectl} delete configmap large")
+    run(f"{kubectl} create configmap added")
+
+
+def populate_host() -> None:
+    """Creates a virtual cluster whose host is a logical cluster. Then removes the host's node, so that nothing runs."""
+    create_cluster("host", "--version 1.36")
+    kubectl = "kubectl --kubeconfig host.kubeconfig"
+    run(f"{kubectl} create -f inputs/node.yaml")
+    run(f"{kubectl} patch node first -p {compact({'spec': {'taints': None}})}")
+    attempt("allot host add lab --host-kubeconfig host.kubeconfig --timeout 5s")
+    # Reports the results of the two probe Pods, as a kubelet would.
+    namespace = run(f"{kubectl} get pods -A -l probe=target -o jsonpath={{.items[0].metadata.namespace}}")
+    ended = {"terminated": {"exitCode": 0, "message": "open\nplatform\ningress\negress\n"}}
+    finished = {"phase": "Succeeded", "containerStatuses": [{"name": "probe", "state": ended}]}
+    for name, status in [("target", {"podIP": "127.0.0.1"}), ("client", finished)]:
+        run(f"{kubectl} patch pod {name} -n {namespace} --subresource status -p {compact({'status': status})}")
+    run("kubectl wait clusterprovider/virtual --for=jsonpath={.status.profiles[0].name}=lab")
+    create_cluster("pods", "--pods")
+    run("kubectl --kubeconfig pods.kubeconfig create deployment web --image example.com/web")
+    run("kubectl --kubeconfig pods.kubeconfig expose deployment web --port 80")
+    # Otherwise the status would change when a rollout's deadline passes.
+    no_deadline = compact({"spec": {"progressDeadlineSeconds": 2**31 - 1}})
+    run(f"kubectl --kubeconfig pods.kubeconfig patch deployment web -p {no_deadline}")
+    run(f"{kubectl} delete node first")
+
+
 def populate_areas() -> None:
     """Creates objects of every other area."""
-    for name in ["catalog/central", "catalog/team", "catalog/shoot", "control-planes/demo"]:
+    for name in ["catalog/central", "catalog/team", "catalog/shoot", "control-planes/demo", "lifetimes"]:
         run(f"kubectl apply -f examples/{name}.yaml")
     for name in ["landscape", "binding", "provider", "shoot"]:
         run(f"kubectl apply -f examples/gardener/{name}.yaml")
@@ -133,7 +179,7 @@ def populate_areas() -> None:
     run("kubectl wait clusterprovider/gardener --for=jsonpath={.status.profiles[0].name}=ledger")
     create_cluster("edge", "--payload release --profile single-node-developer")
     create_cluster("store", "--purpose hosted")
-    create_cluster("books", "--trait infrastructure/vendor/sandbox")
+    create_cluster("books", "--trait infrastructure/vendor/sandbox", "garden-ledger")
     create_cluster("inner", "--trait infrastructure/vendor/nested")
     attempt("allot request odd -n team-a --purpose mcp --trait nope/nope --wait")
     (DIR / "vault.kubeconfig").write_text(run("allot access vault -n allot-clusters --wait"))
@@ -153,7 +199,7 @@ def extend_authorities(kubeconfig: str) -> None:
             for file in ["tls.crt", "tls.key"]:
                 (DIR / file).write_bytes(base64.b64decode(secret["data"][file]))
             certificate = run("openssl x509 -in tls.crt -key tls.key -days 36500")
-            patch = json.dumps({"data": {"tls.crt": base64.b64encode(certificate.encode()).decode()}}).replace(" ", "")
+            patch = compact({"data": {"tls.crt": base64.b64encode(certificate.encode()).decode()}})
             run(f"{kubectl} patch secret {name} -n {namespace} -p {patch}")
 
 
@@ -277,8 +323,8 @@ def record_metrics() -> None:
 
 
 def flag_lines(command: str) -> Iterator[str]:
-    text = run(f"allot {command} -h" if command else "allot -h")
-    section = re.search(r"^Commands:\n(.*?)\n\n", text, re.MULTILINE | re.DOTALL)
+    text = run(f"allot {command} -h" if command else "allot help all")
+    section = re.search(r"^Commands:\n(.*?)\n\n" if command else r"(.*)^Options:", text, re.MULTILINE | re.DOTALL)
     if section:
         for name in re.findall(r"^  (\S+)", section[1], re.MULTILINE):
             yield from flag_lines(f"{command} {name}".strip())
@@ -300,7 +346,7 @@ def mask(value: Json, field: str = "") -> Json:
 
 def record_commands() -> None:
     lines = []
-    for command in (DIR / "inputs/commands.txt").read_text().splitlines():
+    for command in (DIR / "inputs/commands.txt").read_text().replace("$ADDRESS", ADDRESS).splitlines():
         result = attempt(f"allot {command}")
         line: dict[str, Json] = {"command": command, "exitCode": result.returncode}
         if command.endswith("-o json") or command.startswith("credential"):
@@ -312,25 +358,28 @@ def record_commands() -> None:
 
 def save_directory(name: str) -> None:
     for path in (DIR / name).rglob("*"):
-        if path.is_file() and path.name not in ["lock", "server.lock", "server.log", "flags"]:
+        if path.is_file() and path.name not in ["lock", "server.lock", "server.log"]:
             is_large = name == "data" and path.name.startswith(("log-", "snapshot-"))
             save(f"{path.relative_to(DIR)}{'.gz' if is_large else ''}", path.read_bytes())
 
 
 def record_etcd(name: str, backup: str, key_flag: str) -> None:
     """Restores the backup to etcd, runs a replica on it, and dumps the keys in the order of their last writes."""
-    flags = f"--etcd-servers {ETCD}{key_flag}"
-    urls = f"--listen-client-urls {ETCD} --advertise-client-urls {ETCD} --listen-peer-urls {ETCD_PEER}"
-    with subprocess.Popen(f"etcd --data-dir {name} --log-level error {urls}".split(), cwd=DIR) as etcd:
+    url = f"http://{ETCD}"
+    flags = f"--etcd-servers {url}{key_flag}"
+    urls = f"--listen-client-urls {url} --advertise-client-urls {url} --listen-peer-urls http://{ETCD_PEER}"
+    with subprocess.Popen(f"etcd --data-dir {name} --log-level fatal {urls}".split(), cwd=DIR) as etcd:
         try:
-            run(f"etcdctl --endpoints {ETCD} endpoint health")
             run(f"allot restore {backup} {flags}")
             with platform(f"{name}-replica {flags}"):
                 run("kubectl --kubeconfig dev.kubeconfig get widget first")
-            pairs = json.loads(run(f"etcdctl --endpoints {ETCD} get /allotment/ --prefix -w json"))["kvs"]
+            connection = HTTPConnection(ETCD)
+            # The range from a zero byte to a zero byte holds every key.
+            connection.request("POST", "/v3/kv/range", compact({"key": "AA==", "range_end": "AA=="}))
+            pairs = json.load(connection.getresponse())["kvs"]
         finally:
             etcd.terminate()
-    pairs = sorted((pair for pair in pairs if "lease" not in pair), key=lambda pair: pair["mod_revision"])
+    pairs = sorted((pair for pair in pairs if "lease" not in pair), key=lambda pair: int(pair["mod_revision"]))
     save_lines(f"{name}.jsonl.gz", [{"key": pair["key"], "value": pair.get("value", "")} for pair in pairs])
 
 
@@ -349,13 +398,18 @@ def main() -> None:
             it["metadata"]["name"] for path, items in object_lists("admin") if "/rbac." in path for it in items
         }
         populate_access()
+        populate_snapshots()
         run("allot backup small.backup")
         populate_areas()
+        populate_host()
     # The tests cannot provide the fleet's payload at its absolute path, so the recorded status is the one without it.
     shutil.rmtree(DIR / "fleet")
     with platform("data"):
-        for name in ["books", "inner", "store"]:
-            run(f"kubectl wait clusterrequest/{name} accessrequest/{name} -n team-a --for=condition=Ready")
+        for name, namespace in [("books", "garden-ledger"), ("inner", "team-a"), ("store", "team-a")]:
+            run(f"kubectl wait clusterrequest/{name} accessrequest/{name} -n {namespace} --for=condition=Ready")
+        # A virtual cluster reports its host's outage only after a while.
+        while "host lab is not ready" not in run("kubectl get clusters -A -o json"):
+            time.sleep(5)
         record_access()
         record_routes("routes.jsonl.gz", UNRESTRICTED, default_roles)
         record_metrics()
@@ -367,12 +421,14 @@ def main() -> None:
         text = (DIR / f"{name}.kubeconfig").read_text().replace(str(DIR), "$DIR")
         save(f"{name}.kubeconfig", re.sub(r"command: \S+", "command: $ALLOT", text))
 
-    # Encrypted data does not compress, so it has only the first two clusters.
+    # Encrypted data does not compress, so it has only the first three clusters.
     run("allot store new-key store.keys")
     run("allot restore small.backup --data-dir encrypted --encryption-key-file store.keys")
     with platform("encrypted --encryption-key-file store.keys"):
-        record_routes("encrypted-routes.jsonl.gz", ["admin", "dev"], default_roles)
+        record_routes("encrypted-routes.jsonl.gz", ["admin", "dev", "copy"], default_roles)
         run("allot backup encrypted.backup")
+    # The saved flags have the absolute path of the key file.
+    (DIR / "encrypted/flags").unlink()
     save_directory("encrypted")
     for name in ["store.keys", "encrypted.backup"]:
         save(name, (DIR / name).read_bytes())

@@ -46,3 +46,14 @@ spec:
   workers: 1
   versions:
   - version: 1.33.4
+---
+# A logical control plane cannot have nodes, and the other runtimes need programs, so this pool waits for its control plane.
+apiVersion: controlplane.cluster.x-k8s.io/v1alpha4
+kind: NodePool
+metadata:
+  name: workers
+  namespace: default
+spec:
+  controlPlane: planned
+  source:
+    manual: {}
