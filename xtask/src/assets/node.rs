@@ -106,7 +106,7 @@ pub(crate) fn ensure_installed(dir: &Path, packages: &[&str], unpack: fn(&Path, 
     fs::write(&stamp, expected).with_context(|| format!("cannot write {}", stamp.display()))
 }
 
-pub(super) fn unpack_conda(dir: &Path, packages: &[&str]) -> Result<()> {
+pub(crate) fn unpack_conda(dir: &Path, packages: &[&str]) -> Result<()> {
     let create = ["create", "--yes", "--channel", "conda-forge", "--prefix"];
     output(Command::new("micromamba").args(create).arg(dir).args(packages)).map(drop)
 }
