@@ -208,7 +208,7 @@ fn rewrite(reasons: &BTreeMap<String, String>, failed: &BTreeSet<String>) -> Res
     let mut text = String::from(
         "# Expected failures in the implemented areas, as `area/scenario # reason`. This list only shrinks:\n\
          # `cargo xtask golden --update` removes scenarios that pass. The reason is a missing feature or a\n\
-         # decision in docs/adr/0007-differences-from-kube-apiserver.md.\n",
+         # decision in docs/adr/api-server.md#differences-from-kube-apiserver.\n",
     );
     for (name, reason) in reasons.iter().filter(|(name, _)| failed.contains(*name)) {
         text.extend([name, " # ", reason, "\n"]);

@@ -1,4 +1,4 @@
-//! The rules for the lifetimes of ClusterRequests and Purposes (ADR 80).
+//! The rules for the lifetimes of ClusterRequests and Purposes (docs/adr/requests.md#lifetimes).
 //!
 //! The request stores its lifetime, so editing a Purpose never moves the deadline of a granted request.
 

@@ -1,4 +1,4 @@
-//! Reads the clusters that the user can request in a namespace (ADR 82).
+//! Reads the clusters that the user can request in a namespace (docs/adr/requests.md#offers).
 
 use std::collections::BTreeMap;
 

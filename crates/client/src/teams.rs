@@ -1,4 +1,4 @@
-//! Lists the Projects or ProjectGroups that the user can read (ADR 83).
+//! Lists the Projects or ProjectGroups that the user can read (docs/adr/projects-and-shoots.md#requests-in-projects).
 //!
 //! RBAC cannot filter a list. A member's roles name its teams, so the user's own rules say which objects to read.
 

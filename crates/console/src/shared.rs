@@ -1,4 +1,4 @@
-//! The shared console, which serves many users who sign in with OpenID Connect (ADR 85).
+//! The shared console, which serves many users who sign in with OpenID Connect (docs/adr/console.md#shared-console).
 //!
 //! # Guarantees
 //! - The console has no credential for the platform. Every read and write carries the user's own ID token.

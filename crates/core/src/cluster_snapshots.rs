@@ -1,4 +1,5 @@
-//! The lifecycle of a ClusterSnapshot, and the rules for its source (ADR 78).
+//! The lifecycle of a ClusterSnapshot, and the rules for its source
+//! (docs/adr/backups-and-snapshots.md#clustersnapshots).
 //!
 //! # Guarantees
 //! - A snapshot is taken only from the Cluster that admission has checked.

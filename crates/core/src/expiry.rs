@@ -1,4 +1,4 @@
-//! The steps towards the expiry of a folded ClusterRequest (ADR 80).
+//! The steps towards the expiry of a folded ClusterRequest (docs/adr/requests.md#lifetimes).
 
 use std::time::Duration;
 

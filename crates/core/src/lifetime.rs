@@ -1,4 +1,4 @@
-//! The lifetime of a ClusterRequest: its deadline, and the limits of its Purposes (ADR 80).
+//! The lifetime of a ClusterRequest: its deadline, and the limits of its Purposes (docs/adr/requests.md#lifetimes).
 //!
 //! A `ClusterRequest` argument must be folded.
 

@@ -1,4 +1,5 @@
-//! The signatures that prove that an object's author may take or use a ClusterSnapshot (ADR 78).
+//! The signatures that prove that an object's author may take or use a ClusterSnapshot
+//! (docs/adr/backups-and-snapshots.md#clustersnapshots).
 //!
 //! Only an external API server needs them, because it can store an object without the platform's admission.
 

@@ -1,5 +1,5 @@
 //! Internal to Allotment, with no stable API. A gRPC client for one etcd member, which the store and the control plane
-//! runtimes share (ADR 53).
+//! runtimes share (docs/adr/dependencies.md#shared-clients).
 
 pub mod admin;
 mod connection;

@@ -1,5 +1,6 @@
 //! Internal to Allotment, with no stable API. The HTTP/1.1 client for outside servers, such as registries, download
-//! servers and OIDC issuers (ADR 53). Kubernetes API clients share its [`connector()`] and its [`Proxy`] rule.
+//! servers and OIDC issuers (docs/adr/dependencies.md#shared-clients). Kubernetes API clients share its [`connector()`]
+//! and its [`Proxy`] rule.
 //!
 //! # Guarantees
 //! - A redirect to another scheme, host or port carries no credentials.

@@ -1,4 +1,4 @@
-//! Shuts the process down when a task that cannot be restarted panics (ADR 21).
+//! Shuts the process down when a task that cannot be restarted panics (docs/adr/operations.md#panics).
 
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Bases: tenants that serve as the template of other tenants, their copies (ADR 77).
+//! Bases: tenants that serve as the template of other tenants, their copies
+//! (docs/adr/backups-and-snapshots.md#snapshot-storage).
 //!
 //! A base is written object by object, so it has no size limit, and it is encrypted and exported like any tenant. Its
 //! objects can only be created, and while it has copies, it can neither grow nor be dropped. A write that

@@ -1,4 +1,4 @@
-# Generated from crates/syncer/src/role.yaml by `cargo xtask fix`. templates/host.yaml reads its ClusterRoles.
+# Generated from crates/controllers/src/providers/host_role.yaml by `cargo xtask fix`. templates/host.yaml reads its ClusterRoles.
 # The permissions that the platform needs on a host. `allot host add` applies this file.
 apiVersion: v1
 kind: Namespace

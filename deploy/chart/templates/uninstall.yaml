@@ -1,6 +1,6 @@
 {{- /*
 Replaces the controllers' webhook configurations with ones that keep rejecting writes of Allotment's kinds, but let
-administrators delete the objects. The next leader overwrites them (ADR 47).
+administrators delete the objects. The next leader overwrites them (docs/adr/packaging.md#helm-chart).
 
 Helm deletes the object that has a hook's name before it creates the hook. The weights make it replace one configuration
 at a time, so the other one rejects writes meanwhile. The controllers have lost their permissions by then.

@@ -1,4 +1,5 @@
-//! Combines the settings of `allot up` from its command line, its previous start and its configuration file (ADR 86).
+//! Combines the settings of `allot up` from its command line, its previous start and its configuration file
+//! (docs/adr/command-line.md#server-settings).
 //!
 //! A setting is a flag in the form `--NAME[=VALUE]`, so clap parses and validates all three sources.
 

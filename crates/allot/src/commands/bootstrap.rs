@@ -1,4 +1,5 @@
-//! `allot bootstrap`: starts a landscape on an embedded API server and moves it to its platform Cluster (ADR 48).
+//! `allot bootstrap`: starts a landscape on an embedded API server and moves it to its platform Cluster
+//! (docs/adr/external-mode.md#bootstrap).
 //!
 //! # Flow
 //! The [`Record`] on the bootstrap server selects the step. `Preparing` gets the platform Cluster and installs the

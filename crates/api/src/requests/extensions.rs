@@ -1,4 +1,4 @@
-//! The fields that were added to released kinds, whose Rust types cannot gain fields (ADR 79).
+//! The fields that were added to released kinds, whose Rust types cannot gain fields (docs/adr/api-fields.md#folding).
 //!
 //! Read, write, compare and show the `Extended` types. Call `fold` only to enter a cache or to call a decision.
 

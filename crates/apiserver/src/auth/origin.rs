@@ -1,4 +1,5 @@
-//! Ends the credentials and webhooks of a logical cluster together with the account that obtained them (ADR 56).
+//! Ends the credentials and webhooks of a logical cluster together with the account that obtained them
+//! (docs/adr/access.md#origins-of-credentials).
 //!
 //! The server's owner grants access through *managed* ServiceAccounts, and revokes it by deleting them. The *origin* of
 //! a request is the managed account from which its credential descends. A token names its origin in a claim, and a

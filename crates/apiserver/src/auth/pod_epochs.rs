@@ -1,4 +1,4 @@
-//! The epochs of the tokens that a host mounts in Pods (ADR 64).
+//! The epochs of the tokens that a host mounts in Pods (docs/adr/access.md#tokens-of-pods).
 //!
 //! Any user with access to a Pod can copy its token. All such tokens of a cluster therefore have one origin, the *Pod
 //! account*, and every revocation gives that account a new epoch. The former epoch is *retired*: it stays valid until

@@ -1,4 +1,5 @@
-//! The feature gates that are on by default in the newest version, and off in an earlier one (ADR 71).
+//! The feature gates that are on by default in the newest version, and off in an earlier one
+//! (docs/adr/api-server.md#kubernetes-versions).
 //!
 //! Kubernetes drops the fields of a disabled gate and rejects the values that only the gate allows, unless the stored
 //! object uses them already. The strategies handle the gates that are off in every version.

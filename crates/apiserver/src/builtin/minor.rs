@@ -1,4 +1,5 @@
-//! The minor versions of Kubernetes that the server can be, and the generated table of what each one added (ADR 71).
+//! The minor versions of Kubernetes that the server can be, and the generated table of what each one added
+//! (docs/adr/api-server.md#kubernetes-versions).
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,5 @@
-//! Storage checks and shared kinds for bases, the hidden tenants that hold snapshots (ADR 77).
+//! Storage checks and shared kinds for bases, the hidden tenants that hold snapshots
+//! (docs/adr/backups-and-snapshots.md#snapshot-storage).
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Shares the CPU among the computations whose cost a tenant controls (ADR 55).
+//! Shares the CPU among the computations whose cost a tenant controls (docs/adr/shares.md#cpu-shares).
 //!
 //! # Flow
 //! A write, an OpenAPI request or a background task runs in [`Context::metered`]. It declares the cost of its work with

@@ -1,4 +1,5 @@
-//! Coordination with the other servers of a shared store (ADR 44). On an unshared store, nothing here does any work.
+//! Coordination with the other servers of a shared store (docs/adr/storage.md#replicas). On an unshared store, nothing
+//! here does any work.
 //!
 //! # Guarantees
 //! A request first waits until this server's caches and tenants reflect every write that any server has acknowledged.

@@ -1,4 +1,5 @@
-//! Gives each tenant the built-in API of the Kubernetes version that it reports (ADR 71).
+//! Gives each tenant the built-in API of the Kubernetes version that it reports
+//! (docs/adr/api-server.md#kubernetes-versions).
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -24,7 +25,7 @@ pub(super) type EarlierRegistries = Mutex<BTreeMap<Minor, Registry>>;
 
 /// Returns the object that marks a tenant whose API depends on its version. The tenants of Allotment 0.2 and earlier
 /// lack it. They keep the newest API, because they may have stored any of its objects. They also keep the lenient
-/// dialect of CEL, because their rules may depend on it (ADR 72).
+/// dialect of CEL, because their rules may depend on it (docs/adr/cel-and-webhooks.md#cel-verdicts).
 pub(super) fn marker() -> Option<TemplateEntry> {
     let object = json!({"metadata": {"name": MARKER_NAME, "uid": "5c1d6f0e-7b0a-8c55-9d3e-0a0000007100"}});
     let (resource, body) = (Resource::new(MARKER_RESOURCE, ""), Encoded::of(object.as_object()?)?);

@@ -1,4 +1,5 @@
-//! The shares of a cluster whose Pods run on a host: the syncer's memory and CPU time, and requests to the host (ADR 65).
+//! The shares of a cluster whose Pods run on a host: the syncer's memory and CPU time, and requests to the host
+//! (docs/adr/virtual-clusters.md#shares-of-a-host).
 
 use std::future::poll_fn;
 use std::pin::pin;

@@ -1,4 +1,5 @@
-//! Reproduces the cases in which kube-apiserver's evaluation departs from the CEL language (ADR 72).
+//! Reproduces the cases in which kube-apiserver's evaluation departs from the CEL language
+//! (docs/adr/cel-and-webhooks.md#cel-verdicts).
 //!
 //! The references are cel-go's `interpreter/attributes.go` and `k8s.io/apiserver/pkg/cel/common`.
 

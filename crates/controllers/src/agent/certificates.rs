@@ -1,4 +1,5 @@
-//! The controller that issues or refuses each ShootCertificate once, and deletes old ones (ADR 90).
+//! The controller that issues or refuses each ShootCertificate once, and deletes old ones
+//! (docs/adr/projects-and-shoots.md#shoot-certificates).
 
 use std::sync::Arc;
 use std::time::Duration;

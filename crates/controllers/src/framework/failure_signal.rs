@@ -1,5 +1,5 @@
-//! Panic handling (ADR 21): a signal for failures that affect a whole task group, and helpers that confine a panic to
-//! one item.
+//! Panic handling (docs/adr/operations.md#panics): a signal for failures that affect a whole task group, and helpers
+//! that confine a panic to one item.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, OnceLock};

@@ -1,4 +1,4 @@
-//! Restarts a task group with exponential backoff when one of its tasks panics (ADR 21).
+//! Restarts a task group with exponential backoff when one of its tasks panics (docs/adr/operations.md#panics).
 
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 //! # Flow
 //! A shared cluster gets one ValidatingAdmissionPolicy and one binding. The prefix [`table`] is embedded in the policy
 //! as constant CEL maps, which the API server builds at compile time. The cost per request does not grow with the
-//! number of tenants, and the policy needs no parameter objects (ADR 17).
+//! number of tenants, and the policy needs no parameter objects (docs/adr/access.md#prefix-policy).
 //!
 //! # Guarantees
 //! - Only ServiceAccounts are restricted to a prefix. Nodes, certificate users and administrators are not tenants.

@@ -1,4 +1,5 @@
-//! Extends the three component kinds and their Secrets with those that nodes need (ADR 67).
+//! Extends the three component kinds and their Secrets with those that nodes need
+//! (docs/adr/nodes.md#joinable-control-planes).
 //!
 //! [`ComponentKind`] cannot gain a variant. A scheduler follows the same rules as a controller manager, so it is a
 //! [`Component`] of that kind with a mark. Use the kind to select rules, and the [`Role`] to name or find anything.

@@ -1,4 +1,4 @@
-//! The scheduling rules for copies of ClusterSnapshots (ADR 78).
+//! The scheduling rules for copies of ClusterSnapshots (docs/adr/backups-and-snapshots.md#clustersnapshots).
 //!
 //! # Guarantees
 //! - A copy is dedicated, and has the source's kind and Kubernetes version.

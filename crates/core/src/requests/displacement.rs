@@ -1,4 +1,5 @@
-//! Makes spare Clusters give way to requests that wait because of a `maxClusters` limit (ADR 42).
+//! Makes spare Clusters give way to requests that wait because of a `maxClusters` limit
+//! (docs/adr/scheduling.md#displacing-spares).
 //!
 //! # Guarantees
 //! - A spare is deleted only if deleting spares lets a waiting request create its Cluster.

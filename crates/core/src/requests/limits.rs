@@ -1,4 +1,5 @@
-//! The limits that a Purpose sets for tenants, who are the requesters other than operators (ADR 57).
+//! The limits that a Purpose sets for tenants, who are the requesters other than operators
+//! (docs/adr/requests.md#limits-for-tenants).
 
 use std::collections::BTreeSet;
 

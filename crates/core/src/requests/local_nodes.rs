@@ -1,4 +1,5 @@
-//! The rules for Clusters with local nodes, whose administrators are root on the platform's machine (ADR 69).
+//! The rules for Clusters with local nodes, whose administrators are root on the platform's machine
+//! (docs/adr/nodes.md#permission-for-local-nodes).
 //!
 //! Admission marks the objects whose authors may use local nodes. Only a marked request or Purpose gets such a Cluster,
 //! and only a marked AccessRequest gets access to it.

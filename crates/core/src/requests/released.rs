@@ -1,4 +1,4 @@
-//! Selects the released data that a team has asked to delete (ADR 54).
+//! Selects the released data that a team has asked to delete (docs/adr/shares.md#the-ledger).
 //!
 //! Released data counts toward its namespace's share of the storage for as long as it exists. The team has no access to
 //! it any more, so it asks the platform to delete it, with an annotation on any of its ClusterRequests.

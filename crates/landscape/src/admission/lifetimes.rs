@@ -1,4 +1,5 @@
-//! The admission plugin that applies the default and maximum lifetimes of Purposes to ClusterRequests (ADR 80).
+//! The admission plugin that applies the default and maximum lifetimes of Purposes to ClusterRequests
+//! (docs/adr/requests.md#lifetimes).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

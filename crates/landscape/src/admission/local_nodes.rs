@@ -1,4 +1,5 @@
-//! The check of the verb for local nodes, and the plugin that records its result for the controllers (ADR 69).
+//! The check of the verb for local nodes, and the plugin that records its result for the controllers
+//! (docs/adr/nodes.md#permission-for-local-nodes).
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The admission plugin that adds the caller's offers to the dry run of a ClusterRequest (ADR 82).
+//! The admission plugin that adds the caller's offers to the dry run of a ClusterRequest (docs/adr/requests.md#offers).
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! The admission plugin that marks the authors of ClusterRequests, and limits the requests of tenants (ADR 57).
+//! The admission plugin that marks the authors of ClusterRequests, and limits the requests of tenants
+//! (docs/adr/requests.md#limits-for-tenants).
 //!
 //! An operator is a user who may update Purposes, and so could lift the limits. Every other user is a tenant.
 

@@ -1,4 +1,5 @@
-//! Admission for ShootCertificates, which need the same permissions as `shoots/adminkubeconfig` (ADR 90).
+//! Admission for ShootCertificates, which need the same permissions as `shoots/adminkubeconfig`
+//! (docs/adr/projects-and-shoots.md#shoot-certificates).
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! The admission plugins that decide who may take and use a ClusterSnapshot (ADR 78).
+//! The admission plugins that decide who may take and use a ClusterSnapshot
+//! (docs/adr/backups-and-snapshots.md#clustersnapshots).
 //!
 //! Permissions are checked before any object is read, so that a denial does not reveal whether the object exists.
 

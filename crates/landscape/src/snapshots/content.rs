@@ -12,7 +12,8 @@ use allotment_workloads::Fields as _;
 
 use super::workloads;
 
-/// The annotation that ties a webhook to the access with which it was configured (ADR 56).
+/// The annotation that ties a webhook to the access with which it was configured
+/// (docs/adr/access.md#origins-of-credentials).
 const ORIGIN: &str = "allotment.dev/access";
 const RBAC: &str = ".rbac.authorization.k8s.io";
 const TOKEN_TYPES: [&str; 2] = ["kubernetes.io/service-account-token", "bootstrap.kubernetes.io/token"];

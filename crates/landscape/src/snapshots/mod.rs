@@ -1,4 +1,4 @@
-//! Stores the snapshots of logical and virtual clusters (ADR 77).
+//! Stores the snapshots of logical and virtual clusters (docs/adr/backups-and-snapshots.md#snapshot-storage).
 //!
 //! A snapshot is a base in the store and a marker. Taking it writes the marker last, and releasing it deletes the
 //! marker. A base without a marker is thus unfinished or released, and is dropped once it has no copies.

@@ -1,4 +1,5 @@
-//! Decides once whether a control plane runs the upstream programs or their built-in substitutes (ADR 50).
+//! Decides once whether a control plane runs the upstream programs or their built-in substitutes
+//! (docs/adr/control-planes.md#built-in-substitutes).
 //!
 //! kube-apiserver and `allot apiserver` store objects under different keys, so each would serve the other's data as an
 //! empty cluster. The decision is recorded before the API server first starts. Without a record, the data decides.

@@ -1,4 +1,5 @@
-//! `allot controller-manager`: the substitute for kube-controller-manager (ADR 50).
+//! `allot controller-manager`: the substitute for kube-controller-manager
+//! (docs/adr/control-planes.md#built-in-substitutes).
 //!
 //! The built-in controllers work directly on the store, so they run inside `allot apiserver`. This command renews the
 //! `lease` that makes the `host` run them, and is healthy only while the host confirms that it does.

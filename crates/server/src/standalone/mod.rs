@@ -1,4 +1,5 @@
-//! The servers that replace etcd, kube-apiserver and kube-controller-manager (ADR 39, ADR 50).
+//! The servers that replace etcd, kube-apiserver and kube-controller-manager (docs/adr/api-server.md#envtest,
+//! docs/adr/control-planes.md#built-in-substitutes).
 
 pub mod apiserver;
 pub mod authentication;

@@ -1,4 +1,5 @@
-//! The backend that stores objects in etcd, so that several servers can share them (ADR 43).
+//! The backend that stores objects in etcd, so that several servers can share them
+//! (docs/adr/storage.md#the-etcd-engine).
 //!
 //! Each server mirrors the whole key prefix in memory and serves all reads and watches from there. Only the one watch on
 //! etcd changes the mirror, even for the server's own writes.

@@ -1,4 +1,5 @@
-//! Starts each reconcile in its own task, once its cluster has a worker and CPU time (ADR 65).
+//! Starts each reconcile in its own task, once its cluster has a worker and CPU time
+//! (docs/adr/virtual-clusters.md#shares-of-a-host).
 
 use std::pin::pin;
 use std::sync::Arc;

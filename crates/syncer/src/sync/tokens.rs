@@ -1,6 +1,6 @@
 //! Keeps the ServiceAccount tokens of a Pod in a Secret on the host, and renews them as a kubelet would.
 //!
-//! It also renews them when a revocation has changed their epoch (ADR 64).
+//! It also renews them when a revocation has changed their epoch (docs/adr/access.md#tokens-of-pods).
 
 use allotment_api::names::{ACCESS_EPOCH, ACCESS_NAMESPACE, POD_TOKENS_ACCOUNT};
 use allotment_controllers::framework::ReconcileError;

@@ -1,4 +1,4 @@
-//! Runs the workload controllers for the tenants that run Pods (ADR 60).
+//! Runs the workload controllers for the tenants that run Pods (docs/adr/virtual-clusters.md#workload-controllers).
 //!
 //! The runner shares the built-in controllers' watch. It has its own queue and workers, because its writes wait for
 //! tenants' webhooks. It keeps no index: a change names its object and that object's controller, and otherwise the

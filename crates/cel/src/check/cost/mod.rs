@@ -1,4 +1,5 @@
-//! The estimate of a rule's worst-case cost, which must equal that of kube-apiserver (ADR 72).
+//! The estimate of a rule's worst-case cost, which must equal that of kube-apiserver
+//! (docs/adr/cel-and-webhooks.md#cel-verdicts).
 //!
 //! The reference is cel-go's `checker/cost.go`. The estimate only decides whether a rule is accepted. The budget limits
 //! its evaluation.

@@ -1,4 +1,4 @@
-//! Lists the types of cluster that a Purpose offers, with the scheduler's own filters (ADR 82).
+//! Lists the types of cluster that a Purpose offers, with the scheduler's own filters (docs/adr/requests.md#offers).
 //!
 //! An offer names no provider, profile, Cluster or namespace. It ignores capacity, for which a request waits.
 

@@ -1,4 +1,5 @@
-//! The reserved Seeds behind the profiles and Clusters of the provider `gardener` (ADR 57).
+//! The reserved Seeds behind the profiles and Clusters of the provider `gardener`
+//! (docs/adr/scheduling.md#reserved-seeds).
 //!
 //! The provider creates Shoots with its own permissions, so the placement rule sees only the template's project. The
 //! scheduler therefore checks the request's namespace against the same original SeedBindings.

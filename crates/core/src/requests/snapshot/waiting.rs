@@ -1,4 +1,5 @@
-//! Groups waiting requests that get the same decision: same namespace, requirements and status (ADR 18).
+//! Groups waiting requests that get the same decision: same namespace, requirements and status
+//! (docs/adr/scheduling.md#pending-requests).
 //!
 //! The first few requests of a group represent it. If they need no write, neither do the others. When a representative
 //! leaves, the next request is promoted and reconciled. A change therefore costs a few reconciles per group, regardless
