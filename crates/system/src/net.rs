@@ -88,21 +88,16 @@ mod tests {
 
     /// Runs the current test again in a network namespace, whose IPv6 sockets serve no IPv4 by default.
     fn rerun_isolated() {
-        let isolated = || {
-            let script = r#"ip link set lo up; echo 1 > /proc/sys/net/ipv6/bindv6only; exec "$@""#;
-            let mut command = Command::new("unshare");
-            command.args(["--net", "sh", "-ec", script, "sh"]).env(IS_ISOLATED, "1");
-            command
-        };
-        if !isolated().arg("true").output().is_ok_and(|output| output.status.success()) {
-            return allotment_skip::skip("needs root, iproute2 and IPv6 for a network namespace");
-        }
+        let script = r#"ip link set lo up; echo 1 > /proc/sys/net/ipv6/bindv6only; exec "$@""#;
+        let mut isolated = Command::new("unshare");
+        isolated.args(["--net", "sh", "-ec", script, "sh"]).env(IS_ISOLATED, "1");
         let (program, test) = (std::env::current_exe().unwrap(), std::thread::current());
-        let output = isolated().arg(program).args(["--exact", test.name().unwrap()]).output().unwrap();
+        let output = isolated.arg(program).args(["--ignored", "--exact", test.name().unwrap()]).output().unwrap();
         assert!(String::from_utf8_lossy(&output.stdout).contains("1 passed"), "{output:?}");
     }
 
     #[tokio::test]
+    #[ignore = "needs root"]
     async fn only_wildcard_addresses_serve_both_families() {
         if std::env::var_os(IS_ISOLATED).is_none() {
             return rerun_isolated();

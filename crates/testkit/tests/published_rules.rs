@@ -51,6 +51,7 @@ fn check_directory(name: &str) {
 }
 
 #[test]
+#[ignore = "needs xz"]
 fn rules_of_operators_compile() {
     check_directory("operators");
 }

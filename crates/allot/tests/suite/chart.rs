@@ -63,8 +63,7 @@ fn rules_equal_those_that_the_controllers_require() {
 #[test]
 fn host_role_is_current() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/chart/files/host-role.yaml");
-    let header =
-        "Generated from crates/controllers/src/providers/host_role.yaml by `cargo xtask fix`. templates/host.yaml reads its ClusterRoles.";
+    let header = "Generated from crates/controllers/src/providers/host_role.yaml by `cargo xtask fix`. templates/host.yaml reads its ClusterRoles.";
     let expected = format!("# {header}\n{MANIFESTS}");
     if std::env::var_os("ALLOTMENT_UPDATE_GENERATED").is_some_and(|value| value == "1") {
         std::fs::write(path, &expected).expect(path);

@@ -25,7 +25,7 @@ use serde_json::{Value, json};
 
 use crate::harness::{
     Server, TIMEOUT, TestEnv, allot, client, create, create_namespace, embedded_only, eventually, external_in_soak,
-    external_only, is_external, running_pid, wait_for, wait_for_deletion,
+    external_only, is_external, running_pid, signal, try_signal, wait_for, wait_for_deletion,
 };
 use crate::requests::is_ready;
 
@@ -80,7 +80,7 @@ impl Drop for ExampleProvider {
     fn drop(&mut self) {
         if let Some(mut child) = self.child.take() {
             // Use SIGTERM, so that the provider stops its clusters.
-            let _ = Command::new("kill").arg(child.id().to_string()).status();
+            try_signal(child.id(), "TERM");
             let _ = child.wait();
         }
         if let Some(server) = self.server.take() {
@@ -243,6 +243,7 @@ async fn provider_survives_bad_file_mode_and_cannot_block_deletion() {
 }
 
 #[tokio::test]
+#[ignore = "needs kube-apiserver"]
 async fn image_provider_is_deployed_and_cleaned_up() {
     external_only!("only `allot controllers` deploys provider images");
     let env = TestEnv::new();
@@ -298,7 +299,7 @@ async fn guard_stops_the_provider_of_a_killed_guard() {
     let _input = first.stdin.take();
     first.kill().await.expect("the guard is running");
     // The second provider succeeds only if the first has exited.
-    let mut second = start(&["sh", "-c", &format!("! ps -o stat= -p {orphan} | grep -q '^[ST]'")]);
+    let mut second = start(&["sh", "-c", &format!("! grep -qs '^State:.[ST]' /proc/{orphan}/status")]);
     let _input = second.stdin.take();
     assert!(second.wait().await.expect("the guard exits").success(), "process {orphan} is still running");
 }
@@ -306,8 +307,9 @@ async fn guard_stops_the_provider_of_a_killed_guard() {
 /// Lists the processes whose command line contains the test's provider directory.
 fn provider_processes(env: &TestEnv) -> Vec<String> {
     let text = env.data().join("providers").display().to_string();
-    let found = Command::new("pgrep").args(["-a", "-f", &text]).output().expect("pgrep runs");
-    String::from_utf8_lossy(&found.stdout).lines().map(str::to_owned).collect()
+    let processes = std::fs::read_dir("/proc").expect("/proc is mounted").flatten();
+    let lines = processes.filter_map(|process| std::fs::read_to_string(process.path().join("cmdline")).ok());
+    lines.filter(|line| line.contains(&text)).collect()
 }
 
 #[tokio::test]
@@ -357,13 +359,13 @@ async fn provider_is_not_ready_without_heartbeat() {
     })
     .await;
     let process = lease.spec.and_then(|spec| spec.holder_identity).expect("the provider's PID");
-    let signal = |name: &str| assert!(Command::new("kill").args([name, &process]).status().expect("kill").success());
-    signal("-STOP");
+    let process = process.parse().expect("a number");
+    signal(process, "STOP");
     let message = wait_for_not_ready(&example.admin, "planes", "HeartbeatMissed").await;
     assert!(message.contains("allot-system/provider-planes"), "{message}");
     let providers = Api::<ClusterProvider>::all(example.admin.clone());
     let status = providers.get("planes").await.expect("the object exists").status.expect("a status");
     assert_eq!(status.profiles.len(), 1, "the profiles must stay published");
-    signal("-CONT");
+    signal(process, "CONT");
     wait_for(&providers, "planes", is_healthy).await;
 }

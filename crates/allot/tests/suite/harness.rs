@@ -170,7 +170,7 @@ impl Drop for TestEnv {
     /// Kills the control plane processes, which outlive their server.
     fn drop(&mut self) {
         for pid in control_plane_pids(self) {
-            let _ = Command::new("kill").args(["-KILL", &pid.to_string()]).status();
+            try_signal(pid, "KILL");
         }
     }
 }
@@ -359,8 +359,12 @@ impl Drop for Server {
 
 /// Sends a signal to a process that the test started, by its name without `SIG`.
 pub(crate) fn signal(pid: u32, name: &str) {
-    let pid = pid.to_string();
-    assert!(Command::new("kill").args([&format!("-{name}"), &pid]).status().expect("kill runs").success());
+    assert!(try_signal(pid, name), "cannot send SIG{name} to process {pid}");
+}
+
+/// Returns whether the signal was sent. It uses the shell's `kill`, because a minimal system lacks the program.
+pub(crate) fn try_signal(pid: u32, name: &str) -> bool {
+    Command::new("sh").args(["-c", &format!("kill -s {name} {pid}")]).status().is_ok_and(|status| status.success())
 }
 
 /// Builds a client from a kubeconfig file.

@@ -262,6 +262,7 @@ async fn unisolated_host_denies_tenants_on_every_path() {
 }
 
 #[tokio::test]
+#[ignore = "needs kube-apiserver"]
 async fn controllers_create_the_in_cluster_host() {
     external_only!("only `allot controllers` has the flag");
     let fixture = Fixture::with_flags(&["--in-cluster-host"]).await;

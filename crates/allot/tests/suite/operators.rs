@@ -28,6 +28,7 @@ const PROJECTS: [&str; 11] = [
 ];
 
 #[tokio::test]
+#[ignore = "needs xz"]
 async fn operators_install() {
     embedded_only!("logical clusters are the same in both modes");
     check_install(&PROJECTS).await;

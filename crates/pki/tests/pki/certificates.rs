@@ -159,24 +159,20 @@ fn debug_output_omits_private_keys() {
     assert!(!debug.contains(&format!("{:?}", &pair.key().pkcs8()[..8]).replace(['[', ']'], "")), "{debug}");
 }
 
-/// Runs openssl in a temporary directory that contains `files`. Returns `None` if openssl is not installed.
-fn openssl(args: &[&str], files: &[(&str, &str)]) -> Option<(bool, String)> {
+/// Runs openssl in a temporary directory that contains `files`.
+fn openssl(args: &[&str], files: &[(&str, &str)]) -> (bool, String) {
     let dir = tempfile::tempdir().expect("creates a directory");
     for (name, content) in files {
         let mut file = std::fs::File::create(dir.path().join(name)).expect("a file");
         file.write_all(content.as_bytes()).expect("written");
     }
-    let result = Command::new("openssl").args(args).current_dir(&dir).output();
-    let output = result.ok()?;
+    let output = Command::new("openssl").args(args).current_dir(&dir).output().expect("openssl runs");
     let text = [output.stdout, output.stderr].concat();
-    Some((output.status.success(), String::from_utf8_lossy(&text).into_owned()))
-}
-
-fn skipped() {
-    allotment_skip::skip("openssl is not installed");
+    (output.status.success(), String::from_utf8_lossy(&text).into_owned())
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn openssl_verifies_issued_certificates() {
     let (ca, other) = (new_ca("ca"), new_ca("other"));
     let server = Leaf { names: vec!["localhost".into(), "127.0.0.1".into()], ..leaf(LeafUsage::Server, 3650 * DAY) };
@@ -188,14 +184,11 @@ fn openssl_verifies_issued_certificates() {
     let verify = |ca| {
         openssl(&["verify", "-attime", &at, "-x509_strict", "-purpose", "sslserver", "-CAfile", ca, "leaf.pem"], &files)
     };
-    let Some((verified, text)) = verify("ca.pem") else {
-        skipped();
-        return;
-    };
+    let (verified, text) = verify("ca.pem");
     assert!(verified, "{text}");
-    let (verified, text) = verify("other.pem").expect("installed");
+    let (verified, text) = verify("other.pem");
     assert!(!verified, "{text}");
-    let (_, text) = openssl(&["x509", "-in", "leaf.pem", "-noout", "-text"], &files).expect("installed");
+    let (_, text) = openssl(&["x509", "-in", "leaf.pem", "-noout", "-text"], &files);
     for expect in [
         "prime256v1",
         "CA:FALSE",
@@ -208,6 +201,7 @@ fn openssl_verifies_issued_certificates() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn imports_openssl_keys() {
     for args in [
         &["ecparam", "-name", "prime256v1", "-genkey"][..],
@@ -216,10 +210,7 @@ fn imports_openssl_keys() {
         &["genrsa", "2048"],
         &["genrsa", "-traditional", "2048"],
     ] {
-        let Some((success, text)) = openssl(args, &[]) else {
-            skipped();
-            return;
-        };
+        let (success, text) = openssl(args, &[]);
         assert!(success, "{args:?}: {text}");
         let key_pem = &text[text.find("-----BEGIN").expect("PEM")..];
         let supplied = PrivateKey::from_pem(key_pem).expect("read");
@@ -229,10 +220,9 @@ fn imports_openssl_keys() {
         let pair = ca.issue(&leaf(LeafUsage::Client, 60), key(), NOW).expect("a leaf");
         assert_eq!(verify(&ca.bundle(), &pair, NOW), Ok(()), "{args:?}");
     }
-    if let Some((_, weak)) = openssl(&["genrsa", "1024"], &[]) {
-        let weak = &weak[weak.find("-----BEGIN").expect("PEM")..];
-        assert_eq!(PrivateKey::from_pem(weak).expect_err("too short"), PkiError::UnsupportedKey);
-    }
+    let (_, weak) = openssl(&["genrsa", "1024"], &[]);
+    let weak = &weak[weak.find("-----BEGIN").expect("PEM")..];
+    assert_eq!(PrivateKey::from_pem(weak).expect_err("too short"), PkiError::UnsupportedKey);
 }
 
 #[test]
@@ -245,10 +235,11 @@ fn parse_errors_do_not_quote_input() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn ca_with_repeated_subject_attributes_issues_valid_certificates() {
     let key_pem = key().to_pem();
     let args = ["req", "-x509", "-key", "ca.key", "-subj", "/DC=com/DC=example/OU=a/OU=b/CN=ca"];
-    let Some((success, pem)) = openssl(&args, &[("ca.key", key_pem.as_str())]) else { return skipped() };
+    let (success, pem) = openssl(&args, &[("ca.key", key_pem.as_str())]);
     assert!(success, "{pem}");
     let ca = CertificateAuthority::from_pem(&pem, &key_pem).expect("a CA");
     let now = ca.certificate().not_before();

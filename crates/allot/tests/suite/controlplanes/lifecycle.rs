@@ -78,6 +78,7 @@ async fn upstream_samples_become_ready_unchanged() {
 }
 
 #[tokio::test]
+#[ignore = "needs kube-apiserver"]
 async fn controllers_start_without_the_permissions_for_control_planes() {
     external_only!("embedded controllers have all permissions");
     let env = TestEnv::new();

@@ -9,8 +9,9 @@ use crate::tests::bases::{base, check, copy, fill, recording};
 use crate::{Etcd, Expect, Key, Keyring, Resource, Revision, Store, Tenant, WatchScope, Write};
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn servers_agree_on_copies_through_an_upgrade_races_and_key_rotation() {
-    let Some(server) = Server::start(&[]).await else { return };
+    let server = Server::start(&[]).await;
     let (old, new) = (Keyring::generate_line(), Keyring::generate_line());
     let open = async |lines: &[&str], start_after| {
         let mut options = server.options();
@@ -50,8 +51,9 @@ async fn servers_agree_on_copies_through_an_upgrade_races_and_key_rotation() {
 
 /// The recording is etcd's response to a read of all keys after [`fill`].
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn opens_the_recording_of_format_2() {
-    let Some(server) = Server::start(&[]).await else { return };
+    let server = Server::start(&[]).await;
     let mut options = server.options();
     options.prefix = "/loader".into();
     let loader = Etcd::open(options).await.unwrap();
@@ -72,7 +74,7 @@ async fn generate_the_recording_of_format_2() {
     if recording("etcd-2").exists() {
         return;
     }
-    let Some(server) = Server::start(&[]).await else { return };
+    let server = Server::start(&[]).await;
     let store = server.open().await;
     fill(&store).await;
     let (key, range_end) = store.engine.layout.all();

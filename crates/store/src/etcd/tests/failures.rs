@@ -8,8 +8,9 @@ use crate::etcd::proto::{CompactionRequest, RangeRequest};
 use crate::{Etcd, Expect, Store, StoreError, WatchScope, Write};
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn fails_over_without_losing_events() {
-    let Some(server) = Server::start(&[]).await else { return };
+    let server = Server::start(&[]).await;
     let (failing, other) = (Proxy::start(server.port).await, server.open().await);
     let store = Etcd::open(server.options_for(&[failing.port, server.port])).await.unwrap();
     let start = create_tenant(&store, "t").await;
@@ -23,8 +24,9 @@ async fn fails_over_without_losing_events() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_lost_response_is_unknown() {
-    let Some(server) = Server::start(&[]).await else { return };
+    let server = Server::start(&[]).await;
     let ((store, proxy), other) = (server.open_proxied().await, server.open().await);
     create_tenant(&store, "t").await;
     let object = key("t", "a", "x");
@@ -39,8 +41,9 @@ async fn a_lost_response_is_unknown() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_compacted_watch_loads_everything_again() {
-    let Some(server) = Server::start(&[]).await else { return };
+    let server = Server::start(&[]).await;
     let ((store, proxy), other) = (server.open_proxied().await, server.open().await);
     create_tenant(&store, "t").await;
     let (old, new) = (key("t", "a", "old"), key("t", "a", "new"));
@@ -57,8 +60,9 @@ async fn a_compacted_watch_loads_everything_again() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn revisions_advance_after_a_restore() {
-    let Some(server) = Server::start(&[]).await else { return };
+    let server = Server::start(&[]).await;
     let writer = server.open().await;
     create_tenant(&writer, "t").await;
     let (kept, lost) = (key("t", "a", "kept"), key("t", "a", "lost"));
@@ -85,8 +89,9 @@ async fn revisions_advance_after_a_restore() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn an_empty_etcd_is_unavailable_instead_of_empty() {
-    let Some(server) = Server::start(&[]).await else { return };
+    let server = Server::start(&[]).await;
     let (proxy, empty) = (Proxy::start(server.port).await, server.sibling("empty").await);
     create_tenant(&server.open().await, "t").await;
     let mut options = server.options_for(&[proxy.port]);
@@ -106,8 +111,9 @@ async fn an_empty_etcd_is_unavailable_instead_of_empty() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn the_quota_is_a_full_disk_until_it_is_lifted() {
-    let Some(server) = Server::start(&["--quota-backend-bytes=1000000"]).await else { return };
+    let server = Server::start(&["--quota-backend-bytes=1000000"]).await;
     let store = server.open().await;
     create_tenant(&store, "t").await;
     let mut created = Vec::new();

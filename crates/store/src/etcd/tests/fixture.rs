@@ -33,15 +33,11 @@ pub(super) struct Server {
 }
 
 impl Server {
-    /// Starts etcd, or reports that the test is skipped.
-    pub(super) async fn start(flags: &[&str]) -> Option<Server> {
-        let Some(programs) = std::env::var_os("ALLOTMENT_KUBERNETES") else {
-            allotment_skip::skip("needs etcd; set ALLOTMENT_KUBERNETES to its directory");
-            return None;
-        };
+    pub(super) async fn start(flags: &[&str]) -> Server {
+        let programs = std::env::var_os("ALLOTMENT_KUBERNETES").expect("ALLOTMENT_KUBERNETES is set");
         let dir = Arc::new(TempDir::new().unwrap());
         write_certificates(dir.path());
-        Some(Server::launch(programs.into(), dir, "first", flags).await)
+        Server::launch(programs.into(), dir, "first", flags).await
     }
 
     /// Starts an unrelated etcd with the same certificates, on the data directory `name`.

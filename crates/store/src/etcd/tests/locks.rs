@@ -26,8 +26,9 @@ async fn await_tickets(store: &Etcd, count: i64) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn holders_exclude_each_other_and_see_earlier_writes() {
-    let Some(server) = Server::start(&[]).await else { return };
+    let server = Server::start(&[]).await;
     let stores = [open(&server).await, open(&server).await];
     create_tenant(&stores[0], "t").await;
     let counter = key("t", "a", "counter");
@@ -55,8 +56,9 @@ async fn holders_exclude_each_other_and_see_earlier_writes() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn shared_holders_reuse_a_ticket_until_it_blocks_another() {
-    let Some(server) = Server::start(&[]).await else { return };
+    let server = Server::start(&[]).await;
     let (left, right) = (open(&server).await, open(&server).await);
     let first = left.lock("a", Shared).await.unwrap();
     assert!(left.lock("a", Shared).now_or_never().is_some(), "the second guard needs no request");
@@ -73,8 +75,9 @@ async fn shared_holders_reuse_a_ticket_until_it_blocks_another() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_store_that_lost_its_lock_cannot_write() {
-    let Some(server) = Server::start(&[]).await else { return };
+    let server = Server::start(&[]).await;
     let (proxy, other) = (Proxy::start(server.port).await, open(&server).await);
     let mut options = server.options_for(&[proxy.port]);
     options.lock_ttl = Duration::from_secs(1);

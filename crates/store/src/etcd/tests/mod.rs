@@ -1,4 +1,4 @@
-//! Tests on a real etcd with TLS. They are skipped unless `ALLOTMENT_KUBERNETES` names the directory with its programs.
+//! Tests on a real etcd with TLS. `ALLOTMENT_KUBERNETES` names the directory with its programs.
 
 mod bases;
 mod failures;

@@ -12,8 +12,9 @@ use crate::etcd::proto::{CompactionRequest, KeyValue, RangeRequest, RequestOp, T
 use crate::{Etcd, EtcdError, EtcdOptions, Key, Keyring, Resource, Revision, Store};
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn explains_wrong_options() {
-    let Some(server) = Server::start(&[]).await else { return };
+    let server = Server::start(&[]).await;
     let error = async |change: &dyn Fn(&mut EtcdOptions)| {
         let mut options = server.options();
         change(&mut options);
@@ -38,6 +39,7 @@ async fn explains_wrong_options() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn accepts_a_self_signed_server_and_a_version_1_client() {
     const VERSION_3: [u8; 5] = [0xa0, 3, 2, 1, 2];
     let dir = tempfile::tempdir().unwrap();
@@ -57,16 +59,17 @@ async fn accepts_a_self_signed_server_and_a_version_1_client() {
     let client = write("client", pem);
 
     let flags = ["--cert-file", &serving, "--key-file", &key, "--trusted-ca-file", &client];
-    let Some(server) = Server::start(&flags).await else { return };
+    let server = Server::start(&flags).await;
     let mut options = server.options();
     [options.ca_file, options.cert_file, options.key_file] = [serving, client, key].map(|path| Some(path.into()));
     assert!(create_tenant(&Etcd::open(options).await.unwrap(), "t").await > Revision(0));
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_role_for_the_prefix_allows_all_but_compaction() {
     const USER: &str = "rcgen self signed cert";
-    let Some(server) = Server::start(&[]).await else { return };
+    let server = Server::start(&[]).await;
     server.etcdctl(&["role", "add", "store"]).await;
     server.etcdctl(&["role", "grant-permission", "store", "--prefix", "readwrite", "/allotment/"]).await;
     for (user, role) in [("root", "root"), (USER, "store")] {
@@ -82,8 +85,9 @@ async fn a_role_for_the_prefix_allows_all_but_compaction() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn starts_above_a_given_revision() {
-    let Some(server) = Server::start(&[]).await else { return };
+    let server = Server::start(&[]).await;
     let open_after = async |revision| {
         let mut options = server.options();
         options.start_after = Revision(revision);
@@ -100,8 +104,9 @@ async fn stored(store: &Etcd) -> Vec<KeyValue> {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn encrypts_secrets_and_rotates_the_key() {
-    let Some(server) = Server::start(&[]).await else { return };
+    let server = Server::start(&[]).await;
     let (old, new) = (Keyring::generate_line(), Keyring::generate_line());
     let open = async |lines: &[&str]| {
         let mut options = server.options();

@@ -10,8 +10,9 @@ use crate::etcd::proto::{RangeRequest, RequestOp, TxnRequest};
 use crate::{Etcd, EventKind, Expect, Store, StoreError, Tenant, WatchScope, Write, with_one_read_barrier};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn conforms() {
-    let Some(server) = Server::start(&["--max-request-bytes=2097152"]).await else { return };
+    let server = Server::start(&["--max-request-bytes=2097152"]).await;
     let count = AtomicU32::new(0);
     conformance::run(async |history| {
         let mut options = server.options();
@@ -23,8 +24,9 @@ async fn conforms() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn stores_see_each_others_writes() {
-    let Some(server) = Server::start(&[]).await else { return };
+    let server = Server::start(&[]).await;
     let (left, right) = tokio::join!(server.open(), server.open());
     let start = create_tenant(&left, "t").await;
     let mut watch = right.watch(WatchScope::All, start).await.unwrap();
@@ -48,8 +50,9 @@ async fn stores_see_each_others_writes() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn etcd_rejects_what_a_stale_mirror_permits() {
-    let Some(server) = Server::start(&[]).await else { return };
+    let server = Server::start(&[]).await;
     let (left, right) = (server.open().await, server.open().await);
     for round in 0..20 {
         let tenant = format!("t{round}");
@@ -68,8 +71,9 @@ async fn etcd_rejects_what_a_stale_mirror_permits() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_new_store_loads_templates_and_their_changes() {
-    let Some(server) = Server::start(&[]).await else { return };
+    let server = Server::start(&[]).await;
     let first = server.open().await;
     for tenant in ["plain", "edited"] {
         first.commit(Write::Instantiate { tenant: Tenant::logical(tenant), template: template() }).await.unwrap();
@@ -96,8 +100,9 @@ async fn a_new_store_loads_templates_and_their_changes() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn only_the_first_read_of_a_request_contacts_etcd() {
-    let Some(server) = Server::start(&[]).await else { return };
+    let server = Server::start(&[]).await;
     let store = server.open().await;
     with_one_read_barrier(async {
         store.revision().await.unwrap();
@@ -109,8 +114,9 @@ async fn only_the_first_read_of_a_request_contacts_etcd() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn compacts_etcd_periodically() {
-    let Some(server) = Server::start(&[]).await else { return };
+    let server = Server::start(&[]).await;
     let mut options = server.options();
     options.compaction_interval = Some(Duration::from_millis(20));
     let store = Etcd::open(options).await.unwrap();
@@ -124,10 +130,11 @@ async fn compacts_etcd_periodically() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn transfer_leaves_bodies_in_etcd() {
     use crate::tests::export::{collect, content, put, sample};
 
-    let Some(server) = Server::start(&[]).await else { return };
+    let server = Server::start(&[]).await;
     let source = sample().await;
     for name in 0..18 {
         put(&source, "kept", &format!("large-{name}"), &conformance::noise(1 << 20, name)).await;

@@ -97,9 +97,6 @@ async fn upgrade_to_the_next_minor_version_loses_no_write() {
 #[ignore = "needs etcd and two releases of Kubernetes"]
 async fn upgrade_between_packaged_releases_loses_no_write() {
     embedded_only!("upgrades do not depend on the platform's API server");
-    if std::env::var_os("ALLOTMENT_PACKAGED_KUBERNETES").is_none() {
-        return allotment_skip::skip("the packaged Kubernetes releases need micromamba on x86-64 Linux");
-    }
     let env = TestEnv::new();
     let [channels, programs] = ["channels", "programs"].map(|name| env.path().join(name).display().to_string());
     assert!(run(&env, &["channels", "export", &channels]).status.success());
