@@ -42,9 +42,9 @@ jobs:
           init-shell: none
       # The test node cannot run on a hosted runner, which has cgroup v2 and an ordinary user.
       - if: ${{ !inputs.release }}
-        run: cargo xtask verify --without kubelet
+        run: cargo xtask verify --without root
       - if: inputs.release
-        run: cargo xtask verify --release --without kubelet
+        run: cargo xtask verify --release --without root
 
   semver:
     # `verify --release` includes this check.

@@ -34,6 +34,8 @@ enter_namespaces() {
 }
 
 clean_up() {
+    # An interrupted xtask can send several signals.
+    trap "" INT TERM
     local deadline=$((SECONDS + 60))
     jobs -pr | xargs --no-run-if-empty kill -KILL
     wait 2> /dev/null
@@ -48,6 +50,7 @@ clean_up() {
 }
 
 trap clean_up EXIT
+trap 'trap "" INT TERM; exit 143' TERM
 create_cgroups
 enter_namespaces "$@" <&0 &
 echo $! > "$ALLOTMENT_NODE/pid"

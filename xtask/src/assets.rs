@@ -128,6 +128,7 @@ fn python(dir: &Path) -> Result<PathBuf> {
         return Ok(python);
     }
     info("installing Python packages");
+    system::PYTHON.ensure()?;
     let pip = system::pip_wheel()?;
     run(Command::new("python3")
         .args(["-m", "venv", "--clear"])

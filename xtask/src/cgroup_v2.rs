@@ -4,12 +4,9 @@ use anyhow::{Context as _, Result};
 
 use crate::assets::assets_dir;
 use crate::assets::node::{ensure_installed, unpack_debian_root};
-use crate::checks::task;
 use crate::run::{root, run};
-use crate::runner::{Plan, Weight};
 use crate::{artifacts, node, server};
 
-const JOB: &str = "cgroup-v2";
 const PACKAGES: &str = "base-files base-passwd bash containerd containernetworking-plugins coreutils dash findutils grep \
                         iproute2 libc-bin linux-image-cloud-amd64 nftables qemu-system-x86 systemd util-linux";
 
@@ -19,12 +16,4 @@ pub(crate) fn check() -> Result<()> {
     let tests =
         artifacts::tests()?.into_iter().find(|it| it.label() == "allot/node").context("no node tests were built")?;
     run(sandbox.arg(root().join("tests/node/qemu.sh")).arg(debian).arg(server::build()?).arg(&tests.executable))
-}
-
-pub(crate) fn add_job(plan: &mut Plan) -> Result<()> {
-    match node::check_machine() {
-        Ok(()) => plan.jobs.push(task(JOB, Weight::Core, &[JOB])?.lock("node")),
-        Err(reason) => plan.skipped.push((JOB.to_owned(), format!("no sandbox can run here: {reason:#}"))),
-    }
-    Ok(())
 }

@@ -5,16 +5,21 @@ use anyhow::Result;
 use crate::artifacts::xtask;
 use crate::go_suite::GoSuite;
 use crate::npm::{OIDC, Package};
+use crate::requirements::Requirement::{self, Browser, Clients, Go, Kubernetes, Nodejs, ReleaseLinters, Shellcheck};
 use crate::run::{all, cargo};
 use crate::runner::{Job, Weight};
-use crate::{clients, console, envtest, faults, guides, node, python, release};
+use crate::rust_tests::EXTERNAL;
+use crate::{clients, conformance, console, envtest, faults, guides, node, python, release};
 
 /// A check that has no task of its own.
 #[derive(Clone, Copy, clap::ValueEnum)]
 pub(crate) enum Check {
     Browser,
     PackagedFiles,
-    ScriptLints,
+    GoLints,
+    JavascriptLints,
+    PythonLints,
+    ShellLints,
 }
 
 impl Check {
@@ -22,48 +27,53 @@ impl Check {
         match self {
             Check::Browser => console::test(false),
             Check::PackagedFiles => release::contents::check(),
-            Check::ScriptLints => all([
-                node::lint_scripts(),
-                python::check(),
-                envtest::SUITE.lint(),
-                faults::SUITE.lint(),
-                GoSuite("../examples/providers/scratch").lint(),
-                console::lint(),
-                Package::install(OIDC)?.lint(),
-            ]),
+            Check::GoLints => {
+                all([envtest::SUITE, faults::SUITE, GoSuite("../examples/providers/scratch")].map(|it| it.lint()))
+            }
+            Check::JavascriptLints => all([console::lint(), Package::install(OIDC)?.lint()]),
+            Check::PythonLints => python::check(),
+            Check::ShellLints => node::lint_scripts(),
         }
     }
 }
 
-/// Returns the checks that need only a Rust toolchain.
-pub(crate) fn quick() -> Vec<Job> {
-    vec![
+/// The name, weight, xtask arguments and requirements of each single check.
+const TASKS: [(&str, Weight, &[&str], &[Requirement]); 14] = [
+    ("Go lints", Weight::Background, &["check", "go-lints"], &[Go]),
+    ("JavaScript lints", Weight::Background, &["check", "javascript-lints"], &[Nodejs]),
+    ("Python lints", Weight::Background, &["check", "python-lints"], &[Clients]),
+    ("shell lints", Weight::Normal, &["check", "shell-lints"], &[Shellcheck]),
+    ("workflow lints", Weight::Normal, &["actionlint"], &[ReleaseLinters]),
+    ("licenses and sources", Weight::Normal, &["deny"], &[ReleaseLinters]),
+    ("packaged files", Weight::Normal, &["check", "packaged-files"], &[]),
+    ("generated files", Weight::Normal, &["generate", "types", "--check"], &[Go]),
+    ("faults", Weight::Core, &["faults"], &[Kubernetes]),
+    ("browser", Weight::Heavy, &["check", "browser"], &[Browser]),
+    ("CEL comparison", Weight::Heavy, &["live", "cel"], &[Kubernetes]),
+    ("golden", Weight::Normal, &["golden"], &[Clients]),
+    ("envtest", Weight::Normal, &["envtest"], &[Go]),
+    ("openapi", Weight::Normal, &["openapi"], &[Clients, Go]),
+];
+
+/// Returns the checks of every run.
+pub(crate) fn regular() -> Result<Vec<Job>> {
+    let mut jobs = vec![
         cargo_job("clippy", &["clippy", "--quiet", "--locked", "--workspace", "--all-targets", "--", "-D", "warnings"]),
         cargo_job("doc tests", &["test", "--quiet", "--locked", "--workspace", "--doc"]),
-    ]
-}
-
-/// Returns the other checks of every full run.
-pub(crate) fn full() -> Result<Vec<Job>> {
-    let mut jobs = vec![
-        task("script lints", Weight::Background, &["check", "script-lints"])?,
-        task("packaged files", Weight::Normal, &["check", "packaged-files"])?,
-        task("generated files", Weight::Normal, &["generate", "types", "--check"])?,
-        task("faults", Weight::Core, &["faults"])?,
-        task("browser", Weight::Heavy, &["check", "browser"])?,
-        task("CEL comparison", Weight::Heavy, &["live", "cel"])?,
-        task("golden", Weight::Normal, &["golden"])?,
-        task("envtest", Weight::Normal, &["envtest"])?,
-        task("openapi", Weight::Normal, &["openapi"])?,
+        conformance::job(&["--short"])?,
     ];
+    for (name, weight, arguments, requirements) in TASKS {
+        jobs.push(task(name, weight, arguments)?.needs(requirements));
+    }
     for script in clients::scripts() {
-        jobs.push(task(&format!("clients {script}"), Weight::Normal, &["clients", "--only", script])?);
+        jobs.push(
+            task(&format!("clients {script}"), Weight::Normal, &["clients", "--only", script])?.needs(&[Clients]),
+        );
     }
-    for group in guides::EMBEDDED {
-        jobs.push(task(&format!("guides {group}"), Weight::Normal, &["guides", group])?);
-    }
-    for group in guides::EXTERNAL {
-        jobs.push(task(&format!("guides {group} (external)"), Weight::Heavy, &["guides", group])?);
+    let embedded = guides::EMBEDDED.map(|group| (group, "", Weight::Normal));
+    let external = guides::EXTERNAL.map(|group| (group, EXTERNAL, Weight::Heavy));
+    for (group, mode, weight) in embedded.into_iter().chain(external) {
+        jobs.push(task(&format!("guides {group}{mode}"), weight, &["guides", group])?.needs(&[Clients, Kubernetes]));
     }
     Ok(jobs)
 }

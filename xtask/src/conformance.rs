@@ -16,13 +16,11 @@ use serde_json::json;
 use self::results::{Results, Summary};
 use self::suite::Suite;
 use crate::checks::task;
+use crate::requirements::Requirement;
 use crate::run::{all, executable, output, run, step, target_dir};
-use crate::runner::{Plan, Weight};
+use crate::runner::{Job, Weight};
 use crate::server::{self, Server};
 use crate::{artifacts, assets, node};
-
-/// The name of the job in `verify`.
-pub(crate) const JOB: &str = "conformance";
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -84,7 +82,7 @@ pub(crate) fn check(options: &Options) -> Result<()> {
     let dir = std::path::absolute(target_dir())?.join(if options.short { "conformance-short" } else { "conformance" });
     if options.in_node.is_none() && !artifacts::is_prebuilt() {
         node::check_machine().context("this machine cannot run the test node")?;
-        step("conformance tests and their images", install_if_supported)?;
+        step("conformance tests and their images", install)?;
     }
     let filters = if options.short { suite::read_list("short.txt")? } else { options.filters.clone() };
     let selection = suite.select(&filters)?;
@@ -125,24 +123,18 @@ pub(crate) fn check(options: &Options) -> Result<()> {
     }))
 }
 
-/// Builds the tests and their images, if this machine can run them.
-pub(crate) fn install_if_supported() -> Result<()> {
-    if node::check_machine().is_err() {
-        return Ok(());
-    }
+/// Builds the tests and their images.
+pub(crate) fn install() -> Result<()> {
     let dir = install_dir()?;
     fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
     let source = assets::go::build_conformance(&dir)?;
     images::ensure(&dir, &source, &Suite::at(&dir).images()?)
 }
 
-/// Adds a job that runs this task with `arguments`, or skips it if this machine cannot.
-pub(crate) fn add_job(plan: &mut Plan, arguments: &[&str]) -> Result<()> {
-    match node::check_machine() {
-        Ok(()) => plan.jobs.push(task(JOB, Weight::Core, &[&["conformance"], arguments].concat())?.lock("node")),
-        Err(reason) => plan.skipped.push((JOB.to_owned(), format!("no kubelet can run here: {reason:#}"))),
-    }
-    Ok(())
+/// Returns a job that runs this task with `arguments`.
+pub(crate) fn job(arguments: &[&str]) -> Result<Job> {
+    let job = task("conformance", Weight::Core, &[&["conformance"], arguments].concat())?;
+    Ok(job.lock("node").needs(&[Requirement::Conformance]))
 }
 
 fn install_dir() -> Result<PathBuf> {
@@ -168,7 +160,7 @@ fn run_in_node(suite: &Suite, tests: &[String], results: &Results, target: Targe
         platform = Server::start_in(binary, dir, &["--local-nodes", "--channels", &channels])?;
         kubeconfig = create_cluster_with_nodes(binary, &platform);
     } else {
-        platform = Server::start(binary, JOB)?;
+        platform = Server::start(binary, "conformance")?;
         kubeconfig = create_virtual_cluster(binary, &platform, &prepare_host()?);
     }
     let outcome = kubeconfig.and_then(|it| suite.run(&tests, &it, options.jobs, results));

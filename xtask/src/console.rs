@@ -6,23 +6,16 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result};
 
-use crate::npm::{OIDC, Package};
+use crate::npm::{CONSOLE, OIDC, Package};
 use crate::run::{info, output, root, run, target_dir};
 use crate::{artifacts, assets};
 
-const DIR: &str = "tests/console";
 /// The screenshot that the README shows, and its place in the repository.
 const README_SCREENSHOT: (&str, &str) = ("requests-light-1280.png", "docs/images/console.png");
 
-/// Installs Chromium, Node.js and the npm packages if they are missing.
-pub(crate) fn install() -> Result<()> {
-    chromium()?;
-    Package::install(DIR).map(drop)
-}
-
 /// Runs TypeScript and ESLint.
 pub(crate) fn lint() -> Result<()> {
-    Package::install(DIR)?.lint()
+    Package::install(CONSOLE)?.lint()
 }
 
 /// Runs the browser tests. With `screenshots`, also saves every view and updates the README's screenshot.
@@ -31,7 +24,7 @@ pub(crate) fn test(screenshots: bool) -> Result<()> {
     let dir = target_dir().join("screenshots");
     // The users of the shared console sign in at this issuer.
     Package::install(OIDC)?;
-    let mut command = Package::install(DIR)?.npm();
+    let mut command = Package::install(CONSOLE)?.npm();
     command.env("ALLOT", artifacts::program("allot")?).env("KUBECTL", kubectl).env("CHROMIUM", chromium()?);
     run(command.envs(screenshots.then_some(("SCREENSHOTS", &dir))).args(["run", "--silent", "test"]))?;
     if screenshots {
@@ -42,15 +35,8 @@ pub(crate) fn test(screenshots: bool) -> Result<()> {
 }
 
 /// Returns the path of Chromium. It needs many libraries and fonts, so it is installed instead of unpacked.
-fn chromium() -> Result<PathBuf> {
-    if let Some(program) = std::env::var_os("ALLOTMENT_CHROMIUM") {
-        return Ok(program.into());
-    }
-    let find = || {
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        std::env::split_paths(&path).map(|dir| dir.join("chromium")).find(|program| program.is_file())
-    };
-    if find().is_none() {
+pub(crate) fn chromium() -> Result<PathBuf> {
+    if find_chromium().is_none() {
         info("installing chromium");
         let apt = |arguments: &[&str]| {
             let mut command = Command::new("apt-get");
@@ -60,5 +46,9 @@ fn chromium() -> Result<PathBuf> {
         apt(&["update"])?;
         apt(&["install", "--yes", "--no-install-recommends", "chromium", "fonts-liberation"])?;
     }
-    find().context("chromium is not in PATH; set ALLOTMENT_CHROMIUM")
+    find_chromium().context("chromium is not in PATH; set ALLOTMENT_CHROMIUM")
+}
+
+pub(crate) fn find_chromium() -> Option<PathBuf> {
+    std::env::var_os("ALLOTMENT_CHROMIUM").map(PathBuf::from).or_else(|| assets::system::find("chromium"))
 }

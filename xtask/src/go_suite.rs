@@ -17,7 +17,7 @@ impl GoSuite {
     pub(crate) fn lint(&self) -> Result<()> {
         let unformatted = output(Command::new("gofmt").arg("-l").arg(self.sources()))?;
         ensure!(unformatted.is_empty(), "run `gofmt -w` on:\n{unformatted}");
-        run(self.go().arg("vet"))
+        run(self.go()?.arg("vet"))
     }
 
     /// Compiles the suite and returns its executable.
@@ -26,7 +26,7 @@ impl GoSuite {
         if artifacts::is_prebuilt() {
             return Ok(suite);
         }
-        run(self.go().args(["test", "-c", "-vet=off", "-ldflags=-s -w"]).arg("-o").arg(&suite))?;
+        run(self.go()?.args(["test", "-c", "-vet=off", "-ldflags=-s -w"]).arg("-o").arg(&suite))?;
         Ok(suite)
     }
 
@@ -34,7 +34,7 @@ impl GoSuite {
         root().join("tests").join(self.0)
     }
 
-    fn go(&self) -> Command {
+    fn go(&self) -> Result<Command> {
         go::command(&self.sources())
     }
 }

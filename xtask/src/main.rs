@@ -22,12 +22,14 @@ mod npm;
 mod openapi;
 mod python;
 mod release;
+mod requirements;
 mod run;
 mod runner;
 mod rust_tests;
 mod semver;
 mod server;
 mod soak;
+mod supervisor;
 mod tidy;
 mod verify;
 
@@ -135,7 +137,7 @@ enum Task {
     Conformance(conformance::Options),
     #[command(flatten)]
     Release(release::Task),
-    /// Check that the public Rust API of the released crates is compatible with the last release
+    /// Check that the public Rust API of the released crates is compatible with the releases
     Semver(semver::Options),
     /// Regenerate committed files from the Kubernetes sources
     #[command(subcommand)]
@@ -165,26 +167,10 @@ enum Generate {
     },
 }
 
-impl Task {
-    /// Returns whether the task can run Go or Python.
-    fn needs_test_tools(&self) -> bool {
-        let is_release = matches!(self, Task::Release(_) | Task::Semver(_));
-        !is_release
-            && !matches!(
-                self,
-                Task::Verify(verify::Options { quick: true, .. })
-                    | Task::Test { quick: true, .. }
-                    | Task::Fix
-                    | Task::Edges
-                    | Task::Tidy
-            )
-    }
-}
-
 fn main() -> Result<ExitCode> {
     let task = Cli::parse().task;
-    if task.needs_test_tools() && !artifacts::is_prebuilt() {
-        assets::system::ensure()?;
+    if let Some(code) = supervisor::supervise(assets::system::extend_search_paths)? {
+        return Ok(code.into());
     }
     match task {
         Task::Verify(options) => return verify::verify(&options).map(exit_code),

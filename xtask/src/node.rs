@@ -12,6 +12,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, anyhow, ensure};
 
 use crate::assets;
+use crate::assets::system::{SHELLCHECK, is_installed};
 use crate::run::{executable, output, root, run, target_dir};
 
 const SCRIPTS: &str = "tests/node";
@@ -23,15 +24,6 @@ pub(crate) fn exec(mut sandbox: Command, command: &[OsString]) -> Result<()> {
     Err(sandbox.args(command).exec()).context("cannot start the sandbox")
 }
 
-/// Installs ShellCheck, and the node's programs if this machine can run them.
-pub(crate) fn install() -> Result<()> {
-    shellcheck()?;
-    if check_machine().is_ok() {
-        assets::node::install()?;
-    }
-    Ok(())
-}
-
 /// Runs ShellCheck on the node's scripts.
 pub(crate) fn lint_scripts() -> Result<()> {
     let patterns = ["*.sh", "machine/systemctl"].map(|pattern| format!("{SCRIPTS}/{pattern}"));
@@ -39,7 +31,9 @@ pub(crate) fn lint_scripts() -> Result<()> {
     run(Command::new(shellcheck()?).current_dir(root()).args(scripts.lines()))
 }
 
-fn shellcheck() -> Result<PathBuf> {
+/// Installs ShellCheck if it is missing, and returns its path or name.
+pub(crate) fn shellcheck() -> Result<PathBuf> {
+    SHELLCHECK.ensure()?;
     if is_installed("micromamba") { assets::node::shellcheck() } else { Ok("shellcheck".into()) }
 }
 
@@ -84,11 +78,10 @@ pub(crate) fn check_machine() -> Result<()> {
         cfg!(target_arch = "x86_64") && release.contains("VERSION_CODENAME=bookworm"),
         "the node's packages need Debian 12 on amd64"
     );
-    for program in ["micromamba", "ip", "openssl"] {
+    for program in ["micromamba", "openssl"] {
         ensure!(is_installed(program), "{program} is not on PATH");
     }
-    output(Command::new("unshare").args(["--fork", "--pid", "--mount-proc", "--net", "--cgroup", "true"]))
-        .map_err(|_| anyhow!("cannot create Linux namespaces; run as root, outside an unprivileged container"))?;
+    check_privileges()?;
     let mounts = fs::read_to_string("/proc/mounts").context("cannot read /proc/mounts")?;
     for controller in ["cpu", "cpuacct", "cpuset", "memory", "devices", "freezer", "pids"] {
         ensure!(
@@ -100,6 +93,10 @@ pub(crate) fn check_machine() -> Result<()> {
     Ok(())
 }
 
-pub(crate) fn is_installed(program: &str) -> bool {
-    std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).any(|dir| dir.join(program).is_file())
+/// Fails unless this process can create Linux namespaces and configure their network.
+pub(crate) fn check_privileges() -> Result<()> {
+    output(Command::new("unshare").args(["--fork", "--pid", "--mount-proc", "--net", "--cgroup", "true"]))
+        .map_err(|_| anyhow!("cannot create Linux namespaces; run as root, outside an unprivileged container"))?;
+    ensure!(is_installed("ip"), "ip is not on PATH; install iproute2");
+    Ok(())
 }

@@ -13,19 +13,20 @@ use crate::run::{info, output, root, run};
 /// The OIDC issuer of the end-to-end tests.
 pub(crate) const OIDC: &str = "tests/oidc";
 
+/// The browser tests of the console.
+pub(crate) const CONSOLE: &str = "tests/console";
+
 /// A package whose dependencies are installed.
 pub(crate) struct Package {
-    pub(crate) dir: PathBuf,
+    dir: PathBuf,
     /// A search path that has Node.js.
-    pub(crate) path: OsString,
+    path: OsString,
 }
 
 impl Package {
     /// Installs Node.js and the locked dependencies if they are missing.
     pub(crate) fn install(dir: &str) -> Result<Self> {
-        let inherited = std::env::var_os("PATH").unwrap_or_default();
-        let nodejs = assets::nodejs::ensure()?;
-        let path = std::env::join_paths(nodejs.into_iter().chain(std::env::split_paths(&inherited)))?;
+        let path = assets::system::prepend("PATH", assets::nodejs::ensure()?)?;
         let package = Package { dir: root().join(dir), path };
 
         let locked = fs::read(package.dir.join("package-lock.json"))?;

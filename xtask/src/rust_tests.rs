@@ -3,15 +3,14 @@
 //! Every listed test is either run or reported as skipped, so adding or renaming a module cannot drop one. A test states
 //! its needs in the reason of its `#[ignore]` attribute.
 
-use std::ffi::OsString;
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
 
 use crate::artifacts::{self, Artifact};
+use crate::requirements::Requirement::{self, Clients, Kubelet, Kubernetes, Utilities};
 use crate::run::output;
 use crate::runner::{Job, Plan, Weight};
-use crate::{assets, node, npm};
 
 /// The executable that runs in embedded and in external mode.
 const END_TO_END: &str = "allot/suite";
@@ -36,7 +35,8 @@ pub(crate) struct Test {
     suite: String,
     name: String,
     /// The reason of its `#[ignore]` attribute.
-    pub(crate) ignored: Option<String>,
+    ignored: Option<String>,
+    requirements: Vec<Requirement>,
 }
 
 impl Test {
@@ -85,36 +85,22 @@ pub(crate) fn list() -> Result<Vec<Test>> {
             };
             let ignored = ignored.contains(&name).then(reason).transpose()?;
             if !ignored.as_ref().is_some_and(|reason| reason.starts_with("generator:")) {
-                tests.push(Test { executable, suite: executable.label(), name, ignored });
+                let suite = executable.label();
+                let requirements = requirements(&suite, ignored.as_deref()).with_context(|| format!("test {name}"))?;
+                tests.push(Test { executable, suite, name, ignored, requirements });
             }
         }
     }
     Ok(tests)
 }
 
-/// The variables through which tests find real programs. The default has none.
-#[derive(Default)]
-pub(crate) struct Programs(Vec<(String, OsString)>);
-
-impl Programs {
-    /// Installs any missing programs.
-    pub(crate) fn install() -> Result<Self> {
-        let assets = assets::install()?;
-        let python_dir = assets.python.parent().context("the Python executable has no parent directory")?.to_owned();
-        let issuer = npm::Package::install(npm::OIDC)?;
-        let path = std::env::join_paths(std::iter::once(python_dir).chain(std::env::split_paths(&issuer.path)))?;
-        let mut paths = vec![
-            ("PATH", path.into()),
-            ("KUBECTL", assets.kubectl.last().context("no kubectl is installed")?.1.clone()),
-            ("PROMTOOL", assets::node::promtool()?),
-            ("ALLOTMENT_REGISTRY", assets::node::registry()?),
-            ("ALLOTMENT_KUBERNETES", assets::kubernetes()?),
-        ];
-        if assets::node::has_packaged_kubernetes() {
-            paths.push(("ALLOTMENT_PACKAGED_KUBERNETES", assets::node::packaged_kubernetes()?));
-        }
-        let variables = paths.into_iter().map(|(name, path)| (name.to_owned(), path.into()));
-        Ok(Programs(variables.chain(assets.helm_variables().map(|(name, path)| (name, path.into()))).collect()))
+fn requirements(suite: &str, ignored: Option<&str>) -> Result<Vec<Requirement>> {
+    match ignored {
+        _ if suite == NODE => Ok(vec![Kubelet]),
+        // The reason of a soak test says why it is slow.
+        Some(reason) if reason.starts_with("soak(") => Ok(vec![Clients, Utilities, Kubernetes]),
+        Some(reason) => Requirement::named_in(reason),
+        None => Ok(Vec::new()),
     }
 }
 
@@ -128,13 +114,13 @@ pub(crate) enum Mode {
 }
 
 /// Returns the jobs that run `tests` in each of `modes`. The tests must be in the order of [`list`].
-pub(crate) fn jobs(tests: &[&Test], modes: &[Mode], programs: &Programs) -> Vec<Job> {
+pub(crate) fn jobs(tests: &[&Test], modes: &[Mode]) -> Vec<Job> {
     let modules = tests.chunk_by(|a, b| a.batch().is_some() && a.batch() == b.batch());
     let batches = modules.flat_map(|module| module.chunks(MAX_BATCH));
     let mut jobs = Vec::new();
     for batch in batches {
         let modes = modes.iter().filter(|mode| **mode == Mode::Embedded || batch[0].suite == END_TO_END);
-        jobs.extend(modes.map(|mode| job(batch, *mode, programs)));
+        jobs.extend(modes.map(|mode| job(batch, *mode)));
     }
     jobs
 }
@@ -146,13 +132,14 @@ pub(crate) fn shorten_external_mode(plan: &mut Plan) {
     }
 }
 
-fn job(tests: &[&Test], mode: Mode, programs: &Programs) -> Job {
+fn job(tests: &[&Test], mode: Mode) -> Job {
     let first = tests[0];
     let mut command = Command::new(&first.executable.executable);
-    command.envs(programs.0.iter().cloned()).env_remove("ALLOTMENT_BESIDE");
+    command.env_remove("ALLOTMENT_BESIDE");
     let mut job = harness_job(tests, command);
     if mode == Mode::External {
         job.name += EXTERNAL;
+        job.requirements.push(Kubernetes);
         job.command.env("ALLOTMENT_BESIDE", "1");
     }
     if TIMING_SENSITIVE.iter().any(|prefix| first.id().starts_with(prefix)) {
@@ -165,12 +152,9 @@ fn job(tests: &[&Test], mode: Mode, programs: &Programs) -> Job {
     if is_long { job.timeout_minutes(15) } else { job }
 }
 
-/// Adds the jobs that run `tests` in new sandboxes with an optional setting, or skips them if this machine cannot.
-pub(crate) fn add_node_tests(plan: &mut Plan, tests: &[&Test], variable: Option<(&str, &str)>) -> Result<()> {
-    if let Err(reason) = node::check_machine() {
-        plan.skipped.extend(tests.iter().map(|test| (test.id(), format!("no kubelet can run here: {reason:#}"))));
-        return Ok(());
-    }
+/// Returns the jobs that run `tests` in new sandboxes, with an optional setting.
+pub(crate) fn node_jobs(tests: &[&Test], variable: Option<(&str, &str)>) -> Result<Vec<Job>> {
+    let mut jobs = Vec::new();
     // The other tests share one release of the chart, and some tests replace it.
     let (workers, others): (Vec<&Test>, Vec<&Test>) = tests.iter().partition(|test| test.name.starts_with(WORKERS));
     for tests in workers.chunks(1).chain([&others[..]]).filter(|tests| !tests.is_empty()) {
@@ -180,9 +164,9 @@ pub(crate) fn add_node_tests(plan: &mut Plan, tests: &[&Test], variable: Option<
         command.env_remove("ALLOTMENT_BESIDE").envs(variable);
         let mut job = Job { weight: Weight::Heavy, ..harness_job(tests, command) };
         job.name.extend(variable.map(|(name, value)| format!(" with {name}={value}")));
-        plan.jobs.push(if is_empty { job.timeout_minutes(15) } else { job.timeout_minutes(60).lock("node") });
+        jobs.push(if is_empty { job.timeout_minutes(15) } else { job.timeout_minutes(60).lock("node") });
     }
-    Ok(())
+    Ok(jobs)
 }
 
 /// Completes a command that starts the executable of `tests`, so that it runs them one after another.
@@ -196,4 +180,5 @@ fn harness_job(tests: &[&Test], mut command: Command) -> Job {
         others => format!("{} and {others} more", first.id()),
     };
     Job { suite: first.suite.clone(), tests: names, ..Job::new(name, Weight::Normal, command) }
+        .needs(&first.requirements)
 }

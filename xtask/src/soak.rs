@@ -8,9 +8,10 @@ use anyhow::{Result, ensure};
 use clap::ValueEnum;
 
 use crate::checks::{cargo_job, compiling_task, task};
-use crate::runner::{Job, Plan, Weight};
-use crate::rust_tests::{self, Mode, Programs, Test, add_node_tests};
-use crate::{artifacts, assets, baseline, cgroup_v2, conformance};
+use crate::requirements::Requirement::{Clients, Go, Kubelet, Kubernetes};
+use crate::runner::{Job, Weight};
+use crate::rust_tests::{self, Mode, Test, node_jobs};
+use crate::{artifacts, assets, baseline, conformance};
 
 const MODES: [Mode; 2] = [Mode::Embedded, Mode::External];
 const JOB_TIMEOUT_MINUTES: u64 = 180;
@@ -65,13 +66,12 @@ pub(crate) fn check_parts(tests: &[Test]) -> Result<()> {
     Ok(())
 }
 
-/// Adds the jobs of a part to `plan`.
-pub(crate) fn add(plan: &mut Plan, part: Part, tests: &[Test], programs: &Programs) -> Result<()> {
-    let first_job = plan.jobs.len();
+/// Returns the jobs of a part.
+pub(crate) fn jobs(part: Part, tests: &[Test]) -> Result<Vec<Job>> {
     // Long tests get a process each, so that they run in parallel.
     let jobs_of = |part: Option<&str>| -> Vec<Job> {
         let tests = tests.iter().filter(|test| test.soak_part() == part && !test.needs_node());
-        tests.flat_map(|test| rust_tests::jobs(&[test], &MODES, programs)).collect()
+        tests.flat_map(|test| rust_tests::jobs(&[test], &MODES)).collect()
     };
     let jobs = match part {
         Part::Cases => jobs_of(None),
@@ -80,24 +80,22 @@ pub(crate) fn add(plan: &mut Plan, part: Part, tests: &[Test], programs: &Progra
         Part::Bootstrap => jobs_of(Some("bootstrap")),
         Part::Bugs => jobs_of(Some("bugs")),
         Part::Seeds => seed_jobs()?,
-        Part::Node => add_node_jobs(plan, tests).map(|()| Vec::new())?,
-        Part::Conformance => conformance::add_job(plan, &[]).map(|()| Vec::new())?,
-        Part::CgroupV2 => cgroup_v2::add_job(plan).map(|()| Vec::new())?,
-        Part::Faults => vec![task("faults", Weight::Core, &["faults", "--soak"])?],
+        Part::Node => kubelet_jobs(tests)?,
+        Part::Conformance => vec![conformance::job(&[])?],
+        Part::CgroupV2 => vec![task("cgroup-v2", Weight::Core, &["cgroup-v2"])?.lock("node").needs(&[Kubelet])],
+        Part::Faults => vec![task("faults", Weight::Core, &["faults", "--soak"])?.needs(&[Kubernetes])],
         Part::Comparison => comparison_jobs()?,
         Part::Versions => version_jobs(jobs_of(Some("versions")))?,
         Part::Downgrade => downgrade_jobs(jobs_of(Some("downgrade")))?,
         Part::Stacks => vec![stack_job()],
         Part::Packages => vec![compiling_task("package", &["package", "--soak"])?],
     };
-    plan.jobs.extend(jobs);
-    let jobs = plan.jobs.split_off(first_job).into_iter().map(|mut job| {
+    let jobs = jobs.into_iter().map(|mut job| {
         job.name += " (soak)";
         job.command.env("ALLOTMENT_SOAK", "1").env_remove("PROPTEST_RNG_SEED");
         job.timeout_minutes(JOB_TIMEOUT_MINUTES)
     });
-    plan.jobs.extend(jobs);
-    Ok(())
+    Ok(jobs.collect())
 }
 
 /// A debug build would need more than ten CPU hours for these seeds.
@@ -114,25 +112,26 @@ fn seed_jobs() -> Result<Vec<Job>> {
     Ok(jobs)
 }
 
-fn add_node_jobs(plan: &mut Plan, tests: &[Test]) -> Result<()> {
+fn kubelet_jobs(tests: &[Test]) -> Result<Vec<Job>> {
     let on_node = tests.iter().filter(|test| test.needs_node());
     let (isolated, mut tests): (Vec<&Test>, Vec<&Test>) = on_node.partition(|test| test.id().contains("::isolation::"));
-    add_node_tests(plan, &tests, None)?;
-    add_node_tests(plan, &isolated, Some(("NODE_NETWORK_POLICIES", "1")))?;
+    let mut jobs = node_jobs(&tests, None)?;
+    jobs.extend(node_jobs(&isolated, Some(("NODE_NETWORK_POLICIES", "1")))?);
     let workers: Vec<&Test> = tests.iter().copied().filter(|test| test.needs_empty_sandbox()).collect();
-    add_node_tests(plan, &workers, Some(("ALLOTMENT_BESIDE", "1")))?;
+    jobs.extend(node_jobs(&workers, Some(("ALLOTMENT_BESIDE", "1")))?);
     tests.retain(|test| test.id().contains(" chart::"));
     ensure!(!tests.is_empty(), "the node has no tests of the chart");
-    add_node_tests(plan, &tests, Some(("NODE_HELM", "3")))?;
-    add_node_tests(plan, &tests, Some(("NODE_STORAGE", "etcd")))
+    jobs.extend(node_jobs(&tests, Some(("NODE_HELM", "3")))?);
+    jobs.extend(node_jobs(&tests, Some(("NODE_STORAGE", "etcd")))?);
+    Ok(jobs)
 }
 
 fn comparison_jobs() -> Result<Vec<Job>> {
     let compare =
         ["live", "compare", "--managed-fields", "--pending=tests/live/pending.txt", "--seed=2", "--count=10000"];
     Ok(vec![
-        task("request comparison", Weight::Core, &compare)?,
-        task("CEL comparison", Weight::Heavy, &["live", "cel", "--seed=2", "--count=4000"])?,
+        task("request comparison", Weight::Core, &compare)?.needs(&[Kubernetes]),
+        task("CEL comparison", Weight::Heavy, &["live", "cel", "--seed=2", "--count=4000"])?.needs(&[Kubernetes]),
     ])
 }
 
@@ -143,8 +142,8 @@ fn version_jobs(mut jobs: Vec<Job>) -> Result<Vec<Job>> {
             job.command.env("ALLOTMENT_EARLIER_KUBERNETES", &programs);
         }
     }
-    jobs.push(task("generated versions", Weight::Normal, &["generate", "versions", "--check"])?);
-    jobs.push(task("clients kubectl.sh", Weight::Normal, &["clients", "--only", "kubectl.sh"])?);
+    jobs.push(task("generated versions", Weight::Normal, &["generate", "versions", "--check"])?.needs(&[Go]));
+    jobs.push(task("clients kubectl.sh", Weight::Normal, &["clients", "--only", "kubectl.sh"])?.needs(&[Clients]));
     Ok(jobs)
 }
 

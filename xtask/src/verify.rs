@@ -5,17 +5,21 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use clap::ValueEnum as _;
 
+use crate::requirements::{Machine, Requirement, print_forecast};
 use crate::run::{cargo, concurrently, root, run, step};
-use crate::runner::{self, Plan};
-use crate::rust_tests::{self, Mode, Programs, Test};
+use crate::runner::{self, Job, Plan};
+use crate::rust_tests::{self, Mode, Test};
 use crate::soak::{self, Part};
-use crate::{artifacts, assets, checks, conformance, console, edges, envtest, faults, node, tidy};
+use crate::{artifacts, assets, checks, edges, envtest, faults, tidy};
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
     /// Run only the checks that need just Rust: format, tidy, edges, lints, unit and in-process tests
-    #[arg(long, conflicts_with_all = ["soak", "release"])]
-    pub(crate) quick: bool,
+    #[arg(long, conflicts_with_all = ["soak", "release", "without"])]
+    quick: bool,
+    /// Skip the tests that need this, and do not install it. CI accepts these skips
+    #[arg(long, value_name = "REQUIREMENT", value_delimiter = ',')]
+    without: Vec<Requirement>,
     /// Also run the soak tests, or run only the named parts of them
     #[arg(long, value_name = "PART", num_args = 0..)]
     soak: Option<Vec<Part>>,
@@ -31,110 +35,107 @@ pub(crate) fn verify(options: &Options) -> Result<bool> {
         Some([]) => (true, Part::value_variants()),
         Some(parts) => (false, parts),
     };
+    let mut machine = if options.quick { Machine::quick() } else { Machine::inspect(&options.without) };
     if has_regular_tests {
+        print_forecast(&machine, options.release || !parts.is_empty());
         step("format", || run(cargo().args(["fmt", "--all", "--check"])))?;
         step("tidy", tidy::check)?;
         step("edges", edges::check)?;
+        let install = || {
+            Requirement::value_variants().iter().for_each(|requirement| machine.install(&[*requirement]));
+            Ok(())
+        };
+        concurrently(|| step("test programs", install), || step("build", || artifacts::build().map(drop)))?;
     }
-    let (tests, programs) = prepare(options.quick, &[])?;
-    if parts.contains(&Part::Slow) {
+    let tests = build(&[])?;
+    if parts.contains(&Part::Slow) && machine.meets(Requirement::Kubernetes) {
         step("Kubernetes 1.35 and Cluster API", assets::build_for_soak)?;
     }
-    if parts.contains(&Part::Node) && node::check_machine().is_ok() {
+    if parts.contains(&Part::Node) && machine.meets(Requirement::Kubelet) {
         step("cert-manager, Cluster API and kube-router", assets::build_for_node_soak)?;
     }
     let mut plan = Plan::default();
     if has_regular_tests {
         let tests: Vec<&Test> = tests.iter().filter(|test| parts.is_empty() || test.soak_part().is_none()).collect();
-        plan = regular_plan(&tests, programs.as_ref(), |_| true)?;
+        plan = regular_plan(&tests, |_| true)?;
         rust_tests::shorten_external_mode(&mut plan);
     }
-    if let Some(programs) = &programs {
-        parts.iter().try_for_each(|part| soak::add(&mut plan, *part, &tests, programs))?;
-        plan.rejects_skips = std::env::var_os("CI").is_some_and(|value| value == "true");
+    for part in parts {
+        plan.jobs.extend(soak::jobs(*part, &tests)?);
     }
     if options.release {
         plan.jobs.extend(checks::release()?);
     }
-    runner::run(plan)
+    plan.rejects_skips = !options.quick && std::env::var_os("CI").is_some_and(|value| value == "true");
+    run_plan(plan, machine)
 }
 
 /// Runs the tests and checks of `verify` whose names contain one of `filters`. Returns whether all of them passed.
 pub(crate) fn test(filters: &[String], quick: bool) -> Result<bool> {
     let is_selected = |name: &str| filters.iter().any(|filter| name.contains(filter));
-    let (tests, programs) = prepare(quick, filters)?;
+    let tests = build(filters)?;
     let tests: Vec<&Test> = tests.iter().filter(|test| is_selected(&test.id())).collect();
-    runner::run(regular_plan(&tests, programs.as_ref(), is_selected)?)
+    run_plan(regular_plan(&tests, is_selected)?, if quick { Machine::quick() } else { Machine::inspect(&[]) })
 }
 
 /// Runs the tests and guides of external mode. Returns whether all of them passed.
 pub(crate) fn external() -> Result<bool> {
-    let (tests, programs) = prepare(false, &[])?;
-    let mut plan = regular_plan(&tests.iter().collect::<Vec<_>>(), programs.as_ref(), |_| true)?;
+    let mut plan = regular_plan(&build(&[])?.iter().collect::<Vec<_>>(), |_| true)?;
     plan.jobs.retain(|job| job.name.ends_with(rust_tests::EXTERNAL));
     plan.skipped.clear();
-    runner::run(plan)
+    run_plan(plan, Machine::inspect(&[]))
 }
 
 /// Formats the code and updates generated files, with the build of `verify`.
 pub(crate) fn fix() -> Result<()> {
     step("format", || run(cargo().args(["fmt", "--all"])))?;
-    let (tests, _) = prepare(true, &[])?;
+    let tests = build(&[])?;
     step("CRDs and API references", || run(Command::new(artifacts::program("generate")?).current_dir(root())))?;
     step("other generated files", || {
         // With this variable, a test of a generated file writes it.
         let tests: Vec<&Test> = tests.iter().filter(|test| test.id().ends_with("_is_current")).collect();
-        let mut jobs = rust_tests::jobs(&tests, &[Mode::Embedded], &Programs::default());
+        let mut jobs = rust_tests::jobs(&tests, &[Mode::Embedded]);
         ensure!(!jobs.is_empty(), "no test writes a generated file");
         jobs.iter_mut().try_for_each(|job| run(job.command.env("ALLOTMENT_UPDATE_GENERATED", "1")))
     })
 }
 
-/// Builds and lists the tests. Unless `quick` is set, it also installs every program, because jobs that did so would race.
-fn prepare(quick: bool, filters: &[String]) -> Result<(Vec<Test>, Option<Programs>)> {
-    let mut programs = None;
-    let install = || {
-        programs = Some(Programs::install()?);
-        envtest::SUITE.build()?;
-        faults::SUITE.build()?;
-        console::install()?;
-        node::install()?;
-        conformance::install_if_supported()
-    };
-    let install = || if quick { Ok(()) } else { step("test programs", install) };
-    concurrently(install, || step("build", || artifacts::build_for(filters).map(drop)))?;
+/// Builds and lists the tests.
+fn build(filters: &[String]) -> Result<Vec<Test>> {
+    artifacts::build_for(filters)?;
     let tests = rust_tests::list()?;
     soak::check_parts(&tests)?;
-    Ok((tests, programs))
+    Ok(tests)
 }
 
-/// Plans `tests` and the selected checks. Without `programs`, it leaves out what needs more than Rust.
-fn regular_plan(tests: &[&Test], programs: Option<&Programs>, is_selected: impl Fn(&str) -> bool) -> Result<Plan> {
-    let mut plan = Plan { jobs: checks::quick(), ..Plan::default() };
-    if programs.is_some() {
-        plan.jobs.extend(checks::full()?);
-    }
+/// Plans `tests` and the selected checks.
+fn regular_plan(tests: &[&Test], is_selected: impl Fn(&str) -> bool) -> Result<Plan> {
+    let mut plan = Plan { jobs: checks::regular()?, ..Plan::default() };
     plan.jobs.retain(|job| is_selected(&job.name));
-    if programs.is_some() && is_selected(conformance::JOB) {
-        conformance::add_job(&mut plan, &["--short"])?;
-    }
-
     let (mut on_node, mut others) = (Vec::new(), Vec::new());
     for test in tests.iter().copied() {
         if let Some(part) = test.soak_part() {
-            plan.skipped.push((test.id(), format!("it belongs to the soak run ({part})")));
-        } else if programs.is_none() && test.ignored.is_some() {
-            plan.skipped.push((test.id(), "it needs programs that --quick does not install".to_owned()));
+            plan.skipped.push((test.id(), format!("it belongs to the soak run: `cargo xtask verify --soak {part}`")));
         } else if test.needs_node() {
             on_node.push(test);
         } else {
             others.push(test);
         }
     }
-    rust_tests::add_node_tests(&mut plan, &on_node, None)?;
-    plan.jobs.extend(match programs {
-        Some(programs) => rust_tests::jobs(&others, &[Mode::Embedded, Mode::External], programs),
-        None => rust_tests::jobs(&others, &[Mode::Embedded], &Programs::default()),
-    });
+    plan.jobs.extend(rust_tests::node_jobs(&on_node, None)?);
+    plan.jobs.extend(rust_tests::jobs(&others, &[Mode::Embedded, Mode::External]));
     Ok(plan)
+}
+
+/// Installs the programs of the jobs, which would otherwise race for them, and runs the jobs.
+fn run_plan(mut plan: Plan, mut machine: Machine) -> Result<bool> {
+    machine.prepare(&mut plan)?;
+    for suite in [envtest::SUITE, faults::SUITE] {
+        // The task of a Go suite has the suite's name.
+        let runs_suite = |job: &Job| job.command.get_args().next().is_some_and(|task| task == suite.0);
+        if plan.jobs.iter().any(runs_suite) {
+            suite.build()?;
+        }
+    }
+    runner::run(plan)
 }

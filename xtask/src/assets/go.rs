@@ -147,7 +147,7 @@ impl Module {
         if all_exist && std::fs::read_to_string(&stamp).is_ok_and(|built| built == expected) {
             return Ok(());
         }
-        let version = output(self.go().args(["list", "-m", "-f", "{{.Version}}", self.versioned]))?;
+        let version = output(self.go()?.args(["list", "-m", "-f", "{{.Version}}", self.versioned]))?;
         let version = version.trim();
         for (name, package) in self.programs {
             info(&format!("building {name} {version} from its Go modules; the first time takes minutes"));
@@ -155,33 +155,34 @@ impl Module {
             let flags = format!("-ldflags={}", linker_flags(version));
             let verb: &[&str] =
                 if name.split('.').any(|part| part == "test") { &["test", "-c", "-vet=off"] } else { &["build"] };
-            run(self.go().args(verb).args([&flags, "-o"]).arg(&out).arg(package))?;
+            run(self.go()?.args(verb).args([&flags, "-o"]).arg(&out).arg(package))?;
         }
         std::fs::write(&stamp, expected).with_context(|| format!("cannot write {}", stamp.display()))
     }
 
     /// Returns the directory of the versioned dependency in Go's module cache.
     fn source(&self) -> Result<PathBuf> {
-        Ok(output(self.go().args(["list", "-m", "-f", "{{.Dir}}", self.versioned]))?.trim().into())
+        Ok(output(self.go()?.args(["list", "-m", "-f", "{{.Dir}}", self.versioned]))?.trim().into())
     }
 
     fn module_dir(&self) -> PathBuf {
         root().join("tests/kube").join(self.dir)
     }
 
-    fn go(&self) -> Command {
+    fn go(&self) -> Result<Command> {
         command(&self.module_dir())
     }
 }
 
 /// Returns a `go` command for the module in `dir`. All builds use the same flags, so that they share compiled packages.
-pub(crate) fn command(dir: &Path) -> Command {
+pub(crate) fn command(dir: &Path) -> Result<Command> {
+    super::system::ensure_go()?;
     let mut command = low_priority("go");
     // A parent `go.work` file or the user's flags could select different sources.
     command.current_dir(dir).env("GOWORK", "off").env("GOFLAGS", "-trimpath -mod=readonly -gcflags=all=-dwarf=false");
     // Together with the omitted debug information, fewer garbage collections save a quarter of the compiler's time.
     command.env("GOGC", "400").env("GOMEMLIMIT", "2GiB");
-    command
+    Ok(command)
 }
 
 /// Builds kwok into `dir`, writes its stages without delays to `stages.yaml`, and returns `dir`.

@@ -7,6 +7,7 @@ use std::process::Command;
 use anyhow::{Context as _, Result};
 
 use super::assets_dir;
+use super::system::{IS_LINUX_X86, is_installed};
 use crate::run::{info, output};
 
 const CONDA_PACKAGES: &[&str] = &["kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "coredns=1.8.4"];
@@ -45,7 +46,7 @@ pub(crate) fn packaged_kubernetes() -> Result<PathBuf> {
 
 /// Returns whether conda-forge's builds of Kubernetes can be installed.
 pub(crate) fn has_packaged_kubernetes() -> bool {
-    cfg!(all(target_os = "linux", target_arch = "x86_64")) && crate::node::is_installed("micromamba")
+    IS_LINUX_X86 && is_installed("micromamba")
 }
 
 /// Installs a release of each earlier minor version that conda-forge has, and returns the directories of the programs.
@@ -102,6 +103,7 @@ pub(crate) fn ensure_installed(dir: &Path, packages: &[&str], unpack: fn(&Path, 
     if dir.exists() {
         fs::remove_dir_all(dir).with_context(|| format!("cannot remove {}", dir.display()))?;
     }
+    fs::create_dir_all(dir.parent().context("the directory has no parent")?)?;
     unpack(dir, packages)?;
     fs::write(&stamp, expected).with_context(|| format!("cannot write {}", stamp.display()))
 }

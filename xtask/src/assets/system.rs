@@ -1,10 +1,9 @@
 //! Supplies the general-purpose programs that the checks run, such as Go and Python, if this machine lacks them.
 //!
-//! They are unpacked under `target/assets`, without root, and xtask restarts itself with them on `PATH`.
+//! They are unpacked under `target/assets` on first use, without root. A task starts with their directories on `PATH`.
 
 use std::ffi::OsString;
 use std::fs;
-use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -12,49 +11,90 @@ use anyhow::{Context as _, Result, ensure};
 
 use super::assets_dir;
 use super::node::{ensure_installed, unpack_debian_closure};
-use crate::node::is_installed;
-use crate::run::{executable, output};
+use crate::run::output;
 
 /// The Go toolchain as a Go module, and the module's checksum in the format of go.sum.
 const GO_TOOLCHAIN: &str = "golang.org/toolchain@v0.0.1-go1.26.8.linux-amd64";
 const GO_TOOLCHAIN_SUM: &str = "h1:ZOmGe1OnfREDMIdb1Qi4G9JSuDPBLGExZMQ4nis1RXM=";
 /// The oldest Go 1 release that builds the modules in `tests`.
 const MIN_GO_MINOR: u32 = 26;
-/// Set after the restart, so that a program that still does not work cannot cause another.
-const RESTARTED: &str = "ALLOTMENT_XTASK_RESTARTED";
+/// The pinned downloads exist only for this platform.
+pub(crate) const IS_LINUX_X86: bool = cfg!(all(target_os = "linux", target_arch = "x86_64"));
 
-/// Returns if no program is missing. Otherwise, installs the missing ones and replaces this process.
-pub(crate) fn ensure() -> Result<()> {
-    if std::env::var_os(RESTARTED).is_some() {
-        return Ok(());
+pub(crate) const OPENSSL: Program = Program { packages: &["openssl"], is_usable: || is_installed("openssl") };
+pub(super) const PYTHON: Program = Program { packages: &["python3", "python3-pip-whl"], is_usable: has_python };
+pub(crate) const SHELLCHECK: Program =
+    Program { packages: &["shellcheck"], is_usable: || is_installed("shellcheck") || is_installed("micromamba") };
+pub(crate) const XZ: Program = Program { packages: &["xz-utils"], is_usable: || is_installed("xz") };
+
+/// A program that Debian packages can supply.
+pub(crate) struct Program {
+    packages: &'static [&'static str],
+    is_usable: fn() -> bool,
+}
+
+impl Program {
+    /// Unpacks the packages if the program is missing.
+    pub(crate) fn ensure(&self) -> Result<()> {
+        if (self.is_usable)() {
+            return Ok(());
+        }
+        ensure_installed(&self.dir()?, self.packages, unpack_debian_closure)
+            .with_context(|| format!("cannot unpack Debian's {}; install it yourself", self.packages[0]))
     }
-    let (packages, needs_go) = (missing_packages(), !has_go());
-    if packages.is_empty() && !needs_go {
-        return Ok(());
+
+    fn dir(&self) -> Result<PathBuf> {
+        Ok(std::path::absolute(assets_dir()?)?.join("system").join(self.packages[0]))
     }
+}
+
+/// Lets `task` find the programs that this machine lacks, once they are installed.
+pub(crate) fn extend_search_paths(task: &mut Command) -> Result<()> {
     let (mut programs, mut libraries) = (Vec::new(), Vec::new());
-    if needs_go {
-        let dir = std::path::absolute(assets_dir()?)?.join("go");
-        ensure_installed(&dir, &[GO_TOOLCHAIN], unpack_go)
-            .context("cannot install Go; put Go 1.26 or later on PATH")?;
-        programs.push(dir.join("bin"));
+    if !has_go() {
+        programs.push(go_dir()?.join("bin"));
+        // GOROOT would make the new `go` use the tools of an older one.
+        task.env_remove("GOROOT");
     }
-    if !packages.is_empty() {
-        let dir = debian_dir()?;
-        ensure_installed(&dir, &packages, unpack_debian_closure).with_context(|| {
-            format!("cannot unpack Debian packages; install these yourself: {}", packages.join(", "))
-        })?;
+    for program in [OPENSSL, PYTHON, SHELLCHECK, XZ].iter().filter(|program| !(program.is_usable)()) {
+        let dir = program.dir()?;
         programs.push(dir.join("usr/bin"));
         libraries.extend(["usr/lib", "lib"].map(|lib| dir.join(format!("{lib}/{}-linux-gnu", std::env::consts::ARCH))));
     }
-    let mut command = Command::new(executable()?);
-    command.args(std::env::args_os().skip(1)).env(RESTARTED, "1");
-    command.env("PATH", prepend("PATH", programs)?).env("LD_LIBRARY_PATH", prepend("LD_LIBRARY_PATH", libraries)?);
-    // GOROOT would make the new `go` use the tools of an older one.
-    if needs_go {
-        command.env_remove("GOROOT");
+    task.env("PATH", prepend("PATH", programs)?).env("LD_LIBRARY_PATH", prepend("LD_LIBRARY_PATH", libraries)?);
+    Ok(())
+}
+
+/// Installs Go if it is missing or too old.
+pub(crate) fn ensure_go() -> Result<()> {
+    if has_go() {
+        return Ok(());
     }
-    Err(command.exec()).context("cannot restart xtask")
+    ensure_installed(&go_dir()?, &[GO_TOOLCHAIN], unpack_go).context("cannot install Go; put Go 1.26 or later on PATH")
+}
+
+/// Returns the path of a program in `PATH`.
+pub(crate) fn find(program: &str) -> Option<PathBuf> {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    std::env::split_paths(&path).map(|dir| dir.join(program)).find(|program| program.is_file())
+}
+
+pub(crate) fn is_installed(program: &str) -> bool {
+    find(program).is_some()
+}
+
+pub(crate) fn has_apt() -> bool {
+    is_installed("apt-get") && is_installed("dpkg-deb")
+}
+
+/// Says how to install `packages` with this machine's package manager.
+pub(crate) fn install_hint(packages: &str) -> String {
+    let managers =
+        [("apt-get", "install"), ("dnf", "install"), ("zypper", "install"), ("pacman", "-S"), ("apk", "add")];
+    match managers.into_iter().find(|(manager, _)| is_installed(manager)) {
+        Some((manager, verb)) => format!("run `sudo {manager} {verb} {packages}`"),
+        None => format!("install `{packages}` with your package manager"),
+    }
 }
 
 /// Returns the unpacked wheel of pip, if this machine's Python cannot put pip into a virtual environment.
@@ -62,31 +102,20 @@ pub(super) fn pip_wheel() -> Result<Option<PathBuf>> {
     if has_python() {
         return Ok(None);
     }
-    let wheels = debian_dir()?.join("usr/share/python-wheels");
+    let wheels = PYTHON.dir()?.join("usr/share/python-wheels");
     let files = wheels.read_dir().with_context(|| format!("cannot read {}", wheels.display()))?;
     Ok(files.flatten().find(|file| file.file_name().to_string_lossy().starts_with("pip-")).map(|file| file.path()))
 }
 
-fn debian_dir() -> Result<PathBuf> {
-    Ok(std::path::absolute(assets_dir()?)?.join("system"))
+fn go_dir() -> Result<PathBuf> {
+    Ok(std::path::absolute(assets_dir()?)?.join("go"))
 }
 
-/// Returns the Debian packages of the missing programs.
-fn missing_packages() -> Vec<&'static str> {
-    let mut packages = Vec::new();
-    if !has_python() {
-        packages.extend(["python3", "python3-pip-whl"]);
-    }
-    packages.extend((!is_installed("xz")).then_some("xz-utils"));
-    packages.extend((!is_installed("shellcheck") && !is_installed("micromamba")).then_some("shellcheck"));
-    packages
-}
-
-fn has_python() -> bool {
+pub(crate) fn has_python() -> bool {
     output(Command::new("python3").args(["-c", "import ensurepip, venv"])).is_ok()
 }
 
-fn has_go() -> bool {
+pub(crate) fn has_go() -> bool {
     let version = output(Command::new("go").args(["env", "GOVERSION"])).unwrap_or_default();
     go_minor(&version).is_some_and(|minor| minor >= MIN_GO_MINOR) && is_installed("gofmt")
 }
@@ -95,14 +124,15 @@ fn go_minor(version: &str) -> Option<u32> {
     version.strip_prefix("go1.")?.split(|character: char| !character.is_ascii_digit()).next()?.parse().ok()
 }
 
-fn prepend(variable: &str, mut dirs: Vec<PathBuf>) -> Result<OsString> {
-    dirs.extend(std::env::var_os(variable).iter().flat_map(std::env::split_paths));
-    Ok(std::env::join_paths(dirs)?)
+/// Returns the value of a search path with `dirs` at its start.
+pub(crate) fn prepend(variable: &str, dirs: impl IntoIterator<Item = PathBuf>) -> Result<OsString> {
+    let inherited = std::env::var_os(variable);
+    Ok(std::env::join_paths(dirs.into_iter().chain(inherited.iter().flat_map(std::env::split_paths)))?)
 }
 
 /// Downloads the toolchain with an older `go`, which follows the user's proxy settings. Debian's serves if there is none.
 fn unpack_go(dir: &Path, module: &[&str]) -> Result<()> {
-    ensure!(cfg!(all(target_os = "linux", target_arch = "x86_64")), "the pinned toolchain is for Linux on x86-64");
+    ensure!(IS_LINUX_X86, "the pinned toolchain is for Linux on x86-64");
     let staging = tempfile::tempdir_in(dir.parent().context("the directory has no parent")?)?;
     let mut go = Command::new("go");
     if !is_installed("go") {

@@ -105,6 +105,7 @@ fn download(module: &str) -> anyhow::Result<PathBuf> {
 }
 
 fn download_version(module: &str, version: &str) -> anyhow::Result<PathBuf> {
+    crate::assets::system::ensure_go()?;
     let query = format!("{module}@{version}");
     let output = Command::new("go")
         .args(["mod", "download", "-json", &query])

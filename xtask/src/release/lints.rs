@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 
 use crate::assets::assets_dir;
 use crate::assets::node::{ensure_installed, shellcheck, unpack_conda};
-use crate::node::is_installed;
+use crate::assets::system::is_installed;
 use crate::run::{root, run};
 
 const ACTIONLINT: Linter = Linter { name: "actionlint", version: "1.7.12" };

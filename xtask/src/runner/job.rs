@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 
+use crate::requirements::Requirement;
+
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 /// Runs a command and writes its CPU time to the file `$0`.
@@ -48,12 +50,13 @@ pub(crate) struct Job {
     pub(crate) timeout: Duration,
     /// A resource that only one job can use at a time.
     pub(crate) lock: Option<&'static str>,
+    pub(crate) requirements: Vec<Requirement>,
 }
 
 impl Job {
     pub(crate) fn new(name: impl Into<String>, weight: Weight, command: Command) -> Self {
-        let (suite, tests) = Default::default();
-        Job { name: name.into(), command, suite, tests, weight, timeout: DEFAULT_TIMEOUT, lock: None }
+        let (suite, tests, requirements) = Default::default();
+        Job { name: name.into(), command, suite, tests, weight, timeout: DEFAULT_TIMEOUT, lock: None, requirements }
     }
 
     pub(crate) fn timeout_minutes(self, minutes: u64) -> Self {
@@ -62,6 +65,19 @@ impl Job {
 
     pub(crate) fn lock(self, resource: &'static str) -> Self {
         Job { lock: Some(resource), ..self }
+    }
+
+    pub(crate) fn needs(mut self, requirements: &[Requirement]) -> Self {
+        self.requirements.extend(requirements);
+        self
+    }
+
+    /// Returns the names under which a report counts this job.
+    pub(crate) fn test_ids(&self) -> Vec<String> {
+        match &self.tests[..] {
+            [] => vec![self.name.clone()],
+            tests => tests.iter().map(|test| format!("{} {test}", self.suite)).collect(),
+        }
     }
 
     /// Starts the command with its output in `log`. `offset` is the time since the start of the run.
