@@ -6,7 +6,9 @@ use std::path::Path;
 use std::process::Stdio;
 
 use allotment_api::reasons::Verdict;
-use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, ExtendedPurpose};
+use allotment_api::requests::{
+    AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, ExtendedClusterRequest, ExtendedPurpose,
+};
 use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
 use kube::api::ListParams;
 use kube::config::Kubeconfig;
@@ -213,7 +215,10 @@ async fn says_how_long_data_lasts(console: &Console, admin: &kube::Client) {
     create(&Api::<ExtendedPurpose>::all(admin.clone()), json!({"metadata": {"name": "review"}, "spec": spec})).await;
     let form = console.watch("/requests/new?purpose=review").await.wait_for("8h (default)").await;
     assert_eq!(form.matches("7 days").count(), 1, "only access can last that long: {form}");
-    console.act("request", json!({"namespace": "other", "name": "shop", "purpose": "review"})).await;
+    console.act("request", json!({"namespace": "other", "name": "shop", "purpose": "review", "lifetime": "3h"})).await;
+    let stored =
+        Api::<ExtendedClusterRequest>::namespaced(admin.clone(), "other").get("shop").await.expect("a request");
+    assert_eq!(json!(stored)["spec"]["lifetime"], "3h");
     console.watch("/requests/other/shop").await.wait_for("your namespaces remain").await;
 }
 

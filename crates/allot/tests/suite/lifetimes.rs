@@ -78,6 +78,7 @@ async fn preview_cluster_is_limited_registered_and_deleted_with_its_access() {
     check("create cluster corrected --from missing --lifetime 1h", 2, "SnapshotNotFound");
     check("create cluster corrected --lifetime 3h", 0, "Created cluster");
     assert_eq!(admin.can(Get, &object("ClusterRequest", "corrected", json!({}))).await["spec"]["lifetime"], "3h");
+    check("request corrected --purpose mcp -o json", 0, r#""lifetime": "3h""#);
 
     let created = Instant::now();
     let request = tenant.can(Create, &object("ClusterRequest", "pr", json!({"purposes": ["preview"]}))).await;
