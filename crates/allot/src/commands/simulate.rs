@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use allotment_admission::lifetimes::LifetimeChange;
 use allotment_admission::{Caller, Config, Denial, Operation, Request, review};
 use allotment_api::names;
 use allotment_api::reasons::Verdict;
@@ -16,6 +17,7 @@ use allotment_api::requests::{
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::listing::{self, ListError, ListItem, ListScope, NotServed, without_managed_fields};
 use allotment_client::manifests::{Input, Manifest, decode_error, display_name};
+use allotment_core::lifetime::EXEMPT_NAMESPACES;
 use allotment_core::requests::{Object, Snapshot, WhatIf, WhatIfOutcome};
 use allotment_core::write::ObjectKey;
 use allotment_server::env::system_env;
@@ -72,6 +74,9 @@ pub(crate) async fn run(target: &Target, arguments: Simulate) -> Outcome {
     let mut simulation = WhatIf::new(snapshot, system_env().now());
     let waiting: Vec<ObjectKey> = simulation.snapshot().waiting().cloned().collect();
     apply_changes(&mut simulation, &arguments, purposes)?;
+    if let Some(spec) = &spec {
+        check_lifetime(simulation.snapshot(), spec, &namespace)?;
+    }
     let count = usize::try_from(arguments.count).unwrap_or(usize::MAX);
     let keys = spec
         .as_ref()
@@ -137,6 +142,17 @@ fn validated_spec(
     };
     run_admission("ClusterRequest", NAME_PREFIX, namespace, manifest, Some(snapshot)).map_err(rejected)?;
     serde_json::from_value(manifest["spec"].clone()).map_err(|error| rejected(vec![decode_error(&error)]))
+}
+
+/// Checks an explicit lifetime against the Purposes of the simulation. An omitted one gets a valid default.
+fn check_lifetime(snapshot: &Snapshot, spec: &ExtendedClusterRequestSpec, namespace: &str) -> anyhow::Result<()> {
+    if spec.extensions.lifetime.is_none() {
+        return Ok(());
+    }
+    let names = spec.base.purposes.iter().filter(|_| !EXEMPT_NAMESPACES.contains(&namespace));
+    let purposes = names.filter_map(|name| Some((name.clone(), snapshot.purpose_extensions(name)?))).collect();
+    let change = LifetimeChange::new(ExtendedClusterRequest::new(NAME_PREFIX, spec.clone()).fold(), None, purposes);
+    change.validate(system_env().now()).map_err(|error| anyhow!("the ClusterRequest would be rejected: {error}"))
 }
 
 /// Runs admission in this process. Prints its warnings and returns its errors.

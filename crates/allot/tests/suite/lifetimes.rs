@@ -74,6 +74,13 @@ async fn preview_cluster_is_limited_registered_and_deleted_with_its_access() {
     assert!(older["spec"]["lifetime"].as_str().is_some_and(|it| it.starts_with("2h")), "{older}");
     admin.wait_for(&older, |it| it["status"]["countedAge"].is_string()).await;
 
+    let file = env.path().join("request.json");
+    for (lifetime, code, expect) in [("4h", 0, "granted"), ("5h", 1, "allows at most 4h")] {
+        let request = object("ClusterRequest", "what-if", json!({"purposes": ["preview"], "lifetime": lifetime}));
+        std::fs::write(&file, request.to_string()).expect("a file");
+        check(&format!("simulate -f {}", file.display()), code, expect);
+    }
+
     // A corrected command replaces the denied request, with its lifetime.
     check("create cluster corrected --from missing --lifetime 1h", 2, "SnapshotNotFound");
     check("create cluster corrected --lifetime 3h", 0, "Created cluster");
