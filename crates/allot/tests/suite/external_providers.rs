@@ -207,6 +207,7 @@ async fn rejects_disallowed_packages_with_a_hint() {
 }
 
 #[tokio::test]
+#[ignore = "needs python3"]
 async fn provider_survives_bad_file_mode_and_cannot_block_deletion() {
     embedded_only!("only `allot up` runs provider executables");
     let env = TestEnv::new();

@@ -21,6 +21,8 @@ async fn server_serves_everyone_else_for_many_seeds() {
 /// Applies all loads at once, kills the server, and restarts it with the same limits. With `in_turn`, it first applies
 /// each load alone, which leaves the user's storage full.
 async fn check(seed: u64, size: Size, in_turn: bool) {
+    // Under `cargo test`, the loads share this limit with other tests.
+    allotment_system::net::raise_open_file_limit();
     let env = TestEnv::new();
     let server = Server::start_limited(&env, &SERVER_LIMITS).await;
     let scenario = Scenario::set_up(&env.kubeconfig()).await.expect("both users get their clusters");

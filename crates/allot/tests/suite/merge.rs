@@ -103,6 +103,7 @@ async fn merges_context_and_preserves_other_entries() {
 }
 
 #[tokio::test]
+#[ignore = "needs python3"]
 async fn prompts_for_confirmation_on_a_terminal() {
     embedded_only!("the CLI behaves the same in both modes");
     let env = TestEnv::new();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use allotment_apiserver::listener::Limits;
 use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_pki::{CertificateAuthority, KeySource as _, Leaf, LeafUsage, RandomKeys, SubjectName};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
 use tokio::io::AsyncWriteExt as _;
@@ -101,6 +102,9 @@ async fn create(server: &TestServer, name: &str, bytes: usize) {
 #[tokio::test]
 async fn unauthenticated_flood_does_not_block_clients() {
     const SLOTS: usize = 200;
+    // The flood exceeds the usual soft limit of 1,024 files.
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).expect("the limit rises");
     let server = TestServer::new(Limits { connections: SLOTS, ..Limits::default() }).await;
     let mut held: Vec<TcpStream> = Vec::new();
     for round in 0..10 {

@@ -53,6 +53,7 @@ const READY_REPLICAS: &str = "get deployment web -o jsonpath={.status.readyRepli
 const RESTARTS: &str = "get pods -l app=web -o jsonpath={.items[*].status.containerStatuses[0].restartCount}";
 
 #[test]
+#[ignore = "needs a sandbox for nodes"]
 fn two_nodes_run_a_service_and_leave_nothing() {
     let Some(platform) = Platform::start() else { return };
     let before = footprint();
