@@ -66,7 +66,7 @@ macro_rules! external_only {
 macro_rules! external_in_soak {
     () => {
         if std::env::var_os("ALLOTMENT_BESIDE").is_some_and(|selection| selection == "short") {
-            return allotment_skip::skip("it belongs to the soak run (cases) in external mode");
+            return allotment_skip::skip("it belongs to the soak run in external mode: `cargo xtask external`");
         }
     };
 }

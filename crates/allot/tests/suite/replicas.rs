@@ -30,7 +30,7 @@ async fn holder(admin: &Client) -> String {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver"]
+#[ignore = "needs kube-apiserver and promtool"]
 async fn failover_grants_each_request_once() {
     external_only!("tests `allot controllers`");
     let env = TestEnv::new();

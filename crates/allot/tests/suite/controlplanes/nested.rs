@@ -26,7 +26,7 @@ fn succeed(env: &TestEnv, arguments: &[&str]) -> String {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver"]
+#[ignore = "needs kube-apiserver and kubectl"]
 async fn substitutes_and_then_installed_programs_serve_a_cluster() {
     external_in_soak!();
     let env = TestEnv::new();
