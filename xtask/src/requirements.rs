@@ -127,7 +127,7 @@ impl Requirement {
             Self::Root => return node::check_privileges(),
             Self::Kubelet => {
                 return node::check_machine().map_err(|error| {
-                    anyhow!("{error}. Run `cargo xtask node --test` as root on Debian 12 with cgroup v1")
+                    anyhow!("run `cargo xtask node --test` as root on Debian 12 with cgroup v1 ({error})")
                 });
             }
             Self::Kubernetes | Self::Conformance => return Ok(()),

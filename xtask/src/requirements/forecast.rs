@@ -9,12 +9,15 @@ use crate::run::{info, root, target_dir};
 
 /// More cores than this shorten neither the build nor the tests by much.
 const MAX_USEFUL_CORES: usize = 8;
-/// The first build of the tests, with Clippy.
-const BUILD: Cost = Cost { core_minutes: 30.0, gigabytes: 12.0 };
+/// The first build of the tests and the first run of Clippy, each with a file that shows that it is done.
+const BUILDS: [(&str, Cost); 2] = [
+    ("debug/examples/generate", Cost { core_minutes: 24.0, gigabytes: 10.0 }),
+    ("test-results/times.tsv", Cost { core_minutes: 10.0, gigabytes: 4.0 }),
+];
 /// The tests that need only Rust.
 const RUST_TESTS_CORE_MINUTES: f64 = 16.0;
 
-/// A rounded measurement from a machine with two cores.
+/// An estimate from runs on a machine with two cores.
 #[derive(Clone, Copy)]
 struct Cost {
     core_minutes: f64,
@@ -47,8 +50,8 @@ pub(crate) fn print_forecast(machine: &Machine, has_more: bool) {
     let others = if with.is_empty() { String::new() } else { format!(", and those with {}", with.join("; ")) };
     info(&format!("Will run the lints and tests that need only Rust{others}."));
 
-    let is_built = target_dir().join("test-results/times.tsv").exists();
-    let once: Vec<Cost> = missing.iter().map(|it| installation(*it)).chain((!is_built).then_some(BUILD)).collect();
+    let builds = BUILDS.into_iter().filter(|(file, _)| !target_dir().join(file).exists()).map(|(_, cost)| cost);
+    let once: Vec<Cost> = missing.iter().map(|it| installation(*it)).chain(builds).collect();
     let tests = RUST_TESTS_CORE_MINUTES + met.iter().copied().map(test_core_minutes).sum::<f64>();
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let minutes = (tests + once.iter().map(|it| it.core_minutes).sum::<f64>()) / cores.min(MAX_USEFUL_CORES) as f64;
