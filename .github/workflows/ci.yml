@@ -5,11 +5,6 @@ on:
     branches: [main]
   pull_request:
   workflow_call:
-    inputs:
-      release:
-        description: Add the checks of a release
-        type: boolean
-        default: false
 
 permissions:
   contents: read
@@ -41,14 +36,9 @@ jobs:
         with:
           init-shell: none
       # The test node cannot run on a hosted runner, which has cgroup v2 and an ordinary user.
-      - if: ${{ !inputs.release }}
-        run: cargo xtask verify --without root
-      - if: inputs.release
-        run: cargo xtask verify --release --without root
+      - run: cargo xtask verify --without root
 
   semver:
-    # `verify --release` includes this check.
-    if: ${{ !inputs.release }}
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:

@@ -31,8 +31,6 @@ jobs:
   test:
     needs: version
     uses: ./.github/workflows/ci.yml
-    with:
-      release: true
 
   macos-aarch64:
     needs: version
