@@ -1,5 +1,7 @@
 //! Authentication on the webhook listener of `allot controllers`, and objects that bypassed the webhooks.
 
+use std::collections::BTreeSet;
+
 use allotment_api::catalog::{CloudProfile, Shoot};
 use allotment_api::requests::{
     AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, ClusterSnapshot, ExtendedClusterRequest,
@@ -310,7 +312,9 @@ async fn changes_that_bypassed_admission_are_reported_and_grant_no_roles() {
     }
     let events = Api::<Event>::all(admin.clone());
     let reported = events.list(&kube::api::ListParams::default().fields("reason=AdmissionBypassed")).await;
-    assert_eq!(reported.expect("a list").items.len(), 2);
+    // Both the audit and the Shoot's controller emit an Event for the Shoot.
+    let reported = BTreeSet::from_iter(reported.expect("a list").into_iter().filter_map(|it| it.involved_object.name));
+    assert_eq!(Vec::from_iter(reported), ["moved", "p"]);
     wait_for(&projects, "p", |project| json!(project.status).to_string().contains("AdmissionBypassed")).await;
     wait_for_admins(&["alice", "bob"]).await;
     let mut tolerant = shoot("tolerant", "1.31.0");
