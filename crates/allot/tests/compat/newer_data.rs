@@ -18,7 +18,7 @@ const IMMUTABLE_KINDS: [&str; 3] = ["AccessRequest", "ClusterRequestGrant", "Clu
 
 #[derive(Default)]
 pub(crate) struct NewerData {
-    /// What the CRD or object at each path must keep.
+    /// The content that the CRD or object at each path must keep.
     expected: BTreeMap<String, Value>,
     /// The paths of the objects whose spec can change.
     editable: Vec<String>,
