@@ -2,6 +2,7 @@
 
 use allotment_api::names::API_VERSION;
 use allotment_api::requests::ClusterSnapshot;
+use k8s_openapi::ByteString;
 use kube::Client;
 use serde_json::{Value, json};
 
@@ -65,18 +66,33 @@ async fn team_copies_a_snapshot_that_outlives_its_source() {
     let base_config = create("base --version 1.35", "Created cluster");
     let (base, later) = (User(client_from(&base_config).await), builtin("ConfigMap", "default/later"));
     let fixture = base.can(Create, &builtin("Secret", "default/fixture")).await;
+    let mut declared = builtin("Secret", "default/declared");
+    declared["type"] = json!("kubernetes.io/service-account-token");
+    declared["metadata"]["annotations"] = json!({"kubernetes.io/service-account.name": "app"});
+    base.can(Create, &builtin("ServiceAccount", "default/app")).await;
+    base.can(Create, &declared).await;
+    let declared_token = async |user: &User| {
+        user.wait_for(&declared, |it| it["data"]["token"].is_string()).await;
+        let token: ByteString =
+            serde_json::from_value(user.can(Get, &declared).await["data"]["token"].take()).expect("base64");
+        String::from_utf8(token.0).expect("a token")
+    };
+    let source_token = declared_token(&base).await;
     let check_copy = async |kubeconfig: &str| {
         let copy = User(client_from(kubeconfig).await);
         let found = eventually(async || copy.send(&Get, &fixture).await).await;
         assert_eq!(found["metadata"]["uid"], fixture["metadata"]["uid"]);
         assert_eq!(code(copy.send(&Get, &later).await), 404);
+        for (token, expected) in [(&source_token, 401), (&declared_token(&copy).await, 403)] {
+            assert_eq!(code(User(client_with_token(kubeconfig, token).await).send(&Get, &fixture).await), expected);
+        }
         assert_eq!(copy.0.apiserver_version().await.expect("a version").minor, "35");
     };
     run("create cluster first --from golden", 2, "SnapshotNotFound");
     run("explain cluster first", 0, "take one with `allot create snapshot`");
     run("explain request first", 0, "ClusterSnapshot team/golden does not exist");
     run("create snapshot golden --cluster typo", 1, "ClusterRequest team/typo does not exist");
-    run("create snapshot golden --cluster base", 0, "contains 1 Secret,");
+    run("create snapshot golden --cluster base", 0, "contains 2 Secrets,");
     run("create snapshot golden --cluster base", 1, "never changes");
     base.can(Create, &later).await;
     let first = create("first --from golden", "a copy of snapshot team/golden");

@@ -16,7 +16,7 @@ use super::workloads;
 /// (docs/adr/access.md#origins-of-credentials).
 const ORIGIN: &str = "allotment.dev/access";
 const RBAC: &str = ".rbac.authorization.k8s.io";
-const TOKEN_TYPES: [&str; 2] = ["kubernetes.io/service-account-token", "bootstrap.kubernetes.io/token"];
+const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 /// The default bindings for all users.
 const PUBLIC_BINDINGS: [&str; 3] = ["system:basic-user", "system:discovery", "system:public-info-viewer"];
 
@@ -63,7 +63,7 @@ impl Filter {
         // In a binding, the origin only tells it apart from those of the platform.
         match original.entry("annotations", ORIGIN).filter(|_| !resource.ends_with(RBAC)) {
             Some(origin) if self.live_origins.contains(origin) => remove_entry(&mut metadata, "annotations", ORIGIN),
-            // A webhook that a revocation has turned off stays off, even if the copy gets an account of this name.
+            // A revoked webhook or token Secret stays off, even if the copy gets an account of this name.
             Some(origin) if !origin.contains('/') => {
                 metadata.set_entry("annotations", ORIGIN, format!("{origin}/ended"))
             }
@@ -89,7 +89,10 @@ impl Filter {
     /// Changes an object for a copy. Returns `false` if the copy must not have it.
     fn edit(&self, entry: &Entry, object: &mut Value) -> bool {
         match entry.resource.as_str() {
-            "secrets" => !TOKEN_TYPES.contains(&object.text("type")),
+            "secrets" => match object.text("type") {
+                "kubernetes.io/service-account-token" => reset_token(object),
+                other => other != "bootstrap.kubernetes.io/token",
+            },
             resource if resource.ends_with(RBAC) => {
                 object.entry("metadata.labels", ACCESS_REQUEST).is_none() && restrict_subjects(object)
             }
@@ -111,6 +114,23 @@ fn is_identity(entry: &Entry) -> bool {
             | ("configmaps", "kube-public", "cluster-info")
             | ("services" | "endpoints" | "endpointslices.discovery.k8s.io", "default", "kubernetes")
     )
+}
+
+/// Removes the token and the CA, which the copy's token controller then fills in. Returns `false` if the Secret belongs
+/// to the platform.
+fn reset_token(secret: &mut Value) -> bool {
+    let token = secret.text("data.token").to_owned();
+    for key in ["token", "ca.crt"] {
+        remove_entry(secret, "data", key);
+    }
+    // Tools record the manifest that they have applied, which can contain this token or an earlier one.
+    if let Some(annotations) = secret.field_mut("metadata").get_mut("annotations").and_then(Value::as_object_mut) {
+        annotations.retain(|key, value| match key {
+            LAST_APPLIED => !value.text("").contains("\"token\":"),
+            _ => token.is_empty() || !value.text("").contains(&token),
+        });
+    }
+    secret.entry("metadata.labels", ACCESS_REQUEST).is_none()
 }
 
 /// Removes the subjects that can authenticate without the copy's keys. Returns `false` if it removed the last one.

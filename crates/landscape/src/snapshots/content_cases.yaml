@@ -7,7 +7,25 @@ cases:
   - {key: configmaps/a/kube-root-ca.crt, copy: omitted}
   - {key: configmaps/kube-system/extension-apiserver-authentication, copy: omitted}
   - {key: services/default/kubernetes, copy: omitted}
-  - {key: secrets/a/token, source: {type: kubernetes.io/service-account-token}, copy: omitted}
+  - {key: secrets/allot-access/platform, source: {type: kubernetes.io/service-account-token}, copy: omitted}
+  - {key: secrets/kube-system/join, source: {type: bootstrap.kubernetes.io/token}, copy: omitted}
+  - key: secrets/a/token
+    source:
+      type: kubernetes.io/service-account-token
+      metadata:
+        annotations:
+          allotment.dev/access: access-1
+          example.com/original: "token: dG9rZW4="
+          kubectl.kubernetes.io/last-applied-configuration: '{"stringData":{"token":"earlier"}}'
+          kubernetes.io/service-account.name: app
+      data: {token: dG9rZW4=, ca.crt: Y2E=, own: Yg==}
+    copy:
+      type: kubernetes.io/service-account-token
+      metadata: {annotations: {kubernetes.io/service-account.name: app}}
+      data: {own: Yg==}
+  - key: secrets/a/revoked
+    source: {type: kubernetes.io/service-account-token, metadata: {annotations: {allotment.dev/access: access-9}}}
+    copy: {type: kubernetes.io/service-account-token, metadata: {annotations: {allotment.dev/access: access-9/ended}}}
   - {key: secrets/a/password, source: {type: Opaque, data: {a: Yg==}}, copy: same}
   - {key: nodes//fixture, copy: same}
   - {key: services/a/web, source: {spec: {clusterIP: 10.96.0.9}}, copy: same}
@@ -60,6 +78,9 @@ cases:
   - {key: endpointslices.discovery.k8s.io/a/pods, source: {endpoints: [{targetRef: {kind: Pod}}]}, copy: omitted}
   - {key: endpoints/a/manual, source: {subsets: [{addresses: [{ip: 192.0.2.1}]}]}, copy: same}
   - {key: pods/a/going, source: {metadata: {deletionTimestamp: "2026-01-01T00:00:00Z"}}, copy: omitted}
+  - key: pods/a/uncounted
+    source: {metadata: {deletionTimestamp: "2026-01-01T00:00:00Z"}, status: {phase: Succeeded}}
+    copy: same
   - key: pods/a/running
     source: {spec: {nodeName: worker}, status: {phase: Running, qosClass: Burstable, startTime: "2026-01-01T00:00:00Z"}}
     copy: {spec: {}, status: {phase: Pending, qosClass: Burstable}}

@@ -34,16 +34,17 @@ fn lists_pods(object: &Value) -> bool {
     addresses.chain(object.list("endpoints")).any(|address| address.text("targetRef.kind") == "Pod")
 }
 
-/// A finished Pod keeps its result, so that its Job does not run again.
+/// A finished Pod keeps its result, so that its Job does not run again. A terminating one may not be counted yet.
 fn reset_pod(pod: &mut Value) -> bool {
     remove(pod, &["spec.nodeName", "status.hostIP", "status.hostIPs", "status.podIP", "status.podIPs"]);
-    if !matches!(pod.text("status.phase"), "Succeeded" | "Failed") {
+    let is_finished = matches!(pod.text("status.phase"), "Succeeded" | "Failed");
+    if !is_finished {
         let class = pod.take("status.qosClass");
         remove(pod, &["spec.ephemeralContainers", "status"]);
         pod.set("status.phase", "Pending");
         pod.set("status.qosClass", class);
     }
-    !pod.has("metadata.deletionTimestamp")
+    is_finished || !pod.has("metadata.deletionTimestamp")
 }
 
 /// The syncer gets new addresses from the host. It also creates the DNS Service, whose address cannot change.

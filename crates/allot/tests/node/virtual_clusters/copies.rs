@@ -26,6 +26,8 @@ fn copy_runs_the_workloads_with_new_addresses_and_empty_volumes() {
     let (base, host) = (platform.create_cluster("base"), Kubectl::at("default"));
     apply(&base, WEB);
     apply(&base, WEBHOOK);
+    let image = base.run("get deployment web -o jsonpath={..image}");
+    base.run(&format!("run once --image {image} --restart Never --command -- busybox true"));
     apply(&base, &DATABASE.replace("replicas: 2", "replicas: 1"));
     roll_out(&base, "statefulset/db");
     base.run("exec db-0 -- busybox touch /volume/written");
@@ -33,6 +35,7 @@ fn copy_runs_the_workloads_with_new_addresses_and_empty_volumes() {
     let name = format!("{}.example.com", platform.host_namespace("base").trim_start_matches("allot-v-"));
     base.run(&format!("create ingress web --rule={name}/*=web:80"));
 
+    base.wait_for("get pod once -o jsonpath={.status.phase}", "Succeeded");
     platform.allot("create snapshot golden --cluster base");
     let copy = Kubectl::connect(&platform.allot("create cluster copy --from golden --static --write-kubeconfig -"));
     assert_eq!(copy.run("get pods -l app=web -o jsonpath={..phase}"), "Running", "a copy waits for its webhook");
@@ -53,5 +56,7 @@ fn copy_runs_the_workloads_with_new_addresses_and_empty_volumes() {
         let namespace = platform.host_namespace(cluster);
         host.wait_for(&format!("-n {namespace} get ingresses -o jsonpath={{.items[*].spec.rules[0].host}}"), served);
     }
+    let result = "get pod once -o jsonpath={.status.containerStatuses[0].state}";
+    assert_eq!(copy.run(result), base.run(result), "a finished Pod neither disappears nor runs again");
     platform.delete_clusters(&["base", "copy"]);
 }
