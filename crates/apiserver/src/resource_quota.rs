@@ -19,6 +19,7 @@ use crate::builtin::limits::{Change, Consumption, ResourceQuota, Totals, is_coun
 use crate::endpoints::{MAX_OBJECT_BYTES, api_error};
 use crate::registry::RegisteredResource;
 use crate::server::{Component, Context};
+use crate::shares::{RequestShare, json_cost};
 use crate::status::{ApiError, ErrorSubject};
 
 /// The name of the stored resource.
@@ -26,6 +27,20 @@ pub(crate) const QUOTAS: &str = "resourcequotas";
 
 /// The work of parsing and evaluating one byte of an object.
 const STEPS_PER_BYTE: usize = 2;
+/// Maximum resources of an object whose consumption stays in the ledger. A Pod can name thousands.
+const MAX_CACHED_RESOURCES: usize = 32;
+
+/// The reason that a namespace's quotas were not evaluated.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum QuotaError {
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error(
+        "exceeded share: the namespace's ResourceQuotas need more memory than this cluster has left; retry, or delete \
+         the ResourceQuotas and Pods that name many resources"
+    )]
+    ExceededShare,
+}
 
 /// The ledgers of a tenant's namespaces that have quotas.
 #[derive(Debug, Default)]
@@ -74,7 +89,10 @@ pub(crate) async fn admit(
     if cx.server.admission().iter().any(|plugin| plugin.exempts(&cx.user, &kind.group, &kind.plural, namespace, name)) {
         return Ok(Charge::default());
     }
-    let failed = |error: StoreError| api_error(&error);
+    let failed = |error: QuotaError| match error {
+        QuotaError::Store(error) => api_error(&error),
+        QuotaError::ExceededShare => ApiError::too_many_requests(&error.to_string()),
+    };
     if (old.is_some() && is_counted_only(stored)) || covering(cx, namespace, stored).await.map_err(failed)?.is_empty() {
         return Ok(Charge::default());
     }
@@ -87,7 +105,10 @@ pub(crate) async fn admit(
     // The quotas may have changed during the wait.
     let mut quotas = covering(cx, namespace, stored).await.map_err(failed)?;
     if has_controller(cx) {
-        let totals = BTreeMap::from([(stored.to_owned(), ledger.totals(cx, namespace, stored).await.map_err(failed)?)]);
+        let totals = BTreeMap::from([(
+            stored.to_owned(),
+            ledger.totals(cx, &cx.share, namespace, stored).await.map_err(failed)?,
+        )]);
         quotas.iter_mut().for_each(|stored| stored.quota.set_usage(&totals));
     }
     let change = Change { resource: stored, object, new, old, now: cx.server.clock().now() };
@@ -111,9 +132,9 @@ impl Charge {
 }
 
 /// Recomputes the status of a namespace's quotas.
-pub(crate) async fn reconcile(cx: &Context, namespace: &str) -> Result<(), StoreError> {
+pub(crate) async fn reconcile(cx: &Context, share: &RequestShare, namespace: &str) -> Result<(), QuotaError> {
     let mut ledger = cx.tenant.quota_ledgers.lock(namespace).await;
-    let quotas = load(cx, namespace, ResourceQuota::from_spec).await?;
+    let quotas = load(cx, share, namespace, ResourceQuota::from_spec).await?;
     if quotas.is_empty() {
         drop(ledger);
         cx.tenant.quota_ledgers.remove(namespace);
@@ -123,7 +144,7 @@ pub(crate) async fn reconcile(cx: &Context, namespace: &str) -> Result<(), Store
     ledger.0.retain(|resource, _| resources.contains(resource.as_str()));
     let mut totals = BTreeMap::new();
     for resource in resources {
-        totals.insert(resource.to_owned(), ledger.totals(cx, namespace, resource).await?);
+        totals.insert(resource.to_owned(), ledger.totals(cx, share, namespace, resource).await?);
     }
     for mut stored in quotas {
         cx.meter.spend(stored.entry.body_len()).await;
@@ -139,23 +160,25 @@ fn has_controller(cx: &Context) -> bool {
 }
 
 /// Returns the quotas that limit `resource`.
-async fn covering(cx: &Context, namespace: &str, resource: &str) -> Result<Vec<StoredQuota>, StoreError> {
+async fn covering(cx: &Context, namespace: &str, resource: &str) -> Result<Vec<StoredQuota>, QuotaError> {
     let parse = |quota: &Map| {
         if has_controller(cx) { ResourceQuota::from_spec(quota) } else { ResourceQuota::from_status(quota) }
     };
-    let mut quotas = load(cx, namespace, parse).await?;
+    let mut quotas = load(cx, &cx.share, namespace, parse).await?;
     quotas.retain(|stored| stored.quota.covers(resource));
     Ok(quotas)
 }
 
 async fn load(
     cx: &Context,
+    share: &RequestShare,
     namespace: &str,
     parse: impl Fn(&Map) -> ResourceQuota,
-) -> Result<Vec<StoredQuota>, StoreError> {
+) -> Result<Vec<StoredQuota>, QuotaError> {
     let mut quotas = Vec::new();
     for entry in list(cx, namespace, QUOTAS, 0).await?.entries {
         cx.meter.spend(entry.body_len() * STEPS_PER_BYTE).await;
+        keep(share, &entry)?;
         quotas.extend(decode(&entry).map(|object| StoredQuota { quota: parse(&object), entry, object }));
     }
     Ok(quotas)
@@ -165,6 +188,11 @@ async fn list(cx: &Context, namespace: &str, resource: &str, limit: usize) -> Re
     let tenant = cx.tenant.tenant.clone();
     let scope = Scope { tenant, resource: Resource::new(resource, ""), namespace: Some(namespace.into()) };
     cx.server.store().list(ListQuery { scope, at: None, after: None, limit }).await
+}
+
+/// Charges an object that stays in memory until the request or the reconcile ends.
+fn keep(share: &RequestShare, entry: &Entry) -> Result<(), QuotaError> {
+    share.grow(json_cost(&entry.body())).map_err(|_| QuotaError::ExceededShare)
 }
 
 fn decode(entry: &Entry) -> Option<Map> {
@@ -209,7 +237,13 @@ impl Ledgers {
 
 impl Ledger {
     /// Measures the stored objects of a resource.
-    async fn totals(&mut self, cx: &Context, namespace: &str, resource: &str) -> Result<Totals, StoreError> {
+    async fn totals(
+        &mut self,
+        cx: &Context,
+        share: &RequestShare,
+        namespace: &str,
+        resource: &str,
+    ) -> Result<Totals, QuotaError> {
         if is_counted_only(resource) {
             let page = list(cx, namespace, resource, 1).await?;
             return Ok(Totals::of_count(resource, page.entries.len() + page.remaining));
@@ -224,7 +258,11 @@ impl Ledger {
             let evaluate = || Consumption::of(resource, &decode(&entry).unwrap_or_default());
             let consumption = previous.remove(&key).unwrap_or_else(evaluate);
             totals.add(&consumption, now);
-            known.insert(key, consumption);
+            if consumption.resources() <= MAX_CACHED_RESOURCES {
+                known.insert(key, consumption);
+            } else {
+                keep(share, &entry)?;
+            }
         }
         Ok(totals)
     }

@@ -149,7 +149,7 @@ fn part_of(tenant: &requests::Tenant) -> OwnedPart {
 
 /// Returns the only part of a dedicated Cluster. A retained one never counts as released, because only an operator can
 /// delete it.
-fn sole_part(cluster: &Cluster) -> Option<OwnedPart> {
+pub(crate) fn sole_part(cluster: &Cluster) -> Option<OwnedPart> {
     let tenant = cluster.spec.tenants.last().filter(|_| cluster.spec.dedicated != Some(false))?;
     let is_released = tenant.released && cluster.spec.deletion_policy == Some(DeletionPolicy::WhenIdle);
     Some(OwnedPart { prefix: String::new(), is_released, ..part_of(tenant) })

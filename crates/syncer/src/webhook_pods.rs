@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use allotment_machinery::json::Value;
 use allotment_store::{ListQuery, Resource, Scope, StoreError, Tenant};
-use allotment_workloads::{Fields as _, Kind, Object, is_finished};
+use allotment_workloads::{Fields as _, Kind, Object, heap_size, is_finished};
 use jiff::{SignedDuration, Timestamp};
 use tokio::task::yield_now;
 
@@ -22,6 +22,8 @@ const RESOURCES: [(&str, &str); 3] = [
 
 /// Maximum number of Services to check. The cluster's users decide how many there are.
 const MAX_SERVICES: usize = 32;
+/// Maximum parsed size of a Service that is checked. All of them are in memory at once.
+const MAX_SERVICE_BYTES: usize = 256 << 10;
 /// The age at which a copy stops waiting, so that its owner can get access and repair the webhook.
 const MAX_WAIT: SignedDuration = SignedDuration::from_mins(3);
 
@@ -34,7 +36,7 @@ pub(crate) fn may_wait(created: Timestamp, now: Timestamp) -> bool {
 pub(crate) async fn find_unready(sources: &Sources, tenant: &Tenant) -> Result<Option<String>, StoreError> {
     let mut namespaces = BTreeMap::<_, Vec<Backend>>::new();
     for (key, caller) in find_services(sources, tenant).await? {
-        if let Some(service) = sources.get(tenant, &key).await? {
+        if let Some(service) = sources.get(tenant, &key).await?.filter(|it| heap_size(it) <= MAX_SERVICE_BYTES) {
             namespaces.entry(key.namespace).or_default().push(Backend { service, caller, message: None });
         }
         yield_now().await;

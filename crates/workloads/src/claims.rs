@@ -35,7 +35,7 @@ fn owning_pod(claim: &Object) -> Vec<String> {
 
 fn decide_protection(observed: &Observed<'_>) -> Plan {
     let claim = observed.object;
-    let is_used = || observed.all(Kind::Pod).iter().any(|pod| uses(pod, claim));
+    let is_used = || observed.select(Kind::Pod, |_| true).iter().any(|pod| uses(pod, claim));
     let edit = match (claim.is_terminating(), claim.has_finalizer(CLAIM_FINALIZER)) {
         (false, false) => finalizers::add,
         (true, true) if !is_used() => finalizers::remove,

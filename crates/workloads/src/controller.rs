@@ -1,7 +1,5 @@
 //! The description of a controller, and the input of its decision.
 
-use std::collections::BTreeMap;
-
 use jiff::Timestamp;
 
 use crate::kind::Kind;
@@ -54,34 +52,47 @@ impl Related {
 }
 
 /// The input of a decision. It includes every earlier write, so controllers need no expectations.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub struct Observed<'a> {
     /// The object to reconcile. A deleted object is not reconciled.
     pub object: &'a Object,
-    /// The objects of each related kind, sorted by name. Namespaced ones are those in the object's namespace.
-    pub related: &'a BTreeMap<Kind, Vec<Object>>,
+    pub related: &'a dyn Inputs,
     pub now: Timestamp,
     /// The write that was just rejected. After a rejection, the decision runs once more, and only its status and its
     /// Events are applied.
     pub failure: Option<&'a Failure>,
 }
 
+/// The objects of the related kinds. Namespaced ones are those in the reconciled object's namespace.
+///
+/// An object takes memory only if the decision asks for it. Past a limit, the results are incomplete, and the caller of
+/// the decision discards its plan.
+pub trait Inputs {
+    /// Returns the objects whose [`Object::summary`] is needed, sorted by name.
+    fn select(&self, kind: Kind, is_needed: &dyn Fn(&Object) -> bool) -> Vec<&Object>;
+
+    fn get(&self, kind: Kind, name: &str) -> Option<&Object>;
+
+    /// Returns whether the decision may use `bytes` more. It must ask if it copies a part of its inputs many times.
+    fn reserve(&self, bytes: usize) -> bool;
+}
+
 impl<'a> Observed<'a> {
-    /// Returns the objects of a related kind.
-    pub fn all(&self, kind: Kind) -> &'a [Object] {
-        self.related.get(&kind).map_or(&[], Vec::as_slice)
+    /// See [`Inputs::select`].
+    pub fn select(&self, kind: Kind, is_needed: impl Fn(&Object) -> bool) -> Vec<&'a Object> {
+        self.related.select(kind, &is_needed)
     }
 
     /// Returns one object of a related kind.
     pub fn get(&self, kind: Kind, name: &str) -> Option<&'a Object> {
-        let objects = self.all(kind);
-        objects.binary_search_by(|object| object.name().cmp(name)).ok().map(|index| &objects[index])
+        self.related.get(kind, name)
     }
 }
 
 /// A write that the API server rejected for another reason than a concurrent change.
 #[derive(Clone, Debug)]
 pub struct Failure {
+    /// Its object may have only a name.
     pub write: Write,
     /// The API server's message.
     pub message: String,

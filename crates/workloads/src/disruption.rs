@@ -58,7 +58,7 @@ fn decide_stale(observed: &Observed<'_>) -> Plan {
 fn decide(observed: &Observed<'_>) -> Plan {
     let budget = observed.object;
     let selector = ownership::selector(budget);
-    let pods: Vec<&Object> = observed.all(Kind::Pod).iter().filter(|pod| selector.matches(pod.labels())).collect();
+    let pods = observed.select(Kind::Pod, |pod| selector.matches(pod.labels()));
     let (mut plan, mut status) = (Plan::default(), budget.field("status").clone());
     if pods.is_empty() {
         plan.events.push(Event::normal("NoPods", "No matching pods found"));

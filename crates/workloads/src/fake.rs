@@ -7,9 +7,26 @@ use allotment_machinery::patch::merge;
 use allotment_machinery::time;
 use jiff::Timestamp;
 
-use crate::{Action, Controller, Event, Failure, Fields, Kind, Object, Observed, Plan, Write};
+use crate::{Action, Controller, Event, Failure, Fields, Inputs, Kind, Object, Observed, Plan, Write};
 
 const MAX_ROUNDS: usize = 100;
+
+/// Inputs without a limit.
+struct Listed(BTreeMap<Kind, Vec<Object>>);
+
+impl Inputs for Listed {
+    fn select(&self, kind: Kind, is_needed: &dyn Fn(&Object) -> bool) -> Vec<&Object> {
+        self.0[&kind].iter().filter(|object| is_needed(&Object::summary(&object.to_vec()))).collect()
+    }
+
+    fn get(&self, kind: Kind, name: &str) -> Option<&Object> {
+        self.0[&kind].iter().find(|object| object.name() == name)
+    }
+
+    fn reserve(&self, _: usize) -> bool {
+        true
+    }
+}
 
 pub(crate) struct Fake {
     controllers: &'static [Controller],
@@ -88,7 +105,8 @@ impl Fake {
     }
 
     pub(crate) fn plan(&self, controller: &Controller, name: &str) -> Plan {
-        let related = controller.related.iter().map(|related| (related.kind(), self.all(related.kind()))).collect();
+        let related =
+            Listed(controller.related.iter().map(|related| (related.kind(), self.all(related.kind()))).collect());
         let object = self.get(controller.kind, name);
         (controller.decide)(&Observed {
             object: &object,

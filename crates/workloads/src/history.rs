@@ -37,7 +37,8 @@ impl<'a> History<'a> {
             })
         };
         let write = |action| step(vec![Write::new(Kind::ControllerRevision, action)]);
-        let (selector, all) = (ownership::selector(owner), observed.all(Kind::ControllerRevision));
+        let selector = ownership::selector(owner);
+        let all = ownership::candidates(observed, Kind::ControllerRevision, &selector);
         let claim = ownership::claim((kind, owner), Kind::ControllerRevision, all, |it| selector.matches(it.labels()));
         if !claim.writes.is_empty() {
             return Err(step(claim.writes));

@@ -3,9 +3,19 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
-use allotment_machinery::json::{Map, Value};
+use allotment_machinery::json::{self, Map, Value, scan};
 use allotment_machinery::time;
 use jiff::Timestamp;
+
+/// The fields by which controllers choose the objects that they need.
+const SUMMARY: [&str; 6] = [
+    "metadata.name",
+    "metadata.namespace",
+    "metadata.uid",
+    "metadata.labels",
+    "metadata.ownerReferences",
+    "spec.selector",
+];
 
 /// Accessors that take a path of field names, separated by dots. An empty path selects the value itself.
 ///
@@ -95,6 +105,19 @@ fn as_map(value: &mut Value) -> &mut Map {
     }
 }
 
+/// Returns the approximate bytes that a value has allocated.
+pub fn heap_size(value: &Value) -> usize {
+    match value {
+        Value::Null | Value::Bool(_) => 0,
+        Value::Number(number) => number.as_str().len().next_multiple_of(8),
+        Value::String(text) => text.capacity().next_multiple_of(8),
+        Value::Array(items) => items.capacity() * size_of::<Value>() + items.iter().map(heap_size).sum::<usize>(),
+        Value::Object(map) => {
+            map.iter().map(|(key, it)| size_of::<(String, Value)>() + key.len() + heap_size(it)).sum()
+        }
+    }
+}
+
 /// An API object without its managed fields. It may lack `apiVersion` and `kind`. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Object(Arc<Value>);
@@ -112,6 +135,17 @@ impl Object {
     pub fn new(mut value: Value) -> Self {
         value.take("metadata.managedFields");
         Object(Arc::new(value))
+    }
+
+    /// Parses only the name, namespace, UID, labels, owner references and selector in an object's JSON.
+    pub fn summary(body: &[u8]) -> Self {
+        let (text, mut summary) = (std::str::from_utf8(body).unwrap_or_default(), Value::Null);
+        for path in SUMMARY {
+            let field = path.split_once('.').and_then(|(parent, name)| scan::field(scan::seek(text, parent)?, name));
+            summary.set(path, field.and_then(|field| json::parse(field.as_bytes()).ok()).unwrap_or_default());
+        }
+        // A clone has no spare capacity.
+        Object(Arc::new(summary.clone()))
     }
 
     /// Returns a copy for editing.

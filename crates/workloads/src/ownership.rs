@@ -4,7 +4,7 @@ use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_machinery::selector::LabelSelector;
 
-use crate::{Action, Fields, Kind, Object, Write};
+use crate::{Action, Fields, Kind, Object, Observed, Write};
 
 const REFERENCES: &str = "metadata.ownerReferences";
 
@@ -56,6 +56,12 @@ pub fn pod_selector(kind: Kind, object: &Object) -> LabelSelector {
         Kind::Service | Kind::ReplicationController => with_labels(object, "spec.selector"),
         _ => selector(object),
     }
+}
+
+/// Returns the objects that the reconciled one controls, and those without a controller that `selector` matches.
+pub(crate) fn candidates<'a>(observed: &Observed<'a>, kind: Kind, selector: &LabelSelector) -> Vec<&'a Object> {
+    let uid = observed.object.uid();
+    observed.select(kind, |it| it.controller().map_or_else(|| selector.matches(it.labels()), |owner| owner.uid == uid))
 }
 
 /// Adopts the matching candidates that have no controller, and releases the owner's that no longer match.

@@ -49,6 +49,16 @@ pub struct Event {
     pub message: String,
 }
 
+impl Action {
+    /// Returns the object to write or delete.
+    pub fn object(&self) -> &Value {
+        match self {
+            Action::Create(object) | Action::Update(object) | Action::UpdateStatus(object) => object,
+            Action::Delete(object) => object,
+        }
+    }
+}
+
 impl Write {
     pub fn new(kind: Kind, action: Action) -> Self {
         Write { kind, action, event: None }

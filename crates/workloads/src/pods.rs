@@ -5,11 +5,11 @@ use allotment_machinery::json::Value;
 use allotment_machinery::names::SUBDOMAIN_MAX_LENGTH;
 use jiff::{SignedDuration, Timestamp};
 
-use crate::{Action, Event, Failure, Fields, Kind, Object, Write, ownership};
+use crate::{Action, Event, Failure, Fields, Kind, Object, Write, heap_size, ownership};
 
 /// Maximum Pods that one reconcile creates or deletes. Their changes cause the next reconcile.
 pub(crate) const MAX_BURST: usize = 500;
-/// Maximum size of the Pods that one reconcile creates, as JSON.
+/// Maximum size of the Pods that one reconcile creates, when parsed.
 const MAX_BURST_BYTES: usize = 2 << 20;
 
 /// Returns whether the Pod has succeeded or failed.
@@ -85,7 +85,7 @@ pub(crate) fn from_template(kind: Kind, owner: &Object, template: &Value) -> Val
 
 /// Returns how many copies of `template` one reconcile may create.
 pub(crate) fn max_creations(template: &Value) -> usize {
-    (MAX_BURST_BYTES / template.to_vec().len()).clamp(1, MAX_BURST)
+    (MAX_BURST_BYTES / heap_size(template).max(1)).clamp(1, MAX_BURST)
 }
 
 pub(crate) fn create(pod: Value) -> Write {

@@ -32,9 +32,10 @@ pub(crate) const REPLICA_FAILURE: &str = "ReplicaFailure";
 const DELETION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
 
 fn decide(observed: &Observed<'_>, kind: Kind, selector: &LabelSelector) -> Plan {
-    let (set, all) = (observed.object, observed.all(Kind::Pod));
+    let (set, all) = (observed.object, ownership::candidates(observed, Kind::Pod, selector));
     let matches = |pod: &Object| selector.matches(pod.labels());
-    let claim = ownership::claim((kind, set), Kind::Pod, all.iter().filter(|pod| pods::is_active(pod)), matches);
+    let claim =
+        ownership::claim((kind, set), Kind::Pod, all.iter().copied().filter(|pod| pods::is_active(pod)), matches);
     let (active, mut writes) = (claim.owned, claim.writes);
     if !set.is_terminating() {
         writes.extend(scale(observed, kind, &active));
@@ -97,10 +98,10 @@ fn scale(observed: &Observed<'_>, kind: Kind, active: &[&Object]) -> Vec<Write> 
 fn pods_per_node<'a>(observed: &Observed<'a>, kind: Kind) -> BTreeMap<&'a str, usize> {
     let mut counts = BTreeMap::new();
     let Some(parent) = observed.object.controller() else { return counts };
-    let siblings = observed.all(kind).iter().filter(|set| set.controller().is_some_and(|it| it.uid == parent.uid));
-    let siblings: BTreeSet<&str> = siblings.map(Object::uid).collect();
-    for pod in observed.all(Kind::Pod) {
-        if pods::is_active(pod) && pod.controller().is_some_and(|owner| siblings.contains(owner.uid)) {
+    let siblings = observed.select(kind, |set| set.controller().is_some_and(|it| it.uid == parent.uid));
+    let siblings: BTreeSet<&str> = siblings.into_iter().map(Object::uid).collect();
+    for pod in observed.select(Kind::Pod, |pod| pod.controller().is_some_and(|owner| siblings.contains(owner.uid))) {
+        if pods::is_active(pod) {
             *counts.entry(pod.text("spec.nodeName")).or_default() += 1;
         }
     }

@@ -2,7 +2,9 @@
 
 use allotment_testkit::neighbor::{Load, SERVER_LIMITS, Scenario, Size};
 
-use crate::harness::{Server, TestEnv, embedded_only, is_external};
+use crate::create_cluster::check_command;
+use crate::harness::{Server, TestEnv, allot, client_from, embedded_only, external_in_soak, is_external};
+use crate::simulated_node::SimulatedNode;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn server_serves_everyone_else() {
@@ -16,6 +18,36 @@ async fn server_serves_everyone_else_for_many_seeds() {
     for seed in 2..6 {
         check(seed, Size::Long, seed % 2 == 0).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn concurrent_copies_stay_within_their_owners_share() {
+    external_in_soak!();
+    check_with_host(Load::Copies, Size::Short).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "soak(slow): takes minutes"]
+async fn jobs_that_would_fill_the_memory_stop_nobody_else() {
+    check_with_host(Load::Jobs, Size::Long).await;
+}
+
+/// Applies one load, kills the server, and restarts it with the same limits.
+async fn check_with_host(load: Load, size: Size) {
+    let env = TestEnv::new();
+    let server = Server::start_limited(&env, &SERVER_LIMITS).await;
+    let scenario = Scenario::set_up(&env.kubeconfig()).await.expect("both users get their clusters");
+    let run =
+        |line| check_command(allot(&env).env("KUBECONFIG", env.kubeconfig()).current_dir(env.path()), line, 0, "");
+    let host = run("create cluster host --static --write-kubeconfig -");
+    std::fs::write(env.path().join("host"), &host).expect("a file");
+    let _node = SimulatedNode::start(client_from(&host).await).await;
+    run("host add lab --host-kubeconfig host");
+    scenario.run(&[load], 1, size).await.unwrap_or_else(|error| panic!("{load:?}: {error:#}\n{}", server.log()));
+    server.kill();
+    let _server = Server::start_limited(&env, &SERVER_LIMITS).await;
+    scenario.wait_until_served().await.expect("all clusters return");
+    scenario.run(&[], 1, size).await.expect("the neighbor is served");
 }
 
 /// Applies all loads at once, kills the server, and restarts it with the same limits. With `in_turn`, it first applies

@@ -35,7 +35,7 @@ pub(super) async fn update_conditions(client: &Client) -> Result<(), ReconcileEr
     for batch in entries.chunks(MAX_CONCURRENCY) {
         let mut checks = Vec::new();
         for entry in batch {
-            let Some(api_service) = client.read(entry).await else { continue };
+            let Some(api_service) = client.read(entry).await? else { continue };
             let Some(spec) = api_service.content.get("spec").filter(|spec| spec.has("service")).cloned() else {
                 set_condition(client, &api_service, local_api_service_condition(&client.now())).await?;
                 continue;

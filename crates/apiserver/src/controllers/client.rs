@@ -10,7 +10,9 @@ use allotment_store::{Entry, Expect, Key, ListQuery, Resource, Scope, StoreError
 use super::graph::ObjectKey;
 use crate::endpoints::{Propagation, delete_entry, is_finalized};
 use crate::registry::{Kind, RegisteredResource};
+use crate::resource_quota::QuotaError;
 use crate::server::{ApiServer, Context, INLINE_STEPS, TenantState};
+use crate::shares::{ControllerShare, Permit, json_cost};
 use crate::status::ApiError;
 
 /// The reason a reconcile failed.
@@ -25,6 +27,9 @@ pub(super) enum ReconcileError {
     /// The reconcile succeeded, but its result depends on something that causes no event.
     #[error("the reconcile must be repeated in {0:?}")]
     RequeueAfter(std::time::Duration),
+    /// The reconcile needs more memory than its cluster has left.
+    #[error("the cluster has exceeded its share of memory")]
+    ExceededShare,
     #[error("store error: {0}")]
     Store(StoreError),
     #[error("request rejected: {0}")]
@@ -50,6 +55,15 @@ impl From<StoreError> for ReconcileError {
     }
 }
 
+impl From<QuotaError> for ReconcileError {
+    fn from(error: QuotaError) -> Self {
+        match error {
+            QuotaError::Store(error) => error.into(),
+            QuotaError::ExceededShare => ReconcileError::ExceededShare,
+        }
+    }
+}
+
 impl From<ApiError> for ReconcileError {
     fn from(error: ApiError) -> Self {
         if error.code == 409 { ReconcileError::Conflict } else { ReconcileError::Rejected(error) }
@@ -61,16 +75,10 @@ impl From<ApiError> for ReconcileError {
 pub(super) struct Object {
     pub(super) entry: Arc<Entry>,
     pub(super) content: Map,
+    _memory: Option<Arc<Permit>>,
 }
 
 impl Object {
-    pub(super) fn read(entry: Arc<Entry>) -> Option<Self> {
-        match json::parse(&entry.body()) {
-            Ok(Value::Object(content)) => Some(Object { entry, content }),
-            _ => None,
-        }
-    }
-
     pub(super) fn metadata(&self) -> Option<&Map> {
         self.content.get("metadata").and_then(Value::as_object)
     }
@@ -88,13 +96,15 @@ impl Object {
 #[derive(Debug)]
 pub(super) struct Client {
     cx: Context,
+    pub(super) memory: ControllerShare,
 }
 
 impl Client {
     pub(super) fn new(server: ApiServer, tenant: Arc<TenantState>) -> Self {
+        let memory = ControllerShare::new(server.clone(), tenant.tenant.clone());
         let mut cx = Context::background(server, tenant, INLINE_STEPS);
         cx.info.verb = "delete";
-        Client { cx }
+        Client { cx, memory }
     }
 
     pub(super) fn context(&self) -> &Context {
@@ -121,7 +131,8 @@ impl Client {
 
     /// Reads and parses the latest version of an object.
     pub(super) async fn get(&self, key: &ObjectKey) -> Result<Option<Object>, ReconcileError> {
-        Ok(self.entry(key).await?.and_then(Object::read))
+        let Some(entry) = self.cx.server.store().get(&self.store_key(key)).await? else { return Ok(None) };
+        self.read(&entry).await
     }
 
     /// Reads the latest version of an object without parsing it.
@@ -132,9 +143,18 @@ impl Client {
     }
 
     /// Parses a listed object.
-    pub(super) async fn read(&self, entry: &Arc<Entry>) -> Option<Object> {
+    pub(super) async fn read(&self, entry: &Arc<Entry>) -> Result<Option<Object>, ReconcileError> {
+        let memory = self.charge(entry).await?;
+        let Ok(Value::Object(content)) = json::parse(&entry.body()) else { return Ok(None) };
+        Ok(Some(Object { entry: Arc::clone(entry), content, _memory: memory }))
+    }
+
+    /// Waits for the memory and the CPU time to process an object.
+    async fn charge(&self, entry: &Entry) -> Result<Option<Arc<Permit>>, ReconcileError> {
+        let cost = json_cost(&entry.body());
+        let memory = self.memory.take_for_object(cost).await.map_err(|_| ReconcileError::ExceededShare)?;
         self.cx.meter.spend(entry.body_len()).await;
-        Object::read(Arc::clone(entry))
+        Ok(memory)
     }
 
     /// Returns the first `limit` objects of a resource and the number of remaining objects.
@@ -214,7 +234,7 @@ impl Client {
         entry: &Arc<Entry>,
         propagation: Option<Propagation>,
     ) -> Result<(), ReconcileError> {
-        self.cx.meter.spend(entry.body_len()).await;
+        let _memory = self.charge(entry).await?;
         match self.registered_resource(&entry.resource) {
             Some(resource) => match delete_entry(&self.cx, &resource, Arc::clone(entry), propagation).await {
                 Ok(()) => Ok(()),

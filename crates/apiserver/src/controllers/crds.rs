@@ -59,7 +59,7 @@ pub(super) async fn accept_names(client: &Client, group: &str) -> Result<(), Rec
         if entry.name.split_once('.').is_none_or(|(_, crd_group)| crd_group != group) {
             continue;
         }
-        let Some(crd) = client.read(entry).await.filter(|crd| crd::has_name_conflict(&crd.content)) else { continue };
+        let Some(crd) = client.read(entry).await?.filter(|crd| crd::has_name_conflict(&crd.content)) else { continue };
         let others = crd::NamesInUse::in_group(client.context(), group, &crd.entry.name, &entries).await;
         let mut content = crd.content.clone();
         crd::establish(&mut content, &others, &client.now());

@@ -8,7 +8,7 @@ use allotment_machinery::json::{Map, Value};
 use allotment_machinery::object::metadata_mut;
 use allotment_store::Resource;
 
-use super::client::{Client, Object, ReconcileError};
+use super::client::{Client, ReconcileError};
 use super::graph::ObjectKey;
 use super::index::may_be_deleting;
 use super::kubernetes_service;
@@ -31,7 +31,7 @@ pub(super) async fn ensure(client: &Client, namespace: &Arc<str>) -> Result<(), 
         name: Arc::from(name),
     };
     let Some(entry) = client.entry(&key("namespaces", "", namespace)).await? else { return Ok(()) };
-    if may_be_deleting(&entry) && Object::read(entry).is_none_or(|found| found.is_deleting()) {
+    if may_be_deleting(&entry) && client.read(&entry).await?.is_none_or(|found| found.is_deleting()) {
         return Ok(());
     }
     if **namespace == *kubernetes_service::NAMESPACE {

@@ -151,7 +151,7 @@ pub(super) async fn classify_owner(
     if !may_be_deleting(&found) {
         return Ok(OwnerState::Solid);
     }
-    let waits = Object::read(found).is_some_and(|found| {
+    let waits = client.read(&found).await?.is_some_and(|found| {
         found.is_deleting() && found.metadata().is_some_and(|metadata| has_finalizer(metadata, FINALIZER_FOREGROUND))
     });
     Ok(if waits { OwnerState::Waiting } else { OwnerState::Solid })

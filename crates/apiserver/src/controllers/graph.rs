@@ -56,7 +56,8 @@ pub(super) fn owners(metadata: &Map) -> Vec<Owner> {
 #[derive(Debug, Default)]
 pub(super) struct Graph {
     owners: BTreeMap<ObjectKey, Vec<Owner>>,
-    dependents: BTreeMap<Arc<str>, BTreeSet<ObjectKey>>,
+    /// One flat set, because an object can have thousands of owners. `None` only marks the start of an owner's range.
+    dependents: BTreeSet<(Arc<str>, Option<Arc<ObjectKey>>)>,
 }
 
 impl Graph {
@@ -71,17 +72,12 @@ impl Graph {
     /// Replaces an object's owners and returns the previous ones. An empty list removes the object.
     pub(super) fn set(&mut self, key: &ObjectKey, owners: Vec<Owner>) -> Vec<Owner> {
         let before = self.owners.remove(key).unwrap_or_default();
+        let dependent = Arc::new(key.clone());
+        let link = |owner: &Owner| (Arc::clone(&owner.uid), Some(Arc::clone(&dependent)));
         for owner in &before {
-            if let Some(keys) = self.dependents.get_mut(&owner.uid) {
-                keys.remove(key);
-                if keys.is_empty() {
-                    self.dependents.remove(&owner.uid);
-                }
-            }
+            self.dependents.remove(&link(owner));
         }
-        for owner in &owners {
-            self.dependents.entry(Arc::clone(&owner.uid)).or_default().insert(key.clone());
-        }
+        self.dependents.extend(owners.iter().map(link));
         if !owners.is_empty() {
             self.owners.insert(key.clone(), owners);
         }
@@ -90,7 +86,8 @@ impl Graph {
 
     /// Returns the dependents of the owner with this UID, in key order.
     pub(super) fn dependents(&self, uid: &str) -> Vec<ObjectKey> {
-        self.dependents.get(uid).into_iter().flatten().cloned().collect()
+        let own = self.dependents.range((Arc::<str>::from(uid), None)..).take_while(|(owner, _)| **owner == *uid);
+        own.filter_map(|(_, key)| key.as_deref().cloned()).collect()
     }
 
     /// Returns the references to the owners in an API version, each with its dependent.

@@ -285,7 +285,9 @@ async fn reconcile(server: &ApiServer, index: &SharedIndex, item: &Item) -> Resu
             Work::ApiServices => api_services::update_conditions(&client).await,
             Work::TokenSecret(key) => token_secrets::ensure(&client, key).await,
             Work::Rollout(key) => rollouts::simulate(&client, key).await,
-            Work::Quotas(namespace) => Ok(resource_quota::reconcile(client.context(), namespace).await?),
+            Work::Quotas(namespace) => {
+                Ok(resource_quota::reconcile(client.context(), &client.memory.as_request(), namespace).await?)
+            }
             Work::Dependent(key) => garbage_collector::reconcile_dependent(&client, index, key, None).await,
             Work::AggregatedOwners => Box::pin(aggregated_owners::poll(&client, index)).await,
             Work::Owner(key) => garbage_collector::reconcile_owner(&client, index, key).await,

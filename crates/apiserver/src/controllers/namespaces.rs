@@ -16,6 +16,8 @@ use crate::proxy;
 
 /// Maximum deletions per resource and reconcile.
 const BATCH_SIZE: usize = 500;
+/// Maximum finalizers that the conditions name. Each object can have thousands.
+const MAX_FINALIZERS: usize = 100;
 
 /// The content that remains in a namespace.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -72,7 +74,7 @@ async fn delete_content(client: &Client, namespace: &Arc<str>) -> Result<Remaini
     for resource in resources {
         let (entries, more) = client.list(&resource, Some(namespace), BATCH_SIZE).await?;
         for entry in &entries {
-            let deleted = match client.read(entry).await.filter(Object::is_deleting) {
+            let deleted = match client.read(entry).await?.filter(Object::is_deleting) {
                 Some(object) => client.finish_deletion(&object).await,
                 None => client.delete(entry, Some(Propagation::Background)).await,
             };
@@ -91,10 +93,13 @@ async fn delete_content(client: &Client, namespace: &Arc<str>) -> Result<Remaini
             remaining.resources.insert(group_resource(&resource), undeleted.len() + more);
         }
         for entry in &undeleted {
-            let Some(object) = client.read(entry).await else { continue };
+            let Some(object) = client.read(entry).await? else { continue };
             let list = object.metadata().and_then(|metadata| metadata.get("finalizers")).and_then(Value::as_array);
             for finalizer in list.unwrap_or_default().iter().filter_map(Value::as_str) {
                 *remaining.finalizers.entry(finalizer.to_owned()).or_default() += 1;
+                if remaining.finalizers.len() > MAX_FINALIZERS {
+                    remaining.finalizers.pop_last();
+                }
             }
         }
         if pods_first && resource.as_str() == "pods" && !undeleted.is_empty() {

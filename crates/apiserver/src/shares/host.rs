@@ -146,7 +146,15 @@ impl HostWork {
     /// 429 with the limit.
     pub async fn keep_parsed(&self, json: &[u8]) -> Result<(), ApiError> {
         self.spend(json.len()).await;
-        self.cx.share.grow(json_cost(json))
+        self.keep(json_cost(json))
+    }
+
+    /// Declares that the reconcile is about to allocate `bytes`, and to keep them until it ends.
+    ///
+    /// # Errors
+    /// 429 with the limit.
+    pub fn keep(&self, bytes: u64) -> Result<(), ApiError> {
+        self.cx.share.grow(bytes)
     }
 
     /// Waits until the reconcile may send the host a request with a body of `bytes`.

@@ -282,6 +282,15 @@ impl Holder {
         self.try_take(resource, amount, priority).map_err(|exceeded| self.reject(resource, &exceeded))
     }
 
+    /// Like [`Holder::take`], but `amount` itself must fit the identity's share, and all reserves stay free.
+    pub(super) fn take_within_share(self: &Arc<Self>, resource: Resource, amount: u64) -> Result<Permit, ApiError> {
+        let (account, limit) = (&*self.identity, self.ledger.share(resource, Level::Identity));
+        if account.held(resource) + amount > limit {
+            return Err(self.reject(resource, &Exceeded { account, limit }));
+        }
+        self.take(resource, amount, Priority::Watch)
+    }
+
     /// Waits until the holder has room for a response, and takes `cost` bytes for parsed objects, if any.
     ///
     /// # Errors

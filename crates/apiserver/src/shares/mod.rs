@@ -6,6 +6,7 @@
 //!
 //! One rule keeps room for others: an owner grows only while it holds at most twice what remains free.
 
+mod controllers;
 mod estimate;
 mod holder;
 mod host;
@@ -18,6 +19,7 @@ mod request;
 mod storage;
 mod unshared;
 
+pub(crate) use controllers::ControllerShare;
 pub(crate) use estimate::{MIN_ELEMENT_COST, body_cost, json_cost, may_have_aliases};
 pub(crate) use holder::CachedHolder;
 pub use host::{HostMemory, HostShare, HostWork};

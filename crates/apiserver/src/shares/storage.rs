@@ -116,22 +116,43 @@ impl ApiServer {
         ))
     }
 
-    /// Checks that a new cluster's share has room for a copy of a base with these objects.
+    /// Checks that the shares of a new cluster and of its `owner` have room for a copy of a base with these objects.
+    /// `stored` are the store's tenants, and `pending` is the footprint that bases are about to add.
+    ///
+    /// A cluster's owner is known only once it is served. Returns `false` if the result depends on one that is not.
     ///
     /// # Errors
     /// A message that names the limit and the fix.
     #[doc(hidden)]
-    pub fn check_copy_storage(&self, entries: &[Arc<Entry>]) -> Result<(), String> {
+    pub fn fits_copy(
+        &self,
+        entries: &[Arc<Entry>],
+        owner: Option<&str>,
+        stored: &[Tenant],
+        pending: u64,
+    ) -> Result<bool, String> {
         let growth = entries.iter().map(|entry| entry.inherited_footprint()).sum();
-        let limit = self.scarce_storage(growth, 0).map_or(u64::MAX, |(_, free)| free / 2);
-        if growth <= limit {
-            return Ok(());
+        let Some((used, free)) = self.scarce_storage(growth, pending) else { return Ok(true) };
+        let exceeded = |limit: String| {
+            self.storage().rejections.fetch_add(1, Relaxed);
+            Err(format!(
+                "exceeded share: {limit} bytes, and the copy needs {growth}; delete clusters or snapshots, or ask an \
+                 operator to raise {MEMORY_SETTING}"
+            ))
+        };
+        if growth > free / 2 {
+            return exceeded(format!("a new cluster can store {}", free / 2));
         }
-        self.storage().rejections.fetch_add(1, Relaxed);
-        Err(format!(
-            "exceeded share: a new cluster can store {limit} bytes, and the copy needs {growth}; delete clusters, or ask \
-             an operator to raise {MEMORY_SETTING}"
-        ))
+        let Some(owner) = owner else { return Ok(true) };
+        let unserved = stored.iter().filter(|tenant| !tenant.is_hidden() && self.tenant(tenant).is_none());
+        let unknown: u64 = unserved.map(|tenant| self.part_footprint(tenant, "", &[])).sum();
+        // An earlier census lacks the clusters that were not served then.
+        *self.storage().census.lock().ignore_poison() = None;
+        let held = self.owner_usage(owner, used).total;
+        match owner_limit(held, free) {
+            limit if held + growth > limit => exceeded(format!("{owner} stores {held} of its limit of {limit}")),
+            _ => Ok(held + unknown + growth <= owner_limit(held + unknown, free)),
+        }
     }
 
     /// Returns the storage limit that covers an object of the platform, if any.

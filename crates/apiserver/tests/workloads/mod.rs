@@ -3,6 +3,7 @@
 mod daemon_sets;
 mod deployments;
 mod jobs;
+mod memory;
 mod protection;
 mod replica_sets;
 mod runner;

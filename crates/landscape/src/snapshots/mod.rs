@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use allotment_api::requests::Cluster;
 use allotment_apiserver::server::{ApiServer, TenantState};
 use allotment_controllers::providers::AdmissionCheck;
 use allotment_controllers::runtimes::logical::{SnapshotError, SnapshotInfo, SnapshotRequest, Snapshots};
@@ -26,6 +27,7 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::task::yield_now;
 
 use crate::admission::KeyedLocks;
+use crate::owners::sole_part;
 use crate::quotas::Quotas;
 use content::Filter;
 use marker::Marker;
@@ -49,6 +51,8 @@ pub(crate) struct StoredSnapshots {
     /// in progress.
     namespaces: KeyedLocks<String>,
     batches: Semaphore,
+    /// Held from the check of a copy until its write, so that the next check counts it.
+    copying: tokio::sync::Mutex<()>,
     /// The sum of all [`Reservation`]s.
     reserved: Mutex<u64>,
     sweep_requested: Notify,
@@ -63,6 +67,7 @@ impl StoredSnapshots {
             quotas,
             namespaces: KeyedLocks::new(),
             batches: Semaphore::new(MAX_BATCHES),
+            copying: tokio::sync::Mutex::default(),
             reserved: Mutex::default(),
             sweep_requested: Notify::new(),
             admission_check: OnceLock::new(),
@@ -209,6 +214,32 @@ impl StoredSnapshots {
         Ok(Reservation { total: &self.reserved, bytes })
     }
 
+    async fn copy(&self, owner: Option<&str>, id: &str, tenant: &str, version: &str) -> Result<(), SnapshotError> {
+        let tenant = Tenant::logical(tenant);
+        if !self.store().resources(&tenant).await.map_err(unavailable)?.is_empty() {
+            return Ok(());
+        }
+        let marker = self.read(id).await?.ok_or(SnapshotError::NotFound)?;
+        if marker.version != version {
+            return Err(SnapshotError::VersionMismatch { snapshot: marker.version, requested: version.to_owned() });
+        }
+        let _turn = self.copying.lock().await;
+        let entries = self.store().list_tenant(&marker.base()).await.map_err(unavailable)?.entries;
+        let stored = self.store().tenants().await.map_err(unavailable)?;
+        let pending = *self.reserved.lock().ignore_poison();
+        if !self.server.fits_copy(&entries, owner, &stored, pending).map_err(SnapshotError::LimitExceeded)? {
+            return Err(unavailable("little storage is left, so the copy waits until other clusters have started"));
+        }
+        match self
+            .store()
+            .commit(Write::Instantiate { tenant, template: Arc::new(Template::of_base(&marker.base())) })
+            .await
+        {
+            Err(StoreError::NoTenant { .. }) => Err(SnapshotError::NotFound),
+            result => result.map(drop).map_err(unavailable),
+        }
+    }
+
     /// Stores one object, and returns it with its counterpart in the base.
     async fn put(
         &self,
@@ -271,24 +302,18 @@ impl Snapshots for StoredSnapshots {
     }
 
     async fn create_copy(&self, id: &str, tenant: &str, version: &str) -> Result<(), SnapshotError> {
-        let tenant = Tenant::logical(tenant);
-        if !self.store().resources(&tenant).await.map_err(unavailable)?.is_empty() {
-            return Ok(());
-        }
-        let marker = self.read(id).await?.ok_or(SnapshotError::NotFound)?;
-        if marker.version != version {
-            return Err(SnapshotError::VersionMismatch { snapshot: marker.version, requested: version.to_owned() });
-        }
-        let entries = self.store().list_tenant(&marker.base()).await.map_err(unavailable)?.entries;
-        self.server.check_copy_storage(&entries).map_err(SnapshotError::LimitExceeded)?;
-        match self
-            .store()
-            .commit(Write::Instantiate { tenant, template: Arc::new(Template::of_base(&marker.base())) })
-            .await
-        {
-            Err(StoreError::NoTenant { .. }) => Err(SnapshotError::NotFound),
-            result => result.map(drop).map_err(unavailable),
-        }
+        self.copy(None, id, tenant, version).await
+    }
+
+    async fn create_copy_for(
+        &self,
+        cluster: &Cluster,
+        id: &str,
+        tenant: &str,
+        version: &str,
+    ) -> Result<(), SnapshotError> {
+        let owner = sole_part(cluster).map(|part| part.owner);
+        self.copy(owner.as_deref(), id, tenant, version).await
     }
 }
 

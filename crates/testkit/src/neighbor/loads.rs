@@ -18,8 +18,8 @@ use tokio_rustls::TlsConnector;
 
 use super::Size;
 use super::caller::Caller;
-use super::manifests;
 use super::users::{User, cluster_request};
+use super::{background, manifests};
 use crate::client::Request;
 use crate::rng::Rng;
 
@@ -63,6 +63,10 @@ pub enum Load {
     PlatformStorage,
     /// Objects in all of its clusters.
     ClusterStorage,
+    /// Jobs that are large when parsed, and their CronJob, in a virtual cluster. The platform must have a host.
+    Jobs,
+    /// Copies of a large snapshot that all start at once.
+    Copies,
 }
 
 /// A load in full effect. Dropping it closes its connections, but keeps the objects.
@@ -73,7 +77,8 @@ pub(super) struct Running {
 }
 
 impl Load {
-    /// All loads. Those that fill the user's storage come last, because the others need some.
+    /// The loads that can run together. Those that fill the user's storage come last, because the others need some.
+    /// [`Load::Jobs`] and [`Load::Copies`] each need most of it.
     pub const ALL: [Load; 13] = [
         Load::IdleConnections,
         Load::Connections,
@@ -147,6 +152,8 @@ impl Load {
                 let request = cluster_request(json!({"generateName": "more-"}), json!({"purposes": ["mcp"]}));
                 running.create(&user.platform, &user.cluster_requests(), &request, 1100).await;
             }
+            Load::Jobs => background::create_jobs(user, size).await?,
+            Load::Copies => background::create_copies(user).await?,
             Load::PlatformStorage => running.fill_groups(&user.platform, &mut rng).await?,
             Load::ClusterStorage => {
                 let map = manifests::random_config_map(&mut rng);

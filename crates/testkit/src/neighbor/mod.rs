@@ -4,6 +4,7 @@
 //! administrator use the platform. Each [`Load`] stays in effect until they have finished their requests, so a request
 //! that waits for the load to end fails.
 
+mod background;
 mod caller;
 mod loads;
 mod manifests;

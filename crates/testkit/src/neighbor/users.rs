@@ -67,9 +67,12 @@ impl User {
 pub(super) async fn request_cluster(platform: &Caller, name: &str, spec: Value) -> Result<()> {
     let path = cluster_requests(platform);
     platform.expect("POST", &path, Some(&cluster_request(json!({"name": name}), spec))).await?;
-    let is_ready = |condition: &Value| condition["type"] == "Ready" && condition["status"] == "True";
-    let has_ready = |_, request: &Value| request["status"]["conditions"].as_array().into_iter().flatten().any(is_ready);
-    platform.wait_for(&format!("{path}/{name}"), has_ready).await.map(drop)
+    platform.wait_for(&format!("{path}/{name}"), |_, request| is_ready(request)).await.map(drop)
+}
+
+pub(super) fn is_ready(request: &Value) -> bool {
+    let mut conditions = request["status"]["conditions"].as_array().into_iter().flatten();
+    conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
 }
 
 pub(super) fn cluster_request(metadata: Value, spec: Value) -> Value {
@@ -95,7 +98,7 @@ async fn create_identity(admin: &Caller, name: &str) -> Result<Caller> {
     Ok(user)
 }
 
-async fn grant(platform: &Caller, request: &str, permission: Value) -> Result<Access> {
+pub(super) async fn grant(platform: &Caller, request: &str, permission: Value) -> Result<Access> {
     let access = json!({
         "apiVersion": format!("{GROUP}/v1"), "kind": "AccessRequest", "metadata": {"generateName": "access-"},
         "spec": {"requestRef": {"name": request}, "permissions": [permission]},

@@ -20,7 +20,7 @@ pub(crate) const CRON_JOBS: Controller =
 
 fn decide(observed: &Observed<'_>) -> Plan {
     let cron_job = observed.object;
-    let jobs: Vec<&Object> = observed.all(Kind::Job).iter().filter(|job| is_controlled_by(job, cron_job)).collect();
+    let jobs = observed.select(Kind::Job, |job| is_controlled_by(job, cron_job));
     let (mut plan, mut status) = (Plan::default(), cron_job.field("status").clone());
     let mut active = active_jobs(observed, &jobs, &mut plan.events);
     let successes = jobs.iter().filter(|job| job.is("Complete")).filter_map(|job| job.time("status.completionTime"));

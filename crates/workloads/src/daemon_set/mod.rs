@@ -60,7 +60,8 @@ fn decide(observed: &Observed<'_>) -> Plan {
         Ok(history) => history,
         Err(plan) => return *plan,
     };
-    let (selector, all) = (ownership::selector(set), observed.all(Kind::Pod));
+    let selector = ownership::selector(set);
+    let all = ownership::candidates(observed, Kind::Pod, &selector);
     let claim = ownership::claim((Kind::DaemonSet, set), Kind::Pod, all, |pod| selector.matches(pod.labels()));
     let hash = history.latest.label(REVISION_LABEL).unwrap_or(history.latest.name());
     let mut template = placement::with_tolerations(set.field("spec.template"));
@@ -68,7 +69,7 @@ fn decide(observed: &Observed<'_>) -> Plan {
     if let Some(generation) = set.annotation(TEMPLATE_GENERATION) {
         template.set_entry("metadata.labels", GENERATION_LABEL, generation);
     }
-    let (now, nodes) = (observed.now, slots(&template, observed.all(Kind::Node), &claim.owned));
+    let (now, nodes) = (observed.now, slots(&template, &observed.select(Kind::Node, |_| true), &claim.owned));
     let daemons = Daemons { set, hash, now, availability: Availability::new(set, now), nodes };
 
     let mut changes = Changes::default();
@@ -94,9 +95,9 @@ fn decide(observed: &Observed<'_>) -> Plan {
     Plan { writes, status: Some(daemons.status()), events: changes.events, requeue_at }
 }
 
-fn slots<'a>(template: &Value, nodes: &'a [Object], owned: &[&'a Object]) -> BTreeMap<&'a str, Slot<'a>> {
+fn slots<'a>(template: &Value, nodes: &[&'a Object], owned: &[&'a Object]) -> BTreeMap<&'a str, Slot<'a>> {
     let slot = |node| Slot { fit: Some(placement::fit(template, node)), pods: Vec::new() };
-    let mut slots: BTreeMap<&str, Slot<'_>> = nodes.iter().map(|node| (node.name(), slot(node))).collect();
+    let mut slots: BTreeMap<&str, Slot<'_>> = nodes.iter().map(|&node| (node.name(), slot(node))).collect();
     for &pod in owned.iter().filter(|pod| !(pod.is_terminating() && pods::is_finished(pod))) {
         if let Some(node) = placement::node_of(pod) {
             slots.entry(node).or_default().pods.push(pod);

@@ -60,7 +60,8 @@ fn decide(observed: &Observed<'_>) -> Plan {
     if let Some(failure) = observed.failure {
         return report_failure(deployment, failure, observed.now);
     }
-    let (selector, all) = (ownership::selector(deployment), observed.all(Kind::ReplicaSet));
+    let selector = ownership::selector(deployment);
+    let all = ownership::candidates(observed, Kind::ReplicaSet, &selector);
     let matches = |set: &Object| selector.matches(set.labels());
     let claim = ownership::claim((Kind::Deployment, deployment), Kind::ReplicaSet, all, matches);
     if !claim.writes.is_empty() {
@@ -85,7 +86,7 @@ fn decide(observed: &Observed<'_>) -> Plan {
         return rollout.into_plan(false);
     }
     if rollout.limits.is_rolling || rollout.stop_old_sets() {
-        if !rollout.limits.is_rolling && rollout.has_unreported_pods(observed.all(Kind::Pod)) {
+        if !rollout.limits.is_rolling && rollout.has_unreported_pods(observed) {
             let requeue_at = observed.now.checked_add(TERMINATION_POLL_INTERVAL).ok();
             return Plan { requeue_at, ..rollout.into_plan(true) };
         }

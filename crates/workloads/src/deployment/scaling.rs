@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use super::{ANNOTATIONS, DESIRED_REPLICAS, Limits, MAX_REPLICAS, Rollout};
-use crate::{Fields, Object, is_finished, ownership};
+use crate::{Fields, Kind, Observed, is_finished, ownership};
 
 impl Rollout<'_> {
     /// Returns whether `spec.replicas` has changed since the ReplicaSets were last sized.
@@ -71,11 +71,11 @@ impl Rollout<'_> {
     }
 
     /// Returns whether an old ReplicaSet has terminating Pods but no count of them, as before Kubernetes 1.33.
-    pub(super) fn has_unreported_pods(&self, pods: &[Object]) -> bool {
-        let terminating = || pods.iter().filter(|pod| pod.is_terminating() && !is_finished(pod));
+    pub(super) fn has_unreported_pods(&self, observed: &Observed<'_>) -> bool {
         let old = self.old().into_iter().filter_map(|old| self.sets[old].stored);
         old.filter(|set| !set.has("status.terminatingReplicas"))
-            .any(|set| terminating().any(|pod| ownership::is_controlled_by(pod, set)))
+            .flat_map(|set| observed.select(Kind::Pod, |pod| ownership::is_controlled_by(pod, set)))
+            .any(|pod| pod.is_terminating() && !is_finished(pod))
     }
 
     /// Takes one step: it resizes the new ReplicaSet if there is room, and otherwise shrinks the old ones.

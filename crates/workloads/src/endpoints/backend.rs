@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 
-use crate::{Fields, Kind, Object, Observed, pods};
+use crate::{Fields, Kind, Object, Observed, heap_size, pods};
 
 const HEADLESS_LABEL: &str = "service.kubernetes.io/headless";
 
@@ -24,12 +24,13 @@ impl<'a> Backend<'a> {
             return None;
         }
         let selector = selector(service)?;
-        let is_backend = move |pod: &&Object| {
+        let mut pods = observed.select(Kind::Pod, |pod| {
             pod.labels().is_some_and(|labels| selector.iter().all(|(key, value)| labels.get(key) == Some(value)))
-                && !pods::is_finished(pod)
-                && !pod.list("status.podIPs").is_empty()
-        };
-        Some(observed.all(Kind::Pod).iter().filter(is_backend).map(move |pod| Backend { pod, service }))
+        });
+        pods.retain(|pod| !pods::is_finished(pod) && !pod.list("status.podIPs").is_empty());
+        // Each Pod can resolve the ports differently.
+        let fits = observed.related.reserve(pods.len() * heap_size(service.field("spec.ports")));
+        fits.then(|| pods.into_iter().map(move |pod| Backend { pod, service }))
     }
 
     /// Returns the Pod's address in an IP family, in canonical form.

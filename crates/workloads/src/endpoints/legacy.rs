@@ -41,7 +41,8 @@ fn decide(observed: &Observed<'_>) -> Plan {
     }
     let families = families(service);
     let family = families.first().copied().unwrap_or_default();
-    let mut subsets = repack(&backends.filter_map(|backend| subset(service, backend, family)).collect::<Vec<_>>());
+    let mut subsets =
+        repack(observed, &backends.filter_map(|backend| subset(service, backend, family)).collect::<Vec<_>>());
     let is_truncated = truncate(&mut subsets);
     let subsets: Vec<Value> = subsets.into_iter().map(Subset::into_value).collect();
     let mut labels = inherited_labels(service);

@@ -39,7 +39,7 @@ fn decide(observed: &Observed<'_>) -> Plan {
     }
 
     let (mut groups, mut skipped) = (Groups::default(), 0);
-    for mut subset in repack(&endpoints.list("subsets").iter().map(Subset::from_value).collect::<Vec<_>>()) {
+    for mut subset in repack(observed, &endpoints.list("subsets").iter().map(Subset::from_value).collect::<Vec<_>>()) {
         skipped += subset.len().saturating_sub(MAX_ADDRESSES_PER_SUBSET);
         subset.truncate(MAX_ADDRESSES_PER_SUBSET);
         for (addresses, ready) in [(subset.ready, true), (subset.not_ready, false)] {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 
-use crate::{Action, Fields, Kind, Object, Observed, Write, ownership};
+use crate::{Action, Fields, Kind, Object, Observed, Write, heap_size, ownership};
 
 const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
 const MANAGED_BY_LABEL: &str = "endpointslice.kubernetes.io/managed-by";
@@ -57,12 +57,11 @@ impl<'a> Groups<'a> {
 
 /// Returns the slices that a controller manages for the reconciled object's name.
 pub(super) fn managed<'a>(observed: &Observed<'a>, manager: &str) -> Vec<&'a Object> {
-    let is_managed = |slice: &&Object| {
+    let is_managed = |slice: &Object| {
         slice.label(SERVICE_NAME_LABEL) == Some(observed.object.name())
             && slice.label(MANAGED_BY_LABEL) == Some(manager)
-            && !slice.is_terminating()
     };
-    observed.all(Kind::EndpointSlice).iter().filter(is_managed).collect()
+    observed.select(Kind::EndpointSlice, is_managed).into_iter().filter(|slice| !slice.is_terminating()).collect()
 }
 
 pub(super) fn is_owned(slice: &Object, owner: &Object) -> bool {
@@ -105,7 +104,11 @@ impl<'a> Slices<'a> {
                 draft.stored = reusable.map(|index| unused.remove(index));
             }
             if self.is_changed(&draft) && (draft.stored.is_some() || !owner.is_terminating()) {
-                writes.push(self.write(owner, draft));
+                let write = self.write(owner, draft);
+                if !observed.related.reserve(heap_size(write.action.object())) {
+                    break;
+                }
+                writes.push(write);
             }
         }
         writes.sort_by_key(|write| matches!(write.action, Action::Update(_)));

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use allotment_machinery::json::Value;
 
-use crate::Fields;
+use crate::{Fields, Observed, heap_size};
+
+/// The memory that regrouping needs for each pair of a port and an address.
+const PAIR_BYTES: usize = 128;
 
 /// Addresses that all serve the same ports.
 #[derive(Default)]
@@ -42,7 +45,10 @@ impl Subset {
 }
 
 /// Regroups subsets so that each port appears once, together with the other ports that have the same addresses.
-pub(super) fn repack(subsets: &[Subset]) -> Vec<Subset> {
+pub(super) fn repack(observed: &Observed<'_>, subsets: &[Subset]) -> Vec<Subset> {
+    if !observed.related.reserve(subsets.iter().map(|subset| subset.ports.len() * subset.len() * PAIR_BYTES).sum()) {
+        return Vec::new();
+    }
     // A subset without ports counts as having the port `null`.
     let no_ports = [Value::Null];
     let mut by_port = BTreeMap::new();
@@ -57,9 +63,14 @@ pub(super) fn repack(subsets: &[Subset]) -> Vec<Subset> {
             }
         }
     }
-    let mut by_addresses = BTreeMap::new();
+    let mut by_addresses: BTreeMap<Vec<_>, Subset> = BTreeMap::new();
     for (port, addresses) in by_port.into_values() {
         let key: Vec<_> = addresses.iter().map(|(key, (_, is_ready))| (*key, *is_ready)).collect();
+        if !by_addresses.contains_key(&key)
+            && !observed.related.reserve(addresses.values().map(|it| heap_size(it.0)).sum())
+        {
+            break;
+        }
         let subset = by_addresses.entry(key).or_insert_with(|| {
             let with = |state| addresses.values().filter(|it| it.1 == state).map(|it| it.0.clone()).collect();
             Subset { ports: Vec::new(), ready: with(true), not_ready: with(false) }

@@ -36,7 +36,7 @@ fn decide(observed: &Observed<'_>) -> Plan {
         return plan;
     }
     if finished_condition(job).is_some() {
-        let pods = observed.all(Kind::Pod).iter().filter(|pod| is_controlled_by(pod, job));
+        let pods = observed.select(Kind::Pod, |pod| is_controlled_by(pod, job)).into_iter();
         plan.writes.extend(pods.filter(|pod| pod.has_finalizer(FINALIZER)).take(MAX_BURST).map(untrack));
         return plan;
     }
@@ -91,8 +91,8 @@ pub(super) fn untrack(pod: &Object) -> Write {
 /// Claims the Job's Pods. An adopted Pod gains the finalizer, and a released one loses it.
 fn claim_pods<'a>(observed: &Observed<'a>) -> Claim<'a> {
     let (job, selector) = (observed.object, ownership::selector(observed.object));
-    let mut claim =
-        ownership::claim((Kind::Job, job), Kind::Pod, observed.all(Kind::Pod), |pod| selector.matches(pod.labels()));
+    let all = ownership::candidates(observed, Kind::Pod, &selector);
+    let mut claim = ownership::claim((Kind::Job, job), Kind::Pod, all, |pod| selector.matches(pod.labels()));
     for write in &mut claim.writes {
         if let Action::Update(pod) = &mut write.action {
             let edit = if selector.matches(pod.map("metadata.labels")) { finalizers::add } else { finalizers::remove };

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 
-use crate::{Action, Event, Fields, Kind, Object, Observed, Write, ownership};
+use crate::{Action, Event, Fields, Kind, Object, Observed, Write, heap_size, ownership};
 
 const KIND: Kind = Kind::PersistentVolumeClaim;
 const REFERENCES: &str = "metadata.ownerReferences";
@@ -40,7 +40,7 @@ impl<'a> Claims<'a> {
 
     pub(super) fn create_missing(self) -> impl Iterator<Item = Write> + 'a {
         let set = self.observed.object;
-        self.templates().filter(move |(name, _)| self.observed.get(KIND, name).is_none()).map(
+        self.templates().filter(move |(name, _)| self.observed.get(KIND, name).is_none()).map_while(
             move |(name, template)| {
                 let message =
                     format!("Create Claim {name} Pod {} in StatefulSet {} success", self.pod_name(), set.name());
@@ -52,7 +52,10 @@ impl<'a> Claims<'a> {
                     claim.set_entry("metadata.labels", key, value.clone());
                 }
                 claim.set(REFERENCES, self.owner().map_or(Value::Null, |owner| json!([owner])));
-                Write::new(KIND, Action::Create(claim)).with_event(Event::normal("SuccessfulCreate", message))
+                let fits = self.observed.related.reserve(heap_size(&claim));
+                fits.then(|| {
+                    Write::new(KIND, Action::Create(claim)).with_event(Event::normal("SuccessfulCreate", message))
+                })
             },
         )
     }
@@ -73,7 +76,8 @@ impl<'a> Claims<'a> {
             if is_current || !own.iter().all(|reference| is_live(reference.text("uid"))) {
                 return None;
             }
-            let mut value = claim.to_value();
+            // Several templates can name the same claim.
+            let mut value = self.observed.related.reserve(heap_size(claim)).then(|| claim.to_value())?;
             value.set(REFERENCES, others.into_iter().cloned().chain(owner).collect::<Vec<_>>());
             Some(Write::new(KIND, Action::Update(value)))
         })

@@ -50,7 +50,8 @@ fn decide(observed: &Observed<'_>) -> Plan {
     let set = observed.object;
     let selector = ownership::selector(set);
     let is_member = |pod: &Object| selector.matches(pod.labels()) && ordinal(set, pod).is_some();
-    let claim = ownership::claim((Kind::StatefulSet, set), Kind::Pod, observed.all(Kind::Pod), is_member);
+    let all = ownership::candidates(observed, Kind::Pod, &selector);
+    let claim = ownership::claim((Kind::StatefulSet, set), Kind::Pod, all, is_member);
     let events = observed.failure.map(|failure| failure_event(set, failure)).into_iter().collect();
     if !claim.writes.is_empty() {
         return Plan { writes: claim.writes, events, ..Plan::default() };
@@ -97,7 +98,8 @@ fn ordinal(set: &Object, pod: &Object) -> Option<i64> {
 impl<'a> Members<'a> {
     /// Creates and repairs the Pods of all ordinals. Returns whether the later steps may run.
     fn ensure_replicas(&mut self) -> bool {
-        let max_writes = pods::max_creations(self.observed.object.field("spec"));
+        let max_writes = pods::max_creations(self.observed.object.field("spec"))
+            .min(pods::max_creations(history::template_of(self.current)));
         for ordinal in self.ordinals.clone() {
             if self.plan.writes.len() + self.claim_writes.len() >= max_writes {
                 return false;

@@ -93,6 +93,11 @@ impl Totals {
 }
 
 impl Consumption {
+    /// Returns the number of resources that the object uses.
+    pub(crate) fn resources(&self) -> usize {
+        self.usage.len()
+    }
+
     /// Evaluates an object of `resource`.
     pub(crate) fn of(resource: &str, object: &Map) -> Self {
         let mut consumption =

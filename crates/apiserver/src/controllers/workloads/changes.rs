@@ -3,12 +3,14 @@
 use allotment_machinery::json::{self, Value};
 use allotment_machinery::selector::LabelSelector;
 use allotment_store::Entry;
+use allotment_workloads::heap_size;
 
 use crate::controllers::index::head;
 
 /// The limits of one collection. Beyond them, comparing costs more than it saves.
 const MAX_LABEL_SETS: usize = 128;
 const MAX_LABELS_BYTES: usize = 4 << 10;
+const MAX_PARSED_BYTES: usize = 64 << 10;
 
 /// The changes since the objects of a controller were last listed in a namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -34,7 +36,7 @@ impl Changes {
                     known.push(labels.clone());
                 }
             }
-            if known.len() <= MAX_LABEL_SETS {
+            if known.len() <= MAX_LABEL_SETS && known.iter().map(heap_size).sum::<usize>() <= MAX_PARSED_BYTES {
                 return;
             }
         }

@@ -32,6 +32,8 @@ use state::{Shared, Target};
 
 /// Every tenant can get a worker, so their number limits the total. The CPU meter limits those that compute.
 const WORKERS: Workers = Workers { per_tenant: 8, shared: 64, max: usize::MAX };
+/// Maximum queued items of a tenant that remember the labels of changed Pods. The others reconcile all their objects.
+const MAX_CHANGES: usize = 64;
 
 /// The queue and the workers of the workload controllers.
 pub(super) struct Runner {
@@ -72,7 +74,7 @@ impl Runner {
                 let work = Target { controller: index, namespace, name: name.map(Arc::from) };
                 let item = Item { tenant: tenant.clone(), work };
                 if name.is_none() {
-                    self.changes.entry(item.clone()).or_insert(Changes::Pods(Vec::new())).merge(&changes);
+                    self.record_changes(&item, &changes);
                 }
                 self.queue.add(item);
             };
@@ -166,6 +168,16 @@ impl Runner {
     fn kind(&self, tenant: &Tenant, entry: &Entry) -> Option<Kind> {
         self.server.pod_host(tenant).filter(|_| self.server.options().is_enabled(Component::ControllerManager))?;
         Kind::of_resource(entry.resource.as_str())
+    }
+
+    fn record_changes(&mut self, item: &Item<Target>, changes: &Changes) {
+        if let Some(known) = self.changes.get_mut(item) {
+            return known.merge(changes);
+        }
+        let first =
+            Item { tenant: item.tenant.clone(), work: Target { controller: 0, namespace: "".into(), name: None } };
+        let is_full = self.changes.range(first..).nth(MAX_CHANGES - 1).is_some_and(|(it, _)| it.tenant == item.tenant);
+        self.changes.insert(item.clone(), if is_full { Changes::Unknown } else { changes.clone() });
     }
 
     fn add_object(&mut self, tenant: &Tenant, kind: Kind, entry: &Entry) {

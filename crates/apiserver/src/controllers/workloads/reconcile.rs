@@ -4,21 +4,24 @@ use std::mem::discriminant;
 use std::sync::Arc;
 use std::time::Duration;
 
-use allotment_machinery::backoff;
 use allotment_machinery::json::Value;
+use allotment_machinery::{backoff, json};
 use allotment_store::with_one_read_barrier;
-use allotment_workloads::{Action, Event, Failure, Fields as _, Object, Observed, Plan, Write, pod_selector};
+use allotment_workloads::{
+    Action, Event, Failure, Fields as _, Kind, Object, Observed, Plan, Write, heap_size, pod_selector,
+};
 use futures::future::join_all;
 use jiff::Timestamp;
 use tokio::time::Instant;
 
 use super::changes::Changes;
-use super::inputs::{self, Inputs, STEPS_PER_OBJECT};
-use super::recorder::hash;
+use super::inputs::{self, COPIES, STEPS_PER_OBJECT, StoredInputs};
+use super::recorder::{EXCEEDED_SHARE, hash};
 use super::state::{Rejection, Shared, Target};
 use super::writer::{WriteError, Writer};
 use crate::controllers::client::{Client, ReconcileError};
 use crate::controllers::graph::ObjectKey;
+use crate::controllers::index::uid;
 use crate::controllers::queue::Item;
 use crate::server::ApiServer;
 
@@ -58,7 +61,10 @@ pub(super) async fn run(
         let Some(name) = &target.name else {
             return match changes {
                 Changes::Unknown => list(&client, target).await,
-                Changes::Pods(_) => list_selecting(&client, shared, target, changes).await,
+                Changes::Pods(_) => match list_selecting(&client, shared, target, changes).await {
+                    Err(ReconcileError::ExceededShare) => list(&client, target).await,
+                    result => result,
+                },
             };
         };
         let (activity, controller) = (shared.activity(&item.tenant), target.controller());
@@ -94,7 +100,9 @@ async fn list_selecting(
     let (kind, activity, mut targets) =
         (target.controller().kind, shared.activity(&client.tenant().tenant), Vec::new());
     let deciding = activity.deciding.lock().await;
-    let objects = shared.cache.list(client, kind, target.namespace.clone()).await?;
+    let mut inputs = StoredInputs::new(client, &shared.cache);
+    inputs.list(kind, target.namespace.clone()).await?;
+    let objects: Vec<Object> = inputs.evaluate(|inputs| inputs.summaries(kind).cloned().collect()).await?;
     let count = objects.len();
     for object in objects {
         client.context().meter.spend(STEPS_PER_SELECTOR).await;
@@ -102,6 +110,7 @@ async fn list_selecting(
             targets.push(Target { name: Some(object.name().into()), ..target.clone() });
         }
     }
+    client.memory.resize(0);
     drop(deciding);
     pause(count).await;
     Ok(Outcome::Listed(targets))
@@ -126,13 +135,40 @@ struct Reconcile<'a> {
 
 impl Reconcile<'_> {
     async fn run(mut self) -> Result<Outcome, ReconcileError> {
+        let result = self.attempt().await;
+        self.writer.client.memory.resize(0);
+        if matches!(result, Err(ReconcileError::ExceededShare)) {
+            self.writer.activity.set_rejection(self.target, None);
+            self.report_exceeded_share().await?;
+        }
+        pause(self.objects_read).await;
+        result
+    }
+
+    async fn report_exceeded_share(&self) -> Result<(), ReconcileError> {
+        let (client, kind) = (self.writer.client, self.target.controller().kind);
+        let Some(entry) = client.entry(&self.key).await? else { return Ok(()) };
+        let uid = uid(&entry, &entry.body()).to_owned();
+        let object =
+            Object::new(json!({"metadata": {"name": (&*entry.name), "namespace": (&*entry.namespace), "uid": uid}}));
+        let message = format!(
+            "The controllers of this cluster can use up to {}Mi of memory, and too little is left for this {}; delete \
+             large workloads or their dependents, or ask an operator to raise the server's memory limit",
+            client.memory.limit() >> 20,
+            kind.name()
+        );
+        self.shared.recorder.record(self.writer, (kind, &object), vec![Event::warning(EXCEEDED_SHARE, message)]).await;
+        Ok(())
+    }
+
+    async fn attempt(&mut self) -> Result<Outcome, ReconcileError> {
         let Some((object, plan)) = self.decide(None).await? else {
             self.writer.activity.set_rejection(self.target, None);
             return Ok(Outcome::Done);
         };
         let result = self.apply(object.clone(), plan).await;
-        self.shared.recorder.record(self.writer, (self.target.controller().kind, &object), self.events).await;
-        pause(self.objects_read).await;
+        let events = std::mem::take(&mut self.events);
+        self.shared.recorder.record(self.writer, (self.target.controller().kind, &object), events).await;
         Ok(result?.map_or(Outcome::Done, Outcome::RequeueAt))
     }
 
@@ -140,15 +176,19 @@ impl Reconcile<'_> {
     async fn decide(&mut self, failure: Option<&Failure>) -> Result<Option<(Object, Plan)>, ReconcileError> {
         let (Writer { client, activity, .. }, controller) = (self.writer, self.target.controller());
         let _deciding = activity.deciding.lock().await;
-        let inputs = with_one_read_barrier(self.shared.cache.read(client, controller, &self.key)).await?;
-        let Some(Inputs { object, related }) = inputs else { return Ok(None) };
-        self.objects_read = related.values().map(Vec::len).sum();
+        let mut inputs = StoredInputs::new(client, &self.shared.cache);
+        let Some(object) = with_one_read_barrier(inputs.read(controller, &self.key)).await? else { return Ok(None) };
+        self.objects_read = inputs.count();
         let now = client.context().server.clock().now();
-        let mut plan = (controller.decide)(&Observed { object: &object, related: &related, now, failure });
+        let mut plan = inputs
+            .evaluate(|related| (controller.decide)(&Observed { object: &object, related, now, failure }))
+            .await?;
         if let Some(status) = &mut plan.status {
             client.tenant().registry().prune_status(controller.kind.api_version(), controller.kind.name(), status);
         }
-        Ok(Some((object, plan)))
+        let planned = plan.writes.iter().map(|write| write.action.object()).chain(&plan.status).map(heap_size);
+        let fits = client.memory.resize(COPIES * heap_size(&object) + planned.sum::<usize>());
+        if fits { Ok(Some((object, plan))) } else { Err(ReconcileError::ExceededShare) }
     }
 
     /// Applies a plan, and returns the time of the next reconcile.
@@ -168,7 +208,9 @@ impl Reconcile<'_> {
             Some(failure) => {
                 let retries = previous.as_ref().map_or(0, |previous| previous.retries.saturating_add(1));
                 let retry_at = Instant::now() + backoff::exponential(INITIAL_BACKOFF, MAX_BACKOFF, retries);
-                Some(Arc::new(Rejection { failure, spec, retries, retry_at }))
+                let bytes = size_of::<Rejection>() + failure.message.len() + heap_size(failure.write.action.object());
+                let memory = self.writer.client.memory.take(bytes as u64).ok_or(ReconcileError::ExceededShare)?;
+                Some(Arc::new(Rejection { failure, spec, retries, retry_at, _memory: memory }))
             }
             None => held.map(|(_, rejection)| Arc::clone(rejection)),
         };
@@ -197,7 +239,7 @@ impl Reconcile<'_> {
                 let batch;
                 (batch, rest) = rest.split_at(size.min(rest.len()));
                 size = MAX_BATCH.min(2 * size);
-                let results = join_all(batch.iter().map(|write| writer.write(write.kind, &write.action))).await;
+                let results = join_all(batch.iter().map(|write| send(writer, write, (kind, object.uid())))).await;
                 let (mut failure, mut must_retry) = (None, false);
                 for (write, result) in batch.iter().zip(results) {
                     match result {
@@ -210,7 +252,7 @@ impl Reconcile<'_> {
                         Ok(None) => {}
                         Err(WriteError::Retry) => must_retry = true,
                         Err(WriteError::Rejected(message)) => {
-                            failure = failure.or_else(|| Some(Failure { write: write.clone(), message }));
+                            failure = failure.or_else(|| Some(Failure { write: with_name_only(write), message }));
                         }
                     }
                 }
@@ -240,6 +282,27 @@ impl Reconcile<'_> {
         let delay = time.duration_since(self.writer.client.context().server.clock().now());
         Instant::now() + Duration::try_from(delay).unwrap_or_default().clamp(MIN_DELAY, MAX_DELAY)
     }
+}
+
+/// Sends a write. Only the reconciled object is returned whole, because webhooks can make a batch's results large.
+async fn send(writer: Writer<'_>, write: &Write, reconciled: (Kind, &str)) -> Result<Option<Value>, WriteError> {
+    let written = writer.write(write.kind, &write.action).await?;
+    Ok(written.map(|it| if (write.kind, it.text("metadata.uid")) == reconciled { it } else { name_only(&it) }))
+}
+
+fn name_only(object: &Value) -> Value {
+    json!({"metadata": {"name": (object.text("metadata.name"))}})
+}
+
+/// Returns the part of a rejected write that stays in memory until the next attempt.
+fn with_name_only(write: &Write) -> Write {
+    let action = match &write.action {
+        Action::Create(object) => Action::Create(name_only(object)),
+        Action::Update(object) => Action::Update(name_only(object)),
+        Action::UpdateStatus(object) => Action::UpdateStatus(name_only(object)),
+        Action::Delete(object) => Action::Delete(Object::new(name_only(object))),
+    };
+    Write::new(write.kind, action)
 }
 
 fn is_similar(left: &Write, right: &Write) -> bool {

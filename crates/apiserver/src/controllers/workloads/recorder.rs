@@ -19,6 +19,8 @@ use crate::controllers::graph::ObjectKey;
 use crate::lru::LruCache;
 use crate::shares::TokenBucket;
 
+/// The reason for a reconcile that waits for memory. It has its own rate limit, so that other warnings cannot hide it.
+pub(super) const EXCEEDED_SHARE: &str = "ExceededShare";
 /// The Events of one type that an object may get at once, and the interval at which it regains one.
 const BURST: u32 = 25;
 const REFILL_INTERVAL: Duration = Duration::from_secs(300);
@@ -28,6 +30,8 @@ const MAX_MESSAGES: usize = 9;
 const AGGREGATION_TIMEOUT: Duration = Duration::from_secs(600);
 /// The number of histories that all tenants share. A lost one only permits more Events.
 const MAX_HISTORIES: usize = 4096;
+/// Maximum size of a stored Event whose count is continued. Only a user can make one larger.
+const MAX_EVENT_BYTES: usize = 32 << 10;
 
 /// The recent Events of each object and type, by hash.
 #[derive(Debug)]
@@ -57,7 +61,8 @@ impl Recorder {
         let mut counted: BTreeMap<u64, (Event, i64)> = BTreeMap::new();
         for mut event in events {
             let key = hash((writer.client.tenant().tenant.as_str(), object.uid(), event.is_warning));
-            let Some(is_combined) = self.admit(key, &event) else { continue };
+            let history = hash((key, event.reason == EXCEEDED_SHARE));
+            let Some(is_combined) = self.admit(history, &event) else { continue };
             let id = hash((key, event.reason, Some(&event.message).filter(|_| !is_combined)));
             if is_combined {
                 event.message.insert_str(0, "(combined from similar events): ");
@@ -100,6 +105,7 @@ async fn store(writer: Writer<'_>, (kind, object): (Kind, &Object), id: u64, eve
     let now = writer.client.now();
     let component = writer.account.replace("daemon-set", "daemonset");
     let mut value = match &stored {
+        Some(entry) if entry.body_len() > MAX_EVENT_BYTES => return,
         Some(entry) => inputs::parse(entry).to_value(),
         None => json!({
             "metadata": {"name": name},

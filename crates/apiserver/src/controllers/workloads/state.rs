@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::inputs::ParseCache;
 use super::recorder::Recorder;
-use crate::shares::TokenBucket;
+use crate::shares::{Permit, TokenBucket};
 
 /// The writes that a tenant's controllers may make at once, and the interval at which they regain one. The limit slows
 /// down endless loops, such as one between a controller and a webhook that undoes its writes.
@@ -53,6 +53,7 @@ pub(super) struct Rejection {
     pub(super) spec: u64,
     pub(super) retries: u32,
     pub(super) retry_at: Instant,
+    pub(super) _memory: Permit,
 }
 
 impl Target {

@@ -41,6 +41,7 @@ pub(super) enum WriteError {
 impl Writer<'_> {
     /// Returns the written object, or `None` if the object to delete no longer exists.
     pub(super) async fn write(&self, kind: Kind, action: &Action) -> Result<Option<Value>, WriteError> {
+        self.activity.throttle().await;
         let typed = |object: &Value| {
             let mut object = object.clone();
             object.set("apiVersion", kind.api_version());
@@ -60,7 +61,6 @@ impl Writer<'_> {
                 (Method::DELETE, path(object), options)
             }
         };
-        self.activity.throttle().await;
         let (code, response) = self.send(method, &path, body).await?;
         let is_terminating = |cause: &Value| cause.text("reason") == "NamespaceTerminating";
         match (code, action) {

@@ -260,7 +260,9 @@ impl LogicalRuntime {
             {
                 Err(SnapshotError::NotAdmitted)
             }
-            Some(snapshots) => without_worker(snapshots.create_copy(id, &tenant.id, &tenant.version)).await,
+            Some(snapshots) => {
+                without_worker(snapshots.create_copy_for(cluster, id, &tenant.id, &tenant.version)).await
+            }
             None => Err(SnapshotError::NotFound),
         };
         match result {

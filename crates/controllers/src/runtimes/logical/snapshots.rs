@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 
+use allotment_api::requests::Cluster;
 use async_trait::async_trait;
 use jiff::Timestamp;
 
@@ -27,6 +28,17 @@ pub trait Snapshots: Debug + Send + Sync + 'static {
     /// Creates the data of `tenant` from the snapshot, in one write. Call it before `Tenants::ensure`, with the same
     /// Kubernetes `version`. Does nothing if the tenant has data, even if the snapshot is gone.
     async fn create_copy(&self, id: &str, tenant: &str, version: &str) -> Result<(), SnapshotError>;
+
+    /// Like [`Snapshots::create_copy`], within the storage share of the Cluster's owner.
+    async fn create_copy_for(
+        &self,
+        _cluster: &Cluster,
+        id: &str,
+        tenant: &str,
+        version: &str,
+    ) -> Result<(), SnapshotError> {
+        self.create_copy(id, tenant, version).await
+    }
 }
 
 /// The parameters of [`Snapshots::take`].
