@@ -211,6 +211,13 @@ pub(crate) enum Command {
     Backup(Backup),
     /// Restore a backup to an empty data directory or etcd prefix
     Restore(Restore),
+    /// Let a restored platform replace the original on its hosts, Seeds and clusters
+    #[command(after_help = "\
+Examples:
+  allot take-over
+
+Do not run it in a restore drill: the platform deletes the Pods and access that its backup lacks.")]
+    TakeOver,
     /// Check, repair or migrate the store of a stopped server, or create an encryption key
     #[command(subcommand)]
     Store(Store),

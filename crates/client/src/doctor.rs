@@ -1,28 +1,39 @@
 //! Checks a platform, its providers and hosts, and the kubeconfigs that it has issued. No check writes anything.
 
+mod ingresses;
 mod kubeconfigs;
+mod placement;
 
 use std::time::Duration;
 
-use allotment_api::requests::ClusterProvider;
+use allotment_api::placement::Seed;
+use allotment_api::reasons::{ClusterConditionReason, HostReason};
+use allotment_api::requests::{Cluster, ClusterProvider};
+use allotment_controllers::instance::read_instance;
 use allotment_system::daemon::start_command;
 use allotment_views::doctor::{Finding, Status};
 use allotment_views::host::HostSummary;
+use jiff::Timestamp;
 use kube::ResourceExt as _;
+use serde_json::{Value, json};
 
 use crate::connection::{self, Discovered, PlatformClient, Target};
 use crate::listing::{self, ListError};
 use crate::{errors, hosts};
 
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(10);
+const TAKE_OVER: &str = "if this platform replaces its other instances, stop them and run `allot take-over`";
 
 /// Runs the checks. Those that need the platform run only if it is ready.
 pub async fn check(target: &Target) -> Vec<Finding> {
     let (platform, mut findings) = match connect(target).await {
         Ok(platform) => {
             let mut findings = vec![Status::Ok.of("platform", format!("{} is ready", platform.server))];
+            findings.extend(check_instance(&platform).await);
             findings.extend(check_providers(&platform).await);
             findings.extend(check_hosts(&platform).await);
+            findings.extend(placement::check(&platform).await);
+            findings.extend(ingresses::check(&platform).await);
             (Some(platform), findings)
         }
         Err(finding) => (None, vec![finding]),
@@ -55,6 +66,27 @@ async fn connect(target: &Target) -> Result<PlatformClient, Finding> {
         Some(problem) => Err(failed(format!("{} is not ready: {problem}", platform.server))
             .with_fix("look for the cause in the server's log; for a local platform, run `allot logs --tail 20`")),
     }
+}
+
+/// Reports what this instance of the platform must not change. Only administrators can read the instance.
+async fn check_instance(platform: &PlatformClient) -> Vec<Finding> {
+    const CHECK: &str = "instance";
+    let Ok(instance) = read_instance(&platform.client).await else { return Vec::new() };
+    if instance.awaits_takeover(Timestamp::MIN, Timestamp::now()) {
+        let message = "the platform was restored, and changes only the logical clusters of its backup";
+        return vec![Status::Warning.of(CHECK, message).with_fix(TAKE_OVER)];
+    }
+    let taken = |kind: &str, name: String, status: Value| {
+        let mut conditions = status["conditions"].as_array()?.iter();
+        let cause =
+            conditions.find(|it| it["reason"] == ClusterConditionReason::Taken.as_str())?["message"].as_str()?;
+        Some(Status::Warning.of(CHECK, format!("{kind} {name}: {cause}")))
+    };
+    let cluster = |it: Cluster| taken("Cluster", it.name_any(), json!(it.status));
+    let seed = |it: Seed| taken("Seed", it.name_any(), json!(it.status));
+    let clusters = listing::list_with::<Cluster, _, _>(platform, None, cluster, drop).await.unwrap_or_default();
+    let seeds = listing::list_with::<Seed, _, _>(platform, None, seed, drop).await.unwrap_or_default();
+    clusters.into_iter().chain(seeds).flatten().collect()
 }
 
 async fn check_providers(platform: &PlatformClient) -> Vec<Finding> {
@@ -93,8 +125,12 @@ async fn check_hosts(platform: &PlatformClient) -> Vec<Finding> {
         let name = &host.name;
         let Some(problem) = host.problem() else { return Status::Ok.of(CHECK, format!("{name} is ready")) };
         let (status, fix) = match (host.failure(), host.restriction()) {
+            (Some(check), _) if check.reason == HostReason::Taken.as_str() => (Status::Failed, TAKE_OVER.to_owned()),
             (Some(_), _) => {
                 (Status::Failed, format!("correct that and repeat `allot create host {name}` with its flags"))
+            }
+            (None, _) if host.unschedulable.is_some() => {
+                (Status::Warning, "add or uncordon a node; running Pods and access are not affected".to_owned())
             }
             (None, Some(_)) => {
                 (Status::Warning, "install a network plugin on the host that enforces NetworkPolicies".to_owned())

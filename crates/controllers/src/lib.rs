@@ -11,10 +11,14 @@ pub mod client;
 mod clusters;
 mod contract;
 pub mod controlplanes;
+#[doc(hidden)]
+pub mod dependents;
 mod deprecated;
 mod error;
 mod fleet;
 pub mod framework;
+#[doc(hidden)]
+pub mod instance;
 mod moved;
 #[doc(hidden)]
 pub mod nodes;

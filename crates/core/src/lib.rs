@@ -18,8 +18,12 @@ pub mod controlplanes;
 pub mod crds;
 pub mod decisions;
 #[doc(hidden)]
+pub mod dependents;
+#[doc(hidden)]
 pub mod expiry;
 pub mod fleet;
+#[doc(hidden)]
+pub mod instance;
 pub mod kind_schema;
 #[doc(hidden)]
 pub mod lifetime;

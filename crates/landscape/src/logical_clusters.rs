@@ -13,6 +13,7 @@ use allotment_apiserver::server::{ApiServer, InProcessAdmission, ServerConfig, S
 use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_controllers::controlplanes::{ControlPlaneOptions, Runtime};
 use allotment_controllers::framework::{Env, Tasks, Term};
+use allotment_controllers::instance::CurrentInstance;
 use allotment_controllers::providers::ProviderRegistry;
 use allotment_controllers::providers::existing::Existing;
 use allotment_controllers::providers::kind::{Kind, Programs};
@@ -72,6 +73,7 @@ pub struct LogicalClusters {
     workloads: Arc<Workloads>,
     directory: Arc<ClusterDirectory>,
     virtual_clusters: Arc<VirtualClusters>,
+    instance: CurrentInstance,
     /// Set if the listeners for Pods outlast a leader term.
     pod_listeners: OnceLock<Arc<PodListeners>>,
     pub(crate) metrics: Arc<ControllerMetrics>,
@@ -97,7 +99,11 @@ impl OptionalAreas {
     pub(crate) fn watch_only(&self, builder: ControllersBuilder, settings: &Settings) -> Arc<Controllers> {
         let providers = ProviderRegistry::new(Vec::new());
         let providers = if self.gardener { providers.with_gardener() } else { providers };
+        let providers = self.control_planes.iter().fold(providers, ProviderRegistry::with_nested);
         let mut builder = builder.default_areas(settings, providers);
+        if self.hosts {
+            builder = builder.hosts();
+        }
         if self.tenancy {
             builder = builder.placement(self.scheduling_strategy);
         }
@@ -127,7 +133,9 @@ impl LogicalClusters {
         let workloads = Arc::new(Workloads::new(index.clone()));
         chain.push(workloads.clone());
         let directory = Arc::new(ClusterDirectory::new(index.clone()));
-        let virtual_clusters = Arc::new(VirtualClusters::new(&root_ca_pem, store.clone(), directory.clone()));
+        let mut virtual_clusters = VirtualClusters::new(&root_ca_pem, store.clone(), directory.clone());
+        let instance = virtual_clusters.fence_hosts(env.clone());
+        let virtual_clusters = Arc::new(virtual_clusters);
         chain.push(virtual_clusters.clone());
         let mut options = ServerOptions::default();
         options.pod_host = Some(virtual_clusters.clone());
@@ -176,6 +184,7 @@ impl LogicalClusters {
             workloads,
             directory,
             virtual_clusters,
+            instance,
             pod_listeners: OnceLock::new(),
             metrics,
             fleets: OnceLock::new(),
@@ -230,6 +239,7 @@ impl LogicalClusters {
     /// Sets the client with which admission in logical clusters reads the platform API.
     pub(crate) fn set_platform_client(&self, client: &Client) {
         self.prefixes.platform.get_or_init(|| client.clone());
+        self.instance.set_client(client);
         self.directory.platform.get_or_init(|| client.clone());
     }
 
@@ -251,11 +261,13 @@ impl LogicalClusters {
 
     /// Returns the built-in providers, which store their records through `platform`.
     pub fn providers(&self, platform: Client) -> ProviderRegistry {
-        let existing = Existing::new(platform.clone(), self.env.clone());
+        self.instance.set_client(&platform);
+        let existing = Existing::new(platform.clone(), self.env.clone()).with_instance(self.instance.clone());
         let kind = Kind::new(platform.clone(), self.env.clone(), self.programs.clone());
         let runtime = Arc::new(LogicalRuntime::new(platform, self.backend(), self.keys.clone(), self.env.clone()));
         ProviderRegistry::new(vec![Arc::new(existing), Arc::new(kind), Arc::new(Local::new(runtime.clone()))])
             .with_snapshots(runtime)
+            .with_instance(self.instance.clone())
             .with_fleets(self.fleets.get().cloned().unwrap_or_default())
     }
 
@@ -276,6 +288,7 @@ impl LogicalClusters {
         }
         let mut control_planes = optional.control_planes.clone();
         if let Some(options) = &mut control_planes {
+            options.instance = self.instance.clone();
             options.runtimes.push(self.control_plane_runtime());
             providers = providers.with_nested(options);
         }
@@ -287,6 +300,9 @@ impl LogicalClusters {
             providers = providers.with_provider(provider.clone());
         }
         let mut builder = ControllersBuilder::new(tasks, client, env).requests(settings, providers);
+        if optional.hosts {
+            builder = builder.hosts();
+        }
         if !settings.without_catalog {
             builder = builder.catalog();
             if optional.tenancy {
@@ -348,6 +364,12 @@ impl LogicalClusters {
     /// Returns the API server.
     pub fn server(&self) -> &ApiServer {
         &self.server
+    }
+
+    /// Returns the instance of the platform that this server belongs to.
+    #[doc(hidden)]
+    pub fn instance(&self) -> &CurrentInstance {
+        &self.instance
     }
 
     pub(crate) fn template(&self) -> &Arc<Template> {

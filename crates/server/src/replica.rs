@@ -55,6 +55,7 @@ use crate::control_planes::{self, ControlPlaneSettings};
 use crate::env::system_env;
 use crate::metrics::Metrics;
 use crate::storage::{self, Claimed};
+use crate::transfer::restored;
 use crate::webhooks::{Endpoints, Webhooks};
 use crate::{etcd, fatal, rejections, usage, webhooks};
 
@@ -249,6 +250,9 @@ impl Replica {
             if let Some(claimed) = claimed {
                 let server = replica.start_server(claimed)?;
                 server.expect_stored_clusters().await?;
+                if let Some(instance) = restored::pending(server.clusters.server().store().as_ref()).await? {
+                    server.clusters.instance().set_restored(instance);
+                }
                 server.clusters.serve_shared_clusters();
                 replica.external.serve_pods(&server.clusters, &server.tasks);
                 replica.shared = Some(server);
@@ -485,7 +489,7 @@ impl Replica {
         futures::future::try_join(install, serve).await?;
         let not_running = || Failure::new(Code::Failed, "the logical cluster server is not running");
         let server = served.as_ref().or(self.shared.as_ref()).ok_or_else(not_running)?;
-        self.record_safeguards(client).await;
+        self.record_safeguards(client, server).await;
         let clusters = &server.clusters;
         let controllers = self.external.run_controllers(tasks, client, clusters);
         controllers.synced().await;

@@ -10,6 +10,7 @@ use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::reasons::{HostCondition, HostReason};
 use allotment_controllers::client::ClientConfig;
 use allotment_controllers::framework::error_chain;
+use allotment_controllers::instance::{CurrentInstance, Fence, FenceError, RecordKind};
 use allotment_controllers::providers::untrusted_client;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_machinery::{json, yaml};
@@ -34,7 +35,9 @@ pub(crate) const KUBECONFIG_KEY: &str = "kubeconfig";
 
 /// A host, as its ProviderConfig described it at one time.
 pub(crate) struct Connection {
+    /// Its writes fail unless this instance of the platform holds the host.
     pub(crate) api: Api,
+    fence: Fence,
     pub(crate) settings: Settings,
     /// The platform's user name on the host.
     pub(crate) user: String,
@@ -57,6 +60,7 @@ pub(crate) struct Connections {
     known: Mutex<BTreeMap<String, Arc<Connection>>>,
     /// The client that a simulation uses for every host, whatever its kubeconfig says.
     pub(crate) in_process: OnceLock<Client>,
+    pub(crate) instance: CurrentInstance,
 }
 
 impl Problem {
@@ -86,8 +90,17 @@ impl Problem {
 impl Connection {
     #[cfg(test)]
     pub(crate) fn for_test(client: Client, config: HostConfig) -> Self {
+        let fence = Fence::new(&CurrentInstance::default(), client.clone(), RecordKind::Namespace, None);
         let (api, settings, user) = (Api::new(client), Settings::new(&config.spec), "syncer".to_owned());
-        Connection { api, settings, user, credentials: String::new(), config, read_at: Instant::now() }
+        Connection { api, fence, settings, user, credentials: String::new(), config, read_at: Instant::now() }
+    }
+
+    /// Confirms that this instance of the platform holds the host.
+    pub(crate) async fn hold(&self) -> Result<(), Problem> {
+        self.fence.hold().await.map_err(|error| match error {
+            FenceError::NotHolder(cause) => Problem::new(HostReason::Taken, cause.to_string()),
+            FenceError::Request(error) => Problem::of_request(&error),
+        })
     }
 
     pub(crate) fn is_ready(&self) -> bool {
@@ -167,12 +180,17 @@ impl Connections {
         };
         let credentials = kubeconfig.as_ref().map(|text| digest(text.as_bytes())).unwrap_or_default();
         let cached = self.known.lock().ignore_poison().get(&name).filter(|it| it.credentials == credentials).cloned();
-        let (api, user) = match cached {
-            Some(cached) => (cached.api.clone(), cached.user.clone()),
-            None => connect(self.in_process.get(), kubeconfig.as_ref().map(|text| text.as_str())).await?,
+        let (api, fence, user) = match cached {
+            Some(cached) => (cached.api.clone(), cached.fence.clone(), cached.user.clone()),
+            None => {
+                let (api, user) = connect(self.in_process.get(), kubeconfig.as_ref().map(|text| text.as_str())).await?;
+                let fence = Fence::new(&self.instance, api.client, RecordKind::Namespace, Some(&config.metadata));
+                (Api::new(fence.client()), fence, user)
+            }
         };
         let settings = Settings::new(&config.spec);
-        let connection = Arc::new(Connection { api, settings, user, credentials, config, read_at: Instant::now() });
+        let connection =
+            Arc::new(Connection { api, fence, settings, user, credentials, config, read_at: Instant::now() });
         self.known.lock().ignore_poison().insert(name, connection.clone());
         Ok(connection)
     }

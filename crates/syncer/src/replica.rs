@@ -9,7 +9,8 @@ use allotment_apiserver::server::{
     ApiServer, ApiServiceAddresses, PodError, PodHost, PodId, PodStream, RelayBody, RelayRequest, WeakApiServer,
 };
 use allotment_apiserver::shares::HostShare;
-use allotment_controllers::framework::ObjectKey;
+use allotment_controllers::framework::{Env, ObjectKey};
+use allotment_controllers::instance::CurrentInstance;
 use allotment_controllers::providers::ClusterContext;
 use allotment_machinery::json;
 use allotment_machinery::sync::IgnorePoison as _;
@@ -75,6 +76,12 @@ impl VirtualClusters {
             server: OnceLock::new(),
             api_services: Mutex::default(),
         }
+    }
+
+    /// Limits all writes to the hosts that this instance of the platform holds, and returns the instance.
+    pub fn fence_hosts(&mut self, env: Env) -> CurrentInstance {
+        self.connections.instance = CurrentInstance::new(self.platform.clone(), env);
+        self.connections.instance.clone()
     }
 
     /// Sets the API server whose `pod_host` this is.

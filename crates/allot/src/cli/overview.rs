@@ -11,7 +11,7 @@ const GROUPS: [(&str, &str); 7] = [
     ("Platform", "up down status logs top tree simulate backup restore"),
     ("Compute", "host node load controlplane certs assets channels"),
     ("Gardener", "shoot placement catalog"),
-    ("Advanced", "release envtest controllers bootstrap store orphan"),
+    ("Advanced", "release envtest controllers bootstrap store take-over orphan"),
     ("Low-level", "request access traits crds apiserver controller-manager"),
 ];
 

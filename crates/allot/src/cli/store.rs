@@ -46,16 +46,18 @@ Without --yes, shows what a repair would keep and lose, changes nothing and exit
 damaged files as `damaged-*` in the store directory.")]
 pub(crate) struct StoreRepair {
     /// Data directory to repair [default: the same as for `allot up`]
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", conflicts_with = "etcd_servers")]
     pub(crate) data_dir: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) encryption: EncryptionFlags,
-    /// Advance the revision even if the store is intact. Use this after restoring a copy of the directory
+    /// Mark a copy of the directory or an etcd snapshot as restored. This also advances a directory's revision
     #[arg(long)]
     pub(crate) restored: bool,
     /// Apply the repair instead of only showing the plan
     #[arg(long)]
     pub(crate) yes: bool,
+    #[command(flatten)]
+    pub(crate) etcd: EtcdFlags,
 }
 
 /// `allot store migrate`
@@ -139,6 +141,9 @@ pub(crate) struct Restore {
     /// Make all earlier ServiceAccount tokens and shared kubeconfigs fail
     #[arg(long)]
     pub(crate) invalidate_access: bool,
+    /// Replace the original platform at the first start, as `allot take-over` does
+    #[arg(long)]
+    pub(crate) take_over: bool,
     /// Only verify the backup and list its access
     #[arg(long)]
     pub(crate) dry_run: bool,

@@ -2,9 +2,11 @@
 
 mod access;
 pub(super) mod backup;
+mod deadlines;
 pub(super) mod migrate;
 pub(super) mod new_key;
 pub(super) mod restore;
+pub(super) mod take_over;
 
 use std::path::PathBuf;
 
@@ -71,7 +73,17 @@ fn describe(verdict: &str, report: &Report, wide: bool) -> String {
 
 /// Prints the repair plan, or applies it with `--yes`.
 pub(crate) async fn repair(arguments: StoreRepair) -> Outcome {
-    let (dir, keyring) = store_dir(arguments.data_dir, &arguments.encryption)?;
+    if arguments.etcd.is_set() {
+        if !(arguments.restored && arguments.yes) {
+            return Err(Failure::new(
+                Code::Usage,
+                "a store in etcd can only be marked as restored; pass --restored --yes",
+            ));
+        }
+        note(RETURNING_ACCESS_WARNING);
+        return mark_restored(arguments).await;
+    }
+    let (dir, keyring) = store_dir(arguments.data_dir.clone(), &arguments.encryption)?;
     let planned = allotment_store::plan_repair_with(&dir, arguments.restored, keyring.clone()).await;
     let planned = planned.map_err(offline_store_failure)?;
     if planned.jumps_to.is_none() {
@@ -91,7 +103,17 @@ pub(crate) async fn repair(arguments: StoreRepair) -> Outcome {
         return Err(Failure::new(Code::Failed, message));
     }
     let done = allotment_store::repair_with(&dir, arguments.restored, keyring).await.map_err(offline_store_failure)?;
+    if arguments.restored {
+        mark_restored(arguments).await?;
+    }
     output::data(&describe_repair(&done, true))
+}
+
+async fn mark_restored(arguments: StoreRepair) -> Outcome {
+    let mut store = location(arguments.data_dir, &arguments.etcd, &arguments.encryption, Side::Source).await?;
+    let marked = store.mark_restored().await;
+    store.close().await;
+    marked.map(|()| note(take_over::HINT))
 }
 
 /// Describes a planned or completed repair.

@@ -4,7 +4,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
 
-use crate::corrections::correct_etcd_versions;
+use crate::corrections::{correct_cluster_health, correct_etcd_versions, ignore_host_object_count};
 use crate::etcd::Etcd;
 use crate::fixture::{Fixture, eventually};
 use crate::objects::{INSTALLED_BY, get};
@@ -44,6 +44,8 @@ pub(crate) async fn commands_keep_their_exit_codes_and_json_output(fixture: Fixt
     assert_routes(&fixture, PLAIN.routes).await;
     for mut case in fixture.json_lines("commands.jsonl") {
         correct_etcd_versions(&mut case);
+        correct_cluster_health(&mut case);
+        ignore_host_object_count(&mut case);
         if case["command"] == "version -o json" {
             case["stdout"]["version"] = env!("CARGO_PKG_VERSION").into();
         }
@@ -117,7 +119,7 @@ pub(crate) async fn encrypted_etcd_prefix_opens(fixture: Fixture) {
 }
 
 async fn assert_restores(fixture: Fixture, backup: &str, content: Content) {
-    fixture.assert_runs(&format!("restore {backup} --data-dir restored{}", content.key_flag));
+    fixture.assert_runs(&format!("restore {backup} --take-over --data-dir restored{}", content.key_flag));
     assert_serves(fixture, "--data-dir restored", content).await;
 }
 

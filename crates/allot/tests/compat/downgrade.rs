@@ -63,7 +63,7 @@ async fn backup_is_preserved_or_refused() {
     assert!(!fixture.path("refused/store").exists());
 
     let fixture = fixture.switch_to(ALLOT).await;
-    fixture.assert_runs("restore previous.backup --data-dir upgraded");
+    fixture.assert_runs("restore previous.backup --take-over --data-dir upgraded");
     data.assert_intact(&fixture.start("--data-dir upgraded").await).await;
 }
 

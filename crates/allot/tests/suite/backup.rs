@@ -1,6 +1,8 @@
 //! Encryption at rest, `allot backup`, `allot restore` and `allot store migrate`.
 
 pub(crate) mod external;
+mod takeover;
+mod volumes;
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -391,9 +393,24 @@ async fn migrates_to_etcd_and_back_and_restores_to_etcd() {
 
     let elsewhere = format!("{on_etcd} --etcd-prefix=/restored");
     check(&env, &format!("restore direct {elsewhere}"), 0, "default/dev");
-    let _server = start(&elsewhere).await;
+    let mut server = start(&elsewhere).await;
     assert!(workload.verify().await > versions[1] + 1_000_000_000);
     for name in ["early", "late"] {
         copy(name).verify().await;
     }
+
+    // A migration keeps the instance, also one that no server has published yet.
+    let mut ids = vec![takeover::instance_id(&env).await];
+    let mark = format!("store repair --restored --yes {elsewhere}");
+    check(&env, &mark, 10, "Stop all servers first");
+    for (to, flags) in [("embedded", &key), ("etcd", &elsewhere)] {
+        server.interrupt().await;
+        if to == "embedded" {
+            check(&env, &mark, 0, "allot take-over");
+        }
+        check(&env, &format!("store migrate --to {to} --data-dir data {elsewhere}"), 0, "is now in");
+        server = start(flags).await;
+        ids.push(takeover::instance_id(&env).await);
+    }
+    assert!(!ids[0].is_empty() && ids[0] != ids[1] && ids[1] == ids[2], "{ids:?}");
 }

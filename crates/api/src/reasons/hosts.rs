@@ -5,12 +5,14 @@ string_enums! {
     HostCondition [non_exhaustive] {
         /// New clusters can use the host.
         Ready,
-        /// The platform can use the host's API server, and the host has nodes.
+        /// The platform can use the host's API server, and listens for its Pods.
         Connected,
         /// A probe Pod on the host reached the platform.
         PlatformReachable,
         /// The host enforces NetworkPolicies.
         NetworkIsolated,
+        /// The host can schedule new Pods. Its Clusters stay healthy if it cannot.
+        Schedulable,
     }
 
     /// Reasons for the conditions in a ProviderConfig of the provider `virtual`.
@@ -25,7 +27,7 @@ string_enums! {
         HostUnavailable,
         /// The platform lacks permissions on the host.
         MissingPermissions,
-        /// No ready node matches the node selector.
+        /// No ready and schedulable node matches the node selector.
         NoNodes,
         /// The platform cannot listen on the address for the host's Pods.
         ListenFailed,
@@ -35,5 +37,11 @@ string_enums! {
         PlatformUnreachable,
         /// A probe Pod made a connection that a NetworkPolicy denies.
         NotEnforced,
+        /// Another instance of the platform holds the host, or may hold it. See `allot take-over`.
+        Taken,
+        /// The host cannot schedule a probe Pod, or has evicted it.
+        Unschedulable,
+        /// No node has room for some Pods of the host's clusters.
+        PodsPending,
     }
 }

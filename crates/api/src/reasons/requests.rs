@@ -18,7 +18,8 @@ string_enums! {
         /// Denied: a requested Purpose does not exist. List the Purposes with `kubectl get purposes`.
         UnknownPurpose,
         /// Denied: a Purpose or the matching profiles do not allow the request's namespace, or the profiles use Seeds
-        /// that are reserved for other projects. Ask an operator to allow the namespace.
+        /// that are reserved for other projects, or their location is not known to satisfy the project's SeedBindings.
+        /// The message says what to ask an operator for.
         NamespaceNotAllowed,
         /// Denied: with TraitEquivalences applied, the request both requires and excludes a trait. Fix `spec.traits`.
         ConflictingTraits,
@@ -184,7 +185,7 @@ string_enums! {
         Unreachable,
         /// The Cluster's API server rejects the platform's credentials or does not grant them all permissions.
         AccessRefused,
-        /// Another Cluster has already claimed the cluster that the ProviderConfig points to.
+        /// Another Cluster, or another instance of the platform, has already claimed the cluster.
         Taken,
         /// The ProviderConfig now points to a different cluster.
         AnotherCluster,

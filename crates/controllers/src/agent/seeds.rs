@@ -8,6 +8,7 @@ use allotment_api::placement::Seed;
 use allotment_api::reasons::ClusterConditionReason as Reason;
 use allotment_api::requests::ObjectRef;
 use allotment_core::agent::{Hosting, Record, SeedFault, Site, hosting_cluster, seed_status};
+use allotment_core::instance::NotHolder;
 use allotment_core::providers::ProbeResult;
 use allotment_machinery::backoff::exponential;
 use allotment_macros::async_impl;
@@ -18,6 +19,7 @@ use super::host::{Host, HostContext, Needs};
 use crate::framework::{
     ConcurrencyKey, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, redacted_error,
 };
+use crate::instance::{Fence, FenceError, RecordKind};
 use crate::providers::{AdminAccess, KubeconfigSecret, ProviderRegistry, probe_cluster};
 use crate::requests::cache::RequestsCache;
 
@@ -75,6 +77,9 @@ impl SeedController {
         let fault = |reason, cause| SeedFault { reason, message: format!("spec.clusterRef: Cluster {key} {cause}") };
         let cluster = self.requests.read().clusters.get(&key).cloned();
         let cluster = cluster.ok_or_else(|| fault(Reason::ConfigNotUsable, "does not exist; create it"))?;
+        if self.providers.awaits_takeover(&self.requests, &cluster).await.unwrap_or(false) {
+            return Err(SeedFault { reason: Reason::Taken, message: NotHolder::Restored.to_string() });
+        }
         let access = self.providers.admin_access(&self.requests, &cluster).await;
         access.map_err(|_| fault(Reason::Unreachable, "is not available; see its conditions"))
     }
@@ -104,12 +109,36 @@ impl SeedController {
         let selected = seed.spec.settings.as_ref().and_then(|settings| settings.control_plane_runtime);
         let runtime = selected.unwrap_or(self.context.options.default_runtime);
         let site = Site { seed: seed.name_any(), cluster: info.identity, runtime };
-        let (host, needs) = (self.attach(&site, &access.client), self.needs(seed, &site));
-        let runs_controllers = host.ensure(access.client, needs).await.map_err(|error| SeedFault {
+        let client = self.hold(seed, access.client).await?;
+        let (host, needs) = (self.attach(&site, &client), self.needs(seed, &site));
+        let runs_controllers = host.ensure(client, needs).await.map_err(|error| SeedFault {
             reason: Reason::Failed,
             message: format!("cannot install the control plane CRDs: {}", redacted_error(&error)),
         })?;
         Ok((Hosting { site, runs_controllers }, info.version))
+    }
+
+    /// Confirms that this instance holds the Seed's cluster, and returns a client that keeps checking it.
+    async fn hold(&self, seed: &Seed, client: Client) -> Result<Client, SeedFault> {
+        let key = seed.spec.cluster_ref.as_ref().map(hosting_cluster);
+        let cluster = key.and_then(|key| self.requests.read().clusters.get(&key).cloned());
+        // Each instance has its own copy of a logical cluster.
+        if cluster.is_some_and(|cluster| !self.providers.is_remote(&self.requests, &cluster)) {
+            return Ok(client);
+        }
+        let fence = Fence::new(&self.providers.instance, client, RecordKind::ClusterRole, Some(&seed.metadata));
+        match fence.hold().await {
+            Ok(()) => Ok(fence.client()),
+            Err(FenceError::NotHolder(cause)) => {
+                // This stops the controllers that run against the cluster.
+                self.cache.write().links.entry(seed.name_any()).or_default().host = None;
+                Err(SeedFault { reason: Reason::Taken, message: cause.to_string() })
+            }
+            Err(FenceError::Request(error)) => {
+                let message = format!("cannot record the cluster's holder: {}", redacted_error(&error));
+                Err(SeedFault { reason: Reason::Unreachable, message })
+            }
+        }
     }
 
     /// Links a Seed to the one host of its cluster.

@@ -1,20 +1,26 @@
 //! Provisions and removes the Clusters of built-in providers, following the plans of `allotment_core::providers`.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use allotment_api::reasons::ClusterConditionReason;
 use allotment_core::fleet::mark_new_cluster;
+use allotment_core::instance::NotHolder;
 use allotment_core::providers::{ProviderResponse, ProvisioningObserved, ProvisioningPlan, decide_provisioning};
+use allotment_core::requests::record_local_nodes;
 use allotment_macros::async_impl;
 use kube::Client;
 
 use crate::framework::{ConcurrencyKey, Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Step, run_steps};
 use crate::moved::cluster_id;
-use crate::providers::ProviderRegistry;
+use crate::providers::{EXISTING, Health, ProviderRegistry, Removal};
 use crate::requests::cache::{RequestsCache, State};
 
 const MANAGER: &str = "allot-planes";
 /// Maximum steps per reconcile. A new Cluster needs three.
 const MAX_STEPS: usize = 8;
+/// Interval for noticing a takeover, which no watch reports.
+const TAKEOVER_POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(crate) struct ProvisioningController {
     executor: Executor<State>,
@@ -41,8 +47,17 @@ impl ProvisioningController {
     ) -> Result<Step<ProviderResponse>, ReconcileError> {
         let Some(cluster) = self.cache.read().clusters.get(key).cloned() else { return Ok(Step::AWAIT_CHANGE) };
         let Some(provider) = self.providers.of_cluster(&self.cache, &cluster) else { return Ok(Step::AWAIT_CHANGE) };
+        let is_local = self.cache.read().may_start_local_nodes(&cluster);
+        if is_local && let Some(write) = record_local_nodes(&cluster) {
+            self.executor.apply(&write).await?;
+            return Ok(Step::Continue(response));
+        }
         let context = || self.providers.context(&self.cache, provider.as_ref(), &cluster);
         let published = self.cache.read().snapshot.publishes_profile_of(&cluster);
+        let awaits_takeover = self.providers.awaits_takeover(&self.cache, &cluster).await?;
+        if awaits_takeover || provider.package() == EXISTING {
+            self.cache.queues.provisioning.add_after(key.clone(), TAKEOVER_POLL_INTERVAL);
+        }
         let observed = ProvisioningObserved {
             cluster: &cluster,
             finalizer: provider.finalizer(),
@@ -53,6 +68,14 @@ impl ProvisioningController {
         };
         Ok(match decide_provisioning(&observed) {
             ProvisioningPlan::Done { again } => Step::Done(again.map_or(Next::Change, Next::After)),
+            plan @ (ProvisioningPlan::Serve | ProvisioningPlan::Remove) if awaits_takeover => {
+                let (reason, message) = (ClusterConditionReason::Taken, NotHolder::Restored.to_string());
+                Step::Continue(match plan {
+                    ProvisioningPlan::Serve => ProviderResponse::Served(Health::Unhealthy { reason, message }),
+                    _ if context().forced => ProviderResponse::Removed(Removal::Gone),
+                    _ => ProviderResponse::Removed(Removal::Waiting { reason, message }),
+                })
+            }
             ProvisioningPlan::Serve => Step::Continue(ProviderResponse::Served(provider.ensure(&context()).await?)),
             ProvisioningPlan::Remove => Step::Continue(ProviderResponse::Removed(provider.remove(&context()).await?)),
             ProvisioningPlan::AddFinalizer(write) => {

@@ -9,6 +9,7 @@ use allotment_core::controlplanes::Channels;
 use allotment_core::controlplanes::kubernetes::Exposure;
 
 use super::Runtime;
+use crate::instance::CurrentInstance;
 use crate::nodes::NodeOptions;
 
 const DEFAULT_LEAF_LIFETIME: Duration = Duration::from_secs(90 * 24 * 60 * 60);
@@ -34,6 +35,9 @@ pub struct ControlPlaneOptions {
     /// The settings of worker nodes, if the API server has their kinds.
     #[doc(hidden)]
     pub nodes: Option<NodeOptions>,
+    /// The instance that runs the controllers.
+    #[doc(hidden)]
+    pub instance: CurrentInstance,
 }
 
 impl ControlPlaneOptions {
@@ -48,6 +52,7 @@ impl ControlPlaneOptions {
             exposure: Exposure::default(),
             runtimes: Vec::new(),
             nodes: None,
+            instance: CurrentInstance::default(),
         }
     }
 

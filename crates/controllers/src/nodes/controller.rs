@@ -13,6 +13,7 @@ use allotment_api::nodes::NodePool;
 use allotment_api::reasons::NodeReason;
 use allotment_core::controlplanes::ownership::is_paused;
 use allotment_core::controlplanes::{ControlPlane, SecretKind};
+use allotment_core::instance::NotHolder;
 use allotment_core::nodes::certificates::SigningRequest;
 use allotment_core::nodes::images::DEFAULT_REGISTRY;
 use allotment_core::nodes::{Machine, Node, NodeNetwork, NodeProblem, PoolReport, check_pools};
@@ -29,6 +30,7 @@ use super::connection::Connection;
 use super::rest::{FIELD_MANAGER, Rest};
 use crate::contract::records;
 use crate::controlplanes::{ControlPlaneOptions, State, Writes};
+use crate::dependents::DeletionGuard;
 use crate::framework::{
     Cache, ConcurrencyKey, Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Registry, Tasks, emit,
     error_chain, new_event, with_timeout,
@@ -44,12 +46,13 @@ const RESYNC_INTERVAL: Duration = Duration::from_secs(60);
 const PASS_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) struct PoolController {
-    cache: Arc<Cache<State>>,
+    pub(super) cache: Arc<Cache<State>>,
     pub(super) client: Client,
     pub(super) writes: Writes,
     pub(super) nodes: NodeOptions,
     pub(super) options: ControlPlaneOptions,
     pub(super) env: Env,
+    pub(super) guard: DeletionGuard,
     tasks: Tasks,
     connections: Mutex<BTreeMap<ObjectKey, Arc<Connection>>>,
 }
@@ -98,6 +101,7 @@ pub(crate) fn register(registry: &mut Registry, cache: &Arc<Cache<State>>, optio
         nodes,
         options: options.clone(),
         env,
+        guard: DeletionGuard::new(registry),
         tasks: registry.tasks.clone(),
         connections: Mutex::default(),
     };
@@ -118,11 +122,25 @@ impl Reconcile for PoolController {
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
         let ncp = self.cache.read().control_planes.get(key).cloned();
         let mut pools: Vec<NodePool> = self.cache.read().pools_of(key).into_iter().map(Arc::unwrap_or_clone).collect();
-        let Some(ncp) = ncp.filter(|_| !pools.is_empty()) else {
+        let oldest = ncp.as_ref().map(|ncp| &ncp.metadata).or(pools.first().map(|pool| &pool.metadata));
+        if let Some(oldest) = oldest.filter(|_| !pools.is_empty())
+            && self.options.instance.awaits_takeover(oldest).await?
+        {
+            let problem = waiting(NotHolder::Restored.to_string());
+            for pool in &pools {
+                self.finish(pool.clone(), Outcome::blocked(pool, &problem), &Err(problem.clone())).await?;
+            }
+            return Ok(Next::After(POLL_INTERVAL));
+        }
+        let Some(mut ncp) = ncp.filter(|_| !pools.is_empty()) else {
             self.disconnect(key);
             let is_done = self.reconcile_orphans(key, pools).await?;
             return Ok(if is_done { Next::Change } else { Next::After(BUSY_INTERVAL) });
         };
+        // A control plane whose deletion is blocked keeps its nodes.
+        if ncp.metadata.deletion_timestamp.is_some() && self.guard.blocker_of_part(&ncp.metadata).is_some() {
+            Arc::make_mut(&mut ncp).metadata.deletion_timestamp = None;
+        }
         let plane = ControlPlane::of(&ncp, self.options.default_runtime);
         if !self.adopt(&ncp, &plane, &mut pools).await? {
             return Ok(Next::After(BUSY_INTERVAL));
@@ -181,9 +199,16 @@ impl PoolController {
 impl Pass<'_> {
     /// Returns an outcome for each pool, and the state of the add-ons.
     async fn converge(&mut self) -> Result<(Vec<Outcome>, Result<(), NodeProblem>), NodeProblem> {
+        // An unsigned pool holds all of them, because they share the add-ons. It can still be deleted.
+        let trust = self.controller.cache.read().trust.clone();
+        for pool in self.pools.iter().filter(|pool| pool.metadata.deletion_timestamp.is_none()) {
+            trust.check_pool(pool)?;
+        }
         let mut cluster = self.observe().await?;
         let checks = check_pools(self.pools, &cluster.settings.network);
-        let valid: Vec<_> = self.pools.iter().zip(&checks).filter(|(_, check)| check.is_ok()).map(|it| it.0).collect();
+        let valid =
+            self.pools.iter().zip(&checks).filter(|(pool, check)| check.is_ok() && trust.check_pool(pool).is_ok());
+        let valid: Vec<_> = valid.map(|(pool, _)| pool).collect();
         if !cluster.settings.network.is_local {
             self.admit_nodes(&mut cluster, &valid).await?;
         }
@@ -202,7 +227,7 @@ impl Pass<'_> {
         if is_paused(&self.ncp.metadata) {
             return Err(waiting("the control plane is paused; see its condition Paused"));
         }
-        if self.ncp.metadata.deletion_timestamp.is_some() {
+        if self.controller.cache.read().is_stopping(self.ncp) {
             return Err(waiting("the control plane is being deleted"));
         }
         let settings = self.join_settings(NodeNetwork::of(self.ncp)?).await?;

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use allotment_api::names::is_platform_finalizer;
+use allotment_api::nodes::ExtendedNestedConfig;
 use allotment_api::requests::{AccessRequest, Cluster};
+use allotment_core::instance::NotHolder;
 use kube::ResourceExt;
 
 use super::gardener::Gardener;
@@ -13,7 +15,8 @@ use crate::admission_check::AdmissionCheck;
 use crate::controlplanes::ControlPlaneOptions;
 use crate::fleet::FleetOptions;
 use crate::framework::{ConcurrencyKey, ObjectKey, Registry};
-use crate::requests::cache::RequestsCache;
+use crate::instance::CurrentInstance;
+use crate::requests::cache::{KIND, NESTED, RequestsCache};
 use crate::runtimes::logical::LogicalRuntime;
 
 /// The built-in providers, and the runner for external ones.
@@ -27,6 +30,7 @@ pub struct ProviderRegistry {
     has_gardener: bool,
     logical_runtime: Option<Arc<LogicalRuntime>>,
     admission_check: Option<Arc<dyn AdmissionCheck>>,
+    pub(crate) instance: CurrentInstance,
     /// Set when the controllers start.
     external: Option<Arc<ExternalProviders>>,
 }
@@ -47,6 +51,7 @@ impl ProviderRegistry {
             has_gardener: false,
             logical_runtime: None,
             admission_check: None,
+            instance: CurrentInstance::default(),
             external: None,
         }
     }
@@ -67,6 +72,13 @@ impl ProviderRegistry {
 
     pub(crate) fn logical_runtime(&self) -> Option<Arc<LogicalRuntime>> {
         self.logical_runtime.clone()
+    }
+
+    /// Limits the providers to the clusters that `instance` may change.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_instance(self, instance: CurrentInstance) -> Self {
+        ProviderRegistry { instance, ..self }
     }
 
     /// Sets the runner for external providers.
@@ -106,8 +118,11 @@ impl ProviderRegistry {
 
     /// Adds the provider `nested` and its watches, if it is enabled.
     pub(crate) fn register_nested(mut self, registry: &mut Registry, cache: &Arc<RequestsCache>) -> Self {
-        if let Some(options) = self.nested.take() {
-            self.providers.push(Arc::new(Nested::register(registry, cache, options)));
+        match self.nested.take() {
+            // A standby replica needs only the labels that state locations.
+            Some(_) if registry.env.is_none() => registry.watch_without_waiting::<ExtendedNestedConfig, _>(cache),
+            Some(options) => self.providers.push(Arc::new(Nested::register(registry, cache, options))),
+            None => {}
         }
         self
     }
@@ -181,8 +196,31 @@ impl ProviderRegistry {
         self.of_cluster(cache, cluster).is_some_and(|provider| provider.keeps_prefixes())
     }
 
+    /// Returns whether the platform reaches a Cluster over the network.
+    pub(crate) fn is_remote(&self, cache: &RequestsCache, cluster: &Cluster) -> bool {
+        self.of_cluster(cache, cluster).is_none_or(|provider| provider.is_remote())
+    }
+
+    /// Returns whether a restored platform must leave a Cluster's infrastructure to the original.
+    pub(crate) async fn awaits_takeover(&self, cache: &RequestsCache, cluster: &Cluster) -> kube::Result<bool> {
+        if !self.is_remote(cache, cluster) {
+            return Ok(false);
+        }
+        // With the other providers, even a new Cluster uses an imported cluster, a garden or an account of the original.
+        let shares_nothing = self.of_cluster(cache, cluster).is_some_and(|it| [KIND, NESTED].contains(&it.package()));
+        let key = ObjectKey::cluster_wide(&cluster.spec.cluster_provider_ref.name);
+        let provider = cache.read().providers.get(&key).filter(|_| !shares_nothing).cloned();
+        match provider {
+            Some(provider) if self.instance.awaits_takeover(&provider.metadata).await? => Ok(true),
+            _ => self.instance.awaits_takeover(&cluster.metadata).await,
+        }
+    }
+
     /// Returns admin access to a Cluster from its built-in or external provider.
     pub async fn admin_access(&self, cache: &RequestsCache, cluster: &Cluster) -> Result<AdminAccess, ProviderError> {
+        if self.awaits_takeover(cache, cluster).await? {
+            return Err(ProviderError::Unreachable(NotHolder::Restored.to_string()));
+        }
         let absent =
             || ProviderError::Absent { namespace: cluster.namespace().unwrap_or_default(), name: cluster.name_any() };
         match (self.of_cluster(cache, cluster), &self.external) {
@@ -204,7 +242,7 @@ impl ProviderRegistry {
     /// Returns the concurrency key for a Cluster whose provider may be slow.
     pub(crate) fn concurrency_key(&self, cache: &RequestsCache, key: &ObjectKey) -> Option<ConcurrencyKey> {
         let cluster = cache.read().clusters.get(key).cloned()?;
-        let remote = self.of_cluster(cache, &cluster).is_none_or(|provider| provider.is_remote());
+        let remote = self.is_remote(cache, &cluster);
         let provider = &cluster.spec.cluster_provider_ref.name;
         remote.then(|| ConcurrencyKey::new(provider.as_str(), cluster.uid().unwrap_or_default()))
     }

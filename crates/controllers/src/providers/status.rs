@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use allotment_api::names::KIND_OPT_IN;
 use allotment_api::reasons::EventReason;
+use allotment_api::reasons::ProviderReason;
 use allotment_api::requests::{AccessType, ClusterProvider, NameRef, Profile, SupportedTrait, SupportedVersion};
 use allotment_api::traits;
+use allotment_core::instance::NotHolder;
 use allotment_core::metadata::annotation;
 use allotment_core::providers::{
     Package, PackageRef, ProviderObserved, ProviderPlan, Readiness, Refusal, Removal, decide_provider, external_group,
@@ -73,6 +75,11 @@ impl ProviderController {
         };
         match external.admit(&name, package, &built_in) {
             Err(refusal) => Ok(Some(Package::Refused(refusal))),
+            Ok(_) if self.providers.instance.awaits_takeover(&provider.metadata).await? => {
+                external.halt(&name).await?;
+                let (reason, message) = (ProviderReason::PackageNotAllowed, NotHolder::Restored.to_string());
+                Ok(Some(Package::Refused(Refusal { reason, message, may_pass: true })))
+            }
             Ok(group) => {
                 let run = external.serve(provider, group).await?;
                 Ok(Some(Package::Outside { heartbeat: external.heartbeat(&name), run }))

@@ -196,6 +196,7 @@ impl PlatformServer {
         let landscape = Landscape::serve(config).await.map_err(anyhow::Error::from)?;
         usage.check_record(&landscape, &dir).await?;
         let server = landscape.server().clone();
+        transfer::restored::publish(server.store().as_ref(), landscape.client()).await?;
         server.start_event_expiry();
         let listen = (!uses_etcd).then_some(address);
         let saved = shared_identity::SharedIdentity { identity, url: public_url, listen, platform: None };

@@ -23,6 +23,7 @@ use crate::certificates::{self, Issuer};
 use crate::env::system_env;
 use crate::metrics::Metrics;
 use crate::storage::{Claimed, Storage};
+use crate::transfer::restored;
 use crate::{bootstrap, fatal, fleets, listen, service};
 
 /// Delay between attempts to acquire a data directory or address that the previous leader still holds.
@@ -87,12 +88,13 @@ impl Replica {
         Ok(ClusterServer { clusters, store, tasks, pending })
     }
 
-    /// Records which data directory and which Cluster hold the platform's data. Retries until that succeeds, because
-    /// the controllers must not start without it.
-    pub(super) async fn record_safeguards(&self, client: &Client) {
+    /// Records which data directory and which Cluster hold the platform's data, and whether it was restored. Retries
+    /// until that succeeds, because the controllers must not start without it.
+    pub(super) async fn record_safeguards(&self, client: &Client, server: &ClusterServer) {
         let throttle = LogThrottle::default();
         let record = || async {
             self.elector.save_data_dir_record(client).await.context("cannot record the data directory")?;
+            restored::publish(server.clusters.server().store().as_ref(), client).await?;
             bootstrap::protect_platform_cluster(client).await
         };
         while let Err(error) = record().await {

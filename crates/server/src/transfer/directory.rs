@@ -21,7 +21,7 @@ use allotment_system::paths;
 use anyhow::Context as _;
 use async_trait::async_trait;
 
-use super::{Content, Location, PlatformData, cannot_write, no_platform, taken};
+use super::{Content, Location, PlatformData, cannot_write, no_platform, restored, taken};
 use crate::listen::DEFAULT_ADDRESS;
 use crate::shared_identity::SharedIdentity;
 use crate::store_errors::{offline_store_failure, store_failure};
@@ -52,6 +52,22 @@ impl DirectoryLocation {
         };
         let url = self.dir.url()?.unwrap_or_else(|| format!("https://{address}"));
         Ok(SharedIdentity { identity, url, listen: Some(address), platform: self.dir.platform()? })
+    }
+
+    /// Opens the store, which keeps servers out until the location is closed.
+    async fn open(&mut self) -> Result<&Embedded, Failure> {
+        if !self.dir.has_initialized_store() {
+            return Err(no_platform(self));
+        }
+        // A keyring would encrypt a plain store for good, even if the migration then fails.
+        let (path, keyring) = (self.dir.store(), self.dir.keyring().cloned());
+        let opened = match Embedded::open(&path, Options::default()).await {
+            Err(OpenError::Io { .. }) if keyring.is_some() => {
+                Embedded::open_with(&path, Options::default(), keyring).await
+            }
+            opened => opened,
+        };
+        Ok(self.source.insert(opened.map_err(offline_store_failure)?))
     }
 
     fn lock_for_import(&mut self) -> Result<(), Failure> {
@@ -104,19 +120,7 @@ impl Location for DirectoryLocation {
 
     async fn read_exclusively(&mut self) -> Result<PlatformData, Failure> {
         let identity = self.identity()?;
-        if !self.dir.has_initialized_store() {
-            return Err(no_platform(self));
-        }
-        // A keyring would encrypt a plain store for good, even if the migration then fails.
-        let (path, keyring) = (self.dir.store(), self.dir.keyring().cloned());
-        let opened = match Embedded::open(&path, Options::default()).await {
-            Err(OpenError::Io { .. }) if keyring.is_some() => {
-                Embedded::open_with(&path, Options::default(), keyring).await
-            }
-            opened => opened,
-        };
-        let store = self.source.insert(opened.map_err(offline_store_failure)?);
-        let export = store.export().await?;
+        let export = self.open().await?.export().await?;
         Ok(PlatformData { revision: export.revision(), objects: export.into(), identity })
     }
 
@@ -182,6 +186,11 @@ impl Location for DirectoryLocation {
             sync_dir(root)
         };
         move_aside().map_err(|error| unusable("write", root, &error))
+    }
+
+    async fn mark_restored(&mut self) -> Result<(), Failure> {
+        let marked = restored::mark(self.open().await?).await;
+        Ok(marked.with_context(|| cannot_write(self))?)
     }
 
     async fn close(&mut self) {

@@ -17,7 +17,7 @@ use anyhow::Context as _;
 use async_trait::async_trait;
 use futures::future::LocalBoxFuture;
 
-use super::{Content, Location, PlatformData, Side, cannot_write, is_internal, no_platform, taken};
+use super::{Content, Location, PlatformData, Side, cannot_write, is_internal, no_platform, restored, taken};
 use crate::etcd::open_etcd;
 use crate::shared_identity::SharedIdentity;
 
@@ -128,7 +128,9 @@ impl Location for EtcdLocation {
         match self.content().await? {
             Content::Platform => {
                 let identity = SharedIdentity::load(&self.store).await?.context("the platform's keys are missing")?;
-                Ok(PlatformData { objects: objects.without_tenants(is_internal), revision, identity })
+                // A restored store can be migrated before its first start.
+                let objects = objects.without_tenants(|it| is_internal(it) && it.as_str() != restored::TENANT);
+                Ok(PlatformData { objects, revision, identity })
             }
             Content::Marked(marker) => Err(marker.failure(self)),
             Content::Empty => Err(no_platform(self)),
@@ -168,6 +170,11 @@ impl Location for EtcdLocation {
         // A server that resumed from a pause during the copy may have accepted writes that the copy lacks.
         self.exclude_others().await?;
         Ok(self.set_marker(marker).await.with_context(|| cannot_write(self))?)
+    }
+
+    async fn mark_restored(&mut self) -> Result<(), Failure> {
+        self.exclude_others().await?;
+        Ok(restored::mark(&self.store).await.with_context(|| cannot_write(self))?)
     }
 
     async fn close(&mut self) {

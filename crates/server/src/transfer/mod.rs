@@ -6,6 +6,7 @@
 
 mod directory;
 mod etcd;
+pub(crate) mod restored;
 
 use std::fmt;
 use std::fs::File;
@@ -71,6 +72,9 @@ pub trait Location: fmt::Display {
     /// Marks the location as the source of a migration. It can be repeated.
     async fn retire(&mut self, marker: &Marker) -> Result<(), Failure>;
 
+    /// Makes data that another program has restored a new instance of its platform. Fails if a server is running.
+    async fn mark_restored(&mut self) -> Result<(), Failure>;
+
     /// Releases the location's locks.
     async fn close(&mut self);
 }
@@ -96,6 +100,12 @@ impl PlatformData {
         file.rewind()?;
         let objects = Records::from_archive(file, keyring).without_tenants(is_internal);
         Ok((PlatformData { objects, revision: summary.revision, identity }, summary))
+    }
+
+    /// Makes the data of a backup a new instance of its platform.
+    pub fn into_new_instance(self, takes_over: bool) -> anyhow::Result<Self> {
+        let (key, body) = restored::new_instance(takes_over)?;
+        Ok(PlatformData { objects: self.objects.with_tenant(key, body), ..self })
     }
 
     /// Writes the objects and the identity as a backup, which is encrypted if there is a keyring.

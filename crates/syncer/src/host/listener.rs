@@ -83,7 +83,8 @@ impl PodListeners {
             return Ok(());
         }
         let host = self.replica.connections.refresh(platform, config).await?;
-        let node = checks::node_address(&host).await?;
+        host.hold().await?;
+        let Some((_, node)) = checks::best_node(&host).await? else { return Ok(()) };
         self.listen_on(&host, node, Some(port)).map(drop)
     }
 

@@ -5,9 +5,9 @@ mod credentials;
 mod listener;
 mod probe;
 mod status;
+mod verdict;
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use allotment_controllers::framework::{
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_macros::async_impl;
 use kube::ResourceExt as _;
-use kube::api::PostParams;
+use kube::api::{Patch, PatchParams, PostParams};
 use kube::runtime::watcher::Event;
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -29,8 +29,11 @@ use crate::connections::{Connection, Problem};
 use crate::names::VirtualCluster;
 use crate::sync::{Leader, Syncer};
 use crate::translate::namespace::Wiring;
+use checks::NodeState;
 pub use listener::PodListeners;
-use probe::Findings;
+use probe::Outcome;
+use status::Observed;
+use verdict::Verdict;
 
 /// The interval between checks of a host's API server and nodes.
 const CHECK_INTERVAL: Duration = Duration::from_secs(15);
@@ -72,13 +75,14 @@ struct Probe {
     inputs: Inputs,
     /// A change of the ProviderConfig's annotations repeats the probe.
     annotations: BTreeMap<String, String>,
-    findings: Arc<Mutex<Option<(Findings, Instant)>>>,
+    outcome: Arc<Mutex<Option<(Outcome, Instant)>>>,
     _stop: DropGuard,
 }
 
 impl Probe {
     fn has_reached_platform(&self) -> bool {
-        self.findings.lock().ignore_poison().as_ref().is_some_and(|(findings, _)| findings.reachable.is_ok())
+        let reached = |report: &str| probe::interpret(report, self.inputs.wiring.platform).reachable.is_ok();
+        self.outcome.lock().ignore_poison().as_ref().is_some_and(|(outcome, _)| outcome.as_deref().is_ok_and(reached))
     }
 }
 
@@ -175,8 +179,8 @@ impl Hosts {
         self.tasks.spawn(async move { task.await.unwrap_or_default() });
     }
 
-    /// Checks the host and listens for its Pods. Returns the connection, the host's version and the listener's address.
-    async fn connect(&self, config: &HostConfig) -> Result<(Arc<Connection>, String, SocketAddr), Problem> {
+    /// Checks the host and listens for its Pods.
+    async fn connect(&self, config: &HostConfig) -> Result<(Arc<Connection>, Observed), Problem> {
         let (name, leader) = (config.name_any(), &self.leader);
         let connection = leader.replica.connections.refresh(&leader.platform, config.clone()).await?;
         let version = checks::version(&connection).await?;
@@ -184,18 +188,25 @@ impl Hosts {
             checks::permissions(&connection).await?;
             self.with_host(&name, |host| host.authorized = Some(connection.credentials.clone()));
         }
-        let node = checks::node_address(&connection).await?;
-        if leader.replica.connections.in_process.get().is_some() {
-            let missing = || Problem::new(HostReason::InvalidConfig, "an in-process host needs spec.platformAddress");
-            let address = connection.settings.platform_address.ok_or_else(missing)?;
-            return Ok((connection, version, address));
-        }
-        let address = self.listeners.listen(&connection, node)?;
-        Ok((connection, version, address))
+        connection.hold().await?;
+        let identity = checks::identity(&connection).await?;
+        let (best_node, address) = checks::best_node(&connection).await?.unzip();
+        let platform = match address {
+            // No Pod needs the listener, and the previous address leaves the host's objects as they are.
+            None => Verdict::last(config, &identity).ok_or_else(checks::no_nodes)?.platform,
+            Some(_) if leader.replica.connections.in_process.get().is_some() => {
+                let missing =
+                    || Problem::new(HostReason::InvalidConfig, "an in-process host needs spec.platformAddress");
+                connection.settings.platform_address.ok_or_else(missing)?
+            }
+            Some(node) => self.listeners.listen(&connection, node)?,
+        };
+        let lacks_room = self.with_host(&name, |host| host.syncer.as_ref().is_some_and(|(_, it, _)| it.lacks_room()));
+        Ok((connection, Observed { version, identity, platform, best_node, lacks_room, probe: None }))
     }
 
     /// Like [`Self::connect`], but also repairs the credentials for a host that is a Cluster of this platform.
-    async fn connect_or_install(&self, config: &HostConfig) -> Result<(Arc<Connection>, String, SocketAddr), Problem> {
+    async fn connect_or_install(&self, config: &HostConfig) -> Result<(Arc<Connection>, Observed), Problem> {
         match self.connect(config).await {
             Err(problem) if config.spec.host.cluster_ref.is_some() && credentials::may_help(&problem) => {
                 credentials::provision(&self.leader, config).await?;
@@ -205,29 +216,28 @@ impl Hosts {
         }
     }
 
-    /// Starts a probe unless one has the same inputs. Returns its findings once it has finished.
-    fn probe(&self, config: &HostConfig, connection: &Arc<Connection>, mut inputs: Inputs) -> Option<Findings> {
-        let name = config.name_any();
-        inputs.wiring.nameservers.clear();
+    /// Starts a probe unless one has the same inputs. Returns its outcome once it has one.
+    fn probe(&self, config: &HostConfig, connection: &Arc<Connection>, inputs: Inputs) -> Option<Outcome> {
+        let (name, mut annotations) = (config.name_any(), config.annotations().clone());
+        annotations.remove(verdict::ANNOTATION);
         self.with_host(&name, |host| {
-            let current =
-                host.probe.as_ref().filter(|it| it.inputs == inputs && it.annotations == *config.annotations());
-            match current.map(|probe| probe.findings.lock().ignore_poison().clone()) {
-                Some(None) => return None,
-                Some(Some((findings, at))) if findings.reachable.is_ok() || at.elapsed() < PROBE_RETRY_INTERVAL => {
-                    return Some(findings);
+            if let Some(probe) = host.probe.as_ref().filter(|it| it.inputs == inputs && it.annotations == annotations) {
+                let (outcome, at) = probe.outcome.lock().ignore_poison().clone()?;
+                if probe.has_reached_platform() || at.elapsed() < PROBE_RETRY_INTERVAL {
+                    return Some(outcome);
                 }
-                _ => {}
             }
-            let (stop, findings) = (CancellationToken::new(), Arc::<Mutex<_>>::default());
-            let (result, queue, key) = (findings.clone(), self.queue.clone(), ObjectKey::cluster_wide(&name));
-            let publish = move |findings: Findings| {
-                *result.lock().ignore_poison() = Some((findings, Instant::now()));
-                queue.add(key);
+            let (stop, outcome) = (CancellationToken::new(), Arc::<Mutex<Option<_>>>::default());
+            let (result, queue, key) = (outcome.clone(), self.queue.clone(), ObjectKey::cluster_wide(&name));
+            let publish = move |new: Option<Outcome>| {
+                let timed = new.clone().map(|new| (new, Instant::now()));
+                let old = std::mem::replace(&mut *result.lock().ignore_poison(), timed);
+                if old.map(|(old, _)| old) != new {
+                    queue.add(key.clone());
+                }
             };
             self.spawn(&stop, probe::run(self.leader.clone(), connection.clone(), inputs.wiring.clone(), publish));
-            host.probe =
-                Some(Probe { inputs, annotations: config.annotations().clone(), findings, _stop: stop.drop_guard() });
+            host.probe = Some(Probe { inputs, annotations, outcome, _stop: stop.drop_guard() });
             None
         })
     }
@@ -244,6 +254,19 @@ impl Hosts {
             *running = Some((inputs, syncer.clone(), stop.clone().drop_guard()));
             syncer.tasks().into_iter().for_each(|task| self.spawn(&stop, task));
         }
+    }
+
+    /// Stores a verdict that has changed, and updates `config`.
+    async fn write_verdict(&self, config: &mut HostConfig, verdict: Option<Verdict>) -> kube::Result<()> {
+        let text = verdict.as_ref().map(Verdict::encode);
+        if text.is_some() && text.as_ref() != config.annotations().get(verdict::ANNOTATION) {
+            let patch = serde_json::json!({"metadata": {
+                "resourceVersion": config.resource_version(), "annotations": {verdict::ANNOTATION: text},
+            }});
+            let api = kube::Api::<HostConfig>::all(self.leader.platform.clone());
+            *config = api.patch(&config.name_any(), &PatchParams::default(), &Patch::Merge(patch)).await?;
+        }
+        Ok(())
     }
 
     async fn write_status(&self, config: &HostConfig, status: HostStatus) -> Result<(), ReconcileError> {
@@ -265,7 +288,7 @@ impl Reconcile for Hosts {
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
         let config = self.state.lock().ignore_poison().configs.as_ref().and_then(|it| it.get(&key.name).cloned());
-        let Some(config) = config else {
+        let Some(mut config) = config else {
             self.stop_host(&key.name);
             return Ok(Next::Change);
         };
@@ -287,27 +310,35 @@ impl Reconcile for Hosts {
             self.leader.controllers().inspect(|it| it.profile_changed(name, &key.name));
         }
         let mut status = status::Builder::new(&config, self.leader.env.now());
-        let is_connected = connected.is_ok();
+        let (is_connected, mut verdict) = (connected.is_ok(), None);
         match connected {
-            Ok((connection, version, platform)) => {
-                let inputs = |status: &status::Builder| Inputs {
+            Ok((connection, mut observed)) => {
+                let platform = observed.platform;
+                let inputs = |nameservers: &[String]| Inputs {
                     spec: config.spec.clone(),
                     credentials: connection.credentials.clone(),
-                    wiring: connection.wiring_with(platform, status.nameservers()),
+                    wiring: connection.wiring_with(platform, nameservers),
                 };
-                status.connected(version, platform);
-                if let Some(findings) = self.probe(&config, &connection, inputs(&status)) {
-                    status.probed(findings);
+                if observed.best_node == Some(NodeState::Schedulable) {
+                    observed.probe = self.probe(&config, &connection, inputs(&[]));
                 }
-                self.ensure_syncer(&key.name, connection.clone(), inputs(&status));
+                verdict = status.connected(&config, observed);
+                self.ensure_syncer(&key.name, connection.clone(), inputs(status.nameservers()));
             }
             Err(problem) => {
+                if problem.reason == HostReason::Taken {
+                    self.with_host(&key.name, |host| (host.probe, host.syncer) = (None, None));
+                    self.listeners.close(&key.name);
+                }
                 // A probe that an outage interrupts says nothing about the host's network, so it runs again.
                 self.with_host(&key.name, |host| drop(host.probe.take_if(|probe| !probe.has_reached_platform())));
                 status.disconnected(problem);
             }
         }
+        // The status must follow the host even while admission rejects the annotation.
+        let recorded = self.write_verdict(&mut config, verdict).await;
         self.write_status(&config, status.finish()).await?;
+        recorded?;
         Ok(Next::After(if is_connected { CHECK_INTERVAL } else { RETRY_INTERVAL }))
     }
 }

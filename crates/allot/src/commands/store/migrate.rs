@@ -128,6 +128,10 @@ mod tests {
             self.inner.retire(marker).await.and_then(|()| self.after("retire"))
         }
 
+        async fn mark_restored(&mut self) -> Result<(), Failure> {
+            self.inner.mark_restored().await
+        }
+
         async fn close(&mut self) {
             self.inner.close().await;
         }

@@ -10,17 +10,22 @@ use allotment_system::exit::Outcome;
 use anyhow::Context as _;
 
 use super::access::ReturningAccess;
+use super::deadlines::ReturningDeadlines;
 use super::{location, not_empty};
 use crate::cli::Restore;
 use crate::output::{self, counted, note};
 
 /// Restores a backup. The whole file is read and verified before anything is written.
 pub(crate) async fn run(arguments: Restore) -> Outcome {
-    let Restore { file, data_dir, etcd, encryption, invalidate_access, dry_run } = arguments;
+    let Restore { file, data_dir, etcd, encryption, invalidate_access, take_over, dry_run } = arguments;
     let keyring = encryption.keyring()?;
-    let mut access = ReturningAccess::default();
+    let (mut access, mut deadlines) = (ReturningAccess::default(), ReturningDeadlines::default());
     let read = async {
-        PlatformData::from_backup(open(&file)?, keyring, &mut |tenant, entry| access.observe(tenant, entry)).await
+        PlatformData::from_backup(open(&file)?, keyring, &mut |tenant, entry| {
+            access.observe(tenant, entry);
+            deadlines.observe(tenant, entry);
+        })
+        .await
     };
     let (mut data, summary) = read.await.with_context(|| format!("cannot read the backup {}", file.display()))?;
     let (returning, is_external) = (access.describe(), data.identity.platform.is_some());
@@ -31,16 +36,23 @@ pub(crate) async fn run(arguments: Restore) -> Outcome {
     if dry_run {
         note(&format!("The backup is intact, and holds {content}. Nothing was changed."));
     } else {
+        let data = data.into_new_instance(take_over)?;
         let mut target = location(data_dir, &etcd, &encryption, Side::Target).await?;
         let hint = data.start_hint();
         let restored = restore(&mut *target, data).await;
         target.close().await;
         restored?;
         note(&format!("Restored {content} to {target}.\n{hint}"));
+        if !take_over {
+            note(super::take_over::HINT);
+        }
     }
     note("This access comes back, even if it was revoked after the backup:");
     output::data(&returning)?;
     note(describe_tokens(invalidate_access, is_external));
+    if let Some(warning) = deadlines.describe() {
+        note(&warning);
+    }
     Ok(())
 }
 

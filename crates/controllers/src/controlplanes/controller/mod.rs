@@ -19,11 +19,12 @@ mod workloads;
 use std::sync::Arc;
 use std::time::Duration;
 
-use allotment_api::controlplanes::{Component, NestedControlPlane, names};
+use allotment_api::controlplanes::{Component, NestedControlPlane, RuntimeKind, names};
 use allotment_api::reasons::ControlPlaneReason as Reason;
 use allotment_core::controlplanes::ownership::{is_external, is_paused};
 use allotment_core::controlplanes::status::{ComponentReport, Report};
 use allotment_core::controlplanes::{ControlPlane, Problem};
+use allotment_core::instance::NotHolder;
 use allotment_macros::async_impl;
 use allotment_pki::KeySource;
 use kube::{Client, ResourceExt};
@@ -34,6 +35,7 @@ use super::certificates::AllSecrets;
 use super::cluster_api::{Cluster, find_cluster};
 use super::writes::Writes;
 use super::{ControlPlaneOptions, Runtime, RuntimeError};
+use crate::dependents::DeletionGuard;
 use crate::framework::{Cache, Env, Next, ObjectKey, Reconcile, ReconcileError, error_chain};
 
 /// Interval for retrying after a problem, and for reading objects that no watch covers.
@@ -48,6 +50,7 @@ pub(super) struct ControlPlaneController {
     pub(super) options: ControlPlaneOptions,
     pub(super) keys: Arc<dyn KeySource>,
     pub(super) env: Env,
+    pub(super) guard: DeletionGuard,
     /// Held from checking a cluster name to recording it, so that two control planes cannot both claim it.
     pub(super) name_lock: tokio::sync::Mutex<()>,
 }
@@ -99,13 +102,29 @@ impl<'a> Pass<'a> {
     }
 
     async fn run(&mut self) -> Result<(), ReconcileError> {
+        // With the same keys and addresses, this instance would reach the original's etcd members.
+        let instance = &self.controller.options.instance;
+        if self.plane.runtime != RuntimeKind::Logical && instance.awaits_takeover(&self.ncp.metadata).await? {
+            self.requeue_after(POLL_INTERVAL);
+            self.write_paused(&NotHolder::Restored.to_string()).await?;
+            return Ok(());
+        }
         if let Some(message) = self.pause_message() {
             self.write_paused(&message).await?;
             return self.keep_serving().await.map_err(ReconcileError::other);
         }
         let is_deleting = self.ncp.metadata.deletion_timestamp.is_some();
-        match if is_deleting { self.delete().await } else { self.converge().await } {
-            Ok(()) if is_deleting => return Ok(()),
+        let orphaning = self.controller.cache.read().orphaning(&self.ncp);
+        let blocker = is_deleting.then(|| self.controller.guard.blocker_of_part(&self.ncp.metadata)).flatten();
+        let is_stopping = is_deleting && orphaning.is_none() && blocker.is_none();
+        let result = match (orphaning, blocker) {
+            (Some(orphaning), _) => self.keep_orphaned(orphaning).await,
+            (None, Some(message)) => self.keep_for_dependents(message).await,
+            (None, None) if is_deleting => self.delete().await,
+            (None, None) => self.converge().await,
+        };
+        match result {
+            Ok(()) if is_stopping => return Ok(()),
             Ok(()) => {}
             Err(error) => {
                 let problem = self.problem_from(error)?;
@@ -120,6 +139,7 @@ impl<'a> Pass<'a> {
 
     async fn converge(&mut self) -> Result<(), RuntimeError> {
         self.read_secrets().await?;
+        self.claim_secrets().await?;
         self.adopt_components().await?;
         self.finalize_components().await?;
         self.hand_over_components().await?;

@@ -8,10 +8,7 @@
 //!
 //! # Guarantees
 //! Admin access is granted only to the recorded cluster. Removal deletes the record last, so an interrupted removal
-//! resumes.
-//!
-//! # Caveats
-//! A Cluster whose ProviderConfig was deleted is probed only when the Cluster changes.
+//! resumes. Every write passes a [`Fence`].
 
 mod claim;
 
@@ -38,10 +35,11 @@ use tokio::time::timeout;
 use super::connection::ClusterConnection;
 use super::secret_ref::SecretKeyRef;
 use super::{
-    AdminAccess, ClusterContext, Config, ConfigSettings, EXISTING, Health, OfferedProfile, OfferedVersion, Offers,
-    ProbeOutcome, Provider, ProviderError, Removal,
+    AdminAccess, ClusterContext, Config, ConfigSettings, EXISTING, Endpoint, Health, OfferedProfile, OfferedVersion,
+    Offers, ProbeOutcome, Provider, ProviderError, Removal,
 };
 use crate::framework::{Env, emit_warning, error_chain};
+use crate::instance::{CurrentInstance, Fence, FenceError, RecordKind};
 use crate::moved::cluster_id;
 use claim::TenantObjects;
 use record::{Record, Records};
@@ -62,6 +60,7 @@ pub struct Existing {
     secrets: Api<Secret>,
     records: Records,
     env: Env,
+    instance: CurrentInstance,
     /// Connections by ProviderConfig name.
     connections: Mutex<BTreeMap<String, Arc<ClusterConnection>>>,
 }
@@ -77,7 +76,29 @@ impl Existing {
     pub fn new(platform: Client, env: Env) -> Self {
         let secrets = Api::<Secret>::namespaced(platform.clone(), PLANES_NAMESPACE);
         let records = Records::new(secrets.clone());
-        Existing { platform, secrets, records, env, connections: Mutex::default() }
+        Existing {
+            platform,
+            secrets,
+            records,
+            env,
+            instance: CurrentInstance::default(),
+            connections: Mutex::default(),
+        }
+    }
+
+    /// Limits the provider to the clusters that `instance` holds.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_instance(self, instance: CurrentInstance) -> Self {
+        Existing { instance, ..self }
+    }
+
+    /// Returns the last probe result, and the cluster that it describes.
+    fn view(&self, connection: &ClusterConnection) -> (ProbeResult, Option<(Fence, Endpoint)>) {
+        let (probe, remote) = connection.view();
+        // The registry does not call a provider for a Cluster that awaits a takeover.
+        let fence = |client| Fence::new(&self.instance, client, RecordKind::ClusterRole, None);
+        (probe, remote.map(|(client, endpoint)| (fence(client), endpoint)))
     }
 
     fn connection(&self, config: &str) -> Arc<ClusterConnection> {
@@ -245,19 +266,30 @@ impl Provider for Existing {
     async fn ensure(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
         let mut record = self.records.read(context).await?;
         let (connection, secret_ref) = self.connect(context, record.as_ref()).await?;
-        let (probe, client) = connection.view();
+        let (probe, remote) = self.view(&connection);
         let mut claim = Claim::NotRead;
         for _ in 0..MAX_STEPS {
             let taken = record.as_ref().map(|record| record.identity.as_str());
             let observed =
                 ExistingObserved { asked: &context.version, going: context.going, sight: &probe, taken, claim: &claim };
             let plan = decide_existing(&observed);
-            let (Some((client, _)), Some(secret_ref)) = (&client, &secret_ref) else {
+            let (Some((fence, _)), Some(secret_ref)) = (&remote, &secret_ref) else {
                 return Ok(match plan {
                     ExistingPlan::Say(health) => health,
                     _ => Health::Progressing { message: "the cluster is being probed".to_owned() },
                 });
             };
+            if matches!(plan, ExistingPlan::Claim | ExistingPlan::Say(Health::Healthy { .. })) {
+                match fence.hold().await {
+                    Ok(()) => {}
+                    Err(FenceError::Request(error)) => return Ok(unreachable(&error)),
+                    Err(FenceError::NotHolder(cause)) => {
+                        let message = cause.to_string();
+                        return Ok(Health::Unhealthy { reason: ClusterConditionReason::Taken, message });
+                    }
+                }
+            }
+            let client = &fence.client();
             match plan {
                 ExistingPlan::Say(health) => {
                     let moved = record.as_ref().filter(|record| record.secret_ref != *secret_ref);
@@ -326,7 +358,7 @@ impl Provider for Existing {
     async fn remove(&self, context: &ClusterContext) -> Result<Removal, ProviderError> {
         let Some(record) = self.records.read(context).await? else { return Ok(Removal::Gone) };
         let (connection, _) = self.connect(context, Some(&record)).await?;
-        let (probe, client) = connection.view();
+        let (probe, remote) = self.view(&connection);
         let mut failed = None;
         loop {
             let leaving = ExistingRemovalObserved {
@@ -338,9 +370,13 @@ impl Provider for Existing {
             match decide_existing_removal(&leaving) {
                 ExistingRemoval::Wait => return Ok(Removal::Going),
                 ExistingRemoval::TakeOut => {
-                    let Some((client, _)) = &client else { return Ok(Removal::Going) };
+                    let Some((fence, _)) = &remote else { return Ok(Removal::Going) };
                     let object = self.cluster(context).await?;
-                    match timeout(REMOVAL_TIMEOUT, claim::release(client, context, object.as_ref())).await {
+                    let release = async {
+                        let removed = claim::release(&fence.client(), context, object.as_ref()).await?;
+                        fence.release().await.map(|()| removed)
+                    };
+                    match timeout(REMOVAL_TIMEOUT, release).await {
                         Ok(Ok(tenant_objects)) => {
                             self.report_tenant_objects(context, &tenant_objects).await?;
                             self.records.delete(context).await?;
@@ -366,7 +402,7 @@ impl Provider for Existing {
         let absent = || ProviderError::Absent { namespace: context.namespace.clone(), name: context.name.clone() };
         let record = self.records.read(context).await?.ok_or_else(absent)?;
         let (connection, _) = self.connect(context, Some(&record)).await?;
-        let (probe, client) = connection.view();
+        let (probe, remote) = self.view(&connection);
         let ProbeResult::Seen(seen) = &probe else {
             let (_, message) = probe.failure().unwrap_or((ClusterConditionReason::NotHealthy, ""));
             return Err(ProviderError::Unreachable(message.to_owned()));
@@ -375,8 +411,8 @@ impl Provider for Existing {
             let message = "the ProviderConfig now points to a different cluster than the adopted one".to_owned();
             return Err(ProviderError::Unreachable(message));
         }
-        let (client, endpoint) = client.ok_or_else(absent)?;
-        Ok(AdminAccess { client, endpoint, shortest_token_secs: MIN_TOKEN_LIFETIME_SECS })
+        let (fence, endpoint) = remote.ok_or_else(absent)?;
+        Ok(AdminAccess { client: fence.client(), endpoint, shortest_token_secs: MIN_TOKEN_LIFETIME_SECS })
     }
 }
 

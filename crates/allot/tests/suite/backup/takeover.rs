@@ -1,0 +1,213 @@
+//! A restored platform beside its original. A cluster of an unrelated platform is their host, imported cluster and Seed.
+
+use allotment_api::controlplanes::NestedControlPlane;
+use allotment_api::controlplanes::names::RUNTIME;
+use allotment_api::hosts::HostConfig;
+use allotment_api::nodes::NodePool;
+use allotment_api::placement::Seed;
+use allotment_api::requests::{Cluster, ClusterProvider};
+use allotment_controllers::instance::{read_instance, take_over};
+use allotment_testkit::ports;
+use k8s_openapi::api::core::v1::{Namespace, Pod, ServiceAccount};
+use k8s_openapi::api::rbac::v1::ClusterRole;
+use kube::api::ListParams;
+use kube::{Api, Client, ResourceExt as _};
+use serde_json::json;
+
+use super::{Workload, check};
+use crate::existing::apply_example;
+use crate::external_providers::{create_provider, provider_dir};
+use crate::harness::{
+    Server, TestEnv, allot, client, client_from, code, create, embedded_only, eventually, external_in_soak,
+    impersonate, wait_for,
+};
+use crate::simulated_node::SimulatedNode;
+
+const RESTORED: Option<&str> = Some("was restored from a backup");
+const REPLACED: Option<&str> = Some("another instance of this platform holds");
+const HOLDS: Option<&str> = None;
+
+struct Target {
+    client: Client,
+    _running: (SimulatedNode, Server, TestEnv),
+}
+
+impl Target {
+    async fn add_to(env: &TestEnv) -> Self {
+        let outside = TestEnv::new();
+        let mut up = allot(&outside);
+        up.args(["up", "--kubeconfig"]).arg(outside.kubeconfig());
+        let server = Server::launch(&outside, up, "log").await;
+        let kubeconfig = check(&outside, "create cluster target --static --write-kubeconfig -", 0, "");
+        let (target, admin) = (client_from(&kubeconfig).await, client(&env.kubeconfig()).await);
+        let node = SimulatedNode::start(target.clone()).await;
+        std::fs::write(env.path().join("target"), &kubeconfig).expect("the write succeeds");
+        // An EndpointSlice cannot name the loopback address on which the platform listens. Nothing dials this one.
+        let [port] = ports::unused().expect("a port");
+        check(
+            env,
+            &format!("host add pool --host-kubeconfig target --platform-address 192.0.2.1:{port}"),
+            0,
+            "is ready",
+        );
+        apply_example(&admin, &kubeconfig).await;
+        let spec = json!({"secretRef": {"name": "production", "namespace": "allot-planes"},
+            "provider": {"type": "sandbox", "region": "lab"}, "settings": {"controlPlaneRuntime": "logical"}});
+        create(&Api::<Seed>::all(admin.clone()), json!({"metadata": {"name": "annex"}, "spec": spec})).await;
+        let version = target.apiserver_version().await.expect("a version");
+        let spec = json!({"clusterProviderRef": {"name": "existing", "profile": "production"}, "dedicated": true,
+            "kubernetes": {"version": format!("{}.{}", version.major, version.minor)}, "purposes": ["team-workload"]});
+        let cluster =
+            serde_json::from_value(json!({"metadata": {"name": "imported"}, "spec": spec})).expect("a Cluster");
+        let clusters = Api::<Cluster>::namespaced(admin, "allot-clusters");
+        eventually(async || clusters.create(&Default::default(), &cluster).await).await;
+        wait_for_state(env, HOLDS).await;
+        Target { client: target, _running: (node, server, outside) }
+    }
+
+    /// Returns the revisions of the objects that a platform would change first.
+    async fn revisions(&self) -> Vec<(String, Option<String>)> {
+        let (client, all) = (&self.client, ListParams::default());
+        let pods = Api::<Pod>::all(client.clone()).list(&all).await.expect("a list");
+        let namespaces = Api::<Namespace>::all(client.clone()).list(&all).await.expect("a list");
+        let accounts = Api::<ServiceAccount>::all(client.clone()).list(&all).await.expect("a list");
+        let roles = Api::<ClusterRole>::all(client.clone()).list(&all).await.expect("a list");
+        (pods.into_iter().map(|it| it.metadata))
+            .chain(namespaces.into_iter().map(|it| it.metadata))
+            .chain(accounts.into_iter().map(|it| it.metadata))
+            .chain(roles.into_iter().map(|it| it.metadata))
+            .map(|it| (format!("{:?}/{:?}", it.namespace, it.name), it.resource_version))
+            .filter(|(name, _)| !name.contains("probe"))
+            .collect()
+    }
+
+    async fn wait_for_pods(&self, count: usize) {
+        eventually(async || {
+            let pods = Api::<Pod>::all(self.client.clone()).list(&ListParams::default()).await.expect("a list");
+            let names: Vec<_> = pods.iter().map(|it| it.name_any()).filter(|name| !name.contains("probe")).collect();
+            (names.len() == count).then_some(()).ok_or(format!("{names:?}"))
+        })
+        .await;
+    }
+}
+
+/// Waits until the host, the imported cluster and the Seed are all ready, or all report `cause` and its fix.
+async fn wait_for_state(env: &TestEnv, cause: Option<&str>) {
+    let admin = client(&env.kubeconfig()).await;
+    eventually(async || {
+        let host = Api::<HostConfig>::all(admin.clone()).get("pool").await.expect("the host");
+        let cluster =
+            Api::<Cluster>::namespaced(admin.clone(), "allot-clusters").get("imported").await.expect("the Cluster");
+        let seed = Api::<Seed>::all(admin.clone()).get("annex").await.expect("the Seed");
+        [json!(host.status), json!(cluster.status), json!(seed.status)].into_iter().try_for_each(|status| {
+            let is_reached = status["conditions"].as_array().into_iter().flatten().any(|it| match cause {
+                Some(cause) => ["Taken", cause, "allot take-over"].iter().all(|part| it.to_string().contains(part)),
+                None => it["type"] == "Ready" && it["status"] == "True",
+            });
+            is_reached.then_some(()).ok_or(status)
+        })
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn drill_changes_nothing_until_it_takes_over() {
+    embedded_only!("a drill in external mode needs a copy of the API server");
+    let (original, copy) = (TestEnv::new(), TestEnv::new());
+    let server = Server::start(&original).await;
+    let target = Target::add_to(&original).await;
+    let workload = Workload::create(&original).await;
+    check(&original, &format!("backup {}", copy.path().join("saved").display()), 0, "Wrote");
+    let newer =
+        client_from(&check(&original, "create cluster newer --pods --static --write-kubeconfig -", 0, "")).await;
+    let pod = json!({"metadata": {"name": "web"}, "spec": {"containers": [{"name": "web", "image": "web"}]}});
+    create(&Api::<Pod>::namespaced(newer, "default"), pod).await;
+    // The cluster's first Pod also starts CoreDNS.
+    target.wait_for_pods(2).await;
+    let before = target.revisions().await;
+
+    check(&copy, "restore saved --data-dir data", 0, "run `allot take-over`");
+    let _drill = Server::start(&copy).await;
+    wait_for_state(&copy, RESTORED).await;
+    let kubeconfig = check(&copy, "share cluster dev --with alice --static --write-kubeconfig -", 0, "");
+    assert!(client_from(&kubeconfig).await.apiserver_version().await.is_ok());
+    check(&copy, "host list", 0, "allot take-over");
+    check(&copy, "doctor", 1, "the platform was restored");
+    assert_eq!(target.revisions().await, before);
+    workload.verify().await;
+
+    check(&copy, "take-over", 0, "takes over");
+    wait_for_state(&copy, HOLDS).await;
+    target.wait_for_pods(0).await;
+    wait_for_state(&original, REPLACED).await;
+    check(&original, "doctor", 1, "Seed annex: another instance");
+
+    server.interrupt().await;
+    let _server = Server::start(&original).await;
+    check(&original, "take-over", 0, "takes over");
+    wait_for_state(&original, HOLDS).await;
+    wait_for_state(&copy, REPLACED).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn every_restore_needs_its_own_takeover() {
+    external_in_soak!();
+    let env = TestEnv::new();
+    let server = Server::start(&env).await;
+    let _target = Target::add_to(&env).await;
+    server.interrupt().await;
+    check(&env, "store repair --restored --yes --data-dir data", 0, "run `allot take-over`");
+    let mut server = Server::start(&env).await;
+    wait_for_state(&env, RESTORED).await;
+    let user = impersonate(&std::fs::read_to_string(env.kubeconfig()).expect("a kubeconfig"), "alice").await;
+    assert_eq!(code(take_over(&user, jiff::Timestamp::now()).await), 403);
+
+    for (file, flag, state) in [("first", " --take-over", HOLDS), ("second", "", RESTORED)] {
+        let before = instance_id(&env).await;
+        server.interrupt().await;
+        check(&env, &format!("backup {file} --data-dir data"), 0, "Wrote");
+        std::fs::remove_dir_all(env.data()).expect("the directory exists");
+        check(&env, &format!("restore {file} --data-dir data{flag}"), 0, "Restored");
+        server = Server::start(&env).await;
+        wait_for_state(&env, state).await;
+        assert_ne!(instance_id(&env).await, before);
+    }
+}
+
+#[tokio::test]
+async fn providers_control_planes_and_pools_wait_for_the_takeover() {
+    embedded_only!("only `allot up` runs provider executables");
+    let (original, copy) = (TestEnv::new(), TestEnv::new());
+    let _server = Server::start(&original).await;
+    let admin = client(&original.kubeconfig()).await;
+    create_provider(&admin, "script", "script.sh").await;
+    let metadata = json!({"name": "demo", "annotations": {RUNTIME: "process"}});
+    create(&Api::<NestedControlPlane>::default_namespaced(admin.clone()), json!({"metadata": metadata, "spec": {}}))
+        .await;
+    let source = json!({"manual": {}});
+    let pool = json!({"metadata": {"name": "demo"}, "spec": {"controlPlane": "demo", "source": source}});
+    create(&Api::<NodePool>::default_namespaced(admin), pool).await;
+    check(&original, &format!("backup {}", copy.path().join("saved").display()), 0, "Wrote");
+
+    check(&copy, "restore saved --data-dir data", 0, "Restored");
+    let dir = provider_dir(&copy, "script.sh", "#!/bin/sh\ntouch started\n");
+    let _drill = Server::start_with(&copy, &["--provider-dir", dir.to_str().expect("UTF-8")]).await;
+    let admin = client(&copy.kubeconfig()).await;
+    let wait_until = async |is_waiting: bool| {
+        let matches = |status: serde_json::Value| status.to_string().contains("allot take-over") == is_waiting;
+        wait_for(&Api::<ClusterProvider>::all(admin.clone()), "script", |it| matches(json!(it.status))).await;
+        let planes = Api::<NestedControlPlane>::default_namespaced(admin.clone());
+        wait_for(&planes, "demo", |it| matches(json!(it.status))).await;
+        wait_for(&Api::<NodePool>::default_namespaced(admin.clone()), "demo", |it| matches(json!(it.status))).await;
+    };
+    let started = copy.data().join("providers/script/started");
+    wait_until(true).await;
+    assert!(!started.exists());
+    check(&copy, "take-over", 0, "takes over");
+    wait_until(false).await;
+    eventually(async || started.metadata()).await;
+}
+
+pub(super) async fn instance_id(env: &TestEnv) -> String {
+    read_instance(&client(&env.kubeconfig()).await).await.expect("the instance").id
+}

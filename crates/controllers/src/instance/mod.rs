@@ -1,0 +1,12 @@
+//! Internal: keeps two instances of one platform from changing the same outside system.
+//!
+//! Hosts, imported clusters and Seeds record their holder, and a [`Fence`] checks that record for every write. The other
+//! systems have no record. A restored instance leaves them alone while [`CurrentInstance::awaits_takeover`] says so.
+
+mod current;
+mod fence;
+mod record;
+
+pub use current::CurrentInstance;
+pub use fence::{Fence, FenceError, RecordKind};
+pub use record::{parse_instance, read_instance, render_instance, replace_instance, take_over};

@@ -1,0 +1,75 @@
+//! Stores the platform's [`Instance`] in a ConfigMap, which replicas share and which moves with the platform.
+
+use allotment_api::names::SYSTEM_NAMESPACE;
+use allotment_core::instance::Instance;
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
+use kube::{Api, Client, ResourceExt as _};
+use serde_json::{Value, json};
+
+use crate::framework::{is_conflict, with_timeout};
+
+const NAME: &str = "allot-instance";
+const ID: &str = "id";
+const RESTORED_AT: &str = "restoredAt";
+const TAKE_OVER: &str = "takeOver";
+
+/// Reads the instance. Without a record, the platform was never restored.
+pub async fn read_instance(platform: &Client) -> kube::Result<Instance> {
+    Ok(with_timeout(config_maps(platform).get_opt(NAME)).await?.as_ref().map(parse_instance).unwrap_or_default())
+}
+
+/// Records a restored instance. Repeating the call keeps a takeover that was requested in between.
+pub async fn replace_instance(platform: &Client, instance: &Instance) -> kube::Result<()> {
+    if create_instance(platform, instance).await?.id == instance.id {
+        return Ok(());
+    }
+    patch(platform, fields(instance).into_iter().collect()).await
+}
+
+/// Requests a takeover of all targets. Fails with 404 if the platform was never restored and has used no target.
+pub async fn take_over(platform: &Client, now: Timestamp) -> kube::Result<()> {
+    patch(platform, json!({TAKE_OVER: now.to_string()})).await
+}
+
+/// Returns the ConfigMap of an instance.
+pub fn render_instance(instance: &Instance) -> ConfigMap {
+    let data = fields(instance).into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?)));
+    let metadata = ObjectMeta { name: Some(NAME.to_owned()), ..ObjectMeta::default() };
+    ConfigMap { metadata, data: Some(data.collect()), ..ConfigMap::default() }
+}
+
+/// Returns the instance in a ConfigMap. An invalid value never permits more than a valid one.
+pub fn parse_instance(map: &ConfigMap) -> Instance {
+    let field = |key: &str| map.data.as_ref()?.get(key).filter(|value| !value.is_empty());
+    let mut instance = Instance::default();
+    instance.id = field(ID).cloned().or_else(|| map.uid()).unwrap_or_default();
+    instance.restored_at = field(RESTORED_AT).map(|time| time.parse().unwrap_or(Timestamp::MAX));
+    instance.taken_over_at = field(TAKE_OVER).and_then(|time| time.parse().ok());
+    instance
+}
+
+/// Records `instance` unless the platform has one, and returns the recorded one.
+pub(super) async fn create_instance(platform: &Client, instance: &Instance) -> kube::Result<Instance> {
+    let api = config_maps(platform);
+    let stored = match with_timeout(api.create(&PostParams::default(), &render_instance(instance))).await {
+        Err(error) if is_conflict(&error) => with_timeout(api.get(NAME)).await?,
+        created => created?,
+    };
+    Ok(parse_instance(&stored))
+}
+
+fn fields(instance: &Instance) -> [(&'static str, Option<String>); 3] {
+    let [restored, taken_over] = [instance.restored_at, instance.taken_over_at].map(|time| Some(time?.to_string()));
+    [(ID, Some(instance.id.clone())), (RESTORED_AT, restored), (TAKE_OVER, taken_over)]
+}
+
+async fn patch(platform: &Client, data: Value) -> kube::Result<()> {
+    let patch = Patch::Merge(json!({"data": data}));
+    with_timeout(config_maps(platform).patch(NAME, &PatchParams::default(), &patch)).await.map(drop)
+}
+
+fn config_maps(platform: &Client) -> Api<ConfigMap> {
+    Api::namespaced(platform.clone(), SYSTEM_NAMESPACE)
+}

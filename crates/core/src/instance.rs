@@ -1,0 +1,124 @@
+//! Decides which instance of a platform may change a host, an imported cluster or a Seed.
+//!
+//! A backup preserves the platform's keys and credentials, so only the instance tells a restored copy from the original.
+
+use k8s_openapi::jiff::Timestamp;
+
+/// One running copy of a platform. Its replicas share it, a migration keeps it, and a restore replaces it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Instance {
+    /// A random ID. It is empty until the platform first needs it.
+    pub id: String,
+    /// The time of the restore that created this instance.
+    pub restored_at: Option<Timestamp>,
+    /// The time of an administrator's last takeover.
+    pub taken_over_at: Option<Timestamp>,
+}
+
+/// The record in a target that names its holder.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HolderRecord {
+    /// The holder's [`Instance::id`].
+    pub instance: String,
+    /// The holder's last takeover. Only a later one replaces the holder.
+    pub taken_over_at: Option<Timestamp>,
+}
+
+/// The reason why an instance must not change a target. Tenants can read the messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum NotHolder {
+    /// The target comes from a backup, and nobody has requested a takeover.
+    #[error(
+        "this platform was restored from a backup, and changes nothing that the original may still use; if it \
+         replaces the original, an administrator can run `allot take-over`"
+    )]
+    Restored,
+    /// The target's record names another instance.
+    #[error(
+        "another instance of this platform holds the cluster, so this one changes nothing there; to replace that \
+         instance, an administrator can run `allot take-over`"
+    )]
+    Replaced,
+}
+
+impl Instance {
+    /// Returns the instance that a restore creates.
+    pub fn restored(id: String, now: Timestamp, takes_over: bool) -> Self {
+        Instance { id, restored_at: Some(now), taken_over_at: takes_over.then_some(now) }
+    }
+
+    /// Returns whether something that happened at `time` can come from a backup.
+    pub fn predates_restore(&self, time: Timestamp) -> bool {
+        self.restored_at.is_some_and(|restored_at| time <= restored_at)
+    }
+
+    /// Returns whether the target of an object with this creation time must stay unchanged until a takeover.
+    pub fn awaits_takeover(&self, created: Timestamp, now: Timestamp) -> bool {
+        self.predates_restore(created) && self.takeover(now).is_none()
+    }
+
+    /// Ignores a time in the future. In a record, it would defeat every real takeover.
+    fn takeover(&self, now: Timestamp) -> Option<Timestamp> {
+        self.taken_over_at.filter(|time| *time <= now)
+    }
+}
+
+/// Returns the record that a target must have before `instance` changes it. `created` is the creation time of the object
+/// that refers to the target.
+///
+/// # Errors
+/// Fails if the instance must leave the target unchanged.
+pub fn decide_holder(
+    instance: &Instance,
+    created: Timestamp,
+    current: Option<&HolderRecord>,
+    now: Timestamp,
+) -> Result<HolderRecord, NotHolder> {
+    let (own, recorded) = (instance.takeover(now), current.and_then(|record| record.taken_over_at));
+    // A target without a record can still be in use, because version 0.3 writes none.
+    if instance.awaits_takeover(created, now) {
+        return Err(NotHolder::Restored);
+    }
+    if current.is_some_and(|record| record.instance != instance.id) && own <= recorded {
+        return Err(NotHolder::Replaced);
+    }
+    Ok(HolderRecord { instance: instance.id.clone(), taken_over_at: own.max(recorded) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::NotHolder::{Replaced, Restored};
+    use super::*;
+
+    #[test]
+    fn only_a_later_takeover_replaces_a_holder() {
+        let at = |second| Timestamp::constant(second, 0);
+        let record =
+            |(id, time): (&str, Option<i64>)| HolderRecord { instance: id.into(), taken_over_at: time.map(at) };
+        let (created, now) = (at(10), at(100));
+        for (case, restored, takeover, current, expected) in [
+            ("new or upgraded", None, None, None, Ok(None)),
+            ("restart", None, None, Some(("own", None)), Ok(None)),
+            ("drill", Some(20), None, Some(("other", None)), Err(Restored)),
+            ("drill beside 0.3", Some(20), None, None, Err(Restored)),
+            ("drill adds a free target", Some(5), None, None, Ok(None)),
+            ("drill adds a held target", Some(5), None, Some(("other", None)), Err(Replaced)),
+            ("recovery", Some(20), Some(30), Some(("other", None)), Ok(Some(30))),
+            ("recovery from 0.3", Some(20), Some(30), None, Ok(Some(30))),
+            ("original returns", None, None, Some(("other", Some(30))), Err(Replaced)),
+            ("original takes it back", None, Some(40), Some(("other", Some(30))), Ok(Some(40))),
+            ("old takeover", Some(20), Some(30), Some(("other", Some(40))), Err(Replaced)),
+            ("simultaneous takeover", Some(20), Some(30), Some(("other", Some(30))), Err(Replaced)),
+            ("holder repeats its takeover", None, Some(40), Some(("own", Some(30))), Ok(Some(40))),
+            ("holder withdraws its takeover", None, None, Some(("own", Some(30))), Ok(Some(30))),
+            ("takeover in the future", Some(20), Some(101), None, Err(Restored)),
+        ] {
+            let instance =
+                Instance { id: "own".into(), restored_at: restored.map(at), taken_over_at: takeover.map(at) };
+            let decided = decide_holder(&instance, created, current.map(record).as_ref(), now);
+            assert_eq!(decided, expected.map(|time| record(("own", time))), "{case}");
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! Passes a new [`Instance`] from a restore to the first server that uses the store.
+//!
+//! The restore cannot write the instance's ConfigMap, which may be in an external API server. It leaves a copy in a storage
+//! tenant that is never served.
+
+use std::sync::Arc;
+
+use allotment_controllers::instance::{parse_instance, render_instance, replace_instance};
+use allotment_core::instance::Instance;
+use allotment_machinery::json::{self, Value};
+use allotment_machinery::object::Encoded;
+use allotment_store::{Expect, Key, Resource, Store, Template, Tenant, Write};
+use anyhow::{Context as _, Result};
+use kube::Client;
+use tracing::warn;
+
+use crate::env::system_env;
+
+pub(super) const TENANT: &str = "_restored";
+
+/// Moves the instance of a restored store to the platform API. Call it before the controllers start.
+pub(crate) async fn publish(store: &dyn Store, platform: &Client) -> Result<()> {
+    let Some(instance) = pending(store).await? else { return Ok(()) };
+    replace_instance(platform, &instance).await.context("cannot record that the platform was restored")?;
+    store.commit(Write::DropTenant { tenant: key().tenant }).await?;
+    if instance.taken_over_at.is_none() {
+        warn!("{}", allotment_core::instance::NotHolder::Restored);
+    }
+    Ok(())
+}
+
+/// Returns the instance that no server has published yet.
+pub(crate) async fn pending(store: &dyn Store) -> Result<Option<Instance>> {
+    let entry = store.get(&key()).await.context("cannot check whether the store was restored")?;
+    entry.map(|entry| Ok(parse_instance(&serde_json::from_slice(&entry.body())?))).transpose()
+}
+
+/// Gives a new instance to a store that another program has restored.
+pub(super) async fn mark(store: &dyn Store) -> Result<()> {
+    let (key, body) = new_instance(false)?;
+    let template = Arc::new(Template { id: "empty".to_owned(), entries: Vec::new() });
+    store.commit(Write::Instantiate { tenant: key.tenant.clone(), template }).await?;
+    let expect = store.get(&key).await?.map_or(Expect::Absent, |entry| Expect::Revision(entry.revision));
+    store.commit(Write::Put { key, expect, body }).await?;
+    Ok(())
+}
+
+pub(super) fn new_instance(takes_over: bool) -> Result<(Key, Encoded)> {
+    let env = system_env();
+    let mut map = render_instance(&Instance::restored(env.entropy.uid(), env.now(), takes_over));
+    map.metadata.uid = Some(env.entropy.uid());
+    let object = json::parse(&serde_json::to_vec(&map)?).ok();
+    Ok((key(), object.as_ref().and_then(Value::as_object).and_then(Encoded::of).context("cannot encode the instance")?))
+}
+
+fn key() -> Key {
+    let resource = Resource::new("instances", "");
+    Key { tenant: Tenant::logical(TENANT), resource, namespace: "".into(), name: "allot-instance".into() }
+}
