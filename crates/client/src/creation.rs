@@ -73,6 +73,7 @@ pub async fn ensure_request(
         }
         Some(existing) if existing.spec != desired.spec && is_failed_attempt(&existing) => {
             withdraw(scope, &existing).await?;
+            note(&describe_replacement(name, &existing.spec, &desired.spec));
         }
         Some(existing)
             if (existing.spec.base != desired.spec.base && has_flags)
@@ -112,6 +113,17 @@ pub async fn ensure_request(
 /// Returns whether an earlier run of the command was denied. Such a request has no cluster, so it can be replaced.
 fn is_failed_attempt(request: &ExtendedClusterRequest) -> bool {
     request_status::denial(request).is_some() && is_managed(request)
+}
+
+/// Reports the replacement of a denied request, with the settings that the new one lacks or changes.
+fn describe_replacement(name: &str, old: &ExtendedClusterRequestSpec, new: &ExtendedClusterRequestSpec) -> String {
+    let (old, new) = (serde_json::json!(old), serde_json::json!(new));
+    let dropped = old.as_object().into_iter().flatten().filter(|(field, value)| new[field.as_str()] != **value);
+    let dropped: Vec<_> = dropped.map(|(field, value)| format!("spec.{field}={value}")).collect();
+    if dropped.is_empty() {
+        return format!("Replacing the denied request {name}.");
+    }
+    format!("warning: replacing the denied request {name} drops its {}", dropped.join(", "))
 }
 
 /// Deletes a denied request, unless it has changed. It may have been granted in the meantime.

@@ -83,7 +83,7 @@ async fn preview_cluster_is_limited_registered_and_deleted_with_its_access() {
 
     // A corrected command replaces the denied request, with its lifetime.
     check("create cluster corrected --from missing --lifetime 1h", 2, "SnapshotNotFound");
-    check("create cluster corrected --lifetime 3h", 0, "Created cluster");
+    check("create cluster corrected --lifetime 3h", 0, r#"spec.snapshotRef={"name":"missing""#);
     assert_eq!(admin.can(Get, &object("ClusterRequest", "corrected", json!({}))).await["spec"]["lifetime"], "3h");
     check("request corrected --purpose mcp -o json", 0, r#""lifetime": "3h""#);
 
