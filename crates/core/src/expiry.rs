@@ -31,6 +31,8 @@ const MAX_RECORD_INTERVAL: Duration = Duration::from_secs(900);
 pub struct Countdown {
     /// The counted age when the controller first saw the request, plus the downtime that a new lifetime includes.
     initial_age: Option<Duration>,
+    /// The lifetime when the controller first saw the request. Any other is newer than the last restore.
+    initial_lifetime: Option<Duration>,
     /// The lifetime that `warn_at` refers to.
     lifetime: Duration,
     /// The age at which the warning is due, until it has been emitted.
@@ -52,7 +54,7 @@ pub enum ExpiryPlan {
     Wait(Option<Duration>),
     /// Announce this deadline.
     Warn(Timestamp),
-    /// Write the status, or commit the expiry. An extension that was stored first makes the write fail.
+    /// Write the status, confirm a lifetime, or commit the expiry. An extension that was stored first makes the write fail.
     Write(Write),
     /// Delete the request's access, and then the request.
     Delete(Vec<Write>),
@@ -69,6 +71,11 @@ pub fn decide_expiry(
     let metadata = &request.metadata;
     if has_expired(metadata) {
         return ExpiryPlan::Delete(deletions(snapshot, metadata));
+    }
+    if lifetime::of(request).is_some_and(|lifetime| lifetime != *countdown.initial_lifetime.get_or_insert(lifetime))
+        && let Some(confirmation) = snapshot.confirmation(metadata)
+    {
+        return ExpiryPlan::Write(annotate(Kind::ClusterRequest, metadata, &[confirmation].into()));
     }
     let (wall_age, deadline) = (age(request, now), deadline(request));
     let status = RequestStatusExtensions::of(request);
@@ -206,6 +213,23 @@ mod tests {
         assert_eq!(fixture.at(1001, 1001), "write, write, delete live own a");
         fixture.countdown = Countdown::default();
         assert_eq!(fixture.at(0, 1002), "delete live own a", "a restart resumes the deletion");
+    }
+
+    #[test]
+    fn only_a_change_since_the_last_restore_confirms_a_lifetime() {
+        let mut fixture = Fixture::new();
+        let is_unconfirmed = |fixture: &Fixture| {
+            fixture.snapshot.is_unconfirmed(&serde_json::from_value(fixture.request["metadata"].clone()).unwrap())
+        };
+        for (restore, lifetime) in [(100, "2000s"), (200, "3000s")] {
+            fixture.countdown = Countdown::default();
+            fixture.snapshot.set_restored_at(Timestamp::from_second(restore).ok());
+            fixture.at(1, restore);
+            assert!(is_unconfirmed(&fixture));
+            fixture.request["spec"]["lifetime"] = json!(lifetime);
+            fixture.at(2, restore + 1);
+            assert!(!is_unconfirmed(&fixture));
+        }
     }
 
     #[test]

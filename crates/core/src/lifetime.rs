@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use allotment_api::names::{CLUSTERS_NAMESPACE, SYSTEM_NAMESPACE};
 use allotment_api::requests::{
-    ClusterRequest, Extensions as _, PurposeExtensions, RequestExtensions, RequestStatusExtensions,
+    Cluster, ClusterRequest, Extensions as _, PurposeExtensions, RequestExtensions, RequestStatusExtensions,
 };
 use allotment_machinery::duration::Duration as GoDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -16,6 +16,10 @@ use crate::metadata::{annotation, whole_seconds};
 
 /// The annotation that commits a request's expiry. It holds the request's UID, so it has no effect on a copy.
 pub const EXPIRED: &str = "cluster.openmcp.cloud/expired";
+
+/// The annotation of a dedicated Cluster whose request had a lifetime and has ended. It is outside the platform's prefix,
+/// so that an operator can remove it. Tenants cannot write Clusters.
+pub const ACCESS_ENDED: &str = "allotment.dev/access-ended";
 
 /// The namespaces in which the settings of Purposes do not apply, because the platform depends on their requests.
 pub const EXEMPT_NAMESPACES: [&str; 2] = [CLUSTERS_NAMESPACE, SYSTEM_NAMESPACE];
@@ -57,6 +61,17 @@ pub fn age(request: &ClusterRequest, now: Timestamp) -> Duration {
 /// Returns whether a request's expiry is committed, so that it cannot be extended.
 pub fn has_expired(metadata: &ObjectMeta) -> bool {
     annotation(metadata, EXPIRED).is_some_and(|uid| metadata.uid.as_deref() == Some(uid))
+}
+
+/// Returns whether the end of a Cluster's request has closed it to the AccessRequests in `namespace`.
+///
+/// The namespace decides, and not the creator, because a tenant can edit any AccessRequest of its own and read the Secret.
+pub(crate) fn has_access_ended(cluster: &Cluster, namespace: &str) -> bool {
+    let is_owner = || {
+        cluster.metadata.namespace.as_deref() == Some(namespace)
+            && cluster.spec.tenants.iter().all(|tenant| tenant.namespace != namespace)
+    };
+    annotation(&cluster.metadata, ACCESS_ENDED).is_some() && !EXEMPT_NAMESPACES.contains(&namespace) && !is_owner()
 }
 
 /// Returns whether a request has a lifetime, or a status that still shows one.

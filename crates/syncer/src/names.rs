@@ -22,7 +22,7 @@ pub(crate) const CLUSTER_UID: &str = "virtual.allotment.dev/cluster-uid";
 /// Annotations on a namespace: `NAMESPACE/NAME` of the Cluster, and the ID of its data.
 pub(crate) const CLUSTER: &str = "virtual.allotment.dev/cluster";
 pub(crate) const CLUSTER_ID: &str = "virtual.allotment.dev/cluster-id";
-/// Annotation on the namespace of a cluster that is gone: the time until which its volumes are kept.
+/// Annotation on a namespace or a claim whose source is gone: the time until which its volumes are kept.
 pub(crate) const DELETE_AFTER: &str = "virtual.allotment.dev/delete-after";
 /// Annotations: the [`Source`] of a copy, and its UID.
 pub(crate) const SOURCE: &str = "virtual.allotment.dev/source";

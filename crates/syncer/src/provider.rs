@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use allotment_api::hosts::{FINALIZER, HostConfig, ID_PREFIX, PACKAGE};
+use allotment_api::names::FORCE_DELETE;
 use allotment_api::reasons::{ClusterConditionReason, HostCondition};
 use allotment_api::requests::{NameRef, Profile, SupportedTrait, SupportedVersion};
 use allotment_api::traits::{ADMINISTRATORS_ONLY, COMPUTE, VIRTUAL};
@@ -114,6 +115,15 @@ impl VirtualProvider {
             .is_some_and(|created| webhook_pods::may_wait(created.0, self.hosts.leader.env.now()))
     }
 
+    /// Returns whether the Cluster was already terminating in the backup that the platform was restored from.
+    fn is_deletion_restored(&self, context: &ClusterContext) -> bool {
+        let key = ObjectKey::new(&context.namespace, &context.name);
+        self.hosts.leader.controllers().is_some_and(|controllers| {
+            let deleted = controllers.cluster(&key).and_then(|cluster| cluster.metadata.deletion_timestamp.clone());
+            controllers.with_snapshot(|snapshot| snapshot.is_restored(deleted.as_ref()))
+        })
+    }
+
     /// Starts the deletion of a cluster's namespace. The host finishes it.
     async fn delete_namespace(&self, context: &ClusterContext) -> Result<(), Problem> {
         let Leader { replica, platform, .. } = &*self.hosts.leader;
@@ -193,13 +203,13 @@ impl Provider for VirtualProvider {
     async fn remove(&self, context: &ClusterContext) -> Result<Removal, ProviderError> {
         self.hosts.remove_cluster(&ObjectKey::new(&context.namespace, &context.name), |it| it.uid == context.uid);
         let removal = self.logical.remove(context).await?;
-        // The syncer sweeps the namespace of a forced deletion when the host is back.
-        if self.delete_namespace(context).await.is_ok() || context.forced {
+        // The syncer sweeps the namespace of a restored or forced deletion, and keeps its volumes for a while.
+        if self.is_deletion_restored(context) || self.delete_namespace(context).await.is_ok() || context.forced {
             return Ok(removal);
         }
         let message = format!(
             "host {} is unavailable, so the cluster's Pods and volumes cannot be deleted yet; an operator can check \
-             `allot host list`, or force the deletion to leave them until the host is back",
+             `allot host list`, or set the annotation {FORCE_DELETE}=true to leave them until the host is back",
             context.profile
         );
         Ok(Removal::Waiting { reason: ClusterConditionReason::Unreachable, message })

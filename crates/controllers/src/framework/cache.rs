@@ -130,7 +130,7 @@ impl SyncBarrier {
     }
 
     /// Adds a watch to wait for. Returns the callback that reports its initial list.
-    pub(super) fn add_watch(&self) -> impl FnOnce() + Send + use<> {
+    pub(crate) fn add_watch(&self) -> impl FnOnce() + Send + use<> {
         self.watches.fetch_add(1, Ordering::Relaxed);
         let listed = self.listed.clone();
         move || listed.mark_listed()

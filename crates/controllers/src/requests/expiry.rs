@@ -17,8 +17,8 @@ use crate::framework::{
 };
 
 const MANAGER: &str = "allot-expiry";
-/// Maximum steps per reconcile: the status, the warning, the commit and the deletion.
-const MAX_STEPS: usize = 4;
+/// Maximum steps per reconcile: the confirmation, the status, the warning, the commit and the deletion.
+const MAX_STEPS: usize = 5;
 
 /// The controller for `ClusterRequest.spec.lifetime`.
 pub(crate) struct ExpiryController {
@@ -74,8 +74,12 @@ impl ExpiryController {
                 Step::Continue(())
             }
             ExpiryPlan::Delete(writes) => {
-                let message = "spec.lifetime has ended, so the platform deletes the request and its access";
-                self.report(&request, "Normal", LifetimeReason::LifetimeEnded, message).await?;
+                let mut message =
+                    "spec.lifetime has ended, so the platform deletes the request and its access".to_owned();
+                if self.cache.read().snapshot.is_unconfirmed(&request.metadata) {
+                    message += "; the lifetime comes from a backup, so an operator can recover the data for seven days";
+                }
+                self.report(&request, "Normal", LifetimeReason::LifetimeEnded, &message).await?;
                 for write in &writes {
                     self.executor.apply(write).await?;
                 }

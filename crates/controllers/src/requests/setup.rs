@@ -1,6 +1,7 @@
 //! Registers the requests area, which includes Clusters, access and providers, and exposes its snapshot.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use allotment_api::names::{ACCESS_REQUEST, HEARTBEAT, SYSTEM_NAMESPACE};
 use allotment_api::requests::{
@@ -17,17 +18,21 @@ use super::scheduler::{Scheduler, SchedulingLock};
 use super::snapshots;
 use super::spares::SparesController;
 use crate::access::AccessController;
-use crate::admission_check::SchedulerKey;
+use crate::admission_check::{SchedulerKey, Trust};
 use crate::clusters::{
     CleanupController, LifecycleController, ProvisioningController, remove_stray_records, serve_requested_first,
 };
 use crate::fleet::FleetController;
 use crate::framework::{Controllers, DecisionLog, ObjectKey, Registry, WatchOptions};
+use crate::instance::read_instance;
 use crate::providers::{
     AdminAccess, ConfigController, ExternalProviders, ProviderController, ProviderError, ProviderRegistry,
 };
 use crate::remote::PrefixPolicies;
 use crate::settings::Settings;
+
+/// The delay before the instance is read again. The controllers wait for it.
+const INSTANCE_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns the started providers, unless this is a standby replica.
 pub(crate) fn register(
@@ -36,15 +41,17 @@ pub(crate) fn register(
     providers: ProviderRegistry,
 ) -> Option<Arc<ProviderRegistry>> {
     let cache = registry.add_cache(State::new(settings.provisioning_deadline));
+    cache.write().trust = Trust(providers.admission_check());
     register_watches(registry, &cache);
 
     let Some(env) = registry.env.clone() else {
         // During an upgrade, a standby must become ready before a new leader installs this CRD.
         registry.watch_without_waiting::<ClusterSnapshot, _>(&cache);
-        providers.register_gardener(registry, &cache);
+        providers.register_gardener(registry, &cache).register_nested(registry, &cache);
         return None;
     };
     registry.watch::<ClusterSnapshot, _>(&cache);
+    register_restore_time(registry, &cache);
     if let Some(check) = providers.admission_check() {
         cache.write().snapshot.set_signing_key(Arc::new(SchedulerKey::new(check)));
     }
@@ -86,6 +93,22 @@ pub(crate) fn register(
     registry.controller(&cache, &queues.fleets, fleets);
     registry.task(remove_stray_records(cache.clone(), providers.clone()));
     Some(providers)
+}
+
+/// Makes the controllers wait until the snapshot has the time of the last restore, which is constant during a term.
+fn register_restore_time(registry: &mut Registry, cache: &Arc<RequestsCache>) {
+    let (client, cache, mark_read) = (registry.client.clone(), cache.clone(), cache.barrier.add_watch());
+    registry.task(async move {
+        let instance = loop {
+            match read_instance(&client).await {
+                Ok(instance) => break instance,
+                Err(error) => tracing::warn!(%error, "failed to read the time of the last restore, retrying"),
+            }
+            tokio::time::sleep(INSTANCE_RETRY_INTERVAL).await;
+        };
+        cache.write().snapshot.set_restored_at(instance.restored_at);
+        mark_read();
+    });
 }
 
 fn register_watches(registry: &mut Registry, cache: &Arc<RequestsCache>) {

@@ -14,6 +14,7 @@ use super::method::{AccessMethod, select_method};
 use super::plan::TargetCluster;
 use super::reserved_rules::{creator_groups, is_open_to};
 use crate::fleet;
+use crate::lifetime::{ACCESS_ENDED, has_access_ended};
 use crate::requests::{
     LOCAL_NODES_DENIAL, Snapshot, has_local_nodes, mark_prefix_verified, may_use_local_nodes, owns, selects, tenant_of,
 };
@@ -82,11 +83,22 @@ pub(crate) fn authorize(snapshot: &Snapshot, request: &AccessRequest, now: Times
     if has_local_nodes(cluster) && !may_use_local_nodes(&request.metadata) {
         return Err(Refused::new(AccessReason::NotAllowed, format!("Cluster {key}: {LOCAL_NODES_DENIAL}")));
     }
+    if has_access_ended(cluster, request.metadata.namespace.as_deref().unwrap_or_default()) {
+        let message = format!(
+            "access to Cluster {key} ended with its ClusterRequest, which had a lifetime; request a new cluster, or ask \
+             an operator to remove the Cluster's annotation {ACCESS_ENDED}"
+        );
+        return Err(Refused::new(AccessReason::NotAllowed, message));
+    }
     check_ceilings(snapshot, request, cluster, &prefix)?;
     let is_active = annotation(request, names::LIVE_IN) == Some(uid.as_str());
     let method = select_method(snapshot, request, cluster, &prefix, is_active)?;
     if !is_active {
         check_usable(&key, cluster)?;
+        let namespace = request.metadata.namespace.as_deref().unwrap_or_default();
+        if let Some(message) = snapshot.deny_access_by_location(cluster, namespace) {
+            return Err(Refused::new(AccessReason::NotAllowed, message));
+        }
     }
     let dedicated = cluster.spec.dedicated == Some(true);
     let tenant = match &reference {

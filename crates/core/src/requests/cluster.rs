@@ -17,9 +17,10 @@ use super::new_cluster::ceilings;
 use super::plan::{ClusterPlan, ConfirmAbsent};
 use super::request::{mark_lost, patch_tenants, release_write, tenant_of, to_value};
 use super::snapshot::{Snapshot, is_provisioned, tenant_key};
-use super::spares;
+use super::{retention, spares};
 use crate::access::{provider_leftovers, prune_leftovers};
 use crate::conditions::{DesiredCondition, find, is_true, set};
+use crate::dependents::{Item, blocked_message, describe};
 use crate::fleet;
 use crate::metadata::{
     add_finalizer, annotate, annotation, has_finalizer, is_forced, remove_finalizer, remove_finalizers, whole_seconds,
@@ -34,6 +35,8 @@ pub const STORES_LANDSCAPE: &str = "cluster.openmcp.cloud/stores-landscape";
 
 /// Maximum number of objects that a message lists by name.
 const MAX_LISTED_NAMES: usize = 10;
+/// Interval at which a Cluster is reconciled while only what it hosts keeps it. Those objects do not enqueue it.
+const HOSTING_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(3);
 /// Minimum interval between status writes that change only `observedGeneration`.
 const GENERATION_UPDATE_INTERVAL: SignedDuration = SignedDuration::from_secs(1);
 /// The interval grows by up to a second for this many tenants, because each write stores all of them again.
@@ -46,6 +49,12 @@ pub fn decide_cluster(snapshot: &Snapshot, key: &ObjectKey, now: Timestamp) -> C
     let Some(cluster) = snapshot.clusters.get(key) else { return ClusterPlan::Done { again: None } };
     if let Some(plan) = release_orphan(snapshot, key, cluster) {
         return plan;
+    }
+    if let Some(write) = retention::update(snapshot, cluster, now) {
+        return ClusterPlan::MarkIdle(write);
+    }
+    if let Some(until) = retention::recorded_end(cluster).filter(|until| now < *until) {
+        return decide_status(snapshot, cluster, &BTreeSet::new(), now, Some(until));
     }
     if cluster.metadata.deletion_timestamp.is_some() {
         return decide_deletion(snapshot, cluster, &dependents(snapshot, cluster), now);
@@ -70,10 +79,11 @@ pub fn decide_cluster(snapshot: &Snapshot, key: &ObjectKey, now: Timestamp) -> C
 fn decide_status(
     snapshot: &Snapshot,
     cluster: &Cluster,
-    dependents: &BTreeSet<String>,
+    dependents: &BTreeSet<Item>,
     now: Timestamp,
     again: Option<Timestamp>,
 ) -> ClusterPlan {
+    let again = again.into_iter().chain(next_hosting_check(snapshot, cluster, now)).min();
     let Some((remaining, deadline)) = provider_leftovers(snapshot, cluster, now) else {
         return write_status(snapshot, cluster, dependents, now, again);
     };
@@ -122,8 +132,25 @@ fn release_orphan(snapshot: &Snapshot, key: &ObjectKey, cluster: &Cluster) -> Op
     })
 }
 
-/// Returns whether the Cluster has an active tenant or AccessRequest.
+/// Returns whether the Cluster has users, or hosts anything.
 pub(super) fn is_used(snapshot: &Snapshot, cluster: &Cluster) -> bool {
+    has_users(snapshot, cluster) || !hosted(snapshot, cluster).is_empty()
+}
+
+fn hosted(snapshot: &Snapshot, cluster: &Cluster) -> BTreeSet<Item> {
+    snapshot.dependents(&Item::Cluster(ObjectKey::of(&cluster.metadata)))
+}
+
+/// Returns when to reconcile a Cluster that would be removed if it hosted nothing.
+fn next_hosting_check(snapshot: &Snapshot, cluster: &Cluster, now: Timestamp) -> Option<Timestamp> {
+    let is_retained =
+        cluster.metadata.deletion_timestamp.is_none() && cluster.spec.deletion_policy != Some(DeletionPolicy::WhenIdle);
+    let waits = !is_retained && !has_users(snapshot, cluster) && !hosted(snapshot, cluster).is_empty();
+    now.checked_add(HOSTING_POLL_INTERVAL).ok().filter(|_| waits)
+}
+
+/// Returns whether the Cluster has an active tenant or AccessRequest.
+fn has_users(snapshot: &Snapshot, cluster: &Cluster) -> bool {
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
     snapshot.live_access.contains_key(uid) || cluster.spec.tenants.iter().any(|tenant| !tenant.released)
 }
@@ -132,22 +159,24 @@ pub(super) fn stores_landscape(cluster: &Cluster) -> bool {
     annotation(&cluster.metadata, STORES_LANDSCAPE).is_some()
 }
 
-/// Returns the Cluster's active tenants and AccessRequests, as `Kind namespace/name`, and the landscape that it stores.
-fn dependents(snapshot: &Snapshot, cluster: &Cluster) -> BTreeSet<String> {
-    let tenants = cluster.spec.tenants.iter().filter(|tenant| !tenant.released);
-    let tenants = tenants.map(|tenant| format!("ClusterRequest {}", tenant_key(tenant)));
+/// Returns the Cluster's active tenants and AccessRequests, and what it hosts.
+fn dependents(snapshot: &Snapshot, cluster: &Cluster) -> BTreeSet<Item> {
+    let tenants = cluster.spec.tenants.iter().filter(|tenant| !tenant.released).map(tenant_key).map(Item::Request);
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
-    let access = snapshot.live_access.get(uid).into_iter().flatten();
-    let landscape = stores_landscape(cluster).then(|| "the landscape that it stores".to_owned());
-    tenants.chain(access.map(|key| format!("AccessRequest {key}"))).chain(landscape).collect()
+    let access = snapshot.live_access.get(uid).into_iter().flatten().cloned().map(Item::Access);
+    tenants.chain(access).chain(hosted(snapshot, cluster)).collect()
 }
 
-fn decide_deletion(
-    snapshot: &Snapshot,
-    cluster: &Cluster,
-    dependents: &BTreeSet<String>,
-    now: Timestamp,
-) -> ClusterPlan {
+/// Names the dependents in the Cluster's namespace, and the users in the namespaces that its spec already lists.
+fn describe_dependents(cluster: &Cluster, dependents: &BTreeSet<Item>) -> String {
+    describe(dependents, |item| {
+        let is_listed = || cluster.spec.tenants.iter().any(|tenant| tenant.namespace == item.namespace());
+        cluster.metadata.namespace.as_deref() == Some(item.namespace())
+            || (matches!(item, Item::Request(_) | Item::Access(_)) && is_listed())
+    })
+}
+
+fn decide_deletion(snapshot: &Snapshot, cluster: &Cluster, dependents: &BTreeSet<Item>, now: Timestamp) -> ClusterPlan {
     if is_forced(&cluster.metadata)
         && let Some(write) = mark_next_tenant_lost(snapshot, cluster)
     {
@@ -197,14 +226,14 @@ fn unavailability(snapshot: &Snapshot, provider: &str) -> Option<String> {
 /// remain.
 fn force_deletion_message(
     cluster: &Cluster,
-    dependents: &BTreeSet<String>,
+    dependents: &BTreeSet<Item>,
     has_platform_finalizer: bool,
     unavailable: &[(&str, &str, String)],
 ) -> Option<String> {
     let lost = (has_platform_finalizer && !dependents.is_empty()).then(|| {
         format!(
             "it was still in use by {}; credentials may keep working until the cluster is removed",
-            list_names(dependents.iter().cloned())
+            describe_dependents(cluster, dependents)
         )
     });
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
@@ -314,7 +343,7 @@ fn delete(cluster: &Cluster) -> ClusterPlan {
 fn write_status(
     snapshot: &Snapshot,
     cluster: &Cluster,
-    dependents: &BTreeSet<String>,
+    dependents: &BTreeSet<Item>,
     now: Timestamp,
     again: Option<Timestamp>,
 ) -> ClusterPlan {
@@ -358,15 +387,20 @@ fn throttled_until(cluster: &Cluster, old: &ClusterStatus, new: &ClusterStatus) 
 }
 
 /// The conditions that the platform owns. The provider owns all others.
-const PLATFORM_CONDITIONS: [ConditionType; 4] =
-    [ConditionType::Provisioned, ConditionType::Withdrawn, ConditionType::DeletionBlocked, ConditionType::Ready];
+const PLATFORM_CONDITIONS: [ConditionType; 5] = [
+    ConditionType::Provisioned,
+    ConditionType::Withdrawn,
+    ConditionType::DeletionBlocked,
+    ConditionType::Ready,
+    ConditionType::OutOfPolicy,
+];
 
 /// Computes the platform's part of the status and preserves the provider's part.
 fn desired_status(
     snapshot: &Snapshot,
     cluster: &Cluster,
     old: &ClusterStatus,
-    dependents: &BTreeSet<String>,
+    dependents: &BTreeSet<Item>,
     now: Timestamp,
 ) -> ClusterStatus {
     let desired = [
@@ -378,7 +412,9 @@ fn desired_status(
     let generation = cluster.metadata.generation;
     // Keep the stored order, which the API server determines when it merges both controllers' applies.
     let mut conditions = old.conditions.clone();
-    for condition in &desired {
+    let violation = snapshot.cluster_out_of_policy(cluster);
+    conditions.retain(|it| violation.is_some() || it.type_ != ConditionType::OutOfPolicy.as_str());
+    for condition in desired.iter().chain(&violation) {
         set(&mut conditions, condition.to_condition(&old.conditions, generation, now));
     }
     ClusterStatus { observed_generation: generation, conditions, ..old.clone() }
@@ -419,12 +455,17 @@ fn withdrawn(snapshot: &Snapshot, cluster: &Cluster) -> DesiredCondition {
     DesiredCondition::new(ConditionType::Withdrawn, status, reason.as_str(), message)
 }
 
-fn deletion_blocked(snapshot: &Snapshot, cluster: &Cluster, dependents: &BTreeSet<String>) -> DesiredCondition {
+fn deletion_blocked(snapshot: &Snapshot, cluster: &Cluster, dependents: &BTreeSet<Item>) -> DesiredCondition {
     let condition = |status, reason: ClusterConditionReason, message: String| {
         DesiredCondition::new(ConditionType::DeletionBlocked, status, reason.as_str(), message)
     };
+    let kept = retention::describe(cluster);
     if cluster.metadata.deletion_timestamp.is_none() {
-        return condition(false, ClusterConditionReason::NotDeleting, "the Cluster is not being deleted".to_owned());
+        let message = kept.unwrap_or_else(|| "the Cluster is not being deleted".to_owned());
+        return condition(false, ClusterConditionReason::NotDeleting, message);
+    }
+    if let Some(message) = kept {
+        return condition(true, ClusterConditionReason::InUse, message);
     }
     if dependents.is_empty() {
         let message = match unavailable_providers(snapshot, cluster).first() {
@@ -437,7 +478,7 @@ fn deletion_blocked(snapshot: &Snapshot, cluster: &Cluster, dependents: &BTreeSe
         };
         return condition(false, ClusterConditionReason::NotInUse, message);
     }
-    condition(true, ClusterConditionReason::InUse, format!("in use by {}", list_names(dependents.iter().cloned())))
+    condition(true, ClusterConditionReason::InUse, blocked_message(&describe_dependents(cluster, dependents)))
 }
 
 /// Joins up to [`MAX_LISTED_NAMES`] names and appends a count of the rest.

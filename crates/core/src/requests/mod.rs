@@ -29,6 +29,7 @@ mod prefixes;
 mod queue;
 mod released;
 mod request;
+mod retention;
 mod select;
 mod snapshot;
 mod spares;
@@ -51,12 +52,13 @@ pub use findings::{Findings, MAX_FINDINGS};
 pub use forecast::{Forecast, forecast, forecast_with_all_findings};
 pub use limits::NamespaceUsage;
 pub(crate) use local_nodes::may_use_local_nodes;
-pub use local_nodes::{LOCAL_NODES_DENIAL, has_local_nodes, requested_nodes};
+pub use local_nodes::{LOCAL_NODES_DENIAL, has_local_nodes, record_local_nodes, requested_nodes};
 pub use plan::{ClusterPlan, ConfirmAbsent, Plan, PurposePlan};
 pub use prefixes::{is_canonical, is_well_formed, nearest_prefix, owns};
 pub use queue::{QueueOrder, Rank};
 pub use released::{DELETE_RELEASED, SKIP_IDLE_GRACE, asks_to_delete_released, waives_idle_grace};
 pub use request::{decide_request, first_grant_status, tenant_of};
+pub use retention::RETENTION;
 pub use select::{Placement, Refusal, counts_against};
 pub use snapshot::{
     DEFAULT_PROVISIONING_DEADLINE_SECS, DirtyKeys, MAX_TENANT_RECORDS, Object, ObjectKind, Snapshot, is_provisioned,

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use allotment_api::requests::{Cluster, ClusterRequest, Tenant};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::cluster::stores_landscape;
 use super::snapshot::{Snapshot, in_namespace, once_dedicated};
@@ -53,8 +54,13 @@ impl Snapshot {
         if self.deleting_released.is_empty() || stores_landscape(cluster) {
             return BTreeSet::new();
         }
-        let asked =
-            cluster.spec.tenants.iter().filter(|tenant| tenant.released && self.deletes_released(&tenant.namespace));
+        // A restored request may have lost its annotation after the backup.
+        let is_new = |metadata: &ObjectMeta| !self.is_restored(metadata.creation_timestamp.as_ref());
+        let asks = |namespace: &str| {
+            let mut requests = in_namespace(&self.deleting_released, namespace).filter_map(|key| self.request(key));
+            requests.any(|request| is_new(&request.metadata) || is_new(&cluster.metadata))
+        };
+        let asked = cluster.spec.tenants.iter().filter(|tenant| tenant.released && asks(&tenant.namespace));
         &asked.map(|tenant| tenant.prefix.clone()).collect() & &released_prefixes(cluster)
     }
 

@@ -25,7 +25,7 @@ use super::prefixes;
 use super::released::{IDLE_GRACE_WAIVED_BY, waives_idle_grace};
 use super::snapshot::{Snapshot, tenant_key};
 use super::status::{Outcome, status_plan};
-use crate::lifetime::{self, EXEMPT_NAMESPACES, Limits};
+use crate::lifetime::{self, ACCESS_ENDED, EXEMPT_NAMESPACES, Limits};
 use crate::metadata::{MOVED_FROM, annotate, annotation, apply_metadata, has_finalizer, is_forced, remove_finalizer};
 use crate::write::{Body, Kind, ObjectKey, Write, apply_status, preconditions, write_json};
 
@@ -365,8 +365,14 @@ fn release(snapshot: &Snapshot, key: &ObjectKey, uid: &str) -> Option<Plan> {
     let cluster = snapshot.clusters.get(key)?;
     let tenant = tenant_of(cluster, uid)?;
     let request = snapshot.request(&tenant_key(tenant)).filter(|request| request.metadata.uid.as_deref() == Some(uid));
-    let is_waived = tenant.prefix.is_empty() && request.is_some_and(waives_idle_grace);
-    let write = release_write(cluster, uid, is_waived.then(|| json!({IDLE_GRACE_WAIVED_BY: uid})))?;
+    // A dedicated Cluster outlives its request, so it records what the request meant for it.
+    let mut marks = BTreeMap::new();
+    if let Some(request) = request.filter(|_| tenant.prefix.is_empty()) {
+        marks.extend(waives_idle_grace(request).then(|| (IDLE_GRACE_WAIVED_BY, Some(uid.to_owned()))));
+        marks.extend(lifetime::of(request).map(|_| (ACCESS_ENDED, Some("true".to_owned()))));
+        marks.extend(snapshot.confirmation(&cluster.metadata).filter(|_| snapshot.is_deletion_current(request)));
+    }
+    let write = release_write(cluster, uid, (!marks.is_empty()).then(|| json!(marks)))?;
     Some(Plan::ReleaseRoom { cluster: key.clone(), write })
 }
 

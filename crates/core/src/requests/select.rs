@@ -58,6 +58,8 @@ pub(crate) struct Search<'a> {
     pub(crate) requirements: &'a Aggregated,
     /// The request's namespace.
     pub(crate) from: &'a str,
+    /// Whether SeedBindings apply to that namespace.
+    pub(crate) is_restricted: bool,
     /// The UID of the ClusterSnapshot that the Cluster must start from.
     pub(crate) copy_of: Option<&'a str>,
     pub(crate) now: Timestamp,
@@ -188,7 +190,8 @@ impl Snapshot {
     ) -> T {
         let purposes: BTreeSet<String> = request.spec.purposes.iter().cloned().collect();
         let from = request.metadata.namespace.as_deref().unwrap_or_default();
-        run(&Search { purposes: &purposes, requirements, from, copy_of: self.snapshot_uid_of(request), now })
+        let (is_restricted, copy_of) = (self.is_restricted(from), self.snapshot_uid_of(request));
+        run(&Search { purposes: &purposes, requirements, from, is_restricted, copy_of, now })
     }
 
     fn choose(&self, request: &ClusterRequest, search: &Search<'_>) -> Result<Placement, Obstacle> {
@@ -213,6 +216,7 @@ impl Snapshot {
         match self.profile_of(cluster) {
             _ if cluster.metadata.deletion_timestamp.is_some() => Some(FindingReason::Deleting),
             _ if annotation(&cluster.metadata, names::DRAINING).is_some() => Some(FindingReason::Draining),
+            _ if self.may_have_unknown_tenant(cluster) => Some(FindingReason::Draining),
             None => Some(FindingReason::Withdrawn),
             Some(_) if has_local_nodes(cluster) && !self.offers_local_nodes(cluster) => Some(FindingReason::Withdrawn),
             Some(profile) if !profile.ready => Some(FindingReason::NoReadyProvider),
@@ -246,7 +250,7 @@ impl Snapshot {
         let eligible = shared.filter_map(|(shape, members)| {
             let rank = self.rank_shape(shape, search)?;
             let strategy = search.requirements.strategy;
-            let (tenants, key) = self.first_not_overdue(members, strategy, search.now)?;
+            let (tenants, key) = self.first_available(members, search)?;
             Some((shape.spare, rank, by_strategy(strategy, tenants), key))
         });
         eligible.min().map(|(.., key)| key.clone())
@@ -273,23 +277,28 @@ impl Snapshot {
         })
     }
 
-    /// Returns the first Cluster, by strategy and then by name, that is not overdue.
-    fn first_not_overdue<'a>(
+    /// Checks what the indexes leave open: the provisioning deadline, and the SeedBindings of a restricted requester.
+    fn is_available(&self, cluster: &Cluster, search: &Search<'_>) -> bool {
+        !self.is_overdue(cluster, search.now)
+            && (!search.is_restricted || self.cluster_denial(cluster, search.from).is_none())
+    }
+
+    /// Returns the first available Cluster, by strategy and then by name.
+    fn first_available<'a>(
         &'a self,
         members: &'a BTreeSet<(usize, ObjectKey)>,
-        strategy: Strategy,
-        now: Timestamp,
+        search: &Search<'_>,
     ) -> Option<(usize, &'a ObjectKey)> {
-        let not_overdue = |(_, key): &&(usize, ObjectKey)| {
-            self.clusters.get(key).is_some_and(|cluster| !self.is_overdue(cluster, now))
+        let is_available = |(_, key): &&(usize, ObjectKey)| {
+            self.clusters.get(key).is_some_and(|cluster| self.is_available(cluster, search))
         };
-        if strategy == Strategy::Balanced {
-            return members.iter().find(not_overdue).map(|(tenants, key)| (*tenants, key));
+        if search.requirements.strategy == Strategy::Balanced {
+            return members.iter().find(is_available).map(|(tenants, key)| (*tenants, key));
         }
         let mut below = usize::MAX;
         while let Some((tenants, _)) = members.range(..(below, ObjectKey::default())).next_back() {
             let level = members.range((*tenants, ObjectKey::default())..).take_while(|member| member.0 == *tenants);
-            if let Some((tenants, key)) = level.into_iter().find(not_overdue) {
+            if let Some((tenants, key)) = level.into_iter().find(is_available) {
                 return Some((*tenants, key));
             }
             below = *tenants;
@@ -299,10 +308,10 @@ impl Snapshot {
 
     /// Selects an unused dedicated Cluster. A request that allows sharing takes only a virtual one.
     fn best_spare(&self, search: &Search<'_>) -> Option<ObjectKey> {
-        let Search { purposes, now, .. } = *search;
+        let purposes = search.purposes;
         let spares = self.spares.get(purposes)?.iter();
         let eligible = spares.filter_map(|key| {
-            let cluster = self.clusters.get(key).filter(|cluster| !self.is_overdue(cluster, now))?;
+            let cluster = self.clusters.get(key).filter(|cluster| self.is_available(cluster, search))?;
             let reference = &cluster.spec.cluster_provider_ref;
             if !search.requirements.is_dedicated_on(self.profile_of(cluster)) || !starts_from(cluster, search.copy_of) {
                 return None;

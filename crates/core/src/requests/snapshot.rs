@@ -11,6 +11,8 @@ mod clusters;
 mod extensions;
 mod garden;
 mod key_map;
+mod location;
+mod location_rule;
 mod object;
 mod open;
 mod waiting;
@@ -32,6 +34,7 @@ use super::findings::Members;
 use super::queue::{QueueOrder, Rank};
 use super::versions::{SupportedVersions, Version};
 use crate::conditions::{find, is_true};
+use crate::dependents::Links;
 use crate::selectors::selects;
 use crate::write::ObjectKey;
 
@@ -43,6 +46,7 @@ use extensions::ParsedExtensions;
 use garden::Garden;
 pub(crate) use garden::Reservation;
 pub(crate) use key_map::KeyMap;
+pub(crate) use location_rule::Violation;
 pub use object::{Object, ObjectKind};
 pub(crate) use open::Shape;
 use open::Slot;
@@ -89,10 +93,7 @@ pub(crate) struct ProfileEntry {
     pub(crate) versions: SupportedVersions,
     /// The selectors that a request's namespace must match, from the ClusterProvider's `spec.restrictions`.
     pub(crate) allowed_namespaces: Vec<LabelSelector>,
-    /// Whether one of those restrictions names the profile or its ProviderConfig.
-    pub(crate) is_restricted_by_name: bool,
-    /// The ClusterProvider and ProviderConfig of a profile of the provider `gardener`.
-    pub(crate) gardener_config: Option<(String, String)>,
+    pub(crate) provider: String,
     pub(crate) profile: Profile,
 }
 
@@ -131,7 +132,7 @@ pub struct Snapshot {
     pub(crate) by_purpose: BTreeMap<String, BTreeSet<ObjectKey>>,
     pub(crate) by_provider: BTreeMap<String, BTreeSet<ObjectKey>>,
     /// Clusters by provider and profile, including terminating ones.
-    by_profile: BTreeMap<(String, String), BTreeSet<ObjectKey>>,
+    pub(crate) by_profile: BTreeMap<(String, String), BTreeSet<ObjectKey>>,
     /// Manually created Clusters, by Purpose.
     pub(crate) manually_created: BTreeMap<String, BTreeSet<ObjectKey>>,
     /// Active tenant counts, by provider and profile.
@@ -163,9 +164,11 @@ pub struct Snapshot {
     /// Purposes with a positive `spec.warm`.
     warm: BTreeSet<String>,
     garden: Garden,
+    pub(crate) links: Links,
     pub(super) copies: CopyInputs,
     /// See [`Snapshot::with_folded_objects`].
     pub(crate) is_folded: bool,
+    pub(super) restored_at: Option<Timestamp>,
     pub(crate) provisioning_deadline_secs: i64,
 }
 
@@ -226,8 +229,10 @@ impl Snapshot {
             deleted_clusters: VecDeque::new(),
             warm: BTreeSet::new(),
             garden: Garden::default(),
+            links: Links::default(),
             copies: CopyInputs::default(),
             is_folded: false,
+            restored_at: None,
             provisioning_deadline_secs: seconds,
         }
     }
@@ -460,11 +465,6 @@ impl Snapshot {
         let no_labels = BTreeMap::new();
         let labels = self.namespaces.get(namespace).unwrap_or(&no_labels);
         purpose.allowed_namespaces.as_ref().is_none_or(|selector| selects(selector, labels))
-    }
-
-    /// Returns whether requests from the namespace can get a new Cluster of the profile.
-    pub(crate) fn profile_allows(&self, profile: &ProfileEntry, namespace: &str) -> bool {
-        self.may_enter(profile, &self.profile_reservations(profile), namespace)
     }
 
     /// Returns whether the profile's restrictions select the namespace. They deny a namespace that is not cached yet,

@@ -4,6 +4,7 @@ mod default_ceiling;
 mod delegated;
 mod epochs;
 mod fixture;
+mod lifetimes;
 mod oidc;
 mod prefix_ownership;
 

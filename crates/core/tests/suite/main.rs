@@ -16,6 +16,7 @@ mod placement;
 mod properties;
 mod reserved_seeds;
 mod restrictions;
+mod retention;
 mod scheduling;
 mod spares;
 mod status;

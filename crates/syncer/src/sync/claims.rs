@@ -1,21 +1,28 @@
 //! Copies a claim to the host, and shows the tenant the volume that the host has bound to it.
 //!
 //! A finalizer lets the syncer see each deletion. A bound copy whose source is simply missing, as after a restore, keeps
-//! its volume and gets a new source.
+//! its volume and gets a new source. If restored state may have caused a deletion, the copy stays for [`RETENTION`], and a
+//! new claim with the same name adopts it (docs/adr/backups-and-snapshots.md#restored-decisions).
 
 use allotment_controllers::framework::Next;
-use allotment_machinery::json;
+use allotment_controllers::instance::read_instance;
+use allotment_core::requests::RETENTION;
 use allotment_machinery::json::Value;
+use allotment_machinery::{json, time};
 use allotment_workloads::{Fields as _, Kind, Object, finalizers};
+use jiff::Timestamp;
+use tracing::warn;
 
 use super::{REJECTION_RETRY_INTERVAL, Result, Scope};
-use crate::names::{SOURCE_UID, Source};
+use crate::names::{DELETE_AFTER, SOURCE_UID, Source};
 use crate::translate::mirror;
 use crate::translate::namespace::GUARD;
 use crate::translate::objects;
 
 const CLAIM: Kind = Kind::PersistentVolumeClaim;
 const FINALIZER: &str = "virtual.allotment.dev/host-claim";
+/// Annotation on a copy: when a claim took it back from its retention. Until the next restore, it is not kept again.
+const RECLAIMED_AT: &str = "virtual.allotment.dev/reclaimed-at";
 const SIZE: &str = "spec.resources.requests.storage";
 
 impl Scope<'_> {
@@ -30,18 +37,19 @@ impl Scope<'_> {
         if is_doubtful {
             copy = self.host.fetch(CLAIM, &name).await?;
         }
+        if let Some((claim, copy)) = claim.as_ref().zip(copy.as_ref()).filter(|(claim, copy)| can_adopt(claim, copy)) {
+            return self.adopt(claim, copy).await;
+        }
         let stale = copy.take_if(|copy| !is_own(copy));
-        match (&stale, &claim) {
-            (None, _) => {}
-            (Some(stale), _) if !is_bound(stale) || stale.is_terminating() => self.host.delete(CLAIM, stale).await?,
-            (Some(stale), None) => return self.recover(source, stale).await,
-            (Some(stale), Some(claim)) if !is_bound(claim) && !claim.is_terminating() => {
-                self.set_finalizer(claim, finalizers::add).await?;
-                let mut adopted = stale.to_value();
-                adopted.set_entry("metadata.annotations", SOURCE_UID, claim.uid());
-                return Ok(self.host.update(CLAIM, "", adopted).await.map(|_| Next::Change)?);
+        let mut next = Next::Change;
+        if let Some(stale) = &stale {
+            match time_in(stale, DELETE_AFTER) {
+                _ if !is_bound(stale) || stale.is_terminating() => self.host.delete(CLAIM, stale).await?,
+                Some(end) if end <= self.now() => self.host.delete(CLAIM, stale).await?,
+                Some(end) => next = Next::After(self.syncer.leader.env.until(end)),
+                None if claim.is_none() => return self.recover(source, stale).await,
+                None => {}
             }
-            (Some(_), Some(_)) => {}
         }
         for volume in self.list(Kind::PersistentVolume, None).await? {
             let user = volume.field("spec.claimRef");
@@ -51,18 +59,17 @@ impl Scope<'_> {
                 self.tenant.delete(Kind::PersistentVolume, &volume, None).await?;
             }
         }
-        let Some(claim) = claim else { return Ok(Next::Change) };
+        let Some(claim) = claim else { return Ok(next) };
         if claim.is_terminating() {
-            // The host keeps its claim for as long as a Pod uses it.
             if let Some(copy) = &copy {
-                self.host.delete(CLAIM, copy).await?;
+                self.release_volume(&claim, copy).await?;
             }
             return self.set_finalizer(&claim, finalizers::remove).await.map(|_| Next::Change);
         }
         let claim = self.set_finalizer(&claim, finalizers::add).await?;
         let result = match copy {
             Some(copy) => self.follow_claim(&claim, &copy).await,
-            None if is_bound(&claim) => return self.report_lost(&claim).await,
+            None if is_bound(&claim) => return self.report_lost(&claim, stale.as_ref()).await,
             None if stale.is_some() => return Ok(Next::Change),
             None => match self.violations(CLAIM, &claim) {
                 Some(violations) => return Ok(self.report_rejection(source, &claim, &violations).await),
@@ -89,6 +96,46 @@ impl Scope<'_> {
             return Ok(claim.clone());
         }
         Ok(self.tenant.update(CLAIM, "", updated).await?)
+    }
+
+    /// Makes `claim` the source of a copy. The copy's change causes the next reconcile.
+    async fn adopt(&self, claim: &Object, copy: &Object) -> Result<Next> {
+        self.set_finalizer(claim, finalizers::add).await?;
+        let mut adopted = copy.to_value();
+        adopted.set_entry("metadata.annotations", SOURCE_UID, claim.uid());
+        let was_kept =
+            adopted.field_mut("metadata.annotations").as_object_mut().and_then(|map| map.remove(DELETE_AFTER));
+        // A bound claim has come back with a backup, which confirms nothing.
+        if was_kept.is_some() && !is_bound(claim) {
+            adopted.set_entry("metadata.annotations", RECLAIMED_AT, time::format(self.now()));
+            let message = "the claim gets the volume that was kept after a restore; for an empty one, delete the claim \
+                           and create it again";
+            self.warn(CLAIM, claim, "ClaimRecovered", message).await;
+        }
+        Ok(self.host.update(CLAIM, "", adopted).await.map(|_| Next::Change)?)
+    }
+
+    /// Deletes the copy of a terminating claim, or starts its retention.
+    async fn release_volume(&self, claim: &Object, copy: &Object) -> Result<()> {
+        if copy.is_terminating() || time_in(copy, DELETE_AFTER).is_some() {
+            return Ok(());
+        }
+        let restore = read_instance(&self.syncer.leader.platform).await?.restored_at;
+        let namespace = self.read(&Source::new(Kind::Namespace, "", claim.namespace())).await?;
+        if restore.is_none_or(|restore| !is_deletion_in_doubt(claim, namespace.as_ref(), copy, restore)) {
+            // The host keeps its claim for as long as a Pod uses it.
+            return Ok(self.host.delete(CLAIM, copy).await?);
+        }
+        let (mut kept, deadline) = (copy.to_value(), time::format(self.now() + RETENTION));
+        kept.set_entry("metadata.annotations", DELETE_AFTER, deadline.as_str());
+        self.host.update(CLAIM, "", kept).await?;
+        let message = format!(
+            "the host keeps the volume until {deadline}, because a restored backup may have caused this deletion; to get \
+             it back, create a claim with the same name"
+        );
+        warn!(cluster = %self.cluster.key, namespace = claim.namespace(), claim = claim.name(), "{message}");
+        self.warn(CLAIM, claim, "VolumeKept", &message).await;
+        Ok(())
     }
 
     /// Creates a source for a bound copy. The next reconcile connects the two.
@@ -129,6 +176,9 @@ impl Scope<'_> {
             }
         }
         self.tenant.set_status(CLAIM, &claim, copy.field("status").clone()).await?;
+        if claim.text("status.phase") == "Lost" && copy.text("status.phase") == "Bound" {
+            self.syncer.wake(self.state);
+        }
         if claim.field(SIZE) != copy.field(SIZE) {
             let mut resized = copy.to_value();
             resized.set(SIZE, claim.field(SIZE).clone());
@@ -139,11 +189,14 @@ impl Scope<'_> {
     }
 
     /// A new claim on the host would present an empty volume as the tenant's data.
-    async fn report_lost(&self, claim: &Object) -> Result<Next> {
+    async fn report_lost(&self, claim: &Object, other: Option<&Object>) -> Result<Next> {
         let mut status = claim.field("status").clone();
         status.set("phase", "Lost");
         self.tenant.set_status(CLAIM, claim, status).await?;
-        let message = "the claim was deleted on the host, with its volume; delete this claim and create it again";
+        let message = match other.filter(|other| is_bound(other) && !other.is_terminating()) {
+            Some(_) => "the host has another volume for this name; to use it, delete this claim and create it again",
+            None => "the claim was deleted on the host, with its volume; delete this claim and create it again",
+        };
         self.warn(CLAIM, claim, "ClaimLost", message).await;
         Ok(Next::Change)
     }
@@ -151,4 +204,30 @@ impl Scope<'_> {
 
 fn is_bound(claim: &Object) -> bool {
     !claim.text("spec.volumeName").is_empty()
+}
+
+fn time_in(copy: &Object, annotation: &str) -> Option<Timestamp> {
+    copy.annotation(annotation)?.parse().ok()
+}
+
+/// Returns whether a claim can take a copy that is kept or has another source. A bound claim takes only its own volume.
+fn can_adopt(claim: &Object, copy: &Object) -> bool {
+    (copy.annotation(SOURCE_UID) != Some(claim.uid()) || copy.annotation(DELETE_AFTER).is_some())
+        && is_bound(copy)
+        && !copy.is_terminating()
+        && !claim.is_terminating()
+        && ["", copy.text("spec.volumeName")].contains(&claim.text("spec.volumeName"))
+}
+
+/// Returns whether the state that `restore` brought back may have caused the deletion of a claim with a volume.
+fn is_deletion_in_doubt(claim: &Object, namespace: Option<&Object>, copy: &Object, restore: Timestamp) -> bool {
+    let is_restored = |object: &Object, path: &str| object.time(path).is_some_and(|time| time <= restore);
+    // Controllers delete an object that has an owner, for example by a StatefulSet's retention policy.
+    let is_indirect = |object: &Object| {
+        is_restored(object, "metadata.deletionTimestamp") || !object.list("metadata.ownerReferences").is_empty()
+    };
+    is_bound(copy)
+        && [claim, copy].into_iter().any(|object| is_restored(object, "metadata.creationTimestamp"))
+        && time_in(copy, RECLAIMED_AT).is_none_or(|time| time <= restore)
+        && (is_indirect(claim) || namespace.is_some_and(|it| it.is_terminating() && is_indirect(it)))
 }

@@ -5,17 +5,16 @@ use std::time::Duration;
 use allotment_api::requests::Cluster;
 use allotment_controllers::framework::{Next, ObjectKey, ReconcileError, is_conflict};
 use allotment_controllers::providers::ClusterContext;
+use allotment_core::requests::RETENTION;
 use allotment_machinery::time;
 use allotment_workloads::{Fields as _, Kind, Object};
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use tracing::{info, warn};
 
 use super::{Result, Syncer};
 use crate::names::{CLUSTER, CLUSTER_ID, CLUSTER_UID, DELETE_AFTER};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
-/// The time for which the volumes of a missing cluster are kept. It may only be missing from a restored backup.
-const VOLUME_RETENTION: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 impl Syncer {
     /// Deletes the namespace of a cluster that is not served, if both its Cluster and its data are gone. Either alone can
@@ -49,7 +48,7 @@ impl Syncer {
         let (api, name, now) = (&self.connection.api, namespace.name(), self.leader.env.now());
         let active = |kind| self.cache.list(kind, name, usize::MAX).into_iter().filter(|it| !it.is_terminating());
         let recorded = namespace.annotation(DELETE_AFTER).and_then(|time| time.parse().ok());
-        let deadline = recorded.unwrap_or(now + VOLUME_RETENTION);
+        let deadline = recorded.unwrap_or(now + RETENTION);
         if deadline <= now || !active(Kind::PersistentVolumeClaim).any(|claim| claim.has("spec.volumeName")) {
             return Ok(None);
         }

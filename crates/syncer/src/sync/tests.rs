@@ -1,5 +1,9 @@
 //! The syncer on one API server that also plays the host. Time is paused, so rates are exact.
 
+mod restores;
+
+mod published;
+
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -115,11 +119,15 @@ fn client(server: &ApiServer, id: &str, deny: impl Fn(&Request<Body>) -> Option<
     Client::new(tower::service_fn(send), "default")
 }
 
-/// Returns a client of a platform API without objects.
-fn empty_platform() -> Client {
-    let respond = |_: Request<Body>| {
-        let status = json!({"kind": "Status", "status": "Failure", "code": 404_i64, "reason": "NotFound"});
-        std::future::ready(Response::builder().status(404).body(Body::from(status.to_vec())))
+/// Returns a client of a platform API whose only object is the record of a restore, if there was one.
+fn platform(traffic: Arc<Mutex<Traffic>>) -> Client {
+    let respond = move |request: Request<Body>| {
+        let restored_at = traffic.lock().unwrap().restored_at;
+        let (code, body) = match restored_at.filter(|_| request.uri().path().ends_with("/allot-instance")) {
+            Some(time) => (200, json!({"metadata": {}, "data": {"id": "a", "restoredAt": (time::format(time))}})),
+            None => (404, json!({"kind": "Status", "status": "Failure", "code": 404_i64, "reason": "NotFound"})),
+        };
+        std::future::ready(Response::builder().status(code).body(Body::from(body.to_vec())))
     };
     Client::new(tower::service_fn(respond), "default")
 }
@@ -129,6 +137,8 @@ fn empty_platform() -> Client {
 struct Traffic {
     requests: Vec<String>,
     rejected: String,
+    /// The time that the platform API reports for its last restore.
+    restored_at: Option<jiff::Timestamp>,
 }
 
 /// The clusters `v-busy` and `v-quiet`, each with a running CoreDNS and the Pod `first`.
@@ -204,11 +214,11 @@ impl Fixture {
         let sizes = ["requests.memory", "limits.memory", "limits.ephemeral-storage"].map(|name| (name, "9Ti"));
         let quota: BTreeMap<_, _> = quota.into_iter().chain(sizes).chain([("pods", pods)]).collect();
         let spec = serde_json::json!({"providerRef": "virtual", "host": {"inCluster": true}, "quota": quota,
-            "storageClasses": [""]});
+            "storageClasses": [""], "ingress": {"classes": ["public"], "domain": "test", "namespaces": ["ingress"]}});
         let config = serde_json::from_value(serde_json::json!({"metadata": {"name": "lab"}, "spec": spec})).unwrap();
         let leader = Leader {
             replica: replica.clone(),
-            platform: empty_platform(),
+            platform: platform(traffic.clone()),
             tenants: Arc::new(Served(server.clone())),
             env: Env { clock: seams.clone(), entropy: seams },
             controllers: OnceLock::new(),
@@ -445,33 +455,6 @@ async fn pod_reports_a_generation_only_once_the_host_has_it_and_stops_when_it_is
     busy.send(Method::PATCH, &format!("{path}/status"), Some(json!({"status": {"phase": "Failed"}}))).await.unwrap();
     sleep(Duration::from_secs(5)).await;
     assert!(!fixture.has_copy("v-busy", "first"));
-}
-
-#[tokio::test(start_paused = true)]
-async fn bound_volume_outlives_a_missing_claim_but_not_a_deleted_one() {
-    let fixture = Fixture::new(1 << 30).await;
-    let (busy, host, kind) = (fixture.api("v-busy"), fixture.api("host"), Kind::PersistentVolumeClaim);
-    let name = Source::new(kind, "default", "data").host_name();
-    let read = async || {
-        sleep(Duration::from_secs(5)).await;
-        (busy.get(kind, "default", "data").await.unwrap(), host.get(kind, &namespace("v-busy"), &name).await.unwrap())
-    };
-    let copy = fixture.bind_claim().await;
-    let first = read().await.0.unwrap();
-
-    // As after a restore, the claim disappears without a deletion that its finalizer could see.
-    let (store, tenant) = (&fixture.syncer.leader.replica.sources.0, Tenant::logical("v-busy"));
-    let key =
-        Key { tenant, resource: Resource::new(kind.plural(), ""), namespace: "default".into(), name: "data".into() };
-    let expect = store.get(&key).await.unwrap().unwrap().revision;
-    store.commit(Write::Delete { key, expect, last: None }).await.unwrap();
-    let (recovered, kept) = read().await;
-    let recovered = recovered.unwrap();
-    assert_ne!(recovered.uid(), first.uid());
-    assert_eq!((recovered.text("spec.volumeName"), kept.unwrap().uid()), ("volume", copy.uid()));
-
-    busy.delete(kind, &recovered, None).await.unwrap();
-    assert_eq!(read().await, (None, None));
 }
 
 #[tokio::test(start_paused = true)]

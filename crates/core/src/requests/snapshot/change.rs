@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use allotment_api::names;
 use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, Extensions as _,
     ObjectRef, Profile, Purpose, PurposeExtensions,
 };
 use allotment_api::traits::{COMPUTE, VIRTUAL};
-use allotment_api::{gardener, names};
 
 use super::waiting::needs_own_group;
 use super::{ProfileEntry, Snapshot, in_namespace, set_member, tenant_key};
@@ -26,6 +26,8 @@ impl Snapshot {
         if self.providers.get(&name).map(access_inputs) != provider.as_ref().map(access_inputs) {
             self.enqueue_provider_access(&name);
         }
+        self.garden.is_dirty |=
+            self.providers.get(&name).map(location_inputs) != provider.as_ref().map(location_inputs);
         let existed = self.providers.contains_key(&name);
         let profiles = provider.as_ref().map(|provider| profiles_of(provider, &self.equivalences));
         let created_or_deleted = existed != provider.is_some();
@@ -108,6 +110,10 @@ impl Snapshot {
         // Namespace labels determine which requests a Purpose or profile allows, and which manually created Clusters
         // a Purpose counts.
         self.dirty_requests.extend(self.waiting.in_namespace(&name).cloned());
+        if self.garden.policy.has_bindings() {
+            // A restriction can admit the namespace to a reserved Seed, which its granted requests report.
+            self.dirty_requests.extend(in_namespace(&self.request_keys, &name).cloned());
+        }
         let counts = |purpose: &str| {
             self.manually_created.get(purpose).is_some_and(|keys| in_namespace(keys, &name).next().is_some())
         };
@@ -306,7 +312,7 @@ impl Snapshot {
         self.dirty_purposes.extend(self.warm.iter().cloned());
     }
 
-    fn reindex(&mut self, keys: BTreeSet<ObjectKey>) {
+    pub(crate) fn reindex(&mut self, keys: BTreeSet<ObjectKey>) {
         for key in &keys {
             self.reindex_cluster(key);
             for tenant in self.clusters.get(key).into_iter().flat_map(|cluster| &cluster.spec.tenants) {
@@ -329,6 +335,11 @@ fn access_inputs(provider: &ClusterProvider) -> impl PartialEq + use<> {
     (status.ready, status.reason, status.message, types)
 }
 
+/// Returns the ClusterProvider fields that locations and reservations depend on.
+fn location_inputs(provider: &ClusterProvider) -> impl PartialEq {
+    (&provider.metadata.labels, &provider.spec)
+}
+
 fn profiles_of(provider: &ClusterProvider, equivalences: &Equivalences) -> BTreeMap<String, ProfileEntry> {
     let status = provider.status.clone().unwrap_or_default();
     // A terminating provider accepts no new Clusters.
@@ -341,11 +352,9 @@ fn profiles_of(provider: &ClusterProvider, equivalences: &Equivalences) -> BTree
         let opt_in = implied.chain(profile.opt_in_trait.as_deref());
         let opt_in: BTreeSet<String> = opt_in.map(|name| equivalences.canonical(name).to_owned()).collect();
         let restrictions = provider.spec.restrictions.iter().filter(|restriction| restriction.applies_to(&profile));
-        let config = profile.provider_config_ref.as_ref().filter(|_| provider.spec.package == gardener::PACKAGE);
         let entry = ProfileEntry {
             ready,
-            is_restricted_by_name: restrictions.clone().any(|restriction| !restriction.profiles.is_empty()),
-            gardener_config: provider.metadata.name.clone().zip(config.map(|config| config.name.clone())),
+            provider: provider.metadata.name.clone().unwrap_or_default(),
             allowed_namespaces: restrictions.map(|restriction| restriction.allowed_namespaces.clone()).collect(),
             is_virtual,
             supports_copies: supports_snapshots(&provider.spec.package),
