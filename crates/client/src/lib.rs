@@ -23,6 +23,7 @@ pub mod kubeconfig_file;
 pub mod lifetime;
 pub mod listing;
 pub mod local_nodes;
+pub mod locations;
 pub mod manifests;
 pub mod merge;
 pub mod nodes;

@@ -110,6 +110,7 @@ pub fn notes<'a>(platform: &'a PlatformClient, request: &'a ExtendedClusterReque
             (ConditionType::PrefixHonored, "False"),
             (ConditionType::VersionDeprecated, "True"),
             (ConditionType::TraitsOverridden, "True"),
+            (ConditionType::OutOfPolicy, "True"),
         ];
         let mut notes: Vec<String> = caveats
             .into_iter()

@@ -1,8 +1,9 @@
-//! The record of whether a platform has strict defaults: a key in the marker of its default objects.
+//! The record of which strict defaults a platform has: two keys in the marker of its default objects.
 //!
 //! The marker is an object of the platform API, so backups contain it and a bootstrap moves it.
 
 use allotment_api::names::SYSTEM_NAMESPACE;
+use allotment_core::requests::Version;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Api, Client};
 
@@ -10,20 +11,76 @@ use kube::{Api, Client};
 pub const INITIALIZED_MARKER: &str = "landscape-made";
 /// The key in the marker's data. Earlier versions did not set it.
 pub const STRICT_DEFAULTS: &str = "strictDefaults";
+/// The key of the release whose defaults apply. It counts only with [`STRICT_DEFAULTS`], and 0.3 did not set it.
+pub const DEFAULTS_VERSION: &str = "defaultsVersion";
+/// The marker's data on a new platform.
+pub const LATEST_DEFAULTS: [(&str, &str); 2] = [(STRICT_DEFAULTS, "true"), (DEFAULTS_VERSION, "0.4")];
 
-/// Returns whether the platform is new, was created with strict defaults, or was switched to them by an operator.
+/// The release whose defaults a platform has. Each is stricter than the one before.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Defaults {
+    /// Version 0.2 or earlier.
+    V0_2,
+    /// Version 0.3.
+    V0_3,
+    /// Version 0.4 or later.
+    V0_4,
+}
+
+impl Defaults {
+    /// Returns the defaults that the marker records. A platform without one is new.
+    pub fn of(marker: Option<&ConfigMap>) -> Self {
+        let Some(marker) = marker else { return Defaults::V0_4 };
+        let value = |key: &str| marker.data.as_ref()?.get(key).map(String::as_str);
+        match (value(STRICT_DEFAULTS), value(DEFAULTS_VERSION).and_then(Version::parse)) {
+            (Some("true"), version) if version >= Version::parse("0.4") => Defaults::V0_4,
+            (Some("true"), _) => Defaults::V0_3,
+            _ => Defaults::V0_2,
+        }
+    }
+
+    /// Reads the platform's defaults.
+    ///
+    /// # Errors
+    /// Fails if the marker cannot be read.
+    pub async fn read(client: &Client) -> Result<Self, kube::Error> {
+        let markers = Api::<ConfigMap>::namespaced(client.clone(), SYSTEM_NAMESPACE);
+        Ok(Defaults::of(markers.get_opt(INITIALIZED_MARKER).await?.as_ref()))
+    }
+}
+
+/// Returns whether the platform has at least the strict defaults of 0.3.
 ///
 /// # Errors
 /// Fails if the marker cannot be read.
 pub async fn has_strict_defaults(client: &Client) -> Result<bool, kube::Error> {
-    let marker = Api::<ConfigMap>::namespaced(client.clone(), SYSTEM_NAMESPACE).get_opt(INITIALIZED_MARKER).await?;
-    Ok(marker
-        .is_none_or(|marker| marker.data.unwrap_or_default().get(STRICT_DEFAULTS).is_some_and(|value| value == "true")))
+    Ok(Defaults::read(client).await? >= Defaults::V0_3)
 }
 
-/// Returns the command that switches an upgraded platform to strict defaults.
+/// Returns the command that switches an upgraded platform to the latest defaults.
 pub fn strict_defaults_command() -> String {
-    format!(
-        r#"kubectl -n {SYSTEM_NAMESPACE} patch configmap {INITIALIZED_MARKER} -p '{{"data":{{"{STRICT_DEFAULTS}":"true"}}}}'"#
-    )
+    let data = LATEST_DEFAULTS.map(|(key, value)| format!(r#""{key}":"{value}""#)).join(",");
+    format!(r#"kubectl -n {SYSTEM_NAMESPACE} patch configmap {INITIALIZED_MARKER} -p '{{"data":{{{data}}}}}'"#)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn marker_of_each_release_selects_its_defaults() {
+        for (data, expected) in [
+            (&[][..], Defaults::V0_2),
+            (&[(STRICT_DEFAULTS, "false"), (DEFAULTS_VERSION, "0.4")], Defaults::V0_2),
+            (&[(STRICT_DEFAULTS, "true")], Defaults::V0_3),
+            (&[(STRICT_DEFAULTS, "true"), (DEFAULTS_VERSION, "0.3")], Defaults::V0_3),
+            (&LATEST_DEFAULTS, Defaults::V0_4),
+            (&[(STRICT_DEFAULTS, "true"), (DEFAULTS_VERSION, "0.10")], Defaults::V0_4),
+        ] {
+            let data = Some(data.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect());
+            let marker = ConfigMap { data, ..ConfigMap::default() };
+            assert_eq!(Defaults::of(Some(&marker)), expected, "{:?}", marker.data);
+        }
+    }
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use allotment_controllers::framework::{LogThrottle, Tasks, log_failure};
-use allotment_controllers::strict_defaults::{has_strict_defaults, strict_defaults_command};
+use allotment_controllers::strict_defaults::{Defaults, has_strict_defaults, strict_defaults_command};
 use anyhow::Context as _;
 use kube::Client;
 use tracing::{info, warn};
@@ -23,7 +23,15 @@ pub(crate) async fn track(
     exposure: String,
     on_change: impl Fn(bool) + Send + 'static,
 ) -> anyhow::Result<Arc<AtomicBool>> {
-    let is_strict = has_strict_defaults(&client).await.context("failed to check for strict defaults")?;
+    let defaults = Defaults::read(&client).await.context("failed to check for strict defaults")?;
+    if defaults < Defaults::V0_4 {
+        warn!(
+            "this platform lacks the strict defaults of version 0.4: projects with SeedBindings still get clusters \
+             whose location is unknown, which `allot doctor` lists. To end this, label their ProviderConfigs and run: {}",
+            strict_defaults_command()
+        );
+    }
+    let is_strict = defaults >= Defaults::V0_3;
     let apply = move |is_strict: bool| {
         if !is_strict {
             let command = strict_defaults_command();

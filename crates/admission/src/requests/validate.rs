@@ -281,7 +281,9 @@ fn cluster_request(
         let wants_all = object["metadata"]["annotations"][ALL_FINDINGS] == "true";
         let predict =
             if wants_all && request.caller.is_administrator() { forecast_with_all_findings } else { forecast };
-        report_forecast(&predict(snapshot, &candidate, request.now), report);
+        let forecast = predict(snapshot, &candidate, request.now);
+        report.warnings.extend(snapshot.location_warning(&candidate, &forecast));
+        report_forecast(&forecast, report);
     }
 }
 

@@ -65,6 +65,9 @@ pub(crate) struct HostAdd {
     /// StorageClass that claims can use (repeatable, the default first) [default: the host's default class]
     #[arg(long = "storage-class", value_name = "NAME")]
     pub(crate) storage_classes: Vec<String>,
+    /// Label that states the host's location for SeedBindings (repeatable). KEY- removes it
+    #[arg(long = "label", value_name = "KEY=VALUE", value_parser = label)]
+    pub(crate) labels: Vec<(String, Option<String>)>,
     /// Print the manifests for the host, and change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
@@ -93,7 +96,8 @@ Examples:
   allot host remove --print-role | kubectl --kubeconfig lab.kubeconfig delete --ignore-not-found -f -
 
 Deletes the host's ProviderConfig and Secret. The role stays on the host, because other platforms may use it. It is \
-not an error if the host does not exist. Removing `local` also deletes the cluster that `add` started for it.")]
+not an error if the host does not exist. Removing `local` also deletes the cluster that `add` started for it, unless \
+you pass --force.")]
 pub(crate) struct HostRemove {
     /// Name of the host
     #[arg(value_name = "NAME", value_parser = namespace, required_unless_present = "print_role")]
@@ -101,6 +105,9 @@ pub(crate) struct HostRemove {
     /// Print the manifests that `add` installs on a host, and change nothing
     #[arg(long, conflicts_with = "name")]
     pub(crate) print_role: bool,
+    /// Remove the host although it has clusters. They start no Pods until you add a host with the same name
+    #[arg(long, conflicts_with = "print_role")]
+    pub(crate) force: bool,
     /// Maximum time to wait
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) timeout: Duration,
@@ -109,4 +116,12 @@ pub(crate) struct HostRemove {
 fn cluster(text: &str) -> Result<ObjectRef, String> {
     let (home, name) = text.split_once('/').map_or((None, text), |(home, name)| (Some(home), name));
     Ok(ObjectRef { name: object_name(name)?, namespace: home.map(namespace).transpose()? })
+}
+
+fn label(text: &str) -> Result<(String, Option<String>), String> {
+    match (text.split_once('='), text.strip_suffix('-')) {
+        (Some((key, value)), _) => Ok((key.to_owned(), Some(value.to_owned()))),
+        (None, Some(key)) => Ok((key.to_owned(), None)),
+        (None, None) => Err("expected KEY=VALUE, or KEY- to remove the label".to_owned()),
+    }
 }

@@ -3,9 +3,9 @@
 pub(super) mod local_host;
 
 use allotment_client::connection::{self, Target};
-use allotment_client::errors;
 use allotment_client::hosts::{self, Addition, HostTarget, MANIFESTS, Settings, Source};
 use allotment_client::scope::Scope;
+use allotment_client::{errors, locations};
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_views::host::{self, ADD_HOST, HostSummary};
 use anyhow::anyhow;
@@ -46,16 +46,30 @@ pub(crate) async fn add(target: &Target, arguments: HostAdd) -> Outcome {
     {
         note(&format!("warning: {problem}"));
     }
-    let mut settings = Settings { allow_unisolated, platform_address, dns_image, busybox_image, storage_classes };
+    let labels = arguments.labels.into_iter().collect();
+    let mut settings =
+        Settings { allow_unisolated, platform_address, dns_image, busybox_image, storage_classes, labels };
     let source = match source {
         Some(source) => source,
         None => prepare_local(&scope, &mut settings).await?,
     };
+    if let Source::Cluster(cluster) = &source
+        && let Some(warning) = hosts::lifetime_warning(&scope, cluster).await
+    {
+        note(&format!("warning: {warning}"));
+    }
     let host = Addition { name: &name, source, settings }.run(&scope).await?;
     host.checks.iter().for_each(|check| note(&format!("Check {}", check.describe())));
+    match locations::describe_host(&scope.platform, &name).await {
+        Ok(lines) => lines.iter().for_each(|line| note(line)),
+        Err(error) => note(&format!("warning: cannot tell whether the host is on a Seed: {error}")),
+    }
     if let Some(failure) = host.failure() {
         let cause = if *failure == host.ready { &failure.message } else { &failure.reason };
         return Err(anyhow!("host {name} is not ready: {cause}; correct that, then run this command again").into());
+    }
+    if let Some(check) = &host.unschedulable {
+        note(&format!("warning: {}", check.message));
     }
     if host.restriction().is_some() {
         note("warning: only administrators get clusters on this host. To serve all users, pass --allow-unisolated.");
@@ -113,8 +127,9 @@ pub(crate) async fn remove(target: &Target, arguments: HostRemove) -> Outcome {
     };
     let platform = connection::discover_strictly(target).await?.connect().await?;
     let scope = Scope::new(platform, None, arguments.timeout);
-    note(&hosts::remove(&scope, &name).await?);
+    note(&hosts::remove(&scope, &name, arguments.force).await?);
     if name == local_host::NAME
+        && !arguments.force
         && let Some(result) = local_host::delete_cluster(&scope).await?
     {
         note(&result);

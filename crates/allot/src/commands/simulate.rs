@@ -1,7 +1,5 @@
 //! `allot simulate`: runs the scheduler from `allotment_core` on a snapshot of the platform. It writes nothing.
 
-mod garden;
-
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,6 +14,7 @@ use allotment_api::requests::{
 };
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::listing::{self, ListError, ListItem, ListScope, NotServed, without_managed_fields};
+use allotment_client::locations;
 use allotment_client::manifests::{Input, Manifest, decode_error, display_name};
 use allotment_core::lifetime::EXEMPT_NAMESPACES;
 use allotment_core::requests::{Object, Snapshot, WhatIf, WhatIfOutcome};
@@ -229,7 +228,12 @@ async fn read(platform: &PlatformClient, snapshot: Snapshot, progress: &Progress
         .await?;
     reader.load::<Cluster, _>(|cluster: Cluster| Object::Cluster(Arc::new(without_managed_fields(cluster)))).await?;
     reader.load_cluster_snapshots().await?;
-    garden::load(platform, &mut reader.snapshot).await?;
+    match locations::load(platform, &mut reader.snapshot).await {
+        Err(ListError::Forbidden(cause)) => {
+            output::note(&format!("warning: the result may not reflect SeedBindings: {cause}"));
+        }
+        loaded => loaded?,
+    }
     Ok(CurrentState { snapshot: reader.snapshot, terminating })
 }
 

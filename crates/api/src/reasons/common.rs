@@ -41,7 +41,7 @@ string_enums! {
         ChildrenValid,
         /// Shoot: the Shoot is bound to a Seed.
         Scheduled,
-        /// Shoot: the placement rule no longer allows the Shoot's Seed. Present only when true.
+        /// Shoot, ClusterRequest, Cluster: the placement rule does not allow its location. Present only when true.
         OutOfPolicy,
         /// Shoot: the API server responds. It is `Unknown` while the Seed is unreachable.
         APIServerAvailable,
@@ -103,7 +103,7 @@ string_enums! {
         SecretNotShared,
         /// Expired versions were removed from a profile.
         VersionsRemoved,
-        /// A profile is being deleted but still has dependents.
+        /// A profile, Seed or host is being deleted but still has dependents.
         DeletionBlocked,
         /// The spec of a profile or Shoot cannot be decoded. The object is skipped until it is fixed.
         Unreadable,

@@ -70,7 +70,9 @@ pub use delivery::DeliveryReason;
 pub use hosts::{HostCondition, HostReason};
 pub use lifetimes::LifetimeReason;
 pub use nodes::{NodeCondition, NodeReason};
-pub use placement::{AgentReason, OperationState, OperationType, PlacementReason, ShootCertificateReason};
+pub use placement::{
+    AgentReason, LocationReason, OperationState, OperationType, PlacementReason, ShootCertificateReason,
+};
 pub use releases::{FleetReason, UpdaterReason};
 pub use requests::{
     AccessReason, ClusterConditionReason, FindingReason, PrefixReason, ProviderReason, RequestReadyReason,

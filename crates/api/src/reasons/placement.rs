@@ -79,6 +79,16 @@ string_enums! {
         Error,
     }
 
+    /// Reasons for the `OutOfPolicy` condition of a ClusterRequest or Cluster. The cluster keeps running.
+    LocationReason [non_exhaustive] {
+        /// The cluster runs on a Seed that is reserved for other projects.
+        SeedReserved,
+        /// The SeedBindings of the project do not select the cluster's location.
+        LocationNotAllowed,
+        /// The project has SeedBindings, and the cluster's location is unknown. An operator can state it with labels.
+        LocationUnknown,
+    }
+
     /// Reasons for the `Ready` condition of a ShootCertificate.
     ShootCertificateReason [non_exhaustive] {
         /// The status has the certificate.

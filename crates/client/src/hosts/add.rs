@@ -1,5 +1,7 @@
 //! Adds, repairs or changes a host. Every step is idempotent, and nothing changes before all inputs are checked.
 
+use std::collections::BTreeMap;
+
 use allotment_api::hosts::{GROUP, HostConfig, PACKAGE};
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterProviderSpec, ObjectRef};
@@ -52,6 +54,8 @@ pub struct Settings {
     pub dns_image: Option<String>,
     pub busybox_image: Option<String>,
     pub storage_classes: Vec<String>,
+    /// The labels that state the location. `None` removes one.
+    pub labels: BTreeMap<String, Option<String>>,
 }
 
 /// The desired host.
@@ -144,8 +148,8 @@ impl Addition<'_> {
         host_uid: Option<String>,
         dry_run: bool,
     ) -> anyhow::Result<HostConfig> {
-        let patch =
-            json!({"metadata": {"annotations": {CLUSTER_UID: host_uid}}, "spec": self.spec_patch(&scope.namespace)});
+        let metadata = json!({"annotations": {CLUSTER_UID: host_uid}, "labels": self.settings.labels});
+        let patch = json!({"metadata": metadata, "spec": self.spec_patch(&scope.namespace)});
         let written = if existing.is_some() {
             let params = PatchParams { dry_run, field_manager: post_params().field_manager, ..PatchParams::default() };
             api.patch(self.name, &params, &Patch::Merge(patch)).await
@@ -171,7 +175,8 @@ impl Addition<'_> {
                 spec["host"]["clusterRef"] = json!({"name": name, "namespace": namespace});
             }
         }
-        let Settings { allow_unisolated, platform_address, dns_image, busybox_image, storage_classes } = &self.settings;
+        let Settings { allow_unisolated, platform_address, dns_image, busybox_image, storage_classes, .. } =
+            &self.settings;
         let texts = [("platformAddress", platform_address), ("dnsImage", dns_image), ("busyboxImage", busybox_image)];
         for (field, text) in texts.into_iter().filter(|(_, text)| text.is_some()) {
             spec[field] = json!(text.as_ref().filter(|text| !text.is_empty()));

@@ -36,7 +36,7 @@ const TENANTS_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct ShootScheduler {
     pub(super) cache: Arc<Cache<State>>,
-    /// The requests area, if its provider `gardener` creates Shoots.
+    /// The requests area, whose provider `gardener` creates Shoots.
     pub(super) requests: Option<Arc<RequestsCache>>,
     pub(super) client: Client,
     pub(super) executor: Executor<State>,
@@ -80,7 +80,7 @@ impl ShootScheduler {
     fn refresh_tenants(&self, shoots: impl IntoIterator<Item = ObjectKey>) -> Vec<ObjectKey> {
         let Some(requests) = &self.requests else { return Vec::new() };
         let refresh = |key: &ObjectKey| {
-            let tenants = requests.read().snapshot.tenants_of_shoot(&key.name);
+            let tenants = requests.read().snapshot.users_of_shoot(&key.name);
             self.cache.write().snapshot.set_tenants(key, tenants)
         };
         shoots.into_iter().filter(refresh).collect()

@@ -11,13 +11,19 @@ mod batch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use allotment_api::reasons::ConditionType;
+use allotment_core::conditions;
 use allotment_core::requests::{Plan, decide_request, proposals};
 use allotment_macros::async_impl;
 use futures::{StreamExt, stream};
-use kube::Client;
+use k8s_openapi::api::core::v1::Event;
+use kube::{Client, Resource};
 
 use super::cache::{RequestsCache, State};
-use crate::framework::{Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Step, is_conflict, run_steps};
+use crate::framework::{
+    Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Step, emit, is_conflict, new_event, run_steps,
+    with_timeout,
+};
 use batch::Batch;
 
 const MANAGER: &str = "allot-scheduler";
@@ -101,6 +107,14 @@ impl Scheduler {
         Ok(())
     }
 
+    /// Returns the Event for the `OutOfPolicy` condition of the cached request, if it has one.
+    fn violation_event(&self, key: &ObjectKey) -> Option<Box<Event>> {
+        let state = self.cache.read();
+        let request = state.requests.get(key)?;
+        let found = conditions::find(&request.status.as_ref()?.conditions, ConditionType::OutOfPolicy)?;
+        Some(Box::new(new_event(self.env.now(), request.object_ref(&()), "Warning", &found.reason, &found.message)))
+    }
+
     async fn step(&self, key: &ObjectKey) -> Result<Step, ReconcileError> {
         let plan = self.decide(key);
         Ok(match (&plan, plan.write()) {
@@ -111,6 +125,14 @@ impl Scheduler {
             (Plan::RemoveFinalizer(write), _) => {
                 self.executor.apply(write).await?;
                 Step::AWAIT_CHANGE
+            }
+            (Plan::WriteStatus(write), _) => {
+                let reported = self.violation_event(key).and_then(|event| event.message);
+                let step = Step::after_write(self.executor.apply(write).await?);
+                if let Some(event) = self.violation_event(key).filter(|event| event.message != reported) {
+                    with_timeout(emit(&self.client, &event)).await?;
+                }
+                step
             }
             (_, Some(write)) => Step::after_write(self.executor.apply(write).await?),
             (Plan::Done { again }, None) => Step::done_until(*again, &self.env),

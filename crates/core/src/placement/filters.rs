@@ -27,8 +27,10 @@ pub(super) struct Rule<'a> {
     shoot: &'a ShootEntry,
     pub(super) sources: Sources<'a>,
     policy: &'a Policy,
-    /// The namespaces whose requests use the Shoot.
+    /// The namespaces that use the Shoot, and that a reservation must include.
     tenants: &'a [String],
+    /// The bindings of each namespace that uses the Shoot.
+    tenant_sources: Vec<Sources<'a>>,
     profile: Option<(&'a str, &'a SeedSelector)>,
     needs_region: bool,
 }
@@ -55,7 +57,7 @@ const FILTERS: [Filter; 15] = [
     |_, target| (!target.is_ready).then_some(Rejection::NotReady),
     |_, target| target.is_stopped.then_some(Rejection::Stopped),
     |rule, target| excluded(rule, &rule.sources.group, target),
-    |rule, target| excluded(rule, &rule.sources.project, target),
+    |rule, target| excluded(rule, &rule.sources.project, target).or_else(|| excluded_by_tenant(rule, target)),
     reserved,
     profile_selector,
     shoot_selector,
@@ -67,14 +69,36 @@ const FILTERS: [Filter; 15] = [
     region,
 ];
 
+/// Returns whether the Shoots of a template could get the Seed once it is ready and has capacity.
+///
+/// It skips the filters that need the CloudProfile or the project's default tolerations.
+pub(crate) fn could_host(policy: &Policy, template: &ShootEntry, seed: &Seed) -> bool {
+    let same_region = Strategy::published_on(seed) == Strategy::SameRegion && !template.is_testing;
+    let rule = Rule {
+        shoot: template,
+        sources: policy.sources(&template.key.namespace),
+        policy,
+        tenants: &[],
+        tenant_sources: Vec::new(),
+        profile: None,
+        needs_region: same_region && template.is_pending(),
+    };
+    let target = Candidate::new(policy, seed, Usage::default());
+    let may_pass =
+        |it| matches!(it, Rejection::NotReady | Rejection::Stopped | Rejection::Full(_) | Rejection::Taint(_));
+    template.seed.as_ref().is_none_or(|name| name == target.name) && rule.rejections(&target).all(may_pass)
+}
+
 impl<'a> Rule<'a> {
     pub(super) fn new(snapshot: &'a Snapshot, shoot: &'a ShootEntry, choice: Choice) -> Self {
         let same_region = snapshot.config.strategy == Strategy::SameRegion && !shoot.is_testing;
+        let tenants = shoot.tenants.as_deref().or_else(|| snapshot.tenants(&shoot.key));
         Rule {
             shoot,
             sources: snapshot.policy.sources(&shoot.key.namespace),
             policy: &snapshot.policy,
-            tenants: snapshot.tenants(&shoot.key),
+            tenants: tenants.map_or(&[], |tenants| &tenants.unadmitted),
+            tenant_sources: tenants.iter().flat_map(|it| &it.all).map(|it| snapshot.policy.sources(it)).collect(),
             profile: snapshot.root_profile(shoot),
             needs_region: same_region && choice == Choice::Scheduler,
         }
@@ -126,6 +150,10 @@ impl<'a> Candidate<'a> {
 fn excluded<'a>(rule: &'a Rule<'a>, sources: &'a [Source<'a>], target: &'a Candidate<'a>) -> Option<Rejection<'a>> {
     let source = sources.iter().find(|source| source.excludes(target.seed))?;
     Some(if rule.sources.is_locked(source) { Rejection::Locked(source) } else { Rejection::Excluded(source) })
+}
+
+fn excluded_by_tenant<'a>(rule: &'a Rule<'a>, target: &'a Candidate<'a>) -> Option<Rejection<'a>> {
+    rule.tenant_sources.iter().any(|sources| !sources.allow(target.seed)).then_some(Rejection::ExcludedByTenant)
 }
 
 /// A reserved Seed is closed to other projects' Shoots, and to Shoots that serve other projects' requests.

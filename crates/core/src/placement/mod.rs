@@ -16,6 +16,7 @@ mod usage;
 pub mod views;
 
 pub use config::{SchedulerConfig, Strategy, global_whitelist, is_whitelisted};
+pub(crate) use filters::could_host;
 pub use filters::{Choice, MIN_ZONES};
 pub use policy::{Binding, Policy, Source, Sources};
 pub use rejection::Refusal;
@@ -23,6 +24,8 @@ pub use scheduler::Scheduler;
 pub use seed::{SeedPlan, decide_seed, seed_labels, seed_metadata};
 pub use selector::{selector_errors, selects};
 pub use shoot::ShootEntry;
+#[doc(hidden)]
+pub use shoot::Tenants;
 pub use snapshot::Snapshot;
 pub use status::{bound_status, held_status, pending_status, status_events};
 pub use usage::Usage;

@@ -12,7 +12,7 @@ use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 
-use super::selector::selects;
+use super::selector::{selects, selects_labels};
 use crate::write::ObjectKey;
 
 /// An incremental index of Seeds, Projects, ProjectGroups and SeedBindings.
@@ -273,6 +273,10 @@ impl Policy {
         Sources { policy: self, group: group.unwrap_or_default(), project: project.unwrap_or_default() }
     }
 
+    pub(crate) fn has_bindings(&self) -> bool {
+        !self.bindings.is_empty()
+    }
+
     /// Returns whether `namespace` belongs to the project or group that keeps its bindings in `source`.
     pub(crate) fn is_within(&self, namespace: &str, source: &str) -> bool {
         namespace == source
@@ -365,6 +369,11 @@ impl<'a> Sources<'a> {
         self.policy.holder(seed).filter(|holder| !self.contains(holder))
     }
 
+    /// Returns whether every source selects the Seed.
+    pub(crate) fn allow(&self, seed: &Seed) -> bool {
+        self.excluding(seed).next().is_none()
+    }
+
     pub(super) fn contains(&self, binding: &Binding) -> bool {
         self.iter().any(|source| source.namespace == binding.key.namespace)
     }
@@ -378,6 +387,13 @@ impl Source<'_> {
     /// Returns whether the source allows no Seed because its group or its bindings bypassed admission.
     pub(super) fn is_held(&self) -> bool {
         self.bindings.iter().all(|binding| binding.tainting && binding.selector.is_none())
+    }
+
+    /// Returns whether a binding selects a location with these labels, or `None` if that depends on a missing label.
+    pub(crate) fn selects_labels<'a>(&self, label: &impl Fn(&str) -> Option<&'a str>) -> Option<bool> {
+        let selectors = self.bindings.iter().filter_map(|binding| binding.selector.as_ref());
+        let verdicts: Vec<_> = selectors.map(|selector| selects_labels(selector, label)).collect();
+        if verdicts.contains(&Some(true)) { Some(true) } else { (!verdicts.contains(&None)).then_some(false) }
     }
 
     pub(super) fn excludes(&self, seed: &Seed) -> bool {

@@ -12,6 +12,16 @@ pub fn selects(selector: &SeedSelector, seed: &Seed) -> bool {
     matches_labels(selector, seed) && matches_provider(selector, seed).unwrap_or(true)
 }
 
+/// Returns whether the selector matches a location with these labels, or `None` if that depends on a missing label.
+pub(super) fn selects_labels<'a>(selector: &SeedSelector, label: &impl Fn(&str) -> Option<&'a str>) -> Option<bool> {
+    let labels = selector.match_labels.iter().flatten().map(|(key, value)| Some(label(key)? == value));
+    let requirements = selector.match_expressions.iter().flatten().map(|it| Some(is_met(it, Some(label(&it.key)?))));
+    let types = selector.provider_types.iter().filter(|types| !types.is_empty() && types.iter().all(|it| it != "*"));
+    let provider = types.map(|types| label(PROVIDER_LABEL).map(|actual| types.iter().any(|it| it == actual)));
+    let verdicts: Vec<_> = labels.chain(requirements).chain(provider).collect();
+    if verdicts.contains(&Some(false)) { Some(false) } else { (!verdicts.contains(&None)).then_some(true) }
+}
+
 pub(super) fn matches_labels(selector: &SeedSelector, seed: &Seed) -> bool {
     let mut requirements = selector.match_expressions.iter().flatten();
     selector.match_labels.iter().flatten().all(|(key, value)| label(seed, key) == Some(value.as_str()))

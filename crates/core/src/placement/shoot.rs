@@ -38,6 +38,23 @@ pub struct ShootEntry {
     pub(super) selector: Option<SeedSelector>,
     pub(super) tolerations: Vec<Toleration>,
     pub(super) access_restrictions: Vec<String>,
+    /// Set for an explicit bind. The snapshot has the tenants of pending Shoots.
+    pub(super) tenants: Option<Box<Tenants>>,
+}
+
+/// The namespaces whose clusters run on a Shoot.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Tenants {
+    /// Their SeedBindings must select the Seed.
+    pub(crate) all: Vec<String>,
+    /// Those that no operator has admitted to the reserved Seeds of the Shoot's project.
+    pub(crate) unadmitted: Vec<String>,
+}
+
+impl From<Vec<String>> for Tenants {
+    fn from(all: Vec<String>) -> Self {
+        Tenants { unadmitted: all.clone(), all }
+    }
 }
 
 /// The zones that a Shoot needs on its Seed. As in Gardener, only the first variant that applies counts.
@@ -72,6 +89,13 @@ impl ShootEntry {
     #[must_use]
     pub fn held(self) -> Self {
         ShootEntry { is_held: true, seed: self.status.seed_name.clone(), ..self }
+    }
+
+    /// Sets the tenants that a Seed must suit.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_tenants(self, tenants: Tenants) -> Self {
+        ShootEntry { tenants: Some(Box::new(tenants)), ..self }
     }
 
     /// Returns whether the spec bypassed admission.
@@ -121,6 +145,7 @@ impl From<Shoot> for ShootEntry {
             selector: spec.seed_selector,
             tolerations: spec.tolerations,
             access_restrictions: spec.access_restrictions.into_iter().map(|restriction| restriction.name).collect(),
+            tenants: None,
         }
     }
 }

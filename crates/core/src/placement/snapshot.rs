@@ -8,7 +8,7 @@ use allotment_api::placement::Seed;
 use k8s_openapi::jiff::Timestamp;
 
 use super::policy::replace;
-use super::{Policy, SchedulerConfig, ShootEntry, Usage};
+use super::{Policy, SchedulerConfig, ShootEntry, Tenants, Usage};
 use crate::catalog::ProfileKey;
 use crate::write::ObjectKey;
 
@@ -28,7 +28,7 @@ pub struct Snapshot {
     parents: BTreeMap<ObjectKey, String>,
     shoots: BTreeMap<ObjectKey, Arc<ShootEntry>>,
     /// The namespaces whose requests use a pending Shoot.
-    tenants: BTreeMap<ObjectKey, Vec<String>>,
+    tenants: BTreeMap<ObjectKey, Tenants>,
     /// The resourceVersion of each Shoot, by UID.
     versions: BTreeMap<String, u64>,
     /// The UIDs of the most recently deleted Shoots.
@@ -82,9 +82,9 @@ impl Snapshot {
 
     /// Stores the namespaces whose requests use a pending Shoot. Returns whether they have changed.
     #[doc(hidden)]
-    pub fn set_tenants(&mut self, key: &ObjectKey, namespaces: Vec<String>) -> bool {
+    pub fn set_tenants(&mut self, key: &ObjectKey, tenants: impl Into<Tenants>) -> bool {
         let is_pending = self.shoots.get(key).is_some_and(|shoot| shoot.is_pending());
-        let new = (is_pending && !namespaces.is_empty()).then_some(namespaces);
+        let new = Some(tenants.into()).filter(|tenants| is_pending && !tenants.all.is_empty());
         replace(&mut self.tenants, key.clone(), new.clone()) != new
     }
 
@@ -94,8 +94,8 @@ impl Snapshot {
         self.tenants.keys()
     }
 
-    pub(super) fn tenants(&self, key: &ObjectKey) -> &[String] {
-        self.tenants.get(key).map_or(&[], Vec::as_slice)
+    pub(super) fn tenants(&self, key: &ObjectKey) -> Option<&Tenants> {
+        self.tenants.get(key)
     }
 
     /// Takes the number of Shoots on each Seed from its usage record, for a client that does not list all Shoots.

@@ -112,6 +112,7 @@ impl<'a> Spares<'a> {
             purposes: &purposes,
             requirements: &requirements,
             from,
+            is_restricted: snapshot.is_restricted(from),
             copy_of: snapshot.snapshot_uid_of(request),
             now,
         };

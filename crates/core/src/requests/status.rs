@@ -189,6 +189,7 @@ fn desired_status(request: &ClusterRequest, outcome: &Outcome<'_>, now: Timestam
                 requirements.as_ref().and_then(|requirements| version_condition(snapshot, cluster, requirements)),
             );
             conditions.extend(requirements.as_ref().and_then(|requirements| overridden_condition(requirements)));
+            conditions.extend(request.metadata.namespace.as_ref().and_then(|it| snapshot.out_of_policy(cluster, it)));
             (RequestReason::Success, conditions)
         }
         Outcome::Lost { grant, bound } => {

@@ -1,5 +1,7 @@
 //! Tests for requests whose Cluster is a Shoot on a reserved Seed.
 
+mod locations;
+
 use std::sync::Arc;
 
 use allotment_api::tenancy::names::PROJECT_UIDS;

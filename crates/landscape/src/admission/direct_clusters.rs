@@ -8,10 +8,11 @@ use allotment_admission::Denial;
 use allotment_api::hosts;
 use allotment_api::names::GROUP;
 use allotment_api::requests::{ClusterProvider, Profile};
+use allotment_api::tenancy::names::PROJECT_NAMESPACE_PREFIX;
 use allotment_api::traits::{ADMINISTRATORS_ONLY, LOCAL_NODES};
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
-use allotment_core::requests::{UNISOLATED_HOST, has_trait};
+use allotment_core::requests::{Snapshot, UNISOLATED_HOST, has_trait};
 use allotment_machinery::json::Value;
 use allotment_macros::async_impl;
 use kube::Api;
@@ -49,8 +50,28 @@ impl InProcessAdmission for DirectClusters {
                 let message = format!("spec.clusterProviderRef: cannot use {name}/{profile}: {obstacle}");
                 Err(denial_error(Denial::Forbidden(message), request))
             }
-            _ => Ok(Vec::new()),
+            _ => self.check_location(request, name, profile).await,
         }
+    }
+}
+
+impl DirectClusters {
+    /// Applies the SeedBindings and reservations. Outside projects, operators can use a reserved Seed.
+    async fn check_location(
+        &self,
+        request: &AdmissionRequest<'_>,
+        provider: &str,
+        profile: &str,
+    ) -> Result<Vec<String>, ApiError> {
+        let check = |snapshot: &Snapshot| snapshot.check_location(provider, profile, request.namespace);
+        let error = match self.0.controllers.with_complete_snapshot().map(|it| it.with_snapshot(check)) {
+            Some(Ok(warning)) => return Ok(Vec::from_iter(warning)),
+            Some(Err(cause)) => denial_error(Denial::Forbidden(format!("spec.clusterProviderRef: {cause}")), request),
+            None => LookupError::NoClient.into(),
+        };
+        let is_exempt =
+            !request.namespace.starts_with(PROJECT_NAMESPACE_PREFIX) && is_operator(&self.0, request).await?;
+        if is_exempt { Ok(Vec::new()) } else { Err(error) }
     }
 }
 

@@ -107,7 +107,7 @@ impl InProcessAdmission for PlacementAdmission {
         match self.run(request, |results| shoot::validate(&write, self.route, results)).await? {
             Admitted::Now(more) => warnings.extend(more),
             Admitted::IfReserved(seed, shoot) => {
-                locks::with_timeout("Seed", self.reserve(request, &seed, shoot.into())).await?;
+                locks::with_timeout("Seed", self.reserve(request, &seed, *shoot)).await?;
             }
         }
         Ok(warnings)
@@ -210,14 +210,11 @@ impl PlacementAdmission {
         })?
     }
 
-    async fn reserve(
-        &self,
-        request: &AdmissionRequest<'_>,
-        seed: &str,
-        shoot: Arc<ShootEntry>,
-    ) -> Result<(), ApiError> {
+    async fn reserve(&self, request: &AdmissionRequest<'_>, seed: &str, shoot: ShootEntry) -> Result<(), ApiError> {
         let client = self.context.client().ok_or(LookupError::NoClient)?;
-        let controllers = self.context.controllers.get().ok_or(LookupError::NoClient)?;
+        let controllers = self.context.controllers.with_complete_snapshot().ok_or(LookupError::NoClient)?;
+        let tenants = controllers.with_snapshot(|snapshot| snapshot.users_of_shoot(&shoot.key.name));
+        let shoot = Arc::new(shoot.with_tenants(tenants));
         let binder = controllers.binder(client, &*self.context.clock).ok_or(LookupError::NoClient)?;
         // A create that is bound to fail must not hold capacity until its reservation expires.
         let (shoots, name) = (Api::<Stored<Shoot>>::namespaced(client.clone(), request.namespace), &shoot.key.name);

@@ -4,7 +4,7 @@ use allotment_api::names::{PLANES_NAMESPACE, SYSTEM_NAMESPACE};
 use allotment_api::reasons::EventReason;
 use allotment_api::tenancy::names::PROJECT_REQUESTS;
 use allotment_controllers::framework::{Env, LogThrottle, emit_warning, is_conflict, log_failure};
-use allotment_controllers::strict_defaults::{INITIALIZED_MARKER, STRICT_DEFAULTS};
+use allotment_controllers::strict_defaults::{INITIALIZED_MARKER, LATEST_DEFAULTS};
 use allotment_machinery::json::Value;
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
@@ -88,8 +88,9 @@ impl<'a> Installer<'a> {
         }
         try_join_all(objects()?.into_iter().map(|manifest| self.create(manifest))).await?;
         let metadata = ObjectMeta { name: Some(marker.to_owned()), ..ObjectMeta::default() };
-        let settings = [STRICT_DEFAULTS, PROJECT_REQUESTS].map(|key| (key.to_owned(), "true".to_owned()));
-        let data = (marker == INITIALIZED_MARKER).then(|| settings.into());
+        let settings = LATEST_DEFAULTS.into_iter().chain([(PROJECT_REQUESTS, "true")]);
+        let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned()));
+        let data = (marker == INITIALIZED_MARKER).then(|| settings.collect());
         let created =
             self.markers().create(&self.params(), &ConfigMap { metadata, data, ..ConfigMap::default() }).await;
         ignore_conflict(created, || format!("create ConfigMap {marker}"))

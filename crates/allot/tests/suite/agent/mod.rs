@@ -3,6 +3,7 @@
 mod bypass;
 mod certificates;
 pub(crate) mod fixture;
+mod locations;
 mod migration;
 mod provider;
 mod seeds;

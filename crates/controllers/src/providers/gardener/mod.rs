@@ -67,7 +67,6 @@ impl fmt::Debug for Gardener {
 impl Gardener {
     /// Registers the watch of the ProviderConfigs. A standby replica needs it too, to predict decisions.
     pub(super) fn watch_configs(registry: &mut Registry, cache: &Arc<RequestsCache>) {
-        cache.write().has_gardener = true;
         // An external provider can define this kind and ClusterConfig with other fields.
         registry.watch_with(cache, WatchOptions::default(), |config: DeserializeGuard<GardenerConfig>| {
             config.0.unwrap_or_else(|foreign| GardenerConfig { metadata: foreign.metadata, spec: Default::default() })

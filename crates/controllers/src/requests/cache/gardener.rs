@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
-use allotment_api::gardener::{ClusterConfig, GardenerConfig};
+use allotment_api::gardener::{ClusterConfig, GardenerConfig, PACKAGE};
+use allotment_api::names::SYSTEM_NAMESPACE;
+use allotment_core::dependents::Item;
 use allotment_core::providers::gardener::WORKERLESS_SUFFIX;
 
-use super::kinds::provisioned_in;
+use super::kinds::{link_config, provisioned_in};
 use super::{Queues, RequestsCache, State};
 use crate::framework::{Cached, Change, ObjectCache, ObjectKey, Queue};
 
@@ -15,6 +17,14 @@ impl Cached<State> for GardenerConfig {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
+        state.index_labels(PACKAGE, change);
+        link_config(state, change, |GardenerConfig { spec, .. }| {
+            let target = match &spec.garden_kubeconfig_ref {
+                Some(it) => Item::Secret(ObjectKey::new(it.namespace.as_deref().unwrap_or(SYSTEM_NAMESPACE), &it.name)),
+                None => Item::Namespace(spec.shoot_template.metadata.namespace.clone()),
+            };
+            (&spec.provider_ref, target)
+        });
         state.snapshot.set_gardener_config(&change.key.name, change.after.as_ref().map(|config| &config.spec));
     }
 

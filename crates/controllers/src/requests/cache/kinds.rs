@@ -5,11 +5,13 @@
 use std::sync::Arc;
 
 use allotment_api::names;
+use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ExistingConfig,
     KindConfig, ProviderConfig, Purpose, TraitEquivalence,
 };
 use allotment_core::decisions::{access_decision, request_decision};
+use allotment_core::dependents::Item;
 use allotment_core::lifetime;
 use allotment_core::requests::{Object, ObjectKind, asks_to_delete_released, is_provisioned, same_for_provider};
 use k8s_openapi::api::coordination::v1::Lease;
@@ -23,7 +25,7 @@ use crate::framework::{Cached, Change, ObjectCache, ObjectKey};
 /// Applies a change to the snapshot that decisions read.
 fn update_snapshot<K>(state: &mut State, change: &Change<K>, kind: ObjectKind, to_object: fn(Arc<K>) -> Object) {
     match &change.after {
-        Some(object) => state.snapshot.apply(to_object(object.clone())),
+        Some(object) => state.snapshot.apply(state.verified(to_object(object.clone()))),
         None => state.snapshot.delete(kind, &change.key),
     }
 }
@@ -90,6 +92,7 @@ impl Cached<State> for Cluster {
 
     fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
         fleets::enqueue_cluster(state, queues, change);
+        super::hosts::enqueue_cluster(state, queues, change);
         let states = change.before.as_ref().zip(change.after.as_ref());
         if let (None, Some(cluster)) = (&change.before, &change.after) {
             enqueue_listed(queues, &change.key, cluster);
@@ -158,6 +161,10 @@ impl Cached<State> for ProviderConfig {
         &mut state.configs
     }
 
+    fn index(state: &mut State, change: &Change<Self>) {
+        state.index_labels(Self::PACKAGE, change);
+    }
+
     fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
         enqueue_for_config(state, queues, change);
         // The published profile also depends on `spec.simulateRollouts`.
@@ -174,6 +181,14 @@ impl Cached<State> for ExistingConfig {
         &mut state.existing_configs
     }
 
+    fn index(state: &mut State, change: &Change<Self>) {
+        link_config(state, change, |config| {
+            let secret = ObjectKey::new(PLANES_NAMESPACE, &config.spec.kubeconfig_ref.name);
+            (&config.spec.provider_ref, Item::Secret(secret))
+        });
+        state.index_labels(Self::PACKAGE, change);
+    }
+
     fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
         enqueue_for_config(state, queues, change);
         queues.configs.add(ObjectKey::new(EXISTING, change.key.name.clone()));
@@ -185,9 +200,22 @@ impl Cached<State> for KindConfig {
         &mut state.kind_configs
     }
 
+    fn index(state: &mut State, change: &Change<Self>) {
+        state.index_labels(Self::PACKAGE, change);
+    }
+
     fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
         enqueue_for_config(state, queues, change);
         queues.configs.add(ObjectKey::new(KIND, change.key.name.clone()));
+    }
+}
+
+/// Records what a ProviderConfig needs to reach its clusters. `link` returns its ClusterProvider and that object.
+pub(super) fn link_config<K>(state: &mut State, change: &Change<K>, link: fn(&K) -> (&String, Item)) {
+    for (config, exists) in [(&change.before, false), (&change.after, true)] {
+        let Some((provider, target)) = config.as_deref().map(link) else { continue };
+        let config = Item::Config { provider: provider.clone(), name: change.key.name.clone() };
+        state.snapshot.link_config(config, exists.then_some(target));
     }
 }
 

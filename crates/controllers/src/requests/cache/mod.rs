@@ -3,8 +3,10 @@
 mod access_secret;
 mod fleets;
 mod gardener;
+mod hosts;
 mod kinds;
 mod kubeconfig;
+mod local_nodes;
 mod nested;
 mod placement;
 mod provider_config;
@@ -17,6 +19,7 @@ use std::time::Duration;
 
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::gardener::{ClusterConfig, GardenerConfig};
+use allotment_api::hosts::HostConfig;
 use allotment_api::names::{SYSTEM_NAMESPACE, provider_object};
 use allotment_api::nodes::{ExtendedNestedConfig, NodePool};
 use allotment_api::requests::{
@@ -29,7 +32,8 @@ use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
 
-use crate::contract::records::shoot_name_of;
+use crate::admission_check::Trust;
+use crate::contract::records::{shoot_name_of, uid_hash};
 use crate::framework::{Cache, CacheState, DecisionLog, MAX_CONCURRENCY, ObjectCache, ObjectKey, Queue};
 pub(crate) use access_secret::{AccessSecret, OPAQUE, is_opaque};
 pub use kubeconfig::kubeconfig_fault;
@@ -63,6 +67,7 @@ pub struct Queues {
     /// Fleets, by ProviderConfig. The key's namespace holds the ClusterProvider.
     pub(crate) fleets: Arc<Queue<ObjectKey>>,
     pub(crate) gardener_configs: Arc<Queue<ObjectKey>>,
+    pub(crate) hosts: Arc<Queue<ObjectKey>>,
     pub(crate) cluster_snapshots: Arc<Queue<ObjectKey>>,
 }
 
@@ -72,6 +77,7 @@ pub struct Queues {
 pub struct State {
     /// The indexed view that decision functions read.
     pub snapshot: Snapshot,
+    pub(crate) trust: Trust,
     pub requests: ObjectCache<ClusterRequest>,
     pub grants: ObjectCache<ClusterRequestGrant>,
     pub clusters: ObjectCache<Cluster>,
@@ -91,8 +97,8 @@ pub struct State {
     /// ProviderConfigs and ClusterConfigs of provider `gardener`.
     pub(crate) gardener_configs: ObjectCache<GardenerConfig>,
     pub(crate) cluster_configs: ObjectCache<ClusterConfig>,
-    /// Whether the provider `gardener` is enabled.
-    pub(crate) has_gardener: bool,
+    /// ProviderConfigs of provider `virtual`.
+    pub(crate) hosts: ObjectCache<HostConfig>,
     /// Whether the objects that reserve Seeds are watched.
     pub(crate) has_placement: bool,
     placement: placement::Objects,
@@ -127,7 +133,10 @@ impl State {
         let seconds = i64::try_from(provisioning_deadline.as_secs()).unwrap_or(i64::MAX);
         // Enqueue more equivalent requests than there are workers, so that no worker idles when capacity frees up.
         let snapshot = Snapshot::with_provisioning_deadline(seconds).with_representatives(2 * MAX_CONCURRENCY);
-        State { snapshot: snapshot.with_shoot_names(shoot_name_of).with_folded_objects(), ..State::default() }
+        State {
+            snapshot: snapshot.with_shoot_names(shoot_name_of).with_uid_hash(uid_hash).with_folded_objects(),
+            ..State::default()
+        }
     }
 
     /// Returns the heartbeat Lease of an external provider.

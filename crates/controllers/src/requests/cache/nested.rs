@@ -5,13 +5,17 @@ use allotment_api::nodes::{ExtendedNestedConfig, NodePool};
 use kube::ResourceExt;
 
 use super::kinds::provisioned_in;
-use super::{Queues, RequestsCache, State};
+use super::{NESTED, Queues, RequestsCache, State};
 use crate::contract::records::CLUSTER;
 use crate::framework::{Cached, Change, ObjectCache, ObjectKey};
 
 impl Cached<State> for ExtendedNestedConfig {
     fn objects(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.nested_configs
+    }
+
+    fn index(state: &mut State, change: &Change<Self>) {
+        state.index_labels(NESTED, change);
     }
 
     fn enqueue(_state: &State, queues: &Queues, change: &Change<Self>) {

@@ -1,22 +1,25 @@
-//! The kinds that decide which requests can use a Shoot on a reserved Seed.
+//! The kinds that decide which locations a namespace can use.
 
 use std::convert::identity;
 use std::sync::Arc;
 
 use allotment_api::catalog::{Shoot, Stored};
 use allotment_api::gardener::PACKAGE;
+use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::placement::Seed;
 use allotment_api::tenancy::names::COPIED_FROM;
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_core::placement::{Policy, ShootEntry};
 use allotment_core::requests::Step;
 use allotment_core::write::{Kind, Write};
+use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::ObjectMeta;
 use kube::{Client, Resource};
 
 use super::{RequestsCache, State};
 use crate::admission_check::Trust;
 use crate::framework::{Cached, Change, ObjectCache, ObjectKey, Refresher, Registry, WatchOptions};
+use crate::strict_defaults::{Defaults, INITIALIZED_MARKER};
 
 #[derive(Debug, Default)]
 pub(super) struct Objects {
@@ -25,6 +28,7 @@ pub(super) struct Objects {
     groups: ObjectCache<ProjectGroup>,
     bindings: ObjectCache<SeedBinding>,
     shoots: ObjectCache<ShootSeeds>,
+    markers: ObjectCache<Marker>,
     trust: Trust,
     /// The number of changes that have affected the placement rule.
     revision: u64,
@@ -38,7 +42,15 @@ struct ShootSeeds {
     seeds: Vec<String>,
 }
 
-/// Adds the watches to the requests area, and returns its cache. It does nothing without the provider `gardener`.
+/// A ConfigMap of the system namespace, read as the record of the platform's defaults.
+#[derive(Debug, Resource)]
+#[resource(inherit = ConfigMap)]
+struct Marker {
+    metadata: ObjectMeta,
+    defaults: Defaults,
+}
+
+/// Adds the watches to the requests area, and returns its cache.
 ///
 /// The options are those of the placement area, so that both share the connections. The scheduler waits for these lists
 /// too, because a missing binding would open a reserved Seed.
@@ -48,7 +60,7 @@ pub(crate) fn watch_placement(
     shoots: WatchOptions<Stored<Shoot>>,
     trust: Trust,
 ) -> Option<Arc<RequestsCache>> {
-    let cache = registry.cache::<State>().filter(|cache| cache.read().has_gardener)?;
+    let cache = registry.cache::<State>()?;
     cache.write().has_placement = true;
     cache.write().placement.trust = trust;
     registry.watch::<Seed, _>(&cache);
@@ -56,6 +68,10 @@ pub(crate) fn watch_placement(
     registry.watch::<ProjectGroup, _>(&cache);
     registry.watch_with(&cache, bindings, identity);
     registry.watch_with(&cache, shoots, ShootSeeds::new);
+    registry.watch_with(&cache, WatchOptions::default().namespace(SYSTEM_NAMESPACE), |marker: ConfigMap| Marker {
+        defaults: Defaults::of(Some(&marker)),
+        metadata: marker.metadata,
+    });
     Some(cache)
 }
 
@@ -91,6 +107,11 @@ impl State {
         let cluster = self.clusters.get(key).filter(|_| self.has_placement && *kind == Kind::Cluster);
         let provider = cluster.map(|cluster| ObjectKey::cluster_wide(&cluster.spec.cluster_provider_ref.name));
         provider.and_then(|key| self.providers.get(&key)).is_some_and(|provider| provider.spec.package == PACKAGE)
+    }
+
+    /// Passes the labels of a built-in provider's ProviderConfig, which state its location, to the snapshot.
+    pub(super) fn index_labels<K: Resource>(&mut self, package: &str, change: &Change<K>) {
+        self.snapshot.set_config_labels(package, &change.key.name, change.after.as_deref().map(K::meta));
     }
 
     fn update_policy(&mut self, update: impl FnOnce(&mut Policy) -> bool) {
@@ -168,5 +189,18 @@ impl Cached<State> for ShootSeeds {
 
     fn index(state: &mut State, change: &Change<Self>) {
         state.snapshot.set_shoot(&change.key, change.after.as_ref().map(|shoot| shoot.seeds.clone()));
+    }
+}
+
+impl Cached<State> for Marker {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
+        &mut state.placement.markers
+    }
+
+    fn index(state: &mut State, change: &Change<Self>) {
+        if change.key.name == INITIALIZED_MARKER {
+            let is_upgraded = change.after.as_ref().is_some_and(|marker| marker.defaults < Defaults::V0_4);
+            state.snapshot.allow_unknown_locations(is_upgraded);
+        }
     }
 }

@@ -10,7 +10,7 @@ use super::{Search, is_usable_from, matching_version, opts_in, quoted, unmet_dem
 use crate::requests::aggregate::Aggregated;
 use crate::requests::findings::{Audience, Candidates, Findings, Unmet};
 use crate::requests::local_nodes::NOT_OFFERED;
-use crate::requests::snapshot::{ClusterClass, Origin, ProfileEntry, Snapshot};
+use crate::requests::snapshot::{ClusterClass, Origin, ProfileEntry, Snapshot, Violation};
 use crate::requests::virtual_clusters::Exclusion;
 use crate::spelling::{intended_name, intended_trait, suggest};
 
@@ -59,7 +59,8 @@ impl Snapshot {
         let profile = self.profiles.get(&origin.provider).and_then(|profiles| profiles.get(&origin.profile));
         Offered {
             profile,
-            allowed: profile.is_none_or(|profile| self.may_enter(profile, &class.reservations, search.from)),
+            allowed: profile.is_none_or(|profile| self.may_enter(profile, &class.reservations, search.from))
+                && (!search.is_restricted || self.allows_any(origin, class, search.from)),
             opted_in: profile.is_none_or(|profile| opts_in(search.requirements, &origin.provider, profile)),
             fits: matching_version(&origin.version, search.requirements).is_some(),
         }
@@ -134,12 +135,14 @@ impl Snapshot {
         let denied = self.candidate_profiles(requirements).filter(|(.., profile)| !self.profile_allows(profile, from));
         let (.., profile) = denied.min_by_key(|(.., profile)| Reverse(fit(profile)))?;
         (Some(fit(profile)) > self.allowed_profiles(requirements, from).map(fit).max()).then(|| {
-            let (cause, detail) = match self.restrictions_allow(profile, from) {
-                true => (
+            let violation = self.profile_denial(profile, from).filter(|_| self.restrictions_allow(profile, from));
+            let (cause, detail) = match violation {
+                Some(Violation::Reserved) => (
                     "uses Seeds that are reserved for other projects",
                     ", with an entry that names the profile and also selects the namespaces of those projects",
                 ),
-                false => ("is limited to other namespaces", ""),
+                Some(other) => return self.describe_violation(other, "the profile that matches the request", from),
+                None => ("is limited to other namespaces", ""),
             };
             format!(
                 "the profile that matches the request {cause}; ask an operator to allow namespace {from:?} in \
@@ -269,7 +272,7 @@ impl Snapshot {
             let mut unreserved = None;
             for (class, members) in groups {
                 // Most classes of an origin have no reservations, and so get the same result.
-                let offered = match class.reservations.is_empty() {
+                let offered = match class.reservations.is_empty() && !search.is_restricted {
                     true => *unreserved.get_or_insert_with(|| self.offered(origin, class, search)),
                     false => self.offered(origin, class, search),
                 };
@@ -312,7 +315,7 @@ impl Snapshot {
 pub(super) struct Offered<'a> {
     /// The profile, if it is published.
     profile: Option<&'a ProfileEntry>,
-    /// Whether the restrictions and the reserved Seeds allow the request's namespace.
+    /// Whether the restrictions and the location allow the request's namespace.
     allowed: bool,
     /// Whether the profile needs no opt-in, or the request opts in.
     opted_in: bool,

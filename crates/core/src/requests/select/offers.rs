@@ -130,6 +130,7 @@ impl Snapshot {
     }
 
     fn existing_sources(&self, purpose: &str, requirements: &Aggregated, from: &str) -> Vec<Source<'_>> {
+        let is_restricted = self.is_restricted(from);
         let sources = self.classes.iter().filter_map(|(origin, classes)| {
             let profile = self.profile_named(&origin.provider, &origin.profile)?;
             let is_open = |class: &ClusterClass| {
@@ -139,6 +140,7 @@ impl Snapshot {
                     && (!class.dedicated || (class.never_used && class.purposes.len() == 1))
                     && is_usable_from(class.manual_namespace.as_deref(), requirements, from)
                     && self.may_enter(profile, &class.reservations, from)
+                    && (!is_restricted || self.allows_any(origin, class, from))
             };
             let source = || Source {
                 provider: &origin.provider,

@@ -1,24 +1,30 @@
-//! The reserved Seeds behind the profiles and Clusters of the provider `gardener`
-//! (docs/adr/scheduling.md#reserved-seeds).
+//! The Shoots and reserved Seeds behind the profiles and Clusters of the provider `gardener`
+//! (docs/adr/scheduling.md#locations).
 //!
 //! The provider creates Shoots with its own permissions, so the placement rule sees only the template's project. The
 //! scheduler therefore checks the request's namespace against the same original SeedBindings.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use allotment_api::catalog::Shoot;
 use allotment_api::gardener::{GardenerConfigSpec, PACKAGE};
 use allotment_api::requests::Cluster;
 
-use super::{ProfileEntry, Snapshot};
-use crate::placement::Policy;
+use super::Snapshot;
+use super::location::Configs;
+use crate::placement::{Policy, ShootEntry};
+use crate::providers::gardener::machines::template_spec;
 use crate::write::ObjectKey;
 
 /// The objects of the platform's own garden.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Garden {
-    policy: Policy,
-    /// The namespace of new Shoots, by ClusterProvider and ProviderConfig.
-    templates: BTreeMap<(String, String), String>,
+    pub(super) policy: Policy,
+    pub(super) configs: Configs,
+    /// Whether an unknown location is only reported.
+    pub(super) allows_unknown: bool,
+    /// The ClusterProvider and the requirements of new Shoots, by ProviderConfig.
+    templates: BTreeMap<String, (String, ShootEntry)>,
     /// The Seeds that each Shoot occupies, by name and namespace.
     shoots: BTreeMap<(String, String), Vec<String>>,
     /// Derives a Shoot's name from its Cluster's UID. Labels would not do, because a project's members can edit them.
@@ -26,21 +32,46 @@ pub(super) struct Garden {
     /// The UID and the Shoot's name of each of the provider's Clusters.
     shoot_names: BTreeMap<ObjectKey, (String, String)>,
     /// The provider's Clusters, by the name of their Shoot.
-    clusters: BTreeMap<String, ObjectKey>,
-    /// Whether the policy or a template has changed since the Clusters were indexed.
-    is_dirty: bool,
+    pub(super) clusters: BTreeMap<String, ObjectKey>,
+    /// Whether the policy or a location has changed since the Clusters were indexed.
+    pub(super) is_dirty: bool,
+    /// Whether there were SeedBindings at that time.
+    had_bindings: bool,
 }
 
 /// A tainting SeedBinding whose Seeds a Shoot uses or may get.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Reservation {
     /// The binding's namespace.
-    namespace: String,
+    pub(super) namespace: String,
     /// Whether the binding applies to the Shoot's project. If not, the Shoot was on the Seed before the reservation.
-    is_own: bool,
+    pub(super) is_own: bool,
 }
 
 impl Garden {
+    /// Returns the template of a ProviderConfig that uses the platform's own garden.
+    pub(super) fn template(&self, provider: &str, config: &str) -> Option<&ShootEntry> {
+        self.templates.get(config).filter(|(owner, _)| owner == provider).map(|(_, template)| template)
+    }
+
+    pub(super) fn shoot_name(&self, cluster: &Cluster) -> Option<&str> {
+        self.shoot_names.get(&ObjectKey::of(&cluster.metadata)).map(|(_, name)| name.as_str())
+    }
+
+    /// Returns the Seeds of a Shoot in the template's project. One that imitates the name elsewhere proves nothing.
+    pub(super) fn seeds_of(&self, template: &ShootEntry, name: &str) -> Option<&[String]> {
+        self.shoots.get(&(name.to_owned(), template.key.namespace.clone())).map(Vec::as_slice)
+    }
+
+    /// Returns the reservations whose Seeds the named Shoot uses, or may get because it does not exist yet.
+    pub(super) fn reservations(&self, template: Option<&ShootEntry>, shoot: Option<&str>) -> Vec<Reservation> {
+        let mut found = shoot.map(|name| self.reservations_of(name)).unwrap_or_default();
+        if let Some(template) = template.filter(|it| shoot.is_none_or(|name| self.seeds_of(it, name).is_none())) {
+            found.extend(self.reservations_for(&template.key.namespace));
+        }
+        found
+    }
+
     /// Returns the reservations whose Seeds a new Shoot in this namespace may get.
     fn reservations_for(&self, namespace: &str) -> Vec<Reservation> {
         let sources = self.policy.sources(namespace);
@@ -48,13 +79,12 @@ impl Garden {
         tainting.map(|source| Reservation { namespace: source.namespace.to_owned(), is_own: true }).collect()
     }
 
-    /// Returns the reservations of the Shoots with this name, or `None` if there is no such Shoot. A Shoot that
-    /// imitates the name in another project can only add reservations.
-    fn reservations_of(&self, name: &str) -> Option<Vec<Reservation>> {
-        let mut found: Option<Vec<Reservation>> = None;
+    /// Returns the reservations of the Shoots with this name. A Shoot that imitates the name in another project can
+    /// only add reservations.
+    fn reservations_of(&self, name: &str) -> Vec<Reservation> {
+        let mut found = Vec::new();
         let from_first = self.shoots.range((name.to_owned(), String::new())..);
         for ((_, namespace), seeds) in from_first.take_while(|((other, _), _)| other == name) {
-            let found = found.get_or_insert_default();
             if seeds.is_empty() {
                 found.extend(self.reservations_for(namespace));
             }
@@ -92,10 +122,11 @@ impl Snapshot {
     #[doc(hidden)]
     pub fn set_gardener_config(&mut self, name: &str, config: Option<&GardenerConfigSpec>) {
         let garden = &mut self.garden;
-        garden.templates.retain(|(_, config), _| config != name);
+        garden.templates.remove(name);
         if let Some(config) = config.filter(|config| config.garden_kubeconfig_ref.is_none()) {
-            let namespace = config.shoot_template.metadata.namespace.clone();
-            garden.templates.insert((config.provider_ref.clone(), name.to_owned()), namespace);
+            let mut shoot = Shoot::new("", template_spec(&config.shoot_template));
+            shoot.metadata.namespace = Some(config.shoot_template.metadata.namespace.clone());
+            garden.templates.insert(name.to_owned(), (config.provider_ref.clone(), shoot.into()));
         }
         garden.is_dirty = true;
         self.enqueue_waiting();
@@ -105,28 +136,32 @@ impl Snapshot {
     #[doc(hidden)]
     pub fn set_shoot(&mut self, key: &ObjectKey, seeds: Option<Vec<String>>) {
         let id = (key.name.clone(), key.namespace.clone());
+        if self.garden.shoots.get(&id) == seeds.as_ref() {
+            return;
+        }
         match seeds {
             Some(seeds) => self.garden.shoots.insert(id, seeds),
             None => self.garden.shoots.remove(&id),
         };
         if let Some(cluster) = self.garden.clusters.get(&key.name).cloned()
-            && self.reindex_cluster(&cluster)
+            && self.garden.policy.has_bindings()
         {
-            self.enqueue_waiting();
+            self.garden.is_dirty |= self.locates_host(&cluster);
+            self.reindex_cluster(&cluster);
+            self.enqueue_relocated(&cluster);
+            self.enqueue_waiting_for(self.cluster(&cluster).map(|it| it.spec.purposes.clone()).unwrap_or_default());
         }
     }
 
-    /// Returns the namespaces whose requests use the Shoot with this name, except those that an operator has allowed
-    /// on its profile.
-    #[doc(hidden)]
-    pub fn tenants_of_shoot(&self, name: &str) -> Vec<String> {
-        let Some(cluster) = self.garden.clusters.get(name).and_then(|key| self.cluster(key)) else { return Vec::new() };
-        let is_allowed = |namespace: &str| {
-            let profile = self.profile_of(cluster);
-            profile.is_some_and(|profile| profile.is_restricted_by_name && self.restrictions_allow(profile, namespace))
-        };
-        let tenants = cluster.spec.tenants.iter().filter(|tenant| !tenant.released && !is_allowed(&tenant.namespace));
-        Vec::from_iter(tenants.map(|tenant| tenant.namespace.clone()).collect::<BTreeSet<_>>())
+    /// Returns the Seeds that a Shoot occupies.
+    pub(crate) fn seeds_of_shoot(&self, key: &ObjectKey) -> Option<&Vec<String>> {
+        self.garden.shoots.get(&(key.name.clone(), key.namespace.clone()))
+    }
+
+    /// Returns the Shoots that occupy a Seed.
+    pub(crate) fn shoots_on(&self, seed: &str) -> impl Iterator<Item = ObjectKey> {
+        let shoots = self.garden.shoots.iter().filter(move |(_, seeds)| seeds.iter().any(|name| name == seed));
+        shoots.map(|((name, namespace), _)| ObjectKey::new(namespace, name))
     }
 
     /// Returns the Cluster for which the provider created a Shoot. A Shoot that imitates the name in another project
@@ -134,36 +169,9 @@ impl Snapshot {
     #[doc(hidden)]
     pub fn cluster_of_shoot(&self, shoot: &ObjectKey) -> Option<&ObjectKey> {
         let key = self.garden.clusters.get(&shoot.name)?;
-        let config = self.profile_of(self.cluster(key)?)?.gardener_config.as_ref()?;
-        (*self.garden.templates.get(config)? == shoot.namespace).then_some(key)
-    }
-
-    /// Returns the reservations whose Seeds a new Cluster of the profile may get.
-    pub(crate) fn profile_reservations(&self, profile: &ProfileEntry) -> Vec<Reservation> {
-        let namespace = profile.gardener_config.as_ref().and_then(|config| self.garden.templates.get(config));
-        namespace.map(|namespace| self.garden.reservations_for(namespace)).unwrap_or_default()
-    }
-
-    /// Returns the reservations whose Seeds a Cluster uses, or may get because its Shoot has no Seed yet.
-    pub(crate) fn cluster_reservations(&self, cluster: &Cluster) -> Vec<Reservation> {
-        if !self.has_shoot(cluster) {
-            return Vec::new();
-        }
-        let name = self.garden.shoot_names.get(&ObjectKey::of(&cluster.metadata));
-        let of_shoot = name.and_then(|(_, name)| self.garden.reservations_of(name));
-        of_shoot.or_else(|| Some(self.profile_reservations(self.profile_of(cluster)?))).unwrap_or_default()
-    }
-
-    /// Returns whether requests from the namespace can use a Cluster of the profile that has these reservations.
-    ///
-    /// A restriction that names the profile is an operator's permission for the namespaces that it selects. It does not
-    /// extend to a Seed that is reserved for others than the Shoot's own project or group.
-    pub(crate) fn may_enter(&self, profile: &ProfileEntry, reservations: &[Reservation], namespace: &str) -> bool {
-        let admits = |reservation: &Reservation| {
-            (reservation.is_own && profile.is_restricted_by_name)
-                || self.garden.policy.is_within(namespace, &reservation.namespace)
-        };
-        self.restrictions_allow(profile, namespace) && reservations.iter().all(admits)
+        let reference = &self.cluster(key)?.spec.cluster_provider_ref;
+        let template = self.garden.template(&reference.name, self.config_name(&reference.name, &reference.profile))?;
+        (template.key.namespace == shoot.namespace).then_some(key)
     }
 
     /// Records the name of a Cluster's Shoot, or forgets it.
@@ -184,21 +192,26 @@ impl Snapshot {
         }
     }
 
-    /// Applies the changes of the policy and the templates to the indexes. One pass covers a whole list of objects.
+    /// Applies the changes of the policy and the locations to the indexes. One pass covers a whole list of objects.
     pub(super) fn reindex_garden(&mut self) {
         let garden = &mut self.garden;
-        if !std::mem::take(&mut garden.is_dirty) || (garden.templates.is_empty() && garden.clusters.is_empty()) {
+        let had_bindings = std::mem::replace(&mut garden.had_bindings, garden.policy.has_bindings());
+        if !std::mem::take(&mut garden.is_dirty) || !(had_bindings || garden.had_bindings) {
             return;
         }
-        for key in Vec::from_iter(garden.shoot_names.keys().cloned()) {
-            self.reindex_cluster(&key);
+        for key in Vec::from_iter(self.by_provider.values().flatten().cloned()) {
+            let indexed = self.class_of.get(&key).map(|(_, class)| &class.reservations);
+            if indexed != self.cluster(&key).map(|cluster| self.cluster_reservations(cluster)).as_ref() {
+                self.reindex_cluster(&key);
+            }
+            self.enqueue_relocated(&key);
         }
         // A spare may no longer suit its Purpose.
         self.dirty_clusters.extend(self.unused_spares.values().flatten().cloned());
         self.enqueue_waiting();
     }
 
-    fn has_shoot(&self, cluster: &Cluster) -> bool {
+    pub(super) fn has_shoot(&self, cluster: &Cluster) -> bool {
         self.provider(&cluster.spec.cluster_provider_ref.name).is_some_and(|provider| provider.spec.package == PACKAGE)
     }
 }

@@ -48,6 +48,7 @@ impl Snapshot {
     pub(super) fn reindex_cluster(&mut self, key: &ObjectKey) -> bool {
         self.index_shoot_name(key);
         let class_changed = self.update_class(key);
+        self.garden.is_dirty |= class_changed && self.locates_host(key);
         let slot = self.clusters.get(key).and_then(|cluster| self.slot_of(cluster));
         if self.slots.get(key) == slot.as_ref() {
             return class_changed;

@@ -1,0 +1,31 @@
+//! The ProviderConfigs of hosts. They are watched only if the provider `virtual` is enabled.
+
+use allotment_api::hosts::HostConfig;
+use allotment_api::requests::Cluster;
+
+use super::{Queues, State};
+use crate::framework::{Cached, Change, ObjectCache, ObjectKey, Queue};
+
+impl Cached<State> for HostConfig {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
+        &mut state.hosts
+    }
+
+    fn index(state: &mut State, change: &Change<Self>) {
+        state.snapshot.set_host_location(&change.key.name, change.after.as_deref());
+        state.snapshot.link_host(&change.key.name, change.after.as_ref().map(|host| &host.spec));
+    }
+
+    fn own_queue(queues: &Queues) -> Option<&Queue<ObjectKey>> {
+        Some(&queues.hosts)
+    }
+}
+
+/// Enqueues the hosts that have gained or lost a Cluster.
+pub(super) fn enqueue_cluster(state: &State, queues: &Queues, change: &Change<Cluster>) {
+    let sides = [&change.before, &change.after].map(|side| side.as_ref().map(|it| &it.spec.cluster_provider_ref));
+    if sides[0] != sides[1] {
+        let keys = sides.into_iter().flatten().map(|reference| ObjectKey::cluster_wide(&reference.profile));
+        keys.filter(|key| state.hosts.get(key).is_some()).for_each(|key| queues.hosts.add(key));
+    }
+}
