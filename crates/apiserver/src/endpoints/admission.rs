@@ -63,6 +63,11 @@ impl Admission<'_> {
         Ok(self.run(object, old, Phase::Complete).await?.0)
     }
 
+    /// Runs the plugins' `reserve` hooks. The caller must hold the guards until the new object is stored.
+    pub(super) async fn reserve(&self, object: Map) -> Result<(Map, Locks), ApiError> {
+        self.run(object, None, Phase::Reserve).await
+    }
+
     async fn run(&self, object: Map, old: Option<&Value>, phase: Phase) -> Result<(Map, Locks), ApiError> {
         if !self.has_plugins() {
             return Ok((object, Locks::new()));
@@ -120,6 +125,10 @@ impl Admission<'_> {
                     locks.extend(plugin.turn(&request).await?);
                     Vec::new()
                 }
+                Phase::Reserve => {
+                    locks.extend(plugin.reserve(&request).await?);
+                    Vec::new()
+                }
                 Phase::Mutate => plugin.mutate(&mut request).await?,
                 Phase::Validate => plugin.validate(&request).await?,
                 Phase::Complete => plugin.complete(&mut request).await.map(|()| Vec::new())?,
@@ -137,6 +146,7 @@ enum Phase {
     Mutate,
     Validate,
     Complete,
+    Reserve,
 }
 
 /// Rejects a new object if its namespace does not exist (404) or is terminating (403).

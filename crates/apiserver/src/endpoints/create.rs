@@ -248,7 +248,8 @@ async fn try_create(admission: &Admission<'_>, mut object: Map, dry_run: bool) -
     pod_security::validate(cx, resource, &object, None).await?;
     owner_permissions::validate(cx, resource, &object, None).await?;
     pods::check_overhead(cx, resource, &object).await?;
-    let mut object = admission.validate(object, None).await?;
+    let object = admission.validate(object, None).await?;
+    let (mut object, _reserved) = admission.reserve(object).await?;
     let _naming_guard = crds::before_write(cx, resource, &mut object).await?;
     let mut object = conversion::to_storage(cx, resource, object).await?;
     let encoded =

@@ -57,8 +57,8 @@ pub struct AdmissionRequest<'a> {
 /// A lock guard that keeps the inputs of an admission decision from changing until it is dropped.
 pub type AdmissionGuard = Box<dyn Send + Sync>;
 
-/// An in-process admission plugin. The phases are `turn` (locking), `mutate`, `validate` and `complete`. Each phase
-/// runs for all plugins, in registration order.
+/// An in-process admission plugin. The phases are `turn` (locking), `mutate`, `validate`, `complete` and `reserve`.
+/// Each phase runs for all plugins, in registration order.
 #[async_trait]
 pub trait InProcessAdmission: Debug + Send + Sync + 'static {
     /// Returns whether the plugin handles writes to this resource. `namespace` is empty for cluster-scoped objects.
@@ -93,5 +93,11 @@ pub trait InProcessAdmission: Debug + Send + Sync + 'static {
     /// Adds derived fields, such as a status, to a valid object. The result is not validated again.
     async fn complete(&self, _request: &mut AdmissionRequest<'_>) -> Result<(), ApiError> {
         Ok(())
+    }
+
+    /// Takes a place for a new object within a limit. The server holds the guard until the create succeeds or fails.
+    /// Unlike the guard of `turn`, it is not held during calls to admission webhooks.
+    async fn reserve(&self, _request: &AdmissionRequest<'_>) -> Result<Option<AdmissionGuard>, ApiError> {
+        Ok(None)
     }
 }

@@ -40,6 +40,7 @@ pub use transfer::{read_directory, write_directory};
 
 use crate::cursor::Cursor;
 use crate::history::HistoryLimits;
+use crate::lock::{LocalLocks, LockGuard, LockMode};
 use crate::shared::Shared;
 use crate::state::State;
 use crate::{
@@ -337,6 +338,7 @@ pub struct Embedded {
     read_only_reason: Arc<OnceLock<Arc<str>>>,
     space: Arc<SpaceGauge>,
     report: Arc<Report>,
+    locks: LocalLocks,
     /// Owns the writer when it runs as a task. Dropping the last clone aborts it.
     _tasks: Arc<JoinSet<()>>,
 }
@@ -400,7 +402,8 @@ impl Embedded {
             path: files.path(""),
             source,
         })?;
-        Ok(Embedded { shared, commands, read_only_reason, space, report: Arc::new(report), _tasks: Arc::new(tasks) })
+        let (report, locks) = (Arc::new(report), LocalLocks::default());
+        Ok(Embedded { shared, commands, read_only_reason, space, report, locks, _tasks: Arc::new(tasks) })
     }
 
     /// Returns a summary of the store's contents at the time it was opened.
@@ -450,6 +453,10 @@ impl Store for Embedded {
         response
             .await
             .unwrap_or_else(|_| Err(StoreError::Unknown { reason: "the store was closed during the write".into() }))
+    }
+
+    async fn lock(&self, name: &str, mode: LockMode) -> Result<LockGuard, StoreError> {
+        Ok(self.locks.lock(name, mode).await)
     }
 
     async fn get(&self, key: &Key) -> Result<Option<Arc<Entry>>, StoreError> {
