@@ -24,6 +24,8 @@ pub const FINALIZER: &str = "virtual.cluster.openmcp.cloud/plane";
 /// The start of a virtual cluster's ID. The ID never changes, so every replica knows without a lookup which tenants run
 /// Pods.
 pub const ID_PREFIX: &str = "v-";
+/// Annotation on a virtual Cluster: the Ingresses and Services that its host publishes without their protection.
+pub const UNPROTECTED: &str = "virtual.allotment.dev/unprotected";
 
 /// The host, and what each virtual cluster can use there. Changes apply to existing clusters, but not to running Pods.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -164,7 +166,7 @@ pub struct IngressSettings {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct HostStatus {
-    /// The conditions `Ready`, `Connected`, `PlatformReachable` and `NetworkIsolated`.
+    /// The conditions `Ready`, `Connected`, `PlatformReachable`, `NetworkIsolated` and `Schedulable`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "crate::requests::conditions_schema")]
     pub conditions: Vec<Condition>,

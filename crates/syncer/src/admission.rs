@@ -1,21 +1,21 @@
 //! Admission in virtual clusters: applies the policy, protects the copies of host objects, and gets a Service's address
 //! and node ports from the host.
 
-use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
+use allotment_apiserver::server::{AdmissionGuard, AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::shares::Priority;
 use allotment_apiserver::status::{ApiError, ErrorSubject};
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::Value;
 use allotment_macros::async_impl;
-use allotment_store::StoreError;
+use allotment_store::{LockMode, StoreError};
 use allotment_workloads::{Fields as _, Kind, Object};
 
 use crate::api::{code, rejection};
 use crate::connections::{Connection, within_timeout};
 use crate::host_namespace::HostNamespace;
 use crate::names::{SOURCE_UID, Source, VirtualCluster};
-use crate::policy::{Findings, Policy};
-use crate::replica::{HOST_UNAVAILABLE, VirtualClusters, is_virtual};
+use crate::policy::{Findings, Policy, protection};
+use crate::replica::{self, HOST_UNAVAILABLE, VirtualClusters, is_virtual};
 use crate::settings::Settings;
 use crate::translate::dns;
 use crate::translate::namespace::API_SERVICE;
@@ -77,6 +77,10 @@ impl InProcessAdmission for VirtualClusters {
         }
         // The rules must not block a deletion, or the writes of the syncer itself.
         let is_unchanged = |path: &&str| request.object.field(path) == request.old.field(path);
+        // A write of the status can change annotations too.
+        if matches!(kind, Kind::Ingress | Kind::Service) && !["spec", "metadata.annotations"].iter().all(is_unchanged) {
+            self.check_protection(kind, request).await?;
+        }
         let checked: &[&str] = if kind == Kind::Ingress { &["spec", "metadata.annotations"] } else { &["spec"] };
         if !matches!(request.subresource, "" | "ephemeralcontainers" | "resize")
             || checked.iter().all(is_unchanged)
@@ -118,9 +122,56 @@ impl InProcessAdmission for VirtualClusters {
         request.object.set("spec.clusterIP", copy.field("spec.clusterIP").clone());
         Ok(())
     }
+
+    /// Repeats the count under a lock, because concurrent creates have all seen the same free place.
+    async fn reserve(&self, request: &AdmissionRequest<'_>) -> Result<Option<AdmissionGuard>, ApiError> {
+        let kind = Kind::of(request.group, request.resource).filter(|kind| COUNTED.iter().any(|(it, _)| it == kind));
+        let is_exempt = request.dry_run || (kind == Some(Kind::Service) && is_api_service(request));
+        let Some(kind) = kind.filter(|_| is_virtual(request.tenant) && !is_exempt) else { return Ok(None) };
+        let (_, connection) = self.locate(request.tenant).await.ok_or_else(host_unavailable)?;
+        let name = format!("count/{}/{}", request.tenant.as_str(), request.resource);
+        let guard = self.sources.0.lock(&name, LockMode::Exclusive).await.map_err(store_error)?;
+        self.check_count(kind, request, &connection.settings).await?;
+        Ok(Some(Box::new(guard)))
+    }
 }
 
 impl VirtualClusters {
+    /// Rejects a write that adds or changes a protection that the host would not see, or adds a route behind one.
+    async fn check_protection(&self, kind: Kind, request: &AdmissionRequest<'_>) -> Result<(), ApiError> {
+        let (object, old) = (&*request.object, request.old);
+        // A Service from a snapshot is published when it gets its address.
+        let adds_route = needs_address(request) || !protection::routes(object).is_subset(&protection::routes(old));
+        let is_changed =
+            |key: &&str| object.entry("metadata.annotations", key) != old.entry("metadata.annotations", key);
+        let host = match kind {
+            Kind::Ingress => Some(self.locate(request.tenant).await.ok_or_else(host_unavailable)?.1),
+            _ => None,
+        };
+        let mut keys = protection::keys(kind, object, host.as_ref().map(|host| &host.settings));
+        keys.retain(|key| adds_route || is_changed(key));
+        if kind == Kind::Service && keys.is_empty() {
+            let added: Vec<&str> = protection::backend_keys(object).into_iter().filter(is_changed).collect();
+            if !added.is_empty() && self.is_backend(request).await? {
+                keys = added;
+            }
+        }
+        let mut errors: Vec<FieldError> = keys.into_iter().map(|key| protection::error(key, None)).collect();
+        for name in if adds_route { protection::backends(object) } else { Default::default() } {
+            let source = Source::new(Kind::Service, request.namespace, name);
+            let Some(service) = self.sources.get(request.tenant, &source).await.map_err(store_error)? else { continue };
+            errors.extend(protection::backend_keys(&service).first().map(|key| protection::error(key, Some(name))));
+        }
+        if errors.is_empty() { Ok(()) } else { Err(invalid(request, &errors)) }
+    }
+
+    /// Returns whether an Ingress leads to the Service of a request.
+    async fn is_backend(&self, request: &AdmissionRequest<'_>) -> Result<bool, ApiError> {
+        let entries = self.sources.entries(request.tenant, Kind::Ingress, Some(request.namespace)).await;
+        let mut ingresses = entries.map_err(store_error)?.into_iter().filter_map(|entry| replica::parse(&entry.body()));
+        Ok(ingresses.any(|ingress| protection::backends(&ingress).contains(request.name)))
+    }
+
     /// Rejects an object that the host's quota would never admit. This also bounds the syncer's work for one cluster.
     async fn check_count(
         &self,

@@ -68,7 +68,7 @@ pub fn table(rows: &[Row], with_namespace: bool, wide: bool, now: Timestamp) -> 
             row.version.clone().unwrap_or_default(),
             access.to_owned(),
             row.prefix.clone().unwrap_or_default(),
-            row.host_usage.as_ref().map(|usage| usage.ratio("pods")).or(runs_pods).unwrap_or_default(),
+            row.host_usage.as_ref().map(|usage| usage.summary()).or(runs_pods).unwrap_or_default(),
             age(row.created, now),
             row.expires_at.map(|time| remaining(time, now)).unwrap_or_default(),
             row.shared_with.join(","),

@@ -35,6 +35,9 @@ pub struct HostSummary {
     /// The condition `Ready`.
     pub ready: Check,
     pub checks: Vec<Check>,
+    /// The condition `Schedulable`, if it is false.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unschedulable: Option<Check>,
     pub allow_unisolated: bool,
     pub version: Option<String>,
     /// The number of Clusters, if the user can list them all.
@@ -92,6 +95,7 @@ impl HostSummary {
             source: describe_source(&host.spec.host),
             ready: Check::new(host, HostCondition::Ready),
             checks: CHECKS.into_iter().map(|kind| Check::new(host, kind)).collect(),
+            unschedulable: Some(Check::new(host, HostCondition::Schedulable)).filter(|it| it.passed == Some(false)),
             allow_unisolated: host.spec.allow_unisolated,
             version: host.status.as_ref().and_then(|status| status.version.clone()),
             clusters: None,
@@ -122,9 +126,9 @@ impl HostSummary {
         isolation.filter(|check| check.passed == Some(false) && !self.allow_unisolated)
     }
 
-    /// Returns `Ready`, `AdministratorsOnly`, `Checking` or the reason for a failure.
+    /// Returns `Ready`, `AdministratorsOnly`, `Checking` or the reason why the host fails or cannot schedule Pods.
     pub fn state(&self) -> &str {
-        match (self.failure(), self.ready.passed) {
+        match (self.failure().or(self.unschedulable.as_ref()), self.ready.passed) {
             (Some(failure), _) => &failure.reason,
             (None, Some(true)) if self.restriction().is_some() => "AdministratorsOnly",
             (None, Some(true)) => "Ready",
@@ -141,6 +145,10 @@ impl HostSummary {
     /// Returns why the host does not serve every request, as a sentence with the fix.
     pub fn problem(&self) -> Option<String> {
         let name = &self.name;
+        if let (None, Some(Check { reason, message, .. })) = (self.failure(), &self.unschedulable) {
+            let also = if self.restriction().is_some() { "serves only administrators, and " } else { "" };
+            return Some(format!("Host {name} {also}cannot schedule Pods ({reason}): {message}"));
+        }
         match (self.failure(), self.restriction()) {
             (Some(failure), _) => Some(format!("Host {name} is not ready ({}): {}", failure.reason, failure.message)),
             (None, _) if self.ready.passed != Some(true) => Some(format!("Host {name} has not finished its checks.")),
@@ -265,6 +273,14 @@ impl HostUsage {
         self.hard.get(resource).map_or_else(|| used.to_owned(), |limit| format!("{used}/{limit}"))
     }
 
+    /// Returns the ratio of the Pods, and those of the other resources whose quota is full.
+    pub fn summary(&self) -> String {
+        let nanos = |amount: &String| amount.parse::<Quantity>().ok().map(|it| it.nanos()).filter(|nanos| *nanos > 0);
+        let is_full = |name: &String, hard| nanos(hard).is_some() && self.used.get(name).and_then(nanos) >= nanos(hard);
+        let full = self.hard.iter().filter(|(name, hard)| *name != "pods" && is_full(name, *hard));
+        full.fold(self.ratio("pods"), |text, (name, _)| format!("{text},{name}={}", self.ratio(name)))
+    }
+
     /// Lists the Pods, and then the other resources that are in use.
     pub fn describe(&self) -> String {
         let others = self.used.iter().filter(|(resource, used)| *resource != "pods" && *used != "0");
@@ -306,6 +322,13 @@ mod tests {
             assert_eq!(found.as_ref().zip(problem).map(|(found, end)| found.ends_with(end)), problem.map(|_| true));
             assert_eq!(found.is_some(), problem.is_some(), "{found:?}");
         }
+    }
+
+    #[test]
+    fn summary_names_the_full_quotas() {
+        let usage = json!({"hard": {"pods": "50", "count/pods": "8", "services.nodeports": "0", "requests.cpu": "8"},
+            "used": {"pods": "2", "count/pods": "8", "services.nodeports": "0", "requests.cpu": "30m"}});
+        assert_eq!(serde_json::from_value::<HostUsage>(usage).unwrap().summary(), "2/50,count/pods=8/8");
     }
 
     #[test]

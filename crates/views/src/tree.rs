@@ -199,7 +199,7 @@ impl<'a> Builder<'a> {
             "deleting": cluster.metadata.deletion_timestamp.is_some(), "children": children,
         });
         if let Some(usage) = HostUsage::of(cluster) {
-            (node["detail"], node["hostUsage"]) = (json!(format!("pods {}", usage.ratio("pods"))), json!(usage));
+            (node["detail"], node["hostUsage"]) = (json!(format!("pods {}", usage.summary())), json!(usage));
         }
         Some(node)
     }

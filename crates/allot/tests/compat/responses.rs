@@ -7,7 +7,7 @@ use kube::api::PostParams;
 use kube::{Api, Client};
 use serde_json::{Value, json};
 
-use crate::corrections::{correct_etcd_versions, remove_compute_trait};
+use crate::corrections::{correct_cluster_health, correct_etcd_versions, remove_compute_trait};
 use crate::fixture::{Fixture, eventually};
 use crate::superset::check_superset;
 
@@ -16,6 +16,7 @@ pub(crate) async fn assert_routes(fixture: &Fixture, file: &str) {
     let mut routes = fixture.json_lines(file);
     routes.iter_mut().for_each(remove_cluster_findings);
     routes.iter_mut().for_each(correct_etcd_versions);
+    routes.iter_mut().for_each(correct_cluster_health);
     routes.iter_mut().for_each(remove_compute_trait);
     let clients = clients(fixture, &routes).await;
     for route in &routes {

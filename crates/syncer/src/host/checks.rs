@@ -10,7 +10,7 @@ use http::Method;
 
 use crate::connections::{Connection, Problem, within_timeout};
 use crate::sync::{OWNED_KINDS, SHARED_KINDS};
-use crate::translate::mirror::is_permitted;
+use crate::translate::mirror::{is_permitted, is_selected};
 
 /// The Nodes in one page. The first page usually has a ready one.
 const PAGE_SIZE: usize = 20;
@@ -44,28 +44,48 @@ pub(super) async fn permissions(host: &Connection) -> Result<(), Problem> {
     }
 }
 
-/// Returns the address of a ready node on which Pods can run.
-pub(super) async fn node_address(host: &Connection) -> Result<Ipv4Addr, Problem> {
-    let mut token = String::new();
+/// Returns the UID of `kube-system`, which tells the host from a cluster that has replaced it.
+pub(super) async fn identity(host: &Connection) -> Result<String, Problem> {
+    Ok(get(host, &Kind::Namespace.path("", "kube-system")).await?.uid().to_owned())
+}
+
+/// The state of a node, from the worst to the best.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum NodeState {
+    NotReady,
+    /// The node is cordoned, lacks disk space, or has a taint that Pods do not tolerate.
+    Unschedulable,
+    Schedulable,
+}
+
+/// Returns the state and the address of the best node that matches the node selector.
+pub(super) async fn best_node(host: &Connection) -> Result<Option<(NodeState, Ipv4Addr)>, Problem> {
+    let (mut token, mut best) = (String::new(), None);
     loop {
         let page = get(host, &format!("{}?limit={PAGE_SIZE}&continue={token}", Kind::Node.path("", ""))).await?;
-        let nodes = page.list("items").iter().cloned().map(Object::new);
-        let is_usable =
-            |it: &Object| it.is("Ready") && !it.flag("spec.unschedulable") && is_permitted(it, &host.settings);
-        let address_of = |node: Object| {
+        for node in page.list("items").iter().cloned().map(Object::new).filter(|it| is_selected(it, &host.settings)) {
             let mut internal = node.list("status.addresses").iter().filter(|it| it.text("type") == "InternalIP");
-            internal.find_map(|address| address.text("address").parse().ok())
-        };
-        if let Some(address) = nodes.filter(is_usable).find_map(address_of) {
-            return Ok(address);
+            let Some(address) = internal.find_map(|it| it.text("address").parse().ok()) else { continue };
+            if !node.is("Ready") {
+                best = best.max(Some((NodeState::NotReady, address)));
+            } else if node.flag("spec.unschedulable") || node.is("DiskPressure") || !is_permitted(&node, &host.settings)
+            {
+                best = best.max(Some((NodeState::Unschedulable, address)));
+            } else {
+                return Ok(Some((NodeState::Schedulable, address)));
+            }
         }
         token = page.text("metadata.continue").to_owned();
         if token.is_empty() {
-            let message = "the host has no ready and schedulable node with an IPv4 address that matches spec.nodeSelector \
-                           and whose taints spec.tolerations covers; add a node, or change those fields";
-            return Err(Problem::new(HostReason::NoNodes, message));
+            return Ok(best);
         }
     }
+}
+
+pub(super) fn no_nodes() -> Problem {
+    let message = "the host has no ready and schedulable node with an IPv4 address that matches spec.nodeSelector \
+                   and whose taints spec.tolerations covers; add a node, or change those fields";
+    Problem::new(HostReason::NoNodes, message)
 }
 
 async fn get(host: &Connection, path: &str) -> Result<Object, Problem> {

@@ -3,7 +3,7 @@
 //! The target listens on three ports. The policies admit the first, deny the second at the target and deny the third at
 //! the client. The first proves that a failed connection is due to a policy.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,11 +23,12 @@ use crate::settings::Settings;
 use crate::sync::Leader;
 use crate::translate::namespace::{SERVICE_ACCOUNT, Wiring, platform_rule, port};
 use crate::translate::pod::unprivileged;
-use crate::translate::scheduling::place;
+use crate::translate::scheduling::{place, scheduling_failure};
 
 const CLEANUP_RETRY_INTERVAL: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// The time for each Pod, which may have to wait for a new node or for its image.
+const UNSCHEDULABLE_POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// The time for each Pod, which may have to wait for its image. The wait for a node has no limit.
 const POD_TIMEOUT: Duration = Duration::from_secs(180);
 /// The time in which a network plugin must apply the policies to a new Pod. A host without such a plugin takes all of it.
 const POLICY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -63,16 +64,20 @@ soon() {
 pub(super) struct Findings {
     pub(super) reachable: Result<(), Problem>,
     pub(super) isolated: Result<(), Problem>,
-    /// The DNS servers of the node, if the probe ran.
-    pub(super) nameservers: Option<Vec<IpAddr>>,
+    /// The DNS servers of the node.
+    pub(super) nameservers: Vec<IpAddr>,
 }
 
-/// Runs the probe, publishes its findings, and then deletes its namespace.
+/// The client's report, or the reason why there is none.
+pub(super) type Outcome = Result<String, Problem>;
+
+/// Runs the probe, publishes its outcome, and then deletes its namespace. While a Pod waits for a node, it keeps
+/// publishing the reason `Unschedulable`.
 pub(super) async fn run(
     leader: Arc<Leader>,
     connection: Arc<Connection>,
     wiring: Wiring,
-    publish: impl FnOnce(Findings),
+    publish: impl Fn(Option<Outcome>),
 ) {
     // The syncer does not see namespaces with this mark.
     let mark =
@@ -87,10 +92,10 @@ pub(super) async fn run(
         host: connection.config.name_any(),
     };
     let host = HostNamespace { api: &connection.api, cache: None, cluster: &cluster };
-    publish(match run_pods(host, &connection, &wiring).await {
-        Ok(report) => interpret(&report, &wiring),
-        Err(problem) => Findings { reachable: Err(problem.clone()), isolated: Err(problem), nameservers: None },
-    });
+    // An interrupted probe may have left a Pod that waits for a node. The loop below retries a failure.
+    _ = delete_namespaces(host).await;
+    let outcome = run_pods(host, &connection, &wiring, &publish).await;
+    publish(Some(outcome));
     // The next probe stops this one, and takes over the deletion.
     while let Err(error) = delete_namespaces(host).await {
         warn!(host = cluster.host, error = error_chain(&error), "failed to delete the namespace of a probe, retrying");
@@ -107,8 +112,12 @@ async fn delete_namespaces(host: HostNamespace<'_>) -> kube::Result<()> {
     Ok(())
 }
 
-/// Returns the client's report.
-async fn run_pods(host: HostNamespace<'_>, connection: &Connection, wiring: &Wiring) -> Result<String, Problem> {
+async fn run_pods(
+    host: HostNamespace<'_>,
+    connection: &Connection,
+    wiring: &Wiring,
+    publish: &impl Fn(Option<Outcome>),
+) -> Outcome {
     let rejected = |error| match Problem::of_request(&error) {
         Problem { reason: HostReason::MissingPermissions, message } => {
             failed(format!("the host rejected the probe: {message}"))
@@ -122,7 +131,7 @@ async fn run_pods(host: HostNamespace<'_>, connection: &Connection, wiring: &Wir
     host.create(Kind::Pod, pod(host.cluster, &connection.settings, "target", TARGET_SCRIPT, &[]))
         .await
         .map_err(rejected)?;
-    let target = wait(host, "target", |pod| pod.has("status.podIP")).await?;
+    let target = wait(host, "target", |pod| pod.has("status.podIP"), publish).await?;
     let was_isolated = has_passed(&connection.config, HostCondition::NetworkIsolated);
     let timeout = if was_isolated { ISOLATED_POLICY_TIMEOUT } else { POLICY_TIMEOUT };
     let variables = [
@@ -134,7 +143,9 @@ async fn run_pods(host: HostNamespace<'_>, connection: &Connection, wiring: &Wir
     host.create(Kind::Pod, pod(host.cluster, &connection.settings, "client", CLIENT_SCRIPT, &variables))
         .await
         .map_err(rejected)?;
-    let client = wait(host, "client", is_finished).await?;
+    let client = wait(host, "client", is_finished, publish).await?;
+    // A connection to a target that is gone fails without any policy.
+    fetch(host, "target").await?;
     let end = client.list("status.containerStatuses").first().map_or(&Value::Null, |it| it.field("state.terminated"));
     match end.int("exitCode") {
         Some(0) => Ok(end.text("message").to_owned()),
@@ -186,12 +197,36 @@ fn pod(cluster: &VirtualCluster, settings: &Settings, name: &str, script: &str, 
     pod
 }
 
-async fn wait(host: HostNamespace<'_>, name: &str, is_done: fn(&Object) -> bool) -> Result<Object, Problem> {
-    let deadline = tokio::time::Instant::now() + POD_TIMEOUT;
+/// Returns a Pod, unless the host has drained, preempted, evicted or rejected it.
+async fn fetch(host: HostNamespace<'_>, name: &str) -> Result<Object, Problem> {
+    let pod = host.fetch(Kind::Pod, name).await.map_err(|error| Problem::of_request(&error))?;
+    let reason = match pod {
+        Some(pod) if is_finished(&pod) && pod.has("status.reason") => pod.text("status.reason").to_owned(),
+        Some(pod) if !pod.is_terminating() => return Ok(pod),
+        _ => "Deleted".to_owned(),
+    };
+    let message = format!("the host stopped the probe Pod ({reason}); the probe runs again in a minute");
+    Err(Problem::new(HostReason::Unschedulable, message))
+}
+
+async fn wait(
+    host: HostNamespace<'_>,
+    name: &str,
+    is_done: fn(&Object) -> bool,
+    publish: &impl Fn(Option<Outcome>),
+) -> Result<Object, Problem> {
+    let mut deadline = tokio::time::Instant::now() + POD_TIMEOUT;
     loop {
-        let pod = host.fetch(Kind::Pod, name).await.map_err(|error| Problem::of_request(&error))?;
-        let pod =
-            pod.ok_or_else(|| failed("the probe Pod was deleted; the probe runs again in a minute".to_owned()))?;
+        let pod = fetch(host, name).await?;
+        if let Some(cause) = scheduling_failure(&pod) {
+            let message =
+                format!("no node takes the probe Pod ({}); add a node, or delete Pods", cause.trim_end_matches('.'));
+            publish(Some(Err(Problem::new(HostReason::Unschedulable, message))));
+            tokio::time::sleep(UNSCHEDULABLE_POLL_INTERVAL).await;
+            deadline = tokio::time::Instant::now() + POD_TIMEOUT;
+            continue;
+        }
+        publish(None);
         let state = state(&pod);
         if ["ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"].iter().any(|reason| state.starts_with(reason))
         {
@@ -218,13 +253,12 @@ fn state(pod: &Object) -> String {
     )
 }
 
-fn interpret(report: &str, wiring: &Wiring) -> Findings {
+pub(super) fn interpret(report: &str, platform: SocketAddr) -> Findings {
     let has = |finding: &str| report.lines().any(|line| line == finding);
     let unreachable = || {
         let message = format!(
-            "a Pod on the host cannot connect to {}; open that port in this machine's firewall, or forward a port to it \
-             and set spec.platformAddress",
-            wiring.platform
+            "a Pod on the host cannot connect to {platform}; open that port in this machine's firewall, or forward a port to it \
+             and set spec.platformAddress"
         );
         Problem::new(HostReason::PlatformUnreachable, message)
     };
@@ -240,7 +274,7 @@ fn interpret(report: &str, wiring: &Wiring) -> Findings {
     Findings {
         reachable: pods_connect.clone().and_then(|()| has("platform").then_some(()).ok_or_else(unreachable)),
         isolated: pods_connect.and_then(|()| (has("ingress") && has("egress")).then_some(()).ok_or_else(not_enforced)),
-        nameservers: Some(nameservers.collect()),
+        nameservers: nameservers.collect(),
     }
 }
 
@@ -270,14 +304,14 @@ mod tests {
     fn counts_a_denied_connection_only_if_the_open_port_works() {
         let wiring = wiring();
         let check = |report: &str| {
-            let Findings { reachable, isolated, .. } = interpret(report, &wiring);
+            let Findings { reachable, isolated, .. } = interpret(report, wiring.platform);
             [reachable, isolated].map(|result| result.err().map_or(HostReason::Passed, |problem| problem.reason))
         };
         assert_eq!(check("open\nplatform\negress\ningress\n"), [HostReason::Passed; 2]);
         assert_eq!(check("open\nplatform\ningress\n"), [HostReason::Passed, HostReason::NotEnforced]);
         assert_eq!(check("open\negress\ningress\n"), [HostReason::PlatformUnreachable, HostReason::Passed]);
         assert_eq!(check("platform\negress\ningress\n"), [HostReason::ProbeFailed; 2]);
-        let nameservers = interpret("nameserver 192.0.2.53\nnameserver fe80::1%eth0\n", &wiring).nameservers;
-        assert_eq!(nameservers, Some(vec![IpAddr::from([192, 0, 2, 53])]));
+        let nameservers = interpret("nameserver 192.0.2.53\nnameserver fe80::1%eth0\n", wiring.platform).nameservers;
+        assert_eq!(nameservers, [IpAddr::from([192, 0, 2, 53])]);
     }
 }

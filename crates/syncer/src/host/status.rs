@@ -9,24 +9,42 @@ use allotment_machinery::text::truncate;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
-use super::probe::Findings;
+use super::checks::{NodeState, no_nodes};
+use super::probe::{Outcome, interpret};
+use super::verdict::Verdict;
 use crate::connections::Problem;
 
 const MAX_MESSAGE_BYTES: usize = 2048;
 /// A shorter outage, such as a restart of the host's API server, leaves the Clusters healthy.
 const OUTAGE_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
+const PROBE_CHECKS: [HostCondition; 2] = [HostCondition::PlatformReachable, HostCondition::NetworkIsolated];
 
-/// Returns whether a host has not been ready for a while.
+/// Returns whether a host has not been ready for a while, for another reason than its nodes.
 pub(super) fn is_down(config: &HostConfig, now: Timestamp) -> bool {
     let mut conditions = config.status.iter().flat_map(|status| &status.conditions);
     conditions.any(|condition| {
         condition.type_ == HostCondition::Ready.as_str()
             && condition.status == "False"
+            && condition.reason != HostReason::NoNodes.as_str()
             && now.duration_since(condition.last_transition_time.0) >= OUTAGE_TIMEOUT
     })
 }
 
+/// The state of a host that is connected.
+pub(super) struct Observed {
+    pub(super) version: String,
+    pub(super) identity: String,
+    /// The address at which Pods reach the platform.
+    pub(super) platform: SocketAddr,
+    pub(super) best_node: Option<NodeState>,
+    /// Whether a Pod of a cluster waits for free resources.
+    pub(super) lacks_room: bool,
+    pub(super) probe: Option<Outcome>,
+}
+
 pub(super) struct Builder {
+    /// Whether the state of the nodes closes the host to new clusters.
+    needs_nodes: bool,
     status: HostStatus,
     generation: Option<i64>,
     now: Timestamp,
@@ -35,46 +53,78 @@ pub(super) struct Builder {
 impl Builder {
     pub(super) fn new(config: &HostConfig, now: Timestamp) -> Self {
         let now = Timestamp::from_second(now.as_second()).unwrap_or(now);
-        Builder { status: config.status.clone().unwrap_or_default(), generation: config.metadata.generation, now }
+        Builder {
+            needs_nodes: false,
+            status: config.status.clone().unwrap_or_default(),
+            generation: config.metadata.generation,
+            now,
+        }
     }
 
     pub(super) fn nameservers(&self) -> &[String] {
         &self.status.nameservers
     }
 
-    pub(super) fn connected(&mut self, version: String, platform: SocketAddr) {
+    /// Sets the checks of a connected host, and returns the verdict to record.
+    pub(super) fn connected(&mut self, config: &HostConfig, observed: Observed) -> Option<Verdict> {
+        let Observed { version, identity, platform, best_node, lacks_room, probe } = observed;
         self.status.version = Some(version);
         self.status.platform_address = Some(platform.to_string());
-        self.set_result(HostCondition::Connected, Ok(()), "the host's API server responds, and it has a ready node");
+        self.set_result(HostCondition::Connected, Ok(()), "the host's API server responds");
+
+        let probe = if best_node == Some(NodeState::Schedulable) { probe } else { Some(Err(no_nodes())) };
+        let verdict = match &probe {
+            Some(Ok(report)) => Some(Verdict::new(config, &identity, platform, report)),
+            _ => Verdict::last(config, &identity),
+        };
+        let findings = verdict.as_ref().map(|it| interpret(&it.report, it.platform));
+        if let Some(findings) = &findings {
+            self.status.nameservers = findings.nameservers.iter().map(ToString::to_string).collect();
+        }
+        let obstacle = probe.clone().and_then(Result::err);
+        let obstacle = obstacle.filter(|it| matches!(it.reason, HostReason::NoNodes | HostReason::Unschedulable));
+        match (probe, findings) {
+            (None, _) => {}
+            (Some(Err(problem)), _) if obstacle.is_none() => {
+                PROBE_CHECKS.into_iter().for_each(|check| self.set_result(check, Err(problem.clone()), ""));
+            }
+            (Some(_), Some(findings)) => {
+                self.set_result(
+                    HostCondition::PlatformReachable,
+                    findings.reachable,
+                    "a Pod on the host reached the platform",
+                );
+                self.set_result(HostCondition::NetworkIsolated, findings.isolated, "the host enforces NetworkPolicies");
+            }
+            (Some(_), None) => PROBE_CHECKS.into_iter().for_each(|check| self.set_pending(check)),
+        }
+        // A proven host without nodes stays open, because only pending Pods make an autoscaler add one.
+        self.needs_nodes = match best_node {
+            Some(NodeState::Schedulable) => false,
+            Some(NodeState::Unschedulable) | None => verdict.is_none(),
+            Some(NodeState::NotReady) => true,
+        };
+        let pending =
+            "no node has room for some Pods; add a node, or lower the requests of the pending Pods on the host";
+        let obstacle = obstacle.or_else(|| lacks_room.then(|| Problem::new(HostReason::PodsPending, pending)));
+        self.set_result(HostCondition::Schedulable, obstacle.map_or(Ok(()), Err), "a ready node accepts Pods");
+        verdict
     }
 
     pub(super) fn disconnected(&mut self, problem: Problem) {
         self.set_result(HostCondition::Connected, Err(problem), "");
-    }
-
-    pub(super) fn probed(&mut self, findings: Findings) {
-        self.set_result(HostCondition::PlatformReachable, findings.reachable, "a Pod on the host reached the platform");
-        self.set_result(HostCondition::NetworkIsolated, findings.isolated, "the host enforces NetworkPolicies");
-        if let Some(nameservers) = findings.nameservers {
-            self.status.nameservers = nameservers.iter().map(ToString::to_string).collect();
-        }
+        self.status.conditions.retain(|condition| condition.type_ != HostCondition::Schedulable.as_str());
     }
 
     pub(super) fn finish(mut self) -> HostStatus {
-        for check in [HostCondition::PlatformReachable, HostCondition::NetworkIsolated] {
+        for check in PROBE_CHECKS {
             if self.get(check).is_none_or(|condition| condition.status == "Unknown") {
-                self.set(
-                    check,
-                    "Unknown",
-                    HostReason::Checking.as_str(),
-                    "the probe has not finished",
-                    self.generation,
-                );
+                self.set_pending(check);
             }
         }
-        let needed = [HostCondition::Connected, HostCondition::PlatformReachable].map(|check| self.get(check).cloned());
-        let [connected, reachable] = needed;
-        if let Some(cause) = connected.filter(|connected| connected.status != "True").or(reachable) {
+        let first = if self.needs_nodes { HostCondition::Schedulable } else { HostCondition::Connected };
+        let failed = self.get(first).filter(|condition| condition.status != "True");
+        if let Some(cause) = failed.or(self.get(HostCondition::PlatformReachable)).cloned() {
             let message = if cause.status == "True" { "new clusters can use the host" } else { &cause.message };
             self.set(HostCondition::Ready, &cause.status, &cause.reason, message, cause.observed_generation);
         }
@@ -83,6 +133,12 @@ impl Builder {
 
     fn get(&self, type_: HostCondition) -> Option<&Condition> {
         self.status.conditions.iter().find(|condition| condition.type_ == type_.as_str())
+    }
+
+    fn set_pending(&mut self, type_: HostCondition) {
+        let obstacle = self.get(HostCondition::Schedulable).filter(|condition| condition.status == "False");
+        let message = obstacle.map_or("the probe has not finished", |it| &it.message).to_owned();
+        self.set(type_, "Unknown", HostReason::Checking.as_str(), &message, self.generation);
     }
 
     fn set_result(&mut self, type_: HostCondition, result: Result<(), Problem>, passed: &str) {
@@ -106,5 +162,85 @@ impl Builder {
             Some(existing) => *existing = condition,
             None => self.status.conditions.push(condition),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kube::ResourceExt as _;
+
+    use super::*;
+    use crate::connections::has_passed;
+    use crate::host::verdict::ANNOTATION;
+    use crate::translate::tests::wiring;
+
+    const ISOLATED: &str = "open\nplatform\ningress\negress\nnameserver 192.0.2.53";
+    const OPEN: Option<NodeState> = Some(NodeState::Schedulable);
+
+    /// Returns whether the host is ready, isolated and schedulable, and whether it is down later.
+    fn reconcile(config: &mut HostConfig, identity: &str, best_node: Option<NodeState>, probe: Outcome) -> [bool; 4] {
+        let (version, identity, platform) = (String::new(), identity.to_owned(), wiring().platform);
+        let mut status = Builder::new(config, Timestamp::UNIX_EPOCH);
+        let observed = Observed { version, identity, platform, best_node, lacks_room: false, probe: Some(probe) };
+        let verdict = status.connected(config, observed);
+        config.annotations_mut().extend(verdict.map(|it| (ANNOTATION.to_owned(), it.encode())));
+        config.status = Some(status.finish());
+        let [ready, isolated, schedulable] =
+            [HostCondition::Ready, HostCondition::NetworkIsolated, HostCondition::Schedulable]
+                .map(|it| has_passed(config, it));
+        [ready, isolated, schedulable, is_down(config, Timestamp::UNIX_EPOCH + OUTAGE_TIMEOUT)]
+    }
+
+    fn probed(report: &str) -> HostConfig {
+        let mut config = HostConfig::new("lab", Default::default());
+        reconcile(&mut config, "a", OPEN, Ok(report.to_owned()));
+        config
+    }
+
+    fn full() -> Outcome {
+        Err(Problem::new(HostReason::Unschedulable, ""))
+    }
+
+    #[test]
+    fn unschedulable_host_keeps_its_verdict_without_its_status_or_its_annotation() {
+        let losses: [fn(&mut HostConfig); 2] = [|it| it.status = None, |it| it.metadata.annotations = None];
+        for node in [OPEN, Some(NodeState::Unschedulable), None] {
+            for lose in losses {
+                for (report, is_isolated) in [(ISOLATED, true), ("open\nplatform\nnameserver 192.0.2.53", false)] {
+                    let mut config = probed(report);
+                    lose(&mut config);
+                    assert_eq!(
+                        reconcile(&mut config, "a", node, full()),
+                        [true, is_isolated, false, false],
+                        "{node:?}"
+                    );
+                    assert_eq!(config.status.unwrap().nameservers, ["192.0.2.53"]);
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn verdict_proves_nothing_about_another_cluster_or_other_nodes() {
+        let mut moved = probed(ISOLATED);
+        moved.spec.node_selector.insert("pool".to_owned(), "other".to_owned());
+        for (config, identity) in
+            [(HostConfig::new("lab", Default::default()), "a"), (probed(ISOLATED), "b"), (moved, "a")]
+        {
+            for node in [OPEN, None] {
+                assert_eq!(reconcile(&mut config.clone(), identity, node, full()), [false; 4]);
+            }
+        }
+    }
+
+    #[test]
+    fn failures_still_close_the_host() {
+        assert_eq!(
+            reconcile(&mut probed(ISOLATED), "a", Some(NodeState::NotReady), full()),
+            [false, true, false, false]
+        );
+        assert_eq!(reconcile(&mut probed("open"), "a", OPEN, full()), [false, false, false, true]);
+        let failed = Err(Problem::new(HostReason::ProbeFailed, ""));
+        assert_eq!(reconcile(&mut probed(ISOLATED), "a", OPEN, failed), [false, false, true, true]);
     }
 }

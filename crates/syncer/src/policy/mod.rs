@@ -4,6 +4,7 @@
 
 mod objects;
 mod pod;
+pub(crate) mod protection;
 #[cfg(test)]
 mod tests;
 

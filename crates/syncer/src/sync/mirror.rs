@@ -10,9 +10,10 @@ use allotment_workloads::{Fields as _, Kind, Object};
 
 use super::{Result, Scope, Work};
 use crate::api::{code, rejection};
+use crate::cache;
 use crate::names::{SOURCE_UID, Source};
 use crate::translate::environment::HOSTS_NAME;
-use crate::translate::mirror;
+use crate::translate::mirror::{self, UNAVAILABLE_TAINT};
 use crate::translate::pod::References;
 use crate::translate::update::contains;
 
@@ -25,7 +26,9 @@ const DEFAULT_SERVICE_CIDR: &str = "kubernetes";
 impl Scope<'_> {
     pub(super) async fn sync_nodes(&self) -> Result<()> {
         let cache = &self.syncer.cache;
-        let mut nodes = cache.list(Kind::Node, "", MAX_SPARE_NODES);
+        let permitted =
+            cache.texts(Kind::Node, "", usize::MAX).into_iter().filter(|it| !it.contains(UNAVAILABLE_TAINT));
+        let mut nodes: Vec<Object> = permitted.take(MAX_SPARE_NODES).filter_map(|text| cache::parse(&text)).collect();
         let names = self.map_copies(Kind::Pod, |pod| Some(pod.text("spec.nodeName").to_owned())).await;
         let mut used: BTreeSet<&str> = names.iter().map(String::as_str).collect();
         used.retain(|name| nodes.iter().all(|node| node.name() != *name));
@@ -33,9 +36,10 @@ impl Scope<'_> {
         self.mirror_all(Kind::Node, nodes.iter().map(Object::to_value).collect()).await
     }
 
-    /// Schedules the removal of Nodes that no longer run a Pod. On a small host, a cluster always sees all of them.
+    /// Schedules the removal of Nodes that no longer run a Pod, unless the cluster sees all Nodes anyway.
     pub(super) fn enqueue_nodes_if_needed(&self) {
-        if self.syncer.cache.texts(Kind::Node, "", MAX_SPARE_NODES + 1).len() > MAX_SPARE_NODES {
+        let nodes = self.syncer.cache.texts(Kind::Node, "", MAX_SPARE_NODES + 1);
+        if nodes.len() > MAX_SPARE_NODES || nodes.iter().any(|node| node.contains(UNAVAILABLE_TAINT)) {
             self.syncer.queue.add_after(Work::Nodes.key(&self.cluster.namespace), UNUSED_NODE_DELAY);
         }
     }

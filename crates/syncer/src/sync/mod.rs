@@ -10,11 +10,13 @@ mod claims;
 mod data;
 mod dispatcher;
 mod dns_priority;
+mod finished_pods;
 mod lanes;
 mod mirror;
 mod namespace;
 mod objects;
 mod pods;
+mod protection;
 mod rejections;
 mod state;
 mod sweep;
@@ -144,6 +146,11 @@ impl Syncer {
         self.queue.add(Work::Namespace.key(&cluster.namespace));
     }
 
+    /// Returns whether a Pod of any cluster waits for free resources.
+    pub(crate) fn lacks_room(&self) -> bool {
+        self.clusters.lock().ignore_poison().by_tenant.values().any(|state| !state.memory().without_room.is_empty())
+    }
+
     fn state(&self, namespace: &str) -> Option<Arc<ClusterState>> {
         self.clusters.lock().ignore_poison().by_namespace.get(namespace).cloned()
     }
@@ -204,6 +211,8 @@ impl Syncer {
                 Box::pin(scope.enqueue_unused_data()).await;
                 Ok(())
             }
+            Work::FinishedPods => Box::pin(scope.delete_finished_pods()).await,
+            Work::Unprotected => Box::pin(scope.report_unprotected()).await,
             Work::Nodes => Box::pin(scope.sync_nodes()).await,
             Work::Classes => Box::pin(scope.sync_classes()).await,
             Work::Object(source) => match source.kind {
@@ -243,7 +252,14 @@ impl Scope<'_> {
 
     async fn parse(&self, entry: &Entry) -> Result<Option<Object>> {
         let body = entry.body();
-        self.turn.keep_parsed(&body).await.map_err(ReconcileError::other)?;
+        if let Err(error) = self.turn.keep_parsed(&body).await {
+            if let Some(kind) = Kind::of_resource(entry.resource.as_str()) {
+                let message =
+                    "the cluster has too little of its share of memory left to read this object; delete large objects";
+                self.warn(kind, &Object::summary(&body), "ExceededShare", message).await;
+            }
+            return Err(ReconcileError::other(error));
+        }
         Ok(replica::parse(&body))
     }
 

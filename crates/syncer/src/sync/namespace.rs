@@ -4,18 +4,13 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use allotment_api::names::HOST_USAGE;
-use allotment_api::requests::Cluster;
 use allotment_apiserver::server::{ApiServiceAddresses, PodHost as _};
 use allotment_controllers::framework::{Next, ReconcileError};
-use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Fields as _, Kind, Object};
 use futures::future::try_join_all;
-use http::Method;
-use kube::{Resource as _, ResourceExt as _};
 
 use super::{Result, Scope, Work};
-use crate::api::Api;
 use crate::names::{DELETE_AFTER, PLATFORM, Source};
 use crate::translate::dns;
 use crate::translate::environment::api_address;
@@ -158,17 +153,8 @@ impl Scope<'_> {
 
     /// Copies the status of the host's ResourceQuota to the Cluster, where the cluster's users can read it.
     pub(super) async fn report_usage(&self) -> Result<()> {
-        let leader = &self.syncer.leader;
-        let Some(cluster) = leader.controllers().and_then(|it| it.cluster(&self.cluster.key)) else { return Ok(()) };
         let quota = self.host.cached(Kind::ResourceQuota, GUARD).filter(|quota| quota.has("status.used"));
-        let usage = quota.map(|quota| quota.field("status").to_string());
-        if cluster.annotations().get(HOST_USAGE) == usage.as_ref() {
-            return Ok(());
-        }
-        let (uid, usage) = (cluster.uid().unwrap_or_default(), usage.map_or(Value::Null, Value::from));
-        let patch = json!({"metadata": {"uid": uid, "annotations": {HOST_USAGE: usage}}});
-        let path = format!("{}/{}", Cluster::url_path(&(), Some(&self.cluster.key.namespace)), self.cluster.key.name);
-        Ok(Api::new(leader.platform.clone()).send(Method::PATCH, &path, Some(patch)).await.map(drop)?)
+        self.annotate_cluster(HOST_USAGE, quota.map(|quota| quota.field("status").to_string())).await
     }
 }
 

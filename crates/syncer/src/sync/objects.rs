@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use allotment_controllers::framework::{Next, is_conflict};
+use allotment_controllers::framework::{Next, ReconcileError, is_conflict};
 use allotment_machinery::json::Value;
-use allotment_workloads::{Fields as _, Kind, Object};
+use allotment_workloads::{Fields as _, Kind, Object, heap_size};
 
 use super::{Result, Scope};
 use crate::names::{SOURCE_UID, Source};
@@ -18,11 +18,15 @@ const MAX_ENDPOINTS: usize = 500;
 
 impl Scope<'_> {
     pub(super) async fn sync_service(&self, source: &Source) -> Result<Next> {
+        self.recheck_unprotected();
         if (source.namespace.as_str(), source.name.as_str()) == ("default", API_SERVICE) {
             return Ok(Next::Change);
         }
         let service = self.read(source).await?;
         if let Some(service) = service.as_ref().filter(|service| services::lacks_address(service)) {
+            if let Some(retry) = self.withhold(source, service, service).await? {
+                return Ok(retry);
+            }
             return match self.with_backoff(source, service, self.assign_address(service)).await {
                 // The update causes the next reconcile.
                 Ok(_) => Ok(Next::Change),
@@ -103,6 +107,10 @@ impl Scope<'_> {
         if !manual.is_empty() {
             let slices = self.list(Kind::EndpointSlice, None).await?;
             let pods = self.map_copies(Kind::Pod, services::backend).await;
+            // Each Pod gets its own copy of a slice's ports.
+            let bytes =
+                |slice: &Object| heap_size(slice.field("ports")) * slice.list("endpoints").len().min(pods.len());
+            self.turn.keep(slices.iter().map(bytes).sum::<usize>() as u64).map_err(ReconcileError::other)?;
             desired = services::endpoints(self.cluster, &manual, &slices, &pods);
         }
         if desired.len() > MAX_ENDPOINTS {
@@ -127,6 +135,7 @@ impl Scope<'_> {
     }
 
     pub(super) async fn sync_ingress(&self, source: &Source) -> Result<Next> {
+        self.recheck_unprotected();
         let ingress = self.read(source).await?;
         let violations = ingress.as_ref().and_then(|ingress| self.violations(Kind::Ingress, ingress));
         let class = self.settings.ingress.as_ref().and_then(|settings| settings.classes.first());
@@ -153,7 +162,7 @@ impl Scope<'_> {
         Ok(Next::Change)
     }
 
-    /// Returns the copy. If the host rejects it, tells the tenant and returns the time of the next attempt.
+    /// Returns the copy. If it is withheld or rejected, tells the tenant and returns the time of the next attempt.
     async fn copy(
         &self,
         source: &Source,
@@ -161,6 +170,9 @@ impl Scope<'_> {
         desired: Value,
         used: &[Source],
     ) -> Result<std::result::Result<Object, Next>> {
+        if let Some(retry) = self.withhold(source, object, &desired).await? {
+            return Ok(Err(retry));
+        }
         let attempt = async {
             self.prepare().await?;
             self.ensure_data(used).await?;

@@ -15,7 +15,7 @@ use crate::settings::quantity;
 use crate::translate::environment::{Network, TooManyVariables};
 use crate::translate::namespace::GUARD;
 use crate::translate::pod::{Inputs, References, host_pod};
-use crate::translate::{dns, status, update};
+use crate::translate::{dns, scheduling, status, update};
 
 const GRACE: &str = "metadata.deletionGracePeriodSeconds";
 
@@ -34,6 +34,14 @@ impl Scope<'_> {
         if let Some(stale) = &stale {
             self.host.delete(Kind::Pod, stale).await?;
         }
+        if copy.as_ref().is_some_and(scheduling::lacks_room) {
+            self.state.memory().without_room.insert(source.clone());
+        } else {
+            self.state.memory().without_room.remove(source);
+        }
+        if pod.as_ref().is_some_and(|pod| copy.is_none() || is_finished(pod)) {
+            self.enqueue_finished_pods();
+        }
         match (pod.as_ref().zip(references), copy) {
             (None, _) if stale.is_none() => {
                 self.delete_tokens(source).await?;
@@ -42,6 +50,10 @@ impl Scope<'_> {
             }
             (None, _) => {}
             (Some((pod, references)), Some(copy)) => return self.follow(source, pod.clone(), &references, copy).await,
+            // A finished Pod from a snapshot has no Node, and never had a host Pod.
+            (Some((pod, _)), None) if is_finished(pod) && !pod.has("spec.nodeName") && !pod.is_terminating() => {
+                self.delete_tokens(source).await?;
+            }
             (Some((pod, _)), None) if has_started(pod) || pod.is_terminating() => self.finish(pod).await?,
             (Some(_), None) if stale.is_some() => {}
             (Some((pod, _)), None) if pod.has("spec.schedulingGates") || is_finished(pod) => {

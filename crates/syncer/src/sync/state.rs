@@ -37,6 +37,8 @@ pub(super) struct Memory {
     pub(super) namespace_uid: Option<String>,
     /// The objects that wait for the quota, for a claim or for CoreDNS.
     pub(super) waiting: BTreeSet<Source>,
+    /// The Pods for which no node of the host has room.
+    pub(super) without_room: BTreeSet<Source>,
     /// The time until which each Pod waits for CoreDNS.
     pub(super) dns_deadlines: BTreeMap<Source, Instant>,
     /// Whether a Service has a cluster IP but no selector.

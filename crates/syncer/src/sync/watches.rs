@@ -97,10 +97,7 @@ impl Syncer {
                 // The cache has only the Events that wait to be copied, so a list adds to them.
                 Ok(Event::InitApply(event) | Event::Apply(event)) if kind == Kind::Event => self.observe_event(event),
                 Ok(Event::InitDone) if kind == Kind::Event => {}
-                Ok(Event::InitApply(object)) => {
-                    let (object, is_wanted) = self.project(kind, object);
-                    relisted.observe(&object, !is_wanted);
-                }
+                Ok(Event::InitApply(object)) => drop(relisted.observe(&self.project(kind, object), false)),
                 Ok(Event::InitDone) => {
                     let changed = self.cache.replace(kind, std::mem::take(&mut relisted));
                     changed.for_each(|object| self.on_host_change(kind, None, &object));
@@ -119,23 +116,17 @@ impl Syncer {
         }
     }
 
-    /// Returns the part of a host object that the cache keeps, and whether the syncer needs the object at all.
-    fn project(&self, kind: Kind, object: Value) -> (Object, bool) {
+    /// Returns the part of a host object that the cache keeps.
+    fn project(&self, kind: Kind, object: Value) -> Object {
         let object = Object::new(object);
-        match kind {
-            // Without a resource version, a Node is the same after a heartbeat.
-            Kind::Node => {
-                (Object::new(mirror::node(&object)), mirror::is_permitted(&object, &self.connection.settings))
-            }
-            _ => (object, true),
-        }
+        // Without a resource version, a Node is the same after a heartbeat.
+        if kind == Kind::Node { Object::new(mirror::node(&object, &self.connection.settings)) } else { object }
     }
 
     fn observe(&self, kind: Kind, object: Value, is_deleted: bool) {
         let started = Instant::now();
-        let (object, is_wanted) = self.project(kind, object);
-        let is_present = is_wanted && !is_deleted;
-        let before = self.cache.observe(kind, &object, !is_present);
+        let (object, is_present) = (self.project(kind, object), !is_deleted);
+        let before = self.cache.observe(kind, &object, is_deleted);
         let is_same = if is_present { before.as_ref() == Some(&object) } else { before.is_none() };
         if !(is_same && SHARED_KINDS.contains(&kind)) {
             self.on_host_change(kind, before.as_ref().filter(|_| is_present), &object);

@@ -17,6 +17,10 @@ pub(super) enum Work {
     Usage,
     /// The copies of ConfigMaps and Secrets that nothing uses.
     Unused,
+    /// The finished Pods of Jobs, if they fill the quota.
+    FinishedPods,
+    /// The list of unprotected objects in the Cluster's annotation.
+    Unprotected,
     Nodes,
     /// The StorageClasses and IngressClasses.
     Classes,
@@ -24,13 +28,15 @@ pub(super) enum Work {
     Object(Source),
 }
 
-const NAMED: [(&str, Work); 8] = [
+const NAMED: [(&str, Work); 10] = [
     ("resync", Work::Resync),
     ("namespace", Work::Namespace),
     ("dns", Work::Dns),
     ("endpoints", Work::Endpoints),
     ("usage", Work::Usage),
     ("unused", Work::Unused),
+    ("finished-pods", Work::FinishedPods),
+    ("unprotected", Work::Unprotected),
     ("nodes", Work::Nodes),
     ("classes", Work::Classes),
 ];

@@ -22,6 +22,8 @@ pub(crate) const PUBLIC_NODE_LABELS: &[&str] = &[
 ];
 /// The domain of the taints that reflect a node's conditions.
 const CONDITION_TAINTS: &str = "node.kubernetes.io/";
+/// The taint of a Node that is not permitted. It stands for the host's private taints and labels.
+pub(crate) const UNAVAILABLE_TAINT: &str = "virtual.allotment.dev/unavailable";
 const NODE_INFO: &[&str] =
     &["architecture", "containerRuntimeVersion", "kernelVersion", "kubeletVersion", "operatingSystem", "osImage"];
 const NODE_CONDITIONS: [&str; 5] = ["Ready", "MemoryPressure", "DiskPressure", "PIDPressure", "NetworkUnavailable"];
@@ -29,7 +31,11 @@ const NODE_CONDITIONS: [&str; 5] = ["Ready", "MemoryPressure", "DiskPressure", "
 /// The provisioner and CSI driver that copies name instead of the host's.
 const DRIVER: &str = "virtual.allotment.dev";
 
-/// Returns whether the operator lets Pods run on a node.
+pub(crate) fn is_selected(node: &Object, settings: &Settings) -> bool {
+    settings.node_selector.iter().all(|(key, value)| node.label(key) == value.as_str())
+}
+
+/// Returns whether the operator lets new Pods run on a node.
 pub(crate) fn is_permitted(node: &Object, settings: &Settings) -> bool {
     let is_tolerated = |taint: &Value| {
         let matches = |toleration: &Value, field: &str| ["", taint.text(field)].contains(&toleration.text(field));
@@ -44,18 +50,19 @@ pub(crate) fn is_permitted(node: &Object, settings: &Settings) -> bool {
             || taint.text("key").starts_with(CONDITION_TAINTS)
             || is_tolerated(taint)
     };
-    settings.node_selector.iter().all(|(key, value)| node.label(key) == value.as_str())
-        && node.list("spec.taints").iter().all(is_open)
+    is_selected(node, settings) && node.list("spec.taints").iter().all(is_open)
 }
 
 /// Returns the copy of a Node. A heartbeat does not change it.
-pub(crate) fn node(host: &Object) -> Value {
+pub(crate) fn node(host: &Object, settings: &Settings) -> Value {
     let labels = entries(host, "metadata.labels").filter(|(key, _)| PUBLIC_NODE_LABELS.contains(key));
     let labels: Map = labels.map(|(key, value)| (key.to_owned(), value.clone())).collect();
     let mut copy = json!({"metadata": {"name": (host.name()), "labels": labels}});
     copy.set("spec", pick(host.field("spec"), &["unschedulable"]));
     let taints = host.list("spec.taints").iter().filter(|taint| taint.text("key").starts_with(CONDITION_TAINTS));
-    copy.set("spec.taints", list_of(taints.cloned()));
+    let unavailable =
+        (!is_permitted(host, settings)).then(|| json!({"key": UNAVAILABLE_TAINT, "effect": "NoSchedule"}));
+    copy.set("spec.taints", list_of(taints.cloned().chain(unavailable)));
     copy.set("status", pick(host.field("status"), &["allocatable", "capacity"]));
     copy.set("status.nodeInfo", pick(host.field("status.nodeInfo"), NODE_INFO));
     let addresses = host.list("status.addresses").iter().filter(|address| address.text("type") == "InternalIP");

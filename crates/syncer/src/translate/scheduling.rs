@@ -49,6 +49,17 @@ pub(crate) fn place(spec: &mut Value, settings: &Settings) {
     spec.set("runtimeClassName", settings.runtime_class.as_deref().map_or(Value::Null, Value::from));
 }
 
+/// Returns the scheduler's message if it has found no node for a host Pod.
+pub(crate) fn scheduling_failure(pod: &Object) -> Option<&str> {
+    let failure = pod.condition("PodScheduled").filter(|it| it.text("reason") == "Unschedulable")?;
+    (pod.text("status.phase") == "Pending").then(|| failure.text("message"))
+}
+
+/// Returns whether a host Pod waits for free resources. Only the scheduler's message tells that from a wrong selector.
+pub(crate) fn lacks_room(pod: &Object) -> bool {
+    scheduling_failure(pod).is_some_and(|cause| cause.contains(" Insufficient ") || cause.contains(" Too many pods"))
+}
+
 fn node_key(key: &str) -> String {
     if PUBLIC_NODE_LABELS.contains(&key) { key.to_owned() } else { tenant_key(key) }
 }

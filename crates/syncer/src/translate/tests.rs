@@ -361,8 +361,8 @@ fn node_copy_hides_private_metadata_and_heartbeats() {
                conditions: [{{type: Ready, status: 'True', lastHeartbeatTime: '2026-01-01T00:00:0{heartbeat}Z'}}]}}"
         ))
     };
-    assert_eq!(mirror::node(&node("1")), mirror::node(&node("2")));
-    assert!(!strict(Kind::Node, mirror::node(&node("1"))).to_string().contains("secret"));
+    assert_eq!(mirror::node(&node("1"), &settings("")), mirror::node(&node("2"), &settings("")));
+    assert!(!strict(Kind::Node, mirror::node(&node("1"), &settings(""))).to_string().contains("secret"));
     assert!(!mirror::is_permitted(&node("1"), &settings("")));
     assert!(mirror::is_permitted(&node("1"), &settings("tolerations: [{key: secret, operator: Exists}]")));
     assert!(!mirror::is_permitted(

@@ -1,0 +1,144 @@
+//! Finds the annotations that may restrict access to an Ingress or a load balancer, and that its copy would lose.
+//!
+//! Every annotation of a controller counts, unless it is known to be harmless. Any other counts if its key suggests a
+//! restriction (docs/adr/virtual-clusters.md#protected-ingresses).
+
+use std::collections::BTreeSet;
+
+use allotment_machinery::field::{FieldError, Path};
+use allotment_machinery::json::Value;
+use allotment_workloads::{Fields as _, Kind};
+
+use crate::settings::Settings;
+use crate::translate::entries;
+
+const CLASS: &str = "kubernetes.io/ingress.class";
+
+// Each list holds parts of keys, separated by spaces.
+/// Tools that handle no traffic.
+const TOOLS: &str = "argoproj.io/ cert-manager.io/ external-dns. fluxcd.io/ helm.sh/ kubectl.kubernetes.io/ \
+                     prometheus.io/";
+const INGRESS_CONTROLLERS: &str = "ambassador apisix citrix contour f5.com gke.io google.com haproxy ingress konghq \
+                                   nginx ngrok openshift.io pomerium skipper tailscale traefik";
+const LOAD_BALANCERS: &str = "cilium.io /elb. kube-vip load-balancer loadbalancer metallb oraclecloud \
+                              service.beta.kubernetes.io service.kubernetes.io";
+const RESTRICTIONS: &str = "-acl /acl allow-list allowlist auth- authent authoriz authz backend-config blacklist \
+                            blocklist cidr client-ca client-cert cr-backend deny firewall jwt middleware mtls oauth \
+                            oidc password plugin security-group snippet source-range waf whitelist";
+/// Settings that do not decide which clients get access.
+const TUNING: &str = "affinity app-root backend-protocol body-size buffer cors cross-zone health-check health-probe \
+                      healthcheck hsts http-version keepalive next-upstream proxy-protocol redirect-to-https \
+                      service-upstream session-cookie ssl-redirect sticky strip-path target-type timeout topology- \
+                      use-regex websocket";
+/// The ends of keys, with the values that restrict nothing.
+const OPEN_VALUES: [(&str, &[&str]); 6] = [
+    ("/aws-load-balancer-type", &["nlb"]),
+    ("/rewrite-target", &["/", "/$1", "/$2"]),
+    ("/router.entrypoints", &["web", "websecure"]),
+    ("/router.tls", &["true", "false"]),
+    ("-internal", &["false"]),
+    ("scheme", &["internet-facing"]),
+];
+
+/// Returns the keys of the annotations that may protect an Ingress or a Service.
+pub(crate) fn keys<'a>(kind: Kind, object: &'a Value, settings: Option<&Settings>) -> Vec<&'a str> {
+    let default_class = settings.and_then(|it| it.ingress.as_ref()?.classes.first()).map(String::as_str);
+    let class = object.field("spec.ingressClassName").as_str().or(default_class);
+    // The class can select an internal controller.
+    let restricts = |key: &str, value: &str| if key == CLASS { Some(value) != class } else { may_restrict(key, value) };
+    let is_public = kind == Kind::Ingress || object.text("spec.type") == "LoadBalancer";
+    let annotations = entries(object, "metadata.annotations");
+    annotations.filter(|(key, value)| is_public && restricts(key, value.text(""))).map(|(key, _)| key).collect()
+}
+
+/// Returns the keys of a Service's annotations that may protect the Ingresses that lead to it.
+pub(crate) fn backend_keys(service: &Value) -> Vec<&str> {
+    let keys = entries(service, "metadata.annotations").map(|(key, _)| key);
+    keys.filter(|key| has_any(key, INGRESS_CONTROLLERS) && has_any(key, RESTRICTIONS)).collect()
+}
+
+/// Returns the names of the Services of an Ingress.
+pub(crate) fn backends(ingress: &Value) -> BTreeSet<&str> {
+    let paths = ingress.list("spec.rules").iter().flat_map(|rule| rule.list("http.paths"));
+    paths.filter_map(|path| path.field("backend.service.name").as_str()).collect()
+}
+
+/// Returns the ways in which an Ingress or a Service admits outside clients. An unprotected one must gain none.
+pub(crate) fn routes(object: &Value) -> BTreeSet<String> {
+    let (mut routes, class) = (BTreeSet::new(), object.text("spec.ingressClassName"));
+    for rule in object.list("spec.rules") {
+        routes.extend(rule.list("http.paths").iter().map(|path| format!("{class} {} {path}", rule.text("host"))));
+    }
+    for port in object.list("spec.ports").iter().filter(|_| object.text("spec.type") == "LoadBalancer") {
+        routes.insert(format!("{} {} {}", port.text("protocol"), port.field("port"), port.field("targetPort")));
+    }
+    routes
+}
+
+/// Describes the loss of an annotation: the object's own, or that of the Service `backend`.
+pub(crate) fn error(key: &str, backend: Option<&str>) -> FieldError {
+    let (path, subject) = match backend {
+        Some(name) => (Path::new("spec").child("rules"), format!("the annotation {key} of Service {name}")),
+        None => (Path::new("metadata").child("annotations").key(key), "this annotation".to_owned()),
+    };
+    let fix = match key {
+        CLASS => "set spec.ingressClassName",
+        "service.beta.kubernetes.io/load-balancer-source-ranges" => "set spec.loadBalancerSourceRanges",
+        _ => "restrict access in the application or in a proxy in this cluster",
+    };
+    let detail =
+        format!("{subject} may restrict access, but the host does not see it; {fix}, and remove the annotation");
+    FieldError::forbidden(&path, detail)
+}
+
+fn may_restrict(key: &str, value: &str) -> bool {
+    let key = &key.to_ascii_lowercase();
+    let is_open = OPEN_VALUES
+        .iter()
+        .any(|(end, open)| key.ends_with(end) && value.split(',').all(|it| open.contains(&it.trim())));
+    let is_setting = has_any(key, INGRESS_CONTROLLERS) || has_any(key, LOAD_BALANCERS);
+    !has_any(key, TOOLS)
+        && (has_any(key, RESTRICTIONS) || key.ends_with("auth") || (is_setting && !is_open && !has_any(key, TUNING)))
+}
+
+fn has_any(key: &str, parts: &str) -> bool {
+    parts.split(' ').any(|part| key.contains(part))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::translate::tests::{object, settings};
+
+    #[test]
+    fn tells_restrictions_from_harmless_annotations() {
+        let settings = settings("ingress: {classes: [public], domain: example.com, namespaces: [ingress]}");
+        for (domain, restricting, harmless) in [
+            ("nginx.ingress.kubernetes.io", "auth-type auth-url auth-tls-secret auth-keepalive", "proxy-body-size"),
+            ("nginx.ingress.kubernetes.io", "whitelist-source-range server-snippet canary", "cors-allow-origin"),
+            ("nginx.ingress.kubernetes.io", "ssl-passthrough enable-modsecurity limit-rps", "ssl-redirect"),
+            ("nginx.ingress.kubernetes.io", "rewrite-target=/public/$1 future-setting", "rewrite-target=/$2"),
+            ("traefik.ingress.kubernetes.io", "router.middlewares router.tls.options", "router.tls=true"),
+            ("traefik.ingress.kubernetes.io", "router.entrypoints=web,vpn", "router.entrypoints=web,websecure"),
+            ("alb.ingress.kubernetes.io", "auth-type inbound-cidrs scheme=internal", "scheme=internet-facing"),
+            ("haproxy.org", "allow-list auth-secret cr-backend", "timeout-server"),
+            ("konghq.com", "plugins methods", "strip-path"),
+            ("k8s.apisix.apache.org", "plugin-config-name enable-csrf", "enable-websocket"),
+            ("kubernetes.io", "ingress.class=internal", "ingress.class=public tls-acme description"),
+            ("service.beta.kubernetes.io", "load-balancer-source-ranges", "azure-load-balancer-internal=false"),
+            ("service.beta.kubernetes.io", "aws-load-balancer-internal=true cce-load-balancer-internal-vpc", ""),
+            ("service.kubernetes.io", "ibm-load-balancer-cloud-provider-ip-type=private", "topology-mode"),
+            ("networking.gke.io", "load-balancer-type=Internal", ""),
+            ("acme.cert-manager.io", "", "http01-ingress-class"),
+            ("example.com", "basicAuth ip-allowlist", "author owner"),
+        ] {
+            for (names, expected) in [(restricting, 1), (harmless, 0)] {
+                for (name, value) in names.split_whitespace().map(|it| it.split_once('=').unwrap_or((it, "x"))) {
+                    let ingress =
+                        object(Kind::Ingress, &format!("metadata: {{annotations: {{{domain}/{name}: '{value}'}}}}"));
+                    assert_eq!(keys(Kind::Ingress, &ingress, Some(&settings)).len(), expected, "{domain}/{name}");
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! Protected objects that admission has not seen, as after an upgrade, a copy or a restore.
+
+use super::*;
+use crate::policy::protection::routes;
+
+#[tokio::test(start_paused = true)]
+async fn protected_object_is_not_published_but_a_published_one_stays_as_it_is() {
+    let fixture = Fixture::new(1 << 30).await;
+    let busy = fixture.api("v-busy");
+    let ingress: fn(i64) -> Value = |number| {
+        let backend = json!({"service": {"name": "web", "port": {"number": 80_i64}}});
+        let path = json!({"path": "/", "pathType": "Prefix", "backend": backend});
+        json!({"rules": [{"host": (format!("a{number}.busy.test")), "http": {"paths": [path]}}]})
+    };
+    let service: fn(i64) -> Value =
+        |port| json!({"type": "LoadBalancer", "selector": {"a": "b"}, "ports": [{"port": port}]});
+    for (kind, spec, key) in [
+        (Kind::Ingress, ingress, "nginx.ingress.kubernetes.io/auth-type"),
+        (Kind::Service, service, "networking.gke.io/load-balancer-type"),
+    ] {
+        let patch =
+            async |name, patch| busy.send(Method::PATCH, &kind.path("default", name), Some(patch)).await.unwrap();
+        let published = async |name| {
+            sleep(Duration::from_secs(2)).await;
+            let name = Source::new(kind, "default", name).host_name();
+            fixture.syncer.cache.get(kind, &namespace("v-busy"), &name).map(|copy| routes(&copy))
+        };
+        for (name, annotations) in [("old", json!({})), ("new", json!({key: "x"}))] {
+            let metadata = json!({"name": name, "namespace": "default", "annotations": annotations});
+            busy.create(kind, json!({"metadata": metadata, "spec": (spec(1))})).await.unwrap();
+        }
+        let before = published("old").await.unwrap();
+        patch("old", json!({"metadata": {"annotations": {key: "x"}}, "spec": (spec(2))})).await;
+        assert_eq!((published("old").await, published("new").await), (Some(before), None));
+
+        let events = busy.send(Method::GET, &Kind::Event.path("default", ""), None).await.unwrap();
+        let events = events.list("items").iter().filter(|event| event.text("message").contains(key));
+        let reasons: Vec<_> = events.map(|event| (event.text("involvedObject.name"), event.text("reason"))).collect();
+        assert_eq!(reasons, [("new", "FailedSync"), ("old", "Unprotected")]);
+        patch("new", json!({"metadata": {"annotations": (Value::Null)}})).await;
+        assert!(published("new").await.is_some());
+    }
+}
