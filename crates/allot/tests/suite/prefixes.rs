@@ -9,6 +9,7 @@ use kube::{Api, Client};
 use serde_json::{Value, json};
 
 use crate::access::is_granted;
+use crate::garden::{User, Verb};
 use crate::harness::{
     Server, TestEnv, client, client_from, code, create, create_namespace, external_in_soak, wait_for, wait_for_deletion,
 };
@@ -251,4 +252,39 @@ async fn prefix_of_existing_names_gives_no_access() {
     let label = Patch::Merge(json!({"metadata": {"labels": {"a": "b"}}}));
     let namespaces = Api::<Namespace>::all(target);
     assert_eq!(code(namespaces.patch("foo-unrelated", &PatchParams::default(), &label).await), 403);
+}
+
+#[tokio::test]
+async fn prefix_of_bound_accounts_gives_no_access_unless_a_tenant_bound_them() {
+    external_in_soak!();
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    create_namespace(&admin, "team").await;
+    let all = json!({"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]});
+    let purpose =
+        json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "Purpose", "metadata": {"name": "workload"}});
+    let ceiling = json!([{"scope": "Any", "apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}]);
+    User(admin.clone()).can(Verb::Merge(json!({"spec": {"permissionCeiling": ceiling}})), &purpose).await;
+    let cluster = request_shared(&admin, "first", "bar-").await.spec.cluster_ref;
+    let tenant = grant_access(&admin, "team", "first", &json!({"requestRef": {"name": "first"}})).await;
+    create_namespace(&tenant, "bar-app").await;
+    let owner =
+        grant_rule(&admin, &cluster.namespace, "owner", &json!({"clusterRef": {"name": cluster.name}}), &all).await;
+    let (admin, owner) = (User(admin), User(owner));
+    for (name, namespace, subject, is_taken) in [
+        ("one", None, json!({"kind": "ServiceAccount", "namespace": "one-app", "name": "a"}), true),
+        ("two", None, json!({"kind": "User", "name": "system:serviceaccount:two-app:a"}), true),
+        ("three", Some("default"), json!({"kind": "Group", "name": "system:serviceaccounts:three-app"}), true),
+        ("four", Some("bar-app"), json!({"kind": "ServiceAccount", "namespace": "four-app", "name": "a"}), false),
+    ] {
+        let kind = if namespace.is_some() { "RoleBinding" } else { "ClusterRoleBinding" };
+        let binding = json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": kind, "subjects": [subject],
+            "metadata": {"name": name, "namespace": namespace}, "roleRef": {"kind": "ClusterRole", "name": "view"}});
+        owner.can(Verb::Create, &binding).await;
+        assert_eq!(request_shared(&admin.0, name, &format!("{name}-")).await.spec.cluster_ref, cluster);
+        let access = admin.can(Verb::Create, &crate::local_nodes::access(name, "requestRef", name)).await;
+        let (field, expected) = if is_taken { ("reason", "PrefixTaken") } else { ("status", "Granted") };
+        admin.wait_for(&access, |access| access["status"][field] == expected).await;
+    }
 }

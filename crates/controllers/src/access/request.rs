@@ -11,7 +11,7 @@ use allotment_api::reasons::{AccessReason, EventReason};
 use allotment_api::requests::{AccessRequest, Cluster, Leftover};
 use allotment_core::access::{
     AccessObserved, AccessPlan, Change, DriftCheck, LeftBehind, ObservedSecret, PrefixScan, RemoteObservation,
-    RemoteState, TargetCluster, decide_access,
+    RemoteState, TargetCluster, decide_access, enforced_prefixes,
 };
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
@@ -246,7 +246,7 @@ impl AccessController {
         }
     }
 
-    /// Checks whether existing cluster-scoped objects use a tenant's prefix.
+    /// Checks whether existing objects use a tenant's prefix.
     async fn check_prefix(
         &self,
         observation: Observation,
@@ -288,15 +288,16 @@ impl AccessController {
         prefix: &str,
         tenant: &str,
     ) -> Result<Option<Obstacle>, ReconcileError> {
+        let cluster = self.cache.read().clusters.get(&target.key).cloned();
+        let others = cluster.as_deref().map(enforced_prefixes).unwrap_or_default();
         let attempt = async {
             let Some(admin) = self.admin(target).await? else { return Ok(None) };
-            Ok::<_, ReconcileError>(find_prefix_conflict(&admin.client, prefix, tenant).await?)
+            Ok::<_, ReconcileError>(find_prefix_conflict(&admin.client, prefix, tenant, &others).await?)
         };
         match tokio::time::timeout(PREFIX_SCAN_TIMEOUT, attempt).await {
             Ok(Ok(None)) => Ok(None),
             Ok(Ok(Some(PrefixConflict { kind, name }))) => {
                 // The name may belong to another customer, so report it only in an Event on the Cluster.
-                let cluster = self.cache.read().clusters.get(&target.key).cloned();
                 if let Some(cluster) = cluster {
                     let message =
                         format!("{kind} {name} uses tenant prefix {prefix:?} but does not belong to that tenant");

@@ -4,20 +4,27 @@
 //! - The scan covers everything that the cluster's API server stores. Unavailable aggregated APIs are skipped: they
 //!   hold no namespaces, roles or ServiceAccounts, and must not block access.
 //! - APIServices that the server generates for CRD versions are ignored, because no user chose their names.
+//! - The RoleBindings in tenants' namespaces are not read. They can name anyone, and would let one tenant block others.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::names::TENANT;
-use futures::TryStreamExt;
+use allotment_core::access::released::account_namespace;
+use allotment_core::requests::owns;
+use futures::{StreamExt, TryStreamExt, stream};
+use k8s_openapi::api::rbac::v1::{ClusterRoleBinding, RoleBinding};
 use kube::api::{ApiResource, ListParams, PartialObjectMeta};
 use kube::core::DynamicObject;
 use kube::{Api, Client, ResourceExt};
 use serde::Deserialize;
+use serde_json::{Value, json};
 use tracing::debug;
 
 use crate::framework::{is_not_found, redacted_error};
 
 const PAGE_SIZE: u32 = 500;
+/// Maximum number of concurrent lists of bindings, so that hundreds of namespaces fit in the scan's timeout.
+const MAX_LISTS: usize = 16;
 /// The API group of APIServices.
 const REGISTRATION: &str = "apiregistration.k8s.io";
 /// The label on APIServices that the API server generates.
@@ -31,29 +38,65 @@ pub(super) struct ScannedObject<'a> {
     pub(super) object: &'a PartialObjectMeta<DynamicObject>,
 }
 
-/// An object whose name uses a tenant's prefix.
+/// An object whose name or subjects use a tenant's prefix.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PrefixConflict {
     pub(crate) kind: String,
     pub(crate) name: String,
 }
 
-/// Finds a cluster-scoped object whose name starts with `prefix` and that is not labelled with the `tenant` UID.
+/// Finds an object that a tenant would gain with `prefix`, and that is not labelled with the `tenant` UID.
+///
+/// That is a cluster-scoped object with the prefix, or a role binding for the ServiceAccounts of such a namespace.
+/// `others` are the prefixes of the other tenants.
 pub(crate) async fn find_prefix_conflict(
     cluster: &Client,
     prefix: &str,
     tenant: &str,
+    others: &BTreeSet<String>,
 ) -> Result<Option<PrefixConflict>, kube::Error> {
-    let mut found = None;
-    scan(cluster, |object| {
-        let own = object.object.labels().get(TENANT).is_some_and(|uid| uid == tenant);
-        if object.name.starts_with(prefix) && !own {
-            found = Some(PrefixConflict { kind: object.resource.kind.clone(), name: object.name.to_owned() });
+    let all = Api::all_with(cluster.clone(), &ApiResource::erase::<ClusterRoleBinding>(&()));
+    let (mut found, mut bindings) = (None, vec![all]);
+    scan(cluster, |ScannedObject { resource, name, object }| {
+        if name.starts_with(prefix) {
+            let is_own = object.labels().get(TENANT).is_some_and(|uid| uid == tenant);
+            found = (!is_own).then(|| PrefixConflict { kind: resource.kind.clone(), name: (*name).to_owned() });
+        } else if resource.group.is_empty() && resource.kind == "Namespace" && !others.iter().any(|it| owns(it, name)) {
+            bindings.push(Api::namespaced_with(cluster.clone(), name, &ApiResource::erase::<RoleBinding>(&())));
         }
         found.is_none()
     })
     .await?;
+    let mut searches = stream::iter(bindings).map(|api| find_binding(api, prefix, tenant)).buffered(MAX_LISTS);
+    while found.is_none()
+        && let Some(result) = searches.try_next().await?
+    {
+        found = result;
+    }
     Ok(found)
+}
+
+async fn find_binding(api: Api<DynamicObject>, prefix: &str, tenant: &str) -> kube::Result<Option<PrefixConflict>> {
+    let mut params = ListParams::default().labels(&format!("{TENANT}!={tenant}")).limit(PAGE_SIZE);
+    loop {
+        let page = api.list(&params).await?;
+        if let Some(binding) = page.iter().find(|binding| binds_prefix(&json!(binding), prefix)) {
+            let (kind, name) = match binding.namespace() {
+                Some(namespace) => ("RoleBinding", format!("{namespace}/{}", binding.name_any())),
+                None => ("ClusterRoleBinding", binding.name_any()),
+            };
+            return Ok(Some(PrefixConflict { kind: kind.to_owned(), name }));
+        }
+        params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+        if params.continue_token.is_none() {
+            return Ok(None);
+        }
+    }
+}
+
+fn binds_prefix(binding: &Value, prefix: &str) -> bool {
+    let subjects = binding["subjects"].as_array().into_iter().flatten();
+    subjects.filter_map(|subject| account_namespace(subject, binding)).any(|namespace| namespace.starts_with(prefix))
 }
 
 /// Returns the prefixes that no cluster-scoped object uses.
@@ -148,7 +191,7 @@ struct ApiServiceSpec {
     #[serde(default)]
     version: String,
     #[serde(default)]
-    service: Option<serde_json::Value>,
+    service: Option<Value>,
 }
 
 /// Returns the `group/version` of each aggregated API.
@@ -190,7 +233,6 @@ pub(super) fn pages(objects: &Api<DynamicObject>) -> impl futures::Stream<Item =
 mod tests {
     use http::{Request, Response};
     use kube::client::Body;
-    use serde_json::{Value, json};
 
     use super::*;
 
@@ -236,6 +278,7 @@ mod tests {
         let responses = BTreeMap::from([
             ("/api", core),
             ("/apis", named),
+            ("/apis/rbac.authorization.k8s.io/v1/clusterrolebindings", (200, list(&[]))),
             ("/api/v1/namespaces", (200, list(namespaces))),
             ("/apis/metrics.k8s.io/v1/nodes", respond(metrics, list(&[object("foo-node", &json!({}))]))),
             ("/apis/own.example.com/v1/widgets", respond(own, list(&[]))),
@@ -274,10 +317,11 @@ mod tests {
             (vec![labelled("another")], vec![], 503, 200, conflict("Namespace", "foo-app")),
         ] {
             let server = server(&namespaces, &services, metrics, own);
-            let found = find_prefix_conflict(&server, "foo-", "u-r").await.map_err(|error| match error {
-                kube::Error::Api(status) => status.code,
-                other => panic!("{other}"),
-            });
+            let found =
+                find_prefix_conflict(&server, "foo-", "u-r", &BTreeSet::new()).await.map_err(|error| match error {
+                    kube::Error::Api(status) => status.code,
+                    other => panic!("{other}"),
+                });
             assert_eq!(found, expected, "{namespaces:?} {services:?} {metrics} {own}");
         }
     }

@@ -109,7 +109,8 @@ pub fn decide_dedicated_revocation<'a>(
 }
 
 /// Returns the namespace whose ServiceAccounts a subject names. A broad group counts for the binding's own namespace.
-fn account_namespace<'a>(subject: &'a Value, binding: &'a Value) -> Option<&'a str> {
+#[doc(hidden)]
+pub fn account_namespace<'a>(subject: &'a Value, binding: &'a Value) -> Option<&'a str> {
     let (name, own_namespace) = (subject["name"].as_str()?, binding["metadata"]["namespace"].as_str());
     match subject["kind"].as_str()? {
         "ServiceAccount" => subject["namespace"].as_str().filter(|namespace| !namespace.is_empty()).or(own_namespace),
