@@ -370,3 +370,24 @@ async fn provider_is_not_ready_without_heartbeat() {
     signal(process, "CONT");
     wait_for(&providers, "planes", is_healthy).await;
 }
+
+#[tokio::test]
+#[ignore = "soak(slow): needs python3"]
+async fn hung_provider_is_restarted() {
+    let env = TestEnv::new();
+    let example = ExampleProvider::start(&env).await;
+    let leases = Api::<Lease>::namespaced(example.admin.clone(), "allot-system");
+    let holder = |lease: &Lease| lease.spec.as_ref()?.holder_identity.as_ref()?.parse().ok();
+    let process = holder(&leases.get("provider-planes").await.expect("the Lease")).expect("the provider's PID");
+    signal(process, "STOP");
+    // The Lease's duration, the timeout and one check.
+    tokio::time::sleep(Duration::from_secs(15 + 300 + 30)).await;
+    if is_external() {
+        signal(process, "CONT");
+        let deployments = Api::<Deployment>::namespaced(example.admin.clone(), "allot-system");
+        wait_for(&deployments, "provider-planes", |it| json!(it.spec).to_string().contains("restarted-at")).await;
+    } else {
+        wait_for(&leases, "provider-planes", |lease| holder(lease) != Some(process)).await;
+    }
+    wait_for(&Api::<ClusterProvider>::all(example.admin.clone()), "planes", is_healthy).await;
+}

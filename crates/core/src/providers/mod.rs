@@ -19,6 +19,8 @@ mod package;
 mod provider;
 mod provisioning;
 mod text;
+#[doc(hidden)]
+pub mod watchdog;
 
 pub use credentials::{
     CREDENTIAL_TIMEOUT, CredentialState, CredentialStep, MAX_PENDING_CREDENTIALS, decide_credentials,

@@ -2,15 +2,21 @@
 
 use std::fmt;
 
-use allotment_api::names::SYSTEM_NAMESPACE;
+use allotment_api::names::{SYSTEM_NAMESPACE, provider_object};
 use allotment_core::providers::{PackageRef, ProviderDeployment, Refusal, Removal, Run, deployment_objects};
 use allotment_macros::async_impl;
+use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Namespace;
+use kube::api::{Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
+use serde_json::json;
 
 use super::applied::AppliedObjects;
 use super::{RunSpec, Runner, RunnerError, StateCallback, objects};
 use crate::framework::with_timeout;
+
+/// Pod annotation with the Deployment's resource version at the last restart.
+const RESTARTED_ANNOTATION: &str = "cluster.openmcp.cloud/restarted-at-version";
 
 /// A runner that creates Deployments in `allot-system`.
 pub struct Deployments {
@@ -90,6 +96,18 @@ impl Runner for Deployments {
             remaining |= !objects::delete(&self.client, object).await.map_err(failed("stop", provider))?;
         }
         Ok(if remaining { Removal::Going } else { Removal::Gone })
+    }
+
+    /// Changes the Pod template, like `kubectl rollout restart`. This keeps an operator's changes to the Deployment.
+    async fn restart(&self, provider: &str) -> Result<(), RunnerError> {
+        let (api, name) =
+            (Api::<Deployment>::namespaced(self.client.clone(), SYSTEM_NAMESPACE), provider_object(provider));
+        let restart = async {
+            let annotations = json!({RESTARTED_ANNOTATION: api.get(&name).await?.resource_version()});
+            let patch = Patch::Merge(json!({"spec": {"template": {"metadata": {"annotations": annotations}}}}));
+            api.patch(&name, &PatchParams::default(), &patch).await
+        };
+        with_timeout(restart).await.map(drop).map_err(failed("restart", provider))
     }
 
     async fn forget(&self, _provider: &str) -> Result<(), RunnerError> {

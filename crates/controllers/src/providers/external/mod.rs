@@ -12,6 +12,7 @@ mod consents;
 mod credentials;
 mod deployment;
 pub(crate) mod objects;
+mod restart;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -20,6 +21,7 @@ use std::sync::{Arc, Mutex};
 use allotment_api::names::{READ_BY, SYSTEM_NAMESPACE};
 use allotment_api::reasons::EventReason;
 use allotment_api::requests::{AccessBy, Cluster, ClusterProvider};
+use allotment_core::providers::watchdog::Watchdog;
 use allotment_core::providers::{ExternalIdentity, Heartbeat, PackageRef, Refusal, Removal, Run, external_group};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
@@ -73,6 +75,11 @@ pub trait Runner: Debug + Send + Sync + 'static {
     /// Stops the provider. Its data is kept for a later start.
     async fn end(&self, provider: &str) -> Result<Removal, RunnerError>;
 
+    /// Replaces the process of a hung provider. By default, this stops it, and a later [`Self::ensure`] starts it.
+    async fn restart(&self, provider: &str) -> Result<(), RunnerError> {
+        self.end(provider).await.map(drop)
+    }
+
     /// Deletes the data of a stopped provider whose ClusterProvider was deleted.
     async fn forget(&self, provider: &str) -> Result<(), RunnerError>;
 }
@@ -117,6 +124,7 @@ pub struct ExternalProviders {
     applied: AppliedObjects,
     /// The denied Secrets that were last reported, by ClusterProvider.
     denied: Mutex<BTreeMap<String, BTreeSet<String>>>,
+    watchdogs: Mutex<BTreeMap<String, Watchdog>>,
 }
 
 impl Debug for ExternalProviders {
@@ -140,8 +148,19 @@ impl ExternalProviders {
         registry.task(exchange.clone().run());
         let configs = ConfigWatches::new(tasks.clone(), client.clone(), cache.queues.providers.clone());
         let consents = Consents::new(tasks.clone(), client.clone(), cache.queues.providers.clone());
-        let (applied, denied) = (AppliedObjects::default(), Mutex::default());
-        Arc::new(ExternalProviders { client, cache, env, runner, configs, consents, exchange, applied, denied })
+        let (applied, denied, watchdogs) = Default::default();
+        Arc::new(ExternalProviders {
+            client,
+            cache,
+            env,
+            runner,
+            configs,
+            consents,
+            exchange,
+            applied,
+            denied,
+            watchdogs,
+        })
     }
 
     /// Checks that a package can run as an external provider, and returns its API group.
@@ -193,6 +212,7 @@ impl ExternalProviders {
             // The identity may have been deleted, so reapply it in the next reconcile.
             self.applied.remove(&run_spec.provider);
         }
+        self.restart_if_hung(provider, &run).await?;
         Ok(run)
     }
 
@@ -252,6 +272,7 @@ impl ExternalProviders {
         }
         self.applied.remove(provider);
         self.denied.lock().ignore_poison().remove(provider);
+        self.watchdogs.lock().ignore_poison().remove(provider);
         Ok(Removal::Gone)
     }
 
