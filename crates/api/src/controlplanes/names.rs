@@ -16,6 +16,8 @@ pub const FINALIZER: &str = "controlplane.allotment.dev/cleanup";
 pub const RUNTIME: &str = "controlplane.allotment.dev/runtime";
 /// Control plane annotation that is set to `true` before the control plane first becomes ready.
 pub const INITIALIZED: &str = "controlplane.allotment.dev/initialized";
+/// Annotation of a control plane that was deleted with the policy `Orphan`. It holds the UID, so a copy has no effect.
+pub const ORPHANED: &str = "controlplane.allotment.dev/orphaned";
 /// Control plane annotation that fixes the cluster name before the first Secret is created.
 pub const CLUSTER_NAME: &str = "controlplane.allotment.dev/cluster-name";
 /// Control plane annotation with the `host:port` that the controller, not a user, wrote to `spec.controlPlaneEndpoint`.

@@ -8,12 +8,14 @@ use allotment_api::controlplanes::{
     Component, ComponentKind, NestedAPIServer, NestedControlPlane, NestedControllerManager, NestedEtcd,
 };
 use allotment_api::nodes::{NestedScheduler, NodePool};
+use allotment_core::controlplanes::orphaning::{Orphaning, decide_orphaning};
 use allotment_core::controlplanes::ownership::owning_control_plane;
 use allotment_core::controlplanes::{ControlPlane, Role, SecretId, cluster_name, from_scheduler};
 use k8s_openapi::api::core::v1::{Secret, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::Resource;
 
+use crate::admission_check::Trust;
 use crate::framework::{CacheState, Cached, Change, ObjectCache, ObjectKey, Queue};
 use crate::runtimes::logical::nested_orphans;
 
@@ -22,6 +24,7 @@ const ADOPTION_DELAY: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Default)]
 pub(crate) struct State {
+    pub(crate) trust: Trust,
     pub(crate) control_planes: ObjectCache<NestedControlPlane>,
     etcds: ObjectCache<NestedEtcd>,
     apiservers: ObjectCache<NestedAPIServer>,
@@ -83,6 +86,17 @@ impl State {
         let mut pools: Vec<_> = self.pools_by_plane.get(plane).filter_map(|key| self.pools.get(key).cloned()).collect();
         pools.sort_by_key(|pool| pool.metadata.creation_timestamp.clone());
         pools
+    }
+
+    /// Returns the state of a deletion that orphans the components.
+    pub(crate) fn orphaning(&self, ncp: &NestedControlPlane) -> Option<Orphaning> {
+        let namespace = ncp.metadata.namespace.as_deref().unwrap_or_default();
+        decide_orphaning(ncp, |kind, name| self.component(kind.into(), &ObjectKey::new(namespace, name)))
+    }
+
+    /// Returns whether a control plane is terminating, and its workloads and nodes must stop.
+    pub(crate) fn is_stopping(&self, ncp: &NestedControlPlane) -> bool {
+        ncp.metadata.deletion_timestamp.is_some() && self.orphaning(ncp).is_none()
     }
 
     pub(super) fn orphan_records_of(&self, plane: &ObjectKey) -> Vec<Arc<Secret>> {

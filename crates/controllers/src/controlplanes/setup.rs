@@ -13,15 +13,18 @@ use super::controller::ControlPlaneController;
 use super::orphans::OrphanController;
 use super::writes::Writes;
 use super::{ControlPlaneOptions, Notifier};
+use crate::admission_check::Trust;
+use crate::dependents::DeletionGuard;
 use crate::framework::{Executor, Registry, WatchOptions};
 use crate::runtimes::kubernetes::KubernetesRuntime;
 
 const FIELD_MANAGER: &str = "allot-control-planes";
 
-pub(crate) fn register(registry: &mut Registry, options: &ControlPlaneOptions, keys: Arc<dyn KeySource>) {
+pub(crate) fn register(registry: &mut Registry, options: &ControlPlaneOptions, keys: Arc<dyn KeySource>, trust: Trust) {
     // Admission does not use this cache, so a standby replica needs no watches.
     let Some(env) = registry.env.clone() else { return };
     let cache = registry.add_cache(State::default());
+    cache.write().trust = trust;
     registry.watch::<NestedControlPlane, _>(&cache);
     registry.watch::<NestedEtcd, _>(&cache);
     registry.watch::<NestedAPIServer, _>(&cache);
@@ -51,6 +54,8 @@ pub(crate) fn register(registry: &mut Registry, options: &ControlPlaneOptions, k
     let orphans = OrphanController { cache: cache.clone(), writes: writes(), disabled, env: env.clone() };
     registry.controller(&cache, &cache.queues.orphans, orphans);
     let (writes, name_lock) = (writes(), tokio::sync::Mutex::default());
-    let controller = ControlPlaneController { cache: cache.clone(), client, writes, options, keys, env, name_lock };
+    let guard = DeletionGuard::new(registry);
+    let controller =
+        ControlPlaneController { cache: cache.clone(), client, writes, options, keys, env, guard, name_lock };
     registry.controller(&cache, &cache.queues.control_planes, controller);
 }

@@ -5,8 +5,9 @@ use allotment_api::nodes::NodePool;
 use allotment_api::nodes::names::FINALIZER;
 use allotment_api::reasons::ControlPlanePhase;
 use allotment_core::controlplanes::ControlPlane;
+use allotment_core::controlplanes::orphaning::Orphaning;
 use allotment_core::controlplanes::ownership::is_paused;
-use allotment_core::metadata::has_finalizer;
+use allotment_core::metadata::{has_finalizer, is_forced};
 use allotment_core::nodes::{NodeNetwork, NodeProblem};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::ResourceExt as _;
@@ -27,11 +28,12 @@ impl PoolController {
         let stale: Vec<NodePool> = pools.iter().filter(is_stale).cloned().collect();
         let mut is_adopted = stale.is_empty();
         self.reconcile_orphans(&plane.key(), stale).await?;
-        if !is_adopted || is_paused(&ncp.metadata) {
+        let orphaning = self.cache.read().orphaning(ncp);
+        if !is_adopted || is_paused(&ncp.metadata) || orphaning == Some(Orphaning::Pending) {
             return Ok(is_adopted);
         }
         for pool in pools.iter_mut().filter(|pool| pool.metadata.deletion_timestamp.is_none()) {
-            if ncp.metadata.deletion_timestamp.is_some() {
+            if ncp.metadata.deletion_timestamp.is_some() && orphaning.is_none() {
                 self.writes.delete(pool).await?;
                 is_adopted = false;
                 continue;
@@ -131,6 +133,10 @@ impl Pass<'_> {
         let is_down = self.is_last() || never_ran || phase == Some(ControlPlanePhase::Sleeping.as_str());
         let is_empty = pool.metadata.deletion_timestamp.is_some() || pool.spec.template.replicas() == 0;
         if is_down && is_empty {
+            // Without the cluster's API server, it is unknown which nodes hold volumes.
+            if !is_forced(&pool.metadata) && self.controller.guard.blocker_of_part(&self.ncp.metadata).is_some() {
+                return Ok(Progress::Pending);
+            }
             let mut progress = self.controller.delete_machine_deployment(pool).await?;
             for machine in &machines {
                 if self.remove_machine(&machine.name).await? == Progress::Pending {

@@ -10,6 +10,8 @@ pub mod kubernetes;
 mod logical;
 pub mod membership;
 pub mod order;
+#[doc(hidden)]
+pub mod orphaning;
 pub mod ownership;
 mod role;
 pub mod status;

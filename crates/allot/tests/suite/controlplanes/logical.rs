@@ -399,3 +399,23 @@ async fn deleted_control_planes_leave_nothing_behind() {
     let report = allotment_store::check(&env.data().join("store")).await.expect("the store is intact");
     assert_eq!(report.tenants, 1, "only the platform has a key space");
 }
+
+#[tokio::test]
+async fn control_plane_is_served_after_an_orphan_deletion_and_a_restart() {
+    external_in_soak!();
+    let env = TestEnv::new();
+    let server = Server::start(&env).await;
+    let plane = Plane::create(&client(&env.kubeconfig()).await, "a").await;
+    let inside = maps(&plane.connect().await);
+    let kept = add(&inside).await.expect("the write succeeds").name_any();
+    plane.api.delete("a", &DeleteParams::orphan()).await.expect("the control plane exists");
+    wait_for(&plane.api, "a", |ncp| json!(ncp.status).to_string().contains("keep running")).await;
+    server.kill();
+
+    let _server = Server::start(&env).await;
+    eventually("the data is served", async || inside.get(&kept).await.is_ok()).await;
+    for kind in ComponentKind::ALL {
+        plane.components(kind).delete("a", &DeleteParams::default()).await.expect("the component exists");
+    }
+    wait_for_deletion(&plane.api, "a").await;
+}

@@ -27,6 +27,7 @@ pub(super) fn render_secret(
         let metadata = ObjectMeta {
             name: Some(plane.secret_name_for(kind)),
             namespace: Some(plane.namespace.clone()),
+            labels: Some([(names::CONTROL_PLANE_UID_LABEL.to_owned(), plane.uid.clone())].into()),
             owner_references: Some(vec![plane.owner_reference()]),
             ..ObjectMeta::default()
         };

@@ -1,8 +1,9 @@
 //! Claims the cluster name, adopts the referenced components and releases the others.
 
-use allotment_api::controlplanes::{Component, ComponentKind};
+use allotment_api::controlplanes::{Component, ComponentKind, NestedControlPlane};
 use allotment_api::reasons::ControlPlaneReason as Reason;
 use allotment_core::controlplanes::joinable::select_scheduler;
+use allotment_core::controlplanes::orphaning::is_orphan;
 use allotment_core::controlplanes::ownership::{
     adopt, check_cluster_name, check_secret_owners, claim, disown, has_claimed_name, remove_finalizer,
     resolve_reference,
@@ -10,15 +11,19 @@ use allotment_core::controlplanes::ownership::{
 use allotment_core::controlplanes::update::inherit_version;
 use allotment_core::controlplanes::{Problem, Role, from_scheduler};
 use futures::future::try_join_all;
+use kube::Api;
 
 use super::Pass;
 use crate::controlplanes::{Progress, RuntimeError};
-use crate::framework::ObjectKey;
+use crate::framework::{ObjectKey, with_timeout};
 
 impl Pass<'_> {
     /// Makes the report list exactly the referenced components that the control plane can own.
     pub(super) async fn adopt_components(&mut self) -> Result<(), RuntimeError> {
         let (controller, referenced) = (self.controller, self.resolve_references());
+        if self.ncp.metadata.deletion_timestamp.is_none() && referenced.iter().any(is_orphan) {
+            self.confirm_not_deleted().await?;
+        }
         self.claim_name(!referenced.is_empty()).await?;
         self.release_unreferenced(&referenced).await?;
         let (plane, ncp) = (&self.plane, &self.ncp);
@@ -35,6 +40,15 @@ impl Pass<'_> {
         });
         self.report.components = try_join_all(adoptions).await?;
         Ok(())
+    }
+
+    /// Bypasses the cache, because an adoption would turn an orphan deletion into one that deletes the data.
+    async fn confirm_not_deleted(&self) -> Result<(), RuntimeError> {
+        let api = Api::<NestedControlPlane>::namespaced(self.controller.client.clone(), &self.plane.namespace);
+        match with_timeout(api.get(&self.plane.name)).await?.metadata.deletion_timestamp {
+            Some(_) => Err(Problem::new(Reason::Deleting, "the control plane is being deleted").into()),
+            None => Ok(()),
+        }
     }
 
     /// Returns the usable components, and reports a reference that has none.

@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
-use allotment_api::controlplanes::{Component, ComponentKind, ComponentStatus, names};
+use allotment_api::controlplanes::{Component, ComponentStatus, names};
 use allotment_api::reasons::ControlPlaneReason as Reason;
+use allotment_core::controlplanes::orphaning::Orphaning;
 use allotment_core::controlplanes::ownership::{has_claimed_name, is_paused, remove_finalizer};
 use allotment_core::controlplanes::status::ComponentReport;
-use allotment_core::controlplanes::update::{has_started, remember_version};
+use allotment_core::controlplanes::update::remember_version;
 use allotment_core::controlplanes::{Problem, Readiness, Role};
-use allotment_core::metadata::{controller_of, has_finalizer};
-use allotment_machinery::metadata::FINALIZER_ORPHAN;
+use allotment_core::metadata::has_finalizer;
+use kube::ResourceExt as _;
 
-use super::{Pass, bounded};
+use super::{POLL_INTERVAL, Pass, bounded};
 use crate::controlplanes::{Progress, RuntimeError};
-use crate::framework::ObjectKey;
 
 pub(super) const REMOVAL_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -22,10 +22,6 @@ impl Pass<'_> {
     pub(super) async fn delete(&mut self) -> Result<(), RuntimeError> {
         if !has_finalizer(&self.ncp.metadata, names::FINALIZER) {
             return Ok(());
-        }
-        if let Some(problem) = self.orphaning() {
-            self.keep_serving().await?;
-            return Err(problem.into());
         }
         let writes = &self.controller.writes;
         if let Some(mut last) = self.report.components.pop() {
@@ -56,29 +52,33 @@ impl Pass<'_> {
         Ok(writes.edit(&mut self.ncp, |ncp| remove_finalizer(&mut ncp.metadata)).await?)
     }
 
-    /// Holds a deletion that orphans the components. The data is stored by UID, so it cannot outlive the control plane.
-    ///
-    /// The garbage collector may remove its finalizer before a reconcile sees it, so the components are checked too.
-    fn orphaning(&self) -> Option<Problem> {
-        let state = self.controller.cache.read();
-        let orphans = ComponentKind::ALL.into_iter().filter_map(|kind| {
-            let name = self.ncp.spec.component_name(kind)?;
-            let component = state.component(kind.into(), &ObjectKey::new(&self.plane.namespace, name))?;
-            let is_orphan = controller_of(&component.metadata).is_none() && has_started(&component);
-            is_orphan.then(|| format!("{kind} {name}"))
-        });
-        let orphans = orphans.collect::<Vec<_>>().join(", ");
-        let message = if has_finalizer(&self.ncp.metadata, FINALIZER_ORPHAN) {
-            "waiting for the garbage collector to orphan the components".to_owned()
-        } else if has_claimed_name(&self.ncp) && !orphans.is_empty() {
-            format!(
-                "the components were orphaned, but the data cannot outlive the control plane; save it with \
-                 `allot controlplane backup`, and then delete {orphans} to delete the data"
-            )
-        } else {
-            return None;
+    /// Keeps running a terminating control plane that has dependents.
+    pub(super) async fn keep_for_dependents(&mut self, message: String) -> Result<(), RuntimeError> {
+        self.requeue_after(POLL_INTERVAL);
+        self.converge().await?;
+        self.report.problem = Some(Problem::new(Reason::Deleting, message));
+        Ok(())
+    }
+
+    /// Keeps running a control plane whose deletion orphans the components, and reports how to finish the deletion.
+    pub(super) async fn keep_orphaned(&mut self, orphaning: Orphaning) -> Result<(), RuntimeError> {
+        let Orphaning::Kept(components) = orphaning else {
+            self.keep_serving().await?;
+            let message = "waiting for the garbage collector to orphan the components";
+            return Err(Problem::new(Reason::Deleting, message).into());
         };
-        Some(Problem::new(Reason::Deleting, message))
+        // Once the components are adopted again, only this annotation shows the deletion's policy.
+        let record = [(names::ORPHANED.to_owned(), self.plane.uid.clone())];
+        self.controller.writes.edit(&mut self.ncp, |ncp| ncp.annotations_mut().extend(record)).await?;
+        self.converge().await?;
+        let other = self.report.problem.take().map(|problem| format!("; {}", problem.message)).unwrap_or_default();
+        let message = format!(
+            "the components were orphaned and keep running, but the data cannot outlive the control plane; save it \
+             with `allot controlplane backup`, and then delete {} to delete the data{other}",
+            components.join(", ")
+        );
+        self.report.problem = Some(Problem::new(Reason::Deleting, message));
+        Ok(())
     }
 
     /// Removes the workloads of components that were deleted on their own.

@@ -8,6 +8,7 @@ use allotment_core::controlplanes::endpoint::{
     external_network, render_endpoint_slice, render_service, set_default_endpoint, user_endpoint,
 };
 use allotment_core::controlplanes::joinable::{first_service_ips, tunnel};
+use allotment_core::controlplanes::orphaning::reclaim;
 use allotment_core::controlplanes::ownership::has_claimed_name;
 use allotment_core::controlplanes::update::{has_untried_patches, last_good};
 use allotment_core::controlplanes::{FIRST_SERVICE_IP, Network, Problem, Role};
@@ -113,6 +114,7 @@ impl Pass<'_> {
         let (api, name) =
             (Api::<K>::namespaced(self.controller.client.clone(), &self.plane.namespace), desired.name_any());
         let mut live = with_timeout(api.get(&name)).await?;
+        writes.edit(&mut live, |live| reclaim(live.meta_mut(), &self.plane)).await?;
         if !self.plane.owns(live.meta()) {
             let message = format!("{} {name} does not belong to this control plane; delete it", K::kind(&()));
             return Err(Problem::new(Reason::NameConflict, message).into());

@@ -66,7 +66,11 @@ impl<'a> Pass<'a> {
     }
 
     pub(super) async fn plan_nodes(&mut self) {
-        if !self.nodes.pools.is_empty() {
+        let trust = self.controller.cache.read().trust.clone();
+        if let Err(problem) = self.nodes.pools.iter().try_for_each(|pool| trust.check_pool(pool)) {
+            // The recorded network stays.
+            self.nodes.problem = Some(problem);
+        } else if !self.nodes.pools.is_empty() {
             let plan = bounded(self.decide_plan()).await;
             self.nodes.plan = self.or_report(plan);
         }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use allotment_api::controlplanes::{NestedControlPlane, RuntimeKind, names};
+use allotment_core::controlplanes::orphaning::reclaim;
 use allotment_core::controlplanes::{Network, Problem, Role, SecretId, SecretKind, Secrets, is_valid_cluster_name};
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::Secret;
@@ -49,6 +50,23 @@ impl Pass<'_> {
         self.secrets = try_join_all(reads).await?.into_iter().flatten().collect();
         if self.secrets.values().any(|secret| !secret.labels().contains_key(names::CLUSTER_NAME_LABEL)) {
             self.requeue_after(POLL_INTERVAL);
+        }
+        Ok(())
+    }
+
+    /// Labels the Secrets that the control plane owns, and takes them back after an orphan deletion.
+    pub(super) async fn claim_secrets(&mut self) -> Result<(), kube::Error> {
+        for secret in self.secrets.values_mut() {
+            let mut metadata = secret.metadata.clone();
+            if self.plane.owns(&metadata) {
+                let labels = metadata.labels.get_or_insert_default();
+                labels.insert(names::CONTROL_PLANE_UID_LABEL.to_owned(), self.plane.uid.clone());
+            } else if self.ncp.metadata.deletion_timestamp.is_some() {
+                reclaim(&mut metadata, &self.plane);
+            }
+            if metadata != secret.metadata {
+                self.controller.writes.edit(Arc::make_mut(secret), |secret| secret.metadata = metadata).await?;
+            }
         }
         Ok(())
     }

@@ -77,7 +77,7 @@ impl Pass<'_> {
             // Any call makes the runtime adopt the control plane's processes.
             bounded(self.runtime()?.observe(&self.plane, ComponentKind::ApiServer)).await?;
         }
-        if self.plane.runtime != RuntimeKind::Logical || self.ncp.metadata.deletion_timestamp.is_some() {
+        if self.plane.runtime != RuntimeKind::Logical || self.controller.cache.read().is_stopping(&self.ncp) {
             return Ok(());
         }
         self.read_secrets().await?;

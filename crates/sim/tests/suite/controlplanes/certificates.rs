@@ -6,7 +6,7 @@ use allotment_api::controlplanes::names;
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, scenario};
-use super::{NOTHING, annotation, start};
+use super::{NOTHING, OBJECTS, annotation, start};
 
 async fn data(f: &Fixture, name: &str) -> Value {
     f.get(&format!("secrets/{name}")).await["data"].take()
@@ -49,6 +49,30 @@ fn leaves_are_repaired_and_renewed_without_restarting_servers() {
         tokio::time::sleep(Duration::from_secs(60)).await;
         assert_ne!(data(f, "a-kubeconfig").await, before);
         assert_eq!(f.take_log(), ["start a-controller-manager"]);
+    });
+}
+
+#[test]
+fn orphan_deletion_keeps_renewing_certificates_and_spares_supplied_secrets() {
+    scenario(async |f| {
+        f.options.leaf_lifetime = Duration::from_secs(180);
+        start(f).await;
+        let ca = data(f, "a-ca").await;
+        f.delete("secrets/a-ca").await;
+        supply(f, "a-ca", ca).await;
+        f.send("DELETE", "ncp/a", json!({"propagationPolicy": "Orphan"})).await;
+        for _ in 0..2 {
+            let before = data(f, "a-kubeconfig").await;
+            tokio::time::sleep(Duration::from_secs(130)).await;
+            assert_ne!(data(f, "a-kubeconfig").await, before);
+            f.stop().await;
+            f.settle().await;
+        }
+        for component in &OBJECTS[1..] {
+            f.delete(component).await;
+        }
+        let secrets = f.get("secrets").await["items"].take();
+        assert!(secrets[0]["metadata"]["name"] == "a-ca" && secrets[1].is_null());
     });
 }
 
