@@ -4,9 +4,14 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use allotment_api::catalog::{CachedProfile, Shoot, Stored};
+use allotment_api::nodes::NodePool;
+use allotment_api::reasons::NodeReason;
 use allotment_api::requests::AccessRequest;
+use allotment_core::bypass::bypass_message;
+use allotment_core::nodes::NodeProblem;
 use allotment_core::placement::ShootEntry;
 use allotment_core::snapshot_signatures::SigningKey;
+use kube::ResourceExt as _;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -16,7 +21,7 @@ pub trait AdmissionCheck: std::fmt::Debug + Send + Sync {
     /// Returns whether admission has seen the request's current spec.
     fn was_admitted(&self, request: &AccessRequest) -> bool;
 
-    /// Returns whether admission has seen the protected fields of an object in Gardener's API group.
+    /// Returns whether admission has seen the protected fields of an object of another kind.
     fn was_object_admitted(&self, resource: &str, object: &Value) -> bool;
 
     /// Returns whether `signature` is admission's signature of `message`, or none is required.
@@ -40,6 +45,15 @@ impl Trust {
 
     pub(crate) fn admits_shoot(&self, shoot: &Shoot) -> bool {
         self.admits("shoots", Some(shoot))
+    }
+
+    /// Fails for a local pool that admission has not signed.
+    pub(crate) fn check_pool(&self, pool: &NodePool) -> Result<(), NodeProblem> {
+        if self.admits("nodepools", Some(pool)) {
+            return Ok(());
+        }
+        let cause = bypass_message(&format!("the spec of NodePool {}", pool.name_any()));
+        Err(NodeProblem::new(NodeReason::AdmissionBypassed, format!("no node is added or changed, because {cause}")))
     }
 
     pub(crate) fn admits_profile(&self, profile: &CachedProfile) -> bool {

@@ -52,7 +52,7 @@ impl ControllersBuilder {
         ControllersBuilder { registry, providers: None, trust: Trust::default() }
     }
 
-    /// Makes the areas that are added later distrust the objects of Gardener's API group that fail `check`.
+    /// Makes the areas that are added later distrust the objects that fail `check`.
     #[doc(hidden)]
     pub fn admission_check(self, check: Option<Arc<dyn AdmissionCheck>>) -> Self {
         ControllersBuilder { trust: Trust(check), ..self }
@@ -62,6 +62,13 @@ impl ControllersBuilder {
     pub fn requests(mut self, settings: &Settings, providers: ProviderRegistry) -> Self {
         self.trust = Trust(providers.admission_check().or(self.trust.0));
         self.providers = requests::register(&mut self.registry, settings, providers);
+        self
+    }
+
+    /// Adds the ProviderConfigs of hosts to the requests area, which must come first.
+    #[doc(hidden)]
+    pub fn hosts(mut self) -> Self {
+        requests::hosts::register(&mut self.registry);
         self
     }
 
@@ -85,7 +92,7 @@ impl ControllersBuilder {
 
     /// Adds NestedControlPlanes and their components. The area needs no other, so it can run against any cluster.
     pub fn control_planes(mut self, options: &ControlPlaneOptions, keys: Arc<dyn KeySource>) -> Self {
-        controlplanes::register(&mut self.registry, options, keys);
+        controlplanes::register(&mut self.registry, options, keys, self.trust.clone());
         self
     }
 

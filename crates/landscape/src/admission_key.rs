@@ -24,6 +24,8 @@ const KEY: &str = "key";
 const UPGRADED_ANNOTATION: &str = "cluster.openmcp.cloud/created-by-upgrade";
 /// Annotation of a key with which the leader has signed all objects that are older than it.
 pub(crate) const COMPLETE_ANNOTATION: &str = "cluster.openmcp.cloud/objects-signed";
+/// The same for the objects that can lead to local nodes. A key from release 0.3 lacks it.
+pub(crate) const LOCAL_NODES_ANNOTATION: &str = "cluster.openmcp.cloud/local-nodes-signed";
 /// Time for the API server to switch from those replicas to the new webhook configurations.
 const UPGRADE_GRACE_SECS: i64 = 30;
 
@@ -35,6 +37,8 @@ pub(crate) struct AdmissionKey {
     pub(crate) unsigned_until: i64,
     /// Whether all objects of the other signed kinds need a signature.
     pub(crate) is_complete: bool,
+    /// Whether that includes the objects that can lead to local nodes.
+    pub(crate) covers_local_nodes: bool,
 }
 
 /// A shared handle to a replica's latest key.
@@ -48,7 +52,13 @@ impl AdmissionKey {
         let created = secret.metadata.creation_timestamp.as_ref()?.0.as_second();
         let grace = if secret.annotations().contains_key(UPGRADED_ANNOTATION) { UPGRADE_GRACE_SECS } else { 0 };
         let is_complete = secret.annotations().contains_key(COMPLETE_ANNOTATION);
-        Some(AdmissionKey { mac: MacKey::new(&bytes.0), unsigned_until: created + grace, is_complete })
+        let covers_local_nodes = secret.annotations().contains_key(LOCAL_NODES_ANNOTATION);
+        Some(AdmissionKey {
+            mac: MacKey::new(&bytes.0),
+            unsigned_until: created + grace,
+            is_complete,
+            covers_local_nodes,
+        })
     }
 
     /// Returns the stored key, or creates one. If `is_upgrade` is set, replicas that do not sign may have admitted

@@ -1,6 +1,6 @@
 //! The verb for local nodes, and the admission of NodePools. No test here starts a node.
 
-use allotment_api::names::API_VERSION;
+use allotment_api::names::{ADMISSION_SIGNATURE, API_VERSION};
 use allotment_api::nodes::NodePool;
 use allotment_api::nodes::names::{HAS_LOCAL_NODES, LOCAL_NODES_ROLE, LOCAL_NODES_VERB, MAY_USE_LOCAL_NODES};
 use allotment_api::traits::LOCAL_NODES;
@@ -8,15 +8,16 @@ use kube::Api;
 use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 
-use crate::garden::Verb::{Create, Merge};
+use crate::garden::Verb::{Create, Get, Merge};
 use crate::garden::{Garden, User, builtin};
-use crate::harness::{Server, TestEnv, external_in_soak, run};
+use crate::harness::{Server, TestEnv, eventually, external_in_soak, external_only, run};
+use crate::webhook_callers::{delete_webhooks, wait_for_signed_objects};
 
 const DENIED: &[&str] = &[LOCAL_NODES_VERB];
 
 fn object(kind: &str, name: &str, spec: Value) -> Value {
     let (api_version, namespace) = match kind {
-        "NodePool" => ("controlplane.cluster.x-k8s.io/v1alpha4", Some("team")),
+        "NodePool" | "NestedControlPlane" => ("controlplane.cluster.x-k8s.io/v1alpha4", Some("team")),
         "ProviderConfig" => ("nested.cluster.openmcp.cloud/v1alpha1", None),
         "Purpose" => (API_VERSION, None),
         _ => (API_VERSION, Some("team")),
@@ -24,7 +25,7 @@ fn object(kind: &str, name: &str, spec: Value) -> Value {
     json!({"apiVersion": api_version, "kind": kind, "metadata": {"name": name, "namespace": namespace}, "spec": spec})
 }
 
-fn access(name: &str, field: &str, target: &str) -> Value {
+pub(crate) fn access(name: &str, field: &str, target: &str) -> Value {
     let rules = json!([{"apiGroups": [""], "resources": ["namespaces"], "verbs": ["get"]}]);
     object("AccessRequest", name, json!({field: {"name": target}, "permissions": [{"rules": rules}]}))
 }
@@ -133,4 +134,67 @@ async fn local_pools_need_the_verb_and_are_limited() {
         let result = pools.patch_scale("a", &PatchParams::default(), &patch).await;
         assert!(format!("{result:?}").contains(expected), "{result:?}");
     }
+}
+
+#[tokio::test]
+#[ignore = "needs kube-apiserver"]
+async fn unsigned_objects_get_no_local_nodes_unless_they_predate_the_upgrade() {
+    external_only!("embedded mode has no webhooks");
+    let env = TestEnv::new();
+    let server = Server::start(&env).await;
+    let garden = Garden::new(&env).await;
+    let (admin, (owner, colleague)) = (&garden.admin, users(&garden).await);
+    let annotate = |key: &str, value: Option<&str>| Merge(json!({"metadata": {"annotations": {key: value}}}));
+    let config = json!({"providerRef": "nested", "runtime": "logical", "traits": [LOCAL_NODES]});
+    admin.can(Create, &object("ProviderConfig", "marked", config)).await;
+    let cluster = |name| object("Cluster", name, json!({"clusterProviderRef": {"name": "nested", "profile": name}}));
+    let signed = owner.can(Create, &cluster("marked")).await;
+    admin.wait_for(&signed, |it| it["status"]["providerStatus"]["hasLocalNodes"] == true).await;
+    colleague.can(Create, &object("NestedControlPlane", "plane", json!({}))).await;
+    wait_for_signed_objects(&admin.0).await;
+
+    assert!(server.interrupt().await.success());
+    delete_webhooks(&admin.0).await;
+    let spares = json!({"dedicated": true, "warm": 1, "profiles": ["marked"], "traits": [{"trait": LOCAL_NODES}]});
+    let mut forged = [
+        object("ClusterRequest", "forged", json!({"purposes": ["workload"], "nodes": 1})),
+        object("Purpose", "forged", spares),
+        object("NodePool", "forged", json!({"controlPlane": "plane", "source": {"local": {}}})),
+        cluster("pooled"),
+    ];
+    // The profile is not published, because this server has no local nodes.
+    forged[3]["metadata"]["finalizers"] = json!(["nested.cluster.openmcp.cloud/plane"]);
+    forged[3]["spec"]["kubernetes"] = json!({"version": "1.36"});
+    for object in &mut forged {
+        object["metadata"]["annotations"] = json!({MAY_USE_LOCAL_NODES: "true", HAS_LOCAL_NODES: "true"});
+        eventually(async || colleague.send(&Create, object).await).await;
+    }
+    let config = json!({"providerRef": "nested", "runtime": "logical", "nodePool": {"source": {"local": {}}}});
+    admin.can(Create, &object("ProviderConfig", "pooled", config)).await;
+    colleague.can(annotate(HAS_LOCAL_NODES, None), &signed).await;
+
+    let server = Server::start(&env).await;
+    let [request, purpose, pool, cluster] = &forged;
+    admin.wait_for_reason(pool, "Ready", "AdmissionBypassed").await;
+    for object in [request, purpose, cluster, &colleague.can(Create, &access("a", "clusterRef", "marked")).await] {
+        admin.wait_for(object, |it| it["status"].to_string().contains(LOCAL_NODES_VERB)).await;
+    }
+    let edited = owner.can(Merge(json!({"spec": {"labels": {"a": "b"}}})), pool).await;
+    assert!(edited["metadata"]["annotations"][ADMISSION_SIGNATURE].is_null());
+    colleague.cannot(annotate(ADMISSION_SIGNATURE, Some("accept")), request, &["ask an administrator"]).await;
+    admin.can(annotate(ADMISSION_SIGNATURE, Some("accept")), request).await;
+    wait_for(&garden, request, "Granted", "").await;
+
+    // Release 0.3 leaves unsigned objects, and a key without this annotation.
+    assert!(server.interrupt().await.success());
+    let metadata = json!({"namespace": "allot-planes", "name": "admission-key"});
+    let key = json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata});
+    admin.can(annotate("cluster.openmcp.cloud/local-nodes-signed", None), &key).await;
+    let _server = Server::start(&env).await;
+    wait_for_signed_objects(&admin.0).await;
+    for object in &forged {
+        assert!(admin.can(Get, object).await["metadata"]["annotations"][ADMISSION_SIGNATURE].is_string());
+    }
+    admin.wait_for(purpose, |it| it["status"]["clusters"] == 1).await;
+    admin.wait_for(pool, |it| !it["status"].to_string().contains("AdmissionBypassed")).await;
 }

@@ -226,7 +226,7 @@ fn shoot(name: &str, version: &str) -> Value {
 
 /// Waits until the leader has signed the objects that are older than the key. All objects then need a signature.
 pub(crate) async fn wait_for_signed_objects(admin: &Client) {
-    let is_complete = |key: &Secret| json!(key.metadata.annotations).to_string().contains("objects-signed");
+    let is_complete = |key: &Secret| json!(key.metadata.annotations).to_string().contains("local-nodes-signed");
     wait_for(&Api::namespaced(admin.clone(), "allot-planes"), "admission-key", is_complete).await;
 }
 

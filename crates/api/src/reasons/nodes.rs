@@ -55,5 +55,9 @@ string_enums! {
         NodeRemoved,
         /// Event: the platform denied a kubelet's request for a certificate.
         CertificateDenied,
+        /// A node is not removed, because it holds the volumes of hosted clusters.
+        HoldsVolumes,
+        /// A local pool of the control plane was written without the webhooks. Revert the change, or accept it.
+        AdmissionBypassed,
     }
 }

@@ -13,7 +13,7 @@ use super::nested::WORKERLESS_TRAIT;
 use crate::metadata::annotation;
 use crate::nodes::NodeProblem;
 use crate::nodes::validation::is_local;
-use crate::requests::{LOCAL_NODES_DENIAL, has_local_nodes, has_trait, is_provisioned, requested_nodes};
+use crate::requests::{LOCAL_NODES_DENIAL, has_trait, is_provisioned, requested_nodes};
 
 /// The key of the [`NodesSummary`] in a Cluster's `status.providerStatus`.
 pub const SUMMARY_KEY: &str = "nodePool";
@@ -95,12 +95,12 @@ pub fn profile_with_pool(
 /// # Errors
 /// Returns the Cluster's health if it may not have these nodes.
 pub fn new_pool(
-    cluster: &Cluster,
+    may_be_local: bool,
     metadata: ObjectMeta,
     template: &PoolTemplate,
     requested: Option<i32>,
 ) -> Result<NodePool, Health> {
-    if is_local(template) && !has_local_nodes(cluster) {
+    if is_local(template) && !may_be_local {
         let message = LOCAL_NODES_DENIAL.to_owned();
         return Err(Health::Unhealthy { reason: ClusterConditionReason::ConfigNotUsable, message });
     }
@@ -206,8 +206,7 @@ mod tests {
 
     #[test]
     fn an_unmarked_cluster_gets_no_local_pool() {
-        let (cluster, template) =
-            (Cluster::new("c", Default::default()), pool(&json!({"local": {}}), "").spec.template);
-        assert!(new_pool(&cluster, ObjectMeta::default(), &template, None).is_err());
+        let template = pool(&json!({"local": {}}), "").spec.template;
+        assert!(new_pool(false, ObjectMeta::default(), &template, None).is_err());
     }
 }

@@ -10,11 +10,15 @@ use allotment_api::nodes::names::{HAS_LOCAL_NODES, MAY_USE_LOCAL_NODES, REQUESTE
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestSpec, RequestExtensions};
 use allotment_api::traits::{LOCAL_NODES, NESTED, TraitEntry};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde_json::json;
 
 use super::snapshot::Snapshot;
 use super::virtual_clusters::has_trait;
 use crate::metadata::{annotate, annotation};
-use crate::write::{Kind, Write};
+use crate::write::{Body, Kind, ObjectKey, Write};
+
+/// The key of the mark in a Cluster's `status.providerStatus`.
+const STATUS_KEY: &str = "hasLocalNodes";
 
 /// The denial for a user who may not use local nodes.
 #[doc(hidden)]
@@ -29,7 +33,21 @@ pub(super) const NOT_OFFERED: &str = "no profile offers local nodes; the platfor
 /// Returns whether a Cluster's provider may give it local nodes. Unlike the profile's trait, this never changes.
 #[doc(hidden)]
 pub fn has_local_nodes(cluster: &Cluster) -> bool {
-    annotation(&cluster.metadata, HAS_LOCAL_NODES).is_some()
+    annotation(&cluster.metadata, HAS_LOCAL_NODES).is_some() || is_recorded(cluster)
+}
+
+/// Returns the write that repeats a Cluster's mark in its status. Removing the annotation then gives no access.
+#[doc(hidden)]
+pub fn record_local_nodes(cluster: &Cluster) -> Option<Write> {
+    (cluster.status.is_some() && !is_recorded(cluster)).then(|| {
+        let patch =
+            json!({"metadata": {"uid": cluster.metadata.uid}, "status": {"providerStatus": {STATUS_KEY: true}}});
+        Write::PatchStatus { kind: Kind::Cluster, key: ObjectKey::of(&cluster.metadata), patch: Body::of(&patch) }
+    })
+}
+
+fn is_recorded(cluster: &Cluster) -> bool {
+    cluster.status.as_ref().and_then(|status| status.provider_status.as_ref()?.get(STATUS_KEY)).is_some()
 }
 
 /// Returns admission's copy of a ClusterRequest's `spec.nodes`, or the value that was last applied to a NodePool.

@@ -1,4 +1,4 @@
-//! Finds the objects of the catalog and the tenancy area that bypassed admission, and reports them in Events.
+//! Finds the objects that bypassed admission, and reports them in Events.
 //!
 //! With a new key, it first signs the existing objects.
 
@@ -14,8 +14,8 @@ use serde_json::json;
 use tracing::warn;
 
 use super::lookup::for_each_object;
-use super::signatures::{SIGNED_KINDS, is_signed, message_of};
-use crate::admission_key::{AdmissionKey, COMPLETE_ANNOTATION, KEY_SECRET};
+use super::signatures::{LOCAL_NODE_KINDS, SIGNED_KINDS, is_enforced, is_signed, message_of};
+use crate::admission_key::{AdmissionKey, COMPLETE_ANNOTATION, KEY_SECRET, LOCAL_NODES_ANNOTATION};
 
 /// Maximum number of Events for one kind in one audit.
 const MAX_EVENTS: usize = 100;
@@ -43,11 +43,13 @@ impl BypassAudit<'_> {
         let Some(key) = AdmissionKey::read(&secret) else { return Ok(false) };
         // Until then, replicas of an earlier version can admit objects.
         let mut is_done = key.is_complete || self.env.now().as_second() >= key.unsigned_until;
-        let enabled = SIGNED_KINDS.iter().filter(|(plural, ..)| self.resources.iter().any(|name| name == plural));
-        for (plural, kind, fields) in enabled {
-            let resource = garden_resource(kind, plural);
+        let kinds = SIGNED_KINDS.iter().chain(&LOCAL_NODE_KINDS);
+        let enabled = kinds.filter(|(_, plural, ..)| self.resources.iter().any(|name| name == plural));
+        for (api_version, plural, kind, fields) in enabled {
+            let (group, version) = api_version.split_once('/').unwrap_or_default();
+            let resource = ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(group, version, kind), plural);
             let unsigned = self.list_unsigned(&key, &resource).await?;
-            if !key.is_complete {
+            if !is_enforced(&key, plural) {
                 for (object, signature) in &unsigned {
                     // Only a later list proves that no replica has replaced the signature with one of an earlier key.
                     is_done &= !self.sign(&resource, object, signature).await?;
@@ -61,8 +63,8 @@ impl BypassAudit<'_> {
                 }
             }
         }
-        if is_done && !key.is_complete {
-            let annotations = json!({COMPLETE_ANNOTATION: "true"});
+        if is_done && !(key.is_complete && key.covers_local_nodes) {
+            let annotations = json!({COMPLETE_ANNOTATION: "true", LOCAL_NODES_ANNOTATION: "true"});
             let patch = json!({"metadata": {"resourceVersion": secret.resource_version(), "annotations": annotations}});
             secrets.patch(KEY_SECRET, &self.params(), &Patch::Merge(patch)).await?;
         }

@@ -4,11 +4,15 @@
 //! object does not show whether its author had a custom verb, or is the user in `spec.requestedBy`. Admission therefore
 //! signs the fields that depend on the author.
 
-use allotment_api::catalog::{PrivateCloudProfileSpec, ShootSpec};
-use allotment_api::names::ADMISSION_SIGNATURE;
-use allotment_api::nodes::names::MAY_USE_LOCAL_NODES;
+use allotment_api::catalog::{self, PrivateCloudProfileSpec, ShootSpec};
+use allotment_api::controlplanes;
+use allotment_api::names::{ADMISSION_SIGNATURE, API_VERSION};
+use allotment_api::nodes::NodePoolSpec;
+use allotment_api::nodes::names::{HAS_LOCAL_NODES, MAY_USE_LOCAL_NODES, REQUESTED_NODES};
 use allotment_api::placement::ShootCertificate;
-use allotment_api::requests::{AccessExtensions, AccessRequest, AccessRequestSpec, Extensions as _};
+use allotment_api::requests::{
+    AccessExtensions, AccessRequest, AccessRequestSpec, ClusterRequestSpec, ClusterSpec, Extensions as _, PurposeSpec,
+};
 use allotment_api::tenancy::names::PROJECT_UIDS;
 use allotment_api::tenancy::{ProjectGroupSpec, ProjectSpec, SeedBinding};
 use jiff::Timestamp;
@@ -19,18 +23,38 @@ use serde_json::{Value, json};
 use crate::admission_key::AdmissionKey;
 
 pub(crate) const ACCESS_REQUESTS: &str = "accessrequests";
-/// The signed kinds in Gardener's API group: the resource, the kind, and the signed fields for messages.
-pub(crate) const SIGNED_KINDS: [(&str, &str, &str); 5] = [
-    ("projects", "Project", "the owner, members or toleration whitelist"),
-    ("projectgroups", "ProjectGroup", "the owner, members or projects"),
-    ("seedbindings", "SeedBinding", "taintSeed, seedSelector or the lock"),
-    ("shoots", "Shoot", "the spec"),
-    ("privatecloudprofiles", "PrivateCloudProfile", "spec.kubernetes or spec.machineImages"),
+/// The signed kinds in Gardener's API group.
+pub(crate) const SIGNED_KINDS: [SignedKind; 5] = [
+    (catalog::API_VERSION, "projects", "Project", "the owner, members or toleration whitelist"),
+    (catalog::API_VERSION, "projectgroups", "ProjectGroup", "the owner, members or projects"),
+    (catalog::API_VERSION, "seedbindings", "SeedBinding", "taintSeed, seedSelector or the lock"),
+    (catalog::API_VERSION, "shoots", "Shoot", "the spec"),
+    (catalog::API_VERSION, "privatecloudprofiles", "PrivateCloudProfile", "spec.kubernetes or spec.machineImages"),
+];
+/// The kinds whose objects are signed if they can lead to local nodes. Release 0.3 did not sign them.
+pub(crate) const LOCAL_NODE_KINDS: [SignedKind; 4] = [
+    (API_VERSION, "clusterrequests", "ClusterRequest", "the spec or the permission for local nodes"),
+    (API_VERSION, "purposes", "Purpose", "the spec or the permission for local nodes"),
+    (API_VERSION, "clusters", "Cluster", "the profile or the permission for local nodes"),
+    (controlplanes::names::API_VERSION, "nodepools", "NodePool", "the spec"),
 ];
 
-/// Returns the signed fields of a ShootCertificate or one of [`SIGNED_KINDS`], or `None` if it needs no signature.
+/// The API version, the resource, the kind, and the signed fields for messages.
+type SignedKind = (&'static str, &'static str, &'static str, &'static str);
+
+pub(crate) fn is_local_node_resource(resource: &str) -> bool {
+    LOCAL_NODE_KINDS.iter().any(|(_, plural, ..)| *plural == resource)
+}
+
+/// Returns whether the leader has signed the existing objects of a resource, so that all of them need a signature.
+pub(crate) fn is_enforced(key: &AdmissionKey, resource: &str) -> bool {
+    key.is_complete && (key.covers_local_nodes || !is_local_node_resource(resource))
+}
+
+/// Returns the signed fields of any object but an AccessRequest, or `None` if it needs no signature.
 pub(super) fn signed_fields(resource: &str, object: &Value) -> Option<Value> {
-    let spec = &object["spec"];
+    let (spec, annotations) = (&object["spec"], &object["metadata"]["annotations"]);
+    let [may_use_nodes, has_nodes] = [MAY_USE_LOCAL_NODES, HAS_LOCAL_NODES].map(|key| annotations[key].is_string());
     // The controllers check objects after decoding them, which drops empty and unknown fields.
     let mut fields = match resource {
         "projects" => {
@@ -39,7 +63,7 @@ pub(super) fn signed_fields(resource: &str, object: &Value) -> Option<Value> {
         }
         "projectgroups" => {
             let spec = ProjectGroupSpec::deserialize(spec).unwrap_or_default();
-            json!([spec.owner, spec.members, spec.projects, object["metadata"]["annotations"][PROJECT_UIDS]])
+            json!([spec.owner, spec.members, spec.projects, annotations[PROJECT_UIDS]])
         }
         "seedbindings" => {
             let binding = SeedBinding::deserialize(object).ok().filter(|binding| !binding.is_copy())?;
@@ -52,6 +76,20 @@ pub(super) fn signed_fields(resource: &str, object: &Value) -> Option<Value> {
             let protected = Value::from_iter(protected.into_iter().flatten());
             let decoded = PrivateCloudProfileSpec::deserialize(&protected).ok();
             decoded.map_or(protected, |spec| json!([spec.kubernetes, spec.machine_images]))
+        }
+        "clusterrequests" if may_use_nodes => {
+            json!([ClusterRequestSpec::deserialize(spec).ok(), spec["nodes"], annotations[REQUESTED_NODES]])
+        }
+        "purposes" if may_use_nodes => json!(PurposeSpec::deserialize(spec).ok()),
+        "clusters" if may_use_nodes || has_nodes => {
+            let spec = ClusterSpec::deserialize(spec).unwrap_or_default();
+            json!([spec.cluster_provider_ref, spec.cluster_config_ref, has_nodes])
+        }
+        "nodepools" if spec["source"]["local"].is_object() => {
+            let mut spec = NodePoolSpec::deserialize(spec).unwrap_or_default();
+            // A write of `/scale` cannot change the signature.
+            spec.template.replicas = None;
+            json!(spec)
         }
         _ => return None,
     };
@@ -139,6 +177,10 @@ mod tests {
 
     use super::*;
 
+    fn key() -> AdmissionKey {
+        AdmissionKey { mac: MacKey::new(b"key"), unsigned_until: 100, is_complete: true, covers_local_nodes: true }
+    }
+
     fn request(created: i64, namespace: &str, group: &str, signature: &str) -> AccessRequest {
         let metadata = json!({"name": "a", "namespace": namespace, "annotations": {ADMISSION_SIGNATURE: signature},
             "creationTimestamp": Timestamp::from_second(created).unwrap().to_string()});
@@ -150,7 +192,7 @@ mod tests {
 
     #[test]
     fn trusts_only_signed_requests_and_those_older_than_the_key() {
-        let key = AdmissionKey { mac: MacKey::new(b"key"), unsigned_until: 100, is_complete: true };
+        let key = key();
         let signature = key.mac.sign(&message("team", &request(0, "team", "dev", "").spec).unwrap());
         assert!(was_admitted(&key, &request(101, "team", "dev", &signature)));
         assert!(was_admitted(&key, &request(100, "team", "dev", "")));
@@ -172,7 +214,7 @@ mod tests {
 
     #[test]
     fn signature_covers_the_name_and_the_decoded_spec() {
-        let key = AdmissionKey { mac: MacKey::new(b"key"), unsigned_until: 0, is_complete: true };
+        let key = key();
         for (signed_name, patch, expected) in [
             ("s-1", json!({"metadata": {"generation": 2, "labels": {"a": "b"}}, "spec": {"tolerations": []}}), true),
             ("s-1", json!({"spec": {"kubernetes": {"version": "1.0.0"}}}), false),
@@ -190,6 +232,35 @@ mod tests {
             shoot["metadata"]["name"] = json!("s-1");
             allotment_core::write::merge_apply(&mut shoot, &patch);
             assert_eq!(is_signed(&key, "shoots", &shoot), expected, "{signed_name} {patch}");
+        }
+    }
+
+    #[test]
+    fn signature_covers_what_leads_to_local_nodes() {
+        let key = key();
+        let annotation = |key: &str| json!({"metadata": {"annotations": {key: "2"}}});
+        let request = ("clusterrequests", json!({"purposes": ["p"]}));
+        let cluster = ("clusters", json!({"clusterProviderRef": {"name": "nested", "profile": "p"}, "kubernetes": {}}));
+        let pool = ("nodepools", json!({"controlPlane": "c", "source": {"local": {}}}));
+        for ((resource, spec), patch, expected) in [
+            (&request, json!({"spec": {"lifetime": "1h"}}), true),
+            (&request, json!({"spec": {"nodes": 2}}), false),
+            (&request, json!({"spec": {"purposes": ["q"]}}), false),
+            (&request, annotation(REQUESTED_NODES), false),
+            (&("purposes", json!({"dedicated": true})), json!({"spec": {"warm": 2}}), false),
+            (&cluster, json!({"spec": {"idleGrace": "1h"}}), true),
+            (&cluster, json!({"spec": {"clusterProviderRef": {"profile": "q"}}}), false),
+            (&cluster, annotation(HAS_LOCAL_NODES), false),
+            (&pool, json!({"spec": {"replicas": 2}}), true),
+            (&pool, json!({"spec": {"controlPlane": "d"}}), false),
+            (&pool, json!({"spec": {"addOns": {"images": {"kube-proxy": "other"}}}}), false),
+        ] {
+            let metadata = json!({"name": "a", "annotations": {MAY_USE_LOCAL_NODES: "true"}});
+            let mut object = json!({"metadata": metadata, "spec": spec});
+            let signature = key.mac.sign(&message_of(resource, "", &object).unwrap());
+            object["metadata"]["annotations"][ADMISSION_SIGNATURE] = signature.into();
+            allotment_core::write::merge_apply(&mut object, &patch);
+            assert_eq!(is_signed(&key, resource, &object), expected, "{resource} {patch}");
         }
     }
 

@@ -15,8 +15,12 @@ use allotment_macros::async_impl;
 
 use super::chain::Chain;
 use super::context::Context;
+use super::local_nodes::changes_spec;
 use super::lookup::{LookupError, Permission, is_allowed, with_timeout};
-use super::signatures::{ACCESS_REQUESTS, SIGNED_KINDS, is_signed, message_of, predates, signed_fields};
+use super::signatures::{
+    ACCESS_REQUESTS, LOCAL_NODE_KINDS, SIGNED_KINDS, is_enforced, is_local_node_resource, is_signed, message_of,
+    predates, signed_fields,
+};
 use crate::admission_key::{AdmissionKey, CurrentKey};
 
 /// The value of the signature's annotation with which an administrator asks for a new signature.
@@ -39,7 +43,10 @@ pub(crate) struct SignatureCheck(pub(crate) CurrentKey);
 pub(crate) fn is_signed_resource(group: &str, resource: &str) -> bool {
     (group, resource) == (GROUP, ACCESS_REQUESTS)
         || (group, resource) == (catalog::GROUP, ShootCertificate::RESOURCE)
-        || (group == catalog::GROUP && SIGNED_KINDS.iter().any(|(signed, ..)| *signed == resource))
+        || SIGNED_KINDS
+            .iter()
+            .chain(&LOCAL_NODE_KINDS)
+            .any(|(api_version, plural, ..)| *plural == resource && api_version.split('/').next() == Some(group))
 }
 
 #[async_impl]
@@ -61,6 +68,8 @@ impl InProcessAdmission for Signer {
         let Some(text) = message(&new) else { return Ok(Vec::new()) };
         let needs_review = match (request.operation, request.resource) {
             (AdmissionOperation::Create, ACCESS_REQUESTS) => false,
+            // This webhook has already removed the mark if the author of the spec lacks the verb.
+            (_, "clusterrequests" | "purposes") if changes_spec(request) => false,
             (AdmissionOperation::Create, resource) => {
                 signed_fields(resource, &new) != signed_fields(resource, &serde_json::Value::Null)
             }
@@ -125,7 +134,9 @@ impl InProcessAdmission for SignatureCheck {
     }
 
     async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
-        let key = self.0.get().filter(|key| needs_signature(key, request, &convert(request.old)));
+        // During an upgrade from 0.3, the leader's webhooks do not sign these kinds yet.
+        let key = self.0.get().filter(|key| key.covers_local_nodes || !is_local_node_resource(request.resource));
+        let key = key.filter(|key| needs_signature(key, request, &convert(request.old)));
         if key.is_none_or(|key| is_signed(&key, request.resource, &convert(request.object))) {
             return Ok(Vec::new());
         }
@@ -150,7 +161,7 @@ fn needs_signature(key: &AdmissionKey, request: &AdmissionRequest<'_>, old: &ser
                 && is_signed(key, ACCESS_REQUESTS, old)
         }
         AdmissionOperation::Update => {
-            !key.is_complete || is_acceptance(request) || is_signed(key, request.resource, old)
+            !is_enforced(key, request.resource) || is_acceptance(request) || is_signed(key, request.resource, old)
         }
         AdmissionOperation::Delete | AdmissionOperation::Connect => false,
     }

@@ -24,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 use super::announcements::Announcements;
 use super::configuration::{ANNOUNCE_PATH, MUTATE_PATH, NAME, Paths, VALIDATE_PATH};
 use super::review::{Route, Stage};
-use crate::admission::signatures::{is_signed, was_admitted};
+use crate::admission::signatures::{is_enforced, is_signed, was_admitted};
 use crate::admission_key::{AdmissionKey, CurrentKey, KEY_SECRET};
 use crate::error::{LandscapeError, call_failed};
 
@@ -190,7 +190,7 @@ impl AdmissionCheck for Authenticator {
     }
 
     fn was_object_admitted(&self, resource: &str, object: &serde_json::Value) -> bool {
-        self.complete_key().is_none_or(|key| is_signed(&key, resource, object))
+        self.complete_key().is_none_or(|key| !is_enforced(&key, resource) || is_signed(&key, resource, object))
     }
 
     fn has_signed(&self, message: &str, signature: &str) -> bool {
@@ -281,7 +281,12 @@ mod tests {
         let clock = Arc::<Fake>::default();
         let authenticator =
             Authenticator::new(Env { clock: clock.clone(), entropy: clock.clone() }, CurrentKey::default());
-        authenticator.key.set(AdmissionKey { mac: MacKey::new(b"key"), unsigned_until: 0, is_complete: true });
+        authenticator.key.set(AdmissionKey {
+            mac: MacKey::new(b"key"),
+            unsigned_until: 0,
+            is_complete: true,
+            covers_local_nodes: true,
+        });
         authenticator.require_tokens(true);
         (authenticator, clock)
     }

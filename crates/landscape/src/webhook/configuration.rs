@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::names::{GROUP, SYSTEM_NAMESPACE};
+use allotment_api::nodes::names::{HAS_LOCAL_NODES, MAY_USE_LOCAL_NODES};
 use allotment_api::reasons::EventReason;
 use allotment_controllers::framework::{DesiredObject, EnsureOutcome, Env, emit_warning};
 use k8s_openapi::ByteString;
@@ -21,8 +22,9 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tracing::warn;
 
-use crate::admission::BundledRoles;
+use crate::admission::signatures::is_local_node_resource;
 use crate::admission::signer::is_signed_resource;
+use crate::admission::{BundledRoles, DependentsAdmission};
 use crate::areas::{Area, cluster_roles};
 use crate::error::{LandscapeError, call_failed};
 
@@ -251,6 +253,7 @@ impl Configurations<'_> {
         let mut webhooks = vec![webhook.clone()];
         webhooks.extend(self.areas.iter().flat_map(|area| (area.extra_webhooks)(&webhook)));
         webhooks.push(BundledRoles::webhook(&webhook, &cluster_roles(self.areas)));
+        webhooks.push(DependentsAdmission::webhook(&webhook));
         if let Some(path) = &self.paths.announce {
             webhooks.extend(webhooks.clone().into_iter().map(|webhook| self.announcing(webhook, path)));
         }
@@ -306,16 +309,24 @@ impl Configurations<'_> {
     }
 }
 
-/// Returns a CEL expression that matches the platform's own writes that need mutation, which are those of the signed kinds.
+/// Returns a CEL expression that matches the platform's own writes that need mutation, which are those of signed objects.
 fn mutated_platform_writes(areas: &[Area]) -> String {
     let mut signed = Vec::new();
     for (group, plurals) in areas.iter().flat_map(Area::resources) {
         signed.extend(plurals.into_iter().filter(|plural| is_signed_resource(&group, plural)));
     }
-    match signed.is_empty() {
-        true => "false".to_owned(),
-        false => format!("!has(request.subResource) && request.resource.resource in {}", Value::from(signed)),
+    if signed.is_empty() {
+        return "false".to_owned();
     }
+    let (if_marked, always): (Vec<_>, Vec<_>) =
+        signed.into_iter().partition(|plural| is_local_node_resource(plural) && plural != "nodepools");
+    format!(
+        "!has(request.subResource) && (request.resource.resource in {} || request.resource.resource in {} \
+         && object != null && has(object.metadata.annotations) \
+         && ['{MAY_USE_LOCAL_NODES}', '{HAS_LOCAL_NODES}'].exists(key, key in object.metadata.annotations))",
+        Value::from(always),
+        Value::from(if_marked),
+    )
 }
 
 /// Returns whether writes could have bypassed admission under the previous webhooks. Ignores the harmless changes of
@@ -406,8 +417,10 @@ mod tests {
 
     #[test]
     fn mutates_only_the_platform_writes_of_signed_kinds() {
-        let expected = r#"!has(request.subResource) && request.resource.resource in ["accessrequests","privatecloudprofiles","shoots"]"#;
-        assert_eq!(mutated_platform_writes(&[requests::AREA, catalog::AREA]), expected);
+        let expression = mutated_platform_writes(&[requests::AREA, catalog::AREA]);
+        let (always, if_marked) = expression.split_once("||").unwrap();
+        assert!(always.contains(r#"["accessrequests","privatecloudprofiles","shoots"]"#), "{always}");
+        assert!(if_marked.contains(r#"["purposes","clusters","clusterrequests"] &&"#), "{if_marked}");
         assert_eq!(mutated_platform_writes(&[controlplanes::AREA]), "false");
     }
 

@@ -16,7 +16,7 @@ use allotment_core::providers::gardener::{
     Placeholders, is_version_confirmed, render_shoot, shoot_health, shoot_removal, without_workers,
 };
 use allotment_core::providers::{one_line, served_version};
-use allotment_core::requests::{LOCAL_NODES_DENIAL, SupportedVersions, Version, has_local_nodes, is_provisioned};
+use allotment_core::requests::{LOCAL_NODES_DENIAL, SupportedVersions, Version, is_provisioned};
 use allotment_core::write::merge_diff;
 use allotment_machinery::sync::IgnorePoison;
 use k8s_openapi::api::core::v1::Secret;
@@ -164,7 +164,7 @@ impl Gardener {
         let config = config.ok_or_else(missing)?;
         let template = &config.spec.shoot_template;
         let template = if config.name_any() == context.profile { template.clone() } else { without_workers(template) };
-        if selects_local_nodes(&template_spec(&template)) && !has_local_nodes(cluster) {
+        if selects_local_nodes(&template_spec(&template)) && !self.cache.read().may_start_local_nodes(cluster) {
             return Err(unusable(format!("profile {}: {LOCAL_NODES_DENIAL}", context.profile)));
         }
         let sent = self.render(context, cluster, &template, None)?;

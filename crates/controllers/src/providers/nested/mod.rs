@@ -144,9 +144,10 @@ impl Provider for Nested {
         let Decision { plan, cluster, config } = self.decide(context)?;
         let metadata = records::metadata(objects.key.name.clone(), context);
         let template = config.as_ref().and_then(|config| config.spec.node_pool.as_ref());
-        let missing_pool = template
-            .filter(|_| self.pool(context).is_none())
-            .map(|template| new_pool(&cluster, metadata.clone(), template, self.requested_nodes(&cluster)));
+        let missing_pool = template.filter(|_| self.pool(context).is_none()).map(|template| {
+            let may_be_local = self.cache.read().may_start_local_nodes(&cluster);
+            new_pool(may_be_local, metadata.clone(), template, self.requested_nodes(&cluster))
+        });
         match (&plan, missing_pool) {
             // With the pool first, a new control plane starts with its final flags.
             (Plan::Create { .. } | Plan::Report(Health::Healthy { .. }), Some(Ok(pool))) => {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use allotment_api::nodes::names::MAY_USE_LOCAL_NODES;
 use allotment_api::nodes::{ExtendedNestedConfigSpec, NodePool};
 use allotment_api::requests::{Cluster, Profile};
 use allotment_core::providers::node_pool::{NodesSummary, SUMMARY_KEY, desired_pool, profile_with_pool};
@@ -25,11 +26,12 @@ impl Nested {
         self.cache.read().node_pools.get(&key_of(context)).cloned()
     }
 
-    /// Returns the `spec.nodes` of the request to which a Cluster is dedicated.
+    /// Returns the `spec.nodes` of the request to which a Cluster is dedicated, if its author may use local nodes.
     pub(super) fn requested_nodes(&self, cluster: &Cluster) -> Option<i32> {
         let tenant = cluster.spec.tenants.first().filter(|_| cluster.spec.dedicated == Some(true))?;
         let state = self.cache.read();
-        let request = state.requests.get(&ObjectKey::new(&tenant.namespace, &tenant.name))?;
+        let request = state.snapshot.request(&ObjectKey::new(&tenant.namespace, &tenant.name))?;
+        request.annotations().get(MAY_USE_LOCAL_NODES)?;
         state.snapshot.nodes_of(request).filter(|_| request.metadata.uid.as_ref() == Some(&tenant.request_uid))
     }
 
