@@ -1,5 +1,6 @@
 //! Deletes a ClusterRequest with its access and its dedicated Cluster.
 
+use allotment_api::names::FORCE_DELETE;
 use allotment_api::requests::{
     Cluster, ClusterRequestGrant, DeletionPolicy, ExtendedAccessRequest, ExtendedClusterRequest, Tenant,
 };
@@ -7,6 +8,8 @@ use allotment_core::requests::waives_idle_grace;
 use allotment_views::tree::is_lost;
 use futures::future::LocalBoxFuture;
 use kube::ResourceExt;
+use kube::api::{Patch, PatchParams};
+use serde_json::{Value, json};
 
 use crate::listing::{self, ListError};
 use crate::request_status;
@@ -26,6 +29,32 @@ pub fn delete<'a>(scope: &'a Scope, request: &'a ExtendedClusterRequest) -> Loca
         let result = release(scope, request, grant, cluster).await?;
         Ok(if has_revoked_all { result } else { format!("{result}\n{ACCESS_WARNING}") })
     })
+}
+
+/// Lets [`delete`] ignore the cluster's dependents, and an unavailable host or provider.
+pub async fn force(scope: &Scope, request: &ExtendedClusterRequest) -> anyhow::Result<()> {
+    async fn annotate<K: Object>(scope: &Scope, object: &K) -> anyhow::Result<()> {
+        let (scope, name) = (scope.with_namespace(&object.namespace().unwrap_or_default()), object.name_any());
+        let patched = scope.api::<K>().patch(&name, &PatchParams::default(), &force_patch(object)).await;
+        patched.map(drop).map_err(|error| scope.error::<K>(&name, &error))
+    }
+    if let Some(cluster) = request_status::cluster(&scope.platform, request).await
+        && cluster.spec.deletion_policy == Some(DeletionPolicy::WhenIdle)
+        && cluster.spec.dedicated == Some(true)
+        && is_only_tenant(request, &cluster)
+    {
+        annotate(scope, &cluster).await?;
+    }
+    annotate(scope, request).await
+}
+
+pub(crate) fn force_patch(object: &impl ResourceExt) -> Patch<Value> {
+    Patch::Merge(json!({"metadata": {"uid": object.uid(), "annotations": {FORCE_DELETE: "true"}}}))
+}
+
+/// Only the Cluster can confirm that it belongs to a request.
+fn is_only_tenant(request: &ExtendedClusterRequest, cluster: &Cluster) -> bool {
+    matches!(&cluster.spec.tenants[..], [tenant] if Some(&tenant.request_uid) == request.metadata.uid.as_ref())
 }
 
 /// Deletes the request's access. Returns `false` if the user may not find or delete all of it.
@@ -105,8 +134,7 @@ fn describe_shared(policy: Option<DeletionPolicy>, grace: &str, is_last: bool) -
 
 /// Deletes the request's own Cluster without waiting for the idle period. Returns `false` if the user may not.
 async fn delete_now(scope: &Scope, cluster: &Cluster, request: &ExtendedClusterRequest) -> anyhow::Result<bool> {
-    // Only the Cluster can confirm that it belongs to this request.
-    if !matches!(&cluster.spec.tenants[..], [tenant] if Some(&tenant.request_uid) == request.metadata.uid.as_ref()) {
+    if !is_only_tenant(request, cluster) {
         return Ok(false);
     }
     delete_if_allowed(&scope.with_namespace(&cluster.namespace().unwrap_or_default()), cluster).await

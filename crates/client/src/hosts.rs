@@ -6,16 +6,20 @@ mod target;
 
 use allotment_api::hosts::HostConfig;
 use allotment_api::names::{PLANES_NAMESPACE, SPARE};
-use allotment_api::requests::{Cluster, ClusterRequestSpec, ExtendedClusterRequest, ObjectRef};
+use allotment_api::requests::{Cluster, ClusterRequestSpec, DeletionPolicy, ExtendedClusterRequest, ObjectRef, Tenant};
 use allotment_controllers::providers::host_role;
+use allotment_core::lifetime::deadline_of;
+use allotment_core::requests::{Object, Snapshot};
+use allotment_core::write::ObjectKey;
 use allotment_views::host::{self, HostDetails, HostSummary, HostUsage};
 use anyhow::{anyhow, bail};
 use futures::future::LocalBoxFuture;
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{DeleteParams, ListParams};
+use kube::api::{DeleteParams, ListParams, PatchParams};
 use kube::{Api, ResourceExt};
 
 use crate::connection::PlatformClient;
+use crate::deletion::force_patch;
 use crate::errors;
 use crate::listing::{self, ListError, NotServed, PAGE_SIZE};
 use crate::reader::Reader;
@@ -109,15 +113,34 @@ pub fn explain<'a>(
     })
 }
 
-/// Deletes a host that has no Clusters, and the Secret that [`Addition`] created. Describes the result.
-pub fn remove<'a>(scope: &'a Scope, name: &'a str) -> LocalBoxFuture<'a, anyhow::Result<String>> {
+/// Returns a warning if the request for a host's Cluster has a lifetime.
+pub async fn lifetime_warning(scope: &Scope, cluster: &ObjectRef) -> Option<String> {
+    let home = scope.with_namespace(cluster.namespace.as_deref().unwrap_or(&scope.namespace));
+    let spec = home.get::<Cluster>(&cluster.name).await.ok()??.spec;
+    let Tenant { namespace, name, .. } = spec.tenants.iter().find(|tenant| !tenant.released)?;
+    let request = scope.with_namespace(namespace).get::<ExtendedClusterRequest>(name).await.ok()??;
+    let deadline = deadline_of(&request.metadata, &request.spec.extensions)?;
+    (spec.deletion_policy == Some(DeletionPolicy::WhenIdle)).then(|| {
+        format!(
+            "cluster {name} expires at {deadline}, and is then deleted as soon as it hosts no clusters; to keep it \
+             longer, run `allot extend cluster {name} -n {namespace} --by DURATION`"
+        )
+    })
+}
+
+/// Deletes a host, and the Secret that [`Addition`] created. Describes the result. A host with Clusters needs `force`.
+pub fn remove<'a>(scope: &'a Scope, name: &'a str, force: bool) -> LocalBoxFuture<'a, anyhow::Result<String>> {
     Box::pin(async move {
         let scope = scope.with_namespace(PLANES_NAMESPACE);
         let (api, own_secret) = (Api::<HostConfig>::all(scope.platform.client.clone()), secret_name(name));
         let host = api.get_opt(name).await.map_err(|error| failed(name, &error))?;
         let mut result = format!("Host {name} does not exist.");
         if let Some(host) = host {
-            if let Some(clusters) = describe_clusters(&scope.platform, &host).await? {
+            if force {
+                api.patch(name, &PatchParams::default(), &force_patch(&host))
+                    .await
+                    .map_err(|error| failed(name, &error))?;
+            } else if let Some(clusters) = describe_clusters(&scope.platform, &host).await? {
                 bail!("cannot remove host {name}, because it has {clusters}");
             }
             api.delete(name, &DeleteParams::default()).await.map_err(|error| failed(name, &error))?;
@@ -148,27 +171,33 @@ pub fn remove<'a>(scope: &'a Scope, name: &'a str) -> LocalBoxFuture<'a, anyhow:
 
 /// Lists a host's Clusters with their requests, and says how to delete them. Returns `None` if it has none.
 async fn describe_clusters(platform: &PlatformClient, host: &HostConfig) -> anyhow::Result<Option<String>> {
-    let describe = |cluster: Cluster| {
-        let profile = &cluster.spec.cluster_provider_ref;
-        (profile.name == host.spec.provider_ref && profile.profile == host.name_any()).then(|| {
-            let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
-            let command = match cluster.spec.tenants.iter().find(|tenant| !tenant.released) {
-                Some(tenant) => format!("allot delete cluster {} -n {}", tenant.name, tenant.namespace),
-                None if cluster.annotations().contains_key(SPARE) => {
-                    format!("a spare; set spec.warm to 0 in Purpose {}", cluster.spec.purposes.join(", "))
-                }
-                None => format!("kubectl delete clusters.cluster.openmcp.cloud {name} -n {namespace}"),
-            };
-            format!("\n  {namespace}/{name}: {command}")
-        })
+    let mut snapshot = Snapshot::new();
+    let name = host.name_any();
+    snapshot.link_host(&name, Some(&host.spec));
+    for cluster in listing::all::<Cluster>(platform, None).await? {
+        snapshot.apply(Object::Cluster(cluster.into()));
+    }
+    let describe = |key: &ObjectKey| {
+        let cluster = snapshot.cluster(key)?;
+        let command = match cluster.spec.tenants.iter().find(|tenant| !tenant.released) {
+            Some(tenant) => format!("allot delete cluster {} -n {}", tenant.name, tenant.namespace),
+            None if cluster.annotations().contains_key(SPARE) => {
+                format!("a spare; set spec.warm to 0 in Purpose {}", cluster.spec.purposes.join(", "))
+            }
+            None => format!("kubectl delete clusters.cluster.openmcp.cloud {} -n {}", key.name, key.namespace),
+        };
+        Some(format!("\n  {key}: {command}"))
     };
-    let all = listing::list_with::<Cluster, _, _>(platform, None, describe, drop).await?;
-    let mut lines: Vec<String> = all.into_iter().flatten().collect();
+    let mut lines: Vec<String> = snapshot.clusters_of_host(&name).filter_map(describe).collect();
     let count = lines.len();
     if count > MAX_LISTED_CLUSTERS {
         lines.truncate(MAX_LISTED_CLUSTERS);
         lines.push(format!("\n  and {} more", count - MAX_LISTED_CLUSTERS));
     }
+    lines.push(format!(
+        "\nIf the host is lost, run `allot host remove {name} --force` instead, and add its replacement under the same \
+         name. The clusters keep their objects, but not the data in their volumes."
+    ));
     Ok((count > 0).then(|| format!("Clusters; delete them first:{}", lines.concat())))
 }
 

@@ -159,7 +159,10 @@ impl Scope {
         let mut interval = MIN_POLL_INTERVAL;
         while exists().await? {
             if self.remaining().is_zero() {
-                bail!("timed out: {subject} is still being deleted; run `allot tree` to see its users");
+                bail!(
+                    "timed out: {subject} is still being deleted; run `allot tree` to see its users, or `kubectl \
+                     describe` to see what it waits for"
+                );
             }
             if interval == MAX_POLL_INTERVAL {
                 progress.set_status(&format!("waiting for {subject} to be deleted"));

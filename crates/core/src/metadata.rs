@@ -14,7 +14,12 @@ pub const MOVED_FROM: &str = "cluster.openmcp.cloud/moved-from";
 
 /// Returns whether the object is terminating and has the force-delete annotation.
 pub fn is_forced(metadata: &ObjectMeta) -> bool {
-    metadata.deletion_timestamp.is_some() && annotation(metadata, names::FORCE_DELETE) == Some("true")
+    metadata.deletion_timestamp.is_some() && requests_force(metadata)
+}
+
+/// Returns whether the object has the force-delete annotation.
+pub(crate) fn requests_force(metadata: &ObjectMeta) -> bool {
+    annotation(metadata, names::FORCE_DELETE) == Some("true")
 }
 
 /// Returns whether the object has the finalizer.

@@ -223,6 +223,9 @@ pub(crate) struct DeleteCluster {
     /// Namespace of the clusters [default: from the kubeconfig context]
     #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace)]
     pub(crate) namespace: Option<String>,
+    /// As an administrator, destroy the data of the clusters that run on it, and do not wait for an unavailable host
+    #[arg(long)]
+    pub(crate) force: bool,
     /// Maximum time to wait
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) timeout: Duration,

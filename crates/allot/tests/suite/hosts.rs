@@ -4,7 +4,7 @@
 //! `existing` publishes the profile.
 
 use allotment_api::hosts::{self, HostConfig};
-use allotment_api::names::{API_VERSION, HOST_USAGE, PLANES_NAMESPACE};
+use allotment_api::names::{API_VERSION, FORCE_DELETE, HOST_USAGE, PLANES_NAMESPACE};
 use allotment_api::requests::{Cluster, ClusterProvider, ExistingConfig};
 use allotment_api::traits::{ADMINISTRATORS_ONLY, COMPUTE, VIRTUAL};
 use k8s_openapi::api::core::v1::{Node, Secret};
@@ -195,6 +195,9 @@ async fn host_with_clusters_can_be_changed_but_not_replaced_or_removed() {
     assert_eq!((spec.dns_image.as_deref(), spec.max_clusters, spec.allow_unisolated), (Some("dns:1"), Some(9), true));
     assert!(fixture.stored_kubeconfig().await == stored);
     let secrets = Api::<Secret>::namespaced(fixture.admin.clone(), PLANES_NAMESPACE);
+    assert_eq!(code(secrets.delete("virtual-host-lab", &DeleteParams::default()).await), 403, "the host is in use");
+    let force = Patch::Merge(json!({"metadata": {"annotations": {FORCE_DELETE: "true"}}}));
+    secrets.patch("virtual-host-lab", &PatchParams::default(), &force).await.expect("the Secret exists");
     secrets.delete("virtual-host-lab", &DeleteParams::default()).await.expect("the Secret exists");
     fixture.check("host add lab --host-kubeconfig two", 1, "is not known to be the same cluster");
     fixture.check("host add lab --host-kubeconfig one --timeout 6s", 1, "waiting for the check");

@@ -171,7 +171,7 @@ async fn webhook_rules_cover_only_allotment_groups() {
         .map(|hook| (hook.rules, hook.failure_policy, hook.client_config.ca_bundle, hook.match_conditions));
     let validating = validating
         .flatten()
-        .filter(|hook| hook.name != "roles.cluster.openmcp.cloud" && !hook.name.starts_with("announce."))
+        .filter(|hook| !["roles.", "dependents.", "announce."].iter().any(|prefix| hook.name.starts_with(prefix)))
         .map(|hook| (hook.rules, hook.failure_policy, hook.client_config.ca_bundle, hook.match_conditions));
     let all: Vec<_> = mutating.chain(validating).collect();
     assert_eq!(all.len(), 3);

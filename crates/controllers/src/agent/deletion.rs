@@ -3,6 +3,7 @@
 use allotment_api::catalog::Shoot;
 use allotment_api::reasons::AgentReason;
 use allotment_core::agent::{Outcome, Record, Site};
+use allotment_core::dependents::Item;
 use allotment_core::metadata::is_forced;
 use kube::Resource;
 
@@ -13,6 +14,9 @@ use crate::framework::{ObjectKey, emit, new_event, with_timeout};
 
 impl ShootController {
     pub(super) async fn delete(&self, key: &ObjectKey, shoot: &Shoot, stored: &StoredRecord) -> Applied {
+        if let Some(message) = self.guard.blocker(&Item::Shoot(key.clone()), &shoot.metadata) {
+            return Ok(Some(Outcome::Blocked(message)));
+        }
         for site in stored.record.sites() {
             if is_forced(&shoot.metadata) && self.host(site).is_err() {
                 self.report_leftover(key, &stored.record, site).await?;

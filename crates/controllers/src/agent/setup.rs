@@ -17,6 +17,7 @@ use super::shoots::ShootController;
 use super::{FIELD_MANAGER, SHOOT_UID_LABEL};
 use crate::admission_check::Trust;
 use crate::controlplanes::ControlPlaneOptions;
+use crate::dependents::DeletionGuard;
 use crate::framework::{Executor, Registry, WatchOptions};
 use crate::providers::ProviderRegistry;
 
@@ -60,6 +61,8 @@ pub(crate) fn register(
         trust: trust.clone(),
     };
     registry.controller(&cache, &cache.queues.certificates, certificates);
-    let shoots = ShootController { cache: cache.clone(), executor: executor(), client: client.clone(), env, trust };
+    let guard = DeletionGuard::new(registry);
+    let shoots =
+        ShootController { cache: cache.clone(), executor: executor(), client: client.clone(), env, trust, guard };
     registry.controller(&cache, &cache.queues.shoots, shoots);
 }

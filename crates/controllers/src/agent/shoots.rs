@@ -19,6 +19,7 @@ use super::{FIELD_MANAGER, FINALIZER};
 use crate::admission_check::Trust;
 use crate::contract::records::uid_hash;
 use crate::controlplanes::RuntimeError;
+use crate::dependents::DeletionGuard;
 use crate::framework::{
     ConcurrencyKey, Env, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, Step, error_chain,
     is_conflict, run_steps, with_timeout,
@@ -37,6 +38,7 @@ pub(super) struct ShootController {
     pub(super) client: Client,
     pub(super) env: Env,
     pub(super) trust: Trust,
+    pub(super) guard: DeletionGuard,
 }
 
 /// The outcome to report, or `None` if a write calls for another decision. Errors are reported too.

@@ -2,6 +2,8 @@
 
 use allotment_api::nodes::NodePool;
 use allotment_api::reasons::NodeReason;
+use allotment_core::dependents::volumes::removal_problem;
+use allotment_core::metadata::is_forced;
 use allotment_core::nodes::rollout::{Action, ObservedPool, delays_drain};
 use allotment_core::nodes::{Node, NodeProblem, PoolReport, target_version, text};
 use allotment_machinery::version::Version;
@@ -29,12 +31,16 @@ impl Pass<'_> {
             nodes: cluster.nodes.iter().filter(|node| node.pool() == Some(&name)).collect(),
             is_last: self.is_last(),
         };
+        let (kept, problems): (Vec<_>, Vec<_>) =
+            observe_kept_nodes(&cluster.client, &observed).await.into_iter().unzip();
         let mut result = Ok(());
         // One failing node must not hold up the others.
-        for action in observed.decide() {
+        for action in observed.decide(&kept) {
             result = result.and(self.apply(cluster, &observed, action).await);
         }
-        if pool.metadata.deletion_timestamp.is_none() {
+        if let Some(problem) = problems.into_iter().next() {
+            result = result.and(Err(problem));
+        } else if pool.metadata.deletion_timestamp.is_none() {
             result = result.and(self.ensure_machine_deployment(&observed, &cluster.settings.network).await);
         } else {
             self.hurry();
@@ -142,6 +148,17 @@ impl Pass<'_> {
         self.controller.emit(observed.pool, NodeReason::NodeRemoved, &format!("removed node {name}")).await;
         Ok(())
     }
+}
+
+/// Returns the nodes that the pool would remove but must keep, each with the reason.
+async fn observe_kept_nodes<'a>(client: &Client, observed: &ObservedPool<'a>) -> Vec<(&'a str, NodeProblem)> {
+    let nodes = observed.endangered_nodes();
+    if nodes.is_empty() || is_forced(&observed.pool.metadata) {
+        return Vec::new();
+    }
+    let volumes = Rest::new(client, "/api/v1/persistentvolumes").list(ListParams::default()).await;
+    let volumes = volumes.map_err(cannot("list the PersistentVolumes"));
+    nodes.into_iter().filter_map(|node| Some((node.name(), removal_problem(node, volumes.as_deref())?))).collect()
 }
 
 /// Patches a Node. A conflict is no error, because the other write triggers a reconcile.

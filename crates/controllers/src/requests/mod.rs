@@ -3,6 +3,7 @@
 
 pub(crate) mod cache;
 mod expiry;
+pub(crate) mod hosts;
 pub(crate) mod metrics;
 mod scheduler;
 mod setup;

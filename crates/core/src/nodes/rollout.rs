@@ -43,9 +43,11 @@ pub enum Action<'a> {
 
 impl<'a> ObservedPool<'a> {
     /// Returns the next actions. A Node occurs in at most one of those that write it.
-    pub fn decide(&self) -> Vec<Action<'a>> {
+    ///
+    /// The nodes in `kept` are not removed.
+    pub fn decide(&self, kept: &[&str]) -> Vec<Action<'a>> {
         let desired = self.desired_machines();
-        let mut actions = self.decide_disruptions(&desired);
+        let mut actions = self.decide_disruptions(&desired, kept);
         let is_disrupted = |name: &str| actions.iter().any(|action| action.disrupts() == Some(name));
         let undisturbed = self.nodes.iter().filter(|node| !is_disrupted(node.name()));
         let mut upkeep: Vec<_> =
@@ -80,6 +82,19 @@ impl<'a> ObservedPool<'a> {
         (1..=replicas + i32::from(surge)).take(MAX_LOCAL_NODES).map(name).collect()
     }
 
+    /// Returns the nodes that would lose their disks. Cluster API chooses the machines to remove, and replaces outdated ones.
+    pub fn endangered_nodes(&self) -> Vec<&'a Node> {
+        let (desired, template) = (self.desired_machines(), &self.pool.spec.template);
+        let shrinks = self.nodes.len() > template.replicas().try_into().unwrap_or_default();
+        let is_replaced = |node: &Node| {
+            template.source.cluster_api.is_some()
+                && (shrinks || self.version.is_some_and(|version| !node.runs(version)))
+        };
+        let is_endangered =
+            |node: &&Node| self.is_surplus(&desired, node.name()) || node.is_removal_requested() || is_replaced(node);
+        self.nodes.iter().copied().filter(is_endangered).collect()
+    }
+
     pub fn node(&self, name: &str) -> Option<&'a Node> {
         self.nodes.iter().find(|node| node.name() == name).copied()
     }
@@ -91,14 +106,14 @@ impl<'a> ObservedPool<'a> {
         runs && self.node(name).is_some_and(|node| node.is_ready)
     }
 
-    fn decide_disruptions(&self, desired: &[String]) -> Vec<Action<'a>> {
+    fn decide_disruptions(&self, desired: &[String], kept: &[&str]) -> Vec<Action<'a>> {
         let source = &self.pool.spec.template.source;
         if source.cluster_api.is_some() {
             return Vec::new();
         }
-        let is_deleting = self.pool.metadata.deletion_timestamp.is_some();
-        let is_surplus = |name: &str| is_deleting || (source.local.is_some() && !desired.iter().any(|it| it == name));
-        let is_leaving = |node: &Node| is_surplus(node.name()) || node.is_removal_requested();
+        let is_surplus = |name: &str| self.is_surplus(desired, name);
+        let is_leaving =
+            |node: &Node| (is_surplus(node.name()) || node.is_removal_requested()) && !kept.contains(&node.name());
         let needs_drain = |node: &Node| {
             !self.is_last && node.version.is_some() && (source.local.is_none() || self.machine(node.name()).is_some())
         };
@@ -123,6 +138,11 @@ impl<'a> ObservedPool<'a> {
             actions.push(Action::PatchNode(node, Node::drain_patch(None)));
         }
         actions
+    }
+
+    fn is_surplus(&self, desired: &[String], name: &str) -> bool {
+        self.pool.metadata.deletion_timestamp.is_some()
+            || (self.pool.spec.template.source.local.is_some() && !desired.iter().any(|it| it == name))
     }
 
     fn ensure_node(&self, name: &str) -> Option<Action<'a>> {

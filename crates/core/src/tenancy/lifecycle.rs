@@ -44,6 +44,14 @@ pub fn asks_to_be_kept(namespace: &ObjectMeta) -> Option<bool> {
     annotation(namespace, KEEP_NAMESPACE).map(|value| matches!(value, "1" | "t" | "T" | "true" | "True" | "TRUE"))
 }
 
+/// Returns whether a namespace outlives its team. By default, it does if the platform did not create it.
+#[doc(hidden)]
+pub fn outlives_team(namespace: &ObjectMeta, team: &ObjectMeta) -> bool {
+    // A team from an earlier release has no annotation.
+    let is_older = namespace.creation_timestamp.is_some() && namespace.creation_timestamp < team.creation_timestamp;
+    asks_to_be_kept(namespace).unwrap_or(is_older || annotation(team, ADOPTED_NAMESPACE).is_some())
+}
+
 impl<'a> Lifecycle<'a> {
     pub(super) fn observe(snapshot: &'a Snapshot, team: Team<'a>) -> Self {
         let name = &team.namespace;
@@ -97,7 +105,7 @@ impl<'a> Lifecycle<'a> {
         };
         match self.namespace {
             NamespaceState::Active(namespace) => {
-                let plan = if self.keeps(namespace) {
+                let plan = if outlives_team(&namespace.metadata, self.team.metadata) {
                     let copy = self.bindings().find(|it| it.is_copy() && it.metadata.deletion_timestamp.is_none());
                     copy.map(|copy| Plan::delete(Resource::SeedBinding, &copy.metadata)).or_else(release)?
                 } else {
@@ -120,14 +128,6 @@ impl<'a> Lifecycle<'a> {
 
     fn bindings(&self) -> impl Iterator<Item = &SeedBinding> {
         in_namespace(&self.snapshot.bindings, &self.team.namespace).map(|(_, binding)| binding.as_ref())
-    }
-
-    /// Returns whether the namespace outlives the team. By default, it does if the platform did not create it.
-    fn keeps(&self, namespace: &Namespace) -> bool {
-        let (own, team) = (&namespace.metadata, self.team.metadata);
-        // A team from an earlier release has no annotation.
-        let is_older = own.creation_timestamp.is_some() && own.creation_timestamp < team.creation_timestamp;
-        asks_to_be_kept(own).unwrap_or(is_older || annotation(team, ADOPTED_NAMESPACE).is_some())
     }
 
     pub(super) fn phase(&self) -> ProjectPhase {

@@ -16,7 +16,7 @@ mod team;
 
 pub use binding::decide_binding;
 pub use group::decide_group;
-pub use lifecycle::asks_to_be_kept;
+pub use lifecycle::{asks_to_be_kept, outlives_team};
 pub use plan::{Action, JoinEvent, Plan, Precondition, Resource};
 pub use project::decide_project;
 pub use roles::{RbacObject, owner_binding_name};

@@ -152,7 +152,11 @@ fn deletion_waits_for_dependents() {
     converge(&mut store, &mut scheduler, &mut names);
     let blocked = condition(store.get("Cluster", &key.namespace, &key.name).expect("waits"), "DeletionBlocked").clone();
     assert_eq!((&blocked["status"], &blocked["reason"]), (&json!("True"), &json!("InUse")));
-    assert_eq!(blocked["message"], "in use by AccessRequest team/a, ClusterRequest team/r");
+    assert_eq!(
+        blocked["message"],
+        "in use by AccessRequest team/a, ClusterRequest team/r; to delete it anyway, an administrator can set the \
+         annotation cluster.openmcp.cloud/force-delete=true"
+    );
     store.delete(&object_id("ClusterRequest", "team", "r"));
     converge(&mut store, &mut scheduler, &mut names);
     assert!(store.get("ClusterRequest", "team", "r").is_some(), "deletion waits for the AccessRequest");

@@ -6,15 +6,14 @@ use std::sync::atomic::Ordering;
 use allotment_admission::placement::machines;
 use allotment_api::catalog::{self, Shoot};
 use allotment_api::gardener::{self, GardenerConfig};
-use allotment_api::names;
 use allotment_api::nodes::names::LOCAL_NODES_VERB;
 use allotment_apiserver::registry::{Connect, Subresource};
 use allotment_apiserver::server::{self, AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
 use allotment_controllers::framework::ObjectKey;
 use allotment_controllers::{AdminKubeconfig, AdminKubeconfigError};
+use allotment_core::agent::bypassed_cleanup;
 use allotment_core::agent::workers::selects_local_nodes;
-use allotment_core::agent::{bypassed_cleanup, hosting_cluster};
 use allotment_core::fleet::validate_release;
 use allotment_core::providers::gardener::CloudProfileSource;
 use allotment_core::requests::LOCAL_NODES_DENIAL;
@@ -61,17 +60,6 @@ impl GardenerAdmission {
         let is_operator = is_allowed(self.context.client().ok_or(LookupError::NoClient)?, user, permission).await?;
         Ok((!is_operator).then(|| format!("only operators, who can update shoots/binding, may {action}")))
     }
-
-    /// Denies the deletion of a Cluster that a Seed refers to.
-    fn protect_host(&self, request: &AdmissionRequest<'_>) -> Option<String> {
-        // The deletion of a collection has no name in the request.
-        let cluster = Some(ObjectKey::new(request.namespace, request.old.at(&["metadata", "name"])?.as_str()?));
-        self.context.controllers.get()?.with_placement(|snapshot| {
-            let mut seeds = snapshot.policy.seeds();
-            let (name, _) = seeds.find(|(_, seed)| seed.spec.cluster_ref.as_ref().map(hosting_cluster) == cluster)?;
-            Some(format!("it holds the control planes and CAs of Seed {name}; delete the Seed first"))
-        })?
-    }
 }
 
 #[async_impl]
@@ -79,9 +67,7 @@ impl InProcessAdmission for GardenerAdmission {
     fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
         matches!(
             (group, resource),
-            (gardener::GROUP, "providerconfigs" | "clusterconfigs")
-                | (catalog::GROUP, "shoots")
-                | (names::GROUP, "clusters")
+            (gardener::GROUP, "providerconfigs" | "clusterconfigs") | (catalog::GROUP, "shoots")
         )
     }
 
@@ -114,7 +100,6 @@ impl InProcessAdmission for GardenerAdmission {
                 return Ok(write.map(|write| ignored_setting_warnings(&self.context, &write)).unwrap_or_default());
             }
             ("shoots", false) => self.protect_cleanup(request).await?,
-            ("clusters", true) => self.protect_host(request),
             _ => None,
         };
         let subject = ErrorSubject { group: request.group, resource: request.resource, name: request.name };

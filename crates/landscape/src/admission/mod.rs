@@ -11,6 +11,7 @@ mod chain;
 mod claims;
 mod context;
 pub(crate) mod controlplanes;
+mod dependents;
 pub(crate) mod direct_clusters;
 pub(crate) mod event_rate;
 mod freeze;
@@ -39,6 +40,7 @@ pub(crate) mod tenancy;
 pub(crate) use bundled_roles::{BundledRoles, INSTALLED_BY};
 pub(crate) use chain::Chain;
 pub(crate) use context::Context;
+pub(crate) use dependents::DependentsAdmission;
 pub(crate) use freeze::Freeze;
 pub(crate) use locks::KeyedLocks;
 

@@ -2,7 +2,7 @@
 
 use allotment_api::requests::ExtendedClusterRequest;
 use allotment_client::connection::{self, Target};
-use allotment_client::deletion::delete;
+use allotment_client::deletion::{delete, force};
 use allotment_client::errors;
 use allotment_client::kubeconfig_file;
 use allotment_client::merge;
@@ -18,7 +18,12 @@ pub(crate) async fn run(target: &Target, arguments: DeleteCluster) -> Outcome {
     let scope = Scope::new(platform, arguments.namespace.as_deref(), arguments.timeout);
     for name in &arguments.names {
         match scope.get::<ExtendedClusterRequest>(name).await? {
-            Some(request) => note(&delete(&scope, &request).await?),
+            Some(request) => {
+                if arguments.force {
+                    force(&scope, &request).await?;
+                }
+                note(&delete(&scope, &request).await?);
+            }
             None => note(&format!("warning: {}", scope.describe_missing(name).await)),
         }
         if let Err(error) = remove_kubeconfigs(&scope, name) {

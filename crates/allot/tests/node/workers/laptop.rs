@@ -119,3 +119,19 @@ fn local_host_runs_pods_and_is_removed_with_its_cluster() {
     platform.allot("host remove local");
     assert_eq!(machine_state(), before);
 }
+
+#[test]
+#[ignore = "soak(node): starts a cluster"]
+fn scale_down_keeps_a_node_with_a_hosted_volume() {
+    let Some(platform) = Platform::start() else { return };
+    let cluster = Kubectl::connect(&platform.allot("create cluster real --nodes 2 --static --write-kubeconfig -"));
+    let volume = "{apiVersion: v1, kind: PersistentVolume, metadata: {name: data}, spec: {hostPath: {path: /data}, \
+                  capacity: {storage: 1Gi}, accessModes: [ReadWriteOnce], claimRef: {namespace: allot-v-1, name: db}}}";
+    cluster.try_run("create -f -", &format!("---\n{volume}")).unwrap();
+    let admin = platform.admin();
+    admin.run(r#"patch clusterrequest real --type merge -p {"spec":{"nodes":1}}"#);
+    admin.wait_until("get clusterrequest real -o jsonpath={.status.message}", "", |it| it.contains("HoldsVolumes"));
+    assert_eq!(cluster.run("get nodes --no-headers").matches(" Ready ").count(), 2);
+    cluster.run("annotate nodes --all cluster.openmcp.cloud/force-delete=true");
+    cluster.wait_until("get nodes --no-headers", "", |listed| listed.lines().count() == 1);
+}

@@ -7,7 +7,7 @@ use allotment_machinery::version::Version;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::{merge, pool};
+use super::{merge, pool, ready_node};
 use crate::nodes::rollout::{Action, ObservedPool, delays_drain};
 use crate::nodes::{Machine, Node, text};
 
@@ -28,7 +28,7 @@ impl Model {
     fn reconcile(&mut self, pool: &NodePool, minor: u64, mut writes: usize) {
         let (nodes, machines, version) = (self.nodes(), self.machines.clone(), Version::new(1, minor, 0));
         let (nodes, machines) = (nodes.iter().collect(), machines.values().collect());
-        for action in (ObservedPool { pool, version: Some(&version), machines, nodes, is_last: false }).decide() {
+        for action in (ObservedPool { pool, version: Some(&version), machines, nodes, is_last: false }).decide(&[]) {
             if writes > 0 {
                 let before = self.clone();
                 self.apply(action, false);
@@ -141,5 +141,23 @@ proptest! {
         }
         model.settle(2, 36);
         model.assert_has(2, 36);
+    }
+}
+
+#[test]
+fn scale_down_passes_over_a_kept_node() {
+    let nodes = ["a-1", "a-2", "a-3"].map(|name| Node::parse(&ready_node(name, "a", "192.0.2.1")));
+    for (source, endangered, removed) in [("local", 2, vec![Action::Remove("a-2")]), ("clusterAPI", 3, Vec::new())] {
+        let pool = pool("a", source, json!({"replicas": 1}));
+        let observed = ObservedPool {
+            pool: &pool,
+            version: None,
+            machines: Vec::new(),
+            nodes: nodes.iter().collect(),
+            is_last: false,
+        };
+        let mut actions = observed.decide(&["a-3"]);
+        actions.retain(|action| !matches!(action, Action::PatchNode(..)));
+        assert_eq!((observed.endangered_nodes().len(), actions), (endangered, removed));
     }
 }

@@ -12,6 +12,7 @@ use super::{MAX_DELETED_CLUSTERS, Snapshot, provisioning_start, set_member, tena
 use crate::conditions::find;
 use crate::fleet;
 use crate::providers::node_pool::node_problem;
+use crate::requests::cluster::stores_landscape;
 use crate::requests::copies::{copy_failure, copy_progress};
 use crate::requests::request::tenant_of;
 use crate::requests::spares::{counted_for, is_spare};
@@ -123,6 +124,10 @@ impl Snapshot {
             if let Some(purpose) = counted_for(cluster) {
                 set_member(&mut self.unused_spares, purpose.clone(), key, present);
             }
+            match present && stores_landscape(cluster) {
+                true => self.links.stores.insert(key.clone()),
+                false => self.links.stores.remove(key),
+            };
             match (is_spare(cluster), present) {
                 (true, true) => _ = self.all_spares.insert(key.clone()),
                 (true, false) => _ = self.all_spares.remove(key),

@@ -1,0 +1,167 @@
+//! Internal: the answer to "what depends on this?" (docs/adr/scheduling.md#dependents).
+//!
+//! Hosts, Seeds and the Cluster that stores the landscape hold the data of others. Each needs a chain of objects, and
+//! whatever it holds depends on every object in that chain. Only the platform and operators can write the links.
+
+mod item;
+#[cfg(test)]
+mod tests;
+pub mod volumes;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use allotment_api::hosts::HostConfigSpec;
+use allotment_api::names::{CLUSTER_FINALIZER, PLANES_NAMESPACE, SYSTEM_NAMESPACE};
+use allotment_api::placement::Seed;
+use allotment_api::requests::{Cluster, DeletionPolicy};
+
+use crate::agent::hosting_cluster;
+use crate::controlplanes::SecretKind;
+use crate::metadata::{MOVED_FROM, annotation, has_finalizer};
+use crate::providers::gardener::{WORKERLESS_SUFFIX, shoot_name};
+use crate::requests::Snapshot;
+use crate::write::ObjectKey;
+pub use item::{Item, blocked_message, describe};
+
+/// The Secrets of a control plane that cannot be issued again.
+const KEYS: [SecretKind; 4] = [SecretKind::Ca, SecretKind::ProxyCa, SecretKind::EtcdCa, SecretKind::ServiceAccount];
+
+/// The links that no other index of the snapshot has.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Links {
+    /// Each host's ClusterProvider, and its Cluster or Secret.
+    hosts: BTreeMap<String, (String, Option<Item>)>,
+    /// Each ProviderConfig's Secret, or the namespace of its Shoots.
+    configs: BTreeMap<Item, Item>,
+    /// The Clusters that store the landscape.
+    pub(crate) stores: BTreeSet<ObjectKey>,
+    uid_hash: Option<fn(&str) -> String>,
+}
+
+#[doc(hidden)]
+impl Snapshot {
+    /// Sets the hash of a Cluster's UID from which providers derive names.
+    pub fn with_uid_hash(mut self, uid_hash: fn(&str) -> String) -> Self {
+        self.links.uid_hash = Some(uid_hash);
+        self
+    }
+
+    /// Records what a host runs on, or forgets the host.
+    pub fn link_host(&mut self, name: &str, spec: Option<&HostConfigSpec>) {
+        let Some(HostConfigSpec { provider_ref, host, .. }) = spec else { return drop(self.links.hosts.remove(name)) };
+        let secret = host.kubeconfig_ref.as_ref().map(|it| Item::Secret(ObjectKey::new(PLANES_NAMESPACE, &it.name)));
+        let cluster = host.cluster_ref.as_ref().map(|it| Item::Cluster(hosting_cluster(it)));
+        self.links.hosts.insert(name.to_owned(), (provider_ref.clone(), secret.or(cluster)));
+    }
+
+    /// Records the Secret or the namespace through which a ProviderConfig reaches its clusters, or forgets it.
+    pub fn link_config(&mut self, config: Item, target: Option<Item>) {
+        match target {
+            Some(target) => self.links.configs.insert(config, target),
+            None => self.links.configs.remove(&config),
+        };
+    }
+
+    /// Returns what the removal of `subject` would destroy or strand, apart from its own users.
+    pub fn dependents(&self, subject: &Item) -> BTreeSet<Item> {
+        let mut found = BTreeSet::new();
+        for name in self.links.hosts.keys().filter(|name| self.needs(Item::Host((*name).clone()), subject)) {
+            found.extend(self.clusters_of_host(name).cloned().map(Item::Cluster));
+        }
+        for (name, seed) in self.placement().seeds() {
+            let is_candidate = !seed.is_externally_managed() || matches!(subject, Item::Seed(_));
+            if is_candidate && self.needs(Item::Seed(name.to_owned()), subject) {
+                found.extend(self.shoots_on(name).map(Item::Shoot));
+                // A Seed without Shoots can still have control planes that were left behind.
+                if matches!(subject, Item::Cluster(_)) && seed_target(seed).as_ref() == Some(subject) {
+                    found.insert(Item::Seed(name.to_owned()));
+                }
+            }
+        }
+        found.extend(self.needs(Item::Landscape, subject).then_some(Item::Landscape));
+        found.remove(subject);
+        found
+    }
+
+    /// Returns the Clusters of a host, including terminating ones.
+    pub fn clusters_of_host(&self, name: &str) -> impl Iterator<Item = &ObjectKey> + use<'_> {
+        let profile = self.links.hosts.get(name).map(|(provider, _)| (provider.clone(), name.to_owned()));
+        profile.and_then(|profile| self.by_profile.get(&profile)).into_iter().flatten()
+    }
+
+    /// Replaces a dedicated Cluster with its request, whose name its users know.
+    pub fn as_requested(&self, item: Item) -> Item {
+        let Item::Cluster(key) = &item else { return item };
+        self.cluster(key).and_then(request_of).unwrap_or(item)
+    }
+
+    /// Returns whether `subject` is in the chain that starts at `first`. References can form a cycle.
+    fn needs(&self, first: Item, subject: &Item) -> bool {
+        let (mut pending, mut seen) = (vec![first], BTreeSet::new());
+        while let Some(item) = pending.pop() {
+            if matches!(&item, Item::Cluster(key) if self.cluster(key).is_none_or(is_given_up)) {
+                continue;
+            }
+            if item == *subject || matches!(subject, Item::Namespace(name) if item.namespace() == name) {
+                return true;
+            }
+            if seen.insert(item.clone()) {
+                pending.extend(self.links_of(&item).into_iter().flatten());
+            }
+        }
+        false
+    }
+
+    fn links_of(&self, item: &Item) -> Option<Vec<Item>> {
+        Some(match item {
+            Item::Landscape => self.links.stores.iter().cloned().map(Item::Cluster).collect(),
+            Item::Host(name) => vec![self.links.hosts.get(name)?.1.clone()?],
+            Item::Seed(name) => vec![seed_target(self.placement().seed(name)?)?],
+            Item::Cluster(key) => self.links_of_cluster(self.cluster(key)?),
+            Item::Config { .. } => vec![self.links.configs.get(item)?.clone()],
+            Item::Shoot(key) => self.seeds_of_shoot(key)?.iter().cloned().map(Item::Seed).collect(),
+            Item::Request(_) | Item::Access(_) | Item::PartOf(_) | Item::Secret(_) | Item::Namespace(_) => return None,
+        })
+    }
+
+    fn links_of_cluster(&self, cluster: &Cluster) -> Vec<Item> {
+        let (metadata, reference) = (&cluster.metadata, &cluster.spec.cluster_provider_ref);
+        let mut links = vec![Item::PartOf(ObjectKey::of(metadata))];
+        links.extend(request_of(cluster).filter(|_| cluster.spec.deletion_policy == Some(DeletionPolicy::WhenIdle)));
+        if self.links.hosts.get(&reference.profile).is_some_and(|(provider, _)| *provider == reference.name) {
+            links.push(Item::Host(reference.profile.clone()));
+        }
+        // The published profile would name the ProviderConfig, but it is withdrawn during an outage.
+        let named = |name: &str| Item::Config { provider: reference.name.clone(), name: name.to_owned() };
+        let names = [reference.profile.as_str()].into_iter().chain(reference.profile.strip_suffix(WORKERLESS_SUFFIX));
+        let config = names.map(named).find(|config| self.links.configs.contains_key(config));
+        let config = config.unwrap_or_else(|| named(&reference.profile));
+        let uid = annotation(metadata, MOVED_FROM).or(metadata.uid.as_deref());
+        if let Some(hash) = self.links.uid_hash.zip(uid).map(|(hash, uid)| hash(uid)) {
+            let plane = format!("c-{hash}");
+            links.extend(KEYS.map(|kind| Item::Secret(ObjectKey::new(PLANES_NAMESPACE, kind.name(&plane)))));
+            if let Some(Item::Namespace(project)) = self.links.configs.get(&config) {
+                links.push(Item::Shoot(ObjectKey::new(project, shoot_name(&hash))));
+            }
+        }
+        links.push(config);
+        links
+    }
+}
+
+/// Returns whether the platform has let the provider remove the Cluster.
+fn is_given_up(cluster: &Cluster) -> bool {
+    cluster.metadata.deletion_timestamp.is_some() && !has_finalizer(&cluster.metadata, CLUSTER_FINALIZER)
+}
+
+fn request_of(cluster: &Cluster) -> Option<Item> {
+    let tenant = cluster.spec.tenants.first().filter(|it| !it.released && cluster.spec.dedicated == Some(true))?;
+    Some(Item::Request(ObjectKey::new(&tenant.namespace, &tenant.name)))
+}
+
+fn seed_target(seed: &Seed) -> Option<Item> {
+    seed.spec.cluster_ref.as_ref().map(|it| Item::Cluster(hosting_cluster(it))).or_else(|| {
+        let secret = seed.spec.secret_ref.as_ref()?;
+        Some(Item::Secret(ObjectKey::new(secret.namespace.as_deref().unwrap_or(SYSTEM_NAMESPACE), &secret.name)))
+    })
+}
