@@ -1,0 +1,173 @@
+//! Every rule against every way to get or keep a cluster.
+//!
+//! Each cell makes one attempt that obeys the rule and must end with a working kubeconfig, and one that breaks it and must
+//! be refused. Both are made by users who are not administrators. A new rule or way joins every row or column, unless
+//! [`exemption`] says why it does not apply.
+
+mod cell;
+mod platform;
+
+use allotment_api::nodes::names::LOCAL_NODES_VERB;
+use futures::future::join_all;
+use serde_json::{Value, json};
+
+use self::cell::{Attempt, Cell};
+use self::platform::{BLOG, LEDGER, Platform};
+use crate::harness::external_in_soak;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Rule {
+    /// The Seed `vault`, which runs every cluster, is reserved for the group of `ledger`.
+    Reservation,
+    /// The project `ledger` is locked to `vault`, and `blog` to another Seed.
+    Lock,
+    /// Only the user `ledger` has the verb `use-local-nodes`.
+    LocalNodes,
+    /// The Purpose has a `maxLifetime`.
+    Lifetime,
+    /// The Purpose's `permissionCeiling` allows only ConfigMaps.
+    Ceiling,
+    /// The Purpose allows one request for each namespace.
+    RequestLimit,
+    /// The Purpose allows one Cluster with one tenant.
+    ClusterLimit,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Way {
+    /// A request that causes a new Cluster.
+    Request,
+    /// A request that takes a spare.
+    Spare,
+    /// A request that joins a shared Cluster.
+    Sharing,
+    /// A request for a copy of a snapshot.
+    Copy,
+    /// A request for a virtual cluster, on a host that is a Shoot.
+    Host,
+    /// A request that the provider `gardener` serves with a new Shoot.
+    Shoot,
+    /// A request that takes a spare Shoot.
+    SpareShoot,
+    /// A request that joins a shared Shoot.
+    SharedShoot,
+    /// A Shoot that the user writes.
+    OwnShoot,
+    /// An AccessRequest that names the Cluster instead of a request.
+    ClusterRef,
+    /// A request that comes back from a backup.
+    Restore,
+}
+
+/// All ways but [`Way::Restore`], which stops the platform.
+const CONCURRENT_WAYS: [Way; 10] = [
+    Way::Request,
+    Way::Spare,
+    Way::Sharing,
+    Way::Copy,
+    Way::Host,
+    Way::Shoot,
+    Way::SpareShoot,
+    Way::SharedShoot,
+    Way::OwnShoot,
+    Way::ClusterRef,
+];
+
+/// Returns why a rule does not apply to a way.
+fn exemption(rule: Rule, way: Way) -> Option<&'static str> {
+    match (rule, way) {
+        (Rule::LocalNodes, Way::Copy) => Some("only clusters without nodes of their own have snapshots"),
+        (Rule::LocalNodes, Way::Host) => Some("the Pods of a virtual cluster cannot be privileged"),
+        (Rule::RequestLimit | Rule::ClusterLimit, Way::ClusterRef) => Some("access adds no request and no Cluster"),
+        (Rule::Lifetime | Rule::Ceiling | Rule::RequestLimit | Rule::ClusterLimit, Way::OwnShoot) => {
+            Some("the rule is a setting of a Purpose, and such a Shoot has none")
+        }
+        _ => None,
+    }
+}
+
+impl Rule {
+    /// Returns the rule's patch for a Purpose.
+    fn purpose(self) -> Value {
+        match self {
+            Rule::Reservation | Rule::Lock | Rule::LocalNodes => json!({}),
+            Rule::Lifetime => json!({"spec": {"maxLifetime": "1h", "idleGrace": "1s"}}),
+            Rule::Ceiling => {
+                let rule = json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list"],
+                    "scope": "PrefixedNamespaces"});
+                json!({"spec": {"permissionCeiling": [rule]}})
+            }
+            Rule::RequestLimit => {
+                json!({"metadata": {"annotations": {"allotment.dev/max-requests-per-namespace": "1"}}})
+            }
+            Rule::ClusterLimit => json!({"spec": {"maxClusters": 1, "maxTenants": 1}}),
+        }
+    }
+
+    /// Returns an attempt that breaks the rule, once [`Attempt::ALLOWED`] has succeeded.
+    fn violation(self, way: Way) -> Attempt {
+        let by = |team, refusal| Attempt { team, name: "refused", refusal: Some(refusal), ..Attempt::ALLOWED };
+        match (self, way) {
+            (Rule::Reservation, Way::OwnShoot) => by(BLOG, "SeedReserved"),
+            (Rule::Reservation, _) => by(BLOG, "reserved for other projects"),
+            (Rule::Lock, Way::OwnShoot) => by(BLOG, "BindingSelectsNoSeed"),
+            (Rule::Lock, _) => by(BLOG, "is outside the locations"),
+            (Rule::LocalNodes, _) => by(BLOG, LOCAL_NODES_VERB),
+            (Rule::Lifetime, _) => Attempt { lifetime: Some("2h"), ..by(LEDGER, "allows at most 1h") },
+            (Rule::Ceiling, _) => Attempt { resource: "secrets", ..by(LEDGER, "ceiling") },
+            (Rule::RequestLimit, _) => by(LEDGER, "limit of 1 request"),
+            (Rule::ClusterLimit, _) => by(BLOG, "maxClusters"),
+        }
+    }
+}
+
+async fn check_row(rule: Rule) {
+    let platform = Platform::start(rule).await;
+    let check = async |way: Way| match exemption(rule, way) {
+        Some(reason) => eprintln!("{rule:?} does not apply to {way:?}: {reason}"),
+        None => Cell { platform: &platform, rule, way }.check().await,
+    };
+    join_all(CONCURRENT_WAYS.map(&check)).await;
+    check(Way::Restore).await;
+}
+
+#[tokio::test]
+async fn reservation_holds_on_every_way() {
+    external_in_soak!();
+    check_row(Rule::Reservation).await;
+}
+
+#[tokio::test]
+async fn lock_holds_on_every_way() {
+    check_row(Rule::Lock).await;
+}
+
+#[tokio::test]
+async fn verb_for_local_nodes_holds_on_every_way() {
+    external_in_soak!();
+    check_row(Rule::LocalNodes).await;
+}
+
+#[tokio::test]
+async fn lifetime_holds_on_every_way() {
+    external_in_soak!();
+    check_row(Rule::Lifetime).await;
+}
+
+#[tokio::test]
+async fn ceiling_holds_on_every_way() {
+    external_in_soak!();
+    check_row(Rule::Ceiling).await;
+}
+
+#[tokio::test]
+async fn request_limit_holds_on_every_way() {
+    external_in_soak!();
+    check_row(Rule::RequestLimit).await;
+}
+
+#[tokio::test]
+async fn cluster_limit_holds_on_every_way() {
+    external_in_soak!();
+    check_row(Rule::ClusterLimit).await;
+}

@@ -1,0 +1,126 @@
+//! The platform of one row: two projects, and a profile for each way to get a cluster.
+
+use allotment_api::names::API_VERSION;
+use allotment_api::nodes::names::LOCAL_NODES_ROLE;
+use allotment_api::traits::LOCAL_NODES;
+use serde_json::{Value, json};
+use tokio::sync::Mutex;
+
+use super::Rule;
+use crate::agent::fixture::Garden as Example;
+use crate::create_cluster::check_command;
+use crate::garden::Verb::{Create, Merge};
+use crate::garden::{Garden, binding, builtin, manifest, member};
+use crate::harness::{Server, TestEnv, allot, client_from};
+use crate::simulated_node::SimulatedNode;
+
+/// The projects. Each has an administrator with the same name.
+pub(super) const LEDGER: &str = "ledger";
+pub(super) const BLOG: &str = "blog";
+/// The label that selects the Seed `vault`, or places a profile on it.
+pub(super) const ON_VAULT: &str = "name.seed.gardener.cloud/vault";
+
+pub(super) struct Platform {
+    pub(super) garden: Garden,
+    server: Mutex<Option<Server>>,
+    env: TestEnv,
+}
+
+/// Returns a manifest of the requests API. The key is `name` or `namespace/name`.
+pub(super) fn object(kind: &str, key: &str, spec: Value) -> Value {
+    let mut object = manifest(kind, key, spec);
+    object["apiVersion"] = json!(API_VERSION);
+    object
+}
+
+fn provider_config(provider: &str, name: &str, spec: Value) -> Value {
+    let mut config = manifest("ProviderConfig", name, spec);
+    config["apiVersion"] = json!(format!("{provider}.{API_VERSION}"));
+    config["spec"]["providerRef"] = json!(provider);
+    config
+}
+
+impl Platform {
+    pub(super) async fn start(rule: Rule) -> Self {
+        let env = TestEnv::new();
+        let server = Mutex::new(Some(Server::start(&env).await));
+        Example::create(&env).await.add_provider().await;
+        let platform = Platform { garden: Garden::new(&env).await, server, env };
+        for team in [LEDGER, BLOG] {
+            let members = json!({"spec": {"members": [member(team, "admin")]}});
+            platform.garden.admin.can(Merge(members), &manifest("Project", team, json!({}))).await;
+            platform.bind(team, "allotment:snapshots-use").await;
+        }
+        platform.check("create cluster source", "Created");
+        platform.check("create snapshot golden --cluster source", "Created");
+        platform.establish(rule).await;
+        platform
+    }
+
+    /// Sets up the rules that are not settings of a Purpose.
+    async fn establish(&self, rule: Rule) {
+        let admin = &self.garden.admin;
+        let location = Merge(json!({"metadata": {"labels": {ON_VAULT: "true"}}}));
+        admin.can(location, &object("ClusterProvider", "local", json!({}))).await;
+        match rule {
+            Rule::Reservation => {
+                admin.wait_for(&builtin("Namespace", "gardenprojectgroup-finance"), Value::is_object).await;
+                let labels = json!({"department": "finance"});
+                admin.can(Create, &binding("gardenprojectgroup-finance/own", true, labels)).await;
+                admin.wait_for(&manifest("Seed", "vault", json!({})), |it| it["spec"]["taints"].is_array()).await;
+            }
+            Rule::Lock => {
+                for (team, department) in [(BLOG, "marketing"), (LEDGER, "finance")] {
+                    let mut lock = binding(&format!("garden-{team}/{team}"), false, json!({"department": department}));
+                    lock["metadata"]["annotations"] = json!({"allotment.dev/locked": "true"});
+                    admin.can(Create, &lock).await;
+                }
+            }
+            Rule::LocalNodes => {
+                self.bind(LEDGER, LOCAL_NODES_ROLE).await;
+                // The trait alone decides who gets a profile, so no node starts.
+                let spec = json!({"runtime": "logical", "traits": [LOCAL_NODES]});
+                admin.can(Create, &provider_config("nested", "marked", spec)).await;
+                let traits = Merge(json!({"spec": {"traits": [LOCAL_NODES]}}));
+                admin.can(traits, &provider_config("gardener", "ledger", json!({}))).await;
+            }
+            Rule::Lifetime | Rule::Ceiling | Rule::RequestLimit | Rule::ClusterLimit => {}
+        }
+    }
+
+    /// Adds the host `lab`, which is a Shoot on `vault`.
+    pub(super) async fn add_host(&self) -> SimulatedNode {
+        let flags = "-n garden-ledger --trait infrastructure/vendor/sandbox --static --write-kubeconfig -";
+        let kubeconfig = self.check(&format!("create cluster machines {flags}"), "Created");
+        let node = SimulatedNode::start(client_from(&kubeconfig).await).await;
+        let (admin, request) = (&self.garden.admin, object("ClusterRequest", "garden-ledger/machines", json!({})));
+        let cluster = admin.wait_for(&request, Value::is_object).await["status"]["clusterRef"].take();
+        admin.can(Create, &object("ClusterProvider", "virtual", json!({"package": "builtin:virtual"}))).await;
+        let host =
+            admin.can(Create, &provider_config("virtual", "lab", json!({"host": {"clusterRef": cluster}}))).await;
+        admin.wait_for_reason(&host, "NetworkIsolated", "Passed").await;
+        node
+    }
+
+    /// Replaces the platform with its backup.
+    pub(super) async fn restore(&self) {
+        let mut server = self.server.lock().await;
+        server.take().expect("a server").interrupt().await;
+        self.check("backup saved --data-dir data", "Wrote");
+        std::fs::remove_dir_all(self.env.data()).expect("the directory exists");
+        self.check("restore saved --data-dir data --take-over", "Restored");
+        *server = Some(Server::start(&self.env).await);
+    }
+
+    async fn bind(&self, user: &str, role: &str) {
+        let binding = json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRoleBinding",
+            "metadata": {"name": format!("{user}:{role}")}, "subjects": [{"kind": "User", "name": user}],
+            "roleRef": {"kind": "ClusterRole", "name": role}});
+        self.garden.admin.can(Create, &binding).await;
+    }
+
+    fn check(&self, line: &str, expect: &str) -> String {
+        let mut command = allot(&self.env);
+        check_command(command.current_dir(self.env.path()).env("KUBECONFIG", self.env.kubeconfig()), line, 0, expect)
+    }
+}
