@@ -2,7 +2,8 @@
 //!
 //! It contains only objects that have owners. The garbage collector asks the store whether an owner exists.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use allotment_machinery::json::{Map, Value};
@@ -52,12 +53,15 @@ pub(super) fn owners(metadata: &Map) -> Vec<Owner> {
         .collect()
 }
 
-/// Owner references, indexed by dependent and by owner UID.
+/// Owner references, indexed by dependent and by owner UID. A reference takes about as much memory as its stored JSON,
+/// so the shares of storage limit the index too.
 #[derive(Debug, Default)]
 pub(super) struct Graph {
-    owners: BTreeMap<ObjectKey, Vec<Owner>>,
-    /// One flat set, because an object can have thousands of owners. `None` only marks the start of an owner's range.
-    dependents: BTreeSet<(Arc<str>, Option<Arc<ObjectKey>>)>,
+    /// The owners of each dependent, from [`pack`].
+    owners: BTreeMap<ObjectKey, Box<[u8]>>,
+    /// Whether a dependent blocks an owner, by the hash of that owner's UID. `None` only marks the start of a range.
+    /// A collision deletes nothing, because the garbage collector reads each dependent.
+    dependents: BTreeMap<(u64, Option<Arc<ObjectKey>>), bool>,
 }
 
 impl Graph {
@@ -71,39 +75,61 @@ impl Graph {
 
     /// Replaces an object's owners and returns the previous ones. An empty list removes the object.
     pub(super) fn set(&mut self, key: &ObjectKey, owners: Vec<Owner>) -> Vec<Owner> {
-        let before = self.owners.remove(key).unwrap_or_default();
+        let before = self.owners.remove(key).as_deref().map(unpack).unwrap_or_default();
         let dependent = Arc::new(key.clone());
-        let link = |owner: &Owner| (Arc::clone(&owner.uid), Some(Arc::clone(&dependent)));
+        let link = |owner: &Owner| (hash(&owner.uid), Some(Arc::clone(&dependent)));
         for owner in &before {
             self.dependents.remove(&link(owner));
         }
-        self.dependents.extend(owners.iter().map(link));
+        for owner in &owners {
+            *self.dependents.entry(link(owner)).or_default() |= owner.blocks;
+        }
         if !owners.is_empty() {
-            self.owners.insert(key.clone(), owners);
+            self.owners.insert(key.clone(), pack(&owners));
         }
         before
     }
 
     /// Returns the dependents of the owner with this UID, in key order.
     pub(super) fn dependents(&self, uid: &str) -> Vec<ObjectKey> {
-        let own = self.dependents.range((Arc::<str>::from(uid), None)..).take_while(|(owner, _)| **owner == *uid);
-        own.filter_map(|(_, key)| key.as_deref().cloned()).collect()
+        self.links(uid).map(|(key, _)| key.clone()).collect()
     }
 
     /// Returns the references to the owners in an API version, each with its dependent.
     pub(super) fn references(&self, api_version: &str) -> Vec<(ObjectKey, Owner)> {
-        let all = self.owners.iter().flat_map(|(key, owners)| owners.iter().map(move |owner| (key, owner)));
+        let all =
+            self.owners.iter().flat_map(|(key, owners)| unpack(owners).into_iter().map(move |owner| (key, owner)));
         let selected = all.filter(|(_, owner)| owner.api_version == api_version);
-        selected.map(|(key, owner)| (key.clone(), owner.clone())).collect()
+        selected.map(|(key, owner)| (key.clone(), owner)).collect()
     }
 
     /// Returns the dependents that block this owner's foreground deletion.
     pub(super) fn blocking(&self, uid: &str) -> Vec<ObjectKey> {
-        let blocks = |key: &ObjectKey| {
-            self.owners.get(key).is_some_and(|owners| owners.iter().any(|owner| &*owner.uid == uid && owner.blocks))
-        };
-        self.dependents(uid).into_iter().filter(blocks).collect()
+        self.links(uid).filter(|(_, blocks)| *blocks).map(|(key, _)| key.clone()).collect()
     }
+
+    fn links(&self, uid: &str) -> impl Iterator<Item = (&ObjectKey, bool)> {
+        let owner = hash(uid);
+        let own = self.dependents.range((owner, None)..).take_while(move |((found, _), _)| *found == owner);
+        own.filter_map(|((_, key), blocks)| Some((key.as_deref()?, *blocks)))
+    }
+}
+
+fn hash(uid: &str) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(uid)
+}
+
+/// Encodes owners as JSON without field names.
+fn pack(owners: &[Owner]) -> Box<[u8]> {
+    let rows: Vec<_> = owners.iter().map(|it| (&it.api_version, &it.kind, &it.name, &*it.uid, it.blocks)).collect();
+    serde_json::to_vec(&rows).unwrap_or_default().into()
+}
+
+fn unpack(packed: &[u8]) -> Vec<Owner> {
+    let rows: Vec<(String, String, String, String, bool)> = serde_json::from_slice(packed).unwrap_or_default();
+    rows.into_iter()
+        .map(|(api_version, kind, name, uid, blocks)| Owner { api_version, kind, name, uid: uid.into(), blocks })
+        .collect()
 }
 
 #[cfg(test)]
