@@ -4,6 +4,8 @@
 
 use k8s_openapi::jiff::Timestamp;
 
+use crate::requests::RETENTION;
+
 /// One running copy of a platform. Its replicas share it, a migration keeps it, and a restore replaces it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -59,6 +61,12 @@ impl Instance {
         self.predates_restore(created) && self.takeover(now).is_none()
     }
 
+    /// Returns the time until which the spec of an object from the backup must delete no data, unless that has passed.
+    pub fn in_doubt_until(&self, created: Timestamp, now: Timestamp) -> Option<Timestamp> {
+        let start = self.restored_at.max(self.takeover(now)).filter(|_| self.predates_restore(created))?;
+        Some(start.saturating_add(RETENTION).unwrap_or(Timestamp::MAX)).filter(|end| now < *end)
+    }
+
     /// Ignores a time in the future. In a record, it would defeat every real takeover.
     fn takeover(&self, now: Timestamp) -> Option<Timestamp> {
         self.taken_over_at.filter(|time| *time <= now)
@@ -91,6 +99,14 @@ pub fn decide_holder(
 mod tests {
     use super::NotHolder::{Replaced, Restored};
     use super::*;
+
+    #[test]
+    fn restored_spec_is_in_doubt_for_seven_days_after_the_takeover() {
+        let day = |number: i64| Timestamp::constant(number * 86_400, 0);
+        let instance = Instance { taken_over_at: Some(day(5)), ..Instance::restored("own".into(), day(2), false) };
+        let ends = [(1, 11), (1, 12), (3, 6)].map(|(created, now)| instance.in_doubt_until(day(created), day(now)));
+        assert_eq!(ends, [Some(day(12)), None, None]);
+    }
 
     #[test]
     fn only_a_later_takeover_replaces_a_holder() {

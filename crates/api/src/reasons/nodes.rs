@@ -55,7 +55,7 @@ string_enums! {
         NodeRemoved,
         /// Event: the platform denied a kubelet's request for a certificate.
         CertificateDenied,
-        /// A node is not removed, because it holds the volumes of hosted clusters.
+        /// A node is not removed, because it holds the volumes of hosted clusters, or any volumes soon after a restore.
         HoldsVolumes,
         /// A local pool of the control plane was written without the webhooks. Revert the change, or accept it.
         AdmissionBypassed,

@@ -62,6 +62,12 @@ impl CurrentInstance {
         let Some(shared) = &self.0 else { return Ok(false) };
         Ok(shared.read().await?.awaits_takeover(created(object), shared.env.now()))
     }
+
+    /// See [`Instance::in_doubt_until`].
+    pub(crate) async fn in_doubt_until(&self, object: &ObjectMeta) -> kube::Result<Option<Timestamp>> {
+        let Some(shared) = &self.0 else { return Ok(None) };
+        Ok(shared.read().await?.in_doubt_until(created(object), shared.env.now()))
+    }
 }
 
 impl Shared {

@@ -17,6 +17,7 @@ use super::controller::{Cluster, JoinSettings, Outcome, Pass, cannot};
 use super::rest::Rest;
 use crate::controlplanes::Progress;
 use crate::framework::{error_chain, is_conflict, is_not_found};
+use crate::instance::CurrentInstance;
 
 const EVICTING: &str = "evicting its Pods";
 
@@ -32,7 +33,7 @@ impl Pass<'_> {
             is_last: self.is_last(),
         };
         let (kept, problems): (Vec<_>, Vec<_>) =
-            observe_kept_nodes(&cluster.client, &observed).await.into_iter().unzip();
+            observe_kept_nodes(&cluster.client, &self.controller.options.instance, &observed).await.into_iter().unzip();
         let mut result = Ok(());
         // One failing node must not hold up the others.
         for action in observed.decide(&kept) {
@@ -151,14 +152,26 @@ impl Pass<'_> {
 }
 
 /// Returns the nodes that the pool would remove but must keep, each with the reason.
-async fn observe_kept_nodes<'a>(client: &Client, observed: &ObservedPool<'a>) -> Vec<(&'a str, NodeProblem)> {
+async fn observe_kept_nodes<'a>(
+    client: &Client,
+    instance: &CurrentInstance,
+    observed: &ObservedPool<'a>,
+) -> Vec<(&'a str, NodeProblem)> {
     let nodes = observed.endangered_nodes();
     if nodes.is_empty() || is_forced(&observed.pool.metadata) {
         return Vec::new();
     }
     let volumes = Rest::new(client, "/api/v1/persistentvolumes").list(ListParams::default()).await;
     let volumes = volumes.map_err(cannot("list the PersistentVolumes"));
-    nodes.into_iter().filter_map(|node| Some((node.name(), removal_problem(node, volumes.as_deref())?))).collect()
+    let (volumes, until) = match instance.in_doubt_until(&observed.pool.metadata).await {
+        // Only a user's decision or the end of a Cluster's own retention deletes a pool.
+        Ok(until) => (volumes, until.filter(|_| observed.pool.metadata.deletion_timestamp.is_none())),
+        Err(error) => (Err(cannot("read the platform's instance")(error)), None),
+    };
+    nodes
+        .into_iter()
+        .filter_map(|node| Some((node.name(), removal_problem(node, volumes.as_deref(), until)?)))
+        .collect()
 }
 
 /// Patches a Node. A conflict is no error, because the other write triggers a reconcile.

@@ -129,7 +129,9 @@ fn node_stays_for_the_hosted_volumes_on_its_disk() {
         let term = json!({"matchExpressions": [{"key": label, "operator": "In", "values": [value]}]});
         let all = [json!({"status": {"phase": phase}, "spec": {"claimRef": {"namespace": namespace}, source: {},
             "nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}}})];
-        assert_eq!(volumes::removal_problem(&node, Ok(&all)).is_some(), stays, "{all:?}");
-        assert_eq!(volumes::removal_problem(&forced, Ok(&all)), None);
+        assert_eq!(volumes::removal_problem(&node, Ok(&all), None).is_some(), stays, "{all:?}");
+        let in_doubt = |node| volumes::removal_problem(node, Ok(&all), "2030-01-01T00:00:00Z".parse().ok());
+        assert_eq!(in_doubt(&node).is_some(), stays || namespace == "default", "{all:?}");
+        assert_eq!(in_doubt(&forced), None);
     }
 }

@@ -2,6 +2,7 @@
 
 use allotment_api::names::{FORCE_DELETE, PLANES_NAMESPACE, SYSTEM_NAMESPACE};
 use allotment_api::reasons::NodeReason;
+use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
 use crate::metadata::requests_force;
@@ -12,27 +13,39 @@ const NAMESPACE_PREFIXES: [&str; 2] = ["allot-v-", "shoot--"];
 const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
 
 /// Returns why the node must stay, given its cluster's PersistentVolumes or the failure to list them.
-pub fn removal_problem(node: &Node, volumes: Result<&[Value], &NodeProblem>) -> Option<NodeProblem> {
-    let count = match volumes {
+///
+/// `in_doubt_until` is set while the pool's spec may be outdated by a restore. The cluster's own volumes then count too.
+pub fn removal_problem(
+    node: &Node,
+    volumes: Result<&[Value], &NodeProblem>,
+    in_doubt_until: Option<Timestamp>,
+) -> Option<NodeProblem> {
+    let held: Vec<&str> = match volumes {
         _ if requests_force(&node.metadata) => return None,
         Err(problem) => return Some(problem.clone()),
-        Ok(volumes) => volumes.iter().filter(|volume| is_hosted(volume) && may_be_on(volume, node)).count(),
+        Ok(volumes) => volumes.iter().filter(|volume| may_be_on(volume, node)).filter_map(claim_namespace).collect(),
     };
-    (count > 0).then(|| {
-        let message = format!(
-            "node {} stays, because it may hold volumes of hosted clusters ({count} in `kubectl get pv`); delete \
-             their claims, or annotate the Node with {FORCE_DELETE}=true to lose their data",
-            node.name()
-        );
-        NodeProblem::new(NodeReason::HoldsVolumes, message)
-    })
+    let cause = match held.iter().filter(|namespace| is_hosted(namespace)).count() {
+        0 if held.is_empty() => return None,
+        0 => format!(" until {:.0}, because it may hold volumes, and its pool comes from a backup", in_doubt_until?),
+        count => format!(", because it may hold volumes of hosted clusters ({count} in `kubectl get pv`)"),
+    };
+    let message = format!(
+        "node {} stays{cause}; delete their claims, or annotate the Node with {FORCE_DELETE}=true to lose their data",
+        node.name()
+    );
+    Some(NodeProblem::new(NodeReason::HoldsVolumes, message))
 }
 
-fn is_hosted(volume: &Value) -> bool {
-    let namespace = text(&volume["spec"]["claimRef"]["namespace"]);
-    let is_platform = [PLANES_NAMESPACE, SYSTEM_NAMESPACE].contains(&namespace);
-    !matches!(text(&volume["status"]["phase"]), "Released" | "Failed")
-        && (is_platform || NAMESPACE_PREFIXES.iter().any(|prefix| namespace.starts_with(prefix)))
+/// Returns the namespace of the claim that uses a volume.
+fn claim_namespace(volume: &Value) -> Option<&str> {
+    let is_released = matches!(text(&volume["status"]["phase"]), "Released" | "Failed");
+    volume["spec"]["claimRef"]["namespace"].as_str().filter(|_| !is_released)
+}
+
+fn is_hosted(namespace: &str) -> bool {
+    [PLANES_NAMESPACE, SYSTEM_NAMESPACE].contains(&namespace)
+        || NAMESPACE_PREFIXES.iter().any(|prefix| namespace.starts_with(prefix))
 }
 
 /// CSI drivers for local disks name the node under keys of their own. A directory that names no node can be on any.
