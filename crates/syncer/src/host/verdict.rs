@@ -5,8 +5,6 @@ use std::net::SocketAddr;
 
 use allotment_api::hosts::HostConfig;
 use allotment_api::reasons::HostCondition;
-use allotment_machinery::json;
-use allotment_workloads::Fields as _;
 use kube::ResourceExt as _;
 
 use crate::connections::has_passed;
@@ -42,16 +40,14 @@ impl Verdict {
     /// Returns the last verdict, if it applies to the current spec and host cluster.
     pub(super) fn last(config: &HostConfig, identity: &str) -> Option<Self> {
         let Some(text) = config.annotations().get(ANNOTATION) else { return Verdict::of_status(config, identity) };
-        let stored = json::parse(text.as_bytes()).ok()?;
-        let field = |name: &str| stored.entry("", name);
-        let verdict = Verdict::new(config, identity, field("platform")?.parse().ok()?, field("report")?);
-        (verdict.subject == field("subject")?).then_some(verdict)
+        let (subject, rest) = text.split_once('\n')?;
+        let (platform, report) = rest.split_once('\n')?;
+        Some(Verdict::new(config, identity, platform.parse().ok()?, report)).filter(|it| it.subject == subject)
     }
 
     /// Returns the value of the annotation.
     pub(super) fn encode(&self) -> String {
-        serde_json::json!({"subject": self.subject, "platform": self.platform.to_string(), "report": self.report})
-            .to_string()
+        format!("{}\n{}\n{}", self.subject, self.platform, self.report)
     }
 
     /// Reads a passed probe from the status, which is the only record that release 0.3 has.

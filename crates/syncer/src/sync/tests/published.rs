@@ -13,7 +13,7 @@ async fn protected_object_is_not_published_but_a_published_one_stays_as_it_is() 
         json!({"rules": [{"host": (format!("a{number}.busy.test")), "http": {"paths": [path]}}]})
     };
     let service: fn(i64) -> Value =
-        |port| json!({"type": "LoadBalancer", "selector": {"a": "b"}, "ports": [{"port": port}]});
+        |port| json!({"type": "LoadBalancer", "selector": {"name": "web"}, "ports": [{"port": port}]});
     for (kind, spec, key) in [
         (Kind::Ingress, ingress, "nginx.ingress.kubernetes.io/auth-type"),
         (Kind::Service, service, "networking.gke.io/load-balancer-type"),
