@@ -375,7 +375,7 @@ async fn provider_is_not_ready_without_heartbeat() {
 #[ignore = "soak(slow): needs python3"]
 async fn hung_provider_is_restarted() {
     let env = TestEnv::new();
-    let example = ExampleProvider::start(&env).await;
+    let mut example = ExampleProvider::start(&env).await;
     let leases = Api::<Lease>::namespaced(example.admin.clone(), "allot-system");
     let holder = |lease: &Lease| lease.spec.as_ref()?.holder_identity.as_ref()?.parse().ok();
     let process = holder(&leases.get("provider-planes").await.expect("the Lease")).expect("the provider's PID");
@@ -383,9 +383,12 @@ async fn hung_provider_is_restarted() {
     // The Lease's duration, the timeout and one check.
     tokio::time::sleep(Duration::from_secs(15 + 300 + 30)).await;
     if is_external() {
-        signal(process, "CONT");
         let deployments = Api::<Deployment>::namespaced(example.admin.clone(), "allot-system");
         wait_for(&deployments, "provider-planes", |it| json!(it.spec).to_string().contains("restarted-at")).await;
+        // No kubelet runs the Deployment, so replace the process as a rollout would.
+        signal(process, "KILL");
+        example.child.take().expect("a process").wait().expect("the process exits");
+        example.child = Some(run_like_deployment(&env, &example.admin).await);
     } else {
         wait_for(&leases, "provider-planes", |lease| holder(lease) != Some(process)).await;
     }
