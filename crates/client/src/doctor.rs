@@ -10,6 +10,8 @@ use allotment_api::placement::Seed;
 use allotment_api::reasons::{ClusterConditionReason, HostReason};
 use allotment_api::requests::{Cluster, ClusterProvider};
 use allotment_controllers::instance::read_instance;
+use allotment_core::requests::describe_retention;
+use allotment_core::write::ObjectKey;
 use allotment_system::daemon::start_command;
 use allotment_views::doctor::{Finding, Status};
 use allotment_views::host::HostSummary;
@@ -30,6 +32,7 @@ pub async fn check(target: &Target) -> Vec<Finding> {
         Ok(platform) => {
             let mut findings = vec![Status::Ok.of("platform", format!("{} is ready", platform.server))];
             findings.extend(check_instance(&platform).await);
+            findings.extend(check_kept_clusters(&platform).await);
             findings.extend(check_providers(&platform).await);
             findings.extend(check_hosts(&platform).await);
             findings.extend(placement::check(&platform).await);
@@ -87,6 +90,28 @@ async fn check_instance(platform: &PlatformClient) -> Vec<Finding> {
     let clusters = listing::list_with::<Cluster, _, _>(platform, None, cluster, drop).await.unwrap_or_default();
     let seeds = listing::list_with::<Seed, _, _>(platform, None, seed, drop).await.unwrap_or_default();
     clusters.into_iter().chain(seeds).flatten().collect()
+}
+
+/// Lists the Clusters that are kept after a restore, in all namespaces or else in the user's own.
+async fn check_kept_clusters(platform: &PlatformClient) -> Vec<Finding> {
+    const CHECK: &str = "kept data";
+    let kept = |cluster: Cluster| {
+        let fix = describe_retention(&cluster)?;
+        let message = format!("Cluster {} is unused, and kept after a restore", ObjectKey::of(&cluster.metadata));
+        let message = match &cluster.spec.tenants[..] {
+            [tenant] => format!("{message} (it served the request {}/{})", tenant.namespace, tenant.name),
+            _ => message,
+        };
+        Some(Status::Warning.of(CHECK, message).with_fix(fix))
+    };
+    for namespace in [None, Some(platform.namespace.as_str())] {
+        match listing::list_with::<Cluster, _, _>(platform, namespace, kept, drop).await {
+            Ok(findings) => return findings.into_iter().flatten().collect(),
+            Err(ListError::Failed(error)) => return vec![unreadable(CHECK, &error)],
+            Err(ListError::Forbidden(_)) => {}
+        }
+    }
+    Vec::new()
 }
 
 async fn check_providers(platform: &PlatformClient) -> Vec<Finding> {

@@ -6,7 +6,7 @@ use allotment_api::requests::{ExtendedClusterRequest, ExtendedPurpose, RequestEx
 use allotment_controllers::framework::{is_conflict, is_not_found};
 use allotment_core::lifetime::{self, Limits};
 use allotment_system::duration;
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{bail, ensure};
 use jiff::Timestamp;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
@@ -38,8 +38,10 @@ pub fn parse(text: &str) -> Result<Duration, String> {
 /// Raises the lifetime of a cluster, and describes the result. After a success, the previous deadline has no effect.
 pub async fn extend(scope: &Scope, name: &str, extension: Extension) -> anyhow::Result<String> {
     loop {
-        let missing = || format!("cluster {name} does not exist in namespace {}; it may have expired", scope.namespace);
-        let mut request: ExtendedClusterRequest = scope.get(name).await?.with_context(missing)?;
+        let Some(mut request) = scope.get::<ExtendedClusterRequest>(name).await? else {
+            let expiry = scope.describe_expiry(name).await.unwrap_or_default();
+            bail!("cluster {name} does not exist in namespace {}; it may have expired{expiry}", scope.namespace);
+        };
         ensure!(
             request.metadata.deletion_timestamp.is_none() && !lifetime::has_expired(&request.metadata),
             "cannot extend cluster {name}, because it is already being deleted; create a new one"

@@ -3,9 +3,10 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use allotment_api::reasons::LifetimeReason;
+use allotment_api::reasons::{ClusterConditionReason, ConditionType, LifetimeReason};
 use allotment_api::requests::{ClusterRequestGrant, ExtendedClusterRequest};
 use allotment_controllers::framework::is_conflict;
+use allotment_core::expiry::DATA_KEPT;
 use allotment_system::progress::Progress;
 use anyhow::{Context as _, bail};
 use futures::future::LocalBoxFuture;
@@ -87,15 +88,20 @@ impl Scope {
         self.api().get_opt(name).await.map_err(|error| self.error::<K>(name, &error))
     }
 
+    /// Says when a cluster with this name last expired, and whether its data is kept, while the Event exists.
+    pub(crate) async fn describe_expiry(&self, name: &str) -> Option<String> {
+        let selector = format!("involvedObject.name={name},reason={}", LifetimeReason::LifetimeEnded.as_str());
+        let expiries = self.api::<Event>().list(&ListParams::default().fields(&selector)).await.ok()?;
+        let (time, message) =
+            expiries.into_iter().filter_map(|it| Some((it.creation_timestamp()?.0, it.message))).max()?;
+        let kept = message.filter(|it| it.ends_with(DATA_KEPT)).map(|_| format!("; {DATA_KEPT}")).unwrap_or_default();
+        Some(format!(" (one with this name expired at {time}{kept})"))
+    }
+
     /// Says that a cluster does not exist, and names the namespaces that have one with its name.
     pub async fn describe_missing(&self, name: &str) -> String {
-        let missing = format!("cluster {name} does not exist in namespace {}", self.namespace);
-        let selector = format!("involvedObject.name={name},reason={}", LifetimeReason::LifetimeEnded.as_str());
-        let expiries = self.api::<Event>().list(&ListParams::default().fields(&selector)).await;
-        let missing = match expiries.ok().and_then(|list| list.iter().filter_map(|it| it.creation_timestamp()).max()) {
-            Some(time) => format!("{missing} (one with this name expired at {})", time.0),
-            None => missing,
-        };
+        let expiry = self.describe_expiry(name).await.unwrap_or_default();
+        let missing = format!("cluster {name} does not exist in namespace {}{expiry}", self.namespace);
         let Ok(all) = Noun::CLUSTER.names(&self.platform, None).await else {
             return format!("{missing}; if it is in another namespace, pass -n");
         };
@@ -147,7 +153,16 @@ impl Scope {
     pub async fn wait_for_deletion<K: Object>(&self, object: &K) -> anyhow::Result<()> {
         let (kind, namespace, name) = (K::kind(&()), &self.namespace, object.name_any());
         let exists = async || Ok(self.get::<K>(&name).await?.is_some_and(|current| current.uid() == object.uid()));
-        self.wait_until_gone(&format!("{kind} {namespace}/{name}"), exists).await
+        let subject = format!("{kind} {namespace}/{name}");
+        let result = self.wait_until_gone(&subject, exists).await;
+        if result.is_err()
+            && self.remaining().is_zero()
+            && let Ok(Some(current)) = self.get::<K>(&name).await
+            && let Some(cause) = deletion_blocker(&serde_json::to_value(current)?)
+        {
+            bail!("timed out: {subject} is still being deleted: {cause}");
+        }
+        result
     }
 
     pub(crate) async fn wait_until_gone(
@@ -173,6 +188,15 @@ impl Scope {
         progress.end();
         Ok(())
     }
+}
+
+/// Returns the message of the condition that explains why an object is still terminating.
+fn deletion_blocker(object: &serde_json::Value) -> Option<&str> {
+    let blocker = object["status"]["conditions"].as_array()?.iter().find(|it| {
+        it["reason"] == ClusterConditionReason::Taken.as_str()
+            || (it["type"] == ConditionType::DeletionBlocked.as_str() && it["status"] == "True")
+    });
+    blocker?["message"].as_str()
 }
 
 pub fn post_params() -> PostParams {

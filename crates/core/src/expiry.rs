@@ -14,6 +14,10 @@ use crate::metadata::{annotate, annotation, whole_seconds};
 use crate::requests::Snapshot;
 use crate::write::{Body, Kind, ObjectKey, Write, preconditions};
 
+/// The end of the expiry Event's message if the lifetime comes from a backup. The CLI repeats it.
+pub const DATA_KEPT: &str = "the lifetime comes from a backup, so the data is kept for at least seven days, and an \
+                             operator can find it with `allot doctor`";
+
 /// Time for which a controller must know a request before it expires. After an outage, users can extend it meanwhile.
 const GRACE_PERIOD: Duration = Duration::from_secs(60);
 /// Maximum time between the warning and the deadline. API servers keep an Event for that long.

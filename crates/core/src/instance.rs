@@ -2,8 +2,12 @@
 //!
 //! A backup preserves the platform's keys and credentials, so only the instance tells a restored copy from the original.
 
+use allotment_api::names::IDLE_SINCE;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 
+use crate::lifetime::ACCESS_ENDED;
+use crate::metadata::annotation;
 use crate::requests::RETENTION;
 
 /// One running copy of a platform. Its replicas share it, a migration keeps it, and a restore replaces it.
@@ -67,6 +71,28 @@ impl Instance {
         Some(start.saturating_add(RETENTION).unwrap_or(Timestamp::MAX)).filter(|end| now < *end)
     }
 
+    /// Returns whether `time` is before the last restore or takeover, when another instance may have been in use.
+    pub fn predates_takeover(&self, time: Timestamp, now: Timestamp) -> bool {
+        Some(time) <= self.restored_at.max(self.takeover(now))
+    }
+
+    /// Returns whether a terminating Cluster may end by a decision from before the last restore or takeover.
+    pub fn doubts_deletion(&self, cluster: &ObjectMeta, now: Timestamp) -> bool {
+        let is_early = |time: Timestamp| self.predates_takeover(time, now);
+        let idle_since = annotation(cluster, IDLE_SINCE).and_then(|time| time.parse().ok());
+        let may_be_scheduled = annotation(cluster, ACCESS_ENDED).is_some() || idle_since.is_some_and(is_early);
+        // A Cluster from the backup has already had its retention.
+        let created = cluster.creation_timestamp.as_ref().filter(|time| !self.predates_restore(time.0));
+        cluster.deletion_timestamp.as_ref().is_some_and(|time| is_early(time.0))
+            || (may_be_scheduled && created.is_some_and(|time| is_early(time.0)))
+    }
+
+    /// Returns the effective end of a retention. One that ran out between the restore and the takeover starts again.
+    pub fn retention_end(&self, recorded: Timestamp, now: Timestamp) -> Timestamp {
+        let ran_out = !self.predates_restore(recorded) && self.predates_takeover(recorded, now);
+        self.in_doubt_until(Timestamp::MIN, now).filter(|_| ran_out).unwrap_or(recorded)
+    }
+
     /// Ignores a time in the future. In a record, it would defeat every real takeover.
     fn takeover(&self, now: Timestamp) -> Option<Timestamp> {
         self.taken_over_at.filter(|time| *time <= now)
@@ -106,6 +132,26 @@ mod tests {
         let instance = Instance { taken_over_at: Some(day(5)), ..Instance::restored("own".into(), day(2), false) };
         let ends = [(1, 11), (1, 12), (3, 6)].map(|(created, now)| instance.in_doubt_until(day(created), day(now)));
         assert_eq!(ends, [Some(day(12)), None, None]);
+        assert_eq!([1, 3, 6].map(|end| instance.retention_end(day(end), day(7))), [1, 12, 6].map(day));
+    }
+
+    #[test]
+    fn original_that_takes_a_host_back_doubts_earlier_decisions() {
+        let at = |second: i64| Timestamp::constant(second, 0);
+        let instance = Instance { taken_over_at: Some(at(5)), ..Instance::default() };
+        for (created, (key, marked), deleted, expected) in [
+            (1, ("other", 0), 4, true),
+            (1, (IDLE_SINCE, 4), 7, true),
+            (1, (IDLE_SINCE, 6), 7, false),
+            (1, (ACCESS_ENDED, 6), 7, true),
+            (6, (ACCESS_ENDED, 6), 7, false),
+        ] {
+            let [created, marked, deleted] = [created, marked, deleted].map(|second| at(second).to_string());
+            let metadata = serde_json::json!({"creationTimestamp": created, "deletionTimestamp": deleted,
+                "annotations": {key: marked}});
+            let metadata: ObjectMeta = serde_json::from_value(metadata).unwrap();
+            assert_eq!(instance.doubts_deletion(&metadata, at(9)), expected, "{metadata:?}");
+        }
     }
 
     #[test]

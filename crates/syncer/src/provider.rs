@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use allotment_api::hosts::{FINALIZER, HostConfig, ID_PREFIX, PACKAGE};
 use allotment_api::names::FORCE_DELETE;
-use allotment_api::reasons::{ClusterConditionReason, HostCondition};
+use allotment_api::reasons::{ClusterConditionReason, HostCondition, HostReason};
 use allotment_api::requests::{NameRef, Profile, SupportedTrait, SupportedVersion};
 use allotment_api::traits::{ADMINISTRATORS_ONLY, COMPUTE, VIRTUAL};
 use allotment_controllers::Controllers;
 use allotment_controllers::framework::{Env, ObjectKey, Tasks};
+use allotment_controllers::instance::read_instance;
 use allotment_controllers::providers::local::Local;
 use allotment_controllers::providers::{
     AdminAccess, ClusterContext, Config, ConfigSettings, Health, Offers, Provider, ProviderError, Readiness, Removal,
@@ -115,13 +116,12 @@ impl VirtualProvider {
             .is_some_and(|created| webhook_pods::may_wait(created.0, self.hosts.leader.env.now()))
     }
 
-    /// Returns whether the Cluster was already terminating in the backup that the platform was restored from.
-    fn is_deletion_restored(&self, context: &ClusterContext) -> bool {
-        let key = ObjectKey::new(&context.namespace, &context.name);
-        self.hosts.leader.controllers().is_some_and(|controllers| {
-            let deleted = controllers.cluster(&key).and_then(|cluster| cluster.metadata.deletion_timestamp.clone());
-            controllers.with_snapshot(|snapshot| snapshot.is_restored(deleted.as_ref()))
-        })
+    /// Returns whether the Cluster may end by a decision from before the platform's last restore or takeover.
+    async fn is_deletion_in_doubt(&self, context: &ClusterContext) -> kube::Result<bool> {
+        let (leader, key) = (&self.hosts.leader, ObjectKey::new(&context.namespace, &context.name));
+        let instance = read_instance(&leader.platform).await?;
+        let cluster = leader.controllers().and_then(|it| it.cluster(&key));
+        Ok(cluster.is_some_and(|cluster| instance.doubts_deletion(&cluster.metadata, leader.env.now())))
     }
 
     /// Starts the deletion of a cluster's namespace. The host finishes it.
@@ -129,6 +129,7 @@ impl VirtualProvider {
         let Leader { replica, platform, .. } = &*self.hosts.leader;
         // Without a ProviderConfig, the namespace stays until the host is added again.
         let Some(connection) = replica.connections.get(platform, &context.profile).await? else { return Ok(()) };
+        within_timeout(async { Ok(connection.hold().await) }).await.map_err(|error| Problem::of_request(&error))??;
         let cluster = VirtualCluster::new(&replica.platform, Tenant::logical(ID_PREFIX), context);
         let host = HostNamespace { api: &connection.api, cache: None, cluster: &cluster };
         let delete = async {
@@ -203,9 +204,15 @@ impl Provider for VirtualProvider {
     async fn remove(&self, context: &ClusterContext) -> Result<Removal, ProviderError> {
         self.hosts.remove_cluster(&ObjectKey::new(&context.namespace, &context.name), |it| it.uid == context.uid);
         let removal = self.logical.remove(context).await?;
-        // The syncer sweeps the namespace of a restored or forced deletion, and keeps its volumes for a while.
-        if self.is_deletion_restored(context) || self.delete_namespace(context).await.is_ok() || context.forced {
+        // The syncer sweeps the namespace of a doubtful or forced deletion, and keeps its volumes for a while.
+        if self.is_deletion_in_doubt(context).await? {
             return Ok(removal);
+        }
+        let Some(problem) = self.delete_namespace(context).await.err().filter(|_| !context.forced) else {
+            return Ok(removal);
+        };
+        if problem.reason == HostReason::Taken {
+            return Ok(Removal::Waiting { reason: ClusterConditionReason::Taken, message: problem.message });
         }
         let message = format!(
             "host {} is unavailable, so the cluster's Pods and volumes cannot be deleted yet; an operator can check \

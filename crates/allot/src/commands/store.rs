@@ -3,6 +3,7 @@
 mod access;
 pub(super) mod backup;
 mod deadlines;
+mod directories;
 pub(super) mod migrate;
 pub(super) mod new_key;
 pub(super) mod restore;

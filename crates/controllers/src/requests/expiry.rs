@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use allotment_api::reasons::LifetimeReason;
 use allotment_api::requests::ClusterRequest;
-use allotment_core::expiry::{Countdown, ExpiryPlan, decide_expiry};
+use allotment_core::expiry::{Countdown, DATA_KEPT, ExpiryPlan, decide_expiry};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_macros::async_impl;
 use kube::{Client, Resource as _};
@@ -77,7 +77,7 @@ impl ExpiryController {
                 let mut message =
                     "spec.lifetime has ended, so the platform deletes the request and its access".to_owned();
                 if self.cache.read().snapshot.is_unconfirmed(&request.metadata) {
-                    message += "; the lifetime comes from a backup, so an operator can recover the data for seven days";
+                    message = format!("{message}; {DATA_KEPT}");
                 }
                 self.report(&request, "Normal", LifetimeReason::LifetimeEnded, &message).await?;
                 for write in &writes {

@@ -8,7 +8,9 @@ use allotment_api::requests::{
     AccessPolicy, Cluster, ClusterProvider, ClusterRequestGrant, ClusterSnapshot, ExistingConfig,
     ExtendedAccessRequest, ExtendedClusterRequest, ExtendedPurpose, KindConfig, ProviderConfig, TraitEquivalence,
 };
-use allotment_core::requests::Snapshot;
+use allotment_core::instance::Instance;
+use allotment_core::requests::{Snapshot, Takeover};
+use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 
@@ -23,7 +25,7 @@ use crate::clusters::{
     CleanupController, LifecycleController, ProvisioningController, remove_stray_records, serve_requested_first,
 };
 use crate::fleet::FleetController;
-use crate::framework::{Controllers, DecisionLog, ObjectKey, Registry, WatchOptions};
+use crate::framework::{Controllers, DecisionLog, Env, ObjectKey, Registry, WatchOptions};
 use crate::instance::read_instance;
 use crate::providers::{
     AdminAccess, ConfigController, ExternalProviders, ProviderController, ProviderError, ProviderRegistry,
@@ -95,20 +97,40 @@ pub(crate) fn register(
     Some(providers)
 }
 
-/// Makes the controllers wait until the snapshot has the time of the last restore, which is constant during a term.
+/// Makes the controllers wait until the snapshot has the time of the last restore, and then follows a pending takeover.
 fn register_restore_time(registry: &mut Registry, cache: &Arc<RequestsCache>) {
     let (client, cache, mark_read) = (registry.client.clone(), cache.clone(), cache.barrier.add_watch());
+    let env = registry.env.clone();
     registry.task(async move {
-        let instance = loop {
-            match read_instance(&client).await {
-                Ok(instance) => break instance,
-                Err(error) => tracing::warn!(%error, "failed to read the time of the last restore, retrying"),
-            }
-            tokio::time::sleep(INSTANCE_RETRY_INTERVAL).await;
-        };
+        let mut instance = read_instance_with_retries(&client).await;
+        // A standby has no clock, and deletes nothing.
+        let now = || env.as_ref().map_or(Timestamp::MAX, Env::now);
+        let is_pending = |instance: &Instance| instance.awaits_takeover(Timestamp::MIN, now());
+        let done = |instance: &Instance| instance.taken_over_at.map(Takeover::Done);
+        let was_pending = is_pending(&instance);
         cache.write().snapshot.set_restored_at(instance.restored_at);
+        cache.write().snapshot.set_takeover(if was_pending { Some(Takeover::Pending) } else { done(&instance) });
         mark_read();
+        if !was_pending {
+            return;
+        }
+        while is_pending(&instance) {
+            tokio::time::sleep(INSTANCE_RETRY_INTERVAL).await;
+            instance = read_instance_with_retries(&client).await;
+        }
+        cache.write().snapshot.set_takeover(done(&instance));
+        cache.read().clusters.iter().for_each(|(key, _)| cache.queues.clusters.add(key.clone()));
     });
+}
+
+async fn read_instance_with_retries(client: &kube::Client) -> Instance {
+    loop {
+        match read_instance(client).await {
+            Ok(instance) => return instance,
+            Err(error) => tracing::warn!(%error, "failed to read the time of the last restore, retrying"),
+        }
+        tokio::time::sleep(INSTANCE_RETRY_INTERVAL).await;
+    }
 }
 
 fn register_watches(registry: &mut Registry, cache: &Arc<RequestsCache>) {

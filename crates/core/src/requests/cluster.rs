@@ -459,7 +459,7 @@ fn deletion_blocked(snapshot: &Snapshot, cluster: &Cluster, dependents: &BTreeSe
     let condition = |status, reason: ClusterConditionReason, message: String| {
         DesiredCondition::new(ConditionType::DeletionBlocked, status, reason.as_str(), message)
     };
-    let kept = retention::describe(cluster);
+    let kept = retention::describe(snapshot, cluster);
     if cluster.metadata.deletion_timestamp.is_none() {
         let message = kept.unwrap_or_else(|| "the Cluster is not being deleted".to_owned());
         return condition(false, ClusterConditionReason::NotDeleting, message);

@@ -58,7 +58,7 @@ pub use prefixes::{is_canonical, is_well_formed, nearest_prefix, owns};
 pub use queue::{QueueOrder, Rank};
 pub use released::{DELETE_RELEASED, SKIP_IDLE_GRACE, asks_to_delete_released, waives_idle_grace};
 pub use request::{decide_request, first_grant_status, tenant_of};
-pub use retention::RETENTION;
+pub use retention::{RETENTION, Takeover, describe_retention};
 pub use select::{Placement, Refusal, counts_against};
 pub use snapshot::{
     DEFAULT_PROVISIONING_DEADLINE_SECS, DirtyKeys, MAX_TENANT_RECORDS, Object, ObjectKind, Snapshot, is_provisioned,

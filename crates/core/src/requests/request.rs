@@ -370,7 +370,9 @@ fn release(snapshot: &Snapshot, key: &ObjectKey, uid: &str) -> Option<Plan> {
     if let Some(request) = request.filter(|_| tenant.prefix.is_empty()) {
         marks.extend(waives_idle_grace(request).then(|| (IDLE_GRACE_WAIVED_BY, Some(uid.to_owned()))));
         marks.extend(lifetime::of(request).map(|_| (ACCESS_ENDED, Some("true".to_owned()))));
-        marks.extend(snapshot.confirmation(&cluster.metadata).filter(|_| snapshot.is_deletion_current(request)));
+        marks.extend(
+            snapshot.confirmation(&cluster.metadata).filter(|_| snapshot.is_deletion_current(request, cluster)),
+        );
     }
     let write = release_write(cluster, uid, (!marks.is_empty()).then(|| json!(marks)))?;
     Some(Plan::ReleaseRoom { cluster: key.clone(), write })

@@ -2,7 +2,7 @@
 //!
 //! # Guarantees
 //! The platform deletes a Cluster from a backup only after [`RETENTION`] without use, unless a user has decided since the
-//! restore: by deleting the Cluster or its dedicated request, or by changing that request's lifetime.
+//! takeover: by deleting the Cluster or its dedicated request. A lifetime that was changed since the restore also counts.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,36 @@ const KEEP_UNTIL: &str = "cluster.openmcp.cloud/keep-until";
 /// that restore, so the next one voids it.
 const CONFIRMED: &str = "cluster.openmcp.cloud/confirmed-after";
 
+/// The state of a restored platform's takeover.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Takeover {
+    /// The original may still be in use.
+    Pending,
+    /// The platform has replaced the original at this time.
+    Done(Timestamp),
+}
+
 impl Snapshot {
+    /// Sets the state of the takeover. After a change, the caller must reconcile all Clusters.
+    pub fn set_takeover(&mut self, takeover: Option<Takeover>) {
+        self.takeover = takeover;
+    }
+
+    /// Returns the takeover that a Cluster depends on. The provider `local` shares no data with the original.
+    fn takeover_of(&self, cluster: &Cluster) -> Option<Takeover> {
+        self.takeover.filter(|_| !has_finalizer(&cluster.metadata, names::LOCAL_FINALIZER))
+    }
+
+    /// Returns whether the original may have used a Cluster after `time`.
+    fn predates_takeover(&self, cluster: &Cluster, time: &Time) -> bool {
+        self.is_restored(Some(time))
+            || self.takeover_of(cluster).is_some_and(|takeover| match takeover {
+                Takeover::Pending => true,
+                Takeover::Done(at) => time.0 <= at,
+            })
+    }
+
     /// Sets the time of the platform's last restore. Call it before the first decision.
     pub fn set_restored_at(&mut self, time: Option<Timestamp>) {
         if std::mem::replace(&mut self.restored_at, time) != time {
@@ -46,15 +75,17 @@ impl Snapshot {
         (annotation(metadata, CONFIRMED) != Some(restore.as_str())).then_some((CONFIRMED, Some(restore)))
     }
 
-    /// Returns whether a terminating request is known to end by a decision that is newer than the last restore.
-    pub(super) fn is_deletion_current(&self, request: &ClusterRequest) -> bool {
+    /// Returns whether a terminating request is known to end by a decision that is newer than the takeover.
+    pub(super) fn is_deletion_current(&self, request: &ClusterRequest, cluster: &Cluster) -> bool {
         let metadata = &request.metadata;
+        if metadata.deletion_timestamp.as_ref().is_none_or(|time| self.predates_takeover(cluster, time)) {
+            return false;
+        }
         if has_expired(metadata) {
             return !self.is_unconfirmed(metadata);
         }
         // The garbage collector acts on restored owners.
         metadata.owner_references.as_ref().is_none_or(Vec::is_empty)
-            && metadata.deletion_timestamp.as_ref().is_some_and(|time| !self.is_restored(Some(time)))
     }
 
     /// Returns whether a Cluster was a spare in the backup, and can hold the data of a tenant that got it later. The
@@ -80,9 +111,14 @@ pub(super) fn update(snapshot: &Snapshot, cluster: &Cluster, now: Timestamp) -> 
         return recorded.map(|_| write([(KEEP_UNTIL, None)].into()));
     };
     let end = |start: Timestamp| whole_seconds(start.saturating_add(RETENTION).unwrap_or(Timestamp::MAX));
-    // An earlier time comes from the backup itself. A draining Cluster would grant no access to its data.
-    (recorded < Some(end(restore))).then(|| {
-        let until = end(now.max(restore)).to_string();
+    let start = match snapshot.takeover_of(cluster) {
+        Some(Takeover::Done(at)) => restore.max(at),
+        Some(Takeover::Pending) if recorded <= Some(now) => restore.max(now),
+        Some(Takeover::Pending) | None => restore,
+    };
+    // An earlier time comes from the backup or a drill. A draining Cluster would grant no access to its data.
+    (recorded < Some(end(start))).then(|| {
+        let until = end(now.max(start)).to_string();
         write([(KEEP_UNTIL, Some(until)), (names::DRAINING, None), (names::SPARE, None)].into())
     })
 }
@@ -92,8 +128,18 @@ pub(super) fn recorded_end(cluster: &Cluster) -> Option<Timestamp> {
     annotation(&cluster.metadata, KEEP_UNTIL)?.parse().ok()
 }
 
-/// Explains why a Cluster is kept, and how to proceed.
-pub(super) fn describe(cluster: &Cluster) -> Option<String> {
+/// Returns the message for the status of a kept Cluster.
+pub(super) fn describe(snapshot: &Snapshot, cluster: &Cluster) -> Option<String> {
+    let mut message = describe_retention(cluster)?;
+    if snapshot.takeover_of(cluster) == Some(Takeover::Pending) {
+        message += "; the original platform may still use the data, so it also stays until seven days after an \
+                    administrator runs `allot take-over`";
+    }
+    Some(message)
+}
+
+/// Explains why a Cluster is kept, and how to proceed. Returns `None` if it is not kept.
+pub fn describe_retention(cluster: &Cluster) -> Option<String> {
     let (metadata, until) = (&cluster.metadata, recorded_end(cluster)?);
     let step = match (&metadata.deletion_timestamp, annotation(metadata, ACCESS_ENDED)) {
         (Some(_), _) => format!("restore a newer backup, or set the annotation {}=true", names::FORCE_DELETE),
@@ -113,7 +159,7 @@ fn is_in_doubt(snapshot: &Snapshot, cluster: &Cluster) -> bool {
     let would_be_deleted = match &metadata.deletion_timestamp {
         // Without the finalizer, the provider had started to remove the cluster before the backup.
         Some(time) => {
-            snapshot.is_restored(Some(time))
+            snapshot.predates_takeover(cluster, time)
                 && has_finalizer(metadata, names::CLUSTER_FINALIZER)
                 && !is_forced(metadata)
         }

@@ -169,6 +169,7 @@ pub struct Snapshot {
     /// See [`Snapshot::with_folded_objects`].
     pub(crate) is_folded: bool,
     pub(super) restored_at: Option<Timestamp>,
+    pub(super) takeover: Option<super::Takeover>,
     pub(crate) provisioning_deadline_secs: i64,
 }
 
@@ -233,6 +234,7 @@ impl Snapshot {
             copies: CopyInputs::default(),
             is_folded: false,
             restored_at: None,
+            takeover: None,
             provisioning_deadline_secs: seconds,
         }
     }

@@ -2,7 +2,7 @@
 
 use allotment_api::names::{DRAINING, LOCAL_FINALIZER};
 use allotment_core::lifetime::EXPIRED;
-use allotment_core::requests::{DELETE_RELEASED, RETENTION, SKIP_IDLE_GRACE};
+use allotment_core::requests::{DELETE_RELEASED, RETENTION, SKIP_IDLE_GRACE, Takeover};
 use allotment_core::write::ObjectKey;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
@@ -14,13 +14,14 @@ struct Platform {
     store: Store,
     names: Names,
     restored_at: Option<Timestamp>,
+    takeover: Option<Takeover>,
     cluster: ObjectKey,
 }
 
 impl Platform {
     fn new(spec: Value, requests: &[&str]) -> Self {
         let (names, restored_at, cluster) = Default::default();
-        let mut platform = Platform { store: landscape(), names, restored_at, cluster };
+        let mut platform = Platform { store: landscape(), names, restored_at, takeover: None, cluster };
         platform.store.put(purpose("p", spec));
         requests.iter().for_each(|name| platform.request(name));
         platform.run(0);
@@ -39,6 +40,7 @@ impl Platform {
         let mut scheduler = Scheduler::default();
         scheduler.observe(&self.store, usize::MAX);
         scheduler.snapshot.set_restored_at(self.restored_at);
+        scheduler.snapshot.set_takeover(self.takeover);
         converge(&mut self.store, &mut scheduler, &mut self.names);
         scheduler
     }
@@ -59,6 +61,8 @@ impl Platform {
         for step in steps.split(' ') {
             match step {
                 "restore" => self.restored_at = Some(self.store.time()),
+                "drill" => (self.restored_at, self.takeover) = (Some(self.store.time()), Some(Takeover::Pending)),
+                "take-over" => self.takeover = Some(Takeover::Done(self.store.time())),
                 "run" => _ = self.run(0),
                 "days" => _ = self.run(RETENTION.as_secs() - 100),
                 "delete" => self.store.delete(&("ClusterRequest".to_owned(), ObjectKey::new("team", "r"))),
@@ -97,6 +101,11 @@ fn only_a_decision_after_the_restore_deletes_a_cluster_at_once() {
         (true, "restore delete run restore", true),
         (true, "restore expire run days restore", true),
         (false, "restore delete", true),
+        (true, "drill take-over delete", false),
+        (true, "drill delete run take-over delete-cluster", false),
+        (true, "drill delete take-over", true),
+        (true, "drill delete run delete-cluster run days take-over", true),
+        (true, "drill expire run days days days take-over", true),
     ] {
         let mut platform = Platform::new(json!({"dedicated": dedicated, "idleGrace": "5s"}), &["r"]);
         platform.play(steps);

@@ -130,9 +130,10 @@ impl EtcdCluster {
         // Without a majority, the survivors may lack acknowledged writes and cannot replace the others.
         if plane.initialized && lost >= stored.len() {
             let message = format!(
-                "{} etcd members have lost their data in {}; put it back, or run `allot controlplane restore BACKUP`",
+                "{} etcd members have lost their data in {}; stop the platform and put that whole directory back, \
+                 because it also holds the volumes of any local nodes, or run `allot controlplane restore BACKUP`",
                 if stored.is_empty() { "all" } else { "too many" },
-                members.dir.join(directory::DATA).display(),
+                members.dir.display(),
             );
             state.readiness = Readiness::NotReady(Problem::new(Reason::DataLoss, &message));
             state.data_loss = Some(message);

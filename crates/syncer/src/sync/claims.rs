@@ -43,7 +43,7 @@ impl Scope<'_> {
         let stale = copy.take_if(|copy| !is_own(copy));
         let mut next = Next::Change;
         if let Some(stale) = &stale {
-            match time_in(stale, DELETE_AFTER) {
+            match self.syncer.retention_end(time_in(stale, DELETE_AFTER)).await? {
                 _ if !is_bound(stale) || stale.is_terminating() => self.host.delete(CLAIM, stale).await?,
                 Some(end) if end <= self.now() => self.host.delete(CLAIM, stale).await?,
                 Some(end) => next = Next::After(self.syncer.leader.env.until(end)),
@@ -120,9 +120,12 @@ impl Scope<'_> {
         if copy.is_terminating() || time_in(copy, DELETE_AFTER).is_some() {
             return Ok(());
         }
-        let restore = read_instance(&self.syncer.leader.platform).await?.restored_at;
+        let instance = read_instance(&self.syncer.leader.platform).await?;
         let namespace = self.read(&Source::new(Kind::Namespace, "", claim.namespace())).await?;
-        if restore.is_none_or(|restore| !is_deletion_in_doubt(claim, namespace.as_ref(), copy, restore)) {
+        let deleted = namespace.iter().chain([claim]).filter_map(|it| it.time("metadata.deletionTimestamp")).min();
+        let is_early = is_bound(copy) && deleted.is_some_and(|time| instance.predates_takeover(time, self.now()));
+        let is_in_doubt = |restore| is_deletion_in_doubt(claim, namespace.as_ref(), copy, restore);
+        if !is_early && !instance.restored_at.is_some_and(is_in_doubt) {
             // The host keeps its claim for as long as a Pod uses it.
             return Ok(self.host.delete(CLAIM, copy).await?);
         }
@@ -130,8 +133,8 @@ impl Scope<'_> {
         kept.set_entry("metadata.annotations", DELETE_AFTER, deadline.as_str());
         self.host.update(CLAIM, "", kept).await?;
         let message = format!(
-            "the host keeps the volume until {deadline}, because a restored backup may have caused this deletion; to get \
-             it back, create a claim with the same name"
+            "the host keeps the volume until {deadline}, because this deletion may predate a restore or takeover; to \
+             get it back, create a claim with the same name"
         );
         warn!(cluster = %self.cluster.key, namespace = claim.namespace(), claim = claim.name(), "{message}");
         self.warn(CLAIM, claim, "VolumeKept", &message).await;
@@ -223,9 +226,7 @@ fn can_adopt(claim: &Object, copy: &Object) -> bool {
 fn is_deletion_in_doubt(claim: &Object, namespace: Option<&Object>, copy: &Object, restore: Timestamp) -> bool {
     let is_restored = |object: &Object, path: &str| object.time(path).is_some_and(|time| time <= restore);
     // Controllers delete an object that has an owner, for example by a StatefulSet's retention policy.
-    let is_indirect = |object: &Object| {
-        is_restored(object, "metadata.deletionTimestamp") || !object.list("metadata.ownerReferences").is_empty()
-    };
+    let is_indirect = |object: &Object| !object.list("metadata.ownerReferences").is_empty();
     is_bound(copy)
         && [claim, copy].into_iter().any(|object| is_restored(object, "metadata.creationTimestamp"))
         && time_in(copy, RECLAIMED_AT).is_none_or(|time| time <= restore)

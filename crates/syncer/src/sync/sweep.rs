@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use allotment_api::requests::Cluster;
 use allotment_controllers::framework::{Next, ObjectKey, ReconcileError, is_conflict};
+use allotment_controllers::instance::read_instance;
 use allotment_controllers::providers::ClusterContext;
 use allotment_core::requests::RETENTION;
 use allotment_machinery::time;
@@ -43,12 +44,19 @@ impl Syncer {
         Ok(Next::Change)
     }
 
+    /// Returns the end of a retention on the host, which a takeover can postpone.
+    pub(super) async fn retention_end(&self, recorded: Option<Timestamp>) -> Result<Option<Timestamp>> {
+        let now = self.leader.env.now();
+        let Some(passed) = recorded.filter(|end| *end <= now) else { return Ok(recorded) };
+        Ok(Some(read_instance(&self.leader.platform).await?.retention_end(passed, now)))
+    }
+
     /// Stops the workloads in a namespace that has volumes, and returns until when it must stay.
     async fn retain_volumes(&self, namespace: &Object, cluster: &ObjectKey) -> Result<Option<Timestamp>> {
         let (api, name, now) = (&self.connection.api, namespace.name(), self.leader.env.now());
         let active = |kind| self.cache.list(kind, name, usize::MAX).into_iter().filter(|it| !it.is_terminating());
         let recorded = namespace.annotation(DELETE_AFTER).and_then(|time| time.parse().ok());
-        let deadline = recorded.unwrap_or(now + RETENTION);
+        let deadline = self.retention_end(recorded).await?.unwrap_or(now + RETENTION);
         if deadline <= now || !active(Kind::PersistentVolumeClaim).any(|claim| claim.has("spec.volumeName")) {
             return Ok(None);
         }
@@ -57,7 +65,7 @@ impl Syncer {
                 api.delete(kind, &object, None).await?;
             }
         }
-        if recorded.is_none() {
+        if recorded != Some(deadline) {
             let mut marked = namespace.to_value();
             marked.set_entry("metadata.annotations", DELETE_AFTER, time::format(deadline));
             api.update(Kind::Namespace, "", marked).await?;

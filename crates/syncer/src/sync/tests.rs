@@ -123,8 +123,12 @@ fn client(server: &ApiServer, id: &str, deny: impl Fn(&Request<Body>) -> Option<
 fn platform(traffic: Arc<Mutex<Traffic>>) -> Client {
     let respond = move |request: Request<Body>| {
         let restored_at = traffic.lock().unwrap().restored_at;
+        let takeover = traffic.lock().unwrap().taken_over_at.map(time::format).unwrap_or_default();
         let (code, body) = match restored_at.filter(|_| request.uri().path().ends_with("/allot-instance")) {
-            Some(time) => (200, json!({"metadata": {}, "data": {"id": "a", "restoredAt": (time::format(time))}})),
+            Some(time) => {
+                let data = json!({"id": "a", "restoredAt": (time::format(time)), "takeOver": takeover});
+                (200, json!({"metadata": {}, "data": data}))
+            }
             None => (404, json!({"kind": "Status", "status": "Failure", "code": 404_i64, "reason": "NotFound"})),
         };
         std::future::ready(Response::builder().status(code).body(Body::from(body.to_vec())))
@@ -139,6 +143,7 @@ struct Traffic {
     rejected: String,
     /// The time that the platform API reports for its last restore.
     restored_at: Option<jiff::Timestamp>,
+    taken_over_at: Option<jiff::Timestamp>,
 }
 
 /// The clusters `v-busy` and `v-quiet`, each with a running CoreDNS and the Pod `first`.

@@ -11,6 +11,7 @@ use anyhow::Context as _;
 
 use super::access::ReturningAccess;
 use super::deadlines::ReturningDeadlines;
+use super::directories::MissingDirectories;
 use super::{location, not_empty};
 use crate::cli::Restore;
 use crate::output::{self, counted, note};
@@ -20,10 +21,12 @@ pub(crate) async fn run(arguments: Restore) -> Outcome {
     let Restore { file, data_dir, etcd, encryption, invalidate_access, take_over, dry_run } = arguments;
     let keyring = encryption.keyring()?;
     let (mut access, mut deadlines) = (ReturningAccess::default(), ReturningDeadlines::default());
+    let mut directories = MissingDirectories::default();
     let read = async {
         PlatformData::from_backup(open(&file)?, keyring, &mut |tenant, entry| {
             access.observe(tenant, entry);
             deadlines.observe(tenant, entry);
+            directories.observe(tenant, entry);
         })
         .await
     };
@@ -50,7 +53,7 @@ pub(crate) async fn run(arguments: Restore) -> Outcome {
     note("This access comes back, even if it was revoked after the backup:");
     output::data(&returning)?;
     note(describe_tokens(invalidate_access, is_external));
-    if let Some(warning) = deadlines.describe() {
+    for warning in deadlines.describe().into_iter().chain(directories.describe()) {
         note(&warning);
     }
     Ok(())

@@ -117,6 +117,7 @@ async fn drill_changes_nothing_until_it_takes_over() {
     let server = Server::start(&original).await;
     let target = Target::add_to(&original).await;
     let workload = Workload::create(&original).await;
+    check(&original, "create cluster live --pods", 0, "Created cluster");
     check(&original, &format!("backup {}", copy.path().join("saved").display()), 0, "Wrote");
     let newer =
         client_from(&check(&original, "create cluster newer --pods --static --write-kubeconfig -", 0, "")).await;
@@ -131,6 +132,7 @@ async fn drill_changes_nothing_until_it_takes_over() {
     wait_for_state(&copy, RESTORED).await;
     let kubeconfig = check(&copy, "share cluster dev --with alice --static --write-kubeconfig -", 0, "");
     assert!(client_from(&kubeconfig).await.apiserver_version().await.is_ok());
+    check(&copy, "delete cluster live --timeout 4s", 1, "allot take-over");
     check(&copy, "host list", 0, "allot take-over");
     check(&copy, "doctor", 1, "the platform was restored");
     assert_eq!(target.revisions().await, before);
@@ -139,7 +141,14 @@ async fn drill_changes_nothing_until_it_takes_over() {
     check(&copy, "take-over", 0, "takes over");
     wait_for_state(&copy, HOLDS).await;
     target.wait_for_pods(0).await;
+    let clusters = Api::<Cluster>::default_namespaced(client(&copy.kubeconfig()).await);
+    eventually(async || {
+        let all = json!(clusters.list(&ListParams::default()).await.expect("a list").items).to_string();
+        (all.contains("its data stay until") && !all.contains("allot take-over")).then_some(()).ok_or(all)
+    })
+    .await;
     wait_for_state(&original, REPLACED).await;
+    check(&original, "delete cluster newer --timeout 4s", 1, "allot take-over");
     check(&original, "doctor", 1, "Seed annex: another instance");
 
     server.interrupt().await;
@@ -182,14 +191,14 @@ async fn providers_control_planes_and_pools_wait_for_the_takeover() {
     let admin = client(&original.kubeconfig()).await;
     create_provider(&admin, "script", "script.sh").await;
     let metadata = json!({"name": "demo", "annotations": {RUNTIME: "process"}});
-    create(&Api::<NestedControlPlane>::default_namespaced(admin.clone()), json!({"metadata": metadata, "spec": {}}))
-        .await;
+    let planes = Api::<NestedControlPlane>::default_namespaced(admin.clone());
+    let uid = create(&planes, json!({"metadata": metadata, "spec": {}})).await.uid().expect("a UID");
     let source = json!({"manual": {}});
     let pool = json!({"metadata": {"name": "demo"}, "spec": {"controlPlane": "demo", "source": source}});
     create(&Api::<NodePool>::default_namespaced(admin), pool).await;
     check(&original, &format!("backup {}", copy.path().join("saved").display()), 0, "Wrote");
 
-    check(&copy, "restore saved --data-dir data", 0, "Restored");
+    check(&copy, "restore saved --data-dir data", 0, &format!("control-planes/{uid}\n"));
     let dir = provider_dir(&copy, "script.sh", "#!/bin/sh\ntouch started\n");
     let _drill = Server::start_with(&copy, &["--provider-dir", dir.to_str().expect("UTF-8")]).await;
     let admin = client(&copy.kubeconfig()).await;

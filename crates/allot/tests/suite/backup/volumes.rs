@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use allotment_api::names::API_VERSION;
+use allotment_api::requests::ClusterRequest;
 use allotment_testkit::ports;
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Secret};
 use k8s_openapi::api::storage::v1::StorageClass;
@@ -91,6 +92,12 @@ async fn restored_deadline_ends_all_access_and_keeps_the_volume() {
     tenant.wait_for(&direct, |it| it["status"]["reason"] == "NotAllowed").await;
     tenant.wait_for(&cluster, |it| it["status"].to_string().contains("its data stay until")).await;
     assert_eq!(code(claims.get("data").await), 401);
+    wait_for_deletion(&Api::<ClusterRequest>::namespaced(admin.0.clone(), "default"), "db").await;
+    check(&env, "extend cluster db --by 1h", 1, "the data is kept");
+    check(&env, "explain cluster db", 1, "the data is kept");
+    let report = allot(&env).env("KUBECONFIG", env.kubeconfig()).arg("doctor").output().expect("the command runs");
+    let report = String::from_utf8_lossy(&report.stdout);
+    assert!(report.contains("request default/db") && report.contains("its data stay until"), "{report}");
 
     let reopen = || Merge(json!({"metadata": {"annotations": {"allotment.dev/access-ended": null}}}));
     tenant.cannot(reopen(), &cluster, &["cannot patch"]).await;

@@ -106,3 +106,16 @@ async fn new_claim_gets_the_volume_of_a_garbage_collected_one_once() {
     fixture.api("v-busy").update(CLAIM, "", orphan(&claim)).await.unwrap();
     assert_eq!(fixture.settled_claim().await, (None, None));
 }
+
+#[tokio::test(start_paused = true)]
+async fn volume_outlives_a_deletion_and_a_deadline_before_the_takeover() {
+    let (fixture, claim, _) = Fixture::restored().await;
+    let now = fixture.syncer.leader.env.now();
+    let in_drill = time::format(now - Duration::from_secs(2));
+    fixture.traffic.lock().unwrap().taken_over_at = Some(now);
+    fixture.restore_claim(Some(with(&claim, "metadata.deletionTimestamp", in_drill.as_str()))).await;
+    let mut kept = fixture.kept_copy().await.to_value();
+    kept.set_entry("metadata.annotations", DELETE_AFTER, in_drill);
+    fixture.api("host").update(CLAIM, "", kept).await.unwrap();
+    assert!(fixture.settled_claim().await.1.is_some());
+}

@@ -61,6 +61,8 @@ async fn reports_full_and_lost_storage_and_restores_a_backup() {
     std::fs::rename(plane.dir.join("data"), env.path().join("lost")).unwrap();
     signal(etcd, "KILL");
     plane.status(|status| has_reason(status, "DataLoss") && !status.is_ready()).await;
+    let hint = format!("{}; stop the platform and put that whole directory back", plane.dir.display());
+    plane.component(Etcd, |status| format!("{status:?}").contains(&hint)).await;
     for replicas in [0, 3, 1] {
         plane.update(Etcd, json!({"replicas": replicas})).await;
         plane.component(Etcd, |status| replicas == 0 || has_reason(status, "DataLoss")).await;
