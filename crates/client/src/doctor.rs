@@ -7,7 +7,7 @@ mod placement;
 use std::time::Duration;
 
 use allotment_api::placement::Seed;
-use allotment_api::reasons::{ClusterConditionReason, HostReason};
+use allotment_api::reasons::{ClusterConditionReason, HostReason, ProviderReason};
 use allotment_api::requests::{Cluster, ClusterProvider};
 use allotment_controllers::instance::read_instance;
 use allotment_core::requests::describe_retention;
@@ -124,10 +124,17 @@ async fn check_providers(platform: &PlatformClient) -> Vec<Finding> {
     let (mut ready, mut findings) = (Vec::new(), Vec::new());
     for provider in providers {
         let (name, status) = (provider.name_any(), provider.status.unwrap_or_default());
-        if status.ready {
-            ready.push(name);
+        let problem = if status.ready {
+            ready.push(name.clone());
+            // Hosts have their own check.
+            let unusable = status.conditions.iter().find(|it| it.reason == ProviderReason::ConfigNotUsable.as_str());
+            let unusable = unusable.filter(|_| provider.spec.package != allotment_api::hosts::PACKAGE);
+            unusable.map(|it| format!("{name} cannot use a ProviderConfig: {}", it.message))
         } else {
-            let finding = Status::Warning.of(CHECK, format!("{name} is not ready: {}", status.message));
+            Some(format!("{name} is not ready: {}", status.message))
+        };
+        if let Some(problem) = problem {
+            let finding = Status::Warning.of(CHECK, problem);
             findings.push(
                 finding.with_fix(format!("if you need it, correct what `allot explain provider {name}` reports")),
             );

@@ -51,6 +51,12 @@ impl DeletionGuard {
 }
 
 impl Controllers {
+    /// Returns whether the cache has a Cluster of this ClusterProvider.
+    #[doc(hidden)]
+    pub fn provider_has_clusters(&self, name: &str) -> bool {
+        self.cache::<State>().is_some_and(|cache| cache.read().snapshot.clusters_of_provider(name).next().is_some())
+    }
+
     /// Returns the dependents of an object, under the names that their users know.
     ///
     /// # Errors

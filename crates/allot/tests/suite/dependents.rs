@@ -1,5 +1,6 @@
-//! Deletions beneath a host. Its cluster `ops/real` belongs to one team, and runs the cluster `team/dev` of another.
+//! Deletions that would harm another team. In the fixture, the host cluster `ops/real` runs the cluster `team/dev`.
 
+use allotment_api::catalog::Shoot;
 use allotment_api::names::{API_VERSION, FORCE_DELETE, PLANES_NAMESPACE};
 use allotment_api::requests::ClusterRequest;
 use allotment_controllers::shoot_name_of;
@@ -97,15 +98,20 @@ async fn only_an_administrator_can_force_a_deletion_beneath_a_host() {
     let Fixture { admin, cluster, backing, _node } = Fixture::on_shoot(&env).await;
     for object in [
         &cluster,
-        &backing,
+        &object(API_VERSION, "ClusterProvider", "virtual"),
+        &object(API_VERSION, "ClusterProvider", "gardener"),
         &config("virtual", "pool"),
         &config("gardener", "ledger"),
         &config("local", "local"),
-        &manifest("Project", "ledger", json!({})),
         &object("v1", "Namespace", "ops"),
         &object("v1", "Namespace", "allot-clusters"),
     ] {
         admin.cannot(Delete, object, &[IN_USE, FORCE_DELETE]).await;
+    }
+    for object in [&backing, &manifest("Project", "ledger", json!({}))] {
+        admin
+            .cannot(Delete, object, &["in use by ClusterRequest ops/real, ClusterRequest team/dev", FORCE_DELETE])
+            .await;
     }
     let requests = Api::<ClusterRequest>::namespaced(admin.0.clone(), "ops");
     assert_eq!(code(requests.delete_collection(&DeleteParams::foreground(), &ListParams::default()).await), 403);
@@ -134,6 +140,47 @@ async fn only_an_administrator_can_force_a_deletion_beneath_a_host() {
     };
     eventually(is_synced).await;
     check(&env, "delete cluster dev -n team --timeout 1m", 0, "Deleted cluster dev");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn project_cannot_destroy_the_clusters_of_other_teams() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    Garden::create(&env).await.add_provider().await;
+    let admin = User(client(&env.kubeconfig()).await);
+    let sandbox = "--trait infrastructure/vendor/sandbox";
+    let create = |team| format!("create cluster sh -n {team} -p workload {sandbox} --static --write-kubeconfig -");
+    check(&env, &create("garden-blog"), 0, "Created");
+    let shoot = admin.can(List, &manifest("Shoot", "garden-ledger/", json!({}))).await[0].take();
+    let rules = json!([{"apiGroups": ["core.gardener.cloud"], "resources": ["*"], "verbs": ["*"]}]);
+    let owner = User(client(restricted_kubeconfig(&env, &admin.0, "garden-ledger", rules).await.as_ref()).await);
+    owner.cannot(Delete, &shoot, &["in use by 1 dependent,", "ask an administrator"]).await;
+    let shoots = Api::<Shoot>::namespaced(owner.0.clone(), "garden-ledger");
+    assert_eq!(code(shoots.delete_collection(&DeleteParams::default(), &ListParams::default()).await), 403);
+    for object in [manifest("Project", "ledger", json!({})), object("v1", "Namespace", "garden-ledger")] {
+        admin.cannot(Delete, &object, &["in use by ClusterRequest garden-blog/sh"]).await;
+    }
+
+    owner.can(Delete, &manifest("PrivateCloudProfile", "garden-ledger/ledger", json!({}))).await;
+    admin
+        .wait_for_reason(&object(API_VERSION, "ClusterProvider", "gardener"), "ConfigsUsable", "ConfigNotUsable")
+        .await;
+    check(&env, "doctor", 0, "PrivateCloudProfile ledger or its parent is being deleted");
+    check(&env, &format!("request late -n garden-blog -p mcp {sandbox}"), 0, "late");
+    let late = object(API_VERSION, "ClusterRequest", "garden-blog/late");
+    admin.wait_for(&late, |it| it["status"].to_string().contains("no matching profile accepts new Clusters")).await;
+    check(&env, &create("default"), 0, "Created");
+
+    let request = http::Request::delete(format!("/apis/{API_VERSION}/clusterproviders/gardener"));
+    let response =
+        admin.0.send(request.body(kube::client::Body::empty()).expect("a request")).await.expect("a response");
+    assert!(response.status().is_success(), "{}", response.status());
+    assert!(format!("{:?}", response.headers()).contains("its deletion waits for them"), "{:?}", response.headers());
+    let key = shoot["metadata"]["annotations"]["example.com/cluster"].as_str().expect("the Cluster's key");
+    for verb in [Merge(json!({"metadata": {"annotations": {FORCE_DELETE: "true"}}})), Delete] {
+        admin.can(verb, &object(API_VERSION, "Cluster", key)).await;
+    }
+    admin.wait_for(&shoot, Value::is_null).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

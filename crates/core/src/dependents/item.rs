@@ -17,6 +17,7 @@ pub enum Item {
     /// The platform's own objects, after `allot bootstrap`.
     Landscape,
     Seed(String),
+    Provider(String),
     /// A ProviderConfig of the provider `virtual`.
     Host(String),
     /// A ProviderConfig of another provider.
@@ -42,7 +43,12 @@ impl Item {
                 &key.namespace
             }
             Item::PartOf(_) => PLANES_NAMESPACE,
-            Item::Landscape | Item::Seed(_) | Item::Host(_) | Item::Config { .. } | Item::Namespace(_) => "",
+            Item::Landscape
+            | Item::Seed(_)
+            | Item::Provider(_)
+            | Item::Host(_)
+            | Item::Config { .. }
+            | Item::Namespace(_) => "",
         }
     }
 }
@@ -52,6 +58,7 @@ impl fmt::Display for Item {
         match self {
             Item::Landscape => f.write_str("the landscape that it stores"),
             Item::Seed(name) => write!(f, "Seed {name}"),
+            Item::Provider(name) => write!(f, "ClusterProvider {name}"),
             Item::Host(name) => write!(f, "host {name}"),
             Item::Config { name, .. } => write!(f, "ProviderConfig {name}"),
             Item::Access(key) => write!(f, "AccessRequest {key}"),

@@ -64,7 +64,7 @@ impl Snapshot {
 
     /// Returns what the removal of `subject` would destroy or strand, apart from its own users.
     pub fn dependents(&self, subject: &Item) -> BTreeSet<Item> {
-        let mut found = BTreeSet::new();
+        let mut found = self.tenants_outside_project(subject);
         for name in self.links.hosts.keys().filter(|name| self.needs(Item::Host((*name).clone()), subject)) {
             found.extend(self.clusters_of_host(name).cloned().map(Item::Cluster));
         }
@@ -95,6 +95,30 @@ impl Snapshot {
         self.cluster(key).and_then(request_of).unwrap_or(item)
     }
 
+    /// Returns the requests of other namespaces that use a Shoot, or any Shoot in a namespace.
+    fn tenants_outside_project(&self, subject: &Item) -> BTreeSet<Item> {
+        let (Item::Shoot(ObjectKey { namespace: project, .. }) | Item::Namespace(project)) = subject else {
+            return BTreeSet::new();
+        };
+        let providers = self.links.configs.iter().filter_map(|link| match link {
+            (Item::Config { provider, .. }, Item::Namespace(name)) if name == project => Some(provider),
+            _ => None,
+        });
+        let is_removed = |link: &Item| match (link, subject) {
+            (Item::Shoot(key), Item::Namespace(name)) => key.namespace == *name && self.seeds_of_shoot(key).is_some(),
+            _ => link == subject,
+        };
+        BTreeSet::from_iter(providers)
+            .into_iter()
+            .flat_map(|provider| self.clusters_of_provider(provider))
+            .filter_map(|key| self.cluster(key))
+            .filter(|cluster| !is_given_up(cluster) && self.links_of_cluster(cluster).iter().any(is_removed))
+            .flat_map(|cluster| &cluster.spec.tenants)
+            .filter(|tenant| !tenant.released && tenant.namespace != *project)
+            .map(|tenant| Item::Request(ObjectKey::new(&tenant.namespace, &tenant.name)))
+            .collect()
+    }
+
     /// Returns whether `subject` is in the chain that starts at `first`. References can form a cycle.
     fn needs(&self, first: Item, subject: &Item) -> bool {
         let (mut pending, mut seen) = (vec![first], BTreeSet::new());
@@ -115,18 +139,26 @@ impl Snapshot {
     fn links_of(&self, item: &Item) -> Option<Vec<Item>> {
         Some(match item {
             Item::Landscape => self.links.stores.iter().cloned().map(Item::Cluster).collect(),
-            Item::Host(name) => vec![self.links.hosts.get(name)?.1.clone()?],
+            Item::Host(name) => {
+                let (provider, target) = self.links.hosts.get(name)?.clone();
+                target.into_iter().chain([Item::Provider(provider)]).collect()
+            }
             Item::Seed(name) => vec![seed_target(self.placement().seed(name)?)?],
             Item::Cluster(key) => self.links_of_cluster(self.cluster(key)?),
             Item::Config { .. } => vec![self.links.configs.get(item)?.clone()],
             Item::Shoot(key) => self.seeds_of_shoot(key)?.iter().cloned().map(Item::Seed).collect(),
-            Item::Request(_) | Item::Access(_) | Item::PartOf(_) | Item::Secret(_) | Item::Namespace(_) => return None,
+            Item::Provider(_)
+            | Item::Request(_)
+            | Item::Access(_)
+            | Item::PartOf(_)
+            | Item::Secret(_)
+            | Item::Namespace(_) => return None,
         })
     }
 
     fn links_of_cluster(&self, cluster: &Cluster) -> Vec<Item> {
         let (metadata, reference) = (&cluster.metadata, &cluster.spec.cluster_provider_ref);
-        let mut links = vec![Item::PartOf(ObjectKey::of(metadata))];
+        let mut links = vec![Item::PartOf(ObjectKey::of(metadata)), Item::Provider(reference.name.clone())];
         links.extend(request_of(cluster).filter(|_| cluster.spec.deletion_policy == Some(DeletionPolicy::WhenIdle)));
         if self.links.hosts.get(&reference.profile).is_some_and(|(provider, _)| *provider == reference.name) {
             links.push(Item::Host(reference.profile.clone()));

@@ -75,10 +75,33 @@ fn follows_the_whole_chain() {
         (Item::Secret(key("allot-planes/lab")), "Cluster team/dev and 1 more"),
         (Item::Shoot(shoot_in("garden-imitator")), ""),
         (config("other", "eu"), ""),
+        (Item::Provider("virtual".into()), "Cluster team/dev"),
+        (Item::Provider("gardener".into()), "Cluster team/dev"),
+        (Item::Provider("other".into()), ""),
         (Item::Cluster(key("team/dev")), ""),
         (Item::Namespace("team".into()), ""),
     ] {
         check(&snapshot, subject, expected);
+    }
+}
+
+#[test]
+fn live_tenants_outside_the_project_depend_on_its_shoot() {
+    let mut snapshot = landscape();
+    snapshot.link_host("pool", None);
+    let tenants = [("blog", false), ("former", true), ("garden-eu", false)]
+        .map(|(team, released)| json!({"requestUID": team, "namespace": team, "name": "sh", "released": released}));
+    edit(&mut snapshot, "ops/real", |it| it["spec"]["tenants"] = json!(tenants));
+    check(&snapshot, Item::Shoot(shoot_in("garden-imitator")), "");
+    check(&snapshot, Item::Shoot(key("garden-eu/other")), "");
+    check(&snapshot, Item::Provider("gardener".into()), "");
+    for (field, value, expected) in [
+        ("deletionTimestamp", json!("1970-01-01T00:00:00Z"), "ClusterRequest blog/sh"),
+        ("finalizers", json!(["provider"]), ""),
+    ] {
+        edit(&mut snapshot, "ops/real", |it| it["metadata"][field] = value);
+        check(&snapshot, Item::Shoot(shoot_in("garden-eu")), expected);
+        check(&snapshot, Item::Namespace("garden-eu".into()), expected);
     }
 }
 

@@ -66,7 +66,7 @@ impl InProcessAdmission for DependentsAdmission {
     fn covers(&self, group: &str, resource: &str, namespace: &str) -> bool {
         match (group, resource) {
             ("", "namespaces")
-            | (GROUP, "clusters" | "clusterrequests")
+            | (GROUP, "clusters" | "clusterrequests" | "clusterproviders")
             | (catalog::GROUP, "shoots" | "seeds" | "projects" | "projectgroups") => true,
             ("", "secrets") => SECRET_NAMESPACES.contains(&namespace),
             (_, "providerconfigs") => group.ends_with(GROUP),
@@ -80,7 +80,7 @@ impl InProcessAdmission for DependentsAdmission {
         let Some((intent, client)) = intent.zip(self.0.client()) else { return Ok(Vec::new()) };
         let dependents = with_timeout(self.dependents(client, request)).await?;
         if dependents.is_empty() {
-            return Ok(Vec::new());
+            return Ok(Vec::from_iter(self.provider_warning(request, intent)));
         }
         let lookups = async {
             if self.0.config.is_platform(&caller(request.user)) {
@@ -91,8 +91,9 @@ impl InProcessAdmission for DependentsAdmission {
         };
         let (names, may_force) = with_timeout(lookups).await?;
         // Deleting a Seed is how an operator drains it, and a landscape keeps running on a terminating Cluster.
-        let waits =
-            request.resource == "seeds" || (request.resource == "clusters" && dependents.iter().eq([&Item::Landscape]));
+        let waits = request.resource == "seeds"
+            || (matches!(request.resource, "clusters" | "clusterproviders")
+                && dependents.iter().eq([&Item::Landscape]));
         let consequence = match intent {
             Intent::Repoint => "clusters do not move, so spec.host must lead to the same cluster and provider",
             Intent::Delete if waits => "the deletion waits until nothing depends on it",
@@ -116,6 +117,17 @@ impl DependentsAdmission {
             failure_policy: Some("Ignore".to_owned()),
             ..template.clone()
         }
+    }
+
+    /// Warns that the deletion of a ClusterProvider waits for its Clusters.
+    fn provider_warning(&self, request: &AdmissionRequest<'_>, intent: Intent) -> Option<String> {
+        let name = name(request);
+        let waits = intent == Intent::Delete
+            && request.resource == "clusterproviders"
+            && self.0.controllers.with_complete_snapshot()?.provider_has_clusters(name);
+        waits.then(|| {
+            format!("ClusterProvider {name} has Clusters; its deletion waits for them, and it creates no more")
+        })
     }
 
     async fn dependents(&self, client: &Client, request: &AdmissionRequest<'_>) -> Result<BTreeSet<Item>, LookupError> {
@@ -142,6 +154,7 @@ fn subject(request: &AdmissionRequest<'_>) -> Option<Item> {
     Some(match request.resource {
         "clusterrequests" => Item::Request(key),
         "clusters" => Item::Cluster(key),
+        "clusterproviders" => Item::Provider(key.name),
         "shoots" => Item::Shoot(key),
         "seeds" => Item::Seed(key.name),
         "namespaces" => Item::Namespace(key.name),

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_api::gardener::{GardenerConfig, GardenerConfigSpec, PACKAGE};
+use allotment_api::reasons::CatalogReason;
 use allotment_api::requests::SupportedVersion;
 use allotment_core::agent::workers::workers;
 use allotment_core::providers::gardener::machines::{machine_seeds, template_spec};
@@ -28,6 +29,8 @@ pub(super) struct Offer {
     pub(super) problem: Option<String>,
     /// Whether the garden gives nodes to the template's worker pools.
     pub(super) runs_workers: bool,
+    /// Whether the cloud profile or its parent is being deleted, so that the garden rejects new Shoots.
+    pub(super) is_terminating: bool,
     garden: Option<Arc<Garden>>,
 }
 
@@ -111,6 +114,12 @@ impl GardenerConfigController {
         };
         offer.versions =
             profile.pointer(pointer).map(|spec| offered_versions(spec, self.0.env.now())).unwrap_or_default();
+        let mut conditions = profile["status"]["conditions"].as_array().into_iter().flatten();
+        offer.is_terminating = profile["metadata"]["deletionTimestamp"].is_string()
+            || conditions.any(|condition| condition["reason"] == CatalogReason::ParentDeleting.as_str());
+        if offer.is_terminating {
+            return Err(format!("{label} or its parent is being deleted; name another one in spec.shootTemplate"));
+        }
         match offer.versions.is_empty() {
             true => Err(format!("{label} has no unexpired Kubernetes version; add one")),
             false => Ok(()),

@@ -163,7 +163,9 @@ impl Provider for Gardener {
             if !offer.runs_workers && !config.spec.traits.iter().any(|name| name == COMPUTE) {
                 full.supported_traits.retain(|supported| supported.key() != Some(COMPUTE));
             }
-            by_name.extend([full, workerless].map(|profile| (profile.name.clone(), profile)));
+            // The profiles stay published, because access to their Clusters needs them.
+            let max_clusters = if offer.is_terminating { Some(0) } else { config.spec.max_clusters };
+            by_name.extend([full, workerless].map(|it| (it.name.clone(), Profile { max_clusters, ..it })));
         }
         by_name.into_values().collect()
     }

@@ -70,10 +70,19 @@ impl Snapshot {
                 Refusal { reason: RequestReason::MaxClustersReached, message, findings }
             }
             Obstacle::NoProfile => {
-                let (reason, message) = if self.full_profiles(requirements, from).next().is_some() {
-                    let message = "no existing Cluster can accept the request, and every matching profile has reached \
-                                   its maxClusters limit; waiting for a Cluster to be deleted";
-                    (RequestReason::MaxClustersReached, message.to_owned())
+                let full = self.full_profiles(requirements, from);
+                let limits =
+                    full.filter_map(|(provider, name)| self.profile_named(provider, name)?.profile.max_clusters);
+                let (reason, message) = if let Some(limit) = limits.max() {
+                    let cause = if limit == 0 {
+                        "no matching profile accepts new Clusters; ask an operator to check the ClusterProviders"
+                    } else {
+                        "every matching profile has reached its maxClusters limit; waiting for a Cluster to be deleted"
+                    };
+                    (
+                        RequestReason::MaxClustersReached,
+                        format!("no existing Cluster can accept the request, and {cause}"),
+                    )
                 } else {
                     self.closest_mismatch(requirements, from)
                 };
