@@ -12,9 +12,10 @@ use allotment_api::requests::{Cluster, ClusterProvider};
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_controllers::shoot_name_of;
 use allotment_controllers::strict_defaults::Defaults;
-use allotment_core::placement::ShootEntry;
+use allotment_core::placement::{ShootEntry, Tenants};
 use allotment_core::requests::{Object, Snapshot};
 use allotment_core::write::ObjectKey;
+use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams};
 use kube::{Api, ResourceExt};
 
@@ -45,14 +46,8 @@ pub async fn describe_host(platform: &PlatformClient, name: &str) -> Result<Vec<
     if seeds.is_empty() {
         return Ok(Vec::new());
     }
-    let mut snapshot = Snapshot::new().with_shoot_names(shoot_name_of);
+    let mut snapshot = read_clusters(platform).await?;
     add_seeds(&mut snapshot, seeds, if_served(listing::all(platform, None).await)?);
-    for provider in listing::all::<ClusterProvider>(platform, None).await? {
-        snapshot.apply(Object::Provider(Arc::new(provider)));
-    }
-    for cluster in listing::all::<Cluster>(platform, None).await? {
-        snapshot.apply(Object::Cluster(Arc::new(cluster)));
-    }
     load_configs(platform, &mut snapshot).await?;
     let host = Api::<HostConfig>::all(platform.client.clone()).get(name).await.map_err(read_error)?;
     let describe = |seed: &str| match snapshot.placement().holder(seed) {
@@ -64,6 +59,27 @@ pub async fn describe_host(platform: &PlatformClient, name: &str) -> Result<Vec<
         None => format!("Host {name} inherits the location of Seed {seed}, and any later reservation of it."),
     };
     Ok(snapshot.seeds_of_profile(&host.spec.provider_ref, name).into_iter().map(describe).collect())
+}
+
+/// Returns the namespaces whose clusters run on the Shoot with this name.
+pub(crate) async fn users_of_shoot(platform: &PlatformClient, name: &str) -> Result<Tenants, ListError> {
+    let mut snapshot = read_clusters(platform).await?;
+    for namespace in listing::all::<Namespace>(platform, None).await? {
+        snapshot.apply(Object::Namespace { name: namespace.name_any(), labels: namespace.labels().clone() });
+    }
+    load(platform, &mut snapshot).await?;
+    Ok(snapshot.users_of_shoot(name))
+}
+
+async fn read_clusters(platform: &PlatformClient) -> Result<Snapshot, ListError> {
+    let mut snapshot = Snapshot::new().with_shoot_names(shoot_name_of);
+    for provider in if_served(listing::all::<ClusterProvider>(platform, None).await)? {
+        snapshot.apply(Object::Provider(Arc::new(provider)));
+    }
+    for cluster in if_served(listing::all::<Cluster>(platform, None).await)? {
+        snapshot.apply(Object::Cluster(Arc::new(cluster)));
+    }
+    Ok(snapshot)
 }
 
 fn add_seeds(snapshot: &mut Snapshot, seeds: Vec<Seed>, bindings: Vec<SeedBinding>) {

@@ -2,7 +2,8 @@
 
 pub mod state;
 
-use allotment_api::catalog::{GROUP, Shoot};
+use allotment_api::catalog::{GROUP, Shoot, Stored};
+use allotment_api::names::CLUSTER_UID;
 use allotment_api::placement::Toleration;
 use allotment_api::reasons::PlacementReason;
 use allotment_api::tenancy::{Project, ProjectSpec};
@@ -10,15 +11,15 @@ use allotment_core::catalog::{IndexedCloudProfile, ProfileKey};
 use allotment_core::placement::views::{Explanation, Outcome, PlacementMap};
 use allotment_core::placement::{Refusal, ShootEntry, is_whitelisted};
 use allotment_system::{env, terminal};
-use allotment_views::placement::{MapReport, PlacementReport};
+use allotment_views::placement::{MapReport, PlacementReport, names};
 use k8s_openapi::api::authorization::v1::{ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec};
-use kube::Api;
 use kube::api::{ObjectMeta, PostParams};
+use kube::{Api, ResourceExt};
 
 use self::state::{Scope, VisibleState};
 use crate::connection::PlatformClient;
 use crate::errors;
-use crate::listing::{ListError, NotServed};
+use crate::listing::{self, ListError, NotServed};
 use crate::reader::Reader;
 
 /// Creates the Shoot in a dry run. Returns false if the user lacks the permission, which says nothing about the Shoot.
@@ -92,7 +93,11 @@ pub(crate) async fn explain_shoot(
     shoot.metadata.namespace = Some(namespace.to_owned());
     let unlisted =
         if is_stored { Vec::new() } else { add_default_tolerations(&mut state, namespace, &mut shoot).await? };
+    let serves_cluster = is_stored && shoot.labels().contains_key(CLUSTER_UID);
     let mut shoot = ShootEntry::from(shoot);
+    if serves_cluster {
+        shoot = state.add_tenants(shoot).await?;
+    }
     if let Some(IndexedCloudProfile { parent, .. }) = root {
         let selector = parent.spec().seed_selector.as_deref().cloned().unwrap_or_default();
         state.snapshot.set_profile(parent.name(), Some(selector));
@@ -140,6 +145,19 @@ pub(crate) async fn check_admission(
         Err(error) => errors::explain(&error),
     };
     terminal::note(&format!("note: admission was not checked: {cause}"));
+}
+
+/// Describes the Shoots that delay the deletion of a Seed, if there are any.
+pub async fn describe_remaining_shoots(platform: &PlatformClient, seed: &str) -> anyhow::Result<Option<String>> {
+    let list = listing::list_with::<Stored<Shoot>, Stored<Shoot>, _>(platform, None, ShootEntry::from, drop);
+    let shoots = match list.await {
+        Ok(shoots) => shoots,
+        Err(ListError::Forbidden(_)) => return Ok(Some("its Shoots to leave; an operator can list them".to_owned())),
+        Err(ListError::Failed(error)) => return Err(error),
+    };
+    let remaining = shoots.iter().filter(|it| it.occupies(seed) || it.status.seed_name.as_deref() == Some(seed));
+    let keys: Vec<_> = remaining.map(|shoot| shoot.key.to_string()).collect();
+    Ok((!keys.is_empty()).then(|| format!("its Shoots ({}); delete them, or run `allot shoot migrate`", names(&keys))))
 }
 
 /// Maps all projects that the user can see, or those of the project or group that owns `namespace`.

@@ -45,8 +45,8 @@ impl Table {
         format::table(&heading, &self.rows.iter().map(cells).collect::<Vec<_>>())
     }
 
-    /// Describes the first object: its columns, its conditions and what delays its deletion.
-    pub fn explain(&self) -> String {
+    /// Describes the first object: its columns, its conditions and what delays its deletion, such as `dependents`.
+    pub fn explain(&self, dependents: Option<&str>) -> String {
         let Some(row) = self.rows.first() else { return String::new() };
         let (metadata, status) = (&row["object"]["metadata"], &row["object"]["status"]);
         // The first column is the name.
@@ -65,6 +65,7 @@ impl Table {
         if metadata["deletionTimestamp"].is_string() {
             let waits =
                 items(&metadata["finalizers"]).iter().map(|name| format!("waits for the finalizer {}", cell(name)));
+            let waits = waits.chain(dependents.map(|text| format!("waits for {text}")));
             fields.extend(waits.map(|text| ("deletion".to_owned(), text)));
         }
         let namespace = metadata["namespace"].as_str().map(|name| format!("{name}/")).unwrap_or_default();
@@ -107,7 +108,7 @@ mod tests {
         assert_eq!(table.render(false, false), "NAME   SEED\na      -");
         assert_eq!(table.render(true, true), "NAMESPACE   NAME   SEED   SIZE\nn           a      -      3");
         assert_eq!(
-            table.explain(),
+            table.explain(None),
             "Shoot n/a\n  size       3\n  condition  Ready=False (Full) x\\ny\n  deletion   waits for the finalizer f"
         );
         assert!(table.objects()[0]["metadata"].get("managedFields").is_none());

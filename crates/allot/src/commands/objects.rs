@@ -2,7 +2,7 @@
 
 use allotment_api::tenancy::{Project, ProjectGroup};
 use allotment_client::connection::{self, Target};
-use allotment_client::teams;
+use allotment_client::{placement, teams};
 use allotment_system::exit::Outcome;
 
 use crate::cli::{ByNoun, DeleteObjects, ExplainObject, GetObjects};
@@ -31,7 +31,12 @@ pub(super) async fn explain(target: &Target, command: ByNoun<ExplainObject>) -> 
     let ByNoun { noun, namespace, arguments } = command;
     let platform = connection::discover(target).await?.connect().await?;
     let table = noun.get(&platform, namespace.as_ref().unwrap_or(&platform.namespace), &arguments.name).await?;
-    output::report(arguments.output, &table.objects().first(), || table.explain())
+    let is_terminating = table.objects().iter().any(|object| object["metadata"]["deletionTimestamp"].is_string());
+    let dependents = match noun.singular {
+        "seed" if is_terminating => placement::describe_remaining_shoots(&platform, &arguments.name).await?,
+        _ => None,
+    };
+    output::report(arguments.output, &table.objects().first(), || table.explain(dependents.as_deref()))
 }
 
 pub(super) async fn delete(target: &Target, command: ByNoun<DeleteObjects>) -> Outcome {

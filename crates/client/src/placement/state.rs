@@ -18,9 +18,9 @@ use anyhow::{Result, bail};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt;
 
-use crate::errors;
 use crate::listing::{self, ListError, PAGE_SIZE};
 use crate::reader::{Object, Reader};
+use crate::{errors, locations};
 
 /// The objects to read if the user cannot list all of them.
 #[derive(Default)]
@@ -93,6 +93,19 @@ impl<'a, R: Reader> VisibleState<'a, R> {
         let config =
             maps.map(|maps| maps.into_iter().find(|map| map.name_any() == SCHEDULER_CONFIG).unwrap_or_default());
         Ok(config.map(|config| global_whitelist(&config).unwrap_or_default()))
+    }
+
+    /// Adds the namespaces whose clusters run on the Shoot, or records that their bindings are unknown.
+    pub(super) async fn add_tenants(&mut self, shoot: ShootEntry) -> Result<ShootEntry> {
+        if self.is_complete {
+            let tenants = Box::pin(locations::users_of_shoot(self.reader.platform(), &shoot.key.name)).await;
+            if let Some(tenants) = unless_forbidden(tenants)? {
+                return Ok(shoot.with_tenants(tenants));
+            }
+        }
+        self.unseen.push("the SeedBindings of the projects whose clusters run on the Shoot".to_owned());
+        self.lacks_bindings = true;
+        Ok(shoot)
     }
 
     /// Reads all Shoots, or else those of the known projects.

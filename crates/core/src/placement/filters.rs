@@ -118,6 +118,11 @@ impl<'a> Rule<'a> {
         FILTERS.into_iter().filter_map(move |filter| filter(self, target))
     }
 
+    /// Returns the number of tenants whose bindings do not select the Seed.
+    pub(super) fn tenants_out_of_policy(&self, seed: &Seed) -> usize {
+        self.tenant_sources.iter().filter(|sources| !sources.allow(seed)).count()
+    }
+
     /// Fails with the first filter that rejects the Seed.
     pub(super) fn check(&self, target: &Candidate<'_>) -> Result<(), Refusal> {
         self.profile()?;
@@ -152,8 +157,13 @@ fn excluded<'a>(rule: &'a Rule<'a>, sources: &'a [Source<'a>], target: &'a Candi
     Some(if rule.sources.is_locked(source) { Rejection::Locked(source) } else { Rejection::Excluded(source) })
 }
 
+/// On a Shoot that several namespaces use, only an operator's bindings exclude a Seed, so no tenant blocks the others.
 fn excluded_by_tenant<'a>(rule: &'a Rule<'a>, target: &'a Candidate<'a>) -> Option<Rejection<'a>> {
-    rule.tenant_sources.iter().any(|sources| !sources.allow(target.seed)).then_some(Rejection::ExcludedByTenant)
+    let is_shared = rule.tenant_sources.len() > 1;
+    rule.tenant_sources.iter().find_map(|sources| {
+        let veto = sources.excluding(target.seed).find(|source| !is_shared || sources.needs_operator(source));
+        veto.map(Rejection::ExcludedByTenant)
+    })
 }
 
 /// A reserved Seed is closed to other projects' Shoots, and to Shoots that serve other projects' requests.

@@ -378,6 +378,11 @@ impl<'a> Sources<'a> {
         self.iter().any(|source| source.namespace == binding.key.namespace)
     }
 
+    /// Returns whether only an operator can narrow the source. Other bindings next to a tainting one only widen it.
+    pub(super) fn needs_operator(&self, source: &Source<'_>) -> bool {
+        self.is_locked(source) || source.is_held() || source.bindings.iter().any(|binding| binding.tainting)
+    }
+
     pub(super) fn is_locked(&self, source: &Source<'_>) -> bool {
         source.bindings.iter().any(|binding| self.policy.locked.contains(&binding.key))
     }

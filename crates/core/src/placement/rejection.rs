@@ -42,7 +42,7 @@ pub(super) enum Rejection<'a> {
     /// Like `Excluded`, by bindings that only operators can change.
     Locked(&'a Source<'a>),
     /// Like `Excluded`, by the bindings of a project that uses the Shoot. The Shoot's readers may not know it.
-    ExcludedByTenant,
+    ExcludedByTenant(&'a Source<'a>),
     Reserved(&'a Binding),
     ProfileSelector(&'a str, &'a SeedSelector),
     ShootSelector(&'a SeedSelector),
@@ -69,7 +69,7 @@ impl Rejection<'_> {
             Self::Terminating => PlacementReason::NoReadySeed,
             Self::NotVisible => PlacementReason::SeedNotVisible,
             Self::NotReady | Self::Stopped => PlacementReason::SeedNotReady,
-            Self::Excluded(_) | Self::Locked(_) | Self::ExcludedByTenant => PlacementReason::BindingSelectsNoSeed,
+            Self::Excluded(_) | Self::Locked(_) | Self::ExcludedByTenant(_) => PlacementReason::BindingSelectsNoSeed,
             Self::Reserved(_) => PlacementReason::SeedReserved,
             Self::ProfileSelector(..) | Self::ShootSelector(_) => PlacementReason::SelectorMismatch,
             Self::Provider { .. } => PlacementReason::ProviderMismatch,
@@ -106,7 +106,7 @@ impl Rejection<'_> {
                 let names = join_truncated(source.bindings.iter().map(|binding| &binding.key.name), MAX_NAMES);
                 format!("is not selected by the SeedBindings of {} {} ({names})", source.kind, source.name)
             }
-            Self::ExcludedByTenant => {
+            Self::ExcludedByTenant(_) => {
                 "is not selected by the SeedBindings of a project whose cluster runs on the Shoot".to_owned()
             }
             Self::Reserved(holder) => format!("is reserved by SeedBinding {}", holder.key.name),
@@ -140,7 +140,9 @@ impl Rejection<'_> {
             }
             Self::Excluded(source) => format!("select it with a SeedBinding in namespace {}", source.namespace),
             Self::Locked(_) => "use a selected Seed, or ask an operator to change the locked binding".to_owned(),
-            Self::ExcludedByTenant => "use a Seed that `allot placement map` shows for that project too".to_owned(),
+            Self::ExcludedByTenant(_) => {
+                "use another Seed; `allot explain shoot` shows operators the bindings".to_owned()
+            }
             Self::Reserved(_) => "use a project to which that binding applies".to_owned(),
             Self::ProfileSelector(..) => "ask an operator to label the Seed, or use another profile".to_owned(),
             Self::ShootSelector(_) => "change or remove spec.seedSelector".to_owned(),

@@ -41,7 +41,8 @@ impl<'a> Scheduler<'a> {
             let (region, same_provider) = (provider.region.as_str(), provider.type_ == shoot.provider);
             let measure = || config.distance(profile, &shoot.region, region, same_provider);
             let distance = prefers_near.then(|| *distances.entry((region, same_provider)).or_insert_with(measure));
-            (candidate.misses_workers(ZoneSelection::Prefer, shoot), distance, candidate.load_without(shoot), index)
+            let misses_workers = candidate.misses_workers(ZoneSelection::Prefer, shoot);
+            (rule.tenants_out_of_policy(candidate.seed), misses_workers, distance, candidate.load_without(shoot), index)
         });
         let (.., load, index) = scores.min().ok_or_else(|| summarize(&rule, &self.candidates))?;
         self.candidates[index].usage.shoots = load + 1;

@@ -38,14 +38,14 @@ pub struct ShootEntry {
     pub(super) selector: Option<SeedSelector>,
     pub(super) tolerations: Vec<Toleration>,
     pub(super) access_restrictions: Vec<String>,
-    /// Set for an explicit bind. The snapshot has the tenants of pending Shoots.
+    /// Set for an explicit bind or an explanation. The snapshot has the tenants of pending Shoots.
     pub(super) tenants: Option<Box<Tenants>>,
 }
 
 /// The namespaces whose clusters run on a Shoot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tenants {
-    /// Their SeedBindings must select the Seed.
+    /// Their SeedBindings apply to the Shoot.
     pub(crate) all: Vec<String>,
     /// Those that no operator has admitted to the reserved Seeds of the Shoot's project.
     pub(crate) unadmitted: Vec<String>,

@@ -3,16 +3,28 @@
 use allotment_api::requests::{Cluster, ExtendedClusterRequest};
 use k8s_openapi::api::core::v1::Event;
 use kube::api::ListParams;
+use kube::config::Kubeconfig;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
 use super::fixture::{Garden, apply, condition, migrate, wait_until_on};
-use crate::harness::{Server, TestEnv, eventually, run, wait_for};
+use crate::harness::{Server, TestEnv, eventually, external_in_soak, run, wait_for};
 
 fn lock(seed: &str) -> Value {
     json!({"apiVersion": "core.gardener.cloud/v1beta1", "kind": "SeedBinding",
         "metadata": {"namespace": "garden-blog", "name": "lock", "annotations": {"allotment.dev/locked": "true"}},
         "seedSelector": {"matchLabels": {format!("name.seed.gardener.cloud/{seed}"): "true"}}})
+}
+
+/// Adds a viewer to the project `ledger`, and returns their kubeconfig.
+async fn add_ledger_viewer(env: &TestEnv, garden: &Garden) -> String {
+    let member = json!({"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": "viewer", "role": "viewer"});
+    let project = json!({"apiVersion": "core.gardener.cloud/v1beta1", "kind": "Project",
+        "metadata": {"name": "ledger"}, "spec": {"members": [member]}});
+    apply(&garden.admin, project).await;
+    let mut kubeconfig = json!(Kubeconfig::read_from(env.kubeconfig()).expect("a kubeconfig"));
+    kubeconfig["users"][0]["user"]["as"] = json!("viewer");
+    kubeconfig.to_string()
 }
 
 #[tokio::test]
@@ -40,6 +52,11 @@ async fn locked_project_gets_and_keeps_only_its_seed() {
     wait_until_on(&shoots, &shoot, "vault").await;
     let refusal = migrate(&env, "ledger", &shoot, "annex").expect_err("the lock forbids the Seed");
     assert!(refusal.contains("BindingSelectsNoSeed") && !refusal.contains("blog"), "{refusal}");
+    let explain = format!("explain shoot {shoot} -n garden-ledger");
+    prints(&explain, "Project blog (lock), whose cluster runs on the Shoot").await;
+    let path = env.path().join("viewer");
+    std::fs::write(&path, add_ledger_viewer(&env, &garden).await).expect("a kubeconfig");
+    prints(&format!("{explain} --kubeconfig {}", path.display()), "depends on SeedBindings that you cannot read").await;
 
     let config = json!({"apiVersion": "local.cluster.openmcp.cloud/v1alpha1", "kind": "ProviderConfig",
         "metadata": {"name": "local", "labels": {"name.seed.gardener.cloud/vault": "true"}}});
@@ -69,4 +86,38 @@ async fn locked_project_gets_and_keeps_only_its_seed() {
     wait_for(&requests, "web", |it| condition(it, "OutOfPolicy", "reason").is_empty()).await;
     apply(&garden.admin, lock("vault")).await;
     wait_for(&clusters, "direct", |it| condition(it, "OutOfPolicy", "reason").is_empty()).await;
+
+    prints("delete seed annex", "Started to delete").await;
+    prints("explain seed annex", &format!("waits for its Shoots (garden-ledger/{shoot})")).await;
+}
+
+#[tokio::test]
+async fn only_a_locked_binding_blocks_the_migration_of_a_shared_shoot() {
+    external_in_soak!();
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let garden = Garden::create(&env).await;
+    tokio::join!(garden.add_second_seed(), garden.add_provider());
+    let requests = |namespace: &str| Api::<ExtendedClusterRequest>::namespaced(garden.admin.clone(), namespace);
+    for namespace in ["garden-ledger", "garden-blog"] {
+        let request = json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "ClusterRequest",
+            "metadata": {"namespace": namespace, "name": "web"},
+            "spec": {"purposes": ["onboarding"], "traits": [{"trait": "infrastructure/vendor/sandbox"}]}});
+        apply(&garden.admin, request).await;
+        wait_for(&requests(namespace), "web", |it| json!(it.status)["status"] == "Granted").await;
+    }
+    let shoots = garden.shoots("ledger");
+    let first = async || shoots.list(&ListParams::default()).await.expect("the Shoots").items.pop().ok_or("no Shoot");
+    let shoot = eventually(first).await.name_any();
+    wait_until_on(&shoots, &shoot, "annex").await;
+
+    let mut binding = lock("annex");
+    apply(&garden.admin, binding.clone()).await;
+    let refusal = migrate(&env, "ledger", &shoot, "vault").expect_err("the lock forbids the Seed");
+    assert!(refusal.contains("BindingSelectsNoSeed"), "{refusal}");
+    binding["metadata"]["annotations"] = json!({});
+    apply(&garden.admin, binding).await;
+    migrate(&env, "ledger", &shoot, "vault").expect("an unlocked binding is only a preference");
+    let blog = requests("garden-blog");
+    wait_for(&blog, "web", |it| condition(it, "OutOfPolicy", "reason") == "LocationNotAllowed").await;
 }

@@ -111,6 +111,14 @@ impl FailedFilter {
         let remedy = match (rejection, &shoot.seed) {
             (Rejection::Region { .. }, Some(host)) if host == seed => return None,
             (Rejection::Region { .. }, Some(_)) => "use `allot shoot migrate`, which ignores the region".to_owned(),
+            // Unlike a refusal, an explanation derives only from objects that its reader can see.
+            (Rejection::ExcludedByTenant(source), _) => {
+                return Some(FailedFilter {
+                    reason: rejection.reason(),
+                    cause: format!("{}, whose cluster runs on the Shoot", Rejection::Excluded(source).cause()),
+                    remedy: format!("use a selected Seed, or change the bindings in namespace {}", source.namespace),
+                });
+            }
             _ => rejection.remedy(),
         };
         Some(FailedFilter { reason: rejection.reason(), cause: rejection.cause(), remedy })

@@ -200,6 +200,38 @@ fn shoot_that_serves_another_project_gets_no_reserved_seed() {
     }
 }
 
+fn used_by(namespaces: &[&str], spec: &Value) -> ShootEntry {
+    shoot("garden-a", "s", spec).with_tenants(Vec::from_iter(namespaces.iter().copied().map(str::to_owned)).into())
+}
+
+#[test]
+fn own_binding_of_a_tenant_is_only_a_preference_on_a_shared_shoot() {
+    let mut snapshot = with_seeds(&["x", "y"]);
+    let (shared, dedicated) = (used_by(&["garden-b", "garden-c"], &json!({})), used_by(&["garden-c"], &json!({})));
+    for (selected, chosen, if_dedicated) in [("y", "y", "y"), ("none", "x", "")] {
+        add_binding(&mut snapshot, "garden-c", "own", 1, false, &[selected]);
+        assert_eq!(feasible(&snapshot, &shared).concat(), "xy");
+        assert_eq!(place(&snapshot, &shared), Ok(chosen));
+        assert_eq!(feasible(&snapshot, &dedicated).concat(), if_dedicated);
+    }
+}
+
+#[test]
+fn binding_of_an_operator_excludes_a_seed_for_a_shared_shoot() {
+    let locked = json!({"metadata": {"annotations": {LOCKED: "true"}}});
+    for (patch, is_admitted) in [(locked, true), (json!({"taintSeed": true}), true), (json!({}), false)] {
+        let mut snapshot = with_seeds(&["x"]);
+        let binding = decode(merged(json!({"seedSelector": {"matchLabels": {"id": "y"}}}), &patch));
+        snapshot.policy.set_checked_binding(&ObjectKey::new("garden-c", "imposed"), Some(&binding), is_admitted);
+        let shared = used_by(&["garden-b", "garden-c"], &json!({"seedName": "x"}));
+        let explanation = Explanation::new(&snapshot, shared, false, NOW);
+        assert!(explanation.seeds[0].failures[0].cause.contains("Project c"), "{patch}");
+        let refusal = json!(explanation.outcome).to_string();
+        assert!(refusal.contains("BindingSelectsNoSeed"), "{refusal}");
+        assert!(["Project c", "garden-c", "imposed"].iter().all(|name| !refusal.contains(name)), "{refusal}");
+    }
+}
+
 #[test]
 fn zones_of_the_workers_and_the_control_plane_select_the_seed() {
     let spread = json!({"highAvailability": {"failureTolerance": {"type": "zone"}}, "zones": ["y"]});
