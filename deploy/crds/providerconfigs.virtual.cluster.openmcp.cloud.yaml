@@ -241,7 +241,7 @@ spec:
             nullable: true
             properties:
               conditions:
-                description: The conditions `Ready`, `Connected`, `PlatformReachable` and `NetworkIsolated`.
+                description: The conditions `Ready`, `Connected`, `PlatformReachable`, `NetworkIsolated` and `Schedulable`.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
