@@ -3,6 +3,7 @@
 mod ingresses;
 mod kubeconfigs;
 mod placement;
+mod released_hosts;
 
 use std::time::Duration;
 
@@ -35,6 +36,7 @@ pub async fn check(target: &Target) -> Vec<Finding> {
             findings.extend(check_kept_clusters(&platform).await);
             findings.extend(check_providers(&platform).await);
             findings.extend(check_hosts(&platform).await);
+            findings.extend(released_hosts::check(&platform).await);
             findings.extend(placement::check(&platform).await);
             findings.extend(ingresses::check(&platform).await);
             (Some(platform), findings)

@@ -195,6 +195,7 @@ async fn control_plane_of_a_host_outlasts_its_lifetime() {
     let mut lifetimes = (1..).map(|step| json!({"spec": {"lifetime": format!("{}s", 2 * step)}}));
     eventually(async || admin.send(&Merge(lifetimes.next().expect("endless")), &request).await).await;
     admin.wait_for(&request, Value::is_null).await;
+    check(&env, "doctor", 0, "has no request and is deleted once it is unused");
     let key = format!("{PLANES_NAMESPACE}/{}", metadata(&backing, "name"));
     for object in [&backing, &object(PLANES_API, "NestedEtcd", &key), &object("v1", "Secret", &format!("{key}-ca"))] {
         admin.cannot(Delete, object, &[IN_USE]).await;
