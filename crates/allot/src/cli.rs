@@ -45,6 +45,7 @@ use std::path::PathBuf;
 
 use allotment_client::connection::Target;
 use allotment_machinery::names;
+use allotment_system::shell::{quote, quote_path};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use self::envtest::EtcdStandIn;
@@ -111,6 +112,14 @@ pub(crate) struct TargetFlags {
     /// Name of the kubeconfig context to use
     #[arg(long, global = true, value_name = "NAME")]
     pub(crate) context: Option<String>,
+}
+
+impl TargetFlags {
+    /// Returns the flags for a suggested command, with a space before each.
+    pub(crate) fn quoted(&self) -> String {
+        let kubeconfig = self.kubeconfig.iter().map(|path| format!(" --kubeconfig={}", quote_path(path)));
+        kubeconfig.chain(self.context.iter().map(|name| format!(" --context={}", quote(name)))).collect()
+    }
 }
 
 impl From<TargetFlags> for Target {

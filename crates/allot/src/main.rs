@@ -38,6 +38,7 @@ fn main() -> ExitCode {
     if line.is_report() {
         terminal::color_states();
     }
+    terminal::set_target_flags(&cli.target.quoted());
     log_to_stderr(&cli);
     match &cli.command {
         _ if !cfg!(feature = "jemalloc") => {}

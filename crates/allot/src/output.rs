@@ -1,6 +1,7 @@
 //! Prints objects in the selected format. Data goes to stdout, and everything else goes to stderr.
 
 use allotment_system::exit::Outcome;
+use allotment_system::terminal::with_target_flags;
 use allotment_views::format::ordered;
 use serde::Serialize;
 
@@ -19,7 +20,7 @@ pub(crate) fn render(
     Ok(match format {
         ExplainFormat::Json => json(report)?,
         ExplainFormat::Yaml => yaml(report)?,
-        ExplainFormat::Text => text(),
+        ExplainFormat::Text => with_target_flags(text()),
     })
 }
 

@@ -159,8 +159,10 @@ async fn ensure_namespace(scope: &Scope) {
 /// Like [`wait_with_hint`], for a command that the user can run again.
 pub async fn wait_until_ready(scope: &Scope, name: &str, is_new: bool) -> Result<ExtendedClusterRequest, Failure> {
     let cancel = format!("`allot delete cluster {}` to cancel", scope.arguments(name));
+    // An existing cluster can hold data.
+    let alternative = if is_new { format!(", or {cancel}") } else { String::new() };
     let result =
-        wait_with_hint(scope, name, is_new, &format!("run this command again to keep waiting, or {cancel}")).await;
+        wait_with_hint(scope, name, is_new, &format!("run this command again to keep waiting{alternative}")).await;
     if let Err(Failure { code: Code::Denied, error }) = &result
         && let Ok(Some(request)) = scope.get::<ExtendedClusterRequest>(name).await
         && request.status.as_ref().and_then(|status| Denial::of(&status.base)).is_some()

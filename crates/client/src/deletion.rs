@@ -6,6 +6,7 @@ use allotment_api::requests::{
 };
 use allotment_core::requests::waives_idle_grace;
 use allotment_views::tree::is_lost;
+use anyhow::Context as _;
 use futures::future::LocalBoxFuture;
 use kube::ResourceExt;
 use kube::api::{Patch, PatchParams};
@@ -43,7 +44,7 @@ pub async fn force(scope: &Scope, request: &ExtendedClusterRequest) -> anyhow::R
         && cluster.spec.dedicated == Some(true)
         && is_only_tenant(request, &cluster)
     {
-        annotate(scope, &cluster).await?;
+        annotate(scope, &cluster).await.context("cannot force the deletion; omit --force, or ask an administrator")?;
     }
     annotate(scope, request).await
 }

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::io::Write;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use allotment_machinery::printable::sanitize;
@@ -10,7 +11,11 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use crate::color;
 use crate::exit::Outcome;
 
+/// The suggested commands that do harm on another platform with the same names, such as the original of a restored one.
+const HARMFUL_COMMANDS: [&str; 4] = ["delete ", "extend ", "host remove ", "take-over"];
+
 static COLORS_STATES: AtomicBool = AtomicBool::new(false);
+static TARGET_FLAGS: OnceLock<String> = OnceLock::new();
 
 tokio::task_local! {
     static CAPTURED: RefCell<Captured>;
@@ -65,6 +70,18 @@ pub fn is_stdout_open() -> bool {
     }
 }
 
+/// Sets the flags that selected the platform, each with a space before it.
+pub fn set_target_flags(flags: &str) {
+    TARGET_FLAGS.get_or_init(|| sanitize(flags).into_owned());
+}
+
+/// Adds those flags to the harmful commands that a message suggests.
+pub fn with_target_flags(text: String) -> String {
+    let Some(flags) = TARGET_FLAGS.get().filter(|flags| !flags.is_empty()) else { return text };
+    let add = |text: String, command| text.replace(&format!("allot {command}"), &format!("allot{flags} {command}"));
+    HARMFUL_COMMANDS.into_iter().fold(text, add)
+}
+
 /// Writes lines to stderr, escaping terminal control characters.
 pub fn note(text: &str) {
     let mut lines: Vec<String> = text.split('\n').map(|line| sanitize(line).into_owned()).collect();
@@ -74,7 +91,7 @@ pub fn note(text: &str) {
     if color::is_enabled(&std::io::stderr()) {
         lines = lines.iter().map(|line| color::label(line)).collect();
     }
-    let text = lines.join("\n");
+    let text = with_target_flags(lines.join("\n"));
     // A failure to write to stderr cannot be reported.
     let _ = writeln!(std::io::stderr().lock(), "{text}");
 }

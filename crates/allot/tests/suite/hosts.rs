@@ -191,6 +191,7 @@ async fn host_with_clusters_can_be_changed_but_not_replaced_or_removed() {
     again.await.expect("the command waits for the new result");
     fixture.check("host add lab --host-kubeconfig two", 1, "is not known to be the same cluster");
     fixture.check("host remove lab", 1, "allot delete cluster dev -n default");
+    fixture.check("host remove lab --kubeconfig kubeconfig", 1, "allot --kubeconfig=kubeconfig delete cluster dev");
     let spec = fixture.hosts.get("lab").await.expect("the host exists").spec;
     assert_eq!((spec.dns_image.as_deref(), spec.max_clusters, spec.allow_unisolated), (Some("dns:1"), Some(9), true));
     assert!(fixture.stored_kubeconfig().await == stored);

@@ -38,9 +38,11 @@ pub(crate) async fn ensure_cluster(scope: &Scope) -> Result<ObjectRef, Failure> 
     let existing = scope.get::<ExtendedClusterRequest>(REQUEST).await?;
     let is_foreign = |host: &HostConfig| host.name_any() == NAME && !existing.as_ref().is_some_and(|it| uses(host, it));
     if list_hosts(&scope).await?.iter().any(is_foreign) {
-        return Err(
-            anyhow!("host {NAME} uses another cluster; to replace it, run `allot host remove {NAME}` first").into()
-        );
+        return Err(anyhow!(
+            "host {NAME} uses another cluster; to replace it, run `allot host remove {NAME}` first, with --force \
+             if that cluster is lost"
+        )
+        .into());
     }
     let nodes = existing.and_then(|request| request.spec.extensions.nodes).unwrap_or(1);
     let mut extensions = RequestExtensions::default();
