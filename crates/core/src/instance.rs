@@ -35,7 +35,7 @@ pub struct HolderRecord {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NotHolder {
-    /// The target comes from a backup, and nobody has requested a takeover.
+    /// The target comes from a backup, and no takeover was requested.
     #[error(
         "this platform was restored from a backup, and changes nothing that the original may still use; if it \
          replaces the original, an administrator can run `allot take-over`"

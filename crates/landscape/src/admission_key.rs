@@ -24,7 +24,7 @@ const KEY: &str = "key";
 const UPGRADED_ANNOTATION: &str = "cluster.openmcp.cloud/created-by-upgrade";
 /// Annotation of a key with which the leader has signed all objects that are older than it.
 pub(crate) const COMPLETE_ANNOTATION: &str = "cluster.openmcp.cloud/objects-signed";
-/// The same for the objects that can lead to local nodes. A key from release 0.3 lacks it.
+/// Like [`COMPLETE_ANNOTATION`], for the objects that can lead to local nodes. A key from release 0.3 lacks it.
 pub(crate) const LOCAL_NODES_ANNOTATION: &str = "cluster.openmcp.cloud/local-nodes-signed";
 /// Time for the API server to switch from those replicas to the new webhook configurations.
 const UPGRADE_GRACE_SECS: i64 = 30;

@@ -16,7 +16,7 @@ use crate::garden::Verb::{Create, Get, List, Merge};
 use crate::garden::{User, items, manifest};
 use crate::harness::{client_from, code, eventually, retry_forbidden};
 
-/// What a user asks for.
+/// The parameters of a request and its access.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Attempt {
     pub(super) team: &'static str,

@@ -123,9 +123,10 @@ impl Rule {
 
 async fn check_row(rule: Rule) {
     let platform = Platform::start(rule).await;
-    let check = async |way: Way| match exemption(rule, way) {
-        Some(reason) => eprintln!("{rule:?} does not apply to {way:?}: {reason}"),
-        None => Cell { platform: &platform, rule, way }.check().await,
+    let check = async |way: Way| {
+        if exemption(rule, way).is_none() {
+            Cell { platform: &platform, rule, way }.check().await;
+        }
     };
     join_all(CONCURRENT_WAYS.map(&check)).await;
     check(Way::Restore).await;
