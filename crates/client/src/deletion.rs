@@ -1,6 +1,5 @@
 //! Deletes a ClusterRequest with its access and its dedicated Cluster.
 
-use allotment_api::names::FORCE_DELETE;
 use allotment_api::requests::{
     Cluster, ClusterRequestGrant, DeletionPolicy, ExtendedAccessRequest, ExtendedClusterRequest, Tenant,
 };
@@ -9,9 +8,9 @@ use allotment_views::tree::is_lost;
 use anyhow::Context as _;
 use futures::future::LocalBoxFuture;
 use kube::ResourceExt;
-use kube::api::{Patch, PatchParams};
-use serde_json::{Value, json};
+use kube::api::PatchParams;
 
+use crate::hosts::force_patch;
 use crate::listing::{self, ListError};
 use crate::request_status;
 use crate::role_access::is_owned_by;
@@ -47,10 +46,6 @@ pub async fn force(scope: &Scope, request: &ExtendedClusterRequest) -> anyhow::R
         annotate(scope, &cluster).await.context("cannot force the deletion; omit --force, or ask an administrator")?;
     }
     annotate(scope, request).await
-}
-
-pub(crate) fn force_patch(object: &impl ResourceExt) -> Patch<Value> {
-    Patch::Merge(json!({"metadata": {"uid": object.uid(), "annotations": {FORCE_DELETE: "true"}}}))
 }
 
 /// Only the Cluster can confirm that it belongs to a request.

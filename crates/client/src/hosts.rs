@@ -5,7 +5,7 @@ mod in_cluster;
 mod target;
 
 use allotment_api::hosts::HostConfig;
-use allotment_api::names::{PLANES_NAMESPACE, SPARE};
+use allotment_api::names::{FORCE_DELETE, PLANES_NAMESPACE, SPARE};
 use allotment_api::requests::{Cluster, ClusterRequestSpec, DeletionPolicy, ExtendedClusterRequest, ObjectRef, Tenant};
 use allotment_controllers::providers::host_role;
 use allotment_core::lifetime::deadline_of;
@@ -15,11 +15,11 @@ use allotment_views::host::{self, HostDetails, HostSummary, HostUsage};
 use anyhow::{anyhow, bail};
 use futures::future::LocalBoxFuture;
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{DeleteParams, ListParams, PatchParams};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
+use serde_json::{Value, json};
 
 use crate::connection::PlatformClient;
-use crate::deletion::force_patch;
 use crate::errors;
 use crate::listing::{self, ListError, NotServed, PAGE_SIZE};
 use crate::reader::Reader;
@@ -167,6 +167,11 @@ pub fn remove<'a>(scope: &'a Scope, name: &'a str, force: bool) -> LocalBoxFutur
         }
         Ok(result)
     })
+}
+
+/// Returns the patch that forces the deletion of a host, or of the objects of its cluster.
+pub(crate) fn force_patch(object: &impl ResourceExt) -> Patch<Value> {
+    Patch::Merge(json!({"metadata": {"uid": object.uid(), "annotations": {FORCE_DELETE: "true"}}}))
 }
 
 /// Lists a host's Clusters with their requests, and says how to delete them. Returns `None` if it has none.
