@@ -27,6 +27,13 @@ pub const ID_PREFIX: &str = "v-";
 /// Annotation on a virtual Cluster: the Ingresses and Services that its host publishes without their protection.
 pub const UNPROTECTED: &str = "virtual.allotment.dev/unprotected";
 
+/// Annotation on a virtual Cluster: the URLs of its published objects, separated by spaces.
+pub const URLS: &str = "virtual.allotment.dev/urls";
+/// Annotation on a virtual Cluster: a JSON list of the [`InactiveObject`]s that a change of the host could publish.
+pub const INACTIVE: &str = "virtual.allotment.dev/inactive";
+/// Annotation on an Ingress or an HTTPRoute from a snapshot: the host names that it had there, separated by spaces.
+pub const SOURCE_HOST_NAMES: &str = "virtual.allotment.dev/source-host-names";
+
 /// The host, and what each virtual cluster can use there. Changes apply to existing clusters, but not to running Pods.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
@@ -55,11 +62,15 @@ pub struct HostConfigSpec {
     pub provider_ref: String,
     /// The host cluster. Set exactly one field.
     pub host: HostSource,
-    /// `IP:PORT` at which the host's Pods reach the platform, if the address is translated on the way. The platform
-    /// listens on that port. By default, it chooses a port on its own address towards the host's nodes.
+    /// `IP:PORT` or `NAME:PORT` at which the host's Pods reach the platform. By default, the platform chooses a port on
+    /// its own address towards the host's nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 259))]
+    pub platform_address: Option<String>,
+    /// `IP:PORT` on which the platform listens for the host's Pods, if `platformAddress` is translated on the way.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
-    pub platform_address: Option<String>,
+    pub listen_address: Option<String>,
     /// Maximum number of clusters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
@@ -77,6 +88,21 @@ pub struct HostConfigSpec {
     /// The limits of containers that set none. Each entry replaces one default.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub default_limits: BTreeMap<String, Amount>,
+    /// How containers without limits are treated. Defaults to `Fixed`. `allot host add` sets `Burstable` on a new host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resource_policy: Option<ResourcePolicy>,
+    /// The longest time for which a cluster's disruption budgets can delay the drain of a node. Defaults to `1h`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 32))]
+    pub max_drain_delay: Option<String>,
+    /// Secrets in the `allot-planes` namespace with which the host pulls the images of every Pod. Tenants cannot read them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16), inner(length(min = 1, max = 253)))]
+    pub image_pull_secrets: Vec<String>,
+    /// Services of the host that appear in clusters.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32))]
+    pub shared_services: Vec<SharedService>,
     /// The Pod Security level.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_security: Option<PodSecurityLevel>,
@@ -96,13 +122,20 @@ pub struct HostConfigSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 253)))]
     pub storage_classes: Vec<String>,
-    /// The Ingresses that clusters can create. By default, they can create none.
+    /// How the host publishes Ingresses and HTTPRoutes. By default, it publishes none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ingress: Option<IngressSettings>,
+    /// The annotations of Ingresses and LoadBalancer Services that reach the host, in addition to common harmless ones.
+    /// Each value is a regular expression that must match the whole annotation. An empty one removes a default.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub allowed_annotations: BTreeMap<String, String>,
     /// CIDRs that Pods can reach, in addition to their own cluster, the platform and public addresses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(min = 1, max = 64)))]
     pub egress: Vec<String>,
+    /// Whether Pods can reach public IPv6 addresses. Defaults to true. `allot host add` sets false on a new host.
+    #[serde(default, rename = "egressIPv6", skip_serializing_if = "Option::is_none")]
+    pub egress_ipv6: Option<bool>,
     /// If true, all users get clusters even if the host does not enforce NetworkPolicies.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_unisolated: bool,
@@ -145,20 +178,112 @@ pub enum PodSecurityLevel {
     Restricted,
 }
 
-/// The Ingresses that virtual clusters can create.
+/// The treatment of containers that set no limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub enum ResourcePolicy {
+    /// A container gets small default limits, or its requests if those are higher.
+    #[default]
+    Fixed,
+    /// A container can use more than its requests.
+    Burstable,
+}
+
+/// A Service of the host that appears in virtual clusters.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct SharedService {
+    /// The Service's namespace.
+    #[schemars(length(min = 1, max = 63))]
+    pub namespace: String,
+    /// The Service's name.
+    #[schemars(length(min = 1, max = 63))]
+    pub name: String,
+    /// The namespaces of the ClusterRequests whose clusters get the Service. Defaults to all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(min = 1, max = 63)))]
+    pub request_namespaces: Vec<String>,
+}
+
+/// The publication of Ingresses and HTTPRoutes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct IngressSettings {
-    /// The permitted IngressClasses. The first is the default.
-    #[schemars(length(min = 1, max = 64), inner(length(min = 1, max = 253)))]
+    /// The offered IngressClasses. The first is the default. The list can be empty if the host offers Gateways.
+    #[schemars(length(max = 64), inner(length(min = 1, max = 253)))]
     pub classes: Vec<String>,
+    /// The Gateways to which HTTPRoutes can attach.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    pub gateways: Vec<OfferedGateway>,
     /// Each cluster can use the host names at and below its own subdomain of this domain.
     #[schemars(length(min = 1, max = 180))]
     pub domain: String,
-    /// The namespaces of the ingress controllers, whose Pods can reach the Pods of every cluster.
+    /// Further domains for the clusters of some teams.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256))]
+    pub team_domains: Vec<TeamDomain>,
+    /// The namespaces of the ingress controllers and Gateways, whose Pods can reach the Pods of every cluster.
     #[schemars(length(min = 1, max = 64), inner(length(min = 1, max = 63)))]
     pub namespaces: Vec<String>,
+}
+
+/// A Gateway of the host.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct OfferedGateway {
+    /// The Gateway's namespace.
+    #[schemars(length(min = 1, max = 63))]
+    pub namespace: String,
+    /// The Gateway's name.
+    #[schemars(length(min = 1, max = 253))]
+    pub name: String,
+}
+
+/// A domain whose host names the clusters of one team can use. One cluster holds a name at a time.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct TeamDomain {
+    /// The namespace of the team's ClusterRequests.
+    #[schemars(length(min = 1, max = 63))]
+    pub namespace: String,
+    /// The domain, which includes its subdomains.
+    #[schemars(length(min = 1, max = 253))]
+    pub domain: String,
+}
+
+/// An object of a virtual cluster that admits outside clients once the host offers what it needs.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct InactiveObject {
+    /// `KIND NAMESPACE/NAME`.
+    pub object: String,
+    /// What the host lacks.
+    pub needs: Need,
+}
+
+impl InactiveObject {
+    /// Creates an entry.
+    pub fn new(object: String, needs: Need) -> Self {
+        InactiveObject { object, needs }
+    }
+}
+
+/// A setting of the host that an object waits for.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub enum Need {
+    /// An IngressClass with this name, or any if the name is empty.
+    IngressClass(String),
+    /// A Gateway with this name.
+    Gateway(String),
+    /// A team domain that includes this host name.
+    HostName(String),
+    /// Room in this entry of the quota.
+    Quota(String),
 }
 
 /// The results of the host's checks.
@@ -166,19 +291,28 @@ pub struct IngressSettings {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct HostStatus {
-    /// The conditions `Ready`, `Connected`, `PlatformReachable`, `NetworkIsolated` and `Schedulable`.
+    /// The conditions `Ready`, `Connected`, `PlatformReachable`, `NetworkIsolated`, `Schedulable` and `Dns`, and one for
+    /// each optional feature.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "crate::requests::conditions_schema")]
     pub conditions: Vec<Condition>,
     /// `IP:PORT` at which the host's Pods reach the platform.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub platform_address: Option<String>,
+    /// `IP:PORT` on which the platform listens for the host's Pods.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub listen_address: Option<String>,
     /// The DNS servers of the host's nodes, which Pods can reach.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nameservers: Vec<String>,
     /// The host's Kubernetes version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
+}
+
+/// Returns whether a host name is `domain` or one of its subdomains.
+pub fn is_within(name: &str, domain: &str) -> bool {
+    name.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
 }
 
 /// Returns the CRD of the provider.

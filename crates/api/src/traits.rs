@@ -145,6 +145,10 @@ pub const NESTED: &str = "infrastructure/vendor/nested";
 pub const LOCAL_NODES: &str = "allotment.dev/local-nodes";
 /// The trait of profiles that serve only administrators.
 pub const ADMINISTRATORS_ONLY: &str = "allotment.dev/administrators-only";
+/// The start of the traits that name what a host offers, such as `ingress`.
+pub const FEATURE_PREFIX: &str = "virtual.allotment.dev/feature/";
+/// The start of the trait that names the domain of a host's clusters.
+pub const DOMAIN_PREFIX: &str = "virtual.allotment.dev/domain/";
 
 /// The well-known traits. `docs/reference/traits.md` is generated from this list.
 pub const KNOWN_TRAITS: &[KnownTrait] = &[
@@ -159,6 +163,12 @@ pub const KNOWN_TRAITS: &[KnownTrait] = &[
         name: LOCAL_NODES,
         meaning: "The nodes run on the platform's machine. Only users with the verb `use-local-nodes` get the cluster.",
     },
+    KnownTrait {
+        name: "virtual.allotment.dev/feature/<x>",
+        meaning: "The cluster's host offers `volumes`, `ingress`, `routes`, `load-balancers`, `node-ports`, \
+                  `network-policies`, `metrics` or `disruption-budgets`.",
+    },
+    KnownTrait { name: "virtual.allotment.dev/domain/<x>", meaning: "The cluster gets a host name below this domain." },
     KnownTrait {
         name: "infrastructure/vendor/<x>",
         meaning: "Where the cluster runs: a cloud vendor, or `local`, `kind`, `nested`, `virtual`.",

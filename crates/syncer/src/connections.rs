@@ -33,7 +33,12 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) const KUBECONFIG_KEY: &str = "kubeconfig";
 
+/// The conditions of the features that a host can lack.
+pub(crate) const FEATURES: [HostCondition; 4] =
+    [HostCondition::Volumes, HostCondition::Metrics, HostCondition::DisruptionBudgets, HostCondition::Routes];
+
 /// A host, as its ProviderConfig described it at one time.
+#[derive(Clone)]
 pub(crate) struct Connection {
     /// Its writes fail unless this instance of the platform holds the host.
     pub(crate) api: Api,
@@ -105,6 +110,11 @@ impl Connection {
 
     pub(crate) fn is_ready(&self) -> bool {
         has_passed(&self.config, HostCondition::Ready)
+    }
+
+    /// Returns whether the host has one of the [`FEATURES`].
+    pub(crate) fn offers(&self, feature: HostCondition) -> bool {
+        self.settings.offers(feature)
     }
 
     /// Returns the facts that the leader has published, once it listens for the host's Pods.
@@ -188,7 +198,8 @@ impl Connections {
                 (Api::new(fence.client()), fence, user)
             }
         };
-        let settings = Settings::new(&config.spec);
+        let features = FEATURES.into_iter().filter(|feature| has_passed(&config, *feature)).collect();
+        let settings = Settings { features, ..Settings::new(&config.spec) };
         let connection =
             Arc::new(Connection { api, fence, settings, user, credentials, config, read_at: Instant::now() });
         self.known.lock().ignore_poison().insert(name, connection.clone());

@@ -1,12 +1,17 @@
 //! Validates a host's ProviderConfig, and applies its defaults.
 
+pub(crate) mod traffic;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use allotment_api::catalog::Amount;
-use allotment_api::hosts::{HostConfigSpec, IngressSettings, PodSecurityLevel};
+use allotment_api::hosts::{HostConfigSpec, IngressSettings, PodSecurityLevel, ResourcePolicy, SharedService};
 use allotment_api::names::PLANES_NAMESPACE;
+use allotment_api::reasons::HostCondition;
 use allotment_apiserver::is_quota_resource;
+use allotment_machinery::duration::parse_flag;
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::names::{dns1123_label, dns1123_subdomain, label_value, qualified_name};
@@ -15,6 +20,8 @@ use ipnet::IpNet;
 
 const DNS_IMAGE: &str = "registry.k8s.io/coredns/coredns:v1.13.1";
 const BUSYBOX_IMAGE: &str = "docker.io/library/busybox:1.37.0";
+/// Long enough for a database member to start elsewhere, and short enough for a maintenance window.
+const DEFAULT_DRAIN_DELAY: Duration = Duration::from_secs(3600);
 
 /// The resources of a container that the default quota limits.
 pub(crate) const BASIC_RESOURCES: [&str; 3] = ["cpu", "memory", "ephemeral-storage"];
@@ -40,21 +47,30 @@ const DEFAULT_REQUESTS: &[(&str, &str)] = &[("cpu", "10m"), ("memory", "32Mi"), 
 const DEFAULT_LIMITS: &[(&str, &str)] = &[("memory", "512Mi"), ("ephemeral-storage", "2Gi")];
 
 /// A host's settings, with all defaults.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub(crate) platform_address: Option<SocketAddr>,
+    pub(crate) listen_address: Option<SocketAddr>,
     pub(crate) quota: Map,
     pub(crate) default_requests: Map,
     pub(crate) default_limits: Map,
+    pub(crate) resource_policy: ResourcePolicy,
+    pub(crate) max_drain_delay: Duration,
+    pub(crate) image_pull_secrets: Vec<String>,
+    pub(crate) shared_services: Vec<SharedService>,
     pub(crate) pod_security: &'static str,
     pub(crate) node_selector: Map,
     pub(crate) tolerations: Vec<Value>,
     pub(crate) runtime_class: Option<String>,
     pub(crate) storage_classes: Vec<String>,
     pub(crate) ingress: Option<IngressSettings>,
+    pub(crate) annotations: traffic::AllowedAnnotations,
     pub(crate) egress: Vec<String>,
+    pub(crate) egress_ipv6: bool,
     pub(crate) dns_image: String,
     pub(crate) busybox_image: String,
+    /// The optional features that have passed their checks.
+    pub(crate) features: Vec<HostCondition>,
 }
 
 impl Settings {
@@ -62,9 +78,14 @@ impl Settings {
         let encode = |toleration| json::parse(&serde_json::to_vec(toleration).ok()?).ok();
         Settings {
             platform_address: spec.platform_address.as_ref().and_then(|address| address.parse().ok()),
+            listen_address: spec.listen_address.as_ref().and_then(|address| address.parse().ok()),
             quota: amounts(QUOTA, &spec.quota),
             default_requests: amounts(DEFAULT_REQUESTS, &spec.default_requests),
             default_limits: amounts(DEFAULT_LIMITS, &spec.default_limits),
+            resource_policy: spec.resource_policy.unwrap_or_default(),
+            max_drain_delay: spec.max_drain_delay.as_deref().and_then(parse_flag).unwrap_or(DEFAULT_DRAIN_DELAY),
+            image_pull_secrets: spec.image_pull_secrets.clone(),
+            shared_services: spec.shared_services.clone(),
             pod_security: match spec.pod_security {
                 Some(PodSecurityLevel::Restricted) => "restricted",
                 _ => "baseline",
@@ -74,10 +95,18 @@ impl Settings {
             runtime_class: spec.runtime_class_name.clone(),
             storage_classes: spec.storage_classes.clone(),
             ingress: spec.ingress.clone(),
+            annotations: traffic::AllowedAnnotations::new(&spec.allowed_annotations),
             egress: spec.egress.clone(),
+            egress_ipv6: spec.egress_ipv6.unwrap_or(true),
             dns_image: spec.dns_image.as_deref().unwrap_or(DNS_IMAGE).to_owned(),
             busybox_image: spec.busybox_image.as_deref().unwrap_or(BUSYBOX_IMAGE).to_owned(),
+            features: Vec::new(),
         }
+    }
+
+    /// Returns whether the host has an optional feature.
+    pub(crate) fn offers(&self, feature: HostCondition) -> bool {
+        self.features.contains(&feature)
     }
 
     /// Returns an entry of the quota that counts objects.
@@ -130,6 +159,29 @@ pub fn validate_config(name: &str, spec: &HostConfigSpec) -> Vec<FieldError> {
         let fault = "must be an IP address and a port that Pods can reach, such as 192.0.2.10:7444";
         check(root.child("platformAddress"), address, unless(address.parse().is_ok_and(is_usable), fault));
     }
+    if let Some(address) = &spec.listen_address {
+        let is_valid = address.parse().is_ok_and(|address: SocketAddr| address.port() != 0);
+        let fault = "must be an IP address and a port, such as 127.0.0.1:7444";
+        check(root.child("listenAddress"), address, unless(is_valid, fault));
+    }
+    if let Some(delay) = &spec.max_drain_delay {
+        check(
+            root.child("maxDrainDelay"),
+            delay,
+            unless(parse_flag(delay).is_some(), "must be a duration, such as 30m"),
+        );
+    }
+    for (index, name) in spec.image_pull_secrets.iter().enumerate() {
+        check(root.child("imagePullSecrets").index(index), name, dns1123_subdomain(name));
+    }
+    for (index, service) in spec.shared_services.iter().enumerate() {
+        let path = root.child("sharedServices").index(index);
+        check(path.child("namespace"), &service.namespace, dns1123_label(&service.namespace));
+        check(path.child("name"), &service.name, dns1123_label(&service.name));
+        for (index, namespace) in service.request_namespaces.iter().enumerate() {
+            check(path.child("requestNamespaces").index(index), namespace, dns1123_label(namespace));
+        }
+    }
     let lists =
         [("quota", &spec.quota), ("defaultRequests", &spec.default_requests), ("defaultLimits", &spec.default_limits)];
     for (field, amounts) in lists {
@@ -162,13 +214,7 @@ pub fn validate_config(name: &str, spec: &HostConfigSpec) -> Vec<FieldError> {
         let is_valid = range.parse::<IpNet>().is_ok_and(|range| range == range.trunc());
         check(root.child("egress").index(index), range, unless(is_valid, "must be a CIDR, such as 10.1.0.0/16"));
     }
-    if let Some(ingress) = &spec.ingress {
-        let path = root.child("ingress");
-        check(path.child("domain"), &ingress.domain, dns1123_subdomain(&ingress.domain));
-        for (index, namespace) in ingress.namespaces.iter().enumerate() {
-            check(path.child("namespaces").index(index), namespace, dns1123_label(namespace));
-        }
-    }
+    errors.extend(traffic::validate(spec));
     let host = &spec.host;
     if [host.kubeconfig_ref.is_some(), host.cluster_ref.is_some(), host.in_cluster].iter().filter(|set| **set).count()
         != 1

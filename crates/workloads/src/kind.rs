@@ -1,8 +1,8 @@
-//! The built-in kinds that the workload controllers and the syncer read or write.
+//! The kinds that the workload controllers and the syncer read or write.
 
 macro_rules! kinds {
     ($($kind:ident $api_version:literal $plural:literal $namespaced:literal,)*) => {
-        /// A built-in kind.
+        /// A built-in kind, or one of the Gateway API.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Kind {
             $($kind,)*
@@ -32,6 +32,9 @@ kinds! {
     EndpointSlice "discovery.k8s.io/v1" "endpointslices" true,
     Endpoints "v1" "endpoints" true,
     Event "v1" "events" true,
+    Gateway "gateway.networking.k8s.io/v1" "gateways" true,
+    HTTPRoute "gateway.networking.k8s.io/v1" "httproutes" true,
+    HorizontalPodAutoscaler "autoscaling/v2" "horizontalpodautoscalers" true,
     Ingress "networking.k8s.io/v1" "ingresses" true,
     IngressClass "networking.k8s.io/v1" "ingressclasses" false,
     Job "batch/v1" "jobs" true,
@@ -43,6 +46,7 @@ kinds! {
     PersistentVolumeClaim "v1" "persistentvolumeclaims" true,
     Pod "v1" "pods" true,
     PodDisruptionBudget "policy/v1" "poddisruptionbudgets" true,
+    ReferenceGrant "gateway.networking.k8s.io/v1beta1" "referencegrants" true,
     ReplicaSet "apps/v1" "replicasets" true,
     ReplicationController "v1" "replicationcontrollers" true,
     ResourceQuota "v1" "resourcequotas" true,

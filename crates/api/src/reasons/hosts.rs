@@ -13,6 +13,16 @@ string_enums! {
         NetworkIsolated,
         /// The host can schedule new Pods. Its Clusters stay healthy if it cannot.
         Schedulable,
+        /// A probe Pod got a response from the nodes' DNS server under the platform's NetworkPolicy.
+        Dns,
+        /// Claims of virtual clusters have a StorageClass.
+        Volumes,
+        /// The host serves the resource usage of Pods, for `kubectl top` and autoscalers.
+        Metrics,
+        /// The host obeys the disruption budgets of virtual clusters.
+        DisruptionBudgets,
+        /// The platform can attach HTTPRoutes to the host's Gateways.
+        Routes,
     }
 
     /// Reasons for the conditions in a ProviderConfig of the provider `virtual`.
@@ -43,5 +53,7 @@ string_enums! {
         Unschedulable,
         /// No node has room for some Pods of the host's clusters.
         PodsPending,
+        /// The host lacks the program or the API that an optional feature needs.
+        NotInstalled,
     }
 }

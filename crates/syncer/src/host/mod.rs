@@ -2,6 +2,7 @@
 
 mod checks;
 mod credentials;
+mod features;
 mod listener;
 mod probe;
 mod status;
@@ -19,6 +20,7 @@ use allotment_controllers::framework::{
 };
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_macros::async_impl;
+use allotment_workloads::Kind;
 use kube::ResourceExt as _;
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::runtime::watcher::Event;
@@ -27,7 +29,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::connections::{Connection, Problem};
 use crate::names::VirtualCluster;
-use crate::sync::{Leader, Syncer};
+use crate::sync::{Leader, Syncer, optional_kinds};
 use crate::translate::namespace::Wiring;
 use checks::NodeState;
 pub use listener::PodListeners;
@@ -65,6 +67,8 @@ struct State {
 struct Host {
     /// The credentials whose permissions were checked.
     authorized: Option<String>,
+    /// Whether the role was installed again in this term, because it lacked the rules of a feature.
+    has_updated_role: bool,
     /// Whether the Clusters were last told that the host is down.
     is_down: bool,
     probe: Option<Probe>,
@@ -92,6 +96,7 @@ struct Inputs {
     spec: HostConfigSpec,
     credentials: String,
     wiring: Wiring,
+    optional_kinds: Vec<Kind>,
 }
 
 impl Hosts {
@@ -205,6 +210,22 @@ impl Hosts {
         Ok((connection, Observed { version, identity, platform, best_node, lacks_room, probe: None }))
     }
 
+    /// Sets the conditions of the optional features, and returns a connection that knows them.
+    async fn check_features(&self, connection: &Connection, status: &mut status::Builder) -> Arc<Connection> {
+        let (config, results) = (&connection.config, features::check(connection).await);
+        let is_denied = |it: &Problem| it.reason == HostReason::MissingPermissions;
+        if results.iter().any(|(_, result)| result.as_ref().is_err_and(is_denied))
+            && !self.with_host(&config.name_any(), |host| host.has_updated_role)
+            && credentials::provision(&self.leader, config).await.is_ok()
+        {
+            self.with_host(&config.name_any(), |host| host.has_updated_role = true);
+            self.queue.add_after(ObjectKey::cluster_wide(config.name_any()), RETRY_INTERVAL);
+        }
+        let mut connection = connection.clone();
+        connection.settings.features = status.set_features(results);
+        Arc::new(connection)
+    }
+
     /// Like [`Self::connect`], but also repairs the credentials for a host that is a Cluster of this platform.
     async fn connect_or_install(&self, config: &HostConfig) -> Result<(Arc<Connection>, Observed), Problem> {
         match self.connect(config).await {
@@ -313,11 +334,12 @@ impl Reconcile for Hosts {
         let (is_connected, mut verdict) = (connected.is_ok(), None);
         match connected {
             Ok((connection, mut observed)) => {
-                let platform = observed.platform;
+                let (connection, platform) = (self.check_features(&connection, &mut status).await, observed.platform);
                 let inputs = |nameservers: &[String]| Inputs {
                     spec: config.spec.clone(),
                     credentials: connection.credentials.clone(),
                     wiring: connection.wiring_with(platform, nameservers),
+                    optional_kinds: optional_kinds(&connection.settings),
                 };
                 if observed.best_node == Some(NodeState::Schedulable) {
                     observed.probe = self.probe(&config, &connection, inputs(&[]));

@@ -10,9 +10,10 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use super::checks::{NodeState, no_nodes};
+use super::features::Results;
 use super::probe::{Outcome, interpret};
 use super::verdict::Verdict;
-use crate::connections::Problem;
+use crate::connections::{FEATURES, Problem};
 
 const MAX_MESSAGE_BYTES: usize = 2048;
 /// A shorter outage, such as a restart of the host's API server, leaves the Clusters healthy.
@@ -109,6 +110,16 @@ impl Builder {
         let obstacle = obstacle.or_else(|| lacks_room.then(|| Problem::new(HostReason::PodsPending, pending)));
         self.set_result(HostCondition::Schedulable, obstacle.map_or(Ok(()), Err), "a ready node accepts Pods");
         verdict
+    }
+
+    /// Sets the conditions of the optional features, and returns those that the host has. A feature without a result
+    /// keeps its condition.
+    pub(super) fn set_features(&mut self, results: Results) -> Vec<HostCondition> {
+        for (feature, result) in results {
+            let message = result.as_ref().cloned().unwrap_or_default();
+            self.set_result(feature, result.map(drop), &message);
+        }
+        FEATURES.into_iter().filter(|feature| self.get(*feature).is_some_and(|it| it.status == "True")).collect()
     }
 
     pub(super) fn disconnected(&mut self, problem: Problem) {

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use allotment_machinery::json::Value;
 use allotment_machinery::{json, time};
-use allotment_workloads::well_known::DEFAULT_STORAGE_CLASS;
 use allotment_workloads::{Fields as _, Kind, Object};
 
 use super::{Result, Scope, Work};
@@ -50,9 +49,7 @@ impl Scope<'_> {
             return self.settings.storage_classes.clone();
         }
         let classes = self.syncer.cache.list(Kind::StorageClass, "", usize::MAX);
-        let defaults = classes.iter().filter(|class| class.annotation(DEFAULT_STORAGE_CLASS) == Some("true"));
-        let newest = defaults.max_by_key(|class| class.text("metadata.creationTimestamp"));
-        newest.map(|class| class.name().to_owned()).into_iter().collect()
+        mirror::default_storage_class(classes.into_iter()).into_iter().collect()
     }
 
     pub(super) async fn sync_classes(&self) -> Result<()> {

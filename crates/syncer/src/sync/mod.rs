@@ -56,7 +56,7 @@ use crate::settings::Settings;
 use crate::translate::mirror::new_event;
 use crate::translate::namespace::Wiring;
 use state::ClusterState;
-pub(crate) use watches::{OWNED_KINDS, SHARED_KINDS};
+pub(crate) use watches::{OWNED_KINDS, SHARED_KINDS, optional_kinds};
 use work::Work;
 
 /// The longest delay before the syncer offers the host a rejected object again, unless something that it waits for changes.

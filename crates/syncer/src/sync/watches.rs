@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_api::names::{ACCESS_NAMESPACE, POD_TOKENS_ACCOUNT};
+use allotment_api::reasons::HostCondition;
 use allotment_apiserver::shares::Priority;
 use allotment_controllers::framework::{LogThrottle, log_failure, run_controller, watch_json};
 use allotment_machinery::backoff::exponential;
@@ -23,7 +24,7 @@ use super::{Syncer, Work};
 use crate::cache::Collection;
 use crate::names::{HOST, PLATFORM, Source};
 use crate::replica::is_virtual;
-use crate::settings::quantity;
+use crate::settings::{Settings, quantity};
 use crate::translate::{dns, entries, mirror, services};
 
 /// The kinds of which the syncer watches its own objects. It cannot watch ConfigMaps and Secrets, because RBAC would
@@ -43,6 +44,13 @@ pub(crate) const OWNED_KINDS: [Kind; 10] = [
 /// The kinds of which the syncer watches all objects.
 pub(crate) const SHARED_KINDS: [Kind; 4] = [Kind::Event, Kind::IngressClass, Kind::Node, Kind::StorageClass];
 
+/// Returns the further kinds of which the syncer watches its own objects, because the host has their features.
+pub(crate) fn optional_kinds(settings: &Settings) -> Vec<Kind> {
+    let kinds =
+        [(HostCondition::DisruptionBudgets, Kind::PodDisruptionBudget), (HostCondition::Routes, Kind::HTTPRoute)];
+    kinds.into_iter().filter(|(feature, _)| settings.offers(*feature)).map(|(_, kind)| kind).collect()
+}
+
 /// A page is parsed as a whole, and tenants decide how large its objects are.
 const PAGE_SIZE: u32 = 100;
 /// The memory of a cluster's Events that wait to be copied. Further ones are dropped.
@@ -60,7 +68,7 @@ impl Syncer {
     /// Returns the syncer's tasks, which run until they are dropped.
     pub(crate) fn tasks(self: &Arc<Self>) -> Vec<BoxFuture<'static, ()>> {
         let (throttle, mut tasks, mut lists) = (LogThrottle::default(), Vec::new(), Vec::new());
-        for kind in OWNED_KINDS.into_iter().chain(SHARED_KINDS) {
+        for kind in OWNED_KINDS.into_iter().chain(SHARED_KINDS).chain(optional_kinds(&self.connection.settings)) {
             let listed = CancellationToken::new();
             tasks.push(self.clone().watch_host(kind, listed.clone(), throttle.clone()).boxed());
             // Nothing depends on Events, and a host can have very many.
@@ -78,7 +86,7 @@ impl Syncer {
 
     async fn watch_host(self: Arc<Self>, kind: Kind, listed: CancellationToken, throttle: LogThrottle) {
         let mut config = Config::default().page_size(PAGE_SIZE);
-        if OWNED_KINDS.contains(&kind) {
+        if !SHARED_KINDS.contains(&kind) {
             let mut selector = format!("{PLATFORM}={},{HOST}={}", self.leader.replica.platform, self.name);
             if kind == Kind::EndpointSlice {
                 // The host's own EndpointSlices inherit the labels of the Services, and change with every Pod.

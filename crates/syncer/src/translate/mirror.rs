@@ -73,6 +73,13 @@ pub(crate) fn node(host: &Object, settings: &Settings) -> Value {
     copy
 }
 
+/// Returns the name of the StorageClass that the host gives to a claim without one.
+pub(crate) fn default_storage_class(classes: impl Iterator<Item = Object>) -> Option<String> {
+    let defaults = classes.filter(|class| class.annotation(DEFAULT_STORAGE_CLASS) == Some("true"));
+    let newest = defaults.max_by_key(|class| class.text("metadata.creationTimestamp").to_owned());
+    newest.map(|class| class.name().to_owned())
+}
+
 /// Returns the copy of a StorageClass or an IngressClass, without its parameters.
 pub(crate) fn class(kind: Kind, host: &Object, is_default: bool) -> Value {
     let (mut copy, annotation) = if kind == Kind::StorageClass {
