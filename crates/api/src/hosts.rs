@@ -2,6 +2,8 @@
 
 #![expect(clippy::duplicated_attributes, reason = "each printer column is an attribute with the same keys")]
 
+mod inactive;
+
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Toleration;
@@ -14,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::catalog::Amount;
 use crate::crds::{crd, without_defaults};
 use crate::requests::{KubeconfigRef, ObjectRef};
+pub use inactive::{InactiveObject, Need};
 
 /// The API group of the provider's ProviderConfigs.
 pub const GROUP: &str = "virtual.cluster.openmcp.cloud";
@@ -252,38 +255,6 @@ pub struct TeamDomain {
     /// The domain, which includes its subdomains.
     #[schemars(length(min = 1, max = 253))]
     pub domain: String,
-}
-
-/// An object of a virtual cluster that admits outside clients once the host offers what it needs.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct InactiveObject {
-    /// `KIND NAMESPACE/NAME`.
-    pub object: String,
-    /// What the host lacks.
-    pub needs: Need,
-}
-
-impl InactiveObject {
-    /// Creates an entry.
-    pub fn new(object: String, needs: Need) -> Self {
-        InactiveObject { object, needs }
-    }
-}
-
-/// A setting of the host that an object waits for.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-#[non_exhaustive]
-pub enum Need {
-    /// An IngressClass with this name, or any if the name is empty.
-    IngressClass(String),
-    /// A Gateway with this name.
-    Gateway(String),
-    /// A team domain that includes this host name.
-    HostName(String),
-    /// Room in this entry of the quota.
-    Quota(String),
 }
 
 /// The results of the host's checks.

@@ -12,7 +12,7 @@ use http::{Method, Request};
 use kube::{Client, Error, Result};
 use tokio::sync::Semaphore;
 
-const FIELD_MANAGER: &str = "allot-syncer";
+pub(crate) const FIELD_MANAGER: &str = "allot-syncer";
 const METADATA_LIST: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
 
 #[derive(Clone)]

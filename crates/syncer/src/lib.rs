@@ -26,3 +26,5 @@ pub use host::PodListeners;
 pub use provider::{ProviderOptions, VirtualProvider};
 pub use replica::{Directory, VirtualClusters, is_virtual};
 pub use settings::validate_config;
+pub use translate::mirror::is_host_class;
+pub use translate::traffic::host_names;

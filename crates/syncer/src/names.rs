@@ -2,9 +2,10 @@
 
 use allotment_controllers::framework::ObjectKey;
 use allotment_controllers::providers::ClusterContext;
+pub(crate) use allotment_controllers::providers::host_name::digest;
+use allotment_controllers::providers::host_name::{MAX_STEM, hashed};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
-use allotment_pki::sha256;
 use allotment_store::Tenant;
 use allotment_workloads::{Fields as _, Kind, Object};
 
@@ -29,13 +30,10 @@ pub(crate) const SOURCE: &str = "virtual.allotment.dev/source";
 pub(crate) const SOURCE_UID: &str = "virtual.allotment.dev/source-uid";
 /// Annotation: a digest of the desired state, which reveals that a field was removed from it.
 pub(crate) const DIGEST: &str = "virtual.allotment.dev/digest";
+/// Annotation: the keys of the source's annotations that the copy has too, separated by spaces.
+pub(crate) const PASSED_ANNOTATIONS: &str = "virtual.allotment.dev/passed-annotations";
 /// The domain of the labels and annotations that stand for a tenant's. No controller on the host obeys them.
 const TENANT_DOMAIN: &str = "tenant.allotment.dev/";
-
-/// The length of a hash in a name. Only one cluster's objects share a namespace, so 48 bits are enough.
-const HASH_DIGITS: usize = 12;
-/// The length of the readable part of a name, which keeps the whole a DNS label.
-const MAX_STEM: usize = 62 - HASH_DIGITS;
 
 /// The identity of a virtual cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,7 +69,7 @@ impl VirtualCluster {
         }
     }
 
-    /// Returns the cluster's label in Ingress host names.
+    /// Returns the cluster's generated label in host names. It is valid beside the label of its request.
     pub(crate) fn subdomain(&self) -> &str {
         self.namespace.trim_start_matches(NAMESPACE_PREFIX)
     }
@@ -152,18 +150,6 @@ pub(crate) fn tenant_key(key: &str) -> String {
 
 pub(crate) fn is_tenant_key(key: &str) -> bool {
     key.starts_with(TENANT_DOMAIN)
-}
-
-pub(crate) fn digest(bytes: &[u8]) -> String {
-    sha256(bytes).iter().take(HASH_DIGITS / 2).map(|byte| format!("{byte:02x}")).collect()
-}
-
-/// Returns a DNS label that starts with a letter, resembles `readable`, and ends in a hash of `identity`.
-fn hashed(readable: &str, max_stem: usize, identity: &str) -> String {
-    let letters = readable.chars().map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' });
-    let lead = (!readable.starts_with(|c: char| c.is_ascii_alphabetic())).then_some('x');
-    let stem: String = lead.into_iter().chain(letters).take(max_stem).collect();
-    format!("{}-{}", stem.trim_end_matches('-'), digest(identity.as_bytes()))
 }
 
 #[cfg(test)]

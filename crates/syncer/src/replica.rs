@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use allotment_api::hosts::ID_PREFIX;
+use allotment_api::requests::Cluster;
 use allotment_apiserver::server::{
     ApiServer, ApiServiceAddresses, PodError, PodHost, PodId, PodStream, RelayBody, RelayRequest, WeakApiServer,
 };
@@ -25,6 +26,8 @@ use crate::connections::{Connection, Connections, within_timeout};
 use crate::host_namespace::HostNamespace;
 use crate::names::{SOURCE_UID, Source, VirtualCluster, digest};
 use crate::relay::HostPod;
+use crate::translate::mirror::is_host_class;
+use crate::translate::traffic;
 
 /// The message that a tenant gets for any failure of its host. The ProviderConfig's conditions have the cause.
 pub(crate) const HOST_UNAVAILABLE: &str =
@@ -63,6 +66,11 @@ impl fmt::Debug for VirtualClusters {
 /// Returns whether a storage tenant is a virtual cluster.
 pub fn is_virtual(tenant: &Tenant) -> bool {
     tenant.as_str().starts_with(ID_PREFIX)
+}
+
+/// Returns the ClusterRequest of a virtual Cluster, while it has one.
+pub(crate) fn request_of(cluster: &Cluster) -> Option<ObjectKey> {
+    cluster.spec.tenants.iter().find(|tenant| !tenant.released).map(|it| ObjectKey::new(&it.namespace, &it.name))
 }
 
 impl VirtualClusters {
@@ -169,6 +177,26 @@ impl Sources {
         let (namespace, name) = (source.namespace.as_str().into(), source.name.as_str().into());
         let key = Key { tenant: tenant.clone(), resource: resource(source.kind), namespace, name };
         self.0.get(&key).await
+    }
+
+    /// Returns whether the tenant has created an object. The copy of a host's class does not count.
+    pub(crate) async fn is_own(&self, tenant: &Tenant, source: &Source) -> Result<bool, StoreError> {
+        let entry = self.entry(tenant, source).await?;
+        Ok(entry.and_then(|entry| json::parse(&entry.body()).ok()).is_some_and(|object| !is_host_class(&object)))
+    }
+
+    /// Returns the IngressClass of an Ingress, or the Gateways of an HTTPRoute, as far as the tenant has created them.
+    pub(crate) async fn own_parents(
+        &self,
+        tenant: &Tenant,
+        kind: Kind,
+        of: &Object,
+    ) -> Result<Vec<Source>, StoreError> {
+        let mut own = Vec::new();
+        for parent in traffic::parents(kind, of) {
+            own.extend(self.is_own(tenant, &parent).await?.then_some(parent));
+        }
+        Ok(own)
     }
 
     /// Returns the keys of all objects of a kind.

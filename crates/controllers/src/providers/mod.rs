@@ -6,6 +6,7 @@ mod connection;
 pub mod existing;
 pub(crate) mod external;
 mod gardener;
+pub mod host_name;
 pub mod host_role;
 pub mod kind;
 pub(crate) mod kubeconfig;

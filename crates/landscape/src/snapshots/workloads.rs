@@ -1,8 +1,10 @@
 //! Removes what a host has given to the objects of a virtual cluster, so that a copy starts its workloads again.
 
+use allotment_api::hosts::SOURCE_HOST_NAMES;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
-use allotment_workloads::Fields as _;
+use allotment_syncer::{host_names, is_host_class};
+use allotment_workloads::{Fields as _, Kind};
 
 /// Resets an object. Returns `false` if a copy must not have it.
 type Rule = fn(&mut Value) -> bool;
@@ -10,14 +12,19 @@ type Rule = fn(&mut Value) -> bool;
 /// Returns the rule for a resource, if it has one.
 pub(super) fn rule(resource: &str) -> Option<Rule> {
     Some(match resource {
-        "nodes" | "persistentvolumes" | "storageclasses.storage.k8s.io" | "ingressclasses.networking.k8s.io" => {
-            |_| false
-        }
+        "nodes" | "persistentvolumes" => |_| false,
+        "storageclasses.storage.k8s.io" | "ingressclasses.networking.k8s.io" => |class| !is_host_class(class),
         "endpoints" | "endpointslices.discovery.k8s.io" => |endpoints| !lists_pods(endpoints),
         "pods" => reset_pod,
         "services" => reset_service,
         "persistentvolumeclaims" => reset_claim,
-        "ingresses.networking.k8s.io" => reset_load_balancer,
+        "ingresses.networking.k8s.io" => {
+            |ingress| mark_host_names(Kind::Ingress, ingress) && reset_load_balancer(ingress)
+        }
+        "httproutes.gateway.networking.k8s.io" => |route| {
+            route.take("status");
+            mark_host_names(Kind::HTTPRoute, route)
+        },
         "deployments.apps"
         | "replicasets.apps"
         | "statefulsets.apps"
@@ -64,6 +71,15 @@ fn reset_claim(claim: &mut Value) -> bool {
     claim.set("status", json!({"phase": "Pending"}));
     if let Some(annotations) = claim.field_mut("metadata").get_mut("annotations").and_then(Value::as_object_mut) {
         annotations.retain(|key, _| !key.starts_with("pv.kubernetes.io/"));
+    }
+    true
+}
+
+/// Records the source's host names, so that a copy never takes them, even after the source has released them.
+fn mark_host_names(kind: Kind, object: &mut Value) -> bool {
+    let names = host_names(kind, object).join(" ");
+    if !names.trim().is_empty() {
+        object.set_entry("metadata.annotations", SOURCE_HOST_NAMES, names);
     }
     true
 }

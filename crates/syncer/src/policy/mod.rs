@@ -25,6 +25,8 @@ const MAX_OBJECT_BYTES: usize = 256 << 10;
 pub(crate) struct Findings {
     pub(crate) errors: Vec<FieldError>,
     pub(crate) warnings: Vec<String>,
+    /// The warnings that keep a claim off the host.
+    pub(crate) pending: Vec<String>,
     /// The code that reported each error. A test requires a rejected case for each call of `forbid` and `allow_only`.
     #[cfg(test)]
     rules: Vec<&'static std::panic::Location<'static>>,
@@ -42,7 +44,10 @@ impl Policy<'_> {
     /// Returns whether [`Policy::check`] has rules for a kind.
     pub(crate) fn covers(kind: Kind) -> bool {
         template_path(kind).is_some()
-            || matches!(kind, Kind::Service | Kind::PersistentVolumeClaim | Kind::Ingress | Kind::NetworkPolicy)
+            || matches!(
+                kind,
+                Kind::Service | Kind::PersistentVolumeClaim | Kind::Ingress | Kind::HTTPRoute | Kind::NetworkPolicy
+            )
     }
 
     pub(crate) fn check(&self, kind: Kind, object: &Value) -> Findings {
@@ -61,7 +66,6 @@ impl Policy<'_> {
         match kind {
             Kind::Service => self.check_service(object, &mut findings),
             Kind::PersistentVolumeClaim => self.check_claim(object.field("spec"), &spec, &mut findings),
-            Kind::Ingress => self.check_ingress(object, &mut findings),
             Kind::StatefulSet => {
                 for (index, claim) in object.list("spec.volumeClaimTemplates").iter().enumerate() {
                     let path = spec.child("volumeClaimTemplates").index(index).child("spec");
@@ -113,6 +117,11 @@ impl Findings {
 
     fn warn(&mut self, path: &Path, detail: &str) {
         self.warnings.push(format!("{path}: {detail}"));
+    }
+
+    fn keep_pending(&mut self, path: &Path, cause: &str) {
+        self.warn(path, &format!("the claim stays pending, because {cause}"));
+        self.pending.extend(self.warnings.last().cloned());
     }
 
     /// Rejects the fields of `object` that are set and are in none of the lists. `reason` explains a rejected field.

@@ -10,13 +10,12 @@ use allotment_machinery::json::Value;
 use allotment_workloads::{Fields as _, Kind};
 
 use crate::settings::Settings;
-use crate::translate::entries;
-
-const CLASS: &str = "kubernetes.io/ingress.class";
+use crate::translate::traffic::{CLASS_ANNOTATION as CLASS, class_of};
+use crate::translate::{entries, services};
 
 // Each list holds parts of keys, separated by spaces.
 /// Tools that handle no traffic.
-const TOOLS: &str = "argoproj.io/ cert-manager.io/ external-dns. fluxcd.io/ helm.sh/ kubectl.kubernetes.io/ \
+const TOOLS: &str = "allotment.dev/ argoproj.io/ cert-manager.io/ external-dns. fluxcd.io/ helm.sh/ kubectl.kubernetes.io/ \
                      prometheus.io/";
 const INGRESS_CONTROLLERS: &str = "ambassador apisix citrix contour f5.com gke.io google.com haproxy ingress konghq \
                                    nginx ngrok openshift.io pomerium skipper tailscale traefik";
@@ -40,15 +39,23 @@ const OPEN_VALUES: [(&str, &[&str]); 6] = [
     ("scheme", &["internet-facing"]),
 ];
 
-/// Returns the keys of the annotations that may protect an Ingress or a Service.
-pub(crate) fn keys<'a>(kind: Kind, object: &'a Value, settings: Option<&Settings>) -> Vec<&'a str> {
-    let default_class = settings.and_then(|it| it.ingress.as_ref()?.classes.first()).map(String::as_str);
-    let class = object.field("spec.ingressClassName").as_str().or(default_class);
-    // The class can select an internal controller.
-    let restricts = |key: &str, value: &str| if key == CLASS { Some(value) != class } else { may_restrict(key, value) };
-    let is_public = kind == Kind::Ingress || object.text("spec.type") == "LoadBalancer";
+/// Returns the keys of the annotations that may protect an object that is meant for the host, and that its copy would lose.
+pub(crate) fn keys<'a>(kind: Kind, object: &'a Value, settings: &Settings) -> Vec<&'a str> {
+    let is_offered = |class: &str| settings.ingress.iter().flat_map(|it| &it.classes).any(|offered| offered == class);
+    let restricts = |key: &str, value: &str| match key {
+        // The class can select an internal controller.
+        CLASS => class_of(object) != Some(value) || !is_offered(value),
+        _ => may_restrict(key, value) && !settings.annotations.allows(key, value),
+    };
+    let is_public =
+        kind != Kind::Service || (object.text("spec.type") == "LoadBalancer" && services::is_active(settings, object));
     let annotations = entries(object, "metadata.annotations");
     annotations.filter(|(key, value)| is_public && restricts(key, value.text(""))).map(|(key, _)| key).collect()
+}
+
+/// Returns whether an annotation is meant for a tool that handles no traffic.
+pub(crate) fn is_for_tool(key: &str) -> bool {
+    has_any(key, TOOLS)
 }
 
 /// Returns the keys of a Service's annotations that may protect the Ingresses that lead to it.
@@ -60,7 +67,8 @@ pub(crate) fn backend_keys(service: &Value) -> Vec<&str> {
 /// Returns the names of the Services of an Ingress.
 pub(crate) fn backends(ingress: &Value) -> BTreeSet<&str> {
     let paths = ingress.list("spec.rules").iter().flat_map(|rule| rule.list("http.paths"));
-    paths.filter_map(|path| path.field("backend.service.name").as_str()).collect()
+    let backends = paths.map(|path| path.field("backend")).chain([ingress.field("spec.defaultBackend")]);
+    backends.filter_map(|backend| backend.field("service.name").as_str()).collect()
 }
 
 /// Returns the ways in which an Ingress or a Service admits outside clients. An unprotected one must gain none.
@@ -68,6 +76,9 @@ pub(crate) fn routes(object: &Value) -> BTreeSet<String> {
     let (mut routes, class) = (BTreeSet::new(), object.text("spec.ingressClassName"));
     for rule in object.list("spec.rules") {
         routes.extend(rule.list("http.paths").iter().map(|path| format!("{class} {} {path}", rule.text("host"))));
+    }
+    if object.has("spec.defaultBackend") {
+        routes.insert(format!("{class} {}", object.field("spec.defaultBackend")));
     }
     for port in object.list("spec.ports").iter().filter(|_| object.text("spec.type") == "LoadBalancer") {
         routes.insert(format!("{} {} {}", port.text("protocol"), port.field("port"), port.field("targetPort")));
@@ -97,7 +108,7 @@ fn may_restrict(key: &str, value: &str) -> bool {
         .iter()
         .any(|(end, open)| key.ends_with(end) && value.split(',').all(|it| open.contains(&it.trim())));
     let is_setting = has_any(key, INGRESS_CONTROLLERS) || has_any(key, LOAD_BALANCERS);
-    !has_any(key, TOOLS)
+    !is_for_tool(key)
         && (has_any(key, RESTRICTIONS) || key.ends_with("auth") || (is_setting && !is_open && !has_any(key, TUNING)))
 }
 
@@ -136,7 +147,7 @@ mod tests {
                 for (name, value) in names.split_whitespace().map(|it| it.split_once('=').unwrap_or((it, "x"))) {
                     let ingress =
                         object(Kind::Ingress, &format!("metadata: {{annotations: {{{domain}/{name}: '{value}'}}}}"));
-                    assert_eq!(keys(Kind::Ingress, &ingress, Some(&settings)).len(), expected, "{domain}/{name}");
+                    assert_eq!(keys(Kind::Ingress, &ingress, &settings).len(), expected, "{domain}/{name}");
                 }
             }
         }

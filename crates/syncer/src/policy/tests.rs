@@ -21,7 +21,6 @@ const GROUPS: &[fn(&mut Cases)] = &[
     templates,
     services,
     claims,
-    ingresses,
     network_policies_warn,
 ];
 
@@ -157,7 +156,7 @@ fn volumes(cases: &mut Cases) {
         "projected: {sources: [{clusterTrustBundle: {name: b}}]}",
         &["spec.volumes[0].projected.sources[0].clusterTrustBundle"],
     );
-    let class = "spec.volumes[0].ephemeral.volumeClaimTemplate.spec.storageClassName";
+    let class = "~spec.volumes[0].ephemeral.volumeClaimTemplate.spec.storageClassName";
     volume("ephemeral: {volumeClaimTemplate: {spec: {storageClassName: private}}}", &[class]);
 }
 
@@ -196,18 +195,19 @@ fn services(cases: &mut Cases) {
     let mut service = |spec: &str, expected: &[&str]| cases.check(Kind::Service, spec, expected);
     service("type: ClusterIP, selector: {a: b}, ports: [{port: 80}]", &[]);
     service("type: ExternalName, externalName: example.com", &[]);
-    service("type: NodePort", &["spec.type"]);
-    service("type: LoadBalancer", &["spec.type"]);
+    service("type: NodePort, selector: {a: b}", &["~spec.type"]);
+    service("type: LoadBalancer, selector: {a: b}, loadBalancerIP: 192.0.2.1", &["~spec.type"]);
     service("selector: {a: b}, externalIPs: [192.0.2.1]", &["spec.externalIPs"]);
     service("type: ClusterIP", &["~spec.selector"]);
     service("type: ClusterIP, clusterIP: None", &[]);
     let mut exposed = |fields: &str, expected: &[&str]| {
         cases.check_with("quota: {services.loadbalancers: 1}", Kind::Service, fields, expected);
     };
-    exposed("spec: {type: NodePort, selector: {a: b}}", &["spec.type"]);
+    exposed("spec: {type: NodePort, selector: {a: b}}", &["~spec.type"]);
     exposed("spec: {type: LoadBalancer, selector: {a: b}, externalTrafficPolicy: Local}", &[]);
-    exposed("spec: {type: LoadBalancer, loadBalancerIP: 192.0.2.1}", &["spec.selector", "spec.loadBalancerIP"]);
-    exposed("spec: {type: LoadBalancer, selector: {a: b}, loadBalancerClass: c}", &["spec.loadBalancerClass"]);
+    exposed("spec: {type: LoadBalancer}", &["~spec.selector"]);
+    exposed("spec: {type: LoadBalancer, selector: {a: b}, loadBalancerIP: 192.0.2.1}", &["spec.loadBalancerIP"]);
+    exposed("spec: {type: LoadBalancer, selector: {a: b}, loadBalancerClass: c}", &["~spec.loadBalancerClass"]);
     exposed(
         "metadata: {annotations: {a: b}}, spec: {type: LoadBalancer, selector: {a: b}}",
         &["~metadata.annotations[a]"],
@@ -217,33 +217,14 @@ fn services(cases: &mut Cases) {
 fn claims(cases: &mut Cases) {
     let mut claim = |spec: &str, expected: &[&str]| cases.check(Kind::PersistentVolumeClaim, spec, expected);
     claim("storageClassName: standard, accessModes: [ReadWriteOnce]", &[]);
-    claim("storageClassName: private", &["spec.storageClassName"]);
-    claim("storageClassName: ''", &["spec.storageClassName"]);
+    claim("storageClassName: private", &["~spec.storageClassName"]);
+    claim("storageClassName: ''", &["~spec.storageClassName"]);
     claim("volumeName: neighbor", &["spec.volumeName"]);
-    claim("selector: {}", &["spec.selector"]);
-    claim("dataSourceRef: {name: a, namespace: b}", &["spec.dataSourceRef"]);
+    claim("selector: {}", &["~spec.selector"]);
+    claim("dataSourceRef: {name: a, namespace: b}", &["~spec.dataSourceRef"]);
     let kind = Kind::PersistentVolumeClaim;
-    cases.check_object("", Some(&[]), kind, &object(kind, "spec: {}"), &["spec.storageClassName"]);
-}
-
-fn ingresses(cases: &mut Cases) {
-    let mut ingress = |spec: &str, expected: &[&str]| cases.check(Kind::Ingress, spec, expected);
-    let own = "dev-0123.apps.example.com";
-    ingress(&format!("rules: [{{host: {own}}}, {{host: '*.{own}'}}], tls: [{{hosts: [a.{own}]}}]"), &[]);
-    for other in ["''", "'*.apps.example.com'", "xdev-0123.apps.example.com", "example.org"] {
-        ingress(
-            &format!("rules: [{{host: {other}}}], tls: [{{hosts: [{other}]}}]"),
-            &["spec.rules[0].host", "spec.tls[0].hosts[0]"],
-        );
-    }
-    ingress("defaultBackend: {service: {name: a}}", &["spec.defaultBackend"]);
-    ingress("ingressClassName: internal", &["spec.ingressClassName"]);
-    let route = |route: &str| format!("rules: [{{host: {own}, http: {{paths: [{{{route}}}]}}}}]");
-    ingress(&route("path: '/a; b'"), &["spec.rules[0].http.paths[0].path"]);
-    ingress(&route("backend: {resource: {name: a}}"), &["spec.rules[0].http.paths[0].backend.resource"]);
-    let annotated = "metadata: {annotations: {example.com/snippet: x, meta.helm.sh/release-name: r}}";
-    cases.check_with(INGRESS, Kind::Ingress, annotated, &["~metadata.annotations[example.com/snippet]"]);
-    cases.check_with("", Kind::Ingress, "spec: {}", &["spec"]);
+    let findings = cases.check_object("", Some(&[]), kind, &object(kind, "spec: {}"), &["~spec.storageClassName"]);
+    assert_eq!(findings.pending, findings.warnings);
 }
 
 fn network_policies_warn(cases: &mut Cases) {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use allotment_controllers::framework::ReconcileError;
 use allotment_machinery::json::Value;
 use allotment_machinery::{json, time};
 use allotment_workloads::{Fields as _, Kind, Object};
@@ -32,7 +33,8 @@ impl Scope<'_> {
         let mut used: BTreeSet<&str> = names.iter().map(String::as_str).collect();
         used.retain(|name| nodes.iter().all(|node| node.name() != *name));
         nodes.extend(used.into_iter().filter_map(|name| cache.get(Kind::Node, "", name)));
-        self.mirror_all(Kind::Node, nodes.iter().map(Object::to_value).collect()).await
+        self.mirror_all(Kind::Node, self.list(Kind::Node, None).await?, nodes.iter().map(Object::to_value).collect())
+            .await
     }
 
     /// Schedules the removal of Nodes that no longer run a Pod, unless the cluster sees all Nodes anyway.
@@ -58,7 +60,17 @@ impl Scope<'_> {
             let copy = |(index, name): (usize, &String)| {
                 Some(mirror::class(kind, &self.syncer.cache.get(kind, "", name)?, index == 0))
             };
-            self.mirror_all(kind, names.iter().enumerate().filter_map(copy).collect()).await?;
+            let mut desired: Vec<Value> = names.iter().enumerate().filter_map(copy).collect();
+            let mut current = Vec::new();
+            let (sources, tenant) = (&self.syncer.leader.replica.sources, &self.cluster.tenant);
+            for source in self.keys(kind).await? {
+                if sources.is_own(tenant, &source).await.map_err(ReconcileError::other)? {
+                    desired.retain(|class| class.text("metadata.name") != source.name);
+                } else {
+                    current.extend(self.read(&source).await?);
+                }
+            }
+            self.mirror_all(kind, current, desired).await?;
         }
         self.sync_service_range().await
     }
@@ -90,9 +102,9 @@ impl Scope<'_> {
         self.mirror(KIND, desired).await
     }
 
-    /// Makes `desired` the only objects of a cluster-scoped kind.
-    async fn mirror_all(&self, kind: Kind, desired: Vec<Value>) -> Result<()> {
-        for object in self.list(kind, None).await? {
+    /// Replaces the `current` copies of a cluster-scoped kind with `desired`.
+    async fn mirror_all(&self, kind: Kind, current: Vec<Object>, desired: Vec<Value>) -> Result<()> {
+        for object in current {
             if desired.iter().all(|wanted| wanted.text("metadata.name") != object.name()) {
                 self.tenant.delete(kind, &object, None).await?;
             }

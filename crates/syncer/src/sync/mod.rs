@@ -11,6 +11,7 @@ mod data;
 mod dispatcher;
 mod dns_priority;
 mod finished_pods;
+mod host_names;
 mod lanes;
 mod mirror;
 mod namespace;
@@ -23,6 +24,7 @@ mod sweep;
 #[cfg(test)]
 mod tests;
 mod tokens;
+mod traffic;
 mod watches;
 mod work;
 
@@ -55,6 +57,7 @@ use crate::replica::{self, VirtualClusters};
 use crate::settings::Settings;
 use crate::translate::mirror::new_event;
 use crate::translate::namespace::Wiring;
+use host_names::HostNames;
 use state::ClusterState;
 pub(crate) use watches::{OWNED_KINDS, SHARED_KINDS, optional_kinds};
 use work::Work;
@@ -94,6 +97,7 @@ pub(crate) struct Syncer {
     /// Each key holds a host namespace and a [`Work`].
     queue: Arc<Queue<ObjectKey>>,
     clusters: Mutex<Clusters>,
+    host_names: Mutex<HostNames>,
     requests: Arc<Semaphore>,
     /// The ranges of the host's default ServiceCIDR, or null if it reports none.
     service_ranges: OnceCell<Value>,
@@ -121,15 +125,28 @@ struct Scope<'a> {
 
 impl Syncer {
     pub(crate) fn new(leader: Arc<Leader>, name: &str, connection: Arc<Connection>, wiring: Wiring) -> Self {
-        let (cache, queue, clusters, service_ranges) = Default::default();
+        let (cache, queue, clusters, host_names, service_ranges) = Default::default();
         let requests = Arc::new(Semaphore::new(MAX_HOST_REQUESTS));
-        Syncer { leader, name: name.to_owned(), connection, wiring, cache, queue, clusters, requests, service_ranges }
+        Syncer {
+            leader,
+            name: name.to_owned(),
+            connection,
+            wiring,
+            cache,
+            queue,
+            clusters,
+            host_names,
+            requests,
+            service_ranges,
+        }
     }
 
-    /// Starts syncing a cluster that is served, unless that has started.
+    /// Starts syncing a cluster that is served, or notes that its Cluster may have changed.
     pub(crate) fn add(&self, cluster: &VirtualCluster) {
         let mut clusters = self.clusters.lock().ignore_poison();
-        if !clusters.by_tenant.contains_key(&cluster.tenant) {
+        if let Some(state) = clusters.by_tenant.get(&cluster.tenant) {
+            self.enqueue(state, &Work::Request);
+        } else {
             let state = Arc::new(ClusterState::new(cluster.clone()));
             clusters.by_namespace.insert(cluster.namespace.clone(), state.clone());
             clusters.by_tenant.insert(cluster.tenant.clone(), state.clone());
@@ -144,6 +161,9 @@ impl Syncer {
         clusters.by_tenant.remove(&cluster.tenant).inspect(|state| state.lanes.close());
         self.cache.forget_all(Kind::Event, &cluster.namespace);
         self.queue.add(Work::Namespace.key(&cluster.namespace));
+        drop(clusters);
+        let woken = self.host_names.lock().ignore_poison().forget(&cluster.namespace);
+        self.enqueue_holders(woken);
     }
 
     /// Returns whether a Pod of any cluster waits for free resources.
@@ -213,12 +233,18 @@ impl Syncer {
             }
             Work::FinishedPods => Box::pin(scope.delete_finished_pods()).await,
             Work::Unprotected => Box::pin(scope.report_unprotected()).await,
+            Work::Request => {
+                scope.follow_request();
+                Ok(())
+            }
+            Work::Routes => Box::pin(scope.enqueue_routes()).await,
+            Work::Traffic => Box::pin(scope.report_traffic()).await,
             Work::Nodes => Box::pin(scope.sync_nodes()).await,
             Work::Classes => Box::pin(scope.sync_classes()).await,
             Work::Object(source) => match source.kind {
                 Kind::Pod => return Box::pin(scope.sync_pod(&source)).await,
                 Kind::Service => return Box::pin(scope.sync_service(&source)).await,
-                Kind::Ingress => return Box::pin(scope.sync_ingress(&source)).await,
+                Kind::Ingress | Kind::HTTPRoute => return Box::pin(scope.sync_route(&source)).await,
                 Kind::PersistentVolumeClaim => return Box::pin(scope.sync_claim(&source)).await,
                 Kind::ConfigMap | Kind::Secret => Box::pin(scope.sync_data(&source)).await,
                 Kind::Event => Box::pin(scope.sync_event(&source.name)).await,
@@ -289,7 +315,10 @@ impl Scope<'_> {
     fn violations(&self, kind: Kind, object: &Object) -> Option<String> {
         let classes = self.storage_classes();
         let policy = Policy { cluster: self.cluster, settings: self.settings, storage_classes: Some(&classes) };
-        policy.check(kind, object).message()
+        let findings = policy.check(kind, object);
+        findings
+            .message()
+            .or_else(|| findings.pending.into_iter().next().filter(|_| kind == Kind::PersistentVolumeClaim))
     }
 
     /// Records a warning about an object, once for each message.

@@ -18,16 +18,18 @@ use crate::translate::namespace::{API_SERVICE, GUARD};
 
 /// The interval at which the copies that no watch covers are compared with their sources.
 const RESYNC_INTERVAL: Duration = Duration::from_secs(600);
-const SYNCED_KINDS: [Kind; 4] = [Kind::Service, Kind::PersistentVolumeClaim, Kind::Pod, Kind::Ingress];
+const SYNCED_KINDS: &[Kind] = &[Kind::Service, Kind::PersistentVolumeClaim, Kind::Pod, Kind::Ingress, Kind::HTTPRoute];
 
 impl Scope<'_> {
     pub(super) async fn resync(&self) -> Result<Next> {
         [Work::Nodes, Work::Classes, Work::Namespace, Work::Dns, Work::Endpoints, Work::Usage]
             .iter()
             .for_each(|work| self.enqueue(work));
+        self.follow_request();
+        self.schedule_traffic_report();
         let has_namespace = self.namespace().is_some();
         let (mut sources, mut unwatched) = (Vec::new(), Vec::new());
-        for kind in SYNCED_KINDS {
+        for &kind in SYNCED_KINDS {
             sources.extend(self.keys(kind).await?);
             sources.extend(self.map_copies(kind, Source::of_copy).await);
         }

@@ -1,18 +1,23 @@
-//! Copies Services and Ingresses to the host.
+//! Copies Services to the host.
 
 use std::time::Duration;
 
+use allotment_api::hosts::Need;
 use allotment_controllers::framework::{Next, ReconcileError, is_conflict};
+use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Fields as _, Kind, Object, heap_size};
 
 use super::{Result, Scope};
 use crate::names::{SOURCE_UID, Source};
 use crate::translate::namespace::API_SERVICE;
-use crate::translate::{objects, services};
+use crate::translate::services::{self, Inactive};
 
 /// The time in which the source of a host Service that admission has created must be stored.
 const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(60);
+/// The write that gets a Service's addresses usually causes a reconcile. It does not if it changes nothing, because the
+/// replica that admits it has not seen the host's new quota yet.
+const ALLOCATION_DELAY: Duration = Duration::from_secs(1);
 /// The limit for the endpoints of all Services without a selector, each of which is an object on the host.
 const MAX_ENDPOINTS: usize = 500;
 
@@ -23,44 +28,42 @@ impl Scope<'_> {
             return Ok(Next::Change);
         }
         let service = self.read(source).await?;
-        if let Some(service) = service.as_ref().filter(|service| services::lacks_address(service)) {
-            if let Some(retry) = self.withhold(source, service, service).await? {
+        self.report_inactive(source, service.as_ref()).await;
+        self.recheck_backend(source, service.as_deref());
+        let mut next = Next::Change;
+        let mut is_active = service.as_ref().is_some_and(|service| services::is_active(self.settings, service));
+        // The node ports of a Service that was inactive do not come from the host.
+        let is_activated = is_active
+            && self.host.cached(Kind::Service, &source.host_name()).is_some_and(|it| services::is_inactive_copy(&it));
+        if let Some(service) = service.as_ref().filter(|service| is_activated || services::lacks_address(service)) {
+            let Some(retry) = self.allocate(source, service).await? else { return Ok(Next::After(ALLOCATION_DELAY)) };
+            if services::lacks_address(service) {
                 return Ok(retry);
             }
-            return match self.with_backoff(source, service, self.assign_address(service)).await {
-                // The update causes the next reconcile.
-                Ok(_) => Ok(Next::Change),
-                Err(error) => {
-                    let message = self.rejection(error, &source.namespace, std::slice::from_ref(source))?;
-                    self.state.memory().waiting.insert(source.clone());
-                    Ok(self.report_rejection(source, service, &message).await)
-                }
-            };
-        }
-        let exposure = service.as_ref().and_then(|service| services::exposure(self.cluster, service));
-        if let Some(policy) = self.host.cached(Kind::NetworkPolicy, &source.host_name()).filter(|_| exposure.is_none())
-        {
-            self.host.delete(Kind::NetworkPolicy, &policy).await?;
+            (next, is_active) = (retry, false);
         }
         if let Some(service) = &service
-            && let Some(desired) = services::service(self.cluster, service)
+            && let Some(desired) = services::service(self.cluster, self.settings, service, is_active)
         {
             // The watch may not have delivered the copy that admission has just created.
-            if self.host.cached(Kind::Service, &source.host_name()).is_none() {
+            let mut before = self.host.cached(Kind::Service, &source.host_name());
+            if before.is_none() {
                 self.prepare().await?;
-                self.host.fetch(Kind::Service, &source.host_name()).await?;
+                before = self.host.fetch(Kind::Service, &source.host_name()).await?;
+            }
+            let is_balanced = |it: &Value| it.text("spec.type") == "LoadBalancer";
+            // Without a load balancer on the host, the status belongs to the cluster's own controller.
+            if is_balanced(service) && !is_active && before.is_some_and(|copy| is_balanced(&copy)) {
+                self.tenant.set_status(Kind::Service, service, json!({"loadBalancer": {}})).await?;
             }
             let copy = match self.copy(source, service, desired, &[]).await? {
                 Ok(copy) => copy,
                 Err(retry) => return Ok(retry),
             };
-            if let Some(policy) = exposure {
-                self.host.ensure(Kind::NetworkPolicy, policy).await?;
-            }
-            if service.text("spec.type") == "LoadBalancer" {
+            if is_balanced(&copy) {
                 self.tenant.set_status(Kind::Service, service, copy.field("status").clone()).await?;
             }
-            return Ok(Next::Change);
+            return Ok(next);
         }
         let Some(copy) = self.host.cached(Kind::Service, &source.host_name()) else { return Ok(Next::Change) };
         let created = copy.time("metadata.creationTimestamp").filter(|_| copy.annotation(SOURCE_UID).is_none());
@@ -68,6 +71,32 @@ impl Scope<'_> {
             Some(remaining) if !remaining.is_zero() => Ok(Next::After(remaining)),
             _ => Ok(self.host.delete(Kind::Service, &copy).await.map(|()| Next::Change)?),
         }
+    }
+
+    /// Tells the tenant and the host's operator if a Service would need more quota to be public.
+    async fn report_inactive(&self, source: &Source, service: Option<&Object>) {
+        let inactive = service.and_then(|service| Inactive::of(self.settings, service));
+        if let Some((service, inactive)) = service.zip(inactive) {
+            self.warn(Kind::Service, service, "Inactive", &inactive.describe(&self.cluster.host)).await;
+        }
+        let needs =
+            if let Some(Inactive::Quota(entry)) = inactive { vec![Need::Quota(entry.into())] } else { Vec::new() };
+        self.record_needs(source, needs);
+    }
+
+    /// Gets a Service's addresses from the host. If it is withheld or rejected, tells the tenant and returns the time of
+    /// the next attempt.
+    async fn allocate(&self, source: &Source, service: &Object) -> Result<Option<Next>> {
+        if let Some(retry) = self.withhold(source, service, service).await? {
+            return Ok(Some(retry));
+        }
+        let Err(error) = self.with_backoff(source, service, self.assign_address(service)).await else {
+            // Admission has changed the copy, and the next reconcile must not see its previous state.
+            return Ok(self.host.fetch(Kind::Service, &source.host_name()).await.map(|_| None)?);
+        };
+        let message = self.rejection(error, &source.namespace, std::slice::from_ref(source))?;
+        self.state.memory().waiting.insert(source.clone());
+        Ok(Some(self.report_rejection(source, service, &message).await))
     }
 
     /// Returns the Services of a namespace. Those from a snapshot get their addresses first, unless the host rejects
@@ -134,36 +163,8 @@ impl Scope<'_> {
         Ok(())
     }
 
-    pub(super) async fn sync_ingress(&self, source: &Source) -> Result<Next> {
-        self.recheck_unprotected();
-        let ingress = self.read(source).await?;
-        let violations = ingress.as_ref().and_then(|ingress| self.violations(Kind::Ingress, ingress));
-        let class = self.settings.ingress.as_ref().and_then(|settings| settings.classes.first());
-        if let (Some(ingress), Some(class), None) = (&ingress, class, &violations) {
-            let (desired, used) = objects::ingress(self.cluster, ingress, class);
-            self.release_data();
-            return match self.copy(source, ingress, desired, &used).await? {
-                Ok(copy) => {
-                    self.tenant.set_status(Kind::Ingress, ingress, copy.field("status").clone()).await?;
-                    Ok(Next::Change)
-                }
-                Err(retry) => Ok(retry),
-            };
-        }
-        // An Ingress that the host no longer permits stops serving.
-        self.release_data();
-        if let Some(copy) = self.host.cached(Kind::Ingress, &source.host_name()) {
-            self.host.delete(Kind::Ingress, &copy).await?;
-        }
-        if let Some((ingress, violations)) = ingress.zip(violations) {
-            self.tenant.set_status(Kind::Ingress, &ingress, allotment_machinery::json!({"loadBalancer": {}})).await?;
-            self.report_rejection(source, &ingress, &violations).await;
-        }
-        Ok(Next::Change)
-    }
-
     /// Returns the copy. If it is withheld or rejected, tells the tenant and returns the time of the next attempt.
-    async fn copy(
+    pub(super) async fn copy(
         &self,
         source: &Source,
         object: &Object,

@@ -26,6 +26,10 @@ const MAX_REPORTED: usize = 20;
 impl Scope<'_> {
     /// Returns the time of the next attempt if `desired` would publish a route without its protection.
     pub(super) async fn withhold(&self, source: &Source, object: &Object, desired: &Value) -> Result<Option<Next>> {
+        // No release has published an unprotected route, so `route_protection` simply keeps it off the host.
+        if source.kind == Kind::HTTPRoute {
+            return Ok(None);
+        }
         let Some(loss) = self.lost_protection(source.kind, object).await? else { return Ok(None) };
         let mut copy = self.host.cached(source.kind, &source.host_name());
         if let Some(stale) = copy.take_if(|copy| copy.annotation(SOURCE_UID).is_some_and(|uid| uid != object.uid())) {
@@ -85,7 +89,7 @@ impl Scope<'_> {
 
     /// Returns the first protection that the object's copy lacks.
     async fn lost_protection(&self, kind: Kind, object: &Object) -> Result<Option<FieldError>> {
-        if let Some(key) = protection::keys(kind, object, Some(self.settings)).first() {
+        if let Some(key) = protection::keys(kind, object, self.settings).first() {
             return Ok(Some(protection::error(key, None)));
         }
         for name in protection::backends(object) {

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard};
 
+use allotment_api::hosts::Need;
 use allotment_apiserver::shares::HostMemory;
+use allotment_controllers::framework::ObjectKey;
 use allotment_machinery::sync::IgnorePoison as _;
 use jiff::Timestamp;
 use kube::core::Status;
@@ -43,6 +45,12 @@ pub(super) struct Memory {
     pub(super) dns_deadlines: BTreeMap<Source, Instant>,
     /// Whether a Service has a cluster IP but no selector.
     pub(super) has_manual_endpoints: bool,
+    /// The ClusterRequest for which the work that depends on it was last enqueued.
+    pub(super) request: Option<ObjectKey>,
+    /// The settings of the host with which more of each object would be public.
+    pub(super) needs: BTreeMap<Source, Vec<Need>>,
+    /// The Services with an annotation that may protect the routes to them.
+    pub(super) protected_backends: BTreeSet<Source>,
     /// The number of times that something happened for which objects can wait.
     pub(super) wakes: u64,
     pub(super) rejections: BTreeMap<Source, Rejection>,

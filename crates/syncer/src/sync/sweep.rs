@@ -60,7 +60,7 @@ impl Syncer {
         if deadline <= now || !active(Kind::PersistentVolumeClaim).any(|claim| claim.has("spec.volumeName")) {
             return Ok(None);
         }
-        for kind in [Kind::Ingress, Kind::Pod, Kind::Service] {
+        for kind in [Kind::HTTPRoute, Kind::Ingress, Kind::Pod, Kind::Service] {
             for object in active(kind) {
                 api.delete(kind, &object, None).await?;
             }

@@ -215,7 +215,8 @@ impl Fixture {
             log.requests.push(line);
             denial
         });
-        let quota = ["count/pods", "secrets", "requests.cpu"].map(|name| (name, "9999"));
+        let quota = ["count/pods", "secrets", "requests.cpu", "services.loadbalancers", "services.nodeports"]
+            .map(|name| (name, "9999"));
         let sizes = ["requests.memory", "limits.memory", "limits.ephemeral-storage"].map(|name| (name, "9Ti"));
         let quota: BTreeMap<_, _> = quota.into_iter().chain(sizes).chain([("pods", pods)]).collect();
         let spec = serde_json::json!({"providerRef": "virtual", "host": {"inCluster": true}, "quota": quota,

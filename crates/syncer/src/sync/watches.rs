@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::dispatcher::Dispatcher;
 use super::state::ClusterState;
+use super::traffic::{ROUTE_KINDS, affects_routes};
 use super::{Syncer, Work};
 use crate::cache::Collection;
 use crate::names::{HOST, PLATFORM, Source};
@@ -161,6 +162,9 @@ impl Syncer {
 
     /// Enqueues the work for a host object. `before` is its previous state, if it was updated.
     fn on_host_change(&self, kind: Kind, before: Option<&Object>, object: &Object) {
+        if ROUTE_KINDS.contains(&kind) {
+            self.observe_host_names(kind, object);
+        }
         let namespace = match kind {
             Kind::Node => return self.enqueue_all(&Work::Nodes),
             Kind::StorageClass | Kind::IngressClass => return self.enqueue_all(&Work::Classes),
@@ -228,7 +232,15 @@ impl Syncer {
             }
             let (entry, state) =
                 (&event.entry, self.clusters.lock().ignore_poison().by_tenant.get(&event.tenant).cloned());
-            let (Some(state), Some(kind)) = (state, Kind::of_resource(entry.resource.as_str())) else { continue };
+            let Some(state) = state else { continue };
+            if affects_routes(entry.resource.as_str()) {
+                self.enqueue(&state, &Work::Routes);
+            }
+            let Some(kind) = Kind::of_resource(entry.resource.as_str()) else { continue };
+            // The tenant's own class may have had the name of an offered one.
+            if matches!(kind, Kind::IngressClass | Kind::StorageClass) && event.kind == EventKind::Deleted {
+                self.enqueue(&state, &Work::Classes);
+            }
             let source = Source::new(kind, &entry.namespace, &entry.name);
             if source.namespace == dns::NAMESPACE && source.name == dns::DEPLOYMENT {
                 self.enqueue(&state, &Work::Dns);
@@ -244,7 +256,7 @@ impl Syncer {
             }
             let is_deletion = || event.kind == EventKind::Deleted || is_terminating(entry);
             let is_synced = match kind {
-                Kind::Pod | Kind::Service | Kind::PersistentVolumeClaim | Kind::Ingress => {
+                Kind::Pod | Kind::Service | Kind::PersistentVolumeClaim | Kind::Ingress | Kind::HTTPRoute => {
                     self.admit_change(&state, &source, is_deletion())
                 }
                 Kind::ConfigMap | Kind::Secret => state.memory().copies.get_mut(&source).map(std::mem::take).is_some(),

@@ -21,6 +21,12 @@ pub(super) enum Work {
     FinishedPods,
     /// The list of unprotected objects in the Cluster's annotation.
     Unprotected,
+    /// Enqueue the work that depends on the cluster's ClusterRequest, if that has changed.
+    Request,
+    /// Enqueue all Ingresses and HTTPRoutes.
+    Routes,
+    /// The URLs and the inactive objects in the Cluster's annotations.
+    Traffic,
     Nodes,
     /// The StorageClasses and IngressClasses.
     Classes,
@@ -28,7 +34,7 @@ pub(super) enum Work {
     Object(Source),
 }
 
-const NAMED: [(&str, Work); 10] = [
+const NAMED: &[(&str, Work)] = &[
     ("resync", Work::Resync),
     ("namespace", Work::Namespace),
     ("dns", Work::Dns),
@@ -37,6 +43,9 @@ const NAMED: [(&str, Work); 10] = [
     ("unused", Work::Unused),
     ("finished-pods", Work::FinishedPods),
     ("unprotected", Work::Unprotected),
+    ("request", Work::Request),
+    ("routes", Work::Routes),
+    ("traffic", Work::Traffic),
     ("nodes", Work::Nodes),
     ("classes", Work::Classes),
 ];
@@ -46,13 +55,13 @@ impl Work {
     pub(super) fn key(&self, namespace: &str) -> ObjectKey {
         let name = match self {
             Work::Object(source) => source.to_string(),
-            work => NAMED.into_iter().filter(|(_, named)| named == work).map(|(name, _)| name).collect(),
+            work => NAMED.iter().filter(|(_, named)| named == work).map(|(name, _)| *name).collect(),
         };
         ObjectKey::new(namespace, name)
     }
 
     pub(super) fn of(key: &ObjectKey) -> Option<Work> {
-        let named = NAMED.into_iter().find(|(name, _)| *name == key.name).map(|(_, work)| work);
+        let named = NAMED.iter().find(|(name, _)| *name == key.name).map(|(_, work)| work.clone());
         named.or_else(|| Source::parse(&key.name).map(Work::Object))
     }
 }

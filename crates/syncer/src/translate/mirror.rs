@@ -6,6 +6,7 @@ use allotment_workloads::well_known::{DEFAULT_INGRESS_CLASS, DEFAULT_STORAGE_CLA
 use allotment_workloads::{Fields as _, Kind, Object};
 
 use super::{entries, list_of, pick};
+use crate::api::FIELD_MANAGER;
 use crate::names::digest;
 use crate::settings::Settings;
 
@@ -78,6 +79,11 @@ pub(crate) fn default_storage_class(classes: impl Iterator<Item = Object>) -> Op
     let defaults = classes.filter(|class| class.annotation(DEFAULT_STORAGE_CLASS) == Some("true"));
     let newest = defaults.max_by_key(|class| class.text("metadata.creationTimestamp").to_owned());
     newest.map(|class| class.name().to_owned())
+}
+
+/// Returns whether a stored StorageClass or IngressClass is the copy of a host's, and not the tenant's own.
+pub fn is_host_class(class: &Value) -> bool {
+    class.list("metadata.managedFields").iter().any(|entry| entry.text("manager") == FIELD_MANAGER)
 }
 
 /// Returns the copy of a StorageClass or an IngressClass, without its parameters.

@@ -13,6 +13,7 @@ pub(crate) mod services;
 pub(crate) mod status;
 #[cfg(test)]
 pub(crate) mod tests;
+pub(crate) mod traffic;
 pub(crate) mod update;
 pub(crate) mod volumes;
 

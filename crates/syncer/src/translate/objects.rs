@@ -1,17 +1,16 @@
-//! Renders the host's ConfigMaps, Secrets, claims and Ingresses.
+//! Renders the host's ConfigMaps, Secrets and claims.
 
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Fields as _, Kind, Object};
 
-use super::{items_mut, pick};
+use super::pick;
 use crate::names::{Source, VirtualCluster};
 
 /// The Secret types that kubelets and ingress controllers need. The host would fill in a ServiceAccount token.
 const SECRET_TYPES: [&str; 3] = ["kubernetes.io/dockerconfigjson", "kubernetes.io/dockercfg", "kubernetes.io/tls"];
 
 pub(crate) const CLAIM_FIELDS: &[&str] = &["accessModes", "resources", "storageClassName", "volumeMode"];
-pub(crate) const INGRESS_FIELDS: &[&str] = &["ingressClassName", "rules", "tls"];
 
 /// Returns the copy of a ConfigMap or a Secret.
 pub(crate) fn data(cluster: &VirtualCluster, kind: Kind, source: &Object) -> Value {
@@ -39,26 +38,4 @@ pub(crate) fn source_claim(source: &Source, copy: &Object) -> Value {
     let mut claim = json!({"metadata": {"name": (source.name.as_str()), "namespace": (source.namespace.as_str())}});
     claim.set("spec", pick(copy.field("spec"), CLAIM_FIELDS));
     claim
-}
-
-/// Returns the copy of an Ingress, and the Services and Secrets that it uses.
-pub(crate) fn ingress(cluster: &VirtualCluster, source: &Object, default_class: &str) -> (Value, Vec<Source>) {
-    let (mut spec, mut used) = (pick(source.field("spec"), INGRESS_FIELDS), Vec::new());
-    let mut rename = |kind: Kind, holder: &mut Value, path: &str| {
-        if holder.has(path) {
-            let target = Source::new(kind, source.namespace(), holder.text(path));
-            holder.set(path, target.host_name());
-            used.push(target);
-        }
-    };
-    for rule in items_mut(&mut spec, "rules") {
-        items_mut(rule, "http.paths").iter_mut().for_each(|path| rename(Kind::Service, path, "backend.service.name"));
-    }
-    items_mut(&mut spec, "tls").iter_mut().for_each(|tls| rename(Kind::Secret, tls, "secretName"));
-    if !spec.has("ingressClassName") {
-        spec.set("ingressClassName", default_class);
-    }
-    let mut copy = cluster.copy_of(Kind::Ingress, source);
-    copy.set("spec", spec);
-    (copy, used)
 }

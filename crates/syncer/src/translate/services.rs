@@ -1,4 +1,4 @@
-//! Renders the host's Services, the NetworkPolicies that expose them, and the endpoints of those without a selector.
+//! Renders the host's Services, and the endpoints of those without a selector.
 
 use std::collections::BTreeMap;
 
@@ -7,12 +7,19 @@ use allotment_machinery::json::Value;
 use allotment_workloads::{Fields as _, Kind, Object, is_finished};
 
 use super::pod::host_labels;
+use super::traffic::pass_annotations;
 use super::{entries, items_mut, pick};
 use crate::names::{SOURCE, Source, VirtualCluster};
+use crate::settings::Settings;
 
 pub(crate) const HEADLESS: &str = "None";
 pub(super) const SERVICE_NAME: &str = "kubernetes.io/service-name";
 const HEALTH_CHECK_PORT: &str = "spec.healthCheckNodePort";
+/// Annotation on the copy of a NodePort or LoadBalancer Service: whether the host has allocated its node ports.
+const EXPOSED: &str = "virtual.allotment.dev/exposed";
+/// The fields that only a NodePort or LoadBalancer Service can have.
+const EXPOSING_FIELDS: [&str; 4] =
+    ["allocateLoadBalancerNodePorts", "externalTrafficPolicy", "healthCheckNodePort", "loadBalancerSourceRanges"];
 
 pub(crate) const SERVICE_FIELDS: &[&str] = &[
     "allocateLoadBalancerNodePorts",
@@ -43,8 +50,65 @@ pub(crate) fn is_exposed(service: &Value) -> bool {
     matches!(service.text("spec.type"), "NodePort" | "LoadBalancer")
 }
 
-/// Returns the copy of a Service, unless DNS alone implements it.
-pub(crate) fn service(cluster: &VirtualCluster, source: &Object) -> Option<Value> {
+/// The reason why a NodePort or LoadBalancer Service works only inside its cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Inactive {
+    /// This entry of the quota is zero.
+    Quota(&'static str),
+    NoSelector,
+    /// The Service asks for another load balancer than the host's default.
+    OwnClass,
+}
+
+impl Inactive {
+    pub(crate) fn of(settings: &Settings, service: &Value) -> Option<Self> {
+        let entry =
+            if service.text("spec.type") == "NodePort" { "services.nodeports" } else { "services.loadbalancers" };
+        let reasons = [
+            (service.has("spec.loadBalancerClass"), Inactive::OwnClass),
+            (!has_selector(service), Inactive::NoSelector),
+            (settings.limit(entry) == Some(0), Inactive::Quota(entry)),
+        ];
+        reasons.into_iter().find(|(applies, _)| *applies && is_exposed(service)).map(|(_, reason)| reason)
+    }
+
+    /// Returns the field and the message for the tenant.
+    pub(crate) fn describe(self, host: &str) -> String {
+        let (field, cause) = match self {
+            Inactive::Quota(entry) => {
+                let flag = if entry == "services.nodeports" { "--node-ports" } else { "--load-balancers" };
+                let fix = format!(
+                    "use an Ingress or `kubectl port-forward`, or ask an operator to run `allot host add {host} {flag} N`"
+                );
+                ("spec.type", format!("the quota {entry} is 0; {fix}"))
+            }
+            Inactive::NoSelector => ("spec.selector", "the host exposes only Pods; set a selector".to_owned()),
+            Inactive::OwnClass => (
+                "spec.loadBalancerClass",
+                "the host offers only its default load balancer; remove the field".to_owned(),
+            ),
+        };
+        format!("{field}: the Service works only inside the cluster and gets no outside address, because {cause}")
+    }
+}
+
+/// Returns whether the host opens a Service to outside clients.
+pub(crate) fn is_active(settings: &Settings, service: &Value) -> bool {
+    is_exposed(service) && Inactive::of(settings, service).is_none()
+}
+
+/// Returns whether a copy stands for a Service whose node ports do not come from the host.
+pub(crate) fn is_inactive_copy(copy: &Object) -> bool {
+    copy.annotation(EXPOSED) == Some("false")
+}
+
+/// Returns the copy of a Service, unless DNS alone implements it. It opens nothing on the host unless `is_active`.
+pub(crate) fn service(
+    cluster: &VirtualCluster,
+    settings: &Settings,
+    source: &Object,
+    is_active: bool,
+) -> Option<Value> {
     if source.text("spec.type") == "ExternalName"
         || (!has_selector(source) && source.text("spec.clusterIP") == HEADLESS)
     {
@@ -52,28 +116,23 @@ pub(crate) fn service(cluster: &VirtualCluster, source: &Object) -> Option<Value
     }
     let mut copy = cluster.copy_of(Kind::Service, source);
     copy.set("spec", pick(source.field("spec"), SERVICE_FIELDS));
+    if is_exposed(source) {
+        copy.set_entry("metadata.annotations", EXPOSED, is_active.to_string());
+    }
+    if is_exposed(source) && !is_active {
+        EXPOSING_FIELDS.iter().for_each(|field| drop(copy.field_mut("spec").take(field)));
+        items_mut(&mut copy, "spec.ports").iter_mut().for_each(|port| drop(port.take("nodePort")));
+        copy.set("spec.type", "ClusterIP");
+    }
+    if copy.text("spec.type") == "LoadBalancer" {
+        pass_annotations(settings, source, &mut copy);
+    }
     // The virtual API server supports only IPv4.
     copy.set("spec.ipFamilies", json!(["IPv4"]));
     if has_selector(source) {
         copy.set("spec.selector", host_labels(source.namespace(), source.map("spec.selector")));
     }
     Some(copy)
-}
-
-/// Returns the NetworkPolicy that admits all clients to the target ports of an exposed Service. The other clusters'
-/// Pods still cannot connect to them, because of their own egress rules.
-pub(crate) fn exposure(cluster: &VirtualCluster, source: &Object) -> Option<Value> {
-    let target =
-        |port: &Value| json!({"port": (port.field("targetPort").clone()), "protocol": (port.text("protocol"))});
-    let ports: Vec<Value> = source.list("spec.ports").iter().map(target).collect();
-    (is_exposed(source) && has_selector(source) && !ports.is_empty()).then(|| {
-        let labels = host_labels(source.namespace(), source.map("spec.selector"));
-        let mut policy = cluster.copy_of(Kind::Service, source);
-        let spec =
-            json!({"podSelector": {"matchLabels": labels}, "policyTypes": ["Ingress"], "ingress": [{"ports": ports}]});
-        policy.set("spec", spec);
-        policy
-    })
 }
 
 /// Returns the node ports of `service` that `old` does not have.
@@ -198,21 +257,5 @@ mod tests {
             object(Kind::Service, "spec: {ports: [{nodePort: 31000}, {nodePort: 30001}], healthCheckNodePort: 32000}");
         replace_node_ports(&mut stored, &added, &host);
         assert_eq!(stored.field("spec"), host.field("spec"));
-    }
-
-    #[test]
-    fn exposure_opens_only_the_target_ports_of_the_selected_pods() {
-        let policy = |spec: &str| {
-            let ports = "ports: [{port: 80, targetPort: http, protocol: TCP}]";
-            exposure(
-                &cluster(),
-                &object(Kind::Service, &format!("metadata: {{namespace: shop}}, spec: {{{ports}, {spec}}}")),
-            )
-        };
-        assert_eq!(policy("type: ClusterIP, selector: {app: web}"), None);
-        assert_eq!(policy("type: NodePort"), None);
-        let policy = strict(Kind::NetworkPolicy, policy("type: LoadBalancer, selector: {app: web}").unwrap());
-        assert_eq!(policy.field("spec.ingress"), &json!([{"ports": [{"port": "http", "protocol": "TCP"}]}]));
-        assert_eq!(entries(&policy, "spec.podSelector.matchLabels").count(), 2);
     }
 }

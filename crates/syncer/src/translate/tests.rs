@@ -315,7 +315,9 @@ fn default_resources_appear_only_when_they_kill_a_container() {
 fn reverts_edits_but_accepts_the_hosts_defaults() {
     let service = super::services::service(
         &cluster(),
+        &settings(""),
         &object(Kind::Service, "spec: {type: ClusterIP, selector: {app: web}, ports: [{port: 80}]}"),
+        false,
     )
     .unwrap();
     let desired = strict(Kind::Service, update::with_digest(service));
@@ -436,16 +438,6 @@ fn config_map_copy_has_both_kinds_of_data() {
     let source = object(Kind::ConfigMap, "data: {a: b}, binaryData: {c: ZA==}");
     let copy = strict(Kind::ConfigMap, objects::data(&cluster(), Kind::ConfigMap, &source));
     assert_eq!((copy.text("data.a"), copy.text("binaryData.c")), ("b", "ZA=="));
-}
-
-#[test]
-fn ingress_copy_refers_to_copies() {
-    let spec = "spec: {rules: [{http: {paths: [{backend: {service: {name: a}}}]}}], tls: [{secretName: b}]}";
-    let copy = strict(Kind::Ingress, objects::ingress(&cluster(), &object(Kind::Ingress, spec), "public").0);
-    let route = &copy.list("spec.rules")[0].list("http.paths")[0];
-    assert_eq!(route.text("backend.service.name"), host_name(Kind::Service, "a"));
-    assert_eq!(copy.list("spec.tls")[0].text("secretName"), host_name(Kind::Secret, "b"));
-    assert_eq!(copy.text("spec.ingressClassName"), "public");
 }
 
 #[test]

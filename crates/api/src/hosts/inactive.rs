@@ -1,0 +1,71 @@
+//! The objects of virtual clusters that wait for a setting of their host.
+
+use kube::ResourceExt as _;
+use serde::{Deserialize, Serialize};
+
+use super::{HostConfigSpec, INACTIVE, is_within};
+use crate::requests::Cluster;
+
+/// An object of a virtual cluster that admits outside clients once the host offers what it needs.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct InactiveObject {
+    /// `KIND NAMESPACE/NAME`.
+    pub object: String,
+    /// The settings that the host lacks. The object needs all of them.
+    pub needs: Vec<Need>,
+}
+
+/// A setting of the host that an object waits for.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub enum Need {
+    /// An IngressClass with this name, or any if the name is empty.
+    IngressClass(String),
+    /// A Gateway with one of these names.
+    Gateway(Vec<String>),
+    /// A domain that includes one of these host names.
+    HostName(Vec<String>),
+    /// More than zero in this entry of the quota.
+    Quota(String),
+}
+
+impl InactiveObject {
+    /// Creates an entry.
+    pub fn new(object: String, needs: Vec<Need>) -> Self {
+        InactiveObject { object, needs }
+    }
+
+    /// Describes the inactive objects of `cluster` that a host with this spec would publish. `label` returns the DNS
+    /// label of the cluster of a request, given its namespace and name.
+    pub fn published_by(spec: &HostConfigSpec, cluster: &Cluster, label: fn(&str, &str) -> String) -> Vec<String> {
+        let listed = cluster.annotations().get(INACTIVE).and_then(|text| serde_json::from_str(text).ok());
+        let request = cluster.spec.tenants.iter().find(|tenant| !tenant.released);
+        let mut domains = Vec::new();
+        if let Some((ingress, request)) = spec.ingress.as_ref().zip(request) {
+            domains.push(format!("{}.{}", label(&request.namespace, &request.name), ingress.domain));
+            let granted = ingress.team_domains.iter().filter(|team| team.namespace == request.namespace);
+            domains.extend(granted.map(|team| team.domain.clone()));
+        }
+        let owner = match request {
+            Some(request) => format!("cluster {}/{}", request.namespace, request.name),
+            None => format!("Cluster {}/{}", cluster.namespace().unwrap_or_default(), cluster.name_any()),
+        };
+        let listed: Vec<InactiveObject> = listed.unwrap_or_default();
+        let published = listed.into_iter().filter(|it| it.needs.iter().all(|need| need.is_met(spec, &domains)));
+        published.map(|it| format!("{} of {owner}", it.object)).collect()
+    }
+}
+
+impl Need {
+    fn is_met(&self, spec: &HostConfigSpec, domains: &[String]) -> bool {
+        let ingress = spec.ingress.iter();
+        match self {
+            Need::IngressClass(name) => ingress.flat_map(|it| &it.classes).any(|it| name.is_empty() || it == name),
+            Need::Gateway(names) => ingress.flat_map(|it| &it.gateways).any(|it| names.contains(&it.name)),
+            Need::HostName(names) => names.iter().any(|name| domains.iter().any(|domain| is_within(name, domain))),
+            Need::Quota(entry) => spec.quota.get(entry).is_some_and(|amount| amount.to_string() != "0"),
+        }
+    }
+}

@@ -1,0 +1,41 @@
+//! The DNS labels of virtual clusters and of their objects on a host.
+
+use allotment_pki::sha256;
+
+/// The length of a hash in a name. With 48 bits, a tenant cannot practically find a name with the hash of another.
+const HASH_DIGITS: usize = 12;
+/// The length of the readable part of a name, which keeps the whole a DNS label.
+#[doc(hidden)]
+pub const MAX_STEM: usize = 62 - HASH_DIGITS;
+
+/// Returns the label below a host's domain for the cluster of a ClusterRequest. It is known before the cluster exists.
+pub fn of_request(namespace: &str, name: &str) -> String {
+    hashed(name, MAX_STEM, &format!("{namespace}/{name}"))
+}
+
+/// Returns a DNS label that starts with a letter, resembles `readable`, and ends in a hash of `identity`.
+#[doc(hidden)]
+pub fn hashed(readable: &str, max_stem: usize, identity: &str) -> String {
+    let letters = readable.chars().map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' });
+    let lead = (!readable.starts_with(|c: char| c.is_ascii_alphabetic())).then_some('x');
+    let stem: String = lead.into_iter().chain(letters).take(max_stem).collect();
+    format!("{}-{}", stem.trim_end_matches('-'), digest(identity.as_bytes()))
+}
+
+/// Returns a short hash in hexadecimal.
+#[doc(hidden)]
+pub fn digest(bytes: &[u8]) -> String {
+    sha256(bytes).iter().take(HASH_DIGITS / 2).map(|byte| format!("{byte:02x}")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Users put these names into DNS records and charts.
+    #[test]
+    fn name_of_a_request_never_changes() {
+        assert_eq!(of_request("default", "shop"), "shop-5be479caf0c0");
+        assert_eq!(of_request("team-a", "1.2"), "x1-2-84b93a4c06f9");
+    }
+}

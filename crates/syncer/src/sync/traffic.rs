@@ -1,0 +1,249 @@
+//! Publishes Ingresses and HTTPRoutes, and reports a cluster's URLs and inactive objects.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use allotment_api::hosts::{INACTIVE, InactiveObject, Need, URLS};
+use allotment_controllers::framework::{Next, ObjectKey, ReconcileError};
+use allotment_machinery::json;
+use allotment_machinery::json::Value;
+use allotment_machinery::sync::IgnorePoison as _;
+use allotment_store::{ListQuery, Resource};
+use allotment_workloads::{Fields as _, Kind, Object};
+
+use super::host_names::Holder;
+use super::{Result, Scope, Syncer, Work};
+use crate::api::{code, rejection};
+use crate::names::Source;
+use crate::policy::protection;
+use crate::replica::request_of;
+use crate::translate::traffic::{self, Publication, Publisher, route, urls};
+
+/// The kinds that have host names.
+pub(super) const ROUTE_KINDS: [Kind; 2] = [Kind::Ingress, Kind::HTTPRoute];
+/// The time for which changes are collected before they are reported.
+const REPORT_DELAY: Duration = Duration::from_millis(500);
+const MAX_URLS: usize = 20;
+/// The size of the list of inactive objects. The default quota allows fewer.
+const MAX_INACTIVE_BYTES: usize = 32 << 10;
+/// The Events about one object.
+const MAX_NOTES: usize = 10;
+
+/// Returns whether the objects of a stored resource decide what is published of the Ingresses and HTTPRoutes.
+pub(super) fn affects_routes(resource: &str) -> bool {
+    matches!(Kind::of_resource(resource), Some(Kind::Gateway | Kind::IngressClass | Kind::ReferenceGrant))
+        || resource.split_once('.').is_some_and(|(plural, group)| route::POLICIES.contains(&(group, plural)))
+}
+
+impl Syncer {
+    /// Records the host names of an Ingress or an HTTPRoute on the host, also for a cluster that is not served.
+    pub(super) fn observe_host_names(&self, kind: Kind, object: &Object) {
+        let Some(source) = Source::of_copy(object) else { return };
+        let current = self.cache.get(kind, object.namespace(), object.name());
+        let names = current.map(|copy| owned_names(kind, &copy)).unwrap_or_default();
+        let woken = self.host_names.lock().ignore_poison().observe((object.namespace().to_owned(), source), names);
+        self.enqueue_holders(woken);
+    }
+
+    pub(super) fn enqueue_holders(&self, holders: BTreeSet<Holder>) {
+        for (namespace, source) in holders {
+            self.state(&namespace).inspect(|state| self.enqueue(state, &Work::Object(source)));
+        }
+    }
+}
+
+impl Scope<'_> {
+    /// Returns the cluster's ClusterRequest, while it has one.
+    pub(super) fn request(&self) -> Option<ObjectKey> {
+        request_of(&*self.syncer.leader.controllers()?.cluster(&self.cluster.key)?)
+    }
+
+    /// Enqueues the work that depends on the cluster's request, if that has changed.
+    pub(super) fn follow_request(&self) {
+        let request = self.request();
+        if std::mem::replace(&mut self.state.memory().request, request.clone()) != request {
+            self.enqueue(&Work::Routes);
+        }
+    }
+
+    /// Enqueues the routes if a Service has gained or lost an annotation that may protect them.
+    pub(super) fn recheck_backend(&self, source: &Source, service: Option<&Value>) {
+        let has_changed = match service.is_some_and(|service| !protection::backend_keys(service).is_empty()) {
+            true => self.state.memory().protected_backends.insert(source.clone()),
+            false => self.state.memory().protected_backends.remove(source),
+        };
+        if has_changed {
+            self.enqueue(&Work::Routes);
+        }
+    }
+
+    pub(super) async fn enqueue_routes(&self) -> Result<()> {
+        for kind in ROUTE_KINDS {
+            self.keys(kind).await?.into_iter().for_each(|source| self.enqueue(&Work::Object(source)));
+        }
+        Ok(())
+    }
+
+    pub(super) async fn sync_route(&self, source: &Source) -> Result<Next> {
+        self.recheck_unprotected();
+        self.release_data();
+        let Some(object) = self.read(source).await? else {
+            self.reserve_names(source, Vec::new());
+            self.record_needs(source, Vec::new());
+            return self.unpublish(source).await;
+        };
+        let mut publisher = self.publisher(source.kind, &object).await?;
+        let mut result = self.publish(source.kind, &object, &publisher).await?;
+        let wanted = result.copy.as_ref().map(|copy| owned_names(source.kind, copy));
+        publisher.taken = self.reserve_names(source, wanted.unwrap_or_default());
+        if !publisher.taken.is_empty() {
+            result = self.publish(source.kind, &object, &publisher).await?;
+        }
+        let Publication { copy, used, notes, needs, .. } = result;
+        self.record_needs(source, needs);
+        for note in notes.iter().take(MAX_NOTES) {
+            self.warn(source.kind, &object, "Inactive", note).await;
+        }
+        let Some(desired) = copy else {
+            if source.kind == Kind::HTTPRoute {
+                let reason = notes.first().map_or("", String::as_str);
+                self.set_route_status(&object, publisher.route_status(&object, Err(reason), &used)).await?;
+            } else if self.host.cached(source.kind, &source.host_name()).is_some() {
+                // Without a copy, the status belongs to the cluster's own ingress controller.
+                self.tenant.set_status(source.kind, &object, json!({"loadBalancer": {}})).await?;
+            }
+            return self.unpublish(source).await;
+        };
+        match self.copy(source, &object, desired, &used).await? {
+            Err(retry) => return Ok(retry),
+            Ok(copy) if source.kind == Kind::HTTPRoute => {
+                self.set_route_status(&object, publisher.route_status(&object, Ok(&copy), &used)).await?;
+            }
+            Ok(copy) => drop(self.tenant.set_status(source.kind, &object, copy.field("status").clone()).await?),
+        }
+        Ok(Next::Change)
+    }
+
+    async fn publisher(&self, kind: Kind, object: &Object) -> Result<Publisher<'_>> {
+        let sources = &self.syncer.leader.replica.sources;
+        let own = sources.own_parents(&self.cluster.tenant, kind, object).await.map_err(ReconcileError::other)?;
+        let mut grants = Vec::new();
+        let namespaces: BTreeSet<String> = route::backends(object).map(|service| service.namespace).collect();
+        for namespace in namespaces.iter().filter(|namespace| *namespace != object.namespace()) {
+            grants.extend(self.list(Kind::ReferenceGrant, Some(namespace)).await?);
+        }
+        let (cluster, settings, request) = (self.cluster, self.settings, self.request());
+        Ok(Publisher { cluster, settings, request, own, grants: Some(grants), taken: Vec::new() })
+    }
+
+    /// Adds the obstacles that only the syncer knows to the publisher's result.
+    async fn publish(&self, kind: Kind, object: &Object, publisher: &Publisher<'_>) -> Result<Publication> {
+        let mut result = publisher.publish(kind, object);
+        if result.copy.is_some() {
+            let protection = if kind == Kind::HTTPRoute { self.route_protection(object).await? } else { None };
+            if let Some(obstacle) = self.violations(kind, object).or(protection) {
+                result.notes.insert(0, format!("the {} is not published: {obstacle}", kind.name()));
+                result.copy = None;
+            }
+        }
+        Ok(result)
+    }
+
+    /// Describes the first protection that the copy of an HTTPRoute would lack.
+    async fn route_protection(&self, object: &Object) -> Result<Option<String>> {
+        if let Some(key) = protection::keys(Kind::HTTPRoute, object, self.settings).first() {
+            return Ok(Some(protection::error(key, None).to_string()));
+        }
+        for source in route::backends(object).collect::<BTreeSet<_>>() {
+            let Some(service) = self.read(&source).await? else { continue };
+            if let Some(key) = protection::backend_keys(&service).first() {
+                return Ok(Some(protection::error(key, Some(&source.name)).to_string()));
+            }
+        }
+        for (group, plural) in route::POLICIES {
+            let (tenant, resource) = (self.cluster.tenant.clone(), Resource::new(plural, group));
+            let query = ListQuery {
+                scope: allotment_store::Scope { tenant, resource, namespace: None },
+                at: None,
+                after: None,
+                limit: 0,
+            };
+            for entry in self.syncer.leader.replica.sources.0.list(query).await.map_err(ReconcileError::other)?.entries
+            {
+                if self.parse(&entry).await?.is_some_and(|policy| route::is_attached(&policy, object)) {
+                    return Ok(Some(format!(
+                        "{plural}.{group} {}/{} may restrict access, but the host does not see it; restrict access in the \
+                         application or in a proxy in this cluster, and delete the policy",
+                        entry.namespace, entry.name
+                    )));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    async fn set_route_status(&self, object: &Object, status: Value) -> Result<()> {
+        match self.tenant.set_status(Kind::HTTPRoute, object, status).await {
+            // The tenant's CRD can lack this version or its status, or have another schema.
+            Err(error) if code(&error) == Some(404) || rejection(&error).is_some() => Ok(()),
+            result => Ok(result.map(drop)?),
+        }
+    }
+
+    async fn unpublish(&self, source: &Source) -> Result<Next> {
+        if let Some(copy) = self.host.cached(source.kind, &source.host_name()) {
+            self.host.delete(source.kind, &copy).await?;
+        }
+        Ok(Next::Change)
+    }
+
+    /// Returns those of `names` that other clusters hold.
+    fn reserve_names(&self, source: &Source, names: Vec<String>) -> Vec<String> {
+        let holder = (self.cluster.namespace.clone(), source.clone());
+        let mut all = self.syncer.host_names.lock().ignore_poison();
+        // The reservations of a cluster that has been removed would never end.
+        let (taken, woken) = all.reserve(holder, if self.state.lanes.is_closed() { Vec::new() } else { names });
+        drop(all);
+        self.syncer.enqueue_holders(woken);
+        taken
+    }
+
+    /// Records what an object waits for, and schedules the cluster's report.
+    pub(super) fn record_needs(&self, source: &Source, needs: Vec<Need>) {
+        let mut memory = self.state.memory();
+        memory.needs.remove(source);
+        memory.needs.extend((!needs.is_empty()).then(|| (source.clone(), needs)));
+        drop(memory);
+        self.schedule_traffic_report();
+    }
+
+    pub(super) fn schedule_traffic_report(&self) {
+        self.syncer.queue.add_after(Work::Traffic.key(&self.cluster.namespace), REPORT_DELAY);
+    }
+
+    /// Lists the URLs and the inactive objects on the Cluster.
+    pub(super) async fn report_traffic(&self) -> Result<()> {
+        let mut all = Vec::new();
+        all.extend(self.map_copies(Kind::Ingress, |copy| Some(urls::of_ingress(copy))).await);
+        all.extend(
+            self.map_copies(Kind::HTTPRoute, |copy| route::is_accepted(copy).then(|| urls::of_route(copy))).await,
+        );
+        all.extend(self.map_copies(Kind::Service, |copy| Some(urls::of_service(copy))).await);
+        let distinct: BTreeSet<String> = all.into_iter().flatten().collect();
+        let urls: Vec<String> = distinct.into_iter().take(MAX_URLS).collect();
+        self.annotate_cluster(URLS, (!urls.is_empty()).then(|| urls.join(" "))).await?;
+
+        let (mut entries, mut bytes) = (Vec::new(), 0);
+        for (Source { kind, namespace, name }, needs) in &self.state.memory().needs {
+            let entry = InactiveObject::new(format!("{} {namespace}/{name}", kind.name()), needs.clone());
+            let entry = serde_json::to_string(&entry).map_err(ReconcileError::other)?;
+            bytes += entry.len();
+            entries.extend((bytes <= MAX_INACTIVE_BYTES).then_some(entry));
+        }
+        self.annotate_cluster(INACTIVE, (!entries.is_empty()).then(|| format!("[{}]", entries.join(",")))).await
+    }
+}
+
+fn owned_names(kind: Kind, copy: &Value) -> Vec<String> {
+    traffic::host_names(kind, copy).into_iter().map(str::to_owned).collect()
+}

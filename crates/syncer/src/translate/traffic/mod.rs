@@ -1,0 +1,175 @@
+//! Decides what the host publishes of an Ingress or an HTTPRoute, and renders the copy.
+//!
+//! A tenant can store any such object. The parts that the host does not offer stay inactive, and a note says why. Admission
+//! shows the notes as warnings, and the syncer as Events.
+
+mod ingress;
+pub(crate) mod route;
+#[cfg(test)]
+mod tests;
+pub(crate) mod urls;
+
+use allotment_api::hosts::{Need, SOURCE_HOST_NAMES, is_within};
+use allotment_controllers::framework::ObjectKey;
+use allotment_controllers::providers::host_name;
+use allotment_machinery::field::Path;
+use allotment_machinery::json::Value;
+use allotment_workloads::{Fields as _, Kind, Object};
+
+use super::entries;
+use crate::names::{PASSED_ANNOTATIONS, Source, VirtualCluster};
+use crate::policy::protection;
+use crate::settings::Settings;
+pub(crate) use ingress::{CLASS_ANNOTATION, class_of};
+
+/// The facts about a cluster that decide what the host publishes.
+pub(crate) struct Publisher<'a> {
+    pub(crate) cluster: &'a VirtualCluster,
+    pub(crate) settings: &'a Settings,
+    /// The cluster's ClusterRequest, while it has one.
+    pub(crate) request: Option<ObjectKey>,
+    /// Those of the object's IngressClass and Gateways that the tenant has created. They never reach the host.
+    pub(crate) own: Vec<Source>,
+    /// The ReferenceGrants in the namespaces of the backends. Without them, every reference counts as permitted.
+    pub(crate) grants: Option<Vec<Object>>,
+    /// The host names that other clusters hold.
+    pub(crate) taken: Vec<String>,
+}
+
+/// The result for one object.
+#[derive(Debug, Default)]
+pub(crate) struct Publication {
+    /// The host object, unless nothing is published.
+    pub(crate) copy: Option<Value>,
+    /// The Services and Secrets that the copy uses.
+    pub(crate) used: Vec<Source>,
+    /// The reasons why the object, or a part of it, is inactive.
+    pub(crate) notes: Vec<String>,
+    /// The settings of the host with which more of the object would be public.
+    pub(crate) needs: Vec<Need>,
+    /// Whether the object asks for a class or a Gateway that the host offers.
+    pub(crate) is_for_host: bool,
+}
+
+impl Publisher<'_> {
+    pub(crate) fn publish(&self, kind: Kind, object: &Object) -> Publication {
+        if kind == Kind::Ingress { self.ingress(object) } else { self.route(object) }
+    }
+
+    /// Returns the names below the host's domain that only this cluster can have. The first is the default.
+    fn own_names(&self) -> Vec<String> {
+        let Some(ingress) = &self.settings.ingress else { return Vec::new() };
+        let stable = self.request.as_ref().map(|request| host_name::of_request(&request.namespace, &request.name));
+        let labels = stable.as_deref().into_iter().chain([self.cluster.subdomain()]);
+        labels.map(|label| format!("{label}.{}", ingress.domain)).collect()
+    }
+
+    fn team_domains(&self) -> impl Iterator<Item = &str> {
+        let all = self.settings.ingress.iter().flat_map(|ingress| &ingress.team_domains);
+        all.filter(|team| self.request.as_ref().is_some_and(|it| it.namespace == team.namespace)).map(|it| &*it.domain)
+    }
+
+    /// Returns the host name to publish for `name`, which is empty for the default. Otherwise adds a note.
+    fn resolve(&self, object: &Object, name: &str, path: &Path, result: &mut Publication) -> Option<String> {
+        let own = self.own_names();
+        let (default, mut copied) = (own.first()?, object.annotation(SOURCE_HOST_NAMES).unwrap_or_default().split(' '));
+        let name = if name.is_empty() { default } else { name };
+        let is_own = own.iter().any(|domain| is_within(name, domain));
+        let problem = if !is_own && !self.team_domains().any(|domain| is_within(name, domain)) {
+            match result.needs.last_mut() {
+                Some(Need::HostName(names)) => names.push(name.to_owned()),
+                _ => result.needs.push(Need::HostName(vec![name.to_owned()])),
+            }
+            let domains: Vec<&str> = [default.as_str()].into_iter().chain(self.team_domains()).collect();
+            format!(
+                "this cluster can use only {} and the names below; an operator can grant a domain with `allot host \
+                 add {} --team-domain NAMESPACE=DOMAIN`",
+                domains.join(", "),
+                self.cluster.host
+            )
+        } else if !is_own && copied.any(|copied| copied == name) {
+            format!("the source of this copy had it; choose another, or remove the annotation {SOURCE_HOST_NAMES}")
+        } else if self.taken.iter().any(|taken| taken == name) {
+            "another cluster holds it; remove it there, or choose another".to_owned()
+        } else {
+            return Some(name.to_owned());
+        };
+        result.note(path, &format!("the host name {name} is not published, because {problem}"));
+        None
+    }
+
+    /// Records the host names of an object that is inactive for another reason, unless it would get the default name.
+    fn need_names(&self, kind: Kind, object: &Object, result: &mut Publication) {
+        let names = host_names(kind, object);
+        let is_generated = |name: &&str| name.split('.').any(|label| label == self.cluster.subdomain());
+        if !names.is_empty() && !names.iter().any(|name| name.is_empty() || is_generated(name)) {
+            result.needs.push(Need::HostName(names.into_iter().map(str::to_owned).collect()));
+        }
+    }
+
+    fn copy_of(&self, kind: Kind, object: &Object, spec: Value) -> Value {
+        let mut copy = self.cluster.copy_of(kind, object);
+        copy.set("spec", spec);
+        pass_annotations(self.settings, object, &mut copy);
+        copy
+    }
+}
+
+impl Publication {
+    fn note(&mut self, path: &Path, detail: &str) {
+        self.notes.push(format!("{path}: {detail}"));
+    }
+
+    /// Returns the name of an object's copy, and records that the object is used.
+    fn use_copy(&mut self, kind: Kind, namespace: &str, name: &str) -> String {
+        let source = Source::new(kind, namespace, name);
+        let name = source.host_name();
+        self.used.push(source);
+        name
+    }
+}
+
+/// Returns the host names of an Ingress or an HTTPRoute. A rule without one has the empty name.
+pub fn host_names(kind: Kind, object: &Value) -> Vec<&str> {
+    if kind == Kind::HTTPRoute {
+        return route::host_names(object);
+    }
+    object.list("spec.rules").iter().map(|rule| rule.text("host")).collect()
+}
+
+/// Returns the IngressClass or the Gateways that an object names.
+pub(crate) fn parents(kind: Kind, object: &Object) -> Vec<Source> {
+    if kind == Kind::HTTPRoute {
+        return route::gateways(object);
+    }
+    Vec::from_iter(class_of(object).map(|name| Source::new(Kind::IngressClass, "", name)))
+}
+
+/// Gives a copy the allowed annotations of its source, and lists them so that an update can remove them.
+pub(super) fn pass_annotations(settings: &Settings, source: &Value, copy: &mut Value) {
+    let mut passed = Vec::new();
+    for (key, value) in entries(source, "metadata.annotations") {
+        if settings.annotations.allows(key, value.text("")) {
+            copy.set_entry("metadata.annotations", key, value.clone());
+            passed.push(key);
+        }
+    }
+    if !passed.is_empty() {
+        copy.set_entry("metadata.annotations", PASSED_ANNOTATIONS, passed.join(" "));
+    }
+}
+
+/// Returns a warning for each annotation that the host does not see, unless it is meant for a tool in the cluster.
+pub(crate) fn dropped_annotations(settings: &Settings, source: &Value) -> Vec<String> {
+    let dropped = entries(source, "metadata.annotations").filter(|(key, value)| {
+        *key != CLASS_ANNOTATION && !protection::is_for_tool(key) && !settings.annotations.allows(key, value.text(""))
+    });
+    let note = |(key, _): (&str, &Value)| {
+        let fix = match settings.annotations.pattern(key) {
+            Some(pattern) => format!("use a value that matches {pattern}"),
+            None => "an operator can add it to spec.allowedAnnotations".to_owned(),
+        };
+        format!("{}: the host does not see this annotation; {fix}", Path::new("metadata").child("annotations").key(key))
+    };
+    dropped.map(note).collect()
+}
