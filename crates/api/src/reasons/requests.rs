@@ -143,7 +143,7 @@ string_enums! {
         Honored,
         /// The prefix has fewer than three characters before the hyphen.
         TooShort,
-        /// The prefix is reserved or belongs to another tenant of the Cluster.
+        /// The prefix is reserved or belongs to another tenant of the Cluster, or the platform cannot check that it is free.
         Taken,
         /// A former tenant of the Cluster left objects with this prefix.
         Quarantined,

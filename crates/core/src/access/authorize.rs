@@ -13,6 +13,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use super::method::{AccessMethod, select_method};
 use super::plan::TargetCluster;
 use super::reserved_rules::{creator_groups, is_open_to};
+use super::status::is_approved;
 use crate::fleet;
 use crate::lifetime::{ACCESS_ENDED, has_access_ended};
 use crate::requests::{
@@ -93,6 +94,10 @@ pub(crate) fn authorize(snapshot: &Snapshot, request: &AccessRequest, now: Times
     check_ceilings(snapshot, request, cluster, &prefix)?;
     let is_active = annotation(request, names::LIVE_IN) == Some(uid.as_str());
     let method = select_method(snapshot, request, cluster, &prefix, is_active)?;
+    // Access that an earlier version approved continues until its spec changes.
+    if matches!(method, AccessMethod::Provider(_)) && !prefix.is_empty() && !(is_active && is_approved(request)) {
+        check_needs_no_prefix_policy(&key, request)?;
+    }
     if !is_active {
         check_usable(&key, cluster)?;
         let namespace = request.metadata.namespace.as_deref().unwrap_or_default();
@@ -314,6 +319,19 @@ fn describe_ceiling(rules: &[CeilingRule], dedicated: bool, prefix: &str) -> Str
 
 pub(crate) fn ceilings_of(snapshot: &Snapshot, cluster: &Cluster) -> Vec<ClusterCeiling> {
     crate::requests::ceilings(snapshot, &cluster.spec.purposes, cluster.spec.dedicated, &cluster.spec.ceilings)
+}
+
+/// Rejects cluster-wide writes. Only the prefix policy keeps them from other tenants' objects, and installing it needs
+/// admin access.
+fn check_needs_no_prefix_policy(key: &ObjectKey, request: &AccessRequest) -> Result<(), Refused> {
+    let cluster_wide = request.spec.permissions.iter().filter(|permission| permission.namespace.is_none());
+    let mut verbs = cluster_wide.flat_map(|permission| &permission.rules).flat_map(|rule| &rule.verbs);
+    let Some(verb) = verbs.find(|verb| !["get", "list", "watch"].contains(&verb.as_str())) else { return Ok(()) };
+    let message = format!(
+        "spec.permissions: the verb {verb:?} is not available cluster-wide, because Cluster {key} is shared and its \
+         provider manages access, so name prefixes are not enforced; set a namespace, or request a dedicated cluster"
+    );
+    Err(Refused::new(AccessReason::NotAllowed, message))
 }
 
 /// Checks that the Cluster accepts new access. Existing access is kept while a Cluster is unhealthy.

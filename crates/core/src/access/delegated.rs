@@ -66,8 +66,8 @@ pub(crate) fn fulfil(
     }
     let outcome = check_response(snapshot, observed, allowed, provider, secret);
     if let Some(unverified) = allowed.unverified.as_ref().filter(|_| outcome.is_ok()) {
-        // The prefix is not scanned for delegated access. From now on, matching objects belong to the tenant, even if
-        // the platform manages its access later.
+        // The prefix is random and needs no scan. From now on, matching objects belong to the tenant, even if the
+        // platform manages its access later.
         return AccessPlan::Record(unverified.mark_verified.clone());
     }
     let expiry = request.status.as_ref().and_then(|status| status.access.as_ref()?.not_after.as_ref()).map(|end| end.0);

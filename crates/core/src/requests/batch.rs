@@ -199,7 +199,9 @@ fn classify(
             .clusters
             .get(cluster)
             .filter(|chosen| !requirements.dedicated && is_shared_already(chosen))
-            .and_then(|chosen| prefix_for(requirements, request, &chosen.spec.tenants, proposals))
+            .and_then(|chosen| {
+                prefix_for(requirements, request, snapshot.profile_of(chosen), &chosen.spec.tenants, proposals)
+            })
             .map(|prefix| (cluster.clone(), prefix)),
         Destination::New { provider, profile, requirements, .. } if requirements.dedicated => {
             let cluster = PlannedCluster {

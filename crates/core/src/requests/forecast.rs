@@ -15,7 +15,7 @@ use super::displacement::Room;
 use super::findings::Audience;
 use super::prefixes;
 use super::select::{Placement, Refusal};
-use super::snapshot::Snapshot;
+use super::snapshot::{ProfileEntry, Snapshot};
 use crate::write::ObjectKey;
 
 /// The predicted outcome of a request.
@@ -91,19 +91,22 @@ pub fn forecast(snapshot: &Snapshot, request: &ClusterRequest, now: Timestamp) -
     match destination(snapshot, request, now) {
         Destination::Refused(refusal) => match Room::for_request(snapshot, request, now) {
             Some(Room { provider, profile, version, mut requirements, .. }) => {
-                requirements.dedicated = requirements.is_dedicated_on(snapshot.profile_named(&provider, &profile));
-                Forecast::NewCluster { provider, profile, version, prefix: not_honored(request, &requirements, &[]) }
+                let published = snapshot.profile_named(&provider, &profile);
+                requirements.dedicated = requirements.is_dedicated_on(published);
+                let prefix = not_honored(request, &requirements, published, &[]);
+                Forecast::NewCluster { provider, profile, version, prefix }
             }
             None => Forecast::Refused(refusal),
         },
         Destination::NoNamespace { message } => Forecast::Waiting { message },
         Destination::Existing { cluster, requirements } => {
-            let tenants = snapshot.clusters.get(&cluster).map_or(&[][..], |cluster| &cluster.spec.tenants);
-            let prefix = not_honored(request, &requirements, tenants);
+            let chosen = snapshot.clusters.get(&cluster);
+            let tenants = chosen.map_or(&[][..], |cluster| &cluster.spec.tenants);
+            let prefix = not_honored(request, &requirements, chosen.and_then(|it| snapshot.profile_of(it)), tenants);
             Forecast::Granted { cluster, prefix }
         }
         Destination::New { provider, profile, version, requirements, .. } => {
-            let prefix = not_honored(request, &requirements, &[]);
+            let prefix = not_honored(request, &requirements, snapshot.profile_named(&provider, &profile), &[]);
             Forecast::NewCluster { provider, profile, version, prefix }
         }
     }
@@ -124,12 +127,14 @@ pub fn forecast_with_all_findings(snapshot: &Snapshot, request: &ClusterRequest,
 fn not_honored(
     request: &ClusterRequest,
     requirements: &Aggregated,
+    profile: Option<&ProfileEntry>,
     tenants: &[allotment_api::requests::Tenant],
 ) -> Option<PrefixReason> {
     let proposed = request.spec.prefix.as_deref().filter(|prefix| !prefix.is_empty())?;
     match requirements.dedicated {
         true => Some(PrefixReason::Dedicated),
-        false => prefixes::rejection_reason(proposed, tenants.iter()),
+        false => prefixes::rejection_reason(proposed, tenants.iter())
+            .or((!prefixes::can_scan(profile)).then_some(PrefixReason::Taken)),
     }
 }
 

@@ -4,7 +4,9 @@
 //! another, so distinct prefixes never overlap. One conditional update of the Cluster keeps them distinct.
 
 use allotment_api::reasons::PrefixReason;
-use allotment_api::requests::Tenant;
+use allotment_api::requests::{AccessBy, Tenant};
+
+use super::snapshot::ProfileEntry;
 
 /// Maximum number of random prefixes to try. Collisions are very rare; the limit guards against a source that repeats.
 const MAX_ATTEMPTS: usize = 16;
@@ -49,6 +51,12 @@ pub fn nearest_prefix(text: &str) -> String {
     let name = characters.take(19).collect::<String>().to_ascii_lowercase();
     let prefix = format!("{name}{}-", "abc".get(name.len()..).unwrap_or_default());
     if is_reserved(&prefix) { format!("my{prefix}") } else { prefix }
+}
+
+/// Returns whether the platform can look for objects that already use a prefix on the Clusters of a profile. Otherwise it
+/// assigns only random prefixes, because a tenant could propose that of a namespace such as `cert-manager`.
+pub(super) fn can_scan(profile: Option<&ProfileEntry>) -> bool {
+    profile.is_none_or(|entry| entry.profile.access_by != Some(AccessBy::Provider))
 }
 
 /// Returns why the prefix cannot be assigned on a Cluster with these tenants, or `None` if it can.

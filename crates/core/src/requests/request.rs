@@ -23,7 +23,7 @@ use super::new_cluster::{free_name, new_cluster};
 use super::plan::Plan;
 use super::prefixes;
 use super::released::{IDLE_GRACE_WAIVED_BY, waives_idle_grace};
-use super::snapshot::{Snapshot, tenant_key};
+use super::snapshot::{ProfileEntry, Snapshot, tenant_key};
 use super::status::{Outcome, status_plan};
 use crate::lifetime::{self, ACCESS_ENDED, EXEMPT_NAMESPACES, Limits};
 use crate::metadata::{MOVED_FROM, annotate, annotation, apply_metadata, has_finalizer, is_forced, remove_finalizer};
@@ -180,7 +180,7 @@ pub(super) fn decide_placed(
                 return Plan::AddFinalizer(adopt(request, &cluster));
             }
             let Some(chosen) = snapshot.clusters.get(&cluster) else { return Plan::Done { again: None } };
-            match prefix_for(&requirements, request, &chosen.spec.tenants, proposals) {
+            match prefix_for(&requirements, request, snapshot.profile_of(chosen), &chosen.spec.tenants, proposals) {
                 Some(prefix) => reserve_capacity(cluster, chosen, tenant(key, uid, prefix)),
                 None => Plan::Done { again: None },
             }
@@ -196,7 +196,8 @@ pub(super) fn decide_placed(
                 let purpose = request.spec.purposes.first().map_or("cluster", String::as_str);
                 return record_name(snapshot, request, &namespace, purpose, proposals);
             };
-            let Some(prefix) = prefix_for(&requirements, request, &[], proposals) else {
+            let published = snapshot.profile_named(&provider, &profile);
+            let Some(prefix) = prefix_for(&requirements, request, published, &[], proposals) else {
                 return Plan::Done { again: None };
             };
             let profile = ClusterProviderRef { name: provider, profile };
@@ -226,13 +227,15 @@ pub(super) fn tenant(key: &ObjectKey, uid: &str, prefix: String) -> Tenant {
 pub(super) fn prefix_for(
     requirements: &Aggregated,
     request: &ClusterRequest,
+    profile: Option<&ProfileEntry>,
     tenants: &[Tenant],
     proposals: &mut dyn Iterator<Item = String>,
 ) -> Option<String> {
     if requirements.dedicated {
         return Some(String::new());
     }
-    prefixes::choose(request.spec.prefix.as_deref().filter(|prefix| !prefix.is_empty()), tenants, proposals)
+    let proposed = request.spec.prefix.as_deref().filter(|prefix| !prefix.is_empty() && prefixes::can_scan(profile));
+    prefixes::choose(proposed, tenants, proposals)
 }
 
 fn reserve_capacity(key: ObjectKey, cluster: &Cluster, tenant: Tenant) -> Plan {

@@ -184,7 +184,12 @@ fn desired_status(request: &ClusterRequest, outcome: &Outcome<'_>, now: Timestam
             status.cluster_ref = Some(reference(bound));
             let reason = copy_failure(cluster).map_or(reason.as_str(), |_| CopyReason::CopyFailed.as_str());
             let mut conditions = vec![DesiredCondition::new(ConditionType::Ready, ready, reason, message)];
-            conditions.extend(prefix_condition(request, grant, Some(cluster)));
+            conditions.extend(prefix_condition(
+                request,
+                grant,
+                Some(cluster),
+                prefixes::can_scan(snapshot.profile_of(cluster)),
+            ));
             conditions.extend(
                 requirements.as_ref().and_then(|requirements| version_condition(snapshot, cluster, requirements)),
             );
@@ -198,7 +203,7 @@ fn desired_status(request: &ClusterRequest, outcome: &Outcome<'_>, now: Timestam
             status.cluster_ref = Some(reference(bound));
             let lost = RequestReadyReason::ClusterLost.as_str();
             let mut conditions = vec![DesiredCondition::new(ConditionType::Ready, false, lost, message)];
-            conditions.extend(prefix_condition(request, grant, None));
+            conditions.extend(prefix_condition(request, grant, None, true));
             (RequestReason::Success, conditions)
         }
     };
@@ -246,6 +251,7 @@ fn prefix_condition(
     request: &ClusterRequest,
     grant: &ClusterRequestGrant,
     cluster: Option<&Cluster>,
+    can_scan: bool,
 ) -> Option<DesiredCondition> {
     let proposed = request.spec.prefix.as_deref().filter(|prefix| !prefix.is_empty())?;
     let assigned = &grant.spec.prefix;
@@ -268,6 +274,10 @@ fn prefix_condition(
         PrefixReason::Taken if prefixes::is_reserved(proposed) => {
             format!("prefix {proposed:?} is reserved for system objects; assigned {assigned:?} instead")
         }
+        PrefixReason::Taken if !can_scan => format!(
+            "prefix {proposed:?} may be in use, which the platform cannot check because the Cluster's provider manages \
+             access; assigned {assigned:?} instead"
+        ),
         PrefixReason::Taken => {
             format!("prefix {proposed:?} belongs to another tenant of the Cluster; assigned {assigned:?} instead")
         }

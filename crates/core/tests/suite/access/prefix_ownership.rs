@@ -5,6 +5,7 @@ use serde_json::json;
 
 use super::delegated::{delegated_fixture, edit_profile, run_provider};
 use super::fixture::{Fixture, access, cluster_of, pods};
+use crate::store::request;
 
 #[test]
 fn tenant_keeps_objects_created_under_delegated_access() {
@@ -34,4 +35,35 @@ fn tenant_keeps_objects_created_under_delegated_access() {
     edit_profile(&mut fixture, &json!({"accessBy": "Platform"}));
     request_access(&mut fixture, "b");
     fixture.expect("team", "b", ("Granted", "Success"));
+}
+
+#[test]
+fn tenant_cannot_choose_a_prefix_that_the_platform_cannot_scan() {
+    let mut fixture = delegated_fixture();
+    fixture.store.put(request("team", "late", json!({"purposes": ["workload"], "prefix": "cert-"})));
+    fixture.converge_requests();
+    let status = fixture.store.get("ClusterRequest", "team", "late").expect("exists")["status"].to_string();
+    assert!(status.contains("the platform cannot check"), "{status}");
+    let permissions = json!([{"namespace": "cert-manager", "rules": pods(&["get"])}]);
+    fixture.store.put(access("team", "a", json!({"requestRef": {"name": "late"}, "permissions": permissions})));
+    fixture.expect("team", "a", ("Denied", "ExceedsCeiling"));
+}
+
+#[test]
+fn delegated_access_writes_cluster_wide_only_on_a_dedicated_cluster() {
+    for (target, verb, is_approved) in [("shared", "delete", false), ("shared", "list", true), ("own", "delete", true)]
+    {
+        let mut fixture = delegated_fixture();
+        let rules = json!([{"apiGroups": ["apiextensions.k8s.io"], "resources": ["customresourcedefinitions"], "verbs": [verb]}]);
+        let ceiling = json!([{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}]);
+        fixture.store.edit("Purpose", "", "workload", &json!({"spec": {"permissionCeiling": ceiling}}));
+        fixture.store.put(access(
+            "team",
+            "a",
+            json!({"requestRef": {"name": target}, "permissions": [{"rules": rules}]}),
+        ));
+        fixture.run("team", "a");
+        run_provider(&mut fixture);
+        fixture.expect("team", "a", if is_approved { ("Granted", "Success") } else { ("Denied", "NotAllowed") });
+    }
 }
