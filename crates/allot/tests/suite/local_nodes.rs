@@ -172,10 +172,16 @@ async fn unsigned_objects_get_no_local_nodes_unless_they_predate_the_upgrade() {
     let config = json!({"providerRef": "nested", "runtime": "logical", "nodePool": {"source": {"local": {}}}});
     admin.can(Create, &object("ProviderConfig", "pooled", config)).await;
     colleague.can(annotate(HAS_LOCAL_NODES, None), &signed).await;
+    let spec = json!({"clusterRef": {"namespace": "team", "name": "marked"}, "machines": {"source": {"local": {}}},
+        "provider": {"type": "sandbox", "region": "lab"}, "settings": {"controlPlaneRuntime": "process"}});
+    let seed = json!({"apiVersion": "core.gardener.cloud/v1beta1", "kind": "Seed", "metadata": {"name": "forged"}, "spec": spec});
+    colleague.can(Create, &seed).await;
 
     let server = Server::start(&env).await;
     let [request, purpose, pool, cluster] = &forged;
     admin.wait_for_reason(pool, "Ready", "AdmissionBypassed").await;
+    let is_held = |seed: &Value| seed["status"].to_string().contains(ADMISSION_SIGNATURE);
+    admin.wait_for(&seed, is_held).await;
     for object in [request, purpose, cluster, &colleague.can(Create, &access("a", "clusterRef", "marked")).await] {
         admin.wait_for(object, |it| it["status"].to_string().contains(LOCAL_NODES_VERB)).await;
     }
@@ -197,4 +203,5 @@ async fn unsigned_objects_get_no_local_nodes_unless_they_predate_the_upgrade() {
     }
     admin.wait_for(purpose, |it| it["status"]["clusters"] == 1).await;
     admin.wait_for(pool, |it| !it["status"].to_string().contains("AdmissionBypassed")).await;
+    admin.wait_for(&seed, |it| !is_held(it)).await;
 }

@@ -8,6 +8,7 @@ use allotment_api::placement::Seed;
 use allotment_api::reasons::ClusterConditionReason as Reason;
 use allotment_api::requests::ObjectRef;
 use allotment_core::agent::{Hosting, Record, SeedFault, Site, hosting_cluster, seed_status};
+use allotment_core::bypass::bypass_message;
 use allotment_core::instance::NotHolder;
 use allotment_core::providers::ProbeResult;
 use allotment_machinery::backoff::exponential;
@@ -16,6 +17,7 @@ use kube::{Client, ResourceExt};
 
 use super::cache::{AgentCache, State};
 use super::host::{Host, HostContext, Needs};
+use crate::admission_check::Trust;
 use crate::framework::{
     ConcurrencyKey, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, redacted_error,
 };
@@ -35,6 +37,7 @@ pub(super) struct SeedController {
     pub(super) requests: Arc<RequestsCache>,
     pub(super) providers: Arc<ProviderRegistry>,
     pub(super) context: Arc<HostContext>,
+    pub(super) trust: Trust,
 }
 
 #[async_impl]
@@ -99,6 +102,11 @@ impl SeedController {
 
     /// Checks the cluster and prepares it for control planes. The result includes its version.
     async fn probe(&self, seed: &Seed, access: AdminAccess) -> Result<(Hosting, String), SeedFault> {
+        // The administrators of the cluster could start local nodes.
+        if !self.trust.admits("seeds", Some(seed)) {
+            let message = bypass_message("spec.machines or the reference to the cluster");
+            return Err(SeedFault { reason: Reason::ConfigNotUsable, message });
+        }
         let info = match probe_cluster(&access.client, &access.endpoint.server).await {
             ProbeResult::Seen(info) => info,
             failed => {

@@ -51,7 +51,14 @@ pub(crate) fn register(
         keys,
         env: env.clone(),
     });
-    let seeds = SeedController { cache: cache.clone(), executor: executor(), requests, providers, context };
+    let seeds = SeedController {
+        cache: cache.clone(),
+        executor: executor(),
+        requests,
+        providers,
+        context,
+        trust: trust.clone(),
+    };
     registry.controller(&cache, &cache.queues.seeds, seeds);
     let certificates = CertificateController {
         cache: cache.clone(),

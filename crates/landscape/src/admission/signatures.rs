@@ -7,9 +7,9 @@
 use allotment_api::catalog::{self, PrivateCloudProfileSpec, ShootSpec};
 use allotment_api::controlplanes;
 use allotment_api::names::{ADMISSION_SIGNATURE, API_VERSION};
-use allotment_api::nodes::NodePoolSpec;
 use allotment_api::nodes::names::{HAS_LOCAL_NODES, MAY_USE_LOCAL_NODES, REQUESTED_NODES};
-use allotment_api::placement::ShootCertificate;
+use allotment_api::nodes::{NodePoolSpec, SourceKind};
+use allotment_api::placement::{SeedSpec, ShootCertificate};
 use allotment_api::requests::{
     AccessExtensions, AccessRequest, AccessRequestSpec, ClusterRequestSpec, ClusterSpec, Extensions as _, PurposeSpec,
 };
@@ -32,11 +32,12 @@ pub(crate) const SIGNED_KINDS: [SignedKind; 5] = [
     (catalog::API_VERSION, "privatecloudprofiles", "PrivateCloudProfile", "spec.kubernetes or spec.machineImages"),
 ];
 /// The kinds whose objects are signed if they can lead to local nodes. Release 0.3 did not sign them.
-pub(crate) const LOCAL_NODE_KINDS: [SignedKind; 4] = [
+pub(crate) const LOCAL_NODE_KINDS: [SignedKind; 5] = [
     (API_VERSION, "clusterrequests", "ClusterRequest", "the spec or the permission for local nodes"),
     (API_VERSION, "purposes", "Purpose", "the spec or the permission for local nodes"),
     (API_VERSION, "clusters", "Cluster", "the profile or the permission for local nodes"),
     (controlplanes::names::API_VERSION, "nodepools", "NodePool", "the spec"),
+    (catalog::API_VERSION, "seeds", "Seed", "the machines or the cluster"),
 ];
 
 /// The API version, the resource, the kind, and the signed fields for messages.
@@ -90,6 +91,10 @@ pub(super) fn signed_fields(resource: &str, object: &Value) -> Option<Value> {
             // A write of `/scale` cannot change the signature.
             spec.template.replicas = None;
             json!(spec)
+        }
+        "seeds" => {
+            let spec = SeedSpec::deserialize(spec).ok().filter(|it| it.machine_source() == Some(SourceKind::Local))?;
+            json!([spec.machines(), spec.cluster_ref, spec.secret_ref])
         }
         _ => return None,
     };
@@ -242,7 +247,13 @@ mod tests {
         let request = ("clusterrequests", json!({"purposes": ["p"]}));
         let cluster = ("clusters", json!({"clusterProviderRef": {"name": "nested", "profile": "p"}, "kubernetes": {}}));
         let pool = ("nodepools", json!({"controlPlane": "c", "source": {"local": {}}}));
+        let seed = ("seeds", json!({"clusterRef": {"name": "c"}, "machines": {"source": {"local": {}}}}));
+        let bare_seed = ("seeds", json!({"clusterRef": {"name": "c"}}));
         for ((resource, spec), patch, expected) in [
+            (&seed, json!({"spec": {"taints": [{"key": "a"}]}}), true),
+            (&seed, json!({"spec": {"clusterRef": {"name": "d"}}}), false),
+            (&bare_seed, json!({"spec": {"clusterRef": {"name": "d"}}}), true),
+            (&bare_seed, json!({"spec": {"machines": {"source": {"local": {}}}}}), false),
             (&request, json!({"spec": {"lifetime": "1h"}}), true),
             (&request, json!({"spec": {"nodes": 2}}), false),
             (&request, json!({"spec": {"purposes": ["q"]}}), false),
@@ -257,7 +268,7 @@ mod tests {
         ] {
             let metadata = json!({"name": "a", "annotations": {MAY_USE_LOCAL_NODES: "true"}});
             let mut object = json!({"metadata": metadata, "spec": spec});
-            let signature = key.mac.sign(&message_of(resource, "", &object).unwrap());
+            let signature = key.mac.sign(&message_of(resource, "", &object).unwrap_or_default());
             object["metadata"]["annotations"][ADMISSION_SIGNATURE] = signature.into();
             allotment_core::write::merge_apply(&mut object, &patch);
             assert_eq!(is_signed(&key, resource, &object), expected, "{resource} {patch}");

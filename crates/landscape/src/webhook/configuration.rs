@@ -318,8 +318,9 @@ fn mutated_platform_writes(areas: &[Area]) -> String {
     if signed.is_empty() {
         return "false".to_owned();
     }
-    let (if_marked, always): (Vec<_>, Vec<_>) =
-        signed.into_iter().partition(|plural| is_local_node_resource(plural) && plural != "nodepools");
+    let (if_marked, always): (Vec<_>, Vec<_>) = signed
+        .into_iter()
+        .partition(|plural| is_local_node_resource(plural) && !["nodepools", "seeds"].contains(&plural.as_str()));
     format!(
         "!has(request.subResource) && (request.resource.resource in {} || request.resource.resource in {} \
          && object != null && has(object.metadata.annotations) \
