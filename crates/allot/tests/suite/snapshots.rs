@@ -7,8 +7,8 @@ use kube::Client;
 use serde_json::{Value, json};
 
 use crate::create_cluster::check_command;
-use crate::garden::Verb::{Create, Delete, Get, Merge, MergeStatus};
-use crate::garden::{User, builtin};
+use crate::garden::Verb::{Create, Delete, Get, List, Merge, MergeStatus};
+use crate::garden::{User, builtin, items};
 use crate::harness::{
     Server, TestEnv, allot, client, client_from, client_with_token, code, embedded_only, eventually, impersonate,
 };
@@ -225,4 +225,49 @@ async fn snapshot_that_exceeded_the_quota_is_replaced_by_the_next_attempt() {
     check_command(&mut command(), &take(&failed), 2, "exceeded quota");
     check_command(&mut command(), "delete snapshot s0", 0, "Deleted snapshot");
     check_command(&mut command(), &take(&failed), 0, "Created snapshot");
+}
+
+#[tokio::test]
+async fn spare_copies_give_no_owner_more_than_its_share() {
+    embedded_only!("the shares do not depend on the mode");
+    let env = TestEnv::new();
+    // This leaves 32Mi for objects.
+    let server = Server::start_with(&env, &["--memory-limit", "256Mi"]).await;
+    let admin = User(client(&env.kubeconfig()).await);
+    let line = "create cluster r --static --write-kubeconfig -";
+    let source = check_command(allot(&env).env("KUBECONFIG", env.kubeconfig()), line, 0, "Created");
+    let source = User(client_from(&source).await);
+    for _ in 0..4 {
+        let binding = json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRoleBinding",
+            "metadata": {"generateName": "large-", "annotations": {"padding": "a".repeat(250_000)}},
+            "roleRef": {"kind": "ClusterRole", "name": "view"}});
+        source.can(Create, &binding).await;
+    }
+    take(&admin.0, "default").await;
+    let spec = json!({"dedicated": true, "warm": 1, "snapshotRef": {"namespace": "default", "name": "golden"}});
+    admin.can(Create, &object("Purpose", "copies", spec)).await;
+
+    let is_ready = |it: &Value| {
+        items(&it["status"]["conditions"]).iter().any(|it| it["type"] == "Ready" && it["status"] == "True")
+    };
+    let is_refused = |it: &Value| it["status"].to_string().contains("exceeded share: namespace default");
+    let request = async |key: &str| {
+        eventually(async || {
+            let clusters = admin.can(List, &object("Cluster", "allot-clusters/", json!({}))).await;
+            let has_spare = items(&clusters).iter().any(|it| items(&it["spec"]["tenants"]).is_empty() && is_ready(it));
+            (has_spare || server.log().contains("the spare is not copied")).then_some(()).ok_or("no spare")
+        })
+        .await;
+        let request = admin.can(Create, &object("ClusterRequest", key, json!({"purposes": ["copies"]}))).await;
+        admin.wait_for(&request, |it| is_ready(it) || is_refused(it)).await
+    };
+    let mut granted = 0;
+    while is_ready(&request(&format!("default/copy-{granted}")).await) {
+        granted += 1;
+    }
+    let usage = http::Request::get("/usage/self").body(Vec::new()).expect("a request");
+    let storage = source.0.request::<Value>(usage).await.expect("the usage")["storage"].take();
+    assert!(granted > 0 && storage["used"].as_u64() <= storage["limit"].as_u64(), "{granted} copies: {storage}");
+    admin.can(Create, &builtin("Namespace", "other")).await;
+    assert!(is_ready(&request("other/copy").await));
 }

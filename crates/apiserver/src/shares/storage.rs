@@ -155,6 +155,24 @@ impl ApiServer {
         }
     }
 
+    /// Returns whether the share of every owner has room for a spare copy, besides the clusters that have no owner yet.
+    ///
+    /// Any owner can be granted the spare, and a grant writes nothing that a share could reject.
+    #[doc(hidden)]
+    pub fn fits_spare_copy(&self, entries: &[Arc<Entry>], stored: &[Tenant], pending: u64) -> bool {
+        let growth = entries.iter().map(|entry| entry.inherited_footprint()).sum();
+        let Some((used, free)) = self.scarce_storage(growth, pending) else { return true };
+        let has_owner = |tenant: &Tenant| {
+            self.tenant(tenant).is_some() && self.storage().policy.get().is_some_and(|it| !it.owners(tenant).is_empty())
+        };
+        let ownerless = stored.iter().filter(|it| !it.is_hidden() && !it.is_platform() && !has_owner(it));
+        let ownerless: u64 = ownerless.map(|tenant| self.part_footprint(tenant, "", &[])).sum();
+        *self.storage().census.lock().ignore_poison() = None;
+        let largest = self.count_owners().keys().map(|owner| self.owner_usage(owner, used).total).max();
+        let held = largest.unwrap_or(0) + ownerless;
+        growth <= free / 2 && held + growth <= owner_limit(held, free)
+    }
+
     /// Returns the storage limit that covers an object of the platform, if any.
     pub(crate) async fn platform_scope(&self, key: &Key) -> Result<Option<PlatformScope>, ApiError> {
         let Some(policy) = self.storage().policy.get() else { return Ok(None) };

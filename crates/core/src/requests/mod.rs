@@ -65,7 +65,8 @@ pub use snapshot::{
     live_tenants, same_for_provider,
 };
 pub use spares::decide_purpose;
-pub(crate) use spares::is_spare;
+#[doc(hidden)]
+pub use spares::is_spare;
 pub use versions::{ChosenVersion, SupportedVersions, Version};
 pub use virtual_clusters::{PLATFORM_PURPOSE, UNISOLATED_HOST, has_trait};
 pub use what_if::{WhatIf, WhatIfError, WhatIfOutcome, WhatIfWriteError};

@@ -327,7 +327,8 @@ fn usefulness(snapshot: &Snapshot, cluster: &Cluster, requirements: &Aggregated,
 }
 
 /// Returns whether a Cluster was created as a spare and never had a tenant.
-pub(crate) fn is_spare(cluster: &Cluster) -> bool {
+#[doc(hidden)]
+pub fn is_spare(cluster: &Cluster) -> bool {
     annotation(&cluster.metadata, names::SPARE).is_some()
         && cluster.spec.deletion_policy.is_some()
         && cluster.spec.tenants.is_empty()

@@ -17,6 +17,7 @@ use allotment_api::requests::Cluster;
 use allotment_apiserver::server::{ApiServer, TenantState};
 use allotment_controllers::providers::AdmissionCheck;
 use allotment_controllers::runtimes::logical::{SnapshotError, SnapshotInfo, SnapshotRequest, Snapshots};
+use allotment_core::requests::is_spare;
 use allotment_core::snapshot_signatures::copy_message;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_macros::async_impl;
@@ -214,7 +215,13 @@ impl StoredSnapshots {
         Ok(Reservation { total: &self.reserved, bytes })
     }
 
-    async fn copy(&self, owner: Option<&str>, id: &str, tenant: &str, version: &str) -> Result<(), SnapshotError> {
+    async fn copy(
+        &self,
+        cluster: Option<&Cluster>,
+        id: &str,
+        tenant: &str,
+        version: &str,
+    ) -> Result<(), SnapshotError> {
         let tenant = Tenant::logical(tenant);
         if !self.store().resources(&tenant).await.map_err(unavailable)?.is_empty() {
             return Ok(());
@@ -227,7 +234,12 @@ impl StoredSnapshots {
         let entries = self.store().list_tenant(&marker.base()).await.map_err(unavailable)?.entries;
         let stored = self.store().tenants().await.map_err(unavailable)?;
         let pending = *self.reserved.lock().ignore_poison();
-        if !self.server.fits_copy(&entries, owner, &stored, pending).map_err(SnapshotError::LimitExceeded)? {
+        // A request that takes the waiting spare is checked as its owner.
+        if cluster.is_some_and(is_spare) && !self.server.fits_spare_copy(&entries, &stored, pending) {
+            return Err(unavailable("little storage is left, so the spare is not copied before a request takes it"));
+        }
+        let owner = cluster.and_then(sole_part).map(|part| part.owner);
+        if !self.server.fits_copy(&entries, owner.as_deref(), &stored, pending).map_err(SnapshotError::LimitExceeded)? {
             return Err(unavailable("little storage is left, so the copy waits until other clusters have started"));
         }
         match self
@@ -312,8 +324,7 @@ impl Snapshots for StoredSnapshots {
         tenant: &str,
         version: &str,
     ) -> Result<(), SnapshotError> {
-        let owner = sole_part(cluster).map(|part| part.owner);
-        self.copy(owner.as_deref(), id, tenant, version).await
+        self.copy(Some(cluster), id, tenant, version).await
     }
 }
 
