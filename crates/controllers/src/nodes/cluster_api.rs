@@ -8,25 +8,27 @@ use allotment_api::reasons::NodeReason;
 use allotment_core::controlplanes::owning_cluster;
 use allotment_core::nodes::cluster_api::{
     BOOTSTRAP_API, CORE_API, contains, decide_replicas, render_bootstrap_template, render_machine_deployment,
+    replaces_machines,
 };
 use allotment_core::nodes::rollout::ObservedPool;
-use allotment_core::nodes::{NodeNetwork, NodeProblem, items, text};
+use allotment_core::nodes::{NodeProblem, items, text};
 use kube::ResourceExt as _;
 use kube::api::ListParams;
 use serde_json::{Value, json};
 
-use super::controller::{Pass, PoolController};
+use super::controller::{Cluster, Pass, PoolController};
 use super::rest::Rest;
+use super::rollout::observe_kept_nodes;
 use crate::controlplanes::Progress;
 use crate::framework::{Operation, error_chain, is_not_found};
 
 impl Pass<'_> {
     pub(super) async fn ensure_machine_deployment(
         &mut self,
+        target: &Cluster,
         observed: &ObservedPool<'_>,
-        network: &NodeNetwork,
     ) -> Result<(), NodeProblem> {
-        let (controller, pool) = (self.controller, observed.pool);
+        let (controller, pool, network) = (self.controller, observed.pool, &target.settings.network);
         let Some(source) = &pool.spec.template.source.cluster_api else { return Ok(()) };
         let Some(cluster) = owning_cluster(self.ncp) else {
             let message =
@@ -45,6 +47,10 @@ impl Pass<'_> {
         let (machines, wanted) =
             (self.remove_machines(observed).await?, pool.spec.template.replicas().unsigned_abs().into());
         let mut desired = render_machine_deployment(pool, source, &cluster.name, &version);
+        if replaces_machines(&live, &desired) {
+            let kept = observe_kept_nodes(&target.client, &controller.options.instance, pool, &observed.nodes).await;
+            kept.into_iter().next().map_or(Ok(()), |(_, problem)| Err(problem))?;
+        }
         desired["spec"]["replicas"] = json!(decide_replicas(wanted, live["spec"]["replicas"].as_u64(), machines));
         if machines != wanted || desired["spec"]["replicas"] != wanted {
             self.poll();

@@ -32,8 +32,9 @@ impl Pass<'_> {
             nodes: cluster.nodes.iter().filter(|node| node.pool() == Some(&name)).collect(),
             is_last: self.is_last(),
         };
+        let (instance, endangered) = (&self.controller.options.instance, observed.endangered_nodes());
         let (kept, problems): (Vec<_>, Vec<_>) =
-            observe_kept_nodes(&cluster.client, &self.controller.options.instance, &observed).await.into_iter().unzip();
+            observe_kept_nodes(&cluster.client, instance, pool, &endangered).await.into_iter().unzip();
         let mut result = Ok(());
         // One failing node must not hold up the others.
         for action in observed.decide(&kept) {
@@ -42,7 +43,7 @@ impl Pass<'_> {
         if let Some(problem) = problems.into_iter().next() {
             result = result.and(Err(problem));
         } else if pool.metadata.deletion_timestamp.is_none() {
-            result = result.and(self.ensure_machine_deployment(&observed, &cluster.settings.network).await);
+            result = result.and(self.ensure_machine_deployment(cluster, &observed).await);
         } else {
             self.hurry();
             let is_empty = observed.nodes.is_empty() && observed.machines.is_empty();
@@ -151,27 +152,24 @@ impl Pass<'_> {
     }
 }
 
-/// Returns the nodes that the pool would remove but must keep, each with the reason.
-async fn observe_kept_nodes<'a>(
+/// Returns those of `nodes` that the pool must not remove, each with the reason.
+pub(super) async fn observe_kept_nodes<'a>(
     client: &Client,
     instance: &CurrentInstance,
-    observed: &ObservedPool<'a>,
+    pool: &NodePool,
+    nodes: &[&'a Node],
 ) -> Vec<(&'a str, NodeProblem)> {
-    let nodes = observed.endangered_nodes();
-    if nodes.is_empty() || is_forced(&observed.pool.metadata) {
+    if nodes.is_empty() || is_forced(&pool.metadata) {
         return Vec::new();
     }
     let volumes = Rest::new(client, "/api/v1/persistentvolumes").list(ListParams::default()).await;
     let volumes = volumes.map_err(cannot("list the PersistentVolumes"));
-    let (volumes, until) = match instance.in_doubt_until(&observed.pool.metadata).await {
+    let (volumes, until) = match instance.in_doubt_until(&pool.metadata).await {
         // Only a user's decision or the end of a Cluster's own retention deletes a pool.
-        Ok(until) => (volumes, until.filter(|_| observed.pool.metadata.deletion_timestamp.is_none())),
+        Ok(until) => (volumes, until.filter(|_| pool.metadata.deletion_timestamp.is_none())),
         Err(error) => (Err(cannot("read the platform's instance")(error)), None),
     };
-    nodes
-        .into_iter()
-        .filter_map(|node| Some((node.name(), removal_problem(node, volumes.as_deref(), until)?)))
-        .collect()
+    nodes.iter().filter_map(|&node| Some((node.name(), removal_problem(node, volumes.as_deref(), until)?))).collect()
 }
 
 /// Patches a Node. A conflict is no error, because the other write triggers a reconcile.

@@ -65,6 +65,11 @@ pub fn render_bootstrap_template(pool: &NodePool, cluster: &str, network: &NodeN
     })
 }
 
+/// Returns whether Cluster API would replace the Machines of the `live` MachineDeployment after this change.
+pub fn replaces_machines(live: &Value, desired: &Value) -> bool {
+    !live.is_null() && !contains(&live["spec"]["template"]["spec"], &desired["spec"]["template"]["spec"])
+}
+
 /// Returns whether `live` has every field of `desired`, so that applying it would change nothing.
 pub fn contains(live: &Value, desired: &Value) -> bool {
     match desired {

@@ -238,3 +238,20 @@ fn shoot_succeeds_only_when_its_pools_are_ready() {
         assert!(!plan.has_writes() && format!("{:?}", plan.gate(Outcome::Done)).contains(expected), "{plan:?}");
     }
 }
+
+#[test]
+fn shoot_reports_a_node_that_its_scale_down_must_keep() {
+    let worker = |minimum| json!({"name": "a", "minimum": minimum});
+    let (name, spec) = plan_pool(&worker(2), Some("local"), "local", &[]).write.remove(0);
+    let pool = json!({"metadata": {"name": name}, "spec": spec});
+    // The agent only changes the pool, whose controller knows the volumes.
+    let mut plan = plan_pool(&worker(1), Some("local"), "local", &[decode(pool)]);
+    let (name, spec) = plan.write.remove(0);
+    assert_eq!((spec.template.replicas(), plan.delete.len()), (1, 0));
+    let conditions = [("Ready", "True", "AsExpected"), ("UpToDate", "False", "HoldsVolumes")].map(|(kind, status, reason)| {
+        json!({"type": kind, "status": status, "reason": reason, "message": "node a-2 stays", "lastTransitionTime": NOW.to_string()})
+    });
+    let pool = json!({"metadata": {"name": name}, "spec": spec, "status": {"conditions": conditions}});
+    let outcome = plan_pool(&worker(1), Some("local"), "local", &[decode(pool)]).gate(Outcome::Done);
+    assert!(matches!(&outcome, Outcome::Blocked(message) if message.contains("node a-2 stays")), "{outcome:?}");
+}

@@ -8,6 +8,8 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::{merge, pool, ready_node};
+use crate::dependents::volumes::removal_problem;
+use crate::nodes::cluster_api::{render_machine_deployment, replaces_machines};
 use crate::nodes::rollout::{Action, ObservedPool, delays_drain};
 use crate::nodes::{Machine, Node, text};
 
@@ -160,4 +162,47 @@ fn scale_down_passes_over_a_kept_node() {
         actions.retain(|action| !matches!(action, Action::PatchNode(..)));
         assert_eq!((observed.endangered_nodes().len(), actions), (endangered, removed));
     }
+}
+
+#[test]
+fn every_way_to_lose_a_node_keeps_the_one_with_a_hosted_volume() {
+    let requirement = json!({"key": "kubernetes.io/hostname", "operator": "In", "values": ["a-2"]});
+    let volumes = [json!({"spec": {"claimRef": {"namespace": "allot-v-dev"},
+        "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [requirement]}]}}}})];
+    let nodes = ["a-1", "a-2"].map(|name| Node::parse(&ready_node(name, "a", "192.0.2.1")));
+    for (source, replicas, minor, is_deleted, expected) in [
+        ("local", 2, 37, false, false),
+        ("local", 1, 36, false, true),
+        ("local", 2, 36, true, true),
+        ("manual", 2, 36, true, true),
+        ("clusterAPI", 2, 36, false, false),
+        ("clusterAPI", 1, 36, false, true),
+        ("clusterAPI", 2, 37, false, true),
+        ("clusterAPI", 2, 36, true, true),
+    ] {
+        let (mut pool, version) = (pool("a", source, json!({"replicas": replicas})), Version::new(1, minor, 3));
+        pool.metadata.deletion_timestamp =
+            serde_json::from_value(json!(is_deleted.then_some("2026-01-01T00:00:00Z"))).unwrap();
+        let (machines, nodes) = (Vec::new(), nodes.iter().collect());
+        let observed = ObservedPool { pool: &pool, version: Some(&version), machines, nodes, is_last: is_deleted };
+        let mut kept = observed.endangered_nodes();
+        kept.retain(|node| removal_problem(node, Ok(&volumes), None).is_some());
+        let kept = Vec::from_iter(kept.into_iter().map(Node::name));
+        assert_eq!(kept, Vec::from_iter(expected.then_some("a-2")), "{source} {replicas} {minor} {is_deleted}");
+        assert!(!observed.decide(&kept).contains(&Action::Remove("a-2")));
+    }
+}
+
+#[test]
+fn another_template_replaces_the_machines_of_cluster_api() {
+    let render = |change: &Value| {
+        let mut pool = json!(pool("a", "clusterAPI", json!({})));
+        merge(&mut pool["spec"]["source"]["clusterAPI"], change);
+        let pool: NodePool = serde_json::from_value(pool).unwrap();
+        render_machine_deployment(&pool, pool.spec.template.source.cluster_api.as_ref().unwrap(), "c", "v1.36.3")
+    };
+    let live = render(&json!({}));
+    let changes = [json!({}), json!({"infrastructureRef": {"name": "large"}}), json!({"bootstrapTemplate": "own"})];
+    assert_eq!(changes.map(|change| replaces_machines(&live, &render(&change))), [false, true, true]);
+    assert!(!replaces_machines(&Value::Null, &live));
 }
