@@ -24,14 +24,14 @@ use crate::harness::{
 };
 
 /// A console process, which is killed when this is dropped.
-struct Console {
+pub(crate) struct Console {
     _child: Child,
     host: String,
     token: String,
 }
 
 impl Console {
-    async fn start(env: &TestEnv, kubeconfig: &Path, flags: &[&str]) -> Self {
+    pub(crate) async fn start(env: &TestEnv, kubeconfig: &Path, flags: &[&str]) -> Self {
         let mut command = Command::from(allot(env));
         command.arg("console").arg("--kubeconfig").arg(kubeconfig).args(flags);
         let mut child = command.stdout(Stdio::piped()).kill_on_drop(true).spawn().expect("allot starts");
@@ -65,7 +65,7 @@ impl Console {
         (text.split(' ').nth(1).and_then(|code| code.parse().ok()).expect("a status code"), text)
     }
 
-    async fn act(&self, action: &str, fields: Value) -> (u16, Value) {
+    pub(crate) async fn act(&self, action: &str, fields: Value) -> (u16, Value) {
         let (code, text) = self.call(&format!("POST /api/actions/{action}"), &[], &fields.to_string()).await;
         (code, serde_json::from_str(text.split_once("\r\n\r\n").expect("a body").1).expect("JSON"))
     }

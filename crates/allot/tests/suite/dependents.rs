@@ -10,6 +10,7 @@ use kube::api::{DeleteParams, ListParams};
 use serde_json::{Value, json};
 
 use crate::agent::fixture::Garden;
+use crate::console::Console;
 use crate::create_cluster::check_command;
 use crate::garden::Verb::{Create, Delete, Get, List, Merge};
 use crate::garden::{User, items, manifest};
@@ -116,6 +117,11 @@ async fn only_an_administrator_can_force_a_deletion_beneath_a_host() {
     let requests = Api::<ClusterRequest>::namespaced(admin.0.clone(), "ops");
     assert_eq!(code(requests.delete_collection(&DeleteParams::foreground(), &ListParams::default()).await), 403);
     check(&env, "delete cluster real -n ops", 1, "run `allot delete cluster real -n ops --force`");
+    let real = admin.can(Get, &object(API_VERSION, "ClusterRequest", "ops/real")).await;
+    let fields = json!({"namespace": "ops", "name": "real", "uid": metadata(&real, "uid")});
+    let (status, reply) = Console::start(&env, &env.kubeconfig(), &[]).await.act("delete", fields).await;
+    assert!(status >= 400 && [IN_USE, "force"].iter().all(|it| reply.to_string().contains(it)), "{status} {reply}");
+    assert_eq!(admin.can(Get, &real).await["metadata"]["deletionTimestamp"], Value::Null);
 
     let rules = json!([{"apiGroups": ["cluster.openmcp.cloud"], "resources": ["*"], "verbs": ["*"]}]);
     let owner = User(client(restricted_kubeconfig(&env, &admin.0, "ops", rules).await.as_ref()).await);
