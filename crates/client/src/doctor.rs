@@ -7,8 +7,9 @@ mod released_hosts;
 
 use std::time::Duration;
 
+use allotment_api::hosts::HostConfig;
 use allotment_api::placement::Seed;
-use allotment_api::reasons::{ClusterConditionReason, HostReason, ProviderReason};
+use allotment_api::reasons::{ClusterConditionReason, HostCondition, HostReason, ProviderReason};
 use allotment_api::requests::{Cluster, ClusterProvider};
 use allotment_controllers::instance::read_instance;
 use allotment_core::requests::describe_retention;
@@ -34,6 +35,7 @@ pub async fn check(target: &Target) -> Vec<Finding> {
             let mut findings = vec![Status::Ok.of("platform", format!("{} is ready", platform.server))];
             findings.extend(check_instance(&platform).await);
             findings.extend(check_kept_clusters(&platform).await);
+            findings.extend(check_kept_volumes(&platform).await);
             findings.extend(check_providers(&platform).await);
             findings.extend(check_hosts(&platform).await);
             findings.extend(released_hosts::check(&platform).await);
@@ -114,6 +116,17 @@ async fn check_kept_clusters(platform: &PlatformClient) -> Vec<Finding> {
         }
     }
     Vec::new()
+}
+
+/// Lists the volumes that only a host keeps. [`check_hosts`] reports the hosts that cannot be read.
+async fn check_kept_volumes(platform: &PlatformClient) -> Vec<Finding> {
+    let kept = |host: HostConfig| {
+        let mut conditions = host.status.iter().flat_map(|status| &status.conditions);
+        let kept = conditions.find(|it| it.type_ == HostCondition::VolumesKept.as_str())?;
+        let fix = "copy the data on the host before the deadline, or delete these objects there to free the space";
+        Some(Status::Warning.of("kept data", format!("{}: {}", host.name_any(), kept.message)).with_fix(fix))
+    };
+    listing::all::<HostConfig>(platform, None).await.unwrap_or_default().into_iter().filter_map(kept).collect()
 }
 
 async fn check_providers(platform: &PlatformClient) -> Vec<Finding> {

@@ -13,6 +13,8 @@ string_enums! {
         NetworkIsolated,
         /// The host can schedule new Pods. Its Clusters stay healthy if it cannot.
         Schedulable,
+        /// The host keeps volumes whose cluster or claim is gone. The condition exists only while it is true.
+        VolumesKept,
         /// A probe Pod got a response from the nodes' DNS server under the platform's NetworkPolicy.
         Dns,
         /// Claims of virtual clusters have a StorageClass.
@@ -53,6 +55,8 @@ string_enums! {
         Unschedulable,
         /// No node has room for some Pods of the host's clusters.
         PodsPending,
+        /// A deletion may predate a restore or a takeover, so the volumes stay until a deadline.
+        Retained,
         /// The host lacks the program or the API that an optional feature needs.
         NotInstalled,
     }

@@ -346,6 +346,8 @@ impl Reconcile for Hosts {
                 }
                 verdict = status.connected(&config, observed);
                 self.ensure_syncer(&key.name, connection.clone(), inputs(status.nameservers()));
+                let syncer = self.with_host(&key.name, |host| host.syncer.as_ref().map(|(_, it, _)| it.clone()));
+                status.set_kept_volumes(&syncer.map(|it| it.kept_volumes()).unwrap_or_default());
             }
             Err(problem) => {
                 if problem.reason == HostReason::Taken {

@@ -122,6 +122,16 @@ impl Builder {
         FEATURES.into_iter().filter(|feature| self.get(*feature).is_some_and(|it| it.status == "True")).collect()
     }
 
+    pub(super) fn set_kept_volumes(&mut self, kept: &[String]) {
+        let type_ = HostCondition::VolumesKept;
+        if kept.is_empty() {
+            return self.status.conditions.retain(|condition| condition.type_ != type_.as_str());
+        }
+        let message =
+            format!("the host keeps volumes whose cluster or claim is gone ({}): {}", kept.len(), kept.join(", "));
+        self.set(type_, "True", HostReason::Retained.as_str(), &message, self.generation);
+    }
+
     pub(super) fn disconnected(&mut self, problem: Problem) {
         self.set_result(HostCondition::Connected, Err(problem), "");
         self.status.conditions.retain(|condition| condition.type_ != HostCondition::Schedulable.as_str());

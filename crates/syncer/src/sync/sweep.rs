@@ -13,6 +13,7 @@ use jiff::Timestamp;
 use tracing::{info, warn};
 
 use super::{Result, Syncer};
+use crate::cache::parse;
 use crate::names::{CLUSTER, CLUSTER_ID, CLUSTER_UID, DELETE_AFTER};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -42,6 +43,25 @@ impl Syncer {
         }
         info!(host = self.name, namespace = name, cluster = %key, "deleted the namespace of a deleted Cluster");
         Ok(Next::Change)
+    }
+
+    /// Describes the namespaces and claims that the host keeps until a deadline.
+    pub(crate) fn kept_volumes(&self) -> Vec<String> {
+        let deadline = |it: &Object| it.annotation(DELETE_AFTER).filter(|_| !it.is_terminating()).map(str::to_owned);
+        let mut kept = Vec::new();
+        for namespace in self.cache.list(Kind::Namespace, "", usize::MAX) {
+            let (name, cluster) = (namespace.name(), namespace.annotation(CLUSTER).unwrap_or_default());
+            if let Some(end) = deadline(&namespace) {
+                kept.push(format!("namespace {name} of Cluster {cluster} until {end}"));
+                continue;
+            }
+            let claims = self.cache.texts(Kind::PersistentVolumeClaim, name, usize::MAX);
+            for claim in claims.iter().filter(|text| text.contains(DELETE_AFTER)).filter_map(|text| parse(text)) {
+                let describe = |end| format!("claim {name}/{} of Cluster {cluster} until {end}", claim.name());
+                kept.extend(deadline(&claim).map(describe));
+            }
+        }
+        kept
     }
 
     /// Returns the end of a retention on the host, which a takeover can postpone.

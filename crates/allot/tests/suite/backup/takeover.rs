@@ -8,9 +8,10 @@ use allotment_api::placement::Seed;
 use allotment_api::requests::{Cluster, ClusterProvider};
 use allotment_controllers::instance::{read_instance, take_over};
 use allotment_testkit::ports;
-use k8s_openapi::api::core::v1::{Namespace, Pod, ServiceAccount};
+use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Pod, ServiceAccount};
 use k8s_openapi::api::rbac::v1::ClusterRole;
-use kube::api::ListParams;
+use k8s_openapi::api::storage::v1::StorageClass;
+use kube::api::{ListParams, Patch};
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
 
@@ -41,6 +42,12 @@ impl Target {
         let kubeconfig = check(&outside, "create cluster target --static --write-kubeconfig -", 0, "");
         let (target, admin) = (client_from(&kubeconfig).await, client(&env.kubeconfig()).await);
         let node = SimulatedNode::start(target.clone()).await;
+        let metadata = json!({"name": "disk", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}});
+        create(
+            &Api::<StorageClass>::all(target.clone()),
+            json!({"metadata": metadata, "provisioner": "example.com/disk"}),
+        )
+        .await;
         std::fs::write(env.path().join("target"), &kubeconfig).expect("the write succeeds");
         // An EndpointSlice cannot name the loopback address on which the platform listens. Nothing dials this one.
         let [port] = ports::unused().expect("a port");
@@ -79,6 +86,24 @@ impl Target {
             .map(|it| (format!("{:?}/{:?}", it.namespace, it.name), it.resource_version))
             .filter(|(name, _)| !name.contains("probe"))
             .collect()
+    }
+
+    /// Creates a claim in a virtual cluster, and binds its copy. Returns the copy.
+    async fn add_volume(&self, cluster: Client) -> PersistentVolumeClaim {
+        let spec = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}});
+        let claims = Api::<PersistentVolumeClaim>::namespaced(cluster, "default");
+        create(&claims, json!({"metadata": {"name": "data"}, "spec": spec})).await;
+        let copy = eventually(async || {
+            let copies = Api::<PersistentVolumeClaim>::all(self.client.clone()).list(&ListParams::default()).await;
+            copies.expect("a list").into_iter().find(|it| json!(it.spec)["volumeName"].is_null()).ok_or("no copy")
+        })
+        .await;
+        let bind = Patch::Merge(json!({"spec": {"volumeName": copy.uid()}}));
+        self.claims_beside(&copy).patch(&copy.name_any(), &Default::default(), &bind).await.expect("the copy exists")
+    }
+
+    fn claims_beside(&self, claim: &PersistentVolumeClaim) -> Api<PersistentVolumeClaim> {
+        Api::namespaced(self.client.clone(), &claim.namespace().expect("a namespace"))
     }
 
     async fn wait_for_pods(&self, count: usize) {
@@ -122,7 +147,10 @@ async fn drill_changes_nothing_until_it_takes_over() {
     let newer =
         client_from(&check(&original, "create cluster newer --pods --static --write-kubeconfig -", 0, "")).await;
     let pod = json!({"metadata": {"name": "web"}, "spec": {"containers": [{"name": "web", "image": "web"}]}});
-    create(&Api::<Pod>::namespaced(newer, "default"), pod).await;
+    create(&Api::<Pod>::namespaced(newer.clone(), "default"), pod).await;
+    let used = client_from(&check(&original, "create cluster used --pods --static --write-kubeconfig -", 0, "")).await;
+    let volumes = [target.add_volume(newer).await, target.add_volume(used).await];
+    let [deleted, used] = volumes.each_ref().map(|it| it.namespace().expect("a namespace"));
     // The cluster's first Pod also starts CoreDNS.
     target.wait_for_pods(2).await;
     let before = target.revisions().await;
@@ -150,12 +178,30 @@ async fn drill_changes_nothing_until_it_takes_over() {
     wait_for_state(&original, REPLACED).await;
     check(&original, "delete cluster newer --timeout 4s", 1, "allot take-over");
     check(&original, "doctor", 1, "Seed annex: another instance");
+    wait_for_kept(&copy, |report| report.contains(&deleted) && report.contains(&used)).await;
 
     server.interrupt().await;
     let _server = Server::start(&original).await;
     check(&original, "take-over", 0, "takes over");
     wait_for_state(&original, HOLDS).await;
     wait_for_state(&copy, REPLACED).await;
+    wait_for_kept(&original, |report| report.contains(&deleted) && !report.contains(&used)).await;
+    for volume in &volumes {
+        let kept = target.claims_beside(volume).get(&volume.name_any()).await.expect("the volume is kept");
+        assert_eq!((kept.uid(), kept.metadata.deletion_timestamp), (volume.uid(), None));
+    }
+}
+
+/// Waits until the host's message about its kept volumes matches, and checks that `doctor` shows it.
+async fn wait_for_kept(env: &TestEnv, matches: impl Fn(&str) -> bool) {
+    let message = |host: &HostConfig| {
+        let mut conditions = host.status.iter().flat_map(|status| &status.conditions);
+        conditions.find(|it| it.type_ == "VolumesKept").map(|it| it.message.clone()).unwrap_or_default()
+    };
+    wait_for(&Api::all(client(&env.kubeconfig()).await), "pool", |host| matches(&message(host))).await;
+    let report = allot(env).env("KUBECONFIG", env.kubeconfig()).arg("doctor").output().expect("the command runs");
+    let report = String::from_utf8_lossy(&report.stdout);
+    assert!(matches(&report), "{report}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -215,6 +261,13 @@ async fn providers_control_planes_and_pools_wait_for_the_takeover() {
     check(&copy, "take-over", 0, "takes over");
     wait_until(false).await;
     eventually(async || started.metadata()).await;
+}
+
+/// Starts a copy of a running platform, which takes over.
+pub(crate) async fn restore_beside(original: &TestEnv, copy: &TestEnv) -> Server {
+    check(original, &format!("backup {}", copy.path().join("saved").display()), 0, "Wrote");
+    check(copy, "restore saved --data-dir data --take-over", 0, "Restored");
+    Server::start(copy).await
 }
 
 pub(super) async fn instance_id(env: &TestEnv) -> String {
