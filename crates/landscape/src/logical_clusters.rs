@@ -263,7 +263,8 @@ impl LogicalClusters {
     pub fn providers(&self, platform: Client) -> ProviderRegistry {
         self.instance.set_client(&platform);
         let existing = Existing::new(platform.clone(), self.env.clone()).with_instance(self.instance.clone());
-        let kind = Kind::new(platform.clone(), self.env.clone(), self.programs.clone());
+        let kind =
+            Kind::new(platform.clone(), self.env.clone(), self.programs.clone()).with_instance(self.instance.clone());
         let runtime = Arc::new(LogicalRuntime::new(platform, self.backend(), self.keys.clone(), self.env.clone()));
         ProviderRegistry::new(vec![Arc::new(existing), Arc::new(kind), Arc::new(Local::new(runtime.clone()))])
             .with_snapshots(runtime)

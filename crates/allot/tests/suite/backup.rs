@@ -1,7 +1,7 @@
 //! Encryption at rest, `allot backup`, `allot restore` and `allot store migrate`.
 
 pub(crate) mod external;
-mod takeover;
+pub(crate) mod takeover;
 mod volumes;
 
 use std::os::unix::fs::PermissionsExt as _;

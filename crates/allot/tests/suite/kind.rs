@@ -14,6 +14,7 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::access::is_granted;
+use crate::backup::takeover::restore_beside;
 use crate::harness::{
     Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, embedded_only, wait_for,
     wait_for_deletion,
@@ -180,6 +181,42 @@ fn has_reason(provider: &ClusterProvider, reason: &str) -> bool {
 async fn records(admin: &Client) -> Vec<Secret> {
     let all = Api::<Secret>::namespaced(admin.clone(), "allot-planes").list(&ListParams::default()).await;
     all.expect("a list").items.into_iter().filter(|secret| secret.name_any().starts_with("kind-")).collect()
+}
+
+#[tokio::test]
+async fn replaced_instance_leaves_the_cluster() {
+    embedded_only!("a drill in external mode needs a copy of the API server");
+    let (env, copy) = (TestEnv::new(), TestEnv::new());
+    let fake = Fake::new(&env);
+    std::fs::create_dir(copy.path().join("bin")).expect("a directory");
+    fake.install(&env);
+    fake.install(&copy);
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    create_namespace(&admin, "team").await;
+    request_cluster(&admin, "logical", "mcp").await;
+    let kubeconfig = standalone_admin(&grant_access(&admin, "logical", "logical").await).await;
+    fake.set("kubeconfig", &kubeconfig);
+    let nodes = Api::<Node>::all(client_from(&kubeconfig).await);
+    for name in ["control-plane", "worker"] {
+        let status = json!({"conditions": [{"type": "Ready", "status": "True"}]});
+        create(&nodes, json!({"metadata": {"name": name}, "status": status})).await;
+    }
+    apply_example(&admin).await;
+    request_cluster(&admin, "r", "pods").await;
+    let requests = Api::<ClusterRequest>::namespaced(admin.clone(), "team");
+    wait_for(&requests, "r", is_ready).await;
+    let (clusters, name) = cluster_of(&admin, "r").await;
+
+    let _successor = restore_beside(&env, &copy).await;
+    wait_for(&clusters, &name, |it| health(it).is_some_and(|(reason, _)| reason == "Taken")).await;
+    requests.delete("r", &DeleteParams::default()).await.expect("a deletion");
+    clusters.delete(&name, &DeleteParams::default()).await.expect("a deletion");
+    wait_for(&clusters, &name, |it| it.finalizers() == ["kind.cluster.openmcp.cloud/cluster"]).await;
+    let force = Patch::Merge(json!({"metadata": {"annotations": {allotment_api::names::FORCE_DELETE: "true"}}}));
+    clusters.patch(&name, &PatchParams::default(), &force).await.expect("the Cluster is kept");
+    wait_for_deletion(&clusters, &name).await;
+    assert_eq!(fake.clusters().len(), 1, "{:?}", fake.calls());
 }
 
 #[tokio::test]

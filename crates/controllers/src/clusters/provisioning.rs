@@ -13,7 +13,7 @@ use kube::Client;
 
 use crate::framework::{ConcurrencyKey, Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Step, run_steps};
 use crate::moved::cluster_id;
-use crate::providers::{EXISTING, Health, ProviderRegistry, Removal};
+use crate::providers::{EXISTING, Health, KIND, ProviderRegistry, Removal};
 use crate::requests::cache::{RequestsCache, State};
 
 const MANAGER: &str = "allot-planes";
@@ -55,7 +55,7 @@ impl ProvisioningController {
         let context = || self.providers.context(&self.cache, provider.as_ref(), &cluster);
         let published = self.cache.read().snapshot.publishes_profile_of(&cluster);
         let awaits_takeover = self.providers.awaits_takeover(&self.cache, &cluster).await?;
-        if awaits_takeover || provider.package() == EXISTING {
+        if awaits_takeover || [EXISTING, KIND].contains(&provider.package()) {
             self.cache.queues.provisioning.add_after(key.clone(), TAKEOVER_POLL_INTERVAL);
         }
         let observed = ProvisioningObserved {

@@ -82,7 +82,7 @@ impl Shared {
         Ok(instance)
     }
 
-    async fn read(&self) -> kube::Result<Instance> {
+    pub(super) async fn read(&self) -> kube::Result<Instance> {
         let mut last_read = self.last_read.lock().await;
         let stored = match &*last_read {
             Some((known, at)) if at.elapsed() < REFRESH_INTERVAL => return Ok(known.clone()),

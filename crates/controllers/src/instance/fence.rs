@@ -57,6 +57,8 @@ pub struct Fence {
     target: Client,
     kind: RecordKind,
     created: Timestamp,
+    /// Whether the target needs no record until there has been a takeover.
+    is_lazy: bool,
     confirmed_at: Arc<Mutex<Option<Instant>>>,
 }
 
@@ -64,7 +66,12 @@ impl Fence {
     /// Creates a fence for the cluster that `object` refers to. Without one, the cluster counts as newer than any backup.
     pub fn new(instance: &CurrentInstance, target: Client, kind: RecordKind, object: Option<&ObjectMeta>) -> Self {
         let created = object.map_or(Timestamp::MAX, created);
-        Fence { instance: instance.clone(), target, kind, created, confirmed_at: Arc::default() }
+        Fence { instance: instance.clone(), target, kind, created, is_lazy: false, confirmed_at: Arc::default() }
+    }
+
+    /// Creates a fence for a cluster that the platform created. No other instance can add it, so only a takeover is recorded.
+    pub(crate) fn of_own_cluster(instance: &CurrentInstance, target: Client) -> Self {
+        Fence { is_lazy: true, ..Fence::new(instance, target, RecordKind::ClusterRole, None) }
     }
 
     /// Returns a client that calls [`Self::hold`] before each request that can change the cluster.
@@ -115,11 +122,10 @@ impl Fence {
         let mut object = with_timeout(api.get_opt(&name)).await?.unwrap_or(empty);
         let current = parse(object.annotations());
         let desired = decide_holder(&instance, self.created, current.as_ref(), shared.env.now())?;
-        if current.as_ref() == Some(&desired) {
+        if current.as_ref() == Some(&desired) || (self.is_lazy && desired.taken_over_at.is_none()) {
             return Ok(());
         }
-        object.annotations_mut().insert(HOLDER.to_owned(), desired.instance);
-        object.annotations_mut().extend(desired.taken_over_at.map(|time| (TAKEN_OVER_AT.to_owned(), time.to_string())));
+        object.annotations_mut().extend(render(desired));
         match object.resource_version() {
             Some(_) => with_timeout(api.replace(&name, &params, &object)).await?,
             None => with_timeout(api.create(&params, &object)).await?,
@@ -130,6 +136,22 @@ impl Fence {
             sleep(VALIDITY).await;
         }
         Ok(())
+    }
+}
+
+impl CurrentInstance {
+    /// Returns the annotations that an object of the platform in an outside system must get before this instance uses it.
+    /// As in [`Fence::of_own_cluster`], only a takeover is recorded.
+    pub(crate) async fn desired_holder(
+        &self,
+        annotations: &BTreeMap<String, String>,
+    ) -> Result<Option<BTreeMap<String, String>>, FenceError> {
+        let Some(shared) = &self.0 else { return Ok(None) };
+        let current = parse(annotations);
+        // An instance that has lost the object needs an ID before it can take it back.
+        let instance = if current.is_some() { shared.ensure().await? } else { shared.read().await? };
+        let desired = decide_holder(&instance, Timestamp::MAX, current.as_ref(), shared.env.now())?;
+        Ok((desired.taken_over_at.is_some() && current.as_ref() != Some(&desired)).then(|| render(desired)))
     }
 }
 
@@ -148,6 +170,11 @@ impl RecordKind {
         object.labels_mut().extend(label);
         (Api::all_with(target, &resource), object)
     }
+}
+
+fn render(record: HolderRecord) -> BTreeMap<String, String> {
+    let taken_over_at = record.taken_over_at.map(|time| (TAKEN_OVER_AT.to_owned(), time.to_string()));
+    taken_over_at.into_iter().chain([(HOLDER.to_owned(), record.instance)]).collect()
 }
 
 fn parse(annotations: &BTreeMap<String, String>) -> Option<HolderRecord> {

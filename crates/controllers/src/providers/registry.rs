@@ -136,8 +136,9 @@ impl ProviderRegistry {
     pub(crate) fn register_gardener(mut self, registry: &mut Registry, cache: &Arc<RequestsCache>) -> Self {
         if self.has_gardener {
             Gardener::watch_configs(registry, cache);
-            self.providers
-                .extend(registry.env.clone().map(|env| Gardener::register(registry, cache, env) as Arc<dyn Provider>));
+            if let Some(env) = registry.env.clone() {
+                self.providers.push(Gardener::register(registry, cache, env, self.instance.clone()));
+            }
         }
         self
     }

@@ -2,6 +2,7 @@
 
 use allotment_api::catalog::Shoot;
 use allotment_api::gardener::{GROUP, GardenerConfig};
+use allotment_api::names::FORCE_DELETE;
 use allotment_api::requests::{AccessRequest, Cluster, ClusterProvider};
 use k8s_openapi::api::core::v1::{ConfigMap, Event, Secret};
 use kube::api::{ListParams, Patch, PatchParams};
@@ -10,6 +11,7 @@ use serde_json::json;
 
 use super::fixture::{Garden, apply, condition, example, migrate, secret_text, store_kubeconfig, wait_until_on};
 use crate::access::is_granted;
+use crate::backup::takeover::restore_beside;
 use crate::harness::{
     Server, TestEnv, allot, client, client_from, create, embedded_only, eventually, wait_for, wait_for_deletion,
 };
@@ -55,6 +57,37 @@ async fn profiles_outlast_a_restart_while_the_garden_is_down() {
     let providers = Api::<ClusterProvider>::all(client(&env.kubeconfig()).await);
     let after = wait_for(&providers, "gardener", |it| condition(it, "ConfigsUsable", "status") == "False").await;
     assert_eq!(profiles(&after), profiles(&before));
+}
+
+#[tokio::test]
+async fn replaced_instance_leaves_the_shoot_in_another_garden() {
+    embedded_only!("the garden must serve adminkubeconfig");
+    let (env, garden_env) = (TestEnv::new(), TestEnv::new());
+    let _servers = tokio::join!(Server::start(&env), Server::start(&garden_env));
+    let (platform, garden) = (client(&env.kubeconfig()).await, Garden::create(&garden_env).await);
+    store_kubeconfig(&platform, &std::fs::read_to_string(garden_env.kubeconfig()).expect("a kubeconfig")).await;
+    add_remote_provider(&platform, &garden).await;
+    wait_for(&Api::all(platform.clone()), "gardener", |it: &ClusterProvider| {
+        json!(it.status)["profiles"][0].is_object()
+    })
+    .await;
+    let (clusters, shoots) = (Api::<Cluster>::default_namespaced(platform.clone()), garden.shoots("ledger"));
+    let name = create_cluster(&platform, &clusters, &shoots).await;
+
+    let copy = TestEnv::new();
+    let _successor = restore_beside(&env, &copy).await;
+    let is_taken = |it: &Cluster| condition(it, "ClusterHealthy", "reason") == "Taken";
+    wait_for(&clusters, "c", is_taken).await;
+    clusters.delete("c", &Default::default()).await.expect("a deletion");
+    let kept = wait_for(&clusters, "c", |it| it.finalizers() == ["gardener.cluster.openmcp.cloud/shoot"]).await;
+    let force = Patch::Merge(json!({"metadata": {"annotations": {FORCE_DELETE: "true"}}}));
+    clusters.patch(&kept.name_any(), &PatchParams::default(), &force).await.expect("the Cluster is kept");
+    wait_for_deletion(&clusters, "c").await;
+    assert_eq!(shoots.get(&name).await.expect("the Shoot is kept").metadata.deletion_timestamp, None);
+
+    let clusters = Api::<Cluster>::default_namespaced(client(&copy.kubeconfig()).await);
+    clusters.delete("c", &Default::default()).await.expect("a deletion");
+    wait_for_deletion(&shoots, &name).await;
 }
 
 /// Adds a provider that reaches `garden` through the Secret that [`store_kubeconfig`] writes.

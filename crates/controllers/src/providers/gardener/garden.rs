@@ -43,6 +43,7 @@ pub(super) struct Gardens {
 
 pub(super) struct Garden {
     remote: Option<RemoteClient>,
+    pub(super) namespace: String,
     shoots: Api<DynamicObject>,
     watch: Tasks,
 }
@@ -87,7 +88,8 @@ impl Gardens {
                 clusters.add(cluster);
             }
         }));
-        Garden { remote, shoots: Api::namespaced_with(client, namespace, &ApiResource::erase::<Shoot>(&())), watch }
+        let shoots = Api::namespaced_with(client, namespace, &ApiResource::erase::<Shoot>(&()));
+        Garden { remote, namespace: namespace.to_owned(), shoots, watch }
     }
 }
 

@@ -25,10 +25,11 @@ use tokio::time::Instant;
 
 use self::configs::{GardenerConfigController, Offer};
 use self::garden::{Garden, Gardens};
-use self::shoots::{Fault, Located, garden_fault};
+use self::shoots::{Fault, Located};
 use super::{AdminAccess, ClusterContext, Config, Health, Offers, Provider, ProviderError, RemoteClient, Removal};
 use crate::agent::{self, AgentCache};
 use crate::framework::{Env, ObjectKey, Registry, WatchOptions};
+use crate::instance::CurrentInstance;
 use crate::requests::cache::RequestsCache;
 
 const FIELD_MANAGER: &str = "allot-gardener";
@@ -43,6 +44,7 @@ pub(super) struct Gardener {
     agent: Arc<AgentCache>,
     secrets: Api<Secret>,
     gardens: Gardens,
+    instance: CurrentInstance,
     env: Env,
     /// The probed ProviderConfigs, by name.
     offers: Mutex<BTreeMap<String, Offer>>,
@@ -74,7 +76,12 @@ impl Gardener {
     }
 
     /// Creates the provider and registers its controller and its other watches.
-    pub(super) fn register(registry: &mut Registry, cache: &Arc<RequestsCache>, env: Env) -> Arc<Self> {
+    pub(super) fn register(
+        registry: &mut Registry,
+        cache: &Arc<RequestsCache>,
+        env: Env,
+        instance: CurrentInstance,
+    ) -> Arc<Self> {
         registry.watch_with(cache, WatchOptions::default(), |config: DeserializeGuard<ClusterConfig>| {
             config.0.unwrap_or_else(|foreign| ClusterConfig { metadata: foreign.metadata, spec: Default::default() })
         });
@@ -84,6 +91,7 @@ impl Gardener {
             agent: agent::shared_cache(registry),
             secrets: Api::namespaced(platform.clone(), PLANES_NAMESPACE),
             gardens: Gardens { platform, tasks: registry.tasks.clone(), clusters, open: Mutex::default() },
+            instance,
             env,
             offers: Mutex::default(),
             tracked: Mutex::default(),
@@ -132,9 +140,9 @@ impl Gardener {
                 let stored = self.agent.stored_kubeconfig(&key, &shoot.uid().unwrap_or_default()).await;
                 stored.map_err(|error| ProviderError::Unreachable(error.to_string()))?
             }
-            response => response.map_err(garden_fault)?,
+            response => response.map_err(|error| garden.fault(&error))?,
         };
-        let whose = format!("the admin kubeconfig of Shoot {key}");
+        let whose = format!("the admin kubeconfig of Shoot {}", key.name);
         RemoteClient::new(&text, None).map_err(|fault| ProviderError::Kubeconfig { whose, fault })
     }
 }

@@ -13,9 +13,9 @@ use allotment_api::requests::Cluster;
 use allotment_core::agent::workers::{selected_source, selects_local_nodes};
 use allotment_core::providers::gardener::machines::template_spec;
 use allotment_core::providers::gardener::{
-    Placeholders, is_version_confirmed, render_shoot, shoot_health, shoot_removal, without_workers,
+    Placeholders, is_version_confirmed, quote_garden, render_shoot, shoot_health, shoot_removal, without_workers,
 };
-use allotment_core::providers::{one_line, served_version};
+use allotment_core::providers::served_version;
 use allotment_core::requests::{LOCAL_NODES_DENIAL, SupportedVersions, Version, is_provisioned};
 use allotment_core::write::merge_diff;
 use allotment_machinery::sync::IgnorePoison;
@@ -28,10 +28,10 @@ use serde_json::{Value, json};
 use super::garden::{Address, Garden};
 use super::{FIELD_MANAGER, Gardener};
 use crate::contract::records;
-use crate::framework::{ObjectKey, Writer, emit, new_event, redacted_error, with_timeout};
+use crate::framework::{ObjectKey, Writer, emit, is_conflict, new_event, redacted_error, with_timeout};
+use crate::instance::FenceError;
 use crate::providers::{ClusterContext, Health, Provider as _, ProviderError, Removal};
 
-const MAX_REJECTION_BYTES: usize = 1024;
 /// Shoot annotation: the digest of the last update that reached the Shoot.
 const LAST_UPDATE: &str = "gardener.cluster.openmcp.cloud/last-update";
 
@@ -83,13 +83,44 @@ impl Gardener {
         let record: Record =
             records::decode(&secret).ok_or_else(|| Fault::Retry(records::invalid(&secret, "not a valid record")))?;
         let garden = self.connect(&record.garden).await?;
-        let shoot = garden.get(&name(context)).await.map_err(garden_fault)?;
+        let shoot = garden.get(&name(context)).await.map_err(|error| garden.fault(&error))?;
         if shoot.as_ref().is_some_and(|shoot| shoot.labels().get(CLUSTER_UID) != Some(&context.uid)) {
             let (name, uid) = (name(context), &context.uid);
             let message = format!("Shoot {name} lacks the label {CLUSTER_UID}={uid}; add it, or delete the Shoot");
             return Err(Fault::Reported(Reason::Taken, message));
         }
+        let shoot = match shoot {
+            // Each instance has its own copy of the Shoots in the platform's API.
+            Some(shoot) if !garden.is_own() => Some(self.hold(context, &garden, shoot).await?),
+            shoot => shoot,
+        };
         Ok(Some(Located { secret, record, garden, shoot }))
+    }
+
+    /// Fails if another instance of the platform has taken the Shoot over, and records a takeover by this one.
+    async fn hold(
+        &self,
+        context: &ClusterContext,
+        garden: &Garden,
+        shoot: DynamicObject,
+    ) -> Result<DynamicObject, Fault> {
+        match self.instance.desired_holder(shoot.annotations()).await {
+            Ok(None) => Ok(shoot),
+            Ok(Some(annotations)) => {
+                let patch =
+                    json!({"metadata": {"resourceVersion": shoot.resource_version(), "annotations": annotations}});
+                garden.patch(&shoot, patch).await.map_err(|error| match is_conflict(&error) {
+                    true => error.into(),
+                    false => garden.fault(&error),
+                })
+            }
+            Err(FenceError::NotHolder(cause)) => {
+                // With its cached credentials, this instance would remove the holder's identities.
+                self.tracked.lock().ignore_poison().remove(&context.uid);
+                Err(Fault::Reported(Reason::Taken, cause.to_string()))
+            }
+            Err(FenceError::Request(error)) => Err(error.into()),
+        }
     }
 
     pub(super) async fn ensure_shoot(&self, context: &ClusterContext, cluster: &Cluster) -> Result<Health, Fault> {
@@ -143,7 +174,7 @@ impl Gardener {
         if shoot.metadata.deletion_timestamp.is_some() {
             return Ok(shoot_removal(&json!(shoot)));
         }
-        garden.delete(&shoot).await.map(|()| Removal::Going).map_err(garden_fault)
+        garden.delete(&shoot).await.map(|()| Removal::Going).map_err(|error| garden.fault(&error))
     }
 
     pub(super) async fn delete_record(&self, context: &ClusterContext) -> Result<(), ProviderError> {
@@ -171,7 +202,7 @@ impl Gardener {
         let record = Record { garden: Address::of(&config.spec), template, sent, update: None };
         let garden = self.connect(&record.garden).await?;
         self.save(context, old, &record).await?;
-        garden.create(&record.sent).await.map_err(garden_fault)
+        garden.create(&record.sent).await.map_err(|error| garden.fault(&error))
     }
 
     async fn update(
@@ -187,7 +218,7 @@ impl Gardener {
         let Some(patch) = update_patch(received, &desired) else { return Ok(()) };
         let record = Record { sent: received.clone(), update: Some(desired), ..record.clone() };
         self.save(context, Some(secret), &record).await?;
-        garden.patch(shoot, patch).await.map(drop).map_err(garden_fault)
+        garden.patch(shoot, patch).await.map(drop).map_err(|error| garden.fault(&error))
     }
 
     fn render(
@@ -280,14 +311,17 @@ fn digest(shoot: &Value) -> String {
     allotment_pki::sha256(shoot.to_string().as_bytes()).map(|byte| format!("{byte:02x}")).concat()
 }
 
-/// Describes a failed request to the garden. It quotes only rejections, which say what to change.
-pub(super) fn garden_fault(error: kube::Error) -> Fault {
-    match &error {
-        kube::Error::Api(status) if matches!(status.code, 400 | 403 | 404 | 422) => {
-            unusable(format!("the garden rejected the request: {}", one_line(&status.message, MAX_REJECTION_BYTES)))
-        }
-        _ => {
-            Fault::Reported(Reason::Unreachable, format!("a request to the garden failed: {}", redacted_error(&error)))
+impl Garden {
+    /// Describes a failed request to a Cluster's users. It quotes only rejections, which say what to change.
+    pub(super) fn fault(&self, error: &kube::Error) -> Fault {
+        match error {
+            kube::Error::Api(status) if matches!(status.code, 400 | 403 | 404 | 422) => {
+                unusable(format!("the garden rejected the request: {}", quote_garden(&status.message, &self.namespace)))
+            }
+            _ => Fault::Reported(
+                Reason::Unreachable,
+                format!("a request to the garden failed: {}", redacted_error(error)),
+            ),
         }
     }
 }
@@ -296,8 +330,9 @@ pub(super) fn garden_fault(error: kube::Error) -> Fault {
 fn failed_operation(shoot: &DynamicObject) -> Option<String> {
     let operation = &shoot.data["status"]["lastOperation"];
     matches!(operation["state"].as_str(), Some("Error" | "Failed")).then(|| {
-        let cause = one_line(operation["description"].as_str().unwrap_or("no description"), MAX_REJECTION_BYTES);
-        format!("the last operation of Shoot {} failed: {cause}", ObjectKey::of(&shoot.metadata))
+        let cause = operation["description"].as_str().unwrap_or("no description");
+        let cause = quote_garden(cause, &shoot.namespace().unwrap_or_default());
+        format!("the last operation of Shoot {} failed: {cause}", shoot.name_any())
     })
 }
 

@@ -43,6 +43,7 @@ use super::{
 };
 pub use crate::deprecated::kind::*;
 use crate::framework::{Env, emit_warning, error_chain};
+use crate::instance::{CurrentInstance, Fence, FenceError};
 use crate::moved::cluster_id;
 use command::{Command, CommandError};
 use jobs::Jobs;
@@ -70,6 +71,7 @@ pub struct Kind {
     secrets: Api<Secret>,
     records: Records,
     env: Env,
+    instance: CurrentInstance,
     command: Command,
     permits: Arc<Semaphore>,
     jobs: Mutex<Jobs>,
@@ -113,6 +115,7 @@ impl Kind {
             secrets,
             records,
             env,
+            instance: CurrentInstance::default(),
             command: Command::new(programs),
             permits: Arc::new(Semaphore::new(MAX_CONCURRENT_COMMANDS)),
             jobs: Mutex::default(),
@@ -120,6 +123,23 @@ impl Kind {
             tool: tokio::sync::Mutex::new(Tool { readiness: Readiness::Ready, due: None }),
             listed: Mutex::default(),
         }
+    }
+
+    /// Limits the provider to the clusters that no other instance has taken over.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_instance(self, instance: CurrentInstance) -> Self {
+        Kind { instance, ..self }
+    }
+
+    /// Fails if another instance has taken a cluster over, and records a takeover by this one.
+    ///
+    /// A cluster that does not respond counts as held, because a broken one must remain deletable.
+    async fn hold(&self, context: &ClusterContext) -> Result<(), FenceError> {
+        let connection = self.connection(context);
+        connection.probe(&self.secrets, &kubeconfig_ref(&context.uid)).await?;
+        let (ProbeResult::Seen(_), Some((client, _))) = connection.view() else { return Ok(()) };
+        Fence::of_own_cluster(&self.instance, client).hold().await
     }
 
     fn jobs(&self) -> MutexGuard<'_, Jobs> {
@@ -214,6 +234,12 @@ impl Kind {
             });
             match (plan, &desired, &record) {
                 (KindPlan::Say(health @ Health::Healthy { .. }), _, Some(record)) => {
+                    if may_act && let Err(FenceError::NotHolder(cause)) = self.hold(context).await {
+                        return Ok(Health::Unhealthy {
+                            reason: ClusterConditionReason::Taken,
+                            message: cause.to_string(),
+                        });
+                    }
                     let checked = self.last_node_check(&context.uid).filter(|_| !needs_probe);
                     let nodes = match checked {
                         Some((_, nodes)) => nodes,
@@ -385,7 +411,20 @@ impl Provider for Kind {
             return Ok(Removal::Gone);
         };
         let job = self.jobs().status(&context.uid);
-        Ok(match decide_kind_removal(&job, context.forced) {
+        let removal = decide_kind_removal(&job, context.forced);
+        if matches!(removal, KindRemoval::Delete) && record.is_created {
+            match self.hold(context).await {
+                Err(FenceError::NotHolder(_)) if context.forced => {
+                    return self.records.delete(context).await.map(|()| Removal::Going);
+                }
+                Err(FenceError::NotHolder(cause)) => {
+                    return Ok(Removal::Waiting { reason: ClusterConditionReason::Taken, message: cause.to_string() });
+                }
+                Err(FenceError::Request(error)) if !context.forced => return Err(error.into()),
+                Ok(()) | Err(FenceError::Request(_)) => {}
+            }
+        }
+        Ok(match removal {
             KindRemoval::Wait => Removal::Going,
             KindRemoval::EndJob => {
                 self.jobs().abort(&context.uid);
@@ -417,6 +456,7 @@ impl Provider for Kind {
             return Err(ProviderError::Unreachable(message.to_owned()));
         }
         let (client, endpoint) = client.ok_or_else(absent)?;
+        let client = Fence::of_own_cluster(&self.instance, client).client();
         Ok(AdminAccess { client, endpoint, shortest_token_secs: MIN_TOKEN_LIFETIME_SECS })
     }
 }

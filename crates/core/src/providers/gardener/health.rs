@@ -58,6 +58,19 @@ pub fn shoot_removal(shoot: &Value) -> Removal {
     }
 }
 
+/// Prepares a garden's message for a Cluster's users, who need not belong to the project with this namespace.
+#[doc(hidden)]
+pub fn quote_garden(message: &str, namespace: &str) -> String {
+    let project = namespace.strip_prefix("garden-").unwrap_or(namespace);
+    let message = message.replace(&format!("shoot--{project}--"), "shoot--PROJECT--");
+    let is_separator = |it: char| !it.is_ascii_alphanumeric() && it != '-';
+    let hide = |word: &str| match word.strip_prefix(namespace) {
+        Some(rest) if !namespace.is_empty() && rest.chars().all(is_separator) => format!("PROJECT{rest}"),
+        _ => word.to_owned(),
+    };
+    one_line(&String::from_iter(message.split_inclusive(is_separator).map(hide)), MAX_MESSAGE_BYTES)
+}
+
 fn condition(shoot: &Value, kind: ConditionType) -> &Value {
     let mut conditions = shoot["status"]["conditions"].as_array().into_iter().flatten();
     conditions.find(|condition| condition["type"] == kind.as_str()).unwrap_or(&Value::Null)
@@ -65,5 +78,21 @@ fn condition(shoot: &Value, kind: ConditionType) -> &Value {
 
 fn describe(shoot: &Value, message: Option<&str>) -> String {
     let [namespace, name] = ["namespace", "name"].map(|field| shoot["metadata"][field].as_str().unwrap_or_default());
-    one_line(&format!("Shoot {namespace}/{name}: {}", message.unwrap_or("waiting for its status")), MAX_MESSAGE_BYTES)
+    format!("Shoot {name}: {}", quote_garden(message.unwrap_or("waiting for its status"), namespace))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn messages_omit_the_project() {
+        let description = "profile garden-ledger/own is missing in shoot--ledger--s";
+        let shoot = json!({"metadata": {"namespace": "garden-ledger", "name": "s"},
+            "status": {"lastOperation": {"description": description}}});
+        let message = "Shoot s: profile PROJECT/own is missing in shoot--PROJECT--s".to_owned();
+        assert_eq!(shoot_health(&shoot, false), Health::Progressing { message });
+    }
 }

@@ -8,6 +8,6 @@ pub mod machines;
 mod profiles;
 mod template;
 
-pub use health::{is_version_confirmed, shoot_health, shoot_removal};
+pub use health::{is_version_confirmed, quote_garden, shoot_health, shoot_removal};
 pub use profiles::{CloudProfileSource, WORKERLESS_SUFFIX, offered_versions, profiles};
 pub use template::{Placeholders, render_shoot, shoot_name, without_workers};
