@@ -12,10 +12,10 @@ use literals::{Literal, Place};
 pub(super) use types::Types;
 
 const CHECKED: [&str; 2] = ["crates/syncer/src/", "crates/workloads/src/"];
-/// The paths in this file belong to a ProviderConfig.
-const UNCHECKED: &str = "crates/syncer/src/settings.rs";
-/// Strings that look like built-in fields: a field of `/version`, and the keys of resource lists.
-const OTHER_NAMES: &[&str] = &["gitVersion", "cpu", "memory"];
+/// Prefixes of the files whose paths belong to other types: a ProviderConfig, and the Gateway API.
+const UNCHECKED: &[&str] = &["crates/syncer/src/settings", "crates/syncer/src/translate/traffic/route"];
+/// Strings that look like built-in fields: a field of `/version`, the keys of resource lists, and the fields of PodMetrics.
+const OTHER_NAMES: &[&str] = &["gitVersion", "cpu", "memory", "timestamp", "usage", "window"];
 
 /// The methods whose only argument is a path.
 const READERS: &[&str] =
@@ -36,7 +36,8 @@ const PATH_ARGUMENTS: &[(&str, usize)] = &[
 
 /// Returns one violation for each unknown field in a Rust file. It ignores tests.
 pub(super) fn check(types: &Types, file: &str, text: &str) -> Vec<String> {
-    if !CHECKED.iter().any(|dir| file.starts_with(dir)) || file == UNCHECKED || file.ends_with("/tests.rs") {
+    let is_in = |prefixes: &[&str]| prefixes.iter().any(|prefix| file.starts_with(prefix));
+    if !is_in(&CHECKED) || is_in(UNCHECKED) || file.ends_with("/tests.rs") {
         return Vec::new();
     }
     let literals = literals::find(text.split("\nmod tests {").next().unwrap_or(text));
