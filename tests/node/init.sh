@@ -1,13 +1,15 @@
 #!/usr/bin/env bash
 # Usage: init.sh [COMMAND...]
 # The first process of the test node. It starts the cluster, then runs the command or stays up.
-# If NODE_NETWORK_POLICIES is set, the cluster enforces NetworkPolicies.
 set -euo pipefail
 # shellcheck source=tests/node/lib.sh
 source "$(dirname "$0")/lib.sh"
+# shellcheck source=tests/node/add-ons.sh
+source "$HERE/add-ons.sh"
 
 readonly ADDRESS=10.244.0.1 SERVICES=10.96.0.0/16 CONFIG=/etc/kubernetes PKI=/etc/kubernetes/pki VOLUMES=40
 export NODE_ADDRESS=$ADDRESS NODE_SERVICES=$SERVICES KUBECONFIG=$CONFIG/super-admin.conf KUBECACHEDIR=/run/kubectl
+readonly KUBE_PROXY=(kube-proxy --kubeconfig="$KUBECONFIG" --proxy-mode=nftables --conntrack-max-per-core=0 --oom-score-adj=0)
 
 create_network() {
     hostname node
@@ -39,12 +41,7 @@ start_node() {
         --flex-volume-plugin-dir=/var/lib/flex "${rate_limits[@]}"
     daemon coredns -conf $CONFIG/Corefile
     wait_until kubectl wait --for=condition=Ready node/node
-    daemon kube-proxy --kubeconfig="$KUBECONFIG" --proxy-mode=nftables --conntrack-max-per-core=0 --oom-score-adj=0
-}
-
-enforce_network_policies() {
-    daemon "$ALLOTMENT_KUBERNETES/network-policies" $SERVICES
-    wait_until grep --quiet 'full sync goroutine' /var/log/network-policies.log
+    daemon "${KUBE_PROXY[@]}"
 }
 
 create_volumes() {
@@ -65,10 +62,10 @@ create_network
     start_api_server
     start_containerd
     start_node
-    if [[ -n ${NODE_NETWORK_POLICIES:-} ]]; then enforce_network_policies; fi
     if [[ -z ${NODE_WITHOUT_VOLUMES:-} ]]; then create_volumes; fi
     # This request needs both DNS and kube-proxy.
     wait_until kubectl --server=https://kubernetes.default.svc --request-timeout=3s get serviceaccount default
+    start_add_ons
 } > /var/log/init.log
 echo "    the node is ready after $SECONDS s; logs are in $NODE_LOGS" >&2
 

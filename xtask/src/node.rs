@@ -2,6 +2,8 @@
 //!
 //! This module checks the machine and installs the programs. The scripts in `tests/node` start the cluster.
 
+pub(crate) mod add_ons;
+
 use std::ffi::OsString;
 use std::fs;
 use std::os::unix::process::CommandExt as _;
@@ -39,7 +41,9 @@ pub(crate) fn shellcheck() -> Result<PathBuf> {
 
 /// Installs the programs, and returns a command that runs its arguments in a new cluster.
 pub(crate) fn command() -> Result<Command> {
-    sandbox("init.sh", &target_dir().join("node-logs"))
+    let command = sandbox("init.sh", &target_dir().join("node-logs"))?;
+    add_ons::install(&std::env::var_os(add_ons::VARIABLE).unwrap_or_default())?;
+    Ok(command)
 }
 
 /// Like [`command`], without a cluster. Several of these sandboxes can run at once.

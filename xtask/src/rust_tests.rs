@@ -3,11 +3,13 @@
 //! Every listed test is either run or reported as skipped, so adding or renaming a module cannot drop one. A test states
 //! its needs in the reason of its `#[ignore]` attribute.
 
+use std::collections::BTreeMap;
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
 
 use crate::artifacts::{self, Artifact};
+use crate::node::add_ons;
 use crate::requirements::Requirement::{self, Clients, Kubelet, Kubernetes, Utilities};
 use crate::run::output;
 use crate::runner::{Job, Plan, Weight};
@@ -56,6 +58,10 @@ impl Test {
 
     pub(crate) fn needs_empty_sandbox(&self) -> bool {
         self.name.starts_with(WORKERS) && !self.ignored.as_ref().is_some_and(|reason| reason.contains(FULL_NODE))
+    }
+
+    fn add_ons(&self) -> Option<&str> {
+        add_ons::named_in(self.ignored.as_ref()?)
     }
 
     /// Returns the module whose tests can share a process with this one.
@@ -155,13 +161,18 @@ fn job(tests: &[&Test], mode: Mode) -> Job {
 /// Returns the jobs that run `tests` in new sandboxes, with an optional setting.
 pub(crate) fn node_jobs(tests: &[&Test], variable: Option<(&str, &str)>) -> Result<Vec<Job>> {
     let mut jobs = Vec::new();
-    // The other tests share one release of the chart, and some tests replace it.
     let (workers, others): (Vec<&Test>, Vec<&Test>) = tests.iter().partition(|test| test.name.starts_with(WORKERS));
-    for tests in workers.chunks(1).chain([&others[..]]).filter(|tests| !tests.is_empty()) {
+    // Tests with the same add-ons share a node and one release of the chart, and some tests replace it.
+    let mut by_add_ons = BTreeMap::<Option<&str>, Vec<&Test>>::new();
+    for test in others {
+        by_add_ons.entry(test.add_ons()).or_default().push(test);
+    }
+    for tests in workers.chunks(1).chain(by_add_ons.values().map(Vec::as_slice)) {
         let is_empty = tests[0].needs_empty_sandbox();
         let mut command = artifacts::xtask(&["node"])?;
         command.args(is_empty.then_some("--empty")).arg(&tests[0].executable.executable);
         command.env_remove("ALLOTMENT_BESIDE").envs(variable);
+        command.env(add_ons::VARIABLE, tests[0].add_ons().unwrap_or_default());
         let mut job = Job { weight: Weight::Heavy, ..harness_job(tests, command) };
         job.name.extend(variable.map(|(name, value)| format!(" with {name}={value}")));
         jobs.push(if is_empty { job.timeout_minutes(15) } else { job.timeout_minutes(60).lock("node") });

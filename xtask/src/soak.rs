@@ -113,10 +113,8 @@ fn seed_jobs() -> Result<Vec<Job>> {
 }
 
 fn kubelet_jobs(tests: &[Test]) -> Result<Vec<Job>> {
-    let on_node = tests.iter().filter(|test| test.needs_node());
-    let (isolated, mut tests): (Vec<&Test>, Vec<&Test>) = on_node.partition(|test| test.id().contains("::isolation::"));
+    let mut tests: Vec<&Test> = tests.iter().filter(|test| test.needs_node()).collect();
     let mut jobs = node_jobs(&tests, None)?;
-    jobs.extend(node_jobs(&isolated, Some(("NODE_NETWORK_POLICIES", "1")))?);
     let workers: Vec<&Test> = tests.iter().copied().filter(|test| test.needs_empty_sandbox()).collect();
     jobs.extend(node_jobs(&workers, Some(("ALLOTMENT_BESIDE", "1")))?);
     tests.retain(|test| test.id().contains(" chart::"));

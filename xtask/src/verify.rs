@@ -5,6 +5,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use clap::ValueEnum as _;
 
+use crate::node::add_ons;
 use crate::requirements::{Machine, Requirement, print_forecast};
 use crate::run::{cargo, concurrently, root, run, step};
 use crate::runner::{self, Job, Plan};
@@ -52,7 +53,7 @@ pub(crate) fn verify(options: &Options) -> Result<bool> {
         step("Kubernetes 1.35 and Cluster API", assets::build_for_soak)?;
     }
     if parts.contains(&Part::Node) && machine.meets(Requirement::Kubelet) {
-        step("cert-manager, Cluster API and kube-router", assets::build_for_node_soak)?;
+        step("cert-manager and Cluster API", assets::build_for_node_soak)?;
     }
     let mut plan = Plan::default();
     if has_regular_tests {
@@ -130,6 +131,11 @@ fn regular_plan(tests: &[&Test], is_selected: impl Fn(&str) -> bool) -> Result<P
 /// Installs the programs of the jobs, which would otherwise race for them, and runs the jobs.
 fn run_plan(mut plan: Plan, mut machine: Machine) -> Result<bool> {
     machine.prepare(&mut plan)?;
+    for (name, list) in plan.jobs.iter().flat_map(|job| job.command.get_envs()) {
+        if name == add_ons::VARIABLE {
+            add_ons::install(list.unwrap_or_default())?;
+        }
+    }
     for suite in [envtest::SUITE, faults::SUITE] {
         // The task of a Go suite has the suite's name.
         let runs_suite = |job: &Job| job.command.get_args().next().is_some_and(|task| task == suite.0);

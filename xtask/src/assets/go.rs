@@ -4,12 +4,12 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use crate::run::{info, low_priority, output, root, run};
 
 /// A Go module in `tests/kube`.
-struct Module {
+pub(crate) struct Module {
     dir: &'static str,
     /// The dependency whose version the binaries report.
     versioned: &'static str,
@@ -120,15 +120,31 @@ const CERT_MANAGER: Module = Module {
     ],
 };
 
-const NETWORK_POLICIES: Module = Module {
+pub(crate) const NETWORK_POLICIES: Module = Module {
     dir: "network-policies",
     versioned: "github.com/cloudnativelabs/kube-router/v2",
     programs: &[("network-policies", ".")],
 };
 
-/// Adds a NetworkPolicy controller, Cluster API, and cert-manager with its chart, to `dir`.
+pub(crate) const METRICS_SERVER: Module =
+    Module { dir: "metrics-server", versioned: "k8s.io/apiserver", programs: &[("metrics-server", ".")] };
+
+pub(crate) const LOCAL_PATH_PROVISIONER: Module = Module {
+    dir: "local-path-provisioner",
+    versioned: "github.com/rancher/local-path-provisioner",
+    programs: &[("local-path-provisioner", "github.com/rancher/local-path-provisioner")],
+};
+
+/// Downloads `MODULE@VERSION` without its dependencies, and returns its directory. `sum` is its checksum in go.sum.
+pub(super) fn download(module: &str, sum: &str) -> Result<PathBuf> {
+    let report = output(command(&root())?.args(["mod", "download", "-json", module]))?;
+    let report: serde_json::Value = serde_json::from_str(&report)?;
+    ensure!(report["Sum"] == sum, "{module} has the checksum {}, expected {sum}", report["Sum"]);
+    Ok(report["Dir"].as_str().context("`go mod download` reported no directory")?.into())
+}
+
+/// Adds Cluster API, and cert-manager with its chart, to `dir`.
 pub(super) fn build_for_node_soak(dir: &Path) -> Result<()> {
-    NETWORK_POLICIES.build(dir)?;
     build_cluster_api(dir)?;
     CERT_MANAGER.build(dir)?;
     let manifests = CERT_MANAGER.source()?.join("deploy");
@@ -136,7 +152,8 @@ pub(super) fn build_for_node_soak(dir: &Path) -> Result<()> {
 }
 
 impl Module {
-    fn build(&self, dir: &Path) -> Result<()> {
+    /// Builds the programs into `dir` if they are missing or outdated.
+    pub(crate) fn build(&self, dir: &Path) -> Result<()> {
         let read = |name: &str| {
             let path = self.module_dir().join(name);
             std::fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))

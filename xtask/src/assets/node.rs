@@ -25,6 +25,10 @@ const DEBIAN_PACKAGES: &[&str] = &[
     "nftables",
     "runc",
 ];
+const TRAEFIK: &str = "traefik=3.7.1";
+/// The release that [`TRAEFIK`] supports, as a Go module, and the module's checksum.
+const GATEWAY_API: &str = "sigs.k8s.io/gateway-api@v1.5.1";
+const GATEWAY_API_SUM: &str = "h1:RqVRIlkhLhUO8wOHKTLnTJA6o/1un4po4/6M1nRzdd0=";
 
 /// Installs any missing programs, and returns the parent of their directories.
 pub(crate) fn install() -> Result<PathBuf> {
@@ -33,6 +37,17 @@ pub(crate) fn install() -> Result<PathBuf> {
     ensure_installed(&dir.join("debian"), DEBIAN_PACKAGES, unpack_debian)?;
     ensure_installed(&dir.join("passt"), &["passt"], unpack_debian)?;
     Ok(dir)
+}
+
+/// Adds Traefik and the CRDs of the Gateway API to the directory of [`install`].
+pub(crate) fn install_traefik() -> Result<()> {
+    let dir = install()?;
+    ensure_installed(&dir.join("traefik"), &[TRAEFIK], unpack_conda)?;
+    ensure_installed(&dir.join("gateway-api"), &[GATEWAY_API], |dir, _| {
+        let crds = super::go::download(GATEWAY_API, GATEWAY_API_SUM)?.join("config/crd/standard");
+        fs::create_dir(dir)?;
+        output(Command::new("cp").args(["--recursive", "--no-preserve=mode"]).arg(crds).arg(dir.join("crds"))).map(drop)
+    })
 }
 
 /// Installs two consecutive releases of Kubernetes, and returns the parent of their directories.

@@ -117,6 +117,21 @@ impl Drop for Process {
     }
 }
 
+/// Returns whether the test node has this add-on.
+pub(crate) fn has_add_on(name: &str) -> bool {
+    std::env::var("NODE_ADD_ONS").is_ok_and(|list| list.split(',').any(|it| it == name))
+}
+
+/// Returns whether the test node has these comma-separated add-ons, and reports a skip if not. The runner starts those
+/// that the test's `#[ignore]` attribute names.
+pub(crate) fn has_add_ons(list: &str) -> bool {
+    let has_all = list.split(',').all(has_add_on);
+    if !has_all {
+        allotment_skip::skip(&format!("it needs a test node with NODE_ADD_ONS={list}"));
+    }
+    has_all
+}
+
 /// Returns the path of a program that xtask has built from `tests/kube`.
 pub(crate) fn go_program(name: &str) -> PathBuf {
     Path::new(&std::env::var_os("ALLOTMENT_KUBERNETES").expect("ALLOTMENT_KUBERNETES is set")).join(name)

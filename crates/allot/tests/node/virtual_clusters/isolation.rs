@@ -1,11 +1,10 @@
-//! Virtual clusters on a host that enforces NetworkPolicies. The soak run starts a node with `NODE_NETWORK_POLICIES=1`
-//! for this module.
+//! Virtual clusters on a host that enforces NetworkPolicies.
 
 use std::time::Duration;
 
 use super::platform::{BUSYBOX, Platform, wait_for_probe};
 use super::workloads::{WEB, apply, reach_web};
-use crate::harness::{Kubectl, signal_daemon};
+use crate::harness::{Kubectl, has_add_ons, signal_daemon};
 
 /// The node's address, where kube-apiserver listens.
 const HOST_API: &str = "10.244.0.1 6443";
@@ -13,10 +12,10 @@ const HOST_API: &str = "10.244.0.1 6443";
 const PLUGIN_DELAY: Duration = Duration::from_secs(8);
 
 #[test]
-#[ignore = "soak(node): needs a node that enforces NetworkPolicies"]
+#[ignore = "soak(node): needs NODE_ADD_ONS=network-policies"]
 fn pods_reach_only_their_own_cluster() {
-    if std::env::var_os("NODE_NETWORK_POLICIES").is_none() {
-        return allotment_skip::skip("it needs a test node with NODE_NETWORK_POLICIES=1");
+    if !has_add_ons("network-policies") {
+        return;
     }
     let Some(platform) = Platform::start() else { return };
     let isolated_since = platform.wait_for_host("NetworkIsolated", "True");

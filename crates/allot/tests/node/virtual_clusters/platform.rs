@@ -6,7 +6,7 @@ use std::sync::Once;
 
 use tempfile::TempDir;
 
-use crate::harness::{ALLOT, Kubectl, Process, import_image, output};
+use crate::harness::{ALLOT, Kubectl, Process, has_add_on, import_image, output};
 
 pub(super) const HOST_KUBECONFIG: &str = "/etc/kubernetes/super-admin.conf";
 const HOST: &str = "providerconfigs.virtual.cluster.openmcp.cloud lab";
@@ -43,8 +43,9 @@ impl Platform {
 
     pub(super) fn add_host(&self, flags: &str) {
         import_images();
-        // The node's volumes have no StorageClass.
-        self.allot(&format!("host add lab {flags} --storage-class="));
+        // The node's static volumes have no StorageClass.
+        let storage = if has_add_on("volumes") { "" } else { " --storage-class=" };
+        self.allot(&format!("host add lab {flags}{storage}"));
     }
 
     fn wait_until_ready(&self) {

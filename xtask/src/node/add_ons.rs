@@ -1,0 +1,50 @@
+//! Installs the optional add-ons of the test node. `tests/node/add-ons.sh` starts them.
+
+use std::ffi::OsStr;
+
+use anyhow::{Context as _, Result, bail};
+
+use crate::assets::{self, go};
+
+/// The environment variable that lists add-ons, separated by commas.
+pub(crate) const VARIABLE: &str = "NODE_ADD_ONS";
+
+/// Returns the list in the reason of an `#[ignore]` attribute, such as `needs NODE_ADD_ONS=traefik,metrics`.
+pub(crate) fn named_in(reason: &str) -> Option<&str> {
+    reason.split(' ').find_map(|word| word.strip_prefix(VARIABLE)?.strip_prefix('='))
+}
+
+/// Installs the missing programs of the add-ons in `list`.
+pub(crate) fn install(list: &OsStr) -> Result<()> {
+    for name in list.to_string_lossy().split(',').filter(|name| !name.is_empty()) {
+        let installed = match name {
+            "metrics" => go::METRICS_SERVER.build(&assets::kubernetes()?),
+            "network-policies" => go::NETWORK_POLICIES.build(&assets::kubernetes()?),
+            "second-node" => Ok(()),
+            "traefik" => assets::node::install_traefik(),
+            "volumes" => go::LOCAL_PATH_PROVISIONER.build(&assets::kubernetes()?),
+            _ => bail!(
+                "{VARIABLE} names the unknown add-on {name:?}; use metrics, network-policies, second-node, traefik or volumes"
+            ),
+        };
+        installed.with_context(|| format!("cannot install the add-on {name}"))?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_the_reason_of_an_ignored_test() {
+        assert_eq!(named_in("soak(node): needs NODE_ADD_ONS=traefik,metrics and minutes"), Some("traefik,metrics"));
+        assert_eq!(named_in("needs a kubelet"), None);
+    }
+
+    #[test]
+    fn rejects_an_unknown_add_on() {
+        let error = install("second-node,treafik".as_ref()).unwrap_err().to_string();
+        assert!(error.contains("unknown add-on \"treafik\""), "{error}");
+    }
+}
