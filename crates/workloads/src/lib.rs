@@ -3,6 +3,7 @@
 //! Each [`Controller`] is a pure function from stored objects to a [`Plan`]. The API server runs them for the tenants
 //! that run Pods. This crate performs no I/O and reads no clock. The compatibility promise does not cover it.
 
+pub mod autoscaler;
 mod claims;
 mod controller;
 mod cron_job;
