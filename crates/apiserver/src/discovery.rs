@@ -12,6 +12,7 @@ use bytes::Bytes;
 
 use crate::lru::LruCache;
 use crate::negotiation::{self, Clause, ContentKind};
+use crate::proxy::metrics_discovery;
 use crate::registry::{Kind, Registry, Version};
 
 /// The media type of the aggregated form.
@@ -140,19 +141,30 @@ impl EncodedDocument {
     }
 }
 
+/// An aggregated document.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Listing {
+    /// The document for `/api`.
+    Core,
+    /// The document for `/apis`.
+    Groups,
+    /// The document for `/apis` in a cluster that gets the metrics of its Pods from their host.
+    GroupsAndMetrics,
+}
+
 /// Weak references to the cached documents of one registry.
 #[derive(Debug, Default)]
 pub(crate) struct RegistryDocuments {
-    /// The documents for `/apis` and `/api`, in that order.
-    aggregated: [Mutex<Weak<EncodedDocument>>; 2],
+    /// The document of each [`Listing`].
+    aggregated: [Mutex<Weak<EncodedDocument>>; 3],
     /// The legacy documents, by path.
     plain: Mutex<BTreeMap<String, Weak<EncodedDocument>>>,
 }
 
 impl RegistryDocuments {
-    /// Returns whether the aggregated document for `/api` or `/apis` is cached.
-    pub(crate) fn has_aggregated(&self, core: bool) -> bool {
-        self.aggregated[usize::from(core)].lock().ignore_poison().strong_count() > 0
+    /// Returns whether an aggregated document is cached.
+    pub(crate) fn has_aggregated(&self, listing: Listing) -> bool {
+        self.aggregated[listing as usize].lock().ignore_poison().strong_count() > 0
     }
 
     /// Returns the length of the legacy document at `path`, if it is cached.
@@ -172,12 +184,11 @@ impl Default for DocumentCache {
 }
 
 impl DocumentCache {
-    /// Returns the aggregated document for the core group (`/api`) or for all other groups (`/apis`).
-    pub(crate) fn aggregated(&self, registry: &Registry, core: bool) -> Arc<EncodedDocument> {
-        let slot = || registry.documents().aggregated[usize::from(core)].lock().ignore_poison();
+    pub(crate) fn aggregated(&self, registry: &Registry, listing: Listing) -> Arc<EncodedDocument> {
+        let slot = || registry.documents().aggregated[listing as usize].lock().ignore_poison();
         // Build outside the lock, which would block the threads that serve requests.
         let known = slot().upgrade();
-        let document = known.unwrap_or_else(|| Arc::new(EncodedDocument::from_value(&aggregated(registry, core))));
+        let document = known.unwrap_or_else(|| Arc::new(EncodedDocument::from_value(&aggregated(registry, listing))));
         let document = self.intern(document);
         *slot() = Arc::downgrade(&document);
         document
@@ -217,8 +228,8 @@ impl DocumentCache {
     }
 }
 
-fn aggregated(registry: &Registry, core: bool) -> Value {
-    let groups = groups(registry);
+fn aggregated(registry: &Registry, listing: Listing) -> Value {
+    let (groups, core) = (groups(registry), listing == Listing::Core);
     let items = groups.iter().filter(|(group, _)| group.is_empty() == core).map(|(group, versions)| {
         let versions = versions.iter().map(|(version, kinds)| {
             let resources: Vec<Value> = kinds
@@ -230,7 +241,7 @@ fn aggregated(registry: &Registry, core: bool) -> Value {
         let metadata = if core { json!({}) } else { json!({"name": (*group)}) };
         json!({"metadata": metadata, "versions": (versions.collect::<Vec<_>>())})
     });
-    let items: Vec<Value> = items.collect();
+    let items: Vec<Value> = items.chain((listing == Listing::GroupsAndMetrics).then(metrics_discovery)).collect();
     json!({
         "kind": "APIGroupDiscoveryList", "apiVersion": "apidiscovery.k8s.io/v2", "metadata": {}, "items": items
     })
@@ -453,14 +464,17 @@ mod tests {
     fn deduplicates_aggregated_documents() {
         let documents = DocumentCache::default();
         let registry = Registry::new(crate::builtin::kinds());
-        let first = documents.aggregated(&registry, false);
+        let first = documents.aggregated(&registry, Listing::Groups);
         let same = |other: &Arc<EncodedDocument>| Arc::ptr_eq(&first, other);
-        assert!(same(&documents.aggregated(&registry.clone(), false)), "another tenant without CRDs");
-        assert!(same(&documents.aggregated(&Registry::new(crate::builtin::kinds()), false)), "an equal registry");
+        assert!(same(&documents.aggregated(&registry.clone(), Listing::Groups)), "another tenant without CRDs");
+        assert!(
+            same(&documents.aggregated(&Registry::new(crate::builtin::kinds()), Listing::Groups)),
+            "an equal registry"
+        );
         let fewer = registry.kinds().filter(|kind| kind.group != "apps").cloned();
-        let other = documents.aggregated(&Registry::new(fewer), false);
+        let other = documents.aggregated(&Registry::new(fewer), Listing::Groups);
         assert!(!same(&other) && other.etag != first.etag);
-        assert!(!same(&documents.aggregated(&registry, true)));
+        assert!(!same(&documents.aggregated(&registry, Listing::Core)));
     }
 
     #[test]
@@ -489,14 +503,14 @@ mod tests {
     fn does_not_evict_frequently_used_document() {
         let documents = DocumentCache::default();
         let registry = Registry::new(crate::builtin::kinds());
-        let hot = Arc::downgrade(&documents.aggregated(&registry, false));
+        let hot = Arc::downgrade(&documents.aggregated(&registry, Listing::Groups));
         let bytes = hot.upgrade().expect("the document is cached").body.len();
         for n in 0..2 * CAPACITY / bytes {
             let other =
                 EncodedDocument { digest: token_digest(&n.to_be_bytes()), ..EncodedDocument::from_value(&json!({})) };
             let body = Bytes::from(vec![b' '; bytes]);
             documents.intern(Arc::new(EncodedDocument { body, ..other }));
-            drop(documents.aggregated(&registry, false));
+            drop(documents.aggregated(&registry, Listing::Groups));
             assert!(hot.upgrade().is_some(), "evicted after {n} other documents");
         }
     }

@@ -10,7 +10,7 @@ use http::{Method, Response};
 
 use crate::auth;
 use crate::body::ResponseBody;
-use crate::discovery;
+use crate::discovery::{self, Listing};
 use crate::endpoints::render::encoded;
 use crate::health;
 use crate::negotiation::{self, Accept, ContentKind, Media};
@@ -63,10 +63,15 @@ pub(crate) async fn handle(cx: &Context, parts: &Parts, query: &Query) -> Respon
         return read_only(parts, response);
     }
     let served = async {
-        let extensions = match segments.as_slice() {
-            ["apis"] | ["apis", _] => proxy::available_versions(cx).await?,
-            _ => Vec::new(),
-        };
+        let mut extensions = Vec::new();
+        if let ["apis"] | ["apis", _] = segments.as_slice() {
+            extensions = proxy::available_versions(cx).await?;
+            // The cached aggregated document has the metrics API already.
+            let is_cached = extensions.is_empty()
+                && segments.len() == 1
+                && discovery::wants_aggregated(text(&parts.headers, &header::ACCEPT));
+            extensions.extend(proxy::metrics_version(cx).filter(|it| !is_cached && !extensions.contains(it)));
+        }
         cx.meter.spend(document_steps(cx, parts, &segments, !extensions.is_empty())).await;
         document(cx, parts, &segments, &extensions)
     };
@@ -102,7 +107,7 @@ fn document_steps(cx: &Context, parts: &Parts, segments: &[&str], has_extensions
     let cached = match segments {
         _ if has_extensions => None,
         ["api" | "apis"] if discovery::wants_aggregated(accept) => {
-            registry.documents().has_aggregated(segments == ["api"]).then_some(0)
+            registry.documents().has_aggregated(listing(cx, segments)).then_some(0)
         }
         ["apis"] | ["apis", _] | ["apis", _, _] | ["api", _] => {
             let accept = negotiation::accept(accept, ContentKind::Document).unwrap_or_default();
@@ -117,6 +122,14 @@ fn document_steps(cx: &Context, parts: &Parts, segments: &[&str], has_extensions
         let steps = |group| if is_listed(group) { LISTED_KIND_STEPS } else { OTHER_KIND_STEPS };
         registry.custom_kinds().map(|kind| kind.versions.len() * steps(&kind.group)).sum()
     })
+}
+
+fn listing(cx: &Context, segments: &[&str]) -> Listing {
+    match segments {
+        ["api"] => Listing::Core,
+        _ if proxy::metrics_version(cx).is_some() => Listing::GroupsAndMetrics,
+        _ => Listing::Groups,
+    }
 }
 
 /// Serves a discovery document or the version. Returns `None` for unknown paths. `extensions` are the groups and
@@ -139,7 +152,7 @@ fn document(
     let falls_back = !extensions.is_empty() && negotiation::accept(accept_header, ContentKind::Document).is_ok();
     let content = match segments {
         ["api" | "apis"] if !bad_method && !falls_back && discovery::wants_aggregated(accept_header) => {
-            let document = cx.server.discovery_cache().aggregated(&registry, segments == ["api"]);
+            let document = cx.server.discovery_cache().aggregated(&registry, listing(cx, segments));
             return Ok(Some(with_etag(parts, &document)));
         }
         ["api"] => Some(Document::Value(discovery::api_versions(server_address(cx)))),

@@ -20,8 +20,6 @@ use crate::server::{Component, Context};
 use crate::status::ApiError;
 
 const CLAIMS: (&str, &str) = ("", "persistentvolumeclaims");
-const AUTOSCALER_WARNING: &str =
-    "this cluster runs no autoscaler, so nothing scales the target; set its replicas yourself";
 
 /// A kind of class, and the way in which other objects name one.
 struct ClassKind {
@@ -73,7 +71,6 @@ pub(super) async fn before_create(
             add_finalizer(object, "kubernetes.io/vac-protection");
         }
         ("networking.k8s.io", "ingresses") => Box::pin(INGRESS_CLASS.set_default(cx, object)).await?,
-        ("autoscaling", "horizontalpodautoscalers") if runs_pods(cx) => cx.warn(AUTOSCALER_WARNING),
         _ => {}
     }
     Ok(())

@@ -228,7 +228,7 @@ async fn with_timeout<T>(requests: impl Future<Output = Result<T, ApiError>>) ->
     tokio::time::timeout(CHECK_TIMEOUT, requests).await.unwrap_or_else(|_| Err(service_unavailable("timed out")))
 }
 
-fn resource() -> Resource {
+pub(super) fn resource() -> Resource {
     Resource::new("apiservices", "apiregistration.k8s.io")
 }
 

@@ -1,5 +1,5 @@
 //! Serves the requests that reach into the Pods of a tenant with a [`PodHost`]: logs, `exec`,
-//! `attach`, port forwarding, the Pod and Service proxies, and aggregated APIs.
+//! `attach`, port forwarding, the Pod and Service proxies, aggregated APIs, and metrics.
 //!
 //! # Guarantees
 //! - Every connection goes through the host and names a Pod by its UID. No address that a tenant wrote is dialed.
@@ -10,6 +10,7 @@ mod backend;
 mod extensions;
 mod forward;
 mod front_proxy;
+mod metrics;
 mod ports;
 mod relay;
 mod session;
@@ -31,6 +32,7 @@ pub(crate) use extensions::{
     Extension, Unavailable, available_versions, check_availability, delete_content, registered_versions,
 };
 pub(crate) use front_proxy::authentication_data;
+pub(crate) use metrics::{METRICS_API, metrics_discovery, metrics_version};
 
 /// A request that a Pod or its host responds to.
 pub(crate) enum Route {
@@ -38,7 +40,7 @@ pub(crate) enum Route {
     Relay(&'static str),
     /// The proxy of a Pod or a Service.
     Port,
-    /// An API version that only an APIService can serve.
+    /// An API version that only an APIService can serve, or the metrics API.
     Extension,
 }
 
@@ -78,6 +80,7 @@ impl Route {
         match self {
             Route::Relay(subresource) => relay::serve(cx, parts, query, subresource).await,
             Route::Port => ports::serve(cx, parts, body).await,
+            Route::Extension if metrics::is_built_in(cx).await? => metrics::serve(cx, parts, query).await,
             Route::Extension => extensions::serve(cx, parts, body).await,
         }
     }

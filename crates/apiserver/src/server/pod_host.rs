@@ -4,7 +4,9 @@ use std::fmt::Debug;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use allotment_machinery::json::Value;
 use allotment_store::Tenant;
+use allotment_workloads::Object;
 use async_trait::async_trait;
 use http::Response;
 
@@ -33,6 +35,19 @@ pub trait PodHost: Debug + Send + Sync + 'static {
     fn api_service(&self, _tenant: &Tenant) -> Option<ApiServiceAddresses> {
         None
     }
+
+    /// Returns the recent resource usage of the tenant's Pods. The tenant sees the error, so it must name the fix and
+    /// must not describe the host.
+    async fn pod_samples(&self, _tenant: &Tenant) -> Result<Box<dyn PodSamples>, String> {
+        Err("the cluster's host measures no Pods".to_owned())
+    }
+}
+
+/// The resource usage of one tenant's Pods, at one time.
+#[doc(hidden)]
+pub trait PodSamples: Send + Sync {
+    /// Returns the `timestamp`, `window` and `containers` of a Pod's PodMetrics, if the host has measured it.
+    fn of(&self, pod: &Object) -> Option<Value>;
 }
 
 /// The addresses at which a tenant's Pods reach its API.

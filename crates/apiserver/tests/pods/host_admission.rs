@@ -3,7 +3,7 @@
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 
-use super::{hosted, warnings};
+use super::hosted;
 
 const CLAIMS: &str = "/api/v1/namespaces/default/persistentvolumeclaims";
 const CLASSES: &str = "/apis/storage.k8s.io/v1/storageclasses";
@@ -75,18 +75,5 @@ async fn ingress_gets_the_default_class() {
             let created = fixture.create(&format!("{group}/namespaces/default/ingresses?dryRun=All"), ingress).await;
             assert_eq!(created.text(&["spec", "ingressClassName"]), if is_defaulted { "web" } else { "" });
         }
-    }
-}
-
-#[tokio::test]
-async fn autoscaler_warns_that_nothing_scales() {
-    let fixture = hosted().await;
-    fixture.tenant("plain").await;
-    let target = json!({"apiVersion": "apps/v1", "kind": "Deployment", "name": "d"});
-    let autoscaler = json!({"metadata": {"name": "h"}, "spec": {"maxReplicas": 2, "scaleTargetRef": target}});
-    for (root, runs_pods) in TENANTS {
-        let path = format!("{root}/apis/autoscaling/v2/namespaces/default/horizontalpodautoscalers");
-        let found = warnings(&fixture, "POST", &path, &autoscaler).await;
-        assert_eq!(found.iter().any(|text| text.contains("nothing scales the target")), runs_pods, "{found:?}");
     }
 }

@@ -29,7 +29,7 @@ impl Cluster {
         self.fixture.create(&format!("{cluster}/{API_SERVICES}"), api_service).await;
     }
 
-    async fn wait_for_reason(&self, path: &str, reason: &str) {
+    pub(super) async fn wait_for_reason(&self, path: &str, reason: &str) {
         let has_reason = |body: &Value| body.list("status.conditions").iter().any(|it| it.text("reason") == reason);
         self.fixture.wait_for(path, |response| has_reason(&response.body)).await;
     }

@@ -2,6 +2,7 @@
 
 mod echo;
 mod extensions;
+mod metrics;
 mod proxies;
 mod relay;
 mod webhooks;

@@ -1,5 +1,6 @@
 //! The workload controllers, with a simulated kubelet. Time is paused, so a sleep ends once all work is done.
 
+mod autoscalers;
 mod daemon_sets;
 mod deployments;
 mod jobs;
@@ -131,7 +132,7 @@ impl Cluster {
                     "type": "Ready", "status": (if image(&pod) == BROKEN { "False" } else { "True" }),
                     "lastTransitionTime": (time::format(self.0.server.clock().now()))
                 });
-                let status = json!({"status": {"phase": "Running", "conditions": [ready]}});
+                let status = json!({"status": {"phase": "Running", "startTime": (ready.text("lastTransitionTime")), "conditions": [ready]}});
                 self.0.patch(&(path(Kind::Pod, pod.name()) + "/status"), &status).await;
             }
         }

@@ -4,6 +4,7 @@
 //! tenants' webhooks. It keeps no index: a change names its object and that object's controller, and otherwise the
 //! store lists the objects to reconcile. After a change of a Pod, their selectors narrow that list.
 
+mod autoscalers;
 mod changes;
 mod inputs;
 mod reconcile;
@@ -26,6 +27,7 @@ use super::client::ReconcileError;
 use super::index::{head, may_be_deleting};
 use super::queue::{Item, Queue, Workers};
 use crate::server::{ApiServer, Component};
+use autoscalers::Autoscalers;
 use changes::Changes;
 use reconcile::Outcome;
 use state::{Shared, Target};
@@ -43,18 +45,21 @@ pub(super) struct Runner {
     /// The changes that each queued item without a name stands for.
     changes: BTreeMap<Item<Target>, Changes>,
     workers: JoinSet<(Item<Target>, Result<Outcome, ReconcileError>)>,
+    autoscalers: Autoscalers,
 }
 
 impl Runner {
     pub(super) fn new(server: ApiServer) -> Self {
         let (shared, changes, workers) = Default::default();
-        Runner { server, shared, queue: Queue::new(WORKERS), changes, workers }
+        Runner { server, shared, queue: Queue::new(WORKERS), changes, workers, autoscalers: Autoscalers::new() }
     }
 
     /// Enqueues an object from the initial list.
     pub(super) fn add_existing(&mut self, tenant: &Tenant, entry: &Entry) {
-        if let Some(kind) = self.kind(tenant, entry) {
-            self.add_object(tenant, kind, entry);
+        match self.kind(tenant, entry) {
+            Some(Kind::HorizontalPodAutoscaler) => self.autoscalers.add(tenant, entry),
+            Some(kind) => self.add_object(tenant, kind, entry),
+            None => {}
         }
     }
 
@@ -62,6 +67,9 @@ impl Runner {
     pub(super) fn on_event(&mut self, event: &Event) {
         let (tenant, entry) = (&event.tenant, &event.entry);
         let Some(kind) = self.kind(tenant, entry) else { return };
+        if kind == Kind::HorizontalPodAutoscaler {
+            return self.autoscalers.on_event(event);
+        }
         self.add_object(tenant, kind, entry);
         let mut owners: Option<Vec<Option<Value>>> = None;
         let changes = match kind {
@@ -100,6 +108,7 @@ impl Runner {
 
     /// Starts a worker for each item that may run.
     pub(super) fn start_ready(&mut self) {
+        self.autoscalers.start_ready(&self.server, &self.shared);
         while let Some(item) = self.queue.take(Instant::now()) {
             let (server, shared) = (self.server.clone(), Arc::clone(&self.shared));
             let changes = self.changes.remove(&item).unwrap_or_default();
@@ -112,7 +121,11 @@ impl Runner {
 
     /// Waits for a worker to finish, and records its result. It is cancel-safe.
     pub(super) async fn finish_next(&mut self) {
-        let Some(joined) = self.workers.join_next().await else { return std::future::pending().await };
+        let joined = tokio::select! {
+            biased;
+            () = self.autoscalers.finish_next() => return,
+            Some(joined) = self.workers.join_next() => joined,
+        };
         // A task is cancelled only at shutdown.
         let Ok((item, result)) = joined else { return };
         match result {
@@ -140,18 +153,20 @@ impl Runner {
     }
 
     pub(super) fn next_retry(&self) -> Option<Instant> {
-        self.queue.next_retry()
+        self.queue.next_retry().into_iter().chain(self.autoscalers.next_retry()).min()
     }
 
     /// Ends the delays of these tenants' items.
     pub(super) fn retry_now(&mut self, tenants: &BTreeSet<Tenant>) {
         self.queue.retry_now(tenants);
+        self.autoscalers.retry_now(tenants);
     }
 
     /// Forgets the tenants that `keep` rejects.
     pub(super) fn retain_tenants(&mut self, keep: impl Fn(&Tenant) -> bool) {
         self.queue.retain(|item| keep(&item.tenant));
         self.changes.retain(|item, _| keep(&item.tenant));
+        self.autoscalers.retain_tenants(&keep);
         self.shared.retain_tenants(keep);
     }
 
@@ -162,6 +177,7 @@ impl Runner {
 
     pub(super) async fn shutdown(mut self) {
         self.workers.shutdown().await;
+        self.autoscalers.shutdown().await;
     }
 
     /// Returns the entry's kind if the workload controllers run for its tenant.

@@ -123,6 +123,28 @@ async fn pause(objects: usize) {
     }
 }
 
+/// Records on an object that its reconcile lacks memory.
+pub(super) async fn report_exceeded_share(
+    shared: &Shared,
+    writer: Writer<'_>,
+    kind: Kind,
+    key: &ObjectKey,
+) -> Result<(), ReconcileError> {
+    let client = writer.client;
+    let Some(entry) = client.entry(key).await? else { return Ok(()) };
+    let uid = uid(&entry, &entry.body()).to_owned();
+    let object =
+        Object::new(json!({"metadata": {"name": (&*entry.name), "namespace": (&*entry.namespace), "uid": uid}}));
+    let message = format!(
+        "The controllers of this cluster can use up to {}Mi of memory, and too little is left for this {}; delete \
+             large workloads or their dependents, or ask an operator to raise the server's memory limit",
+        client.memory.limit() >> 20,
+        kind.name()
+    );
+    shared.recorder.record(writer, (kind, &object), vec![Event::warning(EXCEEDED_SHARE, message)]).await;
+    Ok(())
+}
+
 struct Reconcile<'a> {
     shared: &'a Shared,
     writer: Writer<'a>,
@@ -139,26 +161,10 @@ impl Reconcile<'_> {
         self.writer.client.memory.resize(0);
         if matches!(result, Err(ReconcileError::ExceededShare)) {
             self.writer.activity.set_rejection(self.target, None);
-            self.report_exceeded_share().await?;
+            report_exceeded_share(self.shared, self.writer, self.target.controller().kind, &self.key).await?;
         }
         pause(self.objects_read).await;
         result
-    }
-
-    async fn report_exceeded_share(&self) -> Result<(), ReconcileError> {
-        let (client, kind) = (self.writer.client, self.target.controller().kind);
-        let Some(entry) = client.entry(&self.key).await? else { return Ok(()) };
-        let uid = uid(&entry, &entry.body()).to_owned();
-        let object =
-            Object::new(json!({"metadata": {"name": (&*entry.name), "namespace": (&*entry.namespace), "uid": uid}}));
-        let message = format!(
-            "The controllers of this cluster can use up to {}Mi of memory, and too little is left for this {}; delete \
-             large workloads or their dependents, or ask an operator to raise the server's memory limit",
-            client.memory.limit() >> 20,
-            kind.name()
-        );
-        self.shared.recorder.record(self.writer, (kind, &object), vec![Event::warning(EXCEEDED_SHARE, message)]).await;
-        Ok(())
     }
 
     async fn attempt(&mut self) -> Result<Outcome, ReconcileError> {

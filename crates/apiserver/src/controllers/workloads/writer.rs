@@ -67,26 +67,34 @@ impl Writer<'_> {
             (200..300, Action::Delete(object)) => Ok(Some(json!({"metadata": {"name": (object.name())}}))),
             (200..300, _) => Ok(Some(response)),
             // A webhook can deny a request with any code, but only the server's own errors have details.
-            (404 | 409 | 429, _) if !response.has("details") => Err(rejected(code, &response)),
+            (404 | 409 | 429, _) if !response.has("details") => {
+                Err(WriteError::Rejected(error_message(code, &response)))
+            }
             (404, Action::Delete(_)) => Ok(None),
             (404 | 409 | 429, _) => Err(WriteError::Retry),
             _ if response.list("details.causes").iter().any(is_terminating) => Err(WriteError::Retry),
-            _ => Err(rejected(code, &response)),
+            _ => Err(WriteError::Rejected(error_message(code, &response))),
         }
     }
 
-    async fn send(&self, method: Method, path: &str, body: Value) -> Result<(u16, Value), WriteError> {
-        let cx = self.client.context();
-        let request = Request::builder()
+    /// Builds a request of the controller.
+    pub(super) fn request(&self, method: Method, path: &str, body: Vec<u8>) -> Result<Request<Full<Bytes>>, String> {
+        Request::builder()
             .method(method)
             .uri(path)
             .header(header::CONTENT_TYPE, "application/json")
             .header(header::USER_AGENT, FIELD_MANAGER)
-            .extension(ConnectionTenant(cx.tenant.tenant.clone()))
+            .extension(ConnectionTenant(self.client.tenant().tenant.clone()))
             .extension(UserInfo::service_account("kube-system", self.account, ""))
             .extension(Preauthorized)
-            .body(Full::new(Bytes::from(body.to_vec())))
-            .map_err(|error| WriteError::Rejected(format!("invalid request for {path}: {error}")))?;
+            .body(Full::new(Bytes::from(body)))
+            .map_err(|error| format!("invalid request for {path:.MAX_MESSAGE_LENGTH$}: {error}"))
+    }
+
+    /// Returns the code and the body of the response to a write.
+    pub(super) async fn send(&self, method: Method, path: &str, body: Value) -> Result<(u16, Value), WriteError> {
+        let cx = self.client.context();
+        let request = self.request(method, path, body.to_vec()).map_err(WriteError::Rejected)?;
         drop(body);
         let Ok(response) = ApiService::new(cx.server.clone()).call(request).await;
         let code = response.status().as_u16();
@@ -96,9 +104,10 @@ impl Writer<'_> {
     }
 }
 
-fn rejected(code: u16, response: &Value) -> WriteError {
+/// Returns the message of an error response.
+pub(super) fn error_message(code: u16, response: &Value) -> String {
     match response.text("message") {
-        "" => WriteError::Rejected(format!("the server responded with the status code {code}")),
-        message => WriteError::Rejected(format!("{message:.MAX_MESSAGE_LENGTH$}")),
+        "" => format!("the server responded with the status code {code}"),
+        message => format!("{message:.MAX_MESSAGE_LENGTH$}"),
     }
 }
