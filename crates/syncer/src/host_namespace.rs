@@ -30,6 +30,7 @@ const MAX_BINDING_POLLS: u32 = 100;
 /// The host releases a Service's address shortly after it has reported the deletion.
 const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_RELEASE_POLLS: usize = 20;
+const MAX_RECORD_CONFLICTS: usize = 3;
 
 #[derive(Clone, Copy)]
 pub(crate) struct HostNamespace<'a> {
@@ -70,7 +71,25 @@ impl HostNamespace<'_> {
 
     pub(crate) async fn create(&self, kind: Kind, object: Value) -> Result<Object> {
         let _reserved = self.reserve(kind, &object)?;
-        Ok(self.record(kind, self.api.create(kind, object).await?))
+        let created = self.record(kind, self.api.create(kind, object.clone()).await?);
+        self.keep_admission(kind, &object, created).await
+    }
+
+    /// Records what the host's admission has made of `desired`, so that no update reverts it.
+    async fn keep_admission(&self, kind: Kind, desired: &Value, stored: Object) -> Result<Object> {
+        let Some(mut updated) = update::record_admission(kind, desired, &stored) else { return Ok(stored) };
+        // The host's controllers write to a new object too, for example to add a finalizer.
+        for _ in 0..MAX_RECORD_CONFLICTS {
+            match self.update(kind, "", updated).await {
+                Err(error) if code(&error) == Some(409) => {
+                    let latest = self.fetch(kind, stored.name()).await?.ok_or(error)?;
+                    let Some(again) = update::record_admission(kind, desired, &latest) else { return Ok(latest) };
+                    updated = again;
+                }
+                result => return result,
+            }
+        }
+        self.update(kind, "", updated).await
     }
 
     pub(crate) async fn update(&self, kind: Kind, subresource: &str, object: Value) -> Result<Object> {
@@ -107,7 +126,7 @@ impl HostNamespace<'_> {
             self.delete(kind, &current).await?;
             return self.create(kind, desired).await;
         }
-        self.update(kind, "", updated).await
+        self.keep_admission(kind, &desired, self.update(kind, "", updated).await?).await
     }
 
     /// Returns the object whose existence made a create fail with `error`, or else the error.

@@ -13,6 +13,7 @@ mod host_namespace;
 mod names;
 mod policy;
 mod provider;
+mod pull_secrets;
 mod relay;
 mod replica;
 mod settings;

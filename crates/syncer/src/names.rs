@@ -128,6 +128,10 @@ impl Source {
 
     /// Returns the name of the object's copy. The Secret with a Pod's tokens has the name of the Pod's copy.
     pub(crate) fn host_name(&self) -> String {
+        // The operator's pull Secrets. A tenant could search for a name with the same hash, but never gets a dot.
+        if self.kind == Kind::Secret && self.namespace.is_empty() {
+            return format!("pull.{}", hashed(&self.name, MAX_STEM, &self.name));
+        }
         hashed(&format!("{}-{}", self.name, self.namespace), MAX_STEM, &self.to_string())
     }
 }

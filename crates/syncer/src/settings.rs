@@ -40,11 +40,16 @@ const QUOTA: &[(&str, &str)] = &[
     ("secrets", "250"),
     ("configmaps", "200"),
     ("count/ingresses.networking.k8s.io", "20"),
+    ("count/poddisruptionbudgets.policy", "50"),
     // This also counts the Pods that have finished.
     ("count/pods", "150"),
 ];
 const DEFAULT_REQUESTS: &[(&str, &str)] = &[("cpu", "10m"), ("memory", "32Mi"), ("ephemeral-storage", "10Mi")];
 const DEFAULT_LIMITS: &[(&str, &str)] = &[("memory", "512Mi"), ("ephemeral-storage", "2Gi")];
+/// The limits of the policy `Burstable`. A JVM takes a quarter of the memory for its heap.
+const BURSTABLE_LIMITS: &[(&str, &str)] = &[("memory", "2Gi"), ("ephemeral-storage", "10Gi")];
+/// Its changes to the quota, which leave room for two such containers in each Pod.
+const BURSTABLE_QUOTA: &[(&str, &str)] = &[("limits.memory", "256Gi"), ("limits.ephemeral-storage", "1Ti")];
 
 /// A host's settings, with all defaults.
 #[derive(Clone, Debug)]
@@ -76,13 +81,18 @@ pub(crate) struct Settings {
 impl Settings {
     pub(crate) fn new(spec: &HostConfigSpec) -> Self {
         let encode = |toleration| json::parse(&serde_json::to_vec(toleration).ok()?).ok();
+        let resource_policy = spec.resource_policy.unwrap_or_default();
+        let (limits, quota) = match resource_policy {
+            ResourcePolicy::Fixed => (DEFAULT_LIMITS, QUOTA.to_vec()),
+            _ => (BURSTABLE_LIMITS, [QUOTA, BURSTABLE_QUOTA].concat()),
+        };
         Settings {
             platform_address: spec.platform_address.as_ref().and_then(|address| address.parse().ok()),
             listen_address: spec.listen_address.as_ref().and_then(|address| address.parse().ok()),
-            quota: amounts(QUOTA, &spec.quota),
+            quota: amounts(&quota, &spec.quota),
             default_requests: amounts(DEFAULT_REQUESTS, &spec.default_requests),
-            default_limits: amounts(DEFAULT_LIMITS, &spec.default_limits),
-            resource_policy: spec.resource_policy.unwrap_or_default(),
+            default_limits: amounts(limits, &spec.default_limits),
+            resource_policy,
             max_drain_delay: spec.max_drain_delay.as_deref().and_then(parse_flag).unwrap_or(DEFAULT_DRAIN_DELAY),
             image_pull_secrets: spec.image_pull_secrets.clone(),
             shared_services: spec.shared_services.clone(),
@@ -117,7 +127,8 @@ impl Settings {
 
 /// Merges amounts into their defaults. The result is canonical, so that it equals what the host stores.
 fn amounts(defaults: &[(&str, &str)], given: &BTreeMap<String, Amount>) -> Map {
-    let mut map: Map = defaults.iter().map(|(name, amount)| ((*name).to_owned(), (*amount).into())).collect();
+    let mut map = Map::new();
+    defaults.iter().for_each(|(name, amount)| drop(map.insert(*name, *amount)));
     for (name, amount) in given {
         let text = amount.to_string();
         map.insert(name, quantity(&text).map_or(text, |quantity| quantity.to_string()));

@@ -46,7 +46,12 @@ impl Policy<'_> {
         template_path(kind).is_some()
             || matches!(
                 kind,
-                Kind::Service | Kind::PersistentVolumeClaim | Kind::Ingress | Kind::HTTPRoute | Kind::NetworkPolicy
+                Kind::Service
+                    | Kind::PersistentVolumeClaim
+                    | Kind::Ingress
+                    | Kind::HTTPRoute
+                    | Kind::NetworkPolicy
+                    | Kind::PodDisruptionBudget
             )
     }
 
@@ -66,6 +71,7 @@ impl Policy<'_> {
         match kind {
             Kind::Service => self.check_service(object, &mut findings),
             Kind::PersistentVolumeClaim => self.check_claim(object.field("spec"), &spec, &mut findings),
+            Kind::PodDisruptionBudget => self.check_budget(&mut findings),
             Kind::StatefulSet => {
                 for (index, claim) in object.list("spec.volumeClaimTemplates").iter().enumerate() {
                     let path = spec.child("volumeClaimTemplates").index(index).child("spec");

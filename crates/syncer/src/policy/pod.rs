@@ -1,6 +1,7 @@
 //! The rules for Pods and Pod templates.
 
 use allotment_api::names::ACCESS_NAMESPACE;
+use allotment_api::reasons::HostCondition;
 use allotment_apiserver::pod_security_violations;
 use allotment_machinery::field::Path;
 use allotment_machinery::json::Value;
@@ -81,6 +82,16 @@ impl Policy<'_> {
         for (path, volume) in items(spec, &path, "volumes") {
             self.check_volume(volume, &path, findings);
         }
+    }
+
+    pub(super) fn check_budget(&self, findings: &mut Findings) {
+        let fix = match self.settings.offers(HostCondition::DisruptionBudgets) {
+            false => "run `allot host add` again",
+            true if self.settings.max_drain_delay.is_zero() => "raise spec.maxDrainDelay",
+            true => return,
+        };
+        let detail = format!("has no effect when the host drains a node; ask an operator to {fix}");
+        findings.warn(&Path::new("spec"), &detail);
     }
 
     fn check_container(&self, container: &Value, path: &Path, findings: &mut Findings) {

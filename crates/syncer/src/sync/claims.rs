@@ -15,6 +15,7 @@ use tracing::warn;
 
 use super::{REJECTION_RETRY_INTERVAL, Result, Scope};
 use crate::names::{DELETE_AFTER, SOURCE_UID, Source};
+use crate::settings::quantity;
 use crate::translate::mirror;
 use crate::translate::namespace::GUARD;
 use crate::translate::objects;
@@ -182,7 +183,7 @@ impl Scope<'_> {
         if claim.text("status.phase") == "Lost" && copy.text("status.phase") == "Bound" {
             self.syncer.wake(self.state);
         }
-        if claim.field(SIZE) != copy.field(SIZE) {
+        if needs_resize(&claim, copy) {
             let mut resized = copy.to_value();
             resized.set(SIZE, claim.field(SIZE).clone());
             let attempt = async { Ok(self.host.update(CLAIM, "", resized).await?) };
@@ -203,6 +204,13 @@ impl Scope<'_> {
         self.warn(CLAIM, claim, "ClaimLost", message).await;
         Ok(Next::Change)
     }
+}
+
+/// A request can shrink only down to the volume's capacity, so a size that the host's admission has raised stays.
+fn needs_resize(claim: &Object, copy: &Object) -> bool {
+    let (wanted, granted) = (quantity(claim.text(SIZE)), quantity(copy.text(SIZE)));
+    let capacity = copy.entry("status.capacity", "storage").and_then(quantity);
+    wanted > granted || (wanted < granted && capacity.is_some() && wanted >= capacity)
 }
 
 fn is_bound(claim: &Object) -> bool {

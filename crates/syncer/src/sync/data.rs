@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use allotment_workloads::Kind;
+use allotment_workloads::{Kind, Object};
 
 use super::{Result, Scope, Work};
 use crate::names::Source;
+use crate::pull_secrets;
+use crate::translate::environment::{self, API_VARIABLES, SERVICE_VARIABLES};
 use crate::translate::objects;
 
 /// The time for which an unused copy stays, because the next Pod of a rollout usually needs it.
@@ -56,10 +58,23 @@ impl Scope<'_> {
             return Ok(());
         }
         let copy = async {
-            let Some(object) = self.read(source).await? else { return self.delete_data(source).await };
+            let Some(object) = self.read_data(source).await? else { return self.delete_data(source).await };
             Ok(self.host.ensure(source.kind, objects::data(self.cluster, source.kind, &object)).await.map(drop)?)
         };
         copy.await.inspect_err(|_| _ = self.state.memory().copies.insert(source.clone(), false))
+    }
+
+    /// Returns a tenant's object, or the platform's that `source` stands for.
+    async fn read_data(&self, source: &Source) -> Result<Option<Object>> {
+        let services = match (source.kind, source.name.as_str()) {
+            (Kind::Secret, _) if source.namespace.is_empty() => {
+                return Ok(pull_secrets::read(&self.syncer.leader.platform, self.settings, source).await?);
+            }
+            (Kind::ConfigMap, SERVICE_VARIABLES) => self.addressed_services(&source.namespace).await?,
+            (Kind::ConfigMap, API_VARIABLES) => Vec::new(),
+            _ => return self.read(source).await,
+        };
+        Ok(Some(environment::variables_object(source, &services, self.prepare().await?)))
     }
 
     async fn delete_data(&self, source: &Source) -> Result<()> {

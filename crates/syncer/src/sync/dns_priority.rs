@@ -13,6 +13,7 @@ use crate::names::Source;
 use crate::settings::{BASIC_RESOURCES, Settings, quantity};
 use crate::translate::dns;
 use crate::translate::pod::References;
+use crate::translate::pod::resources::{self, HostRules, LIMITS, REQUESTS};
 
 /// The time for which each attempt to start a Pod waits for CoreDNS. It is twice the grace period of CoreDNS. The wait
 /// must end, because CoreDNS can depend on another Pod, such as that of a webhook.
@@ -55,7 +56,7 @@ impl Scope<'_> {
         }
         // A cluster's only Pod creates CoreDNS while it starts, which is faster, but takes its quota first.
         let has_many_pods = sources.count(tenant, Kind::Pod).await.map_err(ReconcileError::other)? > 1;
-        let must_wait = has_many_pods || !leaves_room_for_dns(waiting, self.settings);
+        let must_wait = has_many_pods || !leaves_room_for_dns(waiting, self.settings, &self.host_rules(None));
         if must_wait {
             self.enqueue(&Work::Dns);
         }
@@ -64,21 +65,25 @@ impl Scope<'_> {
 }
 
 /// Returns whether an unused quota clearly fits both `pod` and CoreDNS. An overestimate costs only a short wait.
-fn leaves_room_for_dns(pod: &Object, settings: &Settings) -> bool {
+fn leaves_room_for_dns(pod: &Object, settings: &Settings, rules: &HostRules) -> bool {
     // Only the host knows the overhead of a RuntimeClass.
     if settings.runtime_class.is_some() {
         return false;
     }
     let Some((_, deployment)) = dns::objects(&settings.dns_image).pop() else { return false };
-    let specs = [pod.field("spec"), deployment.field("spec.template.spec")];
-    let objects = References::of(pod).sources.len() + MAX_SYSTEM_OBJECTS;
+    let mut specs = [pod.field("spec").clone(), deployment.field("spec.template.spec").clone()];
+    specs.iter_mut().for_each(|spec| resources::apply_defaults(spec, settings, rules));
+    let objects = References::of(pod).sources.len() + settings.image_pull_secrets.len() + MAX_SYSTEM_OBJECTS;
     settings.quota.iter().all(|(entry, hard)| {
         let resource = ["count/", "requests.", "limits."].into_iter().find_map(|prefix| entry.strip_prefix(prefix));
         match resource.unwrap_or(entry) {
             "pods" => settings.limit(entry) >= Some(specs.len()),
             "configmaps" | "secrets" => settings.limit(entry) >= Some(objects),
+            // The CPU limit of CoreDNS depends on the host's rules.
+            _ if entry == "limits.cpu" => false,
             resource if BASIC_RESOURCES.contains(&resource) => {
-                let [own, server] = specs.map(|spec| max_usage(spec, resource, settings));
+                let list = if entry.starts_with("limits.") { LIMITS } else { REQUESTS };
+                let [own, server] = specs.each_ref().map(|spec| max_usage(spec, list, resource));
                 // The other half is for the containers that the syncer or the host adds.
                 own.saturating_add(server) <= nanos(hard) / 2
             }
@@ -87,15 +92,10 @@ fn leaves_room_for_dns(pod: &Object, settings: &Settings) -> bool {
     })
 }
 
-/// Returns an upper bound for both the requests and the limits of a Pod's spec, in billionths of the resource's unit.
-fn max_usage(spec: &Value, resource: &str, settings: &Settings) -> i128 {
-    let larger = |amounts: [Option<&Value>; 2]| amounts.into_iter().flatten().map(nanos).max().unwrap_or(0);
-    let stated = |holder: &Value| {
-        larger([holder.field("resources.requests").get(resource), holder.field("resources.limits").get(resource)])
-    };
-    let default = larger([settings.default_requests.get(resource), settings.default_limits.get(resource)]);
-    let containers = spec.list("initContainers").iter().chain(spec.list("containers"));
-    containers.map(|container| stated(container).max(default)).fold(stated(spec), i128::saturating_add)
+/// Returns an upper bound for the requests or the limits of a Pod's spec, in billionths of the resource's unit.
+fn max_usage(spec: &Value, list: &str, resource: &str) -> i128 {
+    let holders = spec.list("initContainers").iter().chain(spec.list("containers")).chain([spec]);
+    holders.filter_map(|holder| holder.field(list).get(resource)).map(nanos).fold(0, i128::saturating_add)
 }
 
 fn nanos(amount: &Value) -> i128 {
@@ -122,7 +122,11 @@ mod tests {
             ("runtimeClassName: kata", "containers: [{}]", false),
         ] {
             let pod = object(Kind::Pod, &format!("spec: {{{spec}}}"));
-            assert_eq!(leaves_room_for_dns(&pod, &settings(config)), expected, "{config}; {spec}");
+            assert_eq!(
+                leaves_room_for_dns(&pod, &settings(config), &HostRules::default()),
+                expected,
+                "{config}; {spec}"
+            );
         }
     }
 }

@@ -6,6 +6,7 @@
 //! - A source is deleted, or marked as lost, only after a live read shows that the host does not have its copy.
 //! - A cluster's backlog delays neither other clusters nor its own deletions. An idle cluster has no task and no timer.
 
+mod budgets;
 mod claims;
 mod data;
 mod dispatcher;
@@ -239,6 +240,7 @@ impl Syncer {
             }
             Work::Routes => Box::pin(scope.enqueue_routes()).await,
             Work::Traffic => Box::pin(scope.report_traffic()).await,
+            Work::Drains => return Box::pin(scope.sync_drains()).await,
             Work::Nodes => Box::pin(scope.sync_nodes()).await,
             Work::Classes => Box::pin(scope.sync_classes()).await,
             Work::Object(source) => match source.kind {
@@ -246,6 +248,7 @@ impl Syncer {
                 Kind::Service => return Box::pin(scope.sync_service(&source)).await,
                 Kind::Ingress | Kind::HTTPRoute => return Box::pin(scope.sync_route(&source)).await,
                 Kind::PersistentVolumeClaim => return Box::pin(scope.sync_claim(&source)).await,
+                Kind::PodDisruptionBudget => return Box::pin(scope.sync_budget(&source)).await,
                 Kind::ConfigMap | Kind::Secret => Box::pin(scope.sync_data(&source)).await,
                 Kind::Event => Box::pin(scope.sync_event(&source.name)).await,
                 _ => Ok(()),

@@ -18,11 +18,12 @@ use crate::translate::namespace::{API_SERVICE, GUARD};
 
 /// The interval at which the copies that no watch covers are compared with their sources.
 const RESYNC_INTERVAL: Duration = Duration::from_secs(600);
-const SYNCED_KINDS: &[Kind] = &[Kind::Service, Kind::PersistentVolumeClaim, Kind::Pod, Kind::Ingress, Kind::HTTPRoute];
+const SYNCED_KINDS: &[Kind] =
+    &[Kind::Service, Kind::PersistentVolumeClaim, Kind::Pod, Kind::Ingress, Kind::HTTPRoute, Kind::PodDisruptionBudget];
 
 impl Scope<'_> {
     pub(super) async fn resync(&self) -> Result<Next> {
-        [Work::Nodes, Work::Classes, Work::Namespace, Work::Dns, Work::Endpoints, Work::Usage]
+        [Work::Nodes, Work::Classes, Work::Namespace, Work::Dns, Work::Endpoints, Work::Usage, Work::Drains]
             .iter()
             .for_each(|work| self.enqueue(work));
         self.follow_request();

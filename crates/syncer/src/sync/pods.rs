@@ -10,13 +10,17 @@ use http::Method;
 use super::{REJECTION_RETRY_INTERVAL, Result, Scope, Work};
 use crate::names::{SOURCE_UID, Source};
 use crate::policy::MAX_GRACE_SECONDS;
+use crate::pull_secrets;
 use crate::replica::HOST_UNAVAILABLE;
 use crate::settings::quantity;
-use crate::translate::environment::{Network, TooManyVariables};
+use crate::translate::environment::{self, Network, TooManyVariables};
 use crate::translate::namespace::GUARD;
+use crate::translate::pod::resources::{self, HostRules};
+use crate::translate::pod::update::{PodUpdate, new_pod};
 use crate::translate::pod::{Inputs, References, host_pod};
-use crate::translate::{dns, scheduling, status, update};
+use crate::translate::{dns, scheduling, status};
 
+const EPHEMERAL: &str = "spec.ephemeralContainers";
 const GRACE: &str = "metadata.deletionGracePeriodSeconds";
 
 impl Scope<'_> {
@@ -121,28 +125,37 @@ impl Scope<'_> {
             return Ok(Some(obstacle));
         }
         // Each of these waits for a write on the host. All must finish, because they record what they have written.
-        let (dns, data, tokens) = join3(
-            self.prepare_dns(),
-            self.ensure_data(&references.sources),
-            self.ensure_tokens(pod, &references.tokens),
-        )
-        .await;
+        let (dns, data, tokens) =
+            join3(self.prepare_dns(), self.ensure_pod_data(references), self.ensure_tokens(pod, &references.tokens))
+                .await;
         dns.and(data).and(tokens)?;
-        let mut desired = match self.render(pod, true).await? {
-            Ok(desired) => desired,
+        let desired = match self.render(pod, true).await? {
+            Ok(desired) => new_pod(pod, desired),
             Err(obstacle) => return Ok(Some(obstacle.to_string())),
         };
-        desired.take("spec.ephemeralContainers");
-        let name = desired.text("metadata.name").to_owned();
-        if let Err(error) = self.host.create(Kind::Pod, desired).await {
+        let copy = match self.host.create(Kind::Pod, desired.clone()).await {
+            Ok(copy) => copy,
             // The response to an earlier request may have been lost.
-            self.host.existing(Kind::Pod, &name, error).await?;
+            Err(error) => self.host.existing(Kind::Pod, desired.text("metadata.name"), error).await?,
+        };
+        for message in resources::lowered_limits(&desired, &copy) {
+            self.warn(Kind::Pod, pod, "LimitLowered", &message).await;
         }
         self.state.memory().waiting.remove(&Source::of(Kind::Pod, pod));
         if dns::is_pod(pod.namespace(), pod.name()) {
             self.syncer.wake(self.state);
         }
         Ok(None)
+    }
+
+    async fn ensure_pod_data(&self, references: &References<'_>) -> Result<()> {
+        self.ensure_data(&references.sources).await?;
+        self.ensure_data(&pull_secrets::sources(self.settings)).await
+    }
+
+    pub(super) fn host_rules(&self, namespace: Option<&Object>) -> HostRules {
+        let all = |kind| self.syncer.cache.list(kind, &self.cluster.namespace, usize::MAX);
+        HostRules::new(namespace, &all(Kind::LimitRange), &all(Kind::ResourceQuota))
     }
 
     /// Returns why one of the Pod's claims is not on the host. The Pod must not get the volume of an earlier claim.
@@ -179,8 +192,12 @@ impl Scope<'_> {
     ) -> Result<std::result::Result<Value, TooManyVariables>> {
         let (api_server, dns) = (self.prepare().await?, self.prepare_dns().await?);
         let services = if has_new_containers { self.addressed_services(pod.namespace()).await? } else { Vec::new() };
-        let network = Network { api_server, dns, services: &services };
-        Ok(host_pod(pod, &Inputs { cluster: self.cluster, settings: self.settings, network }))
+        let network = Network { api_server, dns, services: &services, searches: &[] };
+        let namespace = self.host.cached(Kind::Namespace, &self.cluster.namespace);
+        let namespace =
+            &namespace.ok_or_else(|| ReconcileError::other("the cluster's namespace on the host is gone"))?;
+        let rules = &self.host_rules(Some(namespace));
+        Ok(host_pod(pod, &Inputs { cluster: self.cluster, settings: self.settings, network, namespace, rules }))
     }
 
     /// Reports the host Pod's state to the tenant, and applies the tenant's changes to it.
@@ -192,6 +209,10 @@ impl Scope<'_> {
         copy: Object,
     ) -> Result<Next> {
         if !pod.has("spec.nodeName") && copy.has("spec.nodeName") && !pod.is_terminating() {
+            // The host can bind a Pod just before it cordons the node.
+            if self.is_on_draining_node(&copy) {
+                self.enqueue(&Work::Drains);
+            }
             self.bind(&pod, copy.text("spec.nodeName")).await?;
             let uid = pod.uid().to_owned();
             let Some(bound) = self.read(source).await?.filter(|bound| bound.uid() == uid) else {
@@ -226,7 +247,7 @@ impl Scope<'_> {
             return self.delete_tokens(source).await.map(|()| Next::Change);
         }
         let renew_at = self.ensure_tokens(&pod, &references.tokens).await?;
-        self.ensure_data(&references.sources).await?;
+        self.ensure_pod_data(references).await?;
         if let Err(error) = async { self.update_copy(&pod, &copy, update?).await }.await {
             let message = self.rejection(error, pod.namespace(), &names)?;
             return Ok(self.report_rejection(source, &pod, &message).await);
@@ -234,19 +255,44 @@ impl Scope<'_> {
         Ok(renew_at.map_or(Next::Change, |time| Next::After(self.syncer.leader.env.until(time))))
     }
 
-    /// Returns the subresource and the object of the next write that brings a change of the Pod to its copy.
-    async fn next_update(&self, pod: &Object, copy: &Object) -> Result<Option<(&'static str, Value)>> {
-        let count = |of: &Object| of.list("spec.ephemeralContainers").len();
-        let desired = self.render(pod, count(pod) > count(copy)).await?.map_err(ReconcileError::other)?;
-        Ok(update::pod(copy, &desired))
+    /// Returns the desired state of the copy, if that needs an update.
+    async fn next_update(&self, pod: &Object, copy: &Object) -> Result<Option<Value>> {
+        let is_new = |it: &Value| copy.list(EPHEMERAL).iter().all(|known| known.text("name") != it.text("name"));
+        let has_new_containers = pod.list(EPHEMERAL).iter().any(is_new);
+        let mut desired = self.render(pod, has_new_containers).await?.map_err(ReconcileError::other)?;
+        environment::set_hosts_file(&mut desired, pod, copy);
+        Ok(PodUpdate::new(pod, copy, &desired).is_needed(copy).then_some(desired))
     }
 
-    /// Makes at most one update. Its event causes the next reconcile.
-    async fn update_copy(&self, pod: &Object, copy: &Object, update: Option<(&str, Value)>) -> Result<()> {
-        let gates = status::with_gates(pod, copy).map(|updated| ("status", updated));
-        if let Some((subresource, updated)) = gates.or(update).filter(|_| !pod.is_terminating()) {
-            let attempt = async { Ok(self.host.update(Kind::Pod, subresource, updated.clone()).await?) };
-            self.with_backoff(&Source::of(Kind::Pod, pod), &updated, attempt).await?;
+    async fn update_copy(&self, pod: &Object, copy: &Object, desired: Option<Value>) -> Result<()> {
+        let source = Source::of(Kind::Pod, pod);
+        match (status::with_gates(pod, copy), desired) {
+            _ if pod.is_terminating() => Ok(()),
+            // This update causes the next reconcile.
+            (Some(updated), _) => {
+                let attempt = async { Ok(self.host.update(Kind::Pod, "status", updated.clone()).await?) };
+                self.with_backoff(&source, &updated, attempt).await.map(drop)
+            }
+            (None, Some(desired)) => self.with_backoff(&source, &desired, self.write_copy(pod, copy, &desired)).await,
+            (None, None) => Ok(()),
+        }
+    }
+
+    /// Makes every write that the copy needs, so that one that the host rejects or undoes does not block the others.
+    async fn write_copy(&self, pod: &Object, copy: &Object, desired: &Value) -> Result<()> {
+        let (mut update, mut copy) = (PodUpdate::new(pod, copy, desired), copy.clone());
+        let resized = self.write_pod("resize", update.resize(&copy), &mut copy).await;
+        if resized.is_ok() {
+            update.accept_resources(&copy);
+        }
+        let written = self.write_pod("", update.main(&copy), &mut copy).await;
+        let added = self.write_pod("ephemeralcontainers", update.ephemeral_containers(&copy), &mut copy).await;
+        resized.and(written).and(added)
+    }
+
+    async fn write_pod(&self, subresource: &str, updated: Option<Value>, copy: &mut Object) -> Result<()> {
+        if let Some(updated) = updated {
+            *copy = self.host.update(Kind::Pod, subresource, updated).await?;
         }
         Ok(())
     }

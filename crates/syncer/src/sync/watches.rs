@@ -26,6 +26,7 @@ use crate::cache::Collection;
 use crate::names::{HOST, PLATFORM, Source};
 use crate::replica::is_virtual;
 use crate::settings::{Settings, quantity};
+use crate::translate::environment::SERVICE_VARIABLES;
 use crate::translate::{dns, entries, mirror, services};
 
 /// The kinds of which the syncer watches its own objects. It cannot watch ConfigMaps and Secrets, because RBAC would
@@ -44,6 +45,9 @@ pub(crate) const OWNED_KINDS: [Kind; 10] = [
 ];
 /// The kinds of which the syncer watches all objects.
 pub(crate) const SHARED_KINDS: [Kind; 4] = [Kind::Event, Kind::IngressClass, Kind::Node, Kind::StorageClass];
+
+/// The owned kinds of which the syncer also watches the host's own objects, because its Pods must obey them.
+const RULE_KINDS: [Kind; 2] = [Kind::LimitRange, Kind::ResourceQuota];
 
 /// Returns the further kinds of which the syncer watches its own objects, because the host has their features.
 pub(crate) fn optional_kinds(settings: &Settings) -> Vec<Kind> {
@@ -87,7 +91,7 @@ impl Syncer {
 
     async fn watch_host(self: Arc<Self>, kind: Kind, listed: CancellationToken, throttle: LogThrottle) {
         let mut config = Config::default().page_size(PAGE_SIZE);
-        if !SHARED_KINDS.contains(&kind) {
+        if !SHARED_KINDS.contains(&kind) && !RULE_KINDS.contains(&kind) {
             let mut selector = format!("{PLATFORM}={},{HOST}={}", self.leader.replica.platform, self.name);
             if kind == Kind::EndpointSlice {
                 // The host's own EndpointSlices inherit the labels of the Services, and change with every Pod.
@@ -166,7 +170,7 @@ impl Syncer {
             self.observe_host_names(kind, object);
         }
         let namespace = match kind {
-            Kind::Node => return self.enqueue_all(&Work::Nodes),
+            Kind::Node => return [Work::Nodes, Work::Drains].iter().for_each(|work| self.enqueue_all(work)),
             Kind::StorageClass | Kind::IngressClass => return self.enqueue_all(&Work::Classes),
             Kind::Namespace => object.name(),
             _ => object.namespace(),
@@ -248,6 +252,12 @@ impl Syncer {
             if kind == Kind::EndpointSlice && state.memory().has_manual_endpoints {
                 self.enqueue(&state, &Work::Endpoints);
             }
+            if kind == Kind::Service {
+                let variables = Source::new(Kind::ConfigMap, &entry.namespace, SERVICE_VARIABLES);
+                if state.memory().copies.get_mut(&variables).map(std::mem::take).is_some() {
+                    self.enqueue(&state, &Work::Object(variables));
+                }
+            }
             // The tokens of all Pods have a new epoch.
             if (kind, &*entry.namespace, &*entry.name) == (Kind::ServiceAccount, ACCESS_NAMESPACE, POD_TOKENS_ACCOUNT)
                 && event.kind != EventKind::Added
@@ -256,9 +266,12 @@ impl Syncer {
             }
             let is_deletion = || event.kind == EventKind::Deleted || is_terminating(entry);
             let is_synced = match kind {
-                Kind::Pod | Kind::Service | Kind::PersistentVolumeClaim | Kind::Ingress | Kind::HTTPRoute => {
-                    self.admit_change(&state, &source, is_deletion())
-                }
+                Kind::Pod
+                | Kind::Service
+                | Kind::PersistentVolumeClaim
+                | Kind::Ingress
+                | Kind::HTTPRoute
+                | Kind::PodDisruptionBudget => self.admit_change(&state, &source, is_deletion()),
                 Kind::ConfigMap | Kind::Secret => state.memory().copies.get_mut(&source).map(std::mem::take).is_some(),
                 _ => false,
             };

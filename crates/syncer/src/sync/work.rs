@@ -27,6 +27,8 @@ pub(super) enum Work {
     Routes,
     /// The URLs and the inactive objects in the Cluster's annotations.
     Traffic,
+    /// The marks of the Pods on nodes that are being drained.
+    Drains,
     Nodes,
     /// The StorageClasses and IngressClasses.
     Classes,
@@ -46,6 +48,7 @@ const NAMED: &[(&str, Work)] = &[
     ("request", Work::Request),
     ("routes", Work::Routes),
     ("traffic", Work::Traffic),
+    ("drains", Work::Drains),
     ("nodes", Work::Nodes),
     ("classes", Work::Classes),
 ];

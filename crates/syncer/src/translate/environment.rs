@@ -3,21 +3,35 @@
 use std::net::IpAddr;
 
 use allotment_machinery::json;
-use allotment_machinery::json::Value;
-use allotment_workloads::{Fields as _, Object};
+use allotment_machinery::json::{Map, Value};
+use allotment_workloads::{Fields as _, Kind, Object};
 
 use super::items_mut;
-use super::pod::{CONTAINER_LISTS, unprivileged};
+use super::pod::{CONTAINER_LISTS, Inputs, resources, unprivileged};
+use crate::names::Source;
 
-/// The name of the init container that writes `/etc/hosts`, and of its volume.
+/// The name of the init container that waits for `/etc/hosts`, and of its volume.
 pub(crate) const HOSTS_NAME: &str = "allot-hosts";
 const HOSTS_PATH: &str = "/etc/hosts";
-const HOSTS_SCRIPT: &str = r#"{ echo "$IP $NAMES"; busybox grep -v "^$IP[[:space:]]" /etc/hosts; } > /allot/hosts"#;
+const HOSTS_SCRIPT: &str =
+    r#"trap 'exit 1' TERM; until busybox grep -q "^$IP[[:space:]]" /allot/hosts; do busybox usleep 50000; done"#;
+/// Annotation on a host Pod: the text of its `/etc/hosts`.
+const HOSTS_FILE: &str = "virtual.allotment.dev/hosts";
+/// The start of every file that the kubelet writes.
+const HOSTS_HEADER: &str = "# Kubernetes-managed hosts file.\n127.0.0.1\tlocalhost\n\
+    ::1\tlocalhost ip6-localhost ip6-loopback\nfe00::0\tip6-localnet\nfe00::0\tip6-mcastprefix\n\
+    fe00::1\tip6-allnodes\nfe00::2\tip6-allrouters\n";
+
+/// The names that stand for the variables of all Services in a namespace, and of the API server alone. No ConfigMap
+/// can have them.
+pub(crate) const SERVICE_VARIABLES: &str = "allot:service-variables";
+pub(crate) const API_VARIABLES: &str = "allot:api-variables";
 
 /// The names of the API server. Clients use a name, because its certificate cannot list every cluster's Service IP.
 const API_SERVER: &str = "kubernetes.default.svc";
 const API_SERVER_NAMES: [&str; 3] = ["kubernetes.default", API_SERVER, "kubernetes.default.svc.cluster.local"];
 const MAX_NAMESERVERS: usize = 3;
+const MAX_SEARCHES: usize = 32;
 const MAX_HOSTNAME: usize = 63;
 /// The limit for the number of containers times the number of Service ports. Each pair takes up to eight variables.
 const MAX_LINKED_PORTS: usize = 1000;
@@ -33,22 +47,20 @@ pub(crate) struct Network<'a> {
     pub(crate) dns: IpAddr,
     /// The Services in the Pod's namespace.
     pub(crate) services: &'a [Object],
+    /// The search domains of the host's nodes.
+    pub(crate) searches: &'a [String],
 }
 
-pub(super) fn apply(
-    pod: &Object,
-    spec: &mut Value,
-    network: &Network<'_>,
-    busybox_image: &str,
-) -> Result<(), TooManyVariables> {
-    let links = if pod.field("spec.enableServiceLinks") == &Value::Bool(false) { &[] } else { network.services };
+pub(super) fn apply(pod: &Object, spec: &mut Value, inputs: &Inputs<'_>) -> Result<(), TooManyVariables> {
+    let network = &inputs.network;
+    let links = if has_links(pod) { network.services } else { &[] };
     let containers: usize = CONTAINER_LISTS.iter().map(|list| spec.list(list).len()).sum();
     if containers * links.iter().map(|service| service.list("spec.ports").len()).sum::<usize>() > MAX_LINKED_PORTS {
         return Err(TooManyVariables);
     }
     let variables = service_variables(links, network.api_server);
     for list in CONTAINER_LISTS {
-        for container in items_mut(spec, list) {
+        for container in items_mut(spec, list).iter_mut().filter(|container| container.list("envFrom").is_empty()) {
             let own = container.list("env");
             let unset =
                 variables.iter().filter(|variable| own.iter().all(|it| it.text("name") != variable.text("name")));
@@ -58,20 +70,35 @@ pub(super) fn apply(
     let names: Vec<Value> = API_SERVER_NAMES.map(Value::from).into();
     let alias = json!({"ip": (network.api_server.to_string()), "hostnames": names});
     spec.set("hostAliases", [pod.list("spec.hostAliases"), &[alias]].concat());
-    set_dns(pod, spec, network.dns);
+    set_dns(pod, spec, network);
 
-    let name = Some(pod.text("spec.hostname")).filter(|name| !name.is_empty()).unwrap_or(pod.name());
-    let name = format!("{name:.MAX_HOSTNAME$}").replace('.', "-");
-    let name = name.trim_end_matches('-');
-    spec.set("hostname", name);
-    if let Some(subdomain) = Some(pod.text("spec.subdomain")).filter(|subdomain| !subdomain.is_empty()) {
-        let names = format!("{name}.{subdomain}.{}.svc.cluster.local {name}", pod.namespace());
-        write_hosts_file(spec, &names, busybox_image);
+    // Only the override can have dots. Hosts before Kubernetes 1.35 drop it.
+    let name = hostname(pod);
+    spec.set("hostname", name.replace('.', "-"));
+    if name.contains('.') && !spec.has("hostnameOverride") {
+        spec.set("hostnameOverride", name);
+    }
+    if has_subdomain(pod) {
+        mount_hosts_file(spec, inputs);
     }
     Ok(())
 }
 
-fn set_dns(pod: &Object, spec: &mut Value, server: IpAddr) {
+fn has_links(pod: &Object) -> bool {
+    pod.field("spec.enableServiceLinks") != &Value::Bool(false)
+}
+
+fn has_subdomain(pod: &Object) -> bool {
+    !pod.text("spec.subdomain").is_empty()
+}
+
+/// Returns the host name that a kubelet would choose.
+fn hostname(pod: &Object) -> &str {
+    let name = Some(pod.text("spec.hostname")).filter(|name| !name.is_empty()).unwrap_or(pod.name());
+    name.get(..MAX_HOSTNAME).unwrap_or(name).trim_end_matches(['-', '.'])
+}
+
+fn set_dns(pod: &Object, spec: &mut Value, network: &Network<'_>) {
     let (policy, mut config) = (pod.text("spec.dnsPolicy"), pod.field("spec.dnsConfig").clone());
     if matches!(policy, "Default" | "None") {
         spec.set("dnsPolicy", policy);
@@ -82,9 +109,10 @@ fn set_dns(pod: &Object, spec: &mut Value, server: IpAddr) {
         let rest = config.list(field).iter().filter(|item| !first.contains(item));
         config.set(field, first.iter().chain(rest).take(limit).cloned().collect::<Vec<_>>());
     };
-    prepend("nameservers", &[server.to_string()], MAX_NAMESERVERS);
+    prepend("nameservers", &[network.dns.to_string()], MAX_NAMESERVERS);
+    prepend("searches", network.searches, MAX_SEARCHES);
     let namespace = format!("{}.svc.cluster.local", pod.namespace());
-    prepend("searches", &[namespace, "svc.cluster.local".to_owned(), "cluster.local".to_owned()], usize::MAX);
+    prepend("searches", &[namespace, "svc.cluster.local".to_owned(), "cluster.local".to_owned()], MAX_SEARCHES);
     if config.list("options").iter().all(|option| option.text("name") != "ndots") {
         config.set("options", [&[json!({"name": "ndots", "value": "5"})], config.list("options")].concat());
     }
@@ -94,7 +122,10 @@ fn set_dns(pod: &Object, spec: &mut Value, server: IpAddr) {
 
 /// Makes the Pod resolve its own full name. The kubelet would put the host's namespace into it, and DNS has the name
 /// only once the Pod is ready.
-fn write_hosts_file(spec: &mut Value, names: &str, image: &str) {
+///
+/// The file comes from an annotation, because `kubectl drain` refuses a Pod with an `emptyDir`. The syncer can write it
+/// only once the Pod has an address, so an init container waits for it.
+fn mount_hosts_file(spec: &mut Value, inputs: &Inputs<'_>) {
     for list in ["initContainers", "containers"] {
         for container in items_mut(spec, list) {
             if container.list("volumeMounts").iter().all(|mount| mount.text("mountPath") != HOSTS_PATH) {
@@ -103,17 +134,55 @@ fn write_hosts_file(spec: &mut Value, names: &str, image: &str) {
             }
         }
     }
-    let writer = json!({
+    let mut waiter = json!({
         "name": HOSTS_NAME,
-        "image": image,
+        "image": (inputs.settings.busybox_image.as_str()),
         "command": ["busybox", "sh", "-c", HOSTS_SCRIPT],
-        "env": [{"name": "IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}}, {"name": "NAMES", "value": names}],
-        "resources": {"requests": {"cpu": "1m", "memory": "8Mi"}, "limits": {"memory": "32Mi"}},
+        "env": [{"name": "IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}}],
         "securityContext": (unprivileged()),
         "volumeMounts": [{"name": HOSTS_NAME, "mountPath": "/allot"}],
     });
-    spec.set("initContainers", [&[writer], spec.list("initContainers")].concat());
-    spec.set("volumes", [spec.list("volumes"), &[json!({"name": HOSTS_NAME, "emptyDir": {}})]].concat());
+    resources::model_on(&mut waiter, spec.list("containers").first().unwrap_or(&Value::Null), inputs.rules);
+    spec.set("initContainers", [&[waiter], spec.list("initContainers")].concat());
+    let file = json!({"path": "hosts", "fieldRef": {"fieldPath": (format!("metadata.annotations['{HOSTS_FILE}']"))}});
+    let volume = json!({"name": HOSTS_NAME, "downwardAPI": {"items": [file]}});
+    spec.set("volumes", [spec.list("volumes"), &[volume]].concat());
+}
+
+/// Adds the hosts file to the desired state of `copy`, if it needs one and has an address.
+pub(crate) fn set_hosts_file(desired: &mut Value, pod: &Object, copy: &Object) {
+    if !has_subdomain(pod) || copy.list("status.podIPs").is_empty() {
+        return;
+    }
+    let name = copy.field("spec.hostnameOverride").as_str().unwrap_or(copy.text("spec.hostname"));
+    let full_name = format!("{name}.{}.{}.svc.cluster.local", pod.text("spec.subdomain"), pod.namespace());
+    let mut text = HOSTS_HEADER.to_owned();
+    text.extend(copy.list("status.podIPs").iter().map(|it| format!("{}\t{full_name}\t{name}\n", it.text("ip"))));
+    text.push_str("\n# Entries added by HostAliases.\n");
+    for alias in copy.list("spec.hostAliases") {
+        let names: Vec<&str> = alias.list("hostnames").iter().map(|name| name.text("")).collect();
+        text.extend([alias.text("ip"), "\t", &names.join("\t"), "\n"]);
+    }
+    desired.set_entry("metadata.annotations", HOSTS_FILE, text);
+}
+
+/// Returns the source of the ConfigMap from which a container with `envFrom` gets the Service variables. They must
+/// yield to its own, and `env` would win.
+pub(super) fn variables_source(pod: &Object) -> Source {
+    Source::new(Kind::ConfigMap, pod.namespace(), if has_links(pod) { SERVICE_VARIABLES } else { API_VARIABLES })
+}
+
+/// Returns the ConfigMap that a [`variables_source`] stands for.
+pub(crate) fn variables_object(source: &Source, services: &[Object], api_server: IpAddr) -> Object {
+    let mut ports = 0;
+    let fits = |service: &&Object| {
+        ports += service.list("spec.ports").len();
+        ports <= MAX_LINKED_PORTS
+    };
+    let variables = service_variables(&services[..services.iter().take_while(fits).count()], api_server);
+    let data: Map = variables.iter().map(|it| (it.text("name").to_owned(), it.field("value").clone())).collect();
+    let metadata = json!({"name": (source.name.as_str()), "namespace": (source.namespace.as_str())});
+    Object::new(json!({"metadata": metadata, "data": data}))
 }
 
 /// Returns the variables of the API server and of `services`. The first replace those that the kubelet sets for the host.

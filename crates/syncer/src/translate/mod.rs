@@ -33,7 +33,7 @@ fn items_mut<'a>(object: &'a mut Value, path: &str) -> &'a mut [Value] {
 }
 
 /// Returns a list, or `null` if it is empty. API servers omit empty lists.
-fn list_of(items: impl IntoIterator<Item = Value>) -> Value {
+pub(crate) fn list_of(items: impl IntoIterator<Item = Value>) -> Value {
     let items: Vec<Value> = items.into_iter().collect();
     if items.is_empty() { Value::Null } else { items.into() }
 }

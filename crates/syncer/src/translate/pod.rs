@@ -1,5 +1,11 @@
 //! Renders the host Pod for a tenant's Pod.
 
+pub(crate) mod drains;
+pub(crate) mod resources;
+#[cfg(test)]
+mod tests;
+pub(crate) mod update;
+
 use allotment_machinery::gotext::go_quote;
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
@@ -7,9 +13,11 @@ use allotment_workloads::{Fields as _, Kind, Object};
 
 use super::environment::{self, Network, TooManyVariables};
 use super::namespace::SERVICE_ACCOUNT;
-use super::{entries, items_mut, list_of, pick, scheduling, volumes};
+use super::{dns, entries, items_mut, list_of, pick, scheduling, volumes};
 use crate::names::{NAMESPACE, Source, VirtualCluster, tenant_key};
-use crate::settings::{Settings, quantity};
+use crate::pull_secrets;
+use crate::settings::Settings;
+use resources::HostRules;
 
 /// The fields of a Pod's spec that are copied as they are.
 pub(crate) const COPIED_FIELDS: &[&str] = &[
@@ -61,6 +69,9 @@ pub(crate) struct Inputs<'a> {
     pub(crate) cluster: &'a VirtualCluster,
     pub(crate) settings: &'a Settings,
     pub(crate) network: Network<'a>,
+    /// The cluster's namespace on the host, and the rules in it.
+    pub(crate) namespace: &'a Object,
+    pub(crate) rules: &'a HostRules,
 }
 
 /// Rewrites the references of one Pod, and records them.
@@ -113,6 +124,12 @@ impl<'a> References<'a> {
             self.rename(Kind::ConfigMap, from, "configMapRef.name");
             self.rename(Kind::Secret, from, "secretRef.name");
         }
+        if !container.list("envFrom").is_empty() {
+            let variables = environment::variables_source(self.pod);
+            let first = json!({"configMapRef": {"name": (variables.host_name())}});
+            container.set("envFrom", [&[first], container.list("envFrom")].concat());
+            self.sources.push(variables);
+        }
         container
     }
 
@@ -156,10 +173,12 @@ pub(crate) fn host_pod(pod: &Object, inputs: &Inputs<'_>) -> Result<Value, TooMa
     spec.set("serviceAccountName", SERVICE_ACCOUNT);
     spec.set("automountServiceAccountToken", false);
     spec.set("enableServiceLinks", false);
-    for list in ["initContainers", "containers"] {
-        items_mut(&mut spec, list).iter_mut().for_each(|container| fit_limits(container, inputs.settings));
+    resources::apply_defaults(&mut spec, inputs.settings, inputs.rules);
+    if dns::is_pod(pod.namespace(), pod.name()) {
+        items_mut(&mut spec, "containers").iter_mut().for_each(|container| inputs.rules.fit_own(container));
     }
-    environment::apply(pod, &mut spec, &inputs.network, &inputs.settings.busybox_image)?;
+    environment::apply(pod, &mut spec, inputs)?;
+    pull_secrets::attach(&mut spec, inputs.settings);
     scheduling::apply(pod, &mut spec, inputs.settings);
 
     let mut copy = inputs.cluster.copy_of(Kind::Pod, pod);
@@ -169,6 +188,9 @@ pub(crate) fn host_pod(pod: &Object, inputs: &Inputs<'_>) -> Result<Value, TooMa
     for (key, value) in references.annotations {
         copy.set_entry("metadata.annotations", &key, value);
     }
+    if pod.controller().is_some() {
+        drains::set_owner(&mut copy, inputs.namespace);
+    }
     copy.set("spec", spec);
     Ok(copy)
 }
@@ -177,19 +199,6 @@ pub(crate) fn host_pod(pod: &Object, inputs: &Inputs<'_>) -> Result<Value, TooMa
 pub(super) fn host_labels(namespace: &str, labels: Option<&Map>) -> Map {
     let labels = labels.into_iter().flat_map(Map::iter).map(|(key, value)| (tenant_key(key), value.clone()));
     labels.chain([(NAMESPACE.to_owned(), namespace.into())]).collect()
-}
-
-/// Sets a missing limit to the request if the default limit is lower. The host would reject the container otherwise.
-fn fit_limits(container: &mut Value, settings: &Settings) {
-    let nanos = |amount: &str| quantity(amount).map(|amount| amount.nanos());
-    for (resource, default) in settings.default_limits.iter() {
-        if let Some(request) = container.entry("resources.requests", resource).map(str::to_owned)
-            && container.entry("resources.limits", resource).is_none()
-            && nanos(&request) > nanos(default.text(""))
-        {
-            container.set_entry("resources.limits", resource, request);
-        }
-    }
 }
 
 /// Returns a security context that meets every Pod Security level.

@@ -6,12 +6,24 @@ use allotment_workloads::{Fields as _, Object, is_finished};
 use jiff::Timestamp;
 
 use super::environment::HOSTS_NAME;
-use super::pod::CONTAINER_LISTS;
+use super::pod::{CONTAINER_LISTS, resources};
 use super::{entries, items_mut, list_of, pick};
 
 const STATUS_LISTS: [&str; 3] = ["initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses"];
 const COPIED_FIELDS: &[&str] =
     &["hostIP", "hostIPs", "message", "phase", "podIP", "podIPs", "reason", "resize", "startTime"];
+/// The conditions that Kubernetes sets. The host's controllers act on them, so a readiness gate cannot write them.
+const BUILT_IN_CONDITIONS: [&str; 7] = [
+    "AllContainersRestarting",
+    "ContainersReady",
+    "DisruptionTarget",
+    "Initialized",
+    "PodReadyToStartContainers",
+    "PodScheduled",
+    "Ready",
+];
+/// The condition that lists the limits which the Pod's spec does not show.
+const HOST_LIMITS: &str = "virtual.allotment.dev/HostLimits";
 
 /// Returns the status of `pod` according to its host Pod. `is_current` tells whether that has the Pod's latest spec.
 /// `restore` puts the tenant's names into a message.
@@ -45,9 +57,11 @@ pub(crate) fn of_running(pod: &Object, host: &Object, is_current: bool, restore:
     conditions.iter_mut().for_each(|condition| keep_later_disruption(pod, host, condition));
     let is_own = |condition: &&Value| {
         let type_ = condition.text("type");
-        is_gate(pod, condition) || (host.condition(type_).is_none() && !type_.starts_with("PodResize"))
+        is_gate(pod, condition)
+            || (host.condition(type_).is_none() && !type_.starts_with("PodResize") && type_ != HOST_LIMITS)
     };
     conditions.extend(pod.list("status.conditions").iter().filter(is_own).filter(|it| !is_waiting(it)).cloned());
+    conditions.extend(host_limits(pod, host));
     status.set("conditions", list_of(conditions));
 
     let is_declared = |container: &&Value| declared(pod, container).is_some();
@@ -61,6 +75,17 @@ pub(crate) fn of_running(pod: &Object, host: &Object, is_current: bool, restore:
         }
     }
     status
+}
+
+fn host_limits(pod: &Object, host: &Object) -> Option<Value> {
+    let containers = CONTAINER_LISTS.iter().flat_map(|list| host.field("spec").list(list));
+    let limits: Vec<String> = containers.filter_map(|it| resources::added_limits(declared(pod, it)?, it)).collect();
+    (!limits.is_empty()).then(|| {
+        json!({
+            "type": HOST_LIMITS, "status": "True", "reason": "SetByHost", "message": (limits.join("; ")),
+            "lastProbeTime": null, "lastTransitionTime": (host.field("metadata.creationTimestamp").clone()),
+        })
+    })
 }
 
 /// Both clusters set and reset `DisruptionTarget`. The later change counts, unless the host has carried its disruption out.
@@ -102,7 +127,8 @@ pub(crate) fn killed_by_default_limit(pod: &Object, host: &Object) -> Vec<String
     };
     let known = killed(pod);
     let describe = |status: &Value| {
-        declared(pod, status).filter(|container| container.entry("resources.limits", "memory").is_none())?;
+        let holders = [declared(pod, status)?, pod.field("spec")];
+        holders.iter().all(|holder| holder.entry("resources.limits", "memory").is_none()).then_some(())?;
         let (name, limit) = (status.text("name"), declared(host, status)?.entry("resources.limits", "memory")?);
         Some(format!("container {name} exceeded the default memory limit of {limit}; set resources.limits.memory"))
     };
@@ -126,8 +152,8 @@ pub(crate) fn with_gates(pod: &Object, host: &Object) -> Option<Value> {
 
 fn is_gate(pod: &Object, condition: &Value) -> bool {
     let type_ = condition.text("type");
-    // The host's controllers act on the built-in types, which have no domain.
-    type_.contains('/') && pod.list("spec.readinessGates").iter().any(|gate| gate.text("conditionType") == type_)
+    let is_reserved = BUILT_IN_CONDITIONS.contains(&type_) || type_.starts_with("PodResize") || type_ == HOST_LIMITS;
+    !is_reserved && pod.list("spec.readinessGates").iter().any(|gate| gate.text("conditionType") == type_)
 }
 
 fn is_waiting(condition: &Value) -> bool {

@@ -7,8 +7,9 @@ use allotment_machinery::{json, yaml};
 use allotment_store::Tenant;
 use allotment_workloads::{Fields as _, Kind, Object};
 
-use super::environment::Network;
+use super::environment::{Network, TooManyVariables};
 use super::namespace::{self, Wiring};
+use super::pod::resources::HostRules;
 use super::pod::{Inputs, References, host_pod};
 use super::{dns, entries, mirror, objects, status, update};
 use crate::names::{NAMESPACE, Source, VirtualCluster, tenant_key};
@@ -51,9 +52,21 @@ pub(crate) fn object(kind: Kind, fields: &str) -> Object {
     Object::new(strict(kind, object))
 }
 
+/// Renders a Pod for a host whose nodes have the search domain `lan`.
+pub(super) fn render(
+    pod: &Object,
+    settings: &Settings,
+    services: &[Object],
+    rules: &HostRules,
+) -> Result<Value, TooManyVariables> {
+    let searches = &["cluster.local".to_owned(), "lan".to_owned()];
+    let network = Network { api_server: [10, 96, 0, 7].into(), dns: [10, 96, 0, 8].into(), services, searches };
+    let namespace = &Object::new(json!({"metadata": {"name": (cluster().namespace), "uid": "namespace-uid"}}));
+    Ok(strict(Kind::Pod, host_pod(pod, &Inputs { cluster: &cluster(), settings, network, namespace, rules })?))
+}
+
 fn translate_with(pod: &Object, settings: &Settings, services: &[Object]) -> Value {
-    let network = Network { api_server: [10, 96, 0, 7].into(), dns: [10, 96, 0, 8].into(), services };
-    strict(Kind::Pod, host_pod(pod, &Inputs { cluster: &cluster(), settings, network }).unwrap())
+    render(pod, settings, services, &HostRules::default()).unwrap()
 }
 
 fn translate(fields: &str) -> Value {
@@ -98,8 +111,8 @@ fn renames_every_reference_and_moves_tokens_to_a_secret() {
     );
     let (pod, references) = (translate_with(&source, &settings(""), &[]), References::of(&source));
     let used: Vec<String> = references.sources.iter().map(|it| format!("{} {}", it.kind.name(), it.name)).collect();
-    let expected = "ConfigMap a, ConfigMap c, ConfigMap e, ConfigMap i, PersistentVolumeClaim g, \
-                    PersistentVolumeClaim web-h, Secret b, Secret d, Secret f, Secret j, Secret pull";
+    let expected = "ConfigMap a, ConfigMap allot:service-variables, ConfigMap c, ConfigMap e, ConfigMap i, \
+                    PersistentVolumeClaim g, PersistentVolumeClaim web-h, Secret b, Secret d, Secret f, Secret j, Secret pull";
     assert_eq!(used.join(", "), expected);
     assert!(references.sources.iter().all(|source| pod.to_string().contains(&source.host_name())));
     let token =
@@ -157,10 +170,7 @@ fn service_variables_yield_to_the_containers_own() {
 #[test]
 fn service_variables_have_a_limit() {
     let services = vec![object(Kind::Service, "spec: {clusterIP: 10.96.3.4, ports: [{port: 80}]}"); 501];
-    let fits = |spec: &str| {
-        let network = Network { api_server: [10, 96, 0, 7].into(), dns: [10, 96, 0, 8].into(), services: &services };
-        host_pod(&object(Kind::Pod, spec), &Inputs { cluster: &cluster(), settings: &settings(""), network }).is_ok()
-    };
+    let fits = |spec: &str| render(&object(Kind::Pod, spec), &settings(""), &services, &HostRules::default()).is_ok();
     assert!(fits("spec: {containers: [{name: a}]}"));
     assert!(!fits("spec: {containers: [{name: a}, {name: b}]}"));
     assert!(fits("spec: {containers: [{name: a}, {name: b}], enableServiceLinks: false}"));
@@ -172,7 +182,7 @@ fn dns_uses_the_clusters_server_and_keeps_the_pods_options() {
         "spec: {dnsPolicy: ClusterFirst, dnsConfig: {searches: [corp], options: [{name: ndots, value: '1'}]}}",
     );
     let expected =
-        "{nameservers: [10.96.0.8], searches: [shop.svc.cluster.local, svc.cluster.local, cluster.local, corp],
+        "{nameservers: [10.96.0.8], searches: [shop.svc.cluster.local, svc.cluster.local, cluster.local, lan, corp],
                      options: [{name: ndots, value: '1'}]}";
     assert_eq!((pod.text("spec.dnsPolicy"), pod.field("spec.dnsConfig")), ("None", &parse(expected)));
     assert!(!translate("spec: {dnsPolicy: Default}").has("spec.dnsConfig"));
@@ -223,15 +233,6 @@ fn pod_selectors_match_only_the_named_namespaces_of_the_cluster() {
     check("", Some("[shop]"));
     check("namespaces: [kube-system]", Some("[kube-system]"));
     check("namespaceSelector: {}", None);
-}
-
-#[test]
-fn large_request_raises_the_default_limit() {
-    let pod = translate(
-        "spec: {containers: [{name: a, resources: {requests: {memory: 1Gi}}}, {name: b, resources: {requests: {memory: 1Mi}}}]}",
-    );
-    let limits: Vec<_> = pod.list("spec.containers").iter().map(|it| it.entry("resources.limits", "memory")).collect();
-    assert_eq!(limits, [Some("1Gi"), None]);
 }
 
 #[test]
@@ -293,7 +294,7 @@ fn secret_copy_cannot_become_a_host_token() {
 }
 
 #[test]
-fn default_resources_appear_only_when_they_kill_a_container() {
+fn default_limits_appear_in_a_condition_and_when_they_kill_a_container() {
     let pod = object(Kind::Pod, "spec: {containers: [{name: main, resources: {requests: {cpu: '1'}}}]}");
     let resources = "resources: {requests: {cpu: '1', memory: 32Mi}, limits: {memory: 512Mi}}";
     let host = object(
@@ -306,6 +307,7 @@ fn default_resources_appear_only_when_they_kill_a_container() {
     let mut reported = pod.to_value();
     reported.set("status", status::of_running(&pod, &host, true, &str::to_owned));
     assert_eq!(reported.list("status.containerStatuses")[0].field("resources"), &parse("{requests: {cpu: '1'}}"));
+    assert_eq!(reported.list("status.conditions")[0].text("message"), "container main has the limits memory=512Mi");
     let message = "container main exceeded the default memory limit of 512Mi; set resources.limits.memory";
     assert_eq!(status::killed_by_default_limit(&pod, &host), [message]);
     assert!(status::killed_by_default_limit(&Object::new(strict(Kind::Pod, reported)), &host).is_empty());
@@ -331,26 +333,6 @@ fn reverts_edits_but_accepts_the_hosts_defaults() {
     assert_eq!(after(|it| it.set_entry("spec.selector", "extra", "x")).as_ref(), Some(&desired));
     assert_eq!(after(|it| it.set("spec.externalIPs", json!(["192.0.2.9"]))).as_ref(), Some(&desired));
     assert_eq!(after(|it| it.set("spec.type", "NodePort")).as_ref(), Some(&desired));
-}
-
-#[test]
-fn updates_a_pod_through_the_right_subresource() {
-    let current = Object::new(translate("metadata: {labels: {old: x}}, spec: {containers: [{name: main, image: a}]}"));
-    let check = |fields: &str, expected: Option<&str>| {
-        let update = update::pod(&current, &translate(fields)).map(|(name, pod)| (name, strict(Kind::Pod, pod)));
-        assert_eq!(update.map(|(subresource, _)| subresource), expected, "{fields}");
-    };
-    check("metadata: {labels: {old: x}}, spec: {containers: [{name: main, image: a}]}", None);
-    check("spec: {containers: [{name: main, image: a}]}", Some(""));
-    check("metadata: {labels: {old: x}}, spec: {containers: [{name: main, image: b}]}", Some(""));
-    check(
-        "metadata: {labels: {old: x}}, spec: {containers: [{name: main, image: a, resources: {limits: {cpu: '1'}}}]}",
-        Some("resize"),
-    );
-    check(
-        "metadata: {labels: {old: x}}, spec: {containers: [{name: main, image: a}], ephemeralContainers: [{name: d}]}",
-        Some("ephemeralcontainers"),
-    );
 }
 
 #[test]

@@ -2,13 +2,21 @@
 //!
 //! The host adds defaults and its own metadata, so most fields only have to contain the desired value. If a webhook on
 //! the host undoes an update, the object does not change, and no event causes another one.
+//!
+//! What the host's admission makes of a tenant's spec is recorded in the copy. It stays until the tenant changes that
+//! field, whereas a later edit is reverted. [`super::pod::update`] does the same for Pods.
 
-use allotment_machinery::json::Value;
+use allotment_machinery::json::{self, Map, Value};
 use allotment_workloads::{Fields as _, Kind, Object};
 
-use super::pod::CONTAINER_LISTS;
-use super::{entries, items_mut};
-use crate::names::{DIGEST, digest, is_tenant_key};
+use super::entries;
+use crate::names::{DIGEST, PASSED_ANNOTATIONS, SOURCE, digest, is_tenant_key};
+
+/// Annotation: for each field of the spec that admission has changed, a digest of what was desired, and the result.
+const ADMITTED: &str = "virtual.allotment.dev/admitted";
+/// The fields of a Service that the API server fills in.
+const ALLOCATED: [&str; 5] = ["clusterIP", "clusterIPs", "healthCheckNodePort", "ipFamilies", "ipFamilyPolicy"];
+const LOAD_BALANCER_CLASS: &str = "spec.loadBalancerClass";
 
 /// Records the digest of a desired object in it.
 pub(crate) fn with_digest(mut desired: Value) -> Value {
@@ -29,7 +37,7 @@ fn exact_fields(kind: Kind) -> &'static [&'static str] {
 
 /// Returns the update that makes `current` match `desired`, if it differs.
 pub(crate) fn object(kind: Kind, current: &Object, desired: &Value) -> Option<Value> {
-    let exact = exact_fields(kind);
+    let (exact, desired) = (exact_fields(kind), &as_admitted(current, desired));
     if contains(current, desired) && exact.iter().all(|path| current.field(path) == desired.field(path)) {
         return None;
     }
@@ -38,59 +46,60 @@ pub(crate) fn object(kind: Kind, current: &Object, desired: &Value) -> Option<Va
     for (field, value) in entries(desired, "").filter(|(field, _)| *field != "metadata") {
         updated.set(field, value.clone());
     }
+    // The class cannot change, and the copies of release 0.3 have no record of it.
+    if desired.text("spec.type") == "LoadBalancer" {
+        updated.set(LOAD_BALANCER_CLASS, current.field(LOAD_BALANCER_CLASS).clone());
+    }
     merge_metadata(&mut updated, desired);
     Some(updated)
 }
 
-/// Returns the next update of a host Pod and its subresource, if it differs in a field that can change.
-pub(crate) fn pod(current: &Object, desired: &Value) -> Option<(&'static str, Value)> {
-    let mut updated = current.to_value();
-    merge_metadata(&mut updated, desired);
-    if desired.has("spec.activeDeadlineSeconds") {
-        updated.set("spec.activeDeadlineSeconds", desired.field("spec.activeDeadlineSeconds").clone());
-    }
-    edit_containers(&mut updated, desired, |container, wanted| container.set("image", wanted.field("image").clone()));
-    if updated != **current {
-        return Some(("", updated));
-    }
-    edit_containers(&mut updated, desired, |container, wanted| {
-        for list in ["resources.requests", "resources.limits"] {
-            entries(wanted, list).for_each(|(resource, amount)| container.set_entry(list, resource, amount.clone()));
-        }
-    });
-    if updated != **current {
-        return Some(("resize", updated));
-    }
-    let existing = current.list("spec.ephemeralContainers");
-    let added = desired.list("spec.ephemeralContainers").iter().filter(|wanted| named(existing, wanted).is_none());
-    let all: Vec<Value> = existing.iter().chain(added).cloned().collect();
-    (all.len() > existing.len()).then(|| {
-        updated.set("spec.ephemeralContainers", all);
-        ("ephemeralcontainers", updated)
-    })
-}
-
-/// Calls `edit` with each regular or init container and its desired state. The host may have injected other containers.
-fn edit_containers(pod: &mut Value, desired: &Value, edit: fn(&mut Value, &Value)) {
-    for list in &CONTAINER_LISTS[..2] {
-        let path = format!("spec.{list}");
-        for container in items_mut(pod, &path) {
-            if let Some(wanted) = named(desired.list(&path), container) {
-                edit(container, wanted);
-            }
+/// Returns `desired` with the recorded changes of the host's admission that still apply.
+fn as_admitted(current: &Object, desired: &Value) -> Value {
+    let (mut admitted, record) = (desired.clone(), current.annotation(ADMITTED).unwrap_or_default());
+    for (field, change) in entries(&json::parse(record.as_bytes()).unwrap_or_default(), "") {
+        if let [sent, result] = change.list("")
+            && sent.text("") == field_digest(desired, field)
+        {
+            admitted.field_mut("spec").set(field, result.clone());
         }
     }
+    admitted
 }
 
-fn named<'a>(containers: &'a [Value], like: &Value) -> Option<&'a Value> {
-    containers.iter().find(|container| container.text("name") == like.text("name"))
+/// The digest covers a Service's type, because most of its fields are valid only for some types.
+fn field_digest(desired: &Value, field: &str) -> String {
+    digest(&[desired.field("spec").field(field).to_vec(), desired.field("spec.type").to_vec()].concat())
+}
+
+/// Returns the update that records how `stored`, the response to a write, differs from `desired`.
+pub(crate) fn record_admission(kind: Kind, desired: &Value, stored: &Object) -> Option<Value> {
+    stored.annotation(SOURCE).filter(|_| matches!(kind, Kind::Service | Kind::Ingress | Kind::HTTPRoute))?;
+    let mut record = Map::new();
+    for (field, _) in entries(desired, "spec").chain(entries(stored, "spec")).filter(|(it, _)| !ALLOCATED.contains(it))
+    {
+        let (wanted, actual) = (desired.field("spec").field(field), stored.field("spec").field(field));
+        let is_exact = exact_fields(kind).iter().any(|path| ["spec", &format!("spec.{field}")].contains(path));
+        if !contains(actual, wanted) || (is_exact && actual != wanted) {
+            record.insert(field, vec![Value::from(field_digest(desired, field)), actual.clone()]);
+        }
+    }
+    let mut updated = stored.to_value();
+    let annotations = updated.field_mut("metadata.annotations").as_object_mut()?;
+    match record.is_empty() {
+        true => annotations.remove(ADMITTED),
+        false => annotations.insert(ADMITTED, Value::from(record).to_string()),
+    };
+    (updated != **stored).then_some(updated)
 }
 
 /// Sets the desired labels and annotations, and removes those of the tenant that are no longer desired.
-fn merge_metadata(object: &mut Value, desired: &Value) {
-    for path in ["metadata.labels", "metadata.annotations"] {
+pub(super) fn merge_metadata(object: &mut Value, desired: &Value) {
+    let passed = object.entry("metadata.annotations", PASSED_ANNOTATIONS).unwrap_or_default().to_owned();
+    let passed: Vec<&str> = passed.split(' ').chain([PASSED_ANNOTATIONS]).collect();
+    for (path, passed) in [("metadata.labels", &[][..]), ("metadata.annotations", &passed)] {
         if let Some(map) = object.field_mut(path).as_object_mut() {
-            map.retain(|key, _| !is_tenant_key(key));
+            map.retain(|key, _| !is_tenant_key(key) && !passed.contains(&key));
         }
         entries(desired, path).for_each(|(key, value)| object.set_entry(path, key, value.clone()));
     }

@@ -1,0 +1,46 @@
+//! The operator's pull Secrets. Their copies have names that no reference of a tenant can be translated to.
+
+use allotment_api::names::PLANES_NAMESPACE;
+use allotment_machinery::json;
+use allotment_machinery::json::Value;
+use allotment_workloads::{Fields as _, Kind, Object};
+use kube::Client;
+use tracing::warn;
+
+use crate::api::Api;
+use crate::names::Source;
+use crate::settings::Settings;
+use crate::translate::list_of;
+
+/// The namespace also holds the platform's kubeconfigs and keys, which must never reach a host.
+const TYPES: [&str; 2] = ["kubernetes.io/dockerconfigjson", "kubernetes.io/dockercfg"];
+
+/// Returns the sources of a host's pull Secrets. Unlike a tenant's Secrets, they have no namespace.
+pub(crate) fn sources(settings: &Settings) -> Vec<Source> {
+    settings.image_pull_secrets.iter().map(|name| Source::new(Kind::Secret, "", name)).collect()
+}
+
+/// Adds the pull Secrets to the spec of a host Pod, after the tenant's own.
+pub(crate) fn attach(spec: &mut Value, settings: &Settings) {
+    let added = sources(settings).into_iter().map(|source| json!({"name": (source.host_name())}));
+    spec.set("imagePullSecrets", list_of(spec.list("imagePullSecrets").iter().cloned().chain(added)));
+}
+
+/// Returns the object for one of the [`sources`], if the host still has that setting and the Secret is usable.
+pub(crate) async fn read(platform: &Client, settings: &Settings, source: &Source) -> kube::Result<Option<Object>> {
+    if !settings.image_pull_secrets.contains(&source.name) {
+        return Ok(None);
+    }
+    let secret = Api::new(platform.clone()).get(Kind::Secret, PLANES_NAMESPACE, &source.name).await?;
+    let Some(secret) = secret.filter(|secret| TYPES.contains(&secret.text("type"))) else {
+        warn!(
+            "spec.imagePullSecrets of a host: {PLANES_NAMESPACE}/{} is not a Secret of the type {}; create it with \
+             `kubectl create secret docker-registry`",
+            source.name, TYPES[0]
+        );
+        return Ok(None);
+    };
+    let mut secret = secret.to_value();
+    secret.take("metadata.namespace");
+    Ok(Some(Object::new(secret)))
+}
