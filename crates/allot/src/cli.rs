@@ -66,7 +66,7 @@ pub(crate) use discovery::{ExplainPurpose, GetPurposes, GetTeams};
 pub(crate) use encryption::{EncryptionFlags, read_key_file};
 pub(crate) use envtest::{Apiserver, Envtest};
 pub(crate) use etcd::EtcdFlags;
-pub(crate) use hosts::{Host, HostAdd, HostList, HostRemove};
+pub(crate) use hosts::{Host, HostAdd, HostList, HostName, HostRemove, TrafficFlags};
 pub(crate) use inspect::{Simulate, Top, TopFormat, Tree};
 pub(crate) use lifetimes::{Extend, ExtendCluster, Run};
 pub(crate) use line::Line;
@@ -168,6 +168,8 @@ pub(crate) enum Command {
     /// Manage the hosts that run the Pods of virtual clusters
     #[command(subcommand)]
     Host(Host),
+    /// Print the host name of a virtual cluster, also before it exists
+    HostName(HostName),
     /// Run the platform on this machine
     #[command(alias = "start")]
     Up(Up),

@@ -2,6 +2,7 @@
 
 #![expect(clippy::duplicated_attributes, reason = "each printer column is an attribute with the same keys")]
 
+mod features;
 mod inactive;
 
 use std::collections::BTreeMap;
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::catalog::Amount;
 use crate::crds::{crd, without_defaults};
 use crate::requests::{KubeconfigRef, ObjectRef};
+pub use features::Feature;
 pub use inactive::{InactiveObject, Need};
 
 /// The API group of the provider's ProviderConfigs.
@@ -151,6 +153,13 @@ pub struct HostConfigSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1024))]
     pub busybox_image: Option<String>,
+}
+
+impl HostConfigSpec {
+    /// Returns whether the spec raises an entry of the quota whose default is zero.
+    pub fn has_quota(&self, entry: &str) -> bool {
+        self.quota.get(entry).is_some_and(|amount| amount.to_string().contains(|c| matches!(c, '1'..='9')))
+    }
 }
 
 /// The source of a host's address and credentials.

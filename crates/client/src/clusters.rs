@@ -8,6 +8,7 @@ use allotment_core::providers::node_pool::node_problem;
 use allotment_system::terminal::note;
 use allotment_views::cluster::Row;
 use allotment_views::host::HostUsage;
+use allotment_views::host_features;
 use allotment_views::lifetime::deadline;
 use allotment_views::overview::request_state;
 use allotment_views::request::granted;
@@ -103,6 +104,7 @@ impl Related {
             shared_with: shares.map(|(encoded, _)| person::decode(encoded)).collect(),
             prefix: (!prefix.is_empty()).then_some(prefix),
             host_usage: cluster.as_ref().and_then(|key| HostUsage::of(self.clusters.get(key)?)),
+            urls: cluster.as_ref().and_then(|key| self.clusters.get(key)).map(host_features::urls).unwrap_or_default(),
             cluster,
             expires_at: deadline(request),
             created: request.creation_timestamp().map(|time| time.0),

@@ -2,7 +2,9 @@
 
 mod add;
 mod in_cluster;
+mod survey;
 mod target;
+mod traffic;
 
 use allotment_api::hosts::HostConfig;
 use allotment_api::names::{FORCE_DELETE, PLANES_NAMESPACE, SPARE};
@@ -25,10 +27,11 @@ use crate::listing::{self, ListError, NotServed, PAGE_SIZE};
 use crate::reader::Reader;
 use crate::scope::Scope;
 
-pub use add::{Addition, Settings, Source};
+pub use add::{Added, Addition, Settings, Source};
 pub use host_role::MANIFESTS;
 pub use in_cluster::ensure_in_cluster;
 pub use target::HostTarget;
+pub use traffic::Traffic;
 
 const NOT_SERVED: &str = "this platform does not serve virtual clusters; upgrade it, or in external mode set the chart's \
     features.virtualClusters or apply deploy/controllers/rbac.yaml, and restart the controllers";

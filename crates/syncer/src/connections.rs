@@ -11,6 +11,7 @@ use allotment_api::reasons::{HostCondition, HostReason};
 use allotment_controllers::client::ClientConfig;
 use allotment_controllers::framework::error_chain;
 use allotment_controllers::instance::{CurrentInstance, Fence, FenceError, RecordKind};
+pub(crate) use allotment_controllers::providers::host_role::secret_of;
 use allotment_controllers::providers::untrusted_client;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_machinery::{json, yaml};
@@ -31,7 +32,6 @@ use crate::translate::namespace::Wiring;
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 /// The timeout for one request to a host outside the syncer, while a user or a check waits.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-pub(crate) const KUBECONFIG_KEY: &str = "kubeconfig";
 
 /// The conditions of the features that a host can lack.
 pub(crate) const FEATURES: [HostCondition; 4] =
@@ -146,17 +146,6 @@ pub(crate) fn has_passed(config: &HostConfig, check: HostCondition) -> bool {
 /// Runs requests to a host with a timeout.
 pub(crate) async fn within_timeout<T>(requests: impl Future<Output = kube::Result<T>>) -> kube::Result<T> {
     tokio::time::timeout(REQUEST_TIMEOUT, requests).await.map_err(|elapsed| kube::Error::Service(Box::new(elapsed)))?
-}
-
-/// Returns the name and the key of the Secret with a host's kubeconfig. The leader writes that of a `clusterRef`.
-pub(crate) fn secret_of(config: &HostConfig) -> Option<(String, &str)> {
-    let host = &config.spec.host;
-    let given = host.kubeconfig_ref.as_ref().map(|it| (it.name.clone(), it.key.as_deref().unwrap_or(KUBECONFIG_KEY)));
-    given.or_else(|| {
-        let cluster = host.cluster_ref.as_ref()?;
-        let cluster = format!("{}/{}", cluster.namespace.as_deref().unwrap_or_default(), cluster.name);
-        Some((format!("host-{}-{}", config.name_any(), digest(cluster.as_bytes())), KUBECONFIG_KEY))
-    })
 }
 
 impl Connections {

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use allotment_api::hosts::{FINALIZER, HostConfig, ID_PREFIX, PACKAGE};
+use allotment_api::hosts::{FINALIZER, Feature, HostConfig, ID_PREFIX, PACKAGE};
 use allotment_api::names::FORCE_DELETE;
 use allotment_api::reasons::{ClusterConditionReason, HostCondition, HostReason};
 use allotment_api::requests::{NameRef, Profile, SupportedTrait, SupportedVersion};
@@ -83,7 +83,8 @@ impl VirtualProvider {
         let versions = self.logical.offers(&[logical]).profiles.into_iter().flat_map(|profile| profile.versions);
         let is_open = config.spec.allow_unisolated || has_passed(config, HostCondition::NetworkIsolated);
         let traits = [COMPUTE, VIRTUAL].into_iter().chain((!is_open).then_some(ADMINISTRATORS_ONLY));
-        let traits = traits.chain(config.spec.traits.iter().map(String::as_str));
+        let features = Feature::traits(config);
+        let traits = traits.chain(config.spec.traits.iter().chain(&features).map(String::as_str));
         Profile {
             provider_config_ref: Some(NameRef { name: name.clone() }),
             name,

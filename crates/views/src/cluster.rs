@@ -30,6 +30,9 @@ pub struct Row {
     pub expires_at: Option<Timestamp>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host_usage: Option<HostUsage>,
+    /// The addresses of the published Ingresses, HTTPRoutes and load balancers.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub urls: Vec<String>,
 }
 
 pub fn table(rows: &[Row], with_namespace: bool, wide: bool, now: Timestamp) -> String {
@@ -44,6 +47,7 @@ pub fn table(rows: &[Row], with_namespace: bool, wide: bool, now: Timestamp) -> 
         "PODS",
         "AGE",
         "EXPIRES",
+        "URL",
         "SHARED-WITH",
         "CLUSTER",
         "MESSAGE",
@@ -51,7 +55,9 @@ pub fn table(rows: &[Row], with_namespace: bool, wide: bool, now: Timestamp) -> 
     let columns = usize::from(!with_namespace)..heading.len() - if wide { 0 } else { 3 };
     let has_pods = wide || rows.iter().any(|row| row.host_usage.is_some());
     let has_deadline = rows.iter().any(|row| row.expires_at.is_some());
-    let is_shown = |title: &str| (has_pods || title != "PODS") && (has_deadline || title != "EXPIRES");
+    let has_urls = rows.iter().any(|row| !row.urls.is_empty());
+    let optional = [("PODS", has_pods), ("EXPIRES", has_deadline), ("URL", has_urls)];
+    let is_shown = |title: &str| !optional.contains(&(title, false));
     let columns: Vec<usize> = columns.filter(|column| is_shown(heading[*column])).collect();
     let cells = |row: &Row| {
         let runs_pods = row.runs_pods.map(|runs| if runs { "yes" } else { "no" }.to_owned());
@@ -71,6 +77,10 @@ pub fn table(rows: &[Row], with_namespace: bool, wide: bool, now: Timestamp) -> 
             row.host_usage.as_ref().map(|usage| usage.summary()).or(runs_pods).unwrap_or_default(),
             age(row.created, now),
             row.expires_at.map(|time| remaining(time, now)).unwrap_or_default(),
+            match &row.urls[..] {
+                [first, rest @ ..] if !wide && !rest.is_empty() => format!("{first},+{}", rest.len()),
+                all => all.join(","),
+            },
             row.shared_with.join(","),
             row.cluster.clone().unwrap_or_default(),
             row.message.clone(),

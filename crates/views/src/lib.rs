@@ -11,6 +11,7 @@ pub mod doctor;
 pub mod fleet;
 pub mod format;
 pub mod host;
+pub mod host_features;
 pub mod lifetime;
 pub mod node;
 pub mod objects;

@@ -12,7 +12,7 @@ use allotment_machinery::printable::sanitize;
 use serde::Serialize;
 
 use crate::denial::sentence;
-use crate::format;
+use crate::{format, host_features};
 
 /// A Purpose, as one user sees it from one namespace.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -104,6 +104,7 @@ impl PurposeOffer {
             lines.extend([String::new(), format!("allot create cluster NAME -n {namespace} -p {}{flags}", self.name)]);
             lines.push(format!("  versions   {}", offer.versions.join(", ")));
             lines.extend(properties(offer.runs_pods, &offer.traits));
+            lines.extend(host_features::describe(offer).map(|features| format!("  host       {features}")));
         }
         format::lines(&lines)
     }
@@ -129,7 +130,8 @@ impl PurposeOffer {
 /// Formats Purposes as a table. `wide` prints versions and traits in full.
 pub fn table(purposes: &[PurposeOffer], wide: bool) -> String {
     let row = |purpose: &PurposeOffer| {
-        let traits = purpose.traits.iter().map(|name| if wide { name.as_str() } else { short_trait(name) });
+        let traits = purpose.traits.iter().filter(|name| wide || !host_features::is_feature_trait(name));
+        let traits = traits.map(|name| if wide { name.as_str() } else { short_trait(name) });
         let cells = [
             purpose.name.clone(),
             purpose.tenancy().to_owned(),

@@ -37,6 +37,7 @@ pub struct ClusterSummary {
     pub created: Option<Timestamp>,
     pub idle_since: Option<Timestamp>,
     pub host_usage: Option<Box<HostUsage>>,
+    pub urls: Box<[String]>,
 }
 
 /// The displayed fields of a Purpose.
@@ -220,6 +221,7 @@ impl ClusterSummary {
             created: created(cluster),
             idle_since: idle,
             host_usage: HostUsage::of(cluster).map(Box::new),
+            urls: crate::host_features::urls(cluster).into(),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Arguments of `allot host`.
+//! Arguments of `allot host` and `allot host-name`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -26,13 +26,15 @@ pub(crate) enum Host {
 #[command(after_help = "\
 Examples:
   allot host add local
-  allot host add lab --host-kubeconfig lab.kubeconfig
+  allot host add lab --host-kubeconfig lab.kubeconfig --domain apps.example.com
+  allot host add lab --load-balancers 2 --team-domain shop=shop.example.com
   allot host add lab --host-kubeconfig ~/.kube/config --host-context kind-lab --dry-run
   allot host add pool --cluster allot-clusters/pool --storage-class fast
 
 Installs a ServiceAccount with a narrow role on the host. The platform stores its token, and never your own \
 credentials. If no platform is configured, a local one starts in the background. Running the command again keeps the \
-settings that you do not pass. An empty address or image restores the default.
+settings that you do not pass. An empty address or image restores the default. The command ends with a table of what \
+tenants get, and of the flag that enables each missing feature.
 
 The name `local` needs no cluster: the platform then starts one with a node on its own machine, which needs root.
 
@@ -53,9 +55,21 @@ pub(crate) struct HostAdd {
     /// Serve all users, even if the host does not enforce NetworkPolicies
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub(crate) allow_unisolated: Option<bool>,
-    /// Address at which the host's Pods reach the platform, if it is translated on the way
-    #[arg(long, value_name = "IP:PORT")]
+    /// Address at which the host's Pods reach the platform [default: its own address towards the nodes]
+    #[arg(long, value_name = "HOST:PORT")]
     pub(crate) platform_address: Option<String>,
+    /// Address on which the platform listens for those Pods, if the platform address is translated on the way
+    #[arg(long, value_name = "IP:PORT")]
+    pub(crate) listen_address: Option<String>,
+    /// Longest time for which a cluster's disruption budgets can delay the drain of a node [default: 1h]
+    #[arg(long, value_name = "DURATION")]
+    pub(crate) max_drain_delay: Option<String>,
+    /// Secret in the namespace allot-planes with which the host pulls every Pod's images (repeatable). '' removes all
+    #[arg(long = "image-pull-secret", value_name = "NAME")]
+    pub(crate) image_pull_secrets: Vec<String>,
+    /// Service of the host to add to every cluster (repeatable)
+    #[arg(long = "shared-service", value_name = "NAMESPACE/NAME", value_parser = namespaced)]
+    pub(crate) shared_services: Vec<(String, String)>,
     /// Image of CoreDNS
     #[arg(long, value_name = "IMAGE")]
     pub(crate) dns_image: Option<String>,
@@ -74,6 +88,58 @@ pub(crate) struct HostAdd {
     /// Maximum time to wait
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) timeout: Duration,
+    #[command(flatten)]
+    pub(crate) traffic: TrafficFlags,
+}
+
+/// The flags of `allot host add` for incoming traffic.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Traffic")]
+pub(crate) struct TrafficFlags {
+    /// Publish Ingresses and HTTPRoutes below this domain, whose wildcard record leads to the host. '' ends that
+    #[arg(long, value_name = "DOMAIN")]
+    pub(crate) domain: Option<String>,
+    /// IngressClass to offer (repeatable, the default first) [default: the host's default or only class]
+    #[arg(long = "ingress-class", value_name = "NAME", value_parser = object_name)]
+    pub(crate) classes: Vec<String>,
+    /// Gateway to offer (repeatable) [default: the host's only Gateway that admits all namespaces]
+    #[arg(long = "gateway", value_name = "NAMESPACE/NAME", value_parser = namespaced)]
+    pub(crate) gateways: Vec<(String, String)>,
+    /// Namespace of their controllers, whose Pods can reach those of every cluster (repeatable) [default: found on the host]
+    #[arg(long = "ingress-namespace", value_name = "NAMESPACE", value_parser = namespace)]
+    pub(crate) namespaces: Vec<String>,
+    /// Further domain for the clusters that a namespace requests (repeatable). NAMESPACE= removes its domains
+    #[arg(long = "team-domain", value_name = "NAMESPACE=DOMAIN", value_parser = team_domain)]
+    pub(crate) team_domains: Vec<(String, String)>,
+    /// LoadBalancer Services for each cluster. Each also gets four node ports, unless the host has a quota for those
+    #[arg(long, value_name = "N")]
+    pub(crate) load_balancers: Option<u32>,
+    /// Node ports for each cluster
+    #[arg(long, value_name = "N")]
+    pub(crate) node_ports: Option<u32>,
+    /// Publish the inactive objects of existing clusters, instead of listing them and stopping
+    #[arg(long)]
+    pub(crate) yes: bool,
+}
+
+/// `allot host-name`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot host-name shop
+  allot host-name shop -n team-a
+
+The name depends only on the cluster's namespace and name, and on the domain of its host, so the cluster need not exist. \
+Its Ingresses and HTTPRoutes can use the name and its subdomains. If the hosts have several domains, each gets a line.
+
+Exits with 1 if no host has a domain.")]
+pub(crate) struct HostName {
+    /// Name of the cluster
+    #[arg(value_name = "NAME", value_parser = object_name)]
+    pub(crate) name: String,
+    /// Namespace of the cluster [default: from the kubeconfig context]
+    #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace)]
+    pub(crate) namespace: Option<String>,
 }
 
 /// `allot host list`
@@ -116,6 +182,17 @@ pub(crate) struct HostRemove {
 fn cluster(text: &str) -> Result<ObjectRef, String> {
     let (home, name) = text.split_once('/').map_or((None, text), |(home, name)| (Some(home), name));
     Ok(ObjectRef { name: object_name(name)?, namespace: home.map(namespace).transpose()? })
+}
+
+fn namespaced(text: &str) -> Result<(String, String), String> {
+    let (home, name) = text.split_once('/').ok_or("expected NAMESPACE/NAME")?;
+    Ok((namespace(home)?, object_name(name)?))
+}
+
+fn team_domain(text: &str) -> Result<(String, String), String> {
+    let (home, domain) =
+        text.split_once('=').ok_or("expected NAMESPACE=DOMAIN, or NAMESPACE= to remove its domains")?;
+    Ok((namespace(home)?, domain.to_owned()))
 }
 
 fn label(text: &str) -> Result<(String, Option<String>), String> {

@@ -3,7 +3,7 @@
 pub(super) mod local_host;
 
 use allotment_client::connection::{self, Target};
-use allotment_client::hosts::{self, Addition, HostTarget, MANIFESTS, Settings, Source};
+use allotment_client::hosts::{self, Added, Addition, HostTarget, MANIFESTS, Settings, Source, Traffic};
 use allotment_client::scope::Scope;
 use allotment_client::{errors, locations};
 use allotment_system::exit::{Code, Failure, Outcome};
@@ -12,12 +12,12 @@ use anyhow::anyhow;
 use jiff::Timestamp;
 
 use super::local;
-use crate::cli::{HostAdd, HostList, HostRemove};
+use crate::cli::{HostAdd, HostList, HostRemove, TrafficFlags};
 use crate::output::{self, note};
 
 /// Adds or updates a host, and prints the results of its checks.
 pub(crate) async fn add(target: &Target, arguments: HostAdd) -> Outcome {
-    let HostAdd { name, allow_unisolated, platform_address, dns_image, busybox_image, storage_classes, .. } = arguments;
+    let (mut settings, name) = (settings(&arguments), arguments.name);
     let (location, source) = match (arguments.cluster, arguments.host_kubeconfig) {
         (Some(cluster), _) => (format!("Cluster {}", cluster.name), Some(Source::Cluster(cluster))),
         (None, Some(file)) => {
@@ -42,13 +42,10 @@ pub(crate) async fn add(target: &Target, arguments: HostAdd) -> Outcome {
     let scope = Scope::new(local::connect_or_start(target, source.is_none()).await?, None, arguments.timeout);
     note(&format!("Host {name} needs these objects on {location}:\n  {}", hosts::role_objects().join("\n  ")));
     if let Some(Source::Kubeconfig(host)) = &source
-        && let Some(problem) = host.storage_problem(&storage_classes).await
+        && let Some(problem) = host.storage_problem(&settings.storage_classes).await
     {
         note(&format!("warning: {problem}"));
     }
-    let labels = arguments.labels.into_iter().collect();
-    let mut settings =
-        Settings { allow_unisolated, platform_address, dns_image, busybox_image, storage_classes, labels };
     let source = match source {
         Some(source) => source,
         None => prepare_local(&scope, &mut settings).await?,
@@ -58,7 +55,7 @@ pub(crate) async fn add(target: &Target, arguments: HostAdd) -> Outcome {
     {
         note(&format!("warning: {warning}"));
     }
-    let host = Addition { name: &name, source, settings }.run(&scope).await?;
+    let Added { summary: host, features, warnings } = Addition { name: &name, source, settings }.run(&scope).await?;
     host.checks.iter().for_each(|check| note(&format!("Check {}", check.describe())));
     match locations::describe_host(&scope.platform, &name).await {
         Ok(lines) => lines.iter().for_each(|line| note(line)),
@@ -68,14 +65,41 @@ pub(crate) async fn add(target: &Target, arguments: HostAdd) -> Outcome {
         let cause = if *failure == host.ready { &failure.message } else { &failure.reason };
         return Err(anyhow!("host {name} is not ready: {cause}; correct that, then run this command again").into());
     }
-    if let Some(check) = &host.unschedulable {
-        note(&format!("warning: {}", check.message));
-    }
+    note(&format!("\n{features}\n"));
+    warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
     if host.restriction().is_some() {
         note("warning: only administrators get clusters on this host. To serve all users, pass --allow-unisolated.");
     }
     note(&format!("Host {name} is ready.\n\n  allot create cluster dev --pods"));
     Ok(())
+}
+
+fn settings(arguments: &HostAdd) -> Settings {
+    let it = arguments.clone();
+    let TrafficFlags { domain, classes, gateways, namespaces, team_domains, load_balancers, node_ports, yes } =
+        it.traffic;
+    Settings {
+        allow_unisolated: it.allow_unisolated,
+        platform_address: it.platform_address,
+        listen_address: it.listen_address,
+        max_drain_delay: it.max_drain_delay,
+        dns_image: it.dns_image,
+        busybox_image: it.busybox_image,
+        storage_classes: it.storage_classes,
+        image_pull_secrets: it.image_pull_secrets,
+        shared_services: it.shared_services,
+        traffic: Traffic {
+            domain,
+            classes,
+            gateways,
+            namespaces,
+            team_domains,
+            load_balancers,
+            node_ports,
+            publishes_inactive: yes,
+        },
+        labels: it.labels.into_iter().collect(),
+    }
 }
 
 async fn exists(target: &Target, name: &str) -> anyhow::Result<bool> {

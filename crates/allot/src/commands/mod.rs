@@ -119,6 +119,7 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         Command::Host(Host::Add(arguments)) | Command::Create(Create::Host(arguments)) => {
             Box::pin(with_timeout(arguments.timeout, Box::pin(hosts::add(target, *arguments))))
         }
+        Command::HostName(arguments) => Box::pin(purposes::host_name(target, arguments)),
         Command::Host(Host::List(arguments)) | Command::Get(Get::Hosts(arguments)) => {
             Box::pin(hosts::list(target, arguments))
         }

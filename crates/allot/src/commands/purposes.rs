@@ -1,13 +1,17 @@
-//! `allot get purposes` and `allot explain purpose`: show the clusters that the user can request.
+//! `allot get purposes`, `allot explain purpose` and `allot host-name`: show the clusters that the user can request.
+
+use std::collections::BTreeSet;
 
 use allotment_client::connection::{self, Target};
 use allotment_client::offers;
+use allotment_controllers::providers::host_name::of_request;
 use allotment_core::spelling::{intended_name, suggest};
 use allotment_system::exit::Outcome;
+use allotment_views::host_features;
 use allotment_views::offer::{self, PurposeOffer};
-use anyhow::bail;
+use anyhow::{anyhow, bail};
 
-use crate::cli::{ExplainPurpose, GetPurposes};
+use crate::cli::{ExplainPurpose, GetPurposes, HostName};
 use crate::output::{self, note};
 
 pub(crate) async fn get(target: &Target, arguments: GetPurposes) -> Outcome {
@@ -23,6 +27,11 @@ pub(crate) async fn get(target: &Target, arguments: GetPurposes) -> Outcome {
         if_empty,
         |is_wide| {
             output::data(&offer::table(&purposes, is_wide))?;
+            let hosts = purposes.iter().flat_map(|purpose| &purpose.offers).filter_map(host_features::describe);
+            hosts
+                .collect::<BTreeSet<_>>()
+                .iter()
+                .for_each(|features| note(&format!("Pods can run on a host {features}.")));
             if let Some(PurposeOffer { name, .. }) = purposes.iter().find(|purpose| purpose.offers.is_empty()) {
                 note(&format!(
                     "To see why a Purpose offers no version, run `allot explain purpose {name} -n {namespace}`."
@@ -37,6 +46,21 @@ pub(crate) async fn explain(target: &Target, arguments: ExplainPurpose) -> Outco
     let (namespace, purposes) = list(target, arguments.namespace).await?;
     let purpose = find(&purposes, &arguments.name)?;
     output::report(arguments.output, purpose, || purpose.as_text(&namespace))
+}
+
+/// Prints the host name that a cluster has or would have, for each domain on offer.
+pub(crate) async fn host_name(target: &Target, arguments: HostName) -> Outcome {
+    let (namespace, purposes) = list(target, arguments.namespace).await?;
+    let label = of_request(&namespace, &arguments.name);
+    let domains = purposes.iter().flat_map(|purpose| &purpose.offers).filter_map(host_features::domain);
+    let names: BTreeSet<String> = domains.map(|domain| format!("{label}.{domain}")).collect();
+    if names.is_empty() {
+        let fix = "ask an operator to run `allot host add HOST --domain DOMAIN`";
+        return Err(
+            anyhow!("no host with a domain serves namespace {namespace}; {fix}, which gives {label}.DOMAIN").into()
+        );
+    }
+    output::data(&Vec::from_iter(names).join("\n"))
 }
 
 /// Returns the selected namespace and its offers.

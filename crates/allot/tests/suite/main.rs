@@ -76,6 +76,7 @@ mod steady_state;
 mod strict_defaults;
 mod tenancy;
 mod tenant_limits;
+mod traffic;
 mod undecodable;
 mod updater;
 mod volumes;

@@ -37,23 +37,41 @@ impl InactiveObject {
         InactiveObject { object, needs }
     }
 
-    /// Describes the inactive objects of `cluster` that a host with this spec would publish. `label` returns the DNS
-    /// label of the cluster of a request, given its namespace and name.
-    pub fn published_by(spec: &HostConfigSpec, cluster: &Cluster, label: fn(&str, &str) -> String) -> Vec<String> {
-        let listed = cluster.annotations().get(INACTIVE).and_then(|text| serde_json::from_str(text).ok());
+    /// Returns whether a change of a host's spec can publish objects.
+    pub fn may_publish(before: &HostConfigSpec, after: &HostConfigSpec) -> bool {
+        (after.ingress.is_some() && after.ingress != before.ingress) || after.quota != before.quota
+    }
+
+    /// Describes the inactive objects of `cluster` that a change of the host `host` would publish. `label` returns the DNS
+    /// label of a request's cluster, given the request's namespace and name.
+    pub fn published_by(
+        host: &str,
+        before: &HostConfigSpec,
+        after: &HostConfigSpec,
+        cluster: &Cluster,
+        label: fn(&str, &str) -> String,
+    ) -> Vec<String> {
+        let profile = &cluster.spec.cluster_provider_ref;
+        let listed = cluster
+            .annotations()
+            .get(INACTIVE)
+            .filter(|_| profile.profile == host && profile.name == after.provider_ref);
+        let listed: Vec<InactiveObject> = listed.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
         let request = cluster.spec.tenants.iter().find(|tenant| !tenant.released);
-        let mut domains = Vec::new();
-        if let Some((ingress, request)) = spec.ingress.as_ref().zip(request) {
-            domains.push(format!("{}.{}", label(&request.namespace, &request.name), ingress.domain));
-            let granted = ingress.team_domains.iter().filter(|team| team.namespace == request.namespace);
-            domains.extend(granted.map(|team| team.domain.clone()));
-        }
+        let is_published = |object: &InactiveObject, spec: &HostConfigSpec| {
+            let mut domains = Vec::new();
+            if let Some((ingress, request)) = spec.ingress.as_ref().zip(request) {
+                domains.push(format!("{}.{}", label(&request.namespace, &request.name), ingress.domain));
+                let granted = ingress.team_domains.iter().filter(|team| team.namespace == request.namespace);
+                domains.extend(granted.map(|team| team.domain.clone()));
+            }
+            object.needs.iter().all(|need| need.is_met(spec, &domains))
+        };
         let owner = match request {
             Some(request) => format!("cluster {}/{}", request.namespace, request.name),
             None => format!("Cluster {}/{}", cluster.namespace().unwrap_or_default(), cluster.name_any()),
         };
-        let listed: Vec<InactiveObject> = listed.unwrap_or_default();
-        let published = listed.into_iter().filter(|it| it.needs.iter().all(|need| need.is_met(spec, &domains)));
+        let published = listed.iter().filter(|it| is_published(it, after) && !is_published(it, before));
         published.map(|it| format!("{} of {owner}", it.object)).collect()
     }
 }
@@ -65,7 +83,7 @@ impl Need {
             Need::IngressClass(name) => ingress.flat_map(|it| &it.classes).any(|it| name.is_empty() || it == name),
             Need::Gateway(names) => ingress.flat_map(|it| &it.gateways).any(|it| names.contains(&it.name)),
             Need::HostName(names) => names.iter().any(|name| domains.iter().any(|domain| is_within(name, domain))),
-            Need::Quota(entry) => spec.quota.get(entry).is_some_and(|amount| amount.to_string() != "0"),
+            Need::Quota(entry) => spec.has_quota(entry),
         }
     }
 }

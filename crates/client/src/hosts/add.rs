@@ -1,17 +1,19 @@
 //! Adds, repairs or changes a host. Every step is idempotent, and nothing changes before all inputs are checked.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use allotment_api::hosts::{GROUP, HostConfig, PACKAGE};
+use allotment_api::hosts::{GROUP, HostConfig, HostConfigSpec, PACKAGE, ResourcePolicy};
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterProviderSpec, ObjectRef};
-use allotment_api::traits::ADMINISTRATORS_ONLY;
+use allotment_api::traits::{ADMINISTRATORS_ONLY, DOMAIN_PREFIX};
 use allotment_controllers::framework::is_conflict;
-use allotment_controllers::providers::untrusted_client;
+use allotment_controllers::providers::{host_role, untrusted_client};
 use allotment_core::requests::has_trait;
 use allotment_machinery::patch::merge;
 use allotment_system::exit::Failure;
 use allotment_views::host::{Check, HostSummary, describe_source};
+use allotment_views::host_features;
 use anyhow::{anyhow, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -21,7 +23,9 @@ use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
+use super::survey::Survey;
 use super::target::{HostTarget, cluster_uid};
+use super::traffic::Traffic;
 use super::{describe_clusters, failed, secret_name};
 use crate::errors;
 use crate::scope::{Scope, post_params};
@@ -34,6 +38,8 @@ const KUBECONFIG_KEY: &str = "kubeconfig";
 const CLUSTER_UID: &str = "allotment.dev/host-uid";
 /// An annotation of the HostConfig. The provider repeats its probe when any annotation changes.
 const CHECK_REQUESTED_AT: &str = "allotment.dev/check-requested-at";
+/// The time after which the host counts as unreachable from this machine, although the platform may reach it.
+const SURVEY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum attempts at a status write, which competes with those of the provider.
 const MAX_STATUS_ATTEMPTS: usize = 5;
 
@@ -51,9 +57,16 @@ pub enum Source {
 pub struct Settings {
     pub allow_unisolated: Option<bool>,
     pub platform_address: Option<String>,
+    pub listen_address: Option<String>,
+    pub max_drain_delay: Option<String>,
     pub dns_image: Option<String>,
     pub busybox_image: Option<String>,
     pub storage_classes: Vec<String>,
+    /// The only entry `""` removes all.
+    pub image_pull_secrets: Vec<String>,
+    /// Each is a namespace and a name, which are added.
+    pub shared_services: Vec<(String, String)>,
+    pub traffic: Traffic,
     /// The labels that state the location. `None` removes one.
     pub labels: BTreeMap<String, Option<String>>,
 }
@@ -65,23 +78,57 @@ pub struct Addition<'a> {
     pub settings: Settings,
 }
 
+/// A host whose checks have finished.
+pub struct Added {
+    pub summary: HostSummary,
+    /// A table of what its tenants get.
+    pub features: String,
+    /// The messages of the failed checks that leave the host usable.
+    pub warnings: Vec<String>,
+}
+
 impl Addition<'_> {
     /// Installs the role, writes the platform's objects and waits for the results of the checks.
-    pub fn run<'a>(&'a self, scope: &'a Scope) -> LocalBoxFuture<'a, Result<HostSummary, Failure>> {
+    pub fn run<'a>(&'a self, scope: &'a Scope) -> LocalBoxFuture<'a, Result<Added, Failure>> {
         Box::pin(async move {
-            let api = Api::<HostConfig>::all(scope.platform.client.clone());
-            let existing = api.get_opt(self.name).await.map_err(|error| failed(self.name, &error))?;
-            let (host, is_replaced) = self.apply(scope, &api, existing.as_ref()).await?;
-            // A new generation outdates the results by itself.
-            if existing.is_some_and(|existing| existing.metadata.generation == host.metadata.generation) {
-                self.repeat_checks(&api, is_replaced).await.map_err(|error| failed(self.name, &error))?;
+            let (mut traffic, unchanged) = (&self.settings.traffic, Traffic::default());
+            // The survey of one of the platform's Clusters needs the credentials that it gets as a host.
+            if matches!(self.source, Source::Cluster(_))
+                && traffic.changes_ingress()
+                && HostSummary::new(&self.converge(scope, &unchanged).await?).failure().is_some()
+            {
+                traffic = &unchanged;
             }
-            let summary = self.wait_for_checks(scope, api).await?;
+            let host = self.converge(scope, traffic).await?;
+            let (summary, mut found) = (HostSummary::new(&host), None);
             if summary.failure().is_none() {
-                wait_for_profile(scope, &summary).await?;
+                wait_for_profile(scope, &host, &summary).await?;
+                found = self.survey(scope, Some(&host)).await.map(|survey| survey.found());
             }
-            Ok(summary)
+            let features = host_features::table(&host, &found.unwrap_or_default());
+            Ok(Added { summary, features, warnings: host_features::warnings(&host) })
         })
+    }
+
+    /// Writes the host, and returns it with the results of its checks.
+    async fn converge(&self, scope: &Scope, traffic: &Traffic) -> anyhow::Result<HostConfig> {
+        let api = Api::<HostConfig>::all(scope.platform.client.clone());
+        let existing = api.get_opt(self.name).await.map_err(|error| failed(self.name, &error))?;
+        let (host, is_replaced) = self.apply(scope, &api, existing.as_ref(), traffic).await?;
+        // A new generation outdates the results by itself.
+        if existing.is_some_and(|existing| existing.metadata.generation == host.metadata.generation) {
+            self.repeat_checks(&api, is_replaced).await.map_err(|error| failed(self.name, &error))?;
+        }
+        self.wait_for_checks(scope, api).await
+    }
+
+    /// Returns what the host has, if this machine can reach it.
+    async fn survey(&self, scope: &Scope, existing: Option<&HostConfig>) -> Option<Survey> {
+        let client = match &self.source {
+            Source::Kubeconfig(target) => target.client().ok()?,
+            _ => stored_client(&scope.with_namespace(PLANES_NAMESPACE), existing?).await.ok()??.1?,
+        };
+        tokio::time::timeout(SURVEY_TIMEOUT, Survey::take(client)).await.ok()
     }
 
     /// Returns the stored host, and whether its Secret now leads to another cluster.
@@ -90,10 +137,17 @@ impl Addition<'_> {
         scope: &Scope,
         api: &Api<HostConfig>,
         existing: Option<&HostConfig>,
+        traffic: &Traffic,
     ) -> anyhow::Result<(HostConfig, bool)> {
         let (mut is_replaced, mut host_uid) = (false, None);
         let planes = scope.with_namespace(PLANES_NAMESPACE);
-        let desired = self.write(scope, api, existing, None, true).await?;
+        let survey = if traffic.changes_ingress() { self.survey(scope, existing).await } else { None };
+        let mut spec = self.spec_patch(&scope.namespace, existing);
+        traffic.add_to(&mut spec, existing.map(|host| &host.spec), survey.as_ref()).await?;
+        let desired = self.write(api, existing, &spec, None, true).await?;
+        if let Some(existing) = existing {
+            traffic.confirm(&scope.platform, existing, &desired).await?;
+        }
         let provider = &desired.spec.provider_ref;
         let providers = Api::<ClusterProvider>::all(scope.platform.client.clone());
         let provider_error = |error| anyhow!("ClusterProvider {provider}: {}", errors::explain(&error));
@@ -130,7 +184,7 @@ impl Addition<'_> {
         if package.is_none() {
             create_provider(&scope.platform.client, provider).await.map_err(provider_error)?;
         }
-        let host = self.write(scope, api, existing, host_uid, false).await?;
+        let host = self.write(api, existing, &spec, host_uid, false).await?;
         if host.spec.host.kubeconfig_ref.is_none()
             && let Some(unused) = planes.get::<Secret>(&secret_name(self.name)).await?
         {
@@ -142,20 +196,20 @@ impl Addition<'_> {
     /// Creates the HostConfig, or patches only the given fields, so that edits with kubectl remain.
     async fn write(
         &self,
-        scope: &Scope,
         api: &Api<HostConfig>,
         existing: Option<&HostConfig>,
+        spec: &Value,
         host_uid: Option<String>,
         dry_run: bool,
     ) -> anyhow::Result<HostConfig> {
         let metadata = json!({"annotations": {CLUSTER_UID: host_uid}, "labels": self.settings.labels});
-        let patch = json!({"metadata": metadata, "spec": self.spec_patch(&scope.namespace)});
+        let patch = json!({"metadata": metadata, "spec": spec});
         let written = if existing.is_some() {
             let params = PatchParams { dry_run, field_manager: post_params().field_manager, ..PatchParams::default() };
             api.patch(self.name, &params, &Patch::Merge(patch)).await
         } else {
             let base = json!({"apiVersion": format!("{GROUP}/v1alpha1"), "kind": "ProviderConfig",
-                "metadata": {"name": self.name}, "spec": {"providerRef": PROVIDER}});
+                "metadata": {"name": self.name}, "spec": new_spec()});
             let parse = |value: Value| allotment_machinery::json::parse(value.to_string().as_bytes());
             let object = serde_json::from_slice(&merge::apply(parse(base)?, parse(patch)?).to_vec())?;
             api.create(&PostParams { dry_run, ..post_params() }, &object).await
@@ -163,7 +217,7 @@ impl Addition<'_> {
         written.map_err(|error| failed(self.name, &error))
     }
 
-    fn spec_patch(&self, default_namespace: &str) -> Value {
+    fn spec_patch(&self, default_namespace: &str, existing: Option<&HostConfig>) -> Value {
         let mut spec = json!({"host": {"kubeconfigRef": null, "clusterRef": null, "inCluster": null}});
         match &self.source {
             Source::Unchanged => spec = json!({}),
@@ -175,9 +229,14 @@ impl Addition<'_> {
                 spec["host"]["clusterRef"] = json!({"name": name, "namespace": namespace});
             }
         }
-        let Settings { allow_unisolated, platform_address, dns_image, busybox_image, storage_classes, .. } =
-            &self.settings;
-        let texts = [("platformAddress", platform_address), ("dnsImage", dns_image), ("busyboxImage", busybox_image)];
+        let Settings { allow_unisolated, storage_classes, image_pull_secrets, shared_services, .. } = &self.settings;
+        let texts = [
+            ("platformAddress", &self.settings.platform_address),
+            ("listenAddress", &self.settings.listen_address),
+            ("maxDrainDelay", &self.settings.max_drain_delay),
+            ("dnsImage", &self.settings.dns_image),
+            ("busyboxImage", &self.settings.busybox_image),
+        ];
         for (field, text) in texts.into_iter().filter(|(_, text)| text.is_some()) {
             spec[field] = json!(text.as_ref().filter(|text| !text.is_empty()));
         }
@@ -186,6 +245,19 @@ impl Addition<'_> {
         }
         if !storage_classes.is_empty() {
             spec["storageClasses"] = json!(storage_classes);
+        }
+        if !image_pull_secrets.is_empty() {
+            spec["imagePullSecrets"] = json!(Vec::from_iter(image_pull_secrets.iter().filter(|name| !name.is_empty())));
+        }
+        if !shared_services.is_empty() {
+            let current = existing.map_or(&[][..], |host| &host.spec.shared_services);
+            let is_new =
+                |added: &&(String, String)| current.iter().all(|it| (&it.namespace, &it.name) != (&added.0, &added.1));
+            let added = shared_services
+                .iter()
+                .filter(is_new)
+                .map(|(namespace, name)| json!({"namespace": namespace, "name": name}));
+            spec["sharedServices"] = current.iter().map(|it| json!(it)).chain(added).collect();
         }
         spec
     }
@@ -218,7 +290,7 @@ impl Addition<'_> {
         }
     }
 
-    async fn wait_for_checks(&self, scope: &Scope, api: Api<HostConfig>) -> anyhow::Result<HostSummary> {
+    async fn wait_for_checks(&self, scope: &Scope, api: Api<HostConfig>) -> anyhow::Result<HostConfig> {
         let check = |host: &HostConfig| {
             let summary = HostSummary::new(host);
             let pending = summary.checks.iter().chain([&summary.ready]).find(|check| check.passed.is_none());
@@ -228,15 +300,22 @@ impl Addition<'_> {
                 WaitStatus::Pending(format!("waiting for the check {name}{separator}{message}"))
             })
         };
-        let host = until(api, self.name, scope.remaining(), check).await.map_err(|failure| {
+        until(api, self.name, scope.remaining(), check).await.map_err(|failure| {
             anyhow!(
                 "host {}: {}\nhint: follow the checks with `allot host list`; if they do not start, see `allot top providers`",
                 self.name,
                 errors::describe(&failure.error)
             )
-        })?;
-        Ok(HostSummary::new(&host))
+        })
     }
+}
+
+/// Returns the spec of a new host. The defaults of the CRD are those of earlier releases, which their hosts keep.
+pub(super) fn new_spec() -> HostConfigSpec {
+    let mut spec = HostConfigSpec::default();
+    PROVIDER.clone_into(&mut spec.provider_ref);
+    (spec.resource_policy, spec.egress_ipv6) = (Some(ResourcePolicy::Burstable), Some(false));
+    spec
 }
 
 /// Creates a ClusterProvider for hosts, unless one with the name exists.
@@ -249,10 +328,12 @@ pub(super) async fn create_provider(client: &Client, name: &str) -> kube::Result
 }
 
 /// Waits until the scheduler can see the result of the checks, so that the next command can rely on it.
-async fn wait_for_profile(scope: &Scope, host: &HostSummary) -> Result<(), Failure> {
+async fn wait_for_profile(scope: &Scope, config: &HostConfig, host: &HostSummary) -> Result<(), Failure> {
+    let domain = config.spec.ingress.as_ref().map(|ingress| format!("{DOMAIN_PREFIX}{}", ingress.domain));
     let check = |provider: &ClusterProvider| {
         let status = provider.status.clone().unwrap_or_default();
         let profile = status.profiles.iter().find(|profile| status.ready && profile.name == host.name);
+        let profile = profile.filter(|profile| domain.as_ref().is_none_or(|domain| has_trait(profile, domain)));
         match profile.is_some_and(|profile| has_trait(profile, ADMINISTRATORS_ONLY) == host.restriction().is_some()) {
             true => WaitStatus::Done,
             false => WaitStatus::Pending(format!("waiting for ClusterProvider {} to publish the host", host.provider)),
@@ -263,18 +344,25 @@ async fn wait_for_profile(scope: &Scope, host: &HostSummary) -> Result<(), Failu
 
 /// Returns the UID of the cluster that a host's Secret leads to, if that is known.
 async fn stored_uid(planes: &Scope, host: &HostConfig) -> anyhow::Result<Option<String>> {
-    let Some(reference) = &host.spec.host.kubeconfig_ref else { return Ok(None) };
-    let Some(secret) = planes.get::<Secret>(&reference.name).await? else {
+    if host.spec.host.kubeconfig_ref.is_none() {
+        return Ok(None);
+    }
+    let Some((secret, client)) = stored_client(planes, host).await? else {
         return Ok(host.annotations().get(CLUSTER_UID).cloned());
     };
-    if let Some(uid) = secret.annotations().get(CLUSTER_UID) {
-        return Ok(Some(uid.clone()));
+    match (secret.annotations().get(CLUSTER_UID), client) {
+        (None, Some(client)) => Ok(cluster_uid(&client).await.ok()),
+        (uid, _) => Ok(uid.cloned()),
     }
-    let bytes = secret.data.as_ref().and_then(|data| data.get(reference.key.as_deref().unwrap_or(KUBECONFIG_KEY)));
-    let Some(client) = bytes.and_then(|bytes| untrusted_client(str::from_utf8(&bytes.0).ok()?).ok()) else {
-        return Ok(None);
-    };
-    Ok(cluster_uid(&client).await.ok())
+}
+
+/// Returns a host's Secret, with a client if it holds a usable kubeconfig.
+async fn stored_client(planes: &Scope, host: &HostConfig) -> anyhow::Result<Option<(Secret, Option<Client>)>> {
+    let Some((name, key)) = host_role::secret_of(host) else { return Ok(None) };
+    let Some(secret) = planes.get::<Secret>(&name).await? else { return Ok(None) };
+    let bytes = secret.data.as_ref().and_then(|data| data.get(key));
+    let client = bytes.and_then(|bytes| untrusted_client(str::from_utf8(&bytes.0).ok()?).ok());
+    Ok(Some((secret, client)))
 }
 
 /// Fails if the host has Clusters, whose Pods and volumes would stay behind on the previous cluster.

@@ -3,12 +3,12 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use allotment_api::hosts::{HostConfig, HostConfigSpec};
+use allotment_api::hosts::HostConfig;
 use allotment_controllers::framework::is_conflict;
 use allotment_system::terminal::note;
 use kube::{Api, Client};
 
-use super::add::{PROVIDER, create_provider};
+use super::add::{PROVIDER, create_provider, new_spec};
 use crate::errors;
 use crate::scope::post_params;
 
@@ -32,8 +32,8 @@ pub async fn ensure_in_cluster(client: Client) -> Infallible {
 }
 
 async fn create(client: &Client) -> kube::Result<()> {
-    let mut spec = HostConfigSpec::default();
-    (spec.provider_ref, spec.host.in_cluster) = (PROVIDER.to_owned(), true);
+    let mut spec = new_spec();
+    spec.host.in_cluster = true;
     create_provider(client, PROVIDER).await?;
     match Api::all(client.clone()).create(&post_params(), &HostConfig::new(NAME, spec)).await {
         Err(error) if !is_conflict(&error) => Err(error),

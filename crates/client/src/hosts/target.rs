@@ -6,7 +6,6 @@ use allotment_controllers::client::{ClientConfig, ConfigError, Kubeconfig, Retry
 use allotment_controllers::providers::host_role::{self, RoleError};
 use allotment_controllers::providers::untrusted_client;
 use allotment_pki::KubeconfigUser;
-use allotment_workloads::well_known::DEFAULT_STORAGE_CLASS;
 use anyhow::{Context as _, anyhow, bail, ensure};
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::api::storage::v1::StorageClass;
@@ -58,17 +57,8 @@ impl HostTarget {
     pub async fn storage_problem(&self, classes: &[String]) -> Option<String> {
         let api = Api::<StorageClass>::all(self.client().ok()?);
         let found = api.list_metadata(&ListParams::default()).await.ok()?.items;
-        if let Some(missing) =
-            classes.iter().find(|name| !name.is_empty() && found.iter().all(|it| it.name_any() != **name))
-        {
-            return Some(format!(
-                "the host has no StorageClass {missing}, so its claims need volumes that exist already"
-            ));
-        }
-        let has_default =
-            found.iter().any(|class| class.annotations().get(DEFAULT_STORAGE_CLASS).is_some_and(|it| it == "true"));
-        (classes.is_empty() && !has_default)
-            .then(|| "the host has no default StorageClass, so claims work only with --storage-class".to_owned())
+        let missing = classes.iter().find(|name| !name.is_empty() && found.iter().all(|it| it.name_any() != **name))?;
+        Some(format!("the host has no StorageClass {missing}, so its claims need volumes that exist already"))
     }
 
     pub(super) fn client(&self) -> anyhow::Result<Client> {

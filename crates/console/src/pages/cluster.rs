@@ -38,7 +38,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         ("Created", ui::time(cx, summary.created)),
         ("Deletion", deletion),
     ];
-    let details = ui::facts(facts.into_iter().chain(ui::labels(cluster.labels())));
+    let details = ui::facts(facts.into_iter().chain(hosts::urls(&summary.urls)).chain(ui::labels(cluster.labels())));
     let quotas = usage.iter().flatten().flat_map(|report| &report.quotas);
     let quotas: Vec<&QuotaUsage> = quotas.filter(|quota| quota.cluster == summary.name).collect();
     let conditions = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);

@@ -83,6 +83,17 @@ fn result(check: &Check) -> Markup {
     }
 }
 
+/// Returns the fact that lists a virtual cluster's URLs, if it has any. A browser can open only some of them.
+pub(super) fn urls(urls: &[String]) -> Option<(&'static str, Markup)> {
+    let is_link = |url: &str| (url.starts_with("http://") || url.starts_with("https://")) && !url.contains('*');
+    let list = html! {
+        @for url in urls {
+            div { @if is_link(url) { a href=(url) target="_blank" rel="noopener noreferrer" { (url) } } @else { (url) } }
+        }
+    };
+    (!urls.is_empty()).then_some(("URLs", list))
+}
+
 /// Renders each limit of a virtual cluster with its use.
 pub(super) fn quota(usage: &HostUsage) -> Markup {
     let rows = usage.hard.keys().map(|resource| cells![resource, usage.ratio(resource)]);

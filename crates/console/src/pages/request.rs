@@ -163,6 +163,8 @@ fn details(
     facts.extend(request.spec.extensions.nodes.map(|nodes| ("Nodes", html! { (nodes) })));
     facts.extend(spec.priority.map(|priority| ("Priority", html! { (priority) })));
     facts.extend(row.cluster.as_ref().map(|key| ("Cluster", summaries::cluster_link(clusters, key))));
+    let cluster = row.cluster.as_ref().zip(clusters).and_then(|(key, all)| all.get(&key.namespace, &key.name));
+    facts.extend(cluster.and_then(|cluster| super::hosts::urls(&cluster.summary.urls)));
     facts.extend(
         (!traits.is_empty()).then(|| (label, html! { div.row { @for it in &traits { code.label { (it) } } } })),
     );

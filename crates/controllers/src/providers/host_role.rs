@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use allotment_api::hosts::HostConfig;
 use allotment_machinery::json::{self, Value};
 use allotment_machinery::yaml;
 use allotment_pki::KubeconfigUser;
@@ -11,13 +12,16 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::header::CONTENT_TYPE;
 use http::{Method, Request};
-use kube::Client;
+use kube::{Client, ResourceExt as _};
+
+use super::host_name::digest;
 
 /// The objects, as a YAML stream.
 pub const MANIFESTS: &str = include_str!("host_role.yaml");
 /// The ClusterRole that the syncer binds in each of its namespaces.
 pub const NAMESPACE_ROLE: &str = "allot-syncer-namespace";
 
+const KUBECONFIG_KEY: &str = "kubeconfig";
 const TOKEN_PATH: &str = "/api/v1/namespaces/allot-host/secrets/syncer-token";
 const TOKEN_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_TOKEN_POLLS: usize = 300;
@@ -44,6 +48,17 @@ pub enum RoleError {
 pub fn objects() -> Vec<Value> {
     let documents = yaml::parse_stream(MANIFESTS).expect("the embedded manifests are valid");
     documents.into_iter().map(|document| document.value).collect()
+}
+
+/// Returns the name and the key of the Secret with a host's kubeconfig. The leader writes that of a `clusterRef`.
+pub fn secret_of(config: &HostConfig) -> Option<(String, &str)> {
+    let host = &config.spec.host;
+    let given = host.kubeconfig_ref.as_ref().map(|it| (it.name.clone(), it.key.as_deref().unwrap_or(KUBECONFIG_KEY)));
+    given.or_else(|| {
+        let cluster = host.cluster_ref.as_ref()?;
+        let cluster = format!("{}/{}", cluster.namespace.as_deref().unwrap_or_default(), cluster.name);
+        Some((format!("host-{}-{}", config.name_any(), digest(cluster.as_bytes())), KUBECONFIG_KEY))
+    })
 }
 
 /// Applies the objects through an administrator's client, and returns the credentials of the ServiceAccount.

@@ -24,6 +24,6 @@ pub(crate) const AREA: Area = Area {
         resources: ANY,
         verbs: ANY,
     }],
-    admission: |_| Box::new(HostAdmission),
+    admission: |context| Box::new(HostAdmission(context)),
     extra_webhooks: |_| Vec::new(),
 };

@@ -334,6 +334,7 @@ mod tests {
             created: Some(at(-7200)),
             idle_since: (tenants == 0).then(|| at(-90)),
             host_usage: None,
+            urls: Box::default(),
         }
     }
 

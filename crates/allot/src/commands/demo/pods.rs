@@ -66,7 +66,7 @@ async fn add_host(scope: &Scope, steps: &mut Steps) -> Outcome {
     steps.done(&format!("built the image {BUSYBOX_IMAGE} from this machine's busybox"));
     let settings = Settings { busybox_image: Some(BUSYBOX_IMAGE.to_owned()), ..Settings::default() };
     let host = Addition { name: local_host::NAME, source, settings }.run(scope).await?;
-    if let Some(failure) = host.failure() {
+    if let Some(failure) = host.summary.failure() {
         return Err(anyhow!("the host is not ready: {}", failure.message).into());
     }
     steps.done("made that cluster a host, and checked it with two Pods");

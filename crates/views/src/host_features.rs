@@ -1,0 +1,143 @@
+//! What the tenants of a host get, as its operator and as a tenant see it.
+
+use allotment_api::hosts::{Feature, HostConfig, URLS};
+use allotment_api::reasons::HostCondition;
+use allotment_api::requests::{Cluster, Offer};
+use allotment_api::traits::{DOMAIN_PREFIX, FEATURE_PREFIX, VIRTUAL};
+use kube::ResourceExt as _;
+
+use crate::format;
+
+/// The IngressClasses and Gateways that a host has, whether or not it offers them.
+#[derive(Clone, Debug, Default)]
+pub struct Found {
+    pub classes: Vec<String>,
+    /// Each is `NAMESPACE/NAME`.
+    pub gateways: Vec<String>,
+}
+
+/// Renders each feature of a host, with the flag or the step that changes it.
+pub fn table(host: &HostConfig, found: &Found) -> String {
+    let spec = &host.spec;
+    let row = |name: &str, is_offered: bool, detail: String| {
+        vec![name.to_owned(), if is_offered { "yes" } else { "no" }.to_owned(), detail]
+    };
+    let feature = |it: &Feature| row(it.as_str(), it.is_offered(host), detail(*it, host, found));
+    let list = |name: &str, items: Vec<String>, flag: &str| match items.is_empty() {
+        true => row(name, false, format!("pass {flag}")),
+        false => row(name, true, items.join(", ")),
+    };
+    let services = spec.shared_services.iter().map(|it| format!("{}/{}", it.namespace, it.name)).collect();
+    let others = [
+        list("pull-secrets", spec.image_pull_secrets.clone(), "--image-pull-secret NAME"),
+        list("shared-services", services, "--shared-service NAMESPACE/NAME"),
+    ];
+    let rows: Vec<Vec<String>> = Feature::ALL.iter().map(feature).chain(others).collect();
+    format::table(&["FEATURE", "OFFERED", "DETAIL"], &rows)
+}
+
+fn detail(feature: Feature, host: &HostConfig, found: &Found) -> String {
+    let (ingress, mut conditions) = (host.spec.ingress.as_ref(), host.status.iter().flat_map(|it| &it.conditions));
+    let condition = feature.condition().and_then(|check| conditions.find(|it| it.type_ == check.as_str()));
+    let message = condition.map_or("the check has not finished", |it| &it.message).to_owned();
+    let publishing = |offered: Vec<String>, found: &[String], noun: &str, flag: &str| match (ingress, found) {
+        (Some(it), _) if !offered.is_empty() => format!("{noun} {}, at NAME-HASH.{}", offered.join(", "), it.domain),
+        (_, []) => format!("found no {noun}; install one, and pass --domain DOMAIN"),
+        (None, [only]) => format!("found {noun} {only}; pass --domain DOMAIN"),
+        (None, _) => format!("found {noun} {}; pass --domain DOMAIN and {flag}", found.join(", ")),
+        (Some(_), _) => format!("found {noun} {}; pass {flag}", found.join(", ")),
+    };
+    let quota = |entry: &str, flag: &str| match host.spec.quota.get(entry).filter(|_| feature.is_offered(host)) {
+        Some(amount) => format!("{amount} for each cluster"),
+        None => format!("pass {flag} N"),
+    };
+    let gateways = ingress.iter().flat_map(|it| &it.gateways).map(|it| format!("{}/{}", it.namespace, it.name));
+    match feature {
+        Feature::Ingress => {
+            let classes = ingress.map(|it| it.classes.clone()).unwrap_or_default();
+            publishing(classes, &found.classes, "IngressClass", "--ingress-class NAME")
+        }
+        Feature::Routes if condition.is_some_and(|it| it.status == "True") => {
+            publishing(gateways.collect(), &found.gateways, "Gateway", "--gateway NAMESPACE/NAME")
+        }
+        Feature::LoadBalancers => quota("services.loadbalancers", "--load-balancers"),
+        Feature::NodePorts => quota("services.nodeports", "--node-ports"),
+        _ => message,
+    }
+}
+
+/// Returns the messages of a host's failed checks that neither close it nor belong to a feature.
+pub fn warnings(host: &HostConfig) -> Vec<String> {
+    let essential = [HostCondition::Ready, HostCondition::Connected, HostCondition::PlatformReachable];
+    let shown = Feature::ALL.iter().filter_map(|feature| feature.condition()).chain(essential);
+    let shown: Vec<&str> = shown.map(HostCondition::as_str).collect();
+    let conditions = host.status.iter().flat_map(|status| &status.conditions);
+    conditions.filter(|it| it.status == "False" && !shown.contains(&&*it.type_)).map(|it| it.message.clone()).collect()
+}
+
+/// Returns whether a trait describes what a host offers.
+pub fn is_feature_trait(name: &str) -> bool {
+    name.starts_with(FEATURE_PREFIX) || name.starts_with(DOMAIN_PREFIX)
+}
+
+/// Returns the domain below which the clusters of an offer get their host names.
+pub fn domain(offer: &Offer) -> Option<&str> {
+    offer.traits.iter().find_map(|name| name.strip_prefix(DOMAIN_PREFIX))
+}
+
+/// Says what the virtual clusters of an offer get and lack.
+pub fn describe(offer: &Offer) -> Option<String> {
+    let has = |name: &&str| offer.traits.iter().any(|it| it.strip_prefix(FEATURE_PREFIX) == Some(name));
+    let (offered, lacking): (Vec<&str>, Vec<&str>) = Feature::ALL.iter().map(|it| it.as_str()).partition(has);
+    let part = |title: &str, names: Vec<&str>| (!names.is_empty()).then(|| format!("{title} {}", names.join(", ")));
+    let names = domain(offer).map(|domain| format!("with host names below {domain}"));
+    let parts: Vec<String> = [part("with", offered), names, part("without", lacking)].into_iter().flatten().collect();
+    offer.traits.iter().any(|name| name == VIRTUAL).then(|| parts.join("; "))
+}
+
+/// Returns the URLs of a virtual cluster's published objects.
+pub fn urls(cluster: &Cluster) -> Vec<String> {
+    cluster.annotations().get(URLS).iter().flat_map(|urls| urls.split_whitespace()).map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn operator_and_tenant_see_the_same_features() {
+        let condition = |kind: &str, status: &str| {
+            json!({"type": kind, "status": status, "reason": "", "message": "the message",
+                "lastTransitionTime": "2027-01-01T00:00:00Z"})
+        };
+        let spec = json!({"providerRef": "virtual", "host": {"inCluster": true},
+            "quota": {"services.loadbalancers": 2, "services.nodeports": "0"},
+            "ingress": {"classes": ["public"], "domain": "apps.test", "namespaces": ["ingress"]}});
+        let conditions = [condition("Routes", "True"), condition("Metrics", "False"), condition("Volumes", "True")];
+        let host = json!({"metadata": {}, "spec": spec, "status": {"conditions": conditions}});
+        let host: HostConfig = serde_json::from_value(host).unwrap();
+        let found = Found { classes: Vec::new(), gateways: vec!["ingress/main".into()] };
+        let table = table(&host, &found);
+        let rows: Vec<String> =
+            table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
+        let expected = [
+            "volumes yes the message",
+            "ingress yes IngressClass public, at NAME-HASH.apps.test",
+            "routes no found Gateway ingress/main; pass --gateway NAMESPACE/NAME",
+            "load-balancers yes 2 for each cluster",
+            "node-ports no pass --node-ports N",
+            "network-policies no the check has not finished",
+            "metrics no the message",
+        ];
+        assert_eq!(rows[1..8], expected);
+
+        let mut offer = Offer::default();
+        offer.traits = [Feature::traits(&host), vec![VIRTUAL.to_owned()]].concat();
+        let expected = "with volumes, ingress, load-balancers; with host names below apps.test; without routes, \
+                        node-ports, network-policies, metrics, disruption-budgets";
+        assert_eq!(describe(&offer).as_deref(), Some(expected));
+        assert_eq!(describe(&Offer::default()), None);
+    }
+}
