@@ -36,6 +36,11 @@ spec:
               allowUnisolated:
                 description: If true, all users get clusters even if the host does not enforce NetworkPolicies.
                 type: boolean
+              allowedAnnotations:
+                additionalProperties:
+                  type: string
+                description: The annotations of Ingresses and LoadBalancer Services that reach the host, in addition to common harmless ones. Each value is a regular expression that must match the whole annotation. An empty one removes a default.
+                type: object
               busyboxImage:
                 description: The image of BusyBox, which checks the host and writes `/etc/hosts` for Pods with a subdomain. Defaults to `docker.io/library/busybox:1.37.0`.
                 maxLength: 1024
@@ -68,6 +73,10 @@ spec:
                   type: string
                 maxItems: 64
                 type: array
+              egressIPv6:
+                description: Whether Pods can reach public IPv6 addresses. Defaults to true. `allot host add` sets false on a new host.
+                nullable: true
+                type: boolean
               host:
                 description: The host cluster. Set exactly one field.
                 properties:
@@ -121,26 +130,54 @@ spec:
                     - name
                     type: object
                 type: object
+              imagePullSecrets:
+                description: Secrets in the `allot-planes` namespace with which the host pulls the images of every Pod. Tenants cannot read them.
+                items:
+                  maxLength: 253
+                  minLength: 1
+                  type: string
+                maxItems: 16
+                type: array
               ingress:
-                description: The Ingresses that clusters can create. By default, they can create none.
+                description: How the host publishes Ingresses and HTTPRoutes. By default, it publishes none.
                 nullable: true
                 properties:
                   classes:
-                    description: The permitted IngressClasses. The first is the default.
+                    description: The offered IngressClasses. The first is the default. The list can be empty if the host offers Gateways.
                     items:
                       maxLength: 253
                       minLength: 1
                       type: string
                     maxItems: 64
-                    minItems: 1
                     type: array
                   domain:
                     description: Each cluster can use the host names at and below its own subdomain of this domain.
                     maxLength: 180
                     minLength: 1
                     type: string
+                  gateways:
+                    description: The Gateways to which HTTPRoutes can attach.
+                    items:
+                      description: A Gateway of the host.
+                      properties:
+                        name:
+                          description: The Gateway's name.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        namespace:
+                          description: The Gateway's namespace.
+                          maxLength: 63
+                          minLength: 1
+                          type: string
+                      required:
+                      - name
+                      - namespace
+                      type: object
+                    maxItems: 16
+                    type: array
                   namespaces:
-                    description: The namespaces of the ingress controllers, whose Pods can reach the Pods of every cluster.
+                    description: The namespaces of the ingress controllers and Gateways, whose Pods can reach the Pods of every cluster.
                     items:
                       maxLength: 63
                       minLength: 1
@@ -148,25 +185,57 @@ spec:
                     maxItems: 64
                     minItems: 1
                     type: array
+                  teamDomains:
+                    description: Further domains for the clusters of some teams.
+                    items:
+                      description: A domain whose host names the clusters of one team can use. One cluster holds a name at a time.
+                      properties:
+                        domain:
+                          description: The domain, which includes its subdomains.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        namespace:
+                          description: The namespace of the team's ClusterRequests.
+                          maxLength: 63
+                          minLength: 1
+                          type: string
+                      required:
+                      - domain
+                      - namespace
+                      type: object
+                    maxItems: 256
+                    type: array
                 required:
                 - classes
                 - domain
                 - namespaces
                 type: object
+              listenAddress:
+                description: '`IP:PORT` on which the platform listens for the host''s Pods, if `platformAddress` is translated on the way.'
+                maxLength: 64
+                nullable: true
+                type: string
               maxClusters:
                 description: Maximum number of clusters.
                 format: int32
                 minimum: 0.0
                 nullable: true
                 type: integer
+              maxDrainDelay:
+                description: The longest time for which a cluster's disruption budgets can delay the drain of a node. Defaults to `1h`.
+                maxLength: 32
+                minLength: 1
+                nullable: true
+                type: string
               nodeSelector:
                 additionalProperties:
                   type: string
                 description: The labels of the nodes that run the Pods.
                 type: object
               platformAddress:
-                description: '`IP:PORT` at which the host''s Pods reach the platform, if the address is translated on the way. The platform listens on that port. By default, it chooses a port on its own address towards the host''s nodes.'
-                maxLength: 64
+                description: '`IP:PORT` or `NAME:PORT` at which the host''s Pods reach the platform. By default, the platform chooses a port on its own address towards the host''s nodes.'
+                maxLength: 259
                 nullable: true
                 type: string
               podSecurity:
@@ -187,12 +256,48 @@ spec:
                   x-kubernetes-int-or-string: true
                 description: The limits of each cluster, as in a ResourceQuota's `spec.hard`. Each entry replaces one default.
                 type: object
+              resourcePolicy:
+                description: The treatment of containers that set no limit.
+                enum:
+                - Fixed
+                - Burstable
+                nullable: true
+                type: string
               runtimeClassName:
                 description: The RuntimeClass of every Pod.
                 maxLength: 253
                 minLength: 1
                 nullable: true
                 type: string
+              sharedServices:
+                description: Services of the host that appear in clusters.
+                items:
+                  description: A Service of the host that appears in virtual clusters.
+                  properties:
+                    name:
+                      description: The Service's name.
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                    namespace:
+                      description: The Service's namespace.
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                    requestNamespaces:
+                      description: The namespaces of the ClusterRequests whose clusters get the Service. Defaults to all.
+                      items:
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      maxItems: 64
+                      type: array
+                  required:
+                  - name
+                  - namespace
+                  type: object
+                maxItems: 32
+                type: array
               storageClasses:
                 description: The StorageClasses that claims can use. The first is the default, and `""` permits volumes without a class. Defaults to the host's default StorageClass.
                 items:
@@ -241,7 +346,7 @@ spec:
             nullable: true
             properties:
               conditions:
-                description: The conditions `Ready`, `Connected`, `PlatformReachable`, `NetworkIsolated` and `Schedulable`.
+                description: The conditions `Ready`, `Connected`, `PlatformReachable`, `NetworkIsolated`, `Schedulable` and `Dns`, and one for each optional feature.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -276,6 +381,10 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              listenAddress:
+                description: '`IP:PORT` on which the platform listens for the host''s Pods.'
+                nullable: true
+                type: string
               nameservers:
                 description: The DNS servers of the host's nodes, which Pods can reach.
                 items:
