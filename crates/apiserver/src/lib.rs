@@ -33,6 +33,7 @@ pub mod shares;
 pub mod status;
 pub mod tls;
 mod webhook;
+mod websocket;
 
 pub use body::ResponseBody;
 #[doc(hidden)]

@@ -2,6 +2,7 @@
 //! cardinality.
 
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use allotment_machinery::sync::IgnorePoison;
@@ -13,7 +14,7 @@ use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 
-use crate::server::ApiServer;
+use crate::server::{ApiServer, TenantState};
 
 const VERBS: [&str; 9] = ["get", "list", "watch", "create", "update", "patch", "delete", "deletecollection", "other"];
 const CLASSES: [&str; 4] = ["2xx", "3xx", "4xx", "5xx"];
@@ -23,6 +24,7 @@ const REJECTIONS: [(u16, &str); 3] = [(401, "Unauthorized"), (403, "Forbidden"),
 const DURATION_BUCKETS: [f64; 12] = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.1, 0.25, 1.0, 2.5, 10.0, 30.0];
 /// Maximum time that a scrape waits for the store. Metrics matter most when it is unreachable.
 const STORE_TIMEOUT: Duration = Duration::from_secs(2);
+const REQUESTS_HELP: &str = "Requests answered, by verb and class of status code";
 
 type Labels<const N: usize> = [(&'static str, &'static str); N];
 type Source = Box<dyn Fn() -> String + Send + Sync>;
@@ -36,6 +38,31 @@ pub(crate) struct Metrics {
     in_flight: Gauge,
     panics: Counter,
     sources: Mutex<Vec<Source>>,
+}
+
+/// The requests of one tenant. Every idle cluster has these counters, so they have no labels and no histogram.
+#[derive(Debug, Default)]
+pub(crate) struct RequestCounts([[AtomicU64; CLASSES.len()]; VERBS.len()]);
+
+impl RequestCounts {
+    pub(crate) fn record(&self, verb: &str, code: u16) {
+        let (verb, class) = indexes(verb, code);
+        self.0[verb][class].fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+/// Returns a response's positions in [`VERBS`] and [`CLASSES`].
+fn indexes(verb: &str, code: u16) -> (usize, usize) {
+    let verb = VERBS.iter().position(|candidate| *candidate == verb).unwrap_or(VERBS.len() - 1);
+    (verb, usize::from(code / 100).clamp(2, CLASSES.len() + 1) - 2)
+}
+
+/// Encodes a registry in the Prometheus text format.
+pub(crate) fn encode(registry: &Registry) -> String {
+    let mut text = String::new();
+    // Writing into a string cannot fail.
+    let _ = prometheus_text::encode(&mut text, registry);
+    text
 }
 
 /// A guard that counts a request as in flight until it is dropped.
@@ -63,7 +90,7 @@ impl Default for Metrics {
             sources: Mutex::default(),
         };
         let Metrics { registry, in_flight, panics, .. } = &mut metrics;
-        registry.register("request", "Requests answered, by verb and class of status code", requests);
+        registry.register("request", REQUESTS_HELP, requests);
         registry.register("request_duration_seconds", "Time until the response starts, by verb", durations);
         registry.register("request_rejections", "Requests answered with 401, 403 or 429", rejections);
         registry.register("current_inflight_requests", "Requests being answered", in_flight.clone());
@@ -81,8 +108,7 @@ impl Metrics {
 
     /// Records a completed request.
     pub(crate) fn record_response(&self, verb: &str, code: u16, duration: Duration) {
-        let verb = VERBS.iter().position(|candidate| *candidate == verb).unwrap_or(VERBS.len() - 1);
-        let class = usize::from(code / 100).clamp(2, CLASSES.len() + 1) - 2;
+        let (verb, class) = indexes(verb, code);
         self.requests[verb][class].inc();
         self.durations[verb].observe(duration.as_secs_f64());
         if let Some(index) = REJECTIONS.iter().position(|(candidate, _)| *candidate == code) {
@@ -122,14 +148,26 @@ impl ApiServer {
             let help = "Whether the latest fetch of the OIDC issuer's keys succeeded";
             current.register("oidc_issuer_up", help, ConstGauge::new(i64::from(oidc.is_issuer_reachable())));
         }
-        let mut text = String::new();
-        for registry in [&self.metrics().registry, &current] {
-            // Writing into a string cannot fail.
-            let _ = prometheus_text::encode(&mut text, registry);
-        }
+        let mut text = [&self.metrics().registry, &current].map(encode).concat();
         let sources = self.metrics().sources.lock().ignore_poison();
         text.extend(sources.iter().map(|render| render()));
         text
+    }
+
+    /// Renders the metrics of a logical cluster, which reveal nothing about the others.
+    pub(crate) fn render_cluster_metrics(&self, cluster: &TenantState) -> String {
+        let requests = Family::<Labels<2>, Counter>::default();
+        for (verb, counts) in VERBS.into_iter().zip(&cluster.requests.0) {
+            for (code, count) in CLASSES.into_iter().zip(counts) {
+                requests.get_or_create(&[("verb", verb), ("code", code)]).inc_by(count.load(Ordering::Relaxed));
+            }
+        }
+        let (usage, mut registry) = (self.store().usage(&cluster.tenant, &[]), Registry::with_prefix("apiserver"));
+        registry.register("request", REQUESTS_HELP, requests);
+        registry.register("store_objects", "Stored objects of this cluster", ConstGauge::new(usage.objects));
+        let bytes = ConstGauge::new(usage.bytes);
+        registry.register("store_size_bytes", "Size of the stored objects as uncompressed JSON", bytes);
+        encode(&registry)
     }
 
     async fn observe_store(&self, registry: &mut Registry) {

@@ -148,6 +148,10 @@ pub(crate) fn accept(header: Option<&str>, content: ContentKind) -> Result<Accep
             }
         }
     }
+    if clauses(header).iter().any(|clause| clause.media == PROTOBUF) {
+        let message = "this server does not respond in protobuf; accept application/json or application/yaml";
+        return Err(ApiError::new(406, "NotAcceptable", message));
+    }
     Err(not_acceptable(MEDIA_TYPES))
 }
 
@@ -284,6 +288,8 @@ mod tests {
         for header in ["image/png", "text/*", "json", "application/json;as=Nope;v=v1;g=meta.k8s.io", PROTOBUF] {
             assert_eq!(accept(Some(header), ContentKind::Objects).expect_err(header).code, 406);
         }
+        let protobuf = accept(Some(PROTOBUF), ContentKind::Objects).expect_err("unsupported");
+        assert!(protobuf.message.contains("does not respond in protobuf"), "{}", protobuf.message);
         let table = "application/json;as=Table;v=v1;g=meta.k8s.io";
         for header in [table, "application/yaml;stream=watch", "application/json;sv=v1"] {
             assert_eq!(accept(Some(header), ContentKind::Document).expect_err(header).code, 406);

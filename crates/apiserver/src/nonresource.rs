@@ -38,8 +38,10 @@ pub(crate) async fn handle(cx: &Context, parts: &Parts, query: &Query) -> Respon
     let segments: Vec<&str> = path.split('/').collect();
     let handled = match segments.as_slice() {
         ["healthz" | "livez" | "readyz", ..] => Some(health::handle(cx, &segments, query).await),
-        // Metrics and usage cover all tenants, so only the platform serves them.
-        ["metrics"] if cx.tenant.tenant.is_platform() => Some(metrics(cx).await),
+        ["metrics", "slis"] => Some(metrics(health::render_slis(&cx.server).await)),
+        ["metrics"] if !cx.tenant.tenant.is_platform() => Some(metrics(cx.server.render_cluster_metrics(&cx.tenant))),
+        // These metrics and the usage cover all tenants, so only the platform serves them.
+        ["metrics"] => Some(metrics(cx.server.render_metrics().await)),
         ["usage"] if cx.tenant.tenant.is_platform() => {
             cx.server.usage_report().await.map(|report| response(200, "application/json", ResponseBody::full(report)))
         }
@@ -50,9 +52,7 @@ pub(crate) async fn handle(cx: &Context, parts: &Parts, query: &Query) -> Respon
         ["backup"] if cx.tenant.tenant.is_platform() => {
             cx.backup().await.unwrap_or_else(|error| Some(status_response(&error, errors_accept(parts))))
         }
-        [".well-known" | "openid", ..] => {
-            auth::openid_document(&cx.tenant, &cx.info.path).map(|document| openid(parts, document))
-        }
+        [".well-known" | "openid", ..] => auth::openid_document(cx, parts).map(|document| openid(parts, document)),
         ["openapi", rest @ ..] => {
             let served = cx.metered(Box::pin(openapi::serve(cx, parts, query, rest))).await;
             served.unwrap_or_else(|error| Some(status_response(&error, errors_accept(parts))))
@@ -236,7 +236,7 @@ fn with_etag(parts: &Parts, document: &discovery::EncodedDocument) -> Response<R
 }
 
 /// Builds the document for `/version` (`k8s.io/apimachinery/pkg/version.Info`).
-fn version(version: &str) -> Value {
+pub(crate) fn version(version: &str) -> Value {
     let mut parts = version.split('.');
     let (major, minor) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
     let platform = format!("{}/{}", std::env::consts::OS, go_architecture());
@@ -265,6 +265,7 @@ fn paths(cx: &Context) -> Value {
         "/healthz",
         "/livez",
         "/metrics",
+        "/metrics/slis",
         "/openapi/v2",
         "/openapi/v3",
         "/readyz",
@@ -272,7 +273,6 @@ fn paths(cx: &Context) -> Value {
     ]
     .map(str::to_owned)
     .to_vec();
-    paths.retain(|path| path != "/metrics" || cx.tenant.tenant.is_platform());
     for kind in registry.kinds().filter(|kind| !kind.group.is_empty() && kind.is_served()) {
         paths.push(format!("/apis/{}", kind.group));
         let served = kind.versions.iter().filter(|version| version.served);
@@ -283,8 +283,7 @@ fn paths(cx: &Context) -> Value {
     json!({ "paths": (paths.into_iter().map(Value::from).collect::<Vec<_>>()) })
 }
 
-async fn metrics(cx: &Context) -> Response<ResponseBody> {
-    let text = cx.server.render_metrics().await;
+fn metrics(text: String) -> Response<ResponseBody> {
     response(200, "text/plain; version=0.0.4; charset=utf-8", ResponseBody::full(text))
 }
 

@@ -47,7 +47,9 @@ use crate::request::RequestInfo;
 use crate::server::{ApiServer, Context, Seat, TenantState};
 use crate::shares::{OWN_USAGE_PATH, RequestShare};
 use crate::status::ApiError;
+use crate::websocket;
 
+pub(crate) use pods::FromPod;
 pub use pods::PodService;
 pub(crate) use request_body::MAX_BODY_BYTES;
 use request_body::read_body;
@@ -188,7 +190,8 @@ fn unhandled() -> Response<ResponseBody> {
 /// Handles one request.
 async fn serve(server: &ApiServer, request: Request<RequestBody>) -> Response<ResponseBody> {
     let (_running, started) = (server.metrics().begin(), Instant::now());
-    let (parts, body) = request.into_parts();
+    let (mut parts, body) = request.into_parts();
+    websocket::extract_token(&mut parts.headers);
     let query = Query::parse(parts.uri.query().unwrap_or_default());
     let is_shared = server.store().is_shared();
     let caught_up = if is_shared { Box::pin(replicas::catch_up(server, &parts)).await } else { Ok(()) };
@@ -208,7 +211,9 @@ async fn serve(server: &ApiServer, request: Request<RequestBody>) -> Response<Re
         (Ok(()), Some(state)) => {
             // Pinned here, because a future that is passed by value is stored twice.
             let work = pin!(serve_tenant(server, Arc::clone(&state), &parts, info, &query, body, &mut audit));
-            state.run_until_removed(work).await.unwrap_or_else(|| not_served(server, &tenant, &parts))
+            let response = state.run_until_removed(work).await.unwrap_or_else(|| not_served(server, &tenant, &parts));
+            state.requests.record(verb, response.status().as_u16());
+            response
         }
     };
     if is_shared {
@@ -408,6 +413,9 @@ async fn serve_resource(
     audit.received_body(&call);
     auth::reauthorize_write(cx, parts, &resource, authorized).await?;
     let Rendered { code, content_type, body } = endpoints::handle(&call).await?;
+    if info.verb == "watch" && body.len().is_none() {
+        return Ok(websocket::respond_to_watch(parts, content_type, body)?);
+    }
     Ok(response(code, content_type, body))
 }
 

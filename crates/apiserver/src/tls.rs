@@ -4,9 +4,11 @@
 //! therefore requests an optional client certificate and checks only that the client holds its private key.
 //! [`crate::auth`] verifies the chain against the tenant's CA on each request.
 
+mod addresses;
+
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, RwLock};
+use std::sync::{Arc, OnceLock, RwLock};
 
 use allotment_machinery::sync::IgnorePoison;
 use allotment_pki::CertificatePair;
@@ -19,6 +21,9 @@ use rustls::sign::CertifiedKey;
 use rustls::{DigitallySignedStruct, DistinguishedName, ServerConfig, SignatureScheme};
 
 use crate::auth::PeerCertificates;
+
+#[doc(hidden)]
+pub use addresses::server_config_with_addresses;
 
 /// The SNI suffix that, appended to a tenant's ID, selects the tenant's serving certificate.
 pub const TENANT_DOMAIN: &str = ".clusters.allotment.internal";
@@ -51,6 +56,7 @@ pub struct ServingCertificates {
     provider: Arc<CryptoProvider>,
     platform: RwLock<Arc<CertifiedKey>>,
     tenants: RwLock<BTreeMap<String, Arc<CertifiedKey>>>,
+    address_issuer: OnceLock<addresses::AddressIssuer>,
 }
 
 impl fmt::Debug for ServingCertificates {
@@ -64,7 +70,12 @@ impl ServingCertificates {
     pub fn new(platform: &CertificatePair) -> Result<Self, TlsError> {
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let key = certified(&provider, platform, "the platform")?;
-        Ok(ServingCertificates { provider, platform: RwLock::new(key), tenants: RwLock::default() })
+        Ok(ServingCertificates {
+            provider,
+            platform: RwLock::new(key),
+            tenants: RwLock::default(),
+            address_issuer: OnceLock::new(),
+        })
     }
 
     /// Replaces the platform's certificate.

@@ -13,6 +13,7 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use http::request::Parts;
 use jiff::Timestamp;
 
+use super::openid::in_cluster_url;
 use super::origin::{self, ORIGIN};
 use super::stored_object::StoredObject;
 use super::user::{EXTRA_ORIGIN, GROUP_AUTHENTICATED};
@@ -289,27 +290,32 @@ fn verified_claims(
     }
     // A token from another issuer is unknown rather than invalid.
     let claimed_issuer = unverified_issuer(token).ok_or(TokenRejection::Unknown)?;
-    if claimed_issuer != issuer.issuer && claimed_issuer != SECRET_TOKEN_ISSUER {
+    let is_own = |name: &str| name == issuer.issuer || name == in_cluster_url(tenant);
+    if !is_own(&claimed_issuer) && claimed_issuer != SECRET_TOKEN_ISSUER {
         return Err(TokenRejection::Unknown);
     }
     let claims = issuer.keys.verify(token).map_err(|error| match error {
         TokenError::Malformed => TokenRejection::Unknown,
         other => TokenRejection::Invalid(other.to_string()),
     })?;
-    if claims.iss != issuer.issuer && !claims.is_legacy() {
+    if !is_own(&claims.iss) && !claims.is_legacy() {
         return Err(TokenRejection::Unknown);
     }
     let account = &claims.kubernetes;
     if claims.sub != super::user::service_account_user(&account.namespace, &account.serviceaccount.name) {
         return Err(TokenRejection::Invalid("the subject of the token is not its service account".to_owned()));
     }
-    let origin = payload(token).and_then(|payload| {
-        let text = |field: &str| payload.at(&[ORIGIN, field])?.as_str().map(str::to_owned);
-        Some(BoundObject { name: text("name")?, uid: text("uid")? })
-    });
-    let claims = (claims, origin);
+    let claims = (claims, claimed_origin(token));
     cache_insert(verified, key, claims.clone());
     Ok(claims)
+}
+
+/// Returns the origin that a token names, without verifying the signature.
+#[doc(hidden)]
+pub fn claimed_origin(token: &str) -> Option<BoundObject> {
+    let payload = payload(token)?;
+    let text = |field: &str| payload.at(&[ORIGIN, field])?.as_str().map(str::to_owned);
+    Some(BoundObject { name: text("name")?, uid: text("uid")? })
 }
 
 /// Returns a token's `iss` claim without verifying the signature.

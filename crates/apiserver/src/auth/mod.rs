@@ -25,6 +25,8 @@ mod write_guard;
 pub use access::{Access, AccessConfig, PeerCertificates, ServiceAccountIssuer};
 pub(crate) use access::{authorize, decide};
 pub(crate) use action::{Action, ActionTarget};
+#[doc(hidden)]
+pub use authenticate::claimed_origin;
 pub(crate) use authenticate::{authenticate, claimed_issuer};
 pub(crate) use forbidden::forbidden;
 pub(crate) use impersonate::impersonate;

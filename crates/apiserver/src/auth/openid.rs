@@ -1,8 +1,11 @@
 //! OpenID Connect Discovery documents, which let relying parties verify a tenant's service account tokens.
 
 use allotment_pki::{ISSUER_DISCOVERY_PATH, JWKS_PATH, issuer_metadata, jwks};
+use http::request::Parts;
 
-use crate::server::TenantState;
+use super::ServiceAccountIssuer;
+use crate::server::{Context, TenantState};
+use crate::service::FromPod;
 
 /// A discovery document or key set.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -12,8 +15,22 @@ pub(crate) struct OpenIdDocument {
     pub(crate) body: String,
 }
 
-/// Returns the document at `path`, or `None` if there is none or the tenant issues no tokens.
-pub(crate) fn openid_document(tenant: &TenantState, path: &str) -> Option<OpenIdDocument> {
+/// Returns the URL at which Pods reach their cluster. Its path selects the cluster, as in the URL on the platform.
+pub(super) fn in_cluster_url(tenant: &TenantState) -> String {
+    format!("https://kubernetes.default.svc.cluster.local/clusters/{}", tenant.tenant.as_str())
+}
+
+/// Returns the issuer that discovery reports. If the cluster runs Pods, they must be able to reach it.
+pub(super) fn published_issuer(cx: &Context, issuer: &ServiceAccountIssuer) -> String {
+    match cx.server.pod_host(&cx.tenant.tenant) {
+        Some(_) => in_cluster_url(&cx.tenant),
+        None => issuer.issuer.clone(),
+    }
+}
+
+/// Returns the requested document, or `None` if there is none or the tenant issues no tokens.
+pub(crate) fn openid_document(cx: &Context, parts: &Parts) -> Option<OpenIdDocument> {
+    let (tenant, path) = (&cx.tenant, cx.info.path.as_str());
     let path = path.strip_suffix('/').unwrap_or(path);
     if path != ISSUER_DISCOVERY_PATH && path != JWKS_PATH {
         return None;
@@ -23,6 +40,7 @@ pub(crate) fn openid_document(tenant: &TenantState, path: &str) -> Option<OpenId
     if path == JWKS_PATH {
         return Some(OpenIdDocument { content_type: "application/jwk-set+json", body: jwks(keys) });
     }
-    let jwks_uri = format!("{}{JWKS_PATH}", tenant.server_url);
-    Some(OpenIdDocument { content_type: "application/json", body: issuer_metadata(&issuer.issuer, &jwks_uri, keys) })
+    let url = parts.extensions.get::<FromPod>().map_or_else(|| tenant.server_url.clone(), |_| in_cluster_url(tenant));
+    let body = issuer_metadata(&published_issuer(cx, &issuer), &format!("{url}{JWKS_PATH}"), keys);
+    Some(OpenIdDocument { content_type: "application/json", body })
 }

@@ -3,7 +3,8 @@
 //!
 //! The server's owner grants access through *managed* ServiceAccounts, and revokes it by deleting them. The *origin* of
 //! a request is the managed account from which its credential descends. A token names its origin in a claim, and a
-//! stored object in the annotation [`ORIGIN`]. Impersonation keeps the origin.
+//! stored object in the annotation [`ORIGIN`]. A token Secret has the annotation only until its token has the claim.
+//! Impersonation keeps the origin.
 //!
 //! An origin includes the account's *epoch*, which the owner changes when it lowers the account's permissions. The
 //! tokens in Pods descend from a managed account of their own (see `pod_epochs`).
@@ -111,6 +112,19 @@ pub(super) async fn of_new_token(cx: &Context, is_for_pod: bool) -> Result<Optio
     let missing = || ApiError::unavailable(format!("ServiceAccount {namespace}/{name} does not exist yet"));
     let account = account.filter(is_live).ok_or_else(missing)?;
     Ok(Some(BoundObject { name: current_origin(&name, &account), uid: account.uid }))
+}
+
+/// Returns the origin `name` of a token Secret for `account`, if the Secret's token can hold it instead.
+pub(crate) async fn of_token_secret(
+    cx: &Context,
+    name: &str,
+    (namespace, account): (&str, &str),
+) -> Result<Option<BoundObject>, ApiError> {
+    // The claim would make a managed account's token valid.
+    let managed = cx.server.managed_accounts(&cx.tenant).filter(|managed| !managed.matches(namespace, account));
+    let Some(managed) = managed else { return Ok(None) };
+    let uid = managed.live_uid(&cx.server, &cx.tenant, name).await.map_err(lookup_failed)?;
+    Ok(uid.map(|uid| BoundObject { name: name.to_owned(), uid }))
 }
 
 /// Returns the time at which an origin ends without another write.

@@ -9,6 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::ServiceAccountIssuer;
 use super::authenticate::{TokenRejection, get_object};
+use super::openid::published_issuer;
 use super::origin::{self, MAX_MANAGED_LIFETIME_SECS, ORIGIN};
 use super::stored_object::StoredObject;
 use super::user::service_account_user;
@@ -19,6 +20,12 @@ use crate::status::{ApiError, ErrorSubject};
 const DEFAULT_LIFETIME_SECS: i64 = 3600;
 const MIN_LIFETIME_SECS: i64 = 600;
 const MAX_LIFETIME_SECS: i64 = 1 << 32;
+/// The lifetime that a Pod's default volume requests. As in Kubernetes, such a token is renewed on that schedule but
+/// stays valid for a year, because some clients never read it again.
+const DEFAULT_VOLUME_LIFETIME_SECS: i64 = 3607;
+const EXTENDED_LIFETIME_SECS: i64 = 365 * 24 * 3600;
+
+type Payload = serde_json::Map<String, serde_json::Value>;
 
 /// The handler for `serviceaccounts/token`. In-process users are exempt from the minimum lifetime of ten minutes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -56,9 +63,17 @@ impl Connect for TokenRequest {
             bind(cx, reference, &mut bound).await?;
         }
         let origin = origin::of_new_token(cx, bound.pod.is_some()).await?;
-        let minted = mint(&cx.server, &issuer, bound, audiences.clone(), lifetime, origin)?;
+        let is_extended = lifetime == DEFAULT_VOLUME_LIFETIME_SECS
+            && bound.pod.is_some()
+            && !is_managed
+            && audiences.iter().all(|audience| issuer.api_audiences().contains(audience));
+        let validity = if is_extended { EXTENDED_LIFETIME_SECS } else { lifetime };
+        // Kubeconfigs must keep working after a downgrade, and release 0.3 accepts no other issuer.
+        let issuer_name = if is_managed { issuer.issuer.clone() } else { published_issuer(cx, &issuer) };
+        let claims = new_claims(&cx.server, issuer_name, bound, audiences.clone(), validity);
+        let minted = mint(&issuer, &claims, origin, Payload::new())?;
         let audiences: Vec<Value> = audiences.into_iter().map(Value::from).collect();
-        let expires = format_time(minted.expires);
+        let expires = format_time(minted.issued + SignedDuration::from_secs(lifetime));
         Ok(json!({
             "kind": "TokenRequest",
             "apiVersion": "authentication.k8s.io/v1",
@@ -125,56 +140,75 @@ pub async fn mint_service_account_token(
         secret: None,
         serviceaccount: BoundObject { name: spec.name.to_owned(), uid: account.uid },
     };
-    mint(server, &issuer, bound, audiences, spec.lifetime_secs, None)
+    let claims = new_claims(server, issuer.issuer.clone(), bound, audiences, spec.lifetime_secs);
+    mint(&issuer, &claims, None, Payload::new())
 }
 
 /// Mints a legacy token for a service account token Secret. Returns `None` if the tenant issues no tokens.
 pub(crate) fn mint_secret_token(
-    tenant: &TenantState,
+    cx: &Context,
     namespace: &str,
     account: BoundObject,
-    secret: &str,
+    secret: BoundObject,
+    origin: Option<BoundObject>,
 ) -> Result<Option<Zeroizing<String>>, ApiError> {
-    let Some(issuer) = tenant.access.service_account_issuer() else { return Ok(None) };
-    let claims = SecretTokenClaims {
+    let Some(issuer) = cx.tenant.access.service_account_issuer() else { return Ok(None) };
+    let legacy = SecretTokenClaims {
         iss: SECRET_TOKEN_ISSUER.to_owned(),
         namespace: namespace.to_owned(),
-        secret: secret.to_owned(),
+        secret: secret.name.clone(),
         sub: service_account_user(namespace, &account.name),
-        account: account.name,
-        account_uid: account.uid,
+        account: account.name.clone(),
+        account_uid: account.uid.clone(),
     };
-    issuer.keys.sign(&claims).map(Some).map_err(|error| ApiError::internal(error.to_string()))
+    if origin.is_none() {
+        return issuer.keys.sign(&legacy).map(Some).map_err(|error| ApiError::internal(error.to_string()));
+    }
+    // Verification, also in release 0.3, accepts an origin only beside the claims of a bound token.
+    let (namespace, secret) = (namespace.to_owned(), Some(secret));
+    let bound = KubernetesClaims { namespace, node: None, pod: None, secret, serviceaccount: account };
+    let claims = new_claims(&cx.server, legacy.iss.clone(), bound, Vec::new(), MAX_LIFETIME_SECS);
+    Ok(Some(mint(&issuer, &claims, origin, fields(serde_json::json!(legacy)))?.token))
 }
 
-fn mint(
+fn new_claims(
     server: &ApiServer,
-    issuer: &ServiceAccountIssuer,
+    iss: String,
     bound: KubernetesClaims,
-    audiences: Vec<String>,
+    aud: Vec<String>,
     lifetime_secs: i64,
-    origin: Option<BoundObject>,
-) -> Result<MintedToken, ApiError> {
-    let now = server.clock().now();
-    let out_of_range = |_| ApiError::internal("the token lifetime is out of range");
-    let issued = Timestamp::from_second(now.as_second()).map_err(out_of_range)?;
-    let expires = issued.checked_add(SignedDuration::from_secs(lifetime_secs)).map_err(out_of_range)?;
-    let claims = Claims {
-        aud: audiences,
-        exp: expires.as_second(),
-        iat: issued.as_second(),
-        iss: issuer.issuer.clone(),
+) -> Claims {
+    let (now, sub) =
+        (server.clock().now().as_second(), service_account_user(&bound.namespace, &bound.serviceaccount.name));
+    Claims {
+        aud,
+        exp: now + lifetime_secs,
+        iat: now,
+        iss,
         jti: server.entropy().uid(),
-        nbf: issued.as_second(),
-        sub: service_account_user(&bound.namespace, &bound.serviceaccount.name),
+        nbf: now,
+        sub,
         kubernetes: bound,
-    };
-    let mut claims = serde_json::json!(claims);
-    if let Some(origin) = origin {
-        claims[ORIGIN] = serde_json::json!(origin);
     }
-    let token = issuer.keys.sign(&claims).map_err(|error| ApiError::internal(error.to_string()))?;
-    Ok(MintedToken { token, issued, expires })
+}
+
+/// Signs `claims`, the origin and the claims in `payload`.
+fn mint(
+    issuer: &ServiceAccountIssuer,
+    claims: &Claims,
+    origin: Option<BoundObject>,
+    mut payload: Payload,
+) -> Result<MintedToken, ApiError> {
+    let time =
+        |second| Timestamp::from_second(second).map_err(|_| ApiError::internal("the token lifetime is out of range"));
+    payload.extend(fields(serde_json::json!(claims)));
+    payload.extend(origin.map(|origin| (ORIGIN.to_owned(), serde_json::json!(origin))));
+    let token = issuer.keys.sign(&payload).map_err(|error| ApiError::internal(error.to_string()))?;
+    Ok(MintedToken { token, issued: time(claims.iat)?, expires: time(claims.exp)? })
+}
+
+fn fields(object: serde_json::Value) -> Payload {
+    serde_json::from_value(object).unwrap_or_default()
 }
 
 fn issuer(tenant: &TenantState) -> Result<std::sync::Arc<ServiceAccountIssuer>, ApiError> {

@@ -102,18 +102,27 @@ impl WatchGuard {
         }
     }
 
+    /// Returns whether a credential has reached the end of its lifetime.
+    pub(crate) async fn has_expired(&self) -> bool {
+        self.expiry_after(Timestamp::MIN).await.is_ok_and(|expiry| expiry <= self.server.clock().now())
+    }
+
+    /// Returns the first time after `after` at which a credential ends without a write.
+    async fn expiry_after(&self, after: Timestamp) -> Result<Timestamp, ApiError> {
+        let expires = next_expiry(&self.server, &self.tenant, &self.credentials, after).await?;
+        let Some(origin) = &self.origin else { return Ok(expires) };
+        Ok(origin::expiry(&self.server, &self.tenant, origin).await?.map_or(expires, |ends| ends.min(expires)))
+    }
+
     async fn reauthorize(&mut self) -> Result<(), ApiError> {
-        let WatchGuard { server, tenant, credentials, info, also, origin, .. } = &*self;
+        let WatchGuard { server, tenant, credentials, info, also, .. } = &*self;
         // Read the clock first, so that an expiry during the check causes another one.
         let now = server.clock().now();
         let check = async {
             for info in std::iter::once(info).chain(also.as_deref()) {
                 authenticate_and_authorize(server, tenant, credentials, info, &mut Audit::default()).await?;
             }
-            let expires = next_expiry(server, tenant, credentials, now).await?;
-            let Some(origin) = origin else { return Ok(expires) };
-            let ends = origin::expiry(server, tenant, origin).await?;
-            Ok::<_, ApiError>(ends.map_or(expires, |ends| ends.min(expires)))
+            self.expiry_after(now).await
         };
         let removed = || ApiError::unavailable("the cluster is no longer served");
         self.expires = tenant.run_until_removed(check).await.ok_or_else(removed)??;

@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::client::{Client, Object, ReconcileError};
 use super::graph::ObjectKey;
-use crate::auth::mint_secret_token;
+use crate::auth::{mint_secret_token, origin};
 
 /// The type of these Secrets.
 pub(super) const TYPE: &str = "kubernetes.io/service-account-token";
@@ -52,9 +52,17 @@ async fn populate(client: &Client, secret: &ObjectKey, found: &Object, account: 
     if missing("namespace") {
         data.insert("namespace", STANDARD.encode(&*secret.namespace));
     }
+    let mut is_origin_in_token = false;
     if missing("token") {
         let account = BoundObject { name: account.entry.name.to_string(), uid: account.uid().to_owned() };
-        let token = mint_secret_token(client.tenant(), &secret.namespace, account, &secret.name)?;
+        let (cx, namespace) = (client.context(), &*secret.namespace);
+        let origin = match origin::of_object(&found.content) {
+            Some(name) => origin::of_token_secret(cx, name, (namespace, &account.name)).await?,
+            None => None,
+        };
+        is_origin_in_token = origin.is_some();
+        let bound = BoundObject { name: secret.name.to_string(), uid: found.uid().to_owned() };
+        let token = mint_secret_token(cx, namespace, account, bound, origin)?;
         // The tenant has no signing key. Leave the Secret alone, since it is useless without a token.
         let Some(token) = token else { return Ok(()) };
         data.insert("token", STANDARD.encode(token.as_bytes()));
@@ -64,6 +72,10 @@ async fn populate(client: &Client, secret: &ObjectKey, found: &Object, account: 
         && let Some(annotations) = metadata.object_mut("annotations")
     {
         annotations.insert(ACCOUNT_UID, account.uid());
+        // Tools such as OpenTofu would keep trying to remove an annotation that they have not set.
+        if is_origin_in_token {
+            annotations.remove(origin::ORIGIN);
+        }
     }
     if content == found.content { Ok(()) } else { client.update(found, content).await }
 }

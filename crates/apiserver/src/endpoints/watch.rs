@@ -217,6 +217,8 @@ async fn check_due(guard: &mut Option<WatchGuard>) {
 
 impl WatchStream {
     /// Returns the next frame. If the client has lost access, an error replaces the frame and ends the watch.
+    ///
+    /// An expired credential ends it without an error. Clients then reconnect with a new one, but some exit on an error.
     async fn next(&mut self) -> Option<Bytes> {
         if let Some(until) = self.paused_until.take().filter(|until| *until > Instant::now()) {
             sleep_until(until).await;
@@ -235,7 +237,8 @@ impl WatchStream {
                 };
                 if let Err(error) = access {
                     self.ended = true;
-                    return Some(error_frame(&error));
+                    let has_expired = error.code == 401 && Box::pin(guard.has_expired()).await;
+                    return (!has_expired).then(|| error_frame(&error));
                 }
             }
             if !batch.is_empty() {

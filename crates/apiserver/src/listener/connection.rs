@@ -152,6 +152,11 @@ impl ConnectionState {
         self.peer.get().copied()
     }
 
+    /// Makes the write timeout apply again after the connection has switched protocols.
+    pub(crate) fn keep_write_timeout(&self) {
+        self.upgraded.store(false, Ordering::Relaxed);
+    }
+
     /// Returns the timeout for reading a request body.
     pub(crate) fn body_timeout(&self) -> Duration {
         self.body

@@ -22,6 +22,7 @@ use super::quota::PendingGrowth;
 use super::service_allocator::ServiceAllocator;
 use crate::auth::{Access, AccessConfig};
 use crate::endpoints::ConfigurationCache;
+use crate::metrics::RequestCounts;
 use crate::registry::Registry;
 use crate::resource_quota::Ledgers;
 use crate::shares::CachedHolder;
@@ -71,6 +72,7 @@ pub struct TenantState {
     pub(crate) service_allocator: ServiceAllocator,
     pub(super) pending_growth: PendingGrowth,
     pub(crate) quota_ledgers: Ledgers,
+    pub(crate) requests: RequestCounts,
     naming: KeyedLocks<Box<str>>,
     /// Cancelled when the server stops or the tenant is suspended.
     pub(crate) stop_watches: CancellationToken,
@@ -116,6 +118,7 @@ impl TenantState {
             service_allocator: ServiceAllocator::default(),
             pending_growth: PendingGrowth::default(),
             quota_ledgers: Ledgers::default(),
+            requests: RequestCounts::default(),
             naming: KeyedLocks::default(),
             stop_watches: server.stopping().child_token(),
             admission: ConfigurationCache::default(),

@@ -1,6 +1,9 @@
 //! In-memory tests of certificate selection, client certificates and batched writes.
 
-use std::sync::Arc;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 
 use allotment_pki::{CertificateAuthority, CertificatePair, KeySource as _, Leaf, LeafUsage, RandomKeys};
 use http_body_util::BodyExt as _;
@@ -11,7 +14,7 @@ use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::{Peer, ServingCertificates, server_config, tenant_of_server_name};
+use super::{Peer, ServingCertificates, server_config, server_config_with_addresses, tenant_of_server_name};
 use crate::listener::BatchedWrites;
 
 /// Returns the real time, because the rustls client checks certificates against the system clock.
@@ -189,6 +192,30 @@ async fn replaced_certificate_applies_to_the_next_handshake() {
     certificates.set_platform(&renewed).expect("a valid certificate");
     assert_eq!(connect(&new).await.expect("the handshake succeeds").1, "renewed");
     assert!(connect(&old).await.is_err());
+}
+
+#[tokio::test]
+async fn certificate_follows_the_addresses_and_the_renewals() {
+    let (ca, addresses) = (new_ca("platform"), Arc::new(Mutex::new(BTreeSet::from([IpAddr::from([10, 96, 0, 7])]))));
+    let (certificates, signer, count) = (serving(&ca), ca.clone(), AtomicUsize::new(0));
+    certificates.set_address_issuer(move |addresses| {
+        let names: Vec<String> = addresses.iter().map(ToString::to_string).collect();
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+        Some(issue(&signer, &count.fetch_add(1, Ordering::Relaxed).to_string(), LeafUsage::Server, &names))
+    });
+    let current = Arc::clone(&addresses);
+    let config = server_config_with_addresses(Arc::clone(&certificates), move || current.lock().unwrap().clone())
+        .expect("a configuration");
+    let served = async |name: &'static str| {
+        handshake(Arc::clone(&config), client(&ca, None, Versions::Tls13), name).await.ok().map(|(_, served)| served)
+    };
+    assert_eq!(served("localhost").await.as_deref(), Some("platform"));
+    assert_eq!(served("10.96.0.8").await, None);
+    assert_eq!(served("10.96.0.7").await.as_deref(), Some("0"), "the certificate is reused");
+    addresses.lock().unwrap().insert([10, 96, 0, 8].into());
+    assert_eq!(served("10.96.0.8").await.as_deref(), Some("1"));
+    certificates.set_platform(&issue(&ca, "renewed", LeafUsage::Server, &["localhost"])).expect("a valid certificate");
+    assert_eq!(served("10.96.0.7").await.as_deref(), Some("2"));
 }
 
 #[test]

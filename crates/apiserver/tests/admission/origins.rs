@@ -242,6 +242,23 @@ async fn editor_cannot_delete_managed_accounts() {
 }
 
 #[tokio::test]
+async fn filled_token_secret_has_only_the_annotations_of_kubernetes() {
+    let (cluster, path) = (Cluster::new().await, format!("{SECRETS}/s"));
+    let token = cluster.secret_token(&cluster.bob, "s").await;
+    assert_eq!(cluster.fixture.get(&path).await.body.at(&["metadata", "annotations", ORIGIN]), None);
+    let adoption = json!({"metadata": {"annotations": {ORIGIN: "access-owner"}}});
+    assert_eq!(cluster.send(&cluster.owner, "PATCH", &path, &adoption).await.code, 200);
+    assert_eq!(cluster.code(&token).await, 200);
+    cluster.revoke_bob().await;
+    assert_eq!(cluster.code(&token).await, 401, "the former user knows the token");
+
+    let annotations = json!({"kubernetes.io/service-account.name": "default", ORIGIN: "access-bob"});
+    let metadata = json!({"name": "ended", "annotations": annotations});
+    cluster.fixture.create(SECRETS, json!({"metadata": metadata, "type": "kubernetes.io/service-account-token"})).await;
+    assert_eq!(cluster.code(&cluster.read_token(&format!("{SECRETS}/ended")).await).await, 401);
+}
+
+#[tokio::test]
 async fn copy_of_a_token_secret_does_not_keep_its_token_valid() {
     let cluster = Cluster::new().await;
     let token = cluster.secret_token(&cluster.bob, "s").await;
@@ -268,6 +285,12 @@ async fn upgrade_ends_only_lasting_tokens_of_managed_accounts() {
 
     server.set_managed_accounts("managed", "access-");
     assert_eq!([cluster.code(&borrowed[0]).await, cluster.code(&borrowed[1]).await], [401, 401]);
+    cluster.send(&cluster.bob, "PATCH", &format!("{secrets}/s"), &json!({"data": {"token": null}})).await;
+    assert_eq!(
+        cluster.code(&cluster.read_token(&format!("{secrets}/s")).await).await,
+        401,
+        "nor is the next token valid"
+    );
     assert_eq!([cluster.code(&issued).await, cluster.code(&other).await], [200, 200]);
     let path = format!("{MANAGED}/access-owner/token");
     let response = cluster.fixture.execute(request(&other, "POST", &path, &for_a_year(), &AS_MASTERS)).await;

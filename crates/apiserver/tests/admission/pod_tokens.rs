@@ -88,8 +88,7 @@ async fn each_revocation_ends_earlier_tokens_after_the_grace_period() {
     cluster.0.delete(&bob).await;
     let third = cluster.pod_token().await;
 
-    let event = next(&mut watch).await.expect("an error event");
-    assert_eq!(event.at(&["object", "code"]).and_then(Value::as_i64), Some(401), "{event}");
+    assert_eq!(next(&mut watch).await, None, "an operator reconnects with its new token");
     assert!(lowered.elapsed() <= GRACE + Duration::from_secs(1), "the second revocation does not postpone the end");
     for (token, expected) in [(&first, 401), (&derived, 401), (&late, 401), (&second, 200), (&third, 200)] {
         assert_eq!(cluster.code(token).await, expected);
@@ -131,4 +130,20 @@ async fn deleting_the_pod_account_ends_everything_but_webhooks_in_the_cluster() 
     let alias = json!({"metadata": {"name": "hooks"}, "spec": {"type": "ExternalName", "externalName": "localhost"}});
     cluster.0.create(&format!("{DEFAULT}/services"), alias).await;
     assert_eq!(cluster.send(&bob, "POST", &secrets, &named("s")).await.code, 201);
+}
+
+#[tokio::test(start_paused = true)]
+async fn default_token_outlasts_its_renewal_but_not_its_pod() {
+    let cluster = Cluster::new().await;
+    let mount = async |seconds: i64| {
+        let pod = json!({"apiVersion": "v1", "kind": "Pod", "name": "p"});
+        cluster.0.create(TOKEN, json!({"spec": {"boundObjectRef": pod, "expirationSeconds": seconds}})).await
+    };
+    let (default, other) = (mount(3607).await, mount(3600).await.text(&["status", "token"]));
+    assert!(default.text(&["status", "expirationTimestamp"]).starts_with("2026-07-01T01:00:"), "{}", default.body);
+    let default = default.text(&["status", "token"]);
+    sleep(Duration::from_secs(2 * 3600)).await;
+    assert_eq!([cluster.code(&default).await, cluster.code(&other).await], [200, 401]);
+    cluster.0.delete(&format!("{DEFAULT}/pods/p")).await;
+    assert_eq!(cluster.code(&default).await, 401);
 }

@@ -121,11 +121,11 @@ async fn idle_watch_ends_only_when_its_own_permission_is_removed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn watch_ends_when_its_token_expires() {
+async fn watch_ends_without_an_event_when_its_token_expires() {
     let started = Instant::now();
     let (fixture, token) = setup(0, "watch").await;
     sleep(Duration::from_secs(590)).await;
-    assert_ends(&mut watch_secrets(&fixture, &token).await, "Unauthorized").await;
+    assert_eq!(next(&mut watch_secrets(&fixture, &token).await).await, None);
     assert_eq!(started.elapsed().as_secs(), 600);
 }
 
@@ -136,8 +136,10 @@ async fn finalizer_does_not_keep_a_watch_open() {
     fixture.patch(&account, &json!({"metadata": {"finalizers": ["example.com/hold"]}})).await;
     fixture.delete(&account).await;
     // The token of a terminating ServiceAccount is valid for another minute.
+    let deleted = Instant::now();
     sleep(Duration::from_secs(50)).await;
-    assert_ends(&mut watch_secrets(&fixture, &token).await, "Unauthorized").await;
+    assert_eq!(next(&mut watch_secrets(&fixture, &token).await).await, None);
+    assert_eq!(deleted.elapsed().as_secs(), 61);
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,12 +1,24 @@
 //! The values of the server's metrics. The end-to-end suite checks their format with promtool.
 
+use std::collections::BTreeMap;
+
 use allotment_machinery::json::Value;
+use http_body_util::BodyExt as _;
 
 use super::fixture::Fixture;
 use super::{CONFIG_MAPS, config_map};
 
-async fn series(fixture: &Fixture) -> std::collections::BTreeMap<String, f64> {
-    let text = fixture.server.render_metrics().await;
+async fn series(fixture: &Fixture) -> BTreeMap<String, f64> {
+    parse(&fixture.server.render_metrics().await)
+}
+
+async fn get(fixture: &Fixture, path: &str) -> String {
+    let response = fixture.raw(fixture.request("GET", path, &Value::Null)).await;
+    assert_eq!(response.status(), 200, "{path}");
+    String::from_utf8_lossy(&response.into_body().collect().await.expect("a body").to_bytes()).into_owned()
+}
+
+fn parse(text: &str) -> BTreeMap<String, f64> {
     let samples = text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.rsplit_once(' '));
     samples.map(|(name, value)| (name.to_owned(), value.parse().expect("a number"))).collect()
 }
@@ -38,4 +50,21 @@ async fn counts_requests_and_storage_with_a_fixed_set_of_series() {
     }
     let size = |owner: &str| after[&format!("apiserver_store_size_bytes{{owner=\"{owner}\"}}")];
     assert!(size("clusters") > 500_000.0 && size("platform") < 500_000.0, "{after:#?}");
+}
+
+#[tokio::test]
+async fn logical_cluster_reports_only_its_own_figures() {
+    let fixture = Fixture::new().await;
+    fixture.tenant("a").await;
+    fixture.tenant("b").await;
+    fixture.create(&format!("/clusters/a{CONFIG_MAPS}"), config_map("m", &"x".repeat(500_000))).await;
+    for (cluster, is_used) in [("a", true), ("b", false)] {
+        let series = parse(&get(&fixture, &format!("/clusters/{cluster}/metrics")).await);
+        assert_eq!(series[r#"apiserver_request_total{verb="create",code="2xx"}"#], f64::from(u8::from(is_used)));
+        assert_eq!(series["apiserver_store_size_bytes"] > 500_000.0, is_used);
+        assert_eq!(series.keys().filter(|name| !name.starts_with("apiserver_request_total")).count(), 2, "{series:#?}");
+    }
+    let checks = parse(&get(&fixture, "/clusters/a/metrics/slis").await);
+    assert_eq!(checks[r#"kubernetes_healthcheck{name="store",type="readyz"}"#], 1.0);
+    assert_eq!(get(&fixture, "/clusters/a/readyz/etcd").await, "ok");
 }

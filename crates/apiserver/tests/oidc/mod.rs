@@ -232,7 +232,7 @@ async fn watch_ends_when_its_token_expires_or_its_key_is_withdrawn() {
 
     platform.advance(EXPIRY - NOW);
     fixture.patch(&format!("{CONFIG_MAPS}/m"), &config_map("m", "after")).await;
-    assert_eq!(kind(next(&mut short).await).as_deref(), Some("ERROR"));
+    assert_eq!(next(&mut short).await, None);
     assert_eq!(kind(next(&mut long).await).as_deref(), Some("MODIFIED"));
 
     issuer.state().key = new_key();

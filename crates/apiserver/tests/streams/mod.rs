@@ -2,9 +2,11 @@
 
 mod echo;
 mod extensions;
+mod from_pods;
 mod metrics;
 mod proxies;
 mod relay;
+mod watches;
 mod webhooks;
 
 use std::net::SocketAddr;
@@ -141,12 +143,23 @@ impl Cluster {
 
     /// Sends a request as alice, over a new connection.
     async fn send(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &str) -> Response<Incoming> {
+        let authorization = format!("Bearer {TOKEN}");
+        self.send_anonymous(method, path, &[&[("authorization", authorization.as_str())][..], headers].concat(), body)
+            .await
+    }
+
+    async fn send_anonymous(
+        &self,
+        method: &str,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: &str,
+    ) -> Response<Incoming> {
         let verifier = Arc::new(ServerVerifier::from_pem(self.ca.as_bytes()).expect("a CA"));
         let connector = TlsConnector::from(Arc::new(client_builder(verifier).with_no_client_auth()));
         let stream = TcpStream::connect(self.address).await.expect("a connection");
         let stream = connector.connect("localhost".try_into().expect("a name"), stream).await.expect("a handshake");
         let request = Request::builder().method(method).uri(path).header("host", "api.test");
-        let request = request.header("authorization", format!("Bearer {TOKEN}"));
         let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
         let request = request.body(Full::new(Bytes::from(body.to_owned())).boxed_unsync()).expect("a request");
         soon(exchange(stream, request)).await

@@ -186,8 +186,6 @@ async fn reads_reveal_nothing_of_other_tenants() {
         let (_, text) = tenants.text(&format!("{B}{path}"), "application/json").await;
         assert!(text.contains(MARK), "{path}: {text}");
     }
-    let (code, _) = tenants.text(&format!("{A}/metrics"), "*/*").await;
-    assert_eq!(code, 404, "metrics cover all tenants");
 }
 
 #[tokio::test]
