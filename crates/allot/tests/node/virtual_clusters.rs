@@ -43,15 +43,7 @@ fn two_clusters_run_the_same_manifests_apart() {
     assert!(first.run("get events").contains(&format!("Successfully assigned default/{pod} to node")));
 
     // The host does not enforce NetworkPolicies, so a team gets a cluster only after the operator opts in.
-    let admin = platform.admin();
-    admin.run("create serviceaccount member");
-    admin.run("create rolebinding member --clusterrole=edit --serviceaccount=default:member");
-    let as_member = platform.home.path().join("member");
-    let (server, token) = (admin.run("config view --raw --minify"), admin.run("create token member"));
-    let cluster = server.split("\nusers:").next().expect("a kubeconfig");
-    let user = admin.run("config view --minify -o jsonpath={.users[0].name}");
-    std::fs::write(&as_member, format!("{cluster}\nusers: [{{name: '{user}', user: {{token: {token}}}}}]\n"))
-        .expect("a file");
+    let (admin, as_member) = (platform.admin(), platform.add_member("default"));
     let request =
         format!("--kubeconfig {} create cluster team --pods --static --write-kubeconfig -", as_member.display());
     let denial = platform.try_allot(&request).expect_err("the host serves only administrators");

@@ -60,6 +60,20 @@ impl Platform {
         Kubectl::with_file(self.kubeconfig())
     }
 
+    /// Adds a user who can edit a namespace, and returns the path of their kubeconfig.
+    pub(super) fn add_member(&self, namespace: &str) -> PathBuf {
+        let run = |arguments: &str| self.admin().run(&format!("{arguments} --namespace={namespace}"));
+        run("create serviceaccount member");
+        run(&format!("create rolebinding member --clusterrole=edit --serviceaccount={namespace}:member"));
+        let (server, token) = (run("config view --raw --minify"), run("create token member"));
+        let cluster = server.split("\nusers:").next().expect("a kubeconfig");
+        let user = run("config view --minify -o jsonpath={.users[0].name}");
+        let path = self.home.path().join(format!("member-{namespace}"));
+        std::fs::write(&path, format!("{cluster}\nusers: [{{name: '{user}', user: {{token: {token}}}}}]\n"))
+            .expect("a file");
+        path
+    }
+
     /// Waits until a condition of the host has this status. Returns the time of its last transition.
     #[track_caller]
     pub(super) fn wait_for_host(&self, condition: &str, status: &str) -> String {
