@@ -1,4 +1,5 @@
-//! Tests `allot up` with real clients: several versions of kubectl and helm, the Python clients and a kopf operator.
+//! Tests `allot up` with real clients: several versions of kubectl and helm, the Python clients, a kopf operator and
+//! the fabric8 Java client.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -6,7 +7,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 
 use crate::assets::{self, Assets};
-use crate::run::{info, root, run};
+use crate::run::{info, root, run, server_dir};
 use crate::server::{Server, build};
 
 /// The clients that a script runs with.
@@ -30,14 +31,20 @@ const SCRIPTS: &[(&str, ClientSet)] = &[
     ("python_client.py", ClientSet::NewestKubectl),
     ("python_dynamic.py", ClientSet::NewestKubectl),
     ("kopf_operator.py", ClientSet::NewestKubectl),
+    (EXPIRY_SCRIPT, ClientSet::NewestKubectl),
+    (SOAK_SCRIPT, ClientSet::NewestKubectl),
 ];
+/// The script whose server issues short-lived tokens.
+const EXPIRY_SCRIPT: &str = "kopf_expiry.sh";
+/// The script that runs only on request, because it downloads from Maven Central.
+pub(crate) const SOAK_SCRIPT: &str = "fabric8.sh";
 
 /// A client's display name, and the environment variables that point to its binaries.
 type Client = (String, Vec<(&'static str, PathBuf)>);
 
-/// Returns the names of the scripts.
+/// Returns the names of the scripts that every run includes.
 pub(crate) fn scripts() -> impl Iterator<Item = &'static str> {
-    SCRIPTS.iter().map(|(script, _)| *script)
+    SCRIPTS.iter().map(|(script, _)| *script).filter(|script| *script != SOAK_SCRIPT)
 }
 
 /// Runs each script with each of its clients, on a fresh server every time. A non-empty `only` selects scripts.
@@ -47,16 +54,18 @@ pub(crate) fn check(only: &[String]) -> Result<()> {
     }
     let assets = assets::install()?;
     let binary = build()?;
-    for (script, client_set) in
-        SCRIPTS.iter().filter(|(script, _)| only.is_empty() || only.iter().any(|name| name == script))
+    for (script, client_set) in SCRIPTS
+        .iter()
+        .filter(|(script, _)| (only.is_empty() && *script != SOAK_SCRIPT) || only.iter().any(|name| name == script))
     {
         for (client, variables) in client_set.clients(&assets)? {
             info(&format!("{script} with {client}"));
-            let server = Server::start(&binary, "clients")?;
+            let flags: &[&str] = if *script == EXPIRY_SCRIPT { &["--access-token-lifetime=10s"] } else { &[] };
+            let server = Server::start_in(&binary, server_dir("clients")?, flags)?;
             let program = if script.ends_with(".py") { assets.python.clone() } else { PathBuf::from("bash") };
             let mut command = Command::new(program);
             command.arg(root().join("tests/clients").join(script)).arg(root());
-            command.envs(variables).env("ALLOT", &binary);
+            command.envs(variables).env("ALLOT", &binary).env("PYTHON", &assets.python);
             command.current_dir(server.dir.path()).env("KUBECONFIG", &server.kubeconfig).env("HOME", server.dir.path());
             run(&mut command).with_context(|| format!("failed with {client}; server log:\n{}", server.log()))?;
         }

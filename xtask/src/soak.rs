@@ -27,7 +27,7 @@ const TEST_PARTS: [&str; 7] = ["slow", "scale", "bootstrap", "bugs", "node", "ve
 pub(crate) enum Part {
     /// The ordinary Rust tests, with more random cases and crashes
     Cases,
-    /// The tests that take minutes, or need Cluster API or Kubernetes 1.35
+    /// The tests that take minutes, or need Cluster API, Kubernetes 1.35 or Java
     Slow,
     /// The tests that need the whole machine
     Scale,
@@ -75,7 +75,10 @@ pub(crate) fn jobs(part: Part, tests: &[Test]) -> Result<Vec<Job>> {
     };
     let jobs = match part {
         Part::Cases => jobs_of(None),
-        Part::Slow => jobs_of(Some("slow")),
+        Part::Slow => {
+            let java = task("clients fabric8.sh", Weight::Normal, &["clients", "--only", crate::clients::SOAK_SCRIPT])?;
+            jobs_of(Some("slow")).into_iter().chain([java.needs(&[Clients])]).collect()
+        }
         Part::Scale => jobs_of(Some("scale")).into_iter().map(|job| Job { weight: Weight::Machine, ..job }).collect(),
         Part::Bootstrap => jobs_of(Some("bootstrap")),
         Part::Bugs => jobs_of(Some("bugs")),

@@ -10,7 +10,7 @@ use allotment_apiserver::ReadinessCheck;
 use allotment_apiserver::builtin::kinds;
 use allotment_apiserver::registry::Registry;
 use allotment_apiserver::server::{ApiServer, InProcessAdmission, ServerConfig, ServerOptions, bootstrap_template};
-use allotment_apiserver::tls::{ServingCertificates, server_config};
+use allotment_apiserver::tls::ServingCertificates;
 use allotment_controllers::controlplanes::{ControlPlaneOptions, Runtime};
 use allotment_controllers::framework::{Env, Tasks, Term};
 use allotment_controllers::instance::CurrentInstance;
@@ -338,8 +338,7 @@ impl LogicalClusters {
     }
 
     fn new_pod_listeners(&self, tasks: &Tasks) -> Arc<PodListeners> {
-        let tls = self.tenants.certificates.get().and_then(|certificates| server_config(certificates.clone()).ok());
-        PodListeners::new(self.virtual_clusters.clone(), tasks, tls)
+        PodListeners::new(self.virtual_clusters.clone(), tasks, self.tenants.certificates.get().cloned())
     }
 
     fn virtual_provider(&self, tasks: &Tasks, platform: &Client) -> VirtualProvider {

@@ -3,7 +3,7 @@
 //! Renewal needs no restart. Existing connections stay open, and new connections get the new certificate.
 
 use std::future::Future;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -53,6 +53,18 @@ impl Issuer {
     /// Issues a serving certificate.
     pub(crate) fn serving(&self, now: Timestamp) -> anyhow::Result<CertificatePair> {
         self.issue("allotment", None, LeafUsage::Server, self.names.clone(), now)
+    }
+
+    /// Returns the certificates of a listener, which start with a new serving certificate.
+    pub(crate) fn serving_certificates(&self, env: Env, now: Timestamp) -> anyhow::Result<Arc<ServingCertificates>> {
+        let (certificates, issuer) = (ServingCertificates::new(&self.serving(now)?)?, self.clone());
+        certificates.set_address_issuer(move |addresses: &[IpAddr]| {
+            let further = addresses.iter().map(|address| SubjectName::Ip(*address));
+            let names = issuer.names.iter().cloned().chain(further).collect();
+            let pair = issuer.issue("allotment", None, LeafUsage::Server, names, env.now());
+            pair.inspect_err(|error| warn!(%error, "failed to issue the certificate for Pods")).ok()
+        });
+        Ok(Arc::new(certificates))
     }
 
     /// Issues a client certificate for the admin.

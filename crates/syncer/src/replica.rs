@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use allotment_api::hosts::ID_PREFIX;
@@ -109,6 +110,12 @@ impl VirtualClusters {
     /// Returns the shares of a cluster, if it is served.
     pub(crate) fn share(&self, tenant: &Tenant) -> Option<HostShare> {
         self.server()?.host_share(tenant)
+    }
+
+    /// Returns the cluster IPs of the `kubernetes` Services that lead to `endpoint`, as far as the syncers know them.
+    pub(crate) fn cluster_ips(&self, endpoint: SocketAddr) -> Vec<IpAddr> {
+        let known = self.api_services.lock().ignore_poison();
+        known.values().filter(|it| it.endpoint == endpoint).map(|it| it.cluster_ip).collect()
     }
 
     pub(crate) fn set_api_service(&self, tenant: &Tenant, addresses: Option<ApiServiceAddresses>) {

@@ -167,13 +167,24 @@ pub fn validate_config(name: &str, spec: &HostConfigSpec) -> Vec<FieldError> {
     if let Some(address) = &spec.platform_address {
         let is_usable =
             |address: SocketAddr| address.port() != 0 && !address.ip().is_loopback() && !address.ip().is_unspecified();
-        let fault = "must be an IP address and a port that Pods can reach, such as 192.0.2.10:7444";
-        check(root.child("platformAddress"), address, unless(address.parse().is_ok_and(is_usable), fault));
+        let is_name = |(name, port): (&str, &str)| {
+            name != "localhost"
+                && name.contains(char::is_alphabetic)
+                && dns1123_subdomain(name).is_empty()
+                && port.parse::<u16>().is_ok_and(|port| port != 0)
+        };
+        let is_valid = address.parse().is_ok_and(is_usable) || address.rsplit_once(':').is_some_and(is_name);
+        let fault = "must be an IP address or a name that Pods can reach, and a port, such as 192.0.2.10:7444";
+        check(root.child("platformAddress"), address, unless(is_valid, fault));
     }
     if let Some(address) = &spec.listen_address {
         let is_valid = address.parse().is_ok_and(|address: SocketAddr| address.port() != 0);
         let fault = "must be an IP address and a port, such as 127.0.0.1:7444";
         check(root.child("listenAddress"), address, unless(is_valid, fault));
+        let is_local = address.parse().is_ok_and(|address: SocketAddr| address.ip().is_loopback() || address.is_ipv6());
+        let fault =
+            "Pods cannot use a loopback or IPv6 address; set spec.platformAddress to the address that forwards to it";
+        check(root.child("listenAddress"), address, unless(!is_local || spec.platform_address.is_some(), fault));
     }
     if let Some(delay) = &spec.max_drain_delay {
         check(
@@ -240,6 +251,25 @@ pub fn validate_config(name: &str, spec: &HostConfigSpec) -> Vec<FieldError> {
 mod tests {
     use super::*;
     use crate::translate::tests::parse;
+
+    #[test]
+    fn accepts_only_addresses_that_pods_can_use() {
+        for (fields, is_valid) in [
+            ("platformAddress: 'platform.example.com:7444', listenAddress: '127.0.0.1:7444'", true),
+            ("listenAddress: '0.0.0.0:7444'", true),
+            ("listenAddress: '127.0.0.1:7444'", false),
+            ("platformAddress: '127.0.0.1:7444'", false),
+            ("platformAddress: 'localhost:7444'", false),
+            ("platformAddress: platform.example.com", false),
+        ] {
+            let spec = parse(&format!("{{providerRef: virtual, host: {{inCluster: true}}, {fields}}}"));
+            assert_eq!(
+                validate_config("lab", &serde_json::from_slice(&spec.to_vec()).unwrap()).is_empty(),
+                is_valid,
+                "{fields}"
+            );
+        }
+    }
 
     #[test]
     fn rejects_resources_that_the_host_would_reject() {

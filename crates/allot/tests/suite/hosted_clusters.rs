@@ -1,4 +1,4 @@
-//! A virtual cluster on a simulated host: unschedulable nodes, protected Ingresses and the count of Pods.
+//! A virtual cluster on a simulated host: unschedulable nodes, protected Ingresses, the count of Pods and the listener.
 
 use allotment_api::hosts::{HostConfig, UNPROTECTED};
 use allotment_api::requests::Cluster;
@@ -202,4 +202,32 @@ async fn no_write_publishes_a_route_without_its_protection() {
     let cluster = all.iter().find(|it| it.spec.cluster_provider_ref.name == "local").expect("a Cluster").name_any();
     patch(&clusters, &cluster, json!({"metadata": {"annotations": {UNPROTECTED: "Ingress shop/admin"}}})).await;
     run(&fixture.env, "doctor", "publishes without protection: Ingress shop/admin");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn listener_for_pods_has_the_configured_address_and_a_certificate_for_the_service() {
+    external_in_soak!();
+    let fixture = Fixture::new().await;
+    let address = format!("127.0.0.1:{}", allotment_testkit::ports::unused::<1>().expect("a port")[0]);
+    assert_eq!(patch(&fixture.hosts, "lab", json!({"spec": {"listenAddress": address}})).await, 200);
+    let listens =
+        |host: &HostConfig| host.status.as_ref().is_some_and(|it| it.listen_address.as_ref() == Some(&address));
+    wait_for(&fixture.hosts, "lab", listens).await;
+    let services = Api::<Service>::default_namespaced(fixture.dev.clone());
+    create(&services, json!({"metadata": {"name": "web"}, "spec": {"ports": [{"port": 80}]}})).await;
+    let cluster_ip = |service: &Service| service.spec.as_ref()?.cluster_ip.clone().filter(|ip| ip != "None");
+    let service = wait_for(&services, "kubernetes", |service| cluster_ip(service).is_some()).await;
+
+    let text = run(&fixture.env, "access dev --static", "");
+    for (name, is_valid) in
+        [(cluster_ip(&service).expect("an IP"), true), ("192.0.2.1".into(), true), ("192.0.2.99".into(), false)]
+    {
+        let mut kubeconfig = kube::config::Kubeconfig::from_yaml(&text).expect("a kubeconfig");
+        let cluster = kubeconfig.clusters[0].cluster.as_mut().expect("a cluster");
+        (cluster.server, cluster.tls_server_name) = (Some(format!("https://{address}")), Some(name.clone()));
+        let config =
+            kube::Config::from_custom_kubeconfig(kubeconfig, &Default::default()).await.expect("a configuration");
+        let response = Api::<Service>::default_namespaced(Client::try_from(config).expect("a client")).get("web").await;
+        assert_eq!(response.is_ok(), is_valid, "{name}: {response:?}");
+    }
 }

@@ -5,10 +5,13 @@
 use std::collections::BTreeSet;
 
 use allotment_api::names::{ACCESS_EPOCH, ACCESS_NAMESPACE, ACCESS_REQUEST};
+use allotment_apiserver::auth::claimed_origin;
 use allotment_machinery::json::{self, Value};
 use allotment_machinery::object::{Encoded, stored_metadata};
 use allotment_store::Entry;
 use allotment_workloads::Fields as _;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 
 use super::workloads;
 
@@ -16,6 +19,7 @@ use super::workloads;
 /// (docs/adr/access.md#origins-of-credentials).
 const ORIGIN: &str = "allotment.dev/access";
 const RBAC: &str = ".rbac.authorization.k8s.io";
+const TOKEN_SECRET: &str = "kubernetes.io/service-account-token";
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 /// The default bindings for all users.
 const PUBLIC_BINDINGS: [&str; 3] = ["system:basic-user", "system:discovery", "system:public-info-viewer"];
@@ -60,14 +64,16 @@ impl Filter {
         let original = metadata(&stored.bytes);
         let mut metadata = original.clone();
         retain(&mut metadata, "ownerReferences", |owner| !self.lost_uids.contains(owner.text("uid")));
+        let claimed = if resource == "secrets" { token_origin(&stored.bytes) } else { None };
         // In a binding, the origin only tells it apart from those of the platform.
-        match original.entry("annotations", ORIGIN).filter(|_| !resource.ends_with(RBAC)) {
+        match claimed.as_deref().or(original.entry("annotations", ORIGIN)).filter(|_| !resource.ends_with(RBAC)) {
             Some(origin) if self.live_origins.contains(origin) => remove_entry(&mut metadata, "annotations", ORIGIN),
             // A revoked webhook or token Secret stays off, even if the copy gets an account of this name.
             Some(origin) if !origin.contains('/') => {
                 metadata.set_entry("annotations", ORIGIN, format!("{origin}/ended"))
             }
-            _ => {}
+            Some(origin) => metadata.set_entry("annotations", ORIGIN, origin),
+            None => {}
         }
         if resource == "namespaces" {
             remove_entry(&mut metadata, "labels", ACCESS_REQUEST);
@@ -90,7 +96,7 @@ impl Filter {
     fn edit(&self, entry: &Entry, object: &mut Value) -> bool {
         match entry.resource.as_str() {
             "secrets" => match object.text("type") {
-                "kubernetes.io/service-account-token" => reset_token(object),
+                TOKEN_SECRET => reset_token(object),
                 other => other != "bootstrap.kubernetes.io/token",
             },
             resource if resource.ends_with(RBAC) => {
@@ -114,6 +120,12 @@ fn is_identity(entry: &Entry) -> bool {
             | ("configmaps", "kube-public", "cluster-info")
             | ("services" | "endpoints" | "endpointslices.discovery.k8s.io", "default", "kubernetes")
     )
+}
+
+/// Returns the origin that the token of a token Secret names.
+fn token_origin(secret: &[u8]) -> Option<String> {
+    let secret = json::parse(secret).ok().filter(|secret| secret.text("type") == TOKEN_SECRET)?;
+    Some(claimed_origin(str::from_utf8(&STANDARD.decode(secret.text("data.token")).ok()?).ok()?)?.name)
 }
 
 /// Removes the token and the CA, which the copy's token controller then fills in. Returns `false` if the Secret belongs

@@ -26,6 +26,12 @@ cases:
   - key: secrets/a/revoked
     source: {type: kubernetes.io/service-account-token, metadata: {annotations: {allotment.dev/access: access-9}}}
     copy: {type: kubernetes.io/service-account-token, metadata: {annotations: {allotment.dev/access: access-9/ended}}}
+  # The token's claim names the origin access-9.
+  - key: secrets/a/revoked-token
+    source:
+      type: kubernetes.io/service-account-token
+      data: {token: aC5leUpoYkd4dmRHMWxiblF1WkdWMkwyRmpZMlZ6Y3lJNmV5SnVZVzFsSWpvaVlXTmpaWE56TFRraUxDSjFhV1FpT2lKMUluMTkucw==}
+    copy: {type: kubernetes.io/service-account-token, metadata: {annotations: {allotment.dev/access: access-9/ended}}}
   - {key: secrets/a/password, source: {type: Opaque, data: {a: Yg==}}, copy: same}
   - {key: nodes//fixture, copy: same}
   - {key: services/a/web, source: {spec: {clusterIP: 10.96.0.9}}, copy: same}

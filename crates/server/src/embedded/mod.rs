@@ -180,7 +180,7 @@ impl PlatformServer {
         let url = if options.url.is_some() || address.ip().is_unspecified() { public_url.clone() } else { own_url };
         let names = certificates::server_names(&public_url, address);
         let issuer = Issuer::new(&identity.authority, &names, options.leaf_lifetime);
-        let serving = issuer.serving(now)?;
+        let certificates = issuer.serving_certificates(env.clone(), now)?;
         let root_ca_pem: Arc<str> = identity.authority.certificate().to_pem().into();
 
         let config = Config {
@@ -222,7 +222,6 @@ impl PlatformServer {
             .with_virtual_clusters()
             .with_scheduling_strategy(options.control_planes.scheduling_strategy)
             .with_tenancy();
-        let certificates = Arc::new(ServingCertificates::new(&serving)?);
         landscape.clusters().set_tenant_limits(options.tenant_limits);
         server.set_share_limits(crate::memory::with_detected_limit(options.share_limits));
         landscape.clusters().set_simulate_rollouts(options.simulate_rollouts);

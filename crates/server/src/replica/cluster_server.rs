@@ -60,7 +60,7 @@ impl Replica {
         let since = env.now();
         let names = certificates::server_names(&url, listener.address);
         let issuer = Issuer::new(&identity.authority, &names, self.leaf_lifetime);
-        let certificates = Arc::new(ServingCertificates::new(&issuer.serving(since)?)?);
+        let certificates = issuer.serving_certificates(env.clone(), since)?;
         let config = LogicalClustersConfig {
             store: store.store(),
             seams: env,

@@ -8,22 +8,27 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use allotment_api::hosts::HostConfig;
+use allotment_api::hosts::{HostConfig, HostConfigSpec};
 use allotment_api::reasons::HostReason;
 use allotment_apiserver::listener::{self, Limits};
 use allotment_apiserver::service::PodService;
+use allotment_apiserver::tls::{ServingCertificates, server_config_with_addresses};
 use allotment_controllers::framework::{LogThrottle, Tasks, log_failure};
 use allotment_machinery::sync::IgnorePoison as _;
+use allotment_workloads::{Fields as _, Kind};
 use futures::future::join_all;
+use http::Method;
 use kube::api::ListParams;
 use kube::{Client, ResourceExt as _};
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::net::{TcpListener, TcpSocket, lookup_host};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{debug, error, info};
 
 use super::checks;
-use crate::connections::{Connection, Problem, within_timeout};
+use crate::connections::{Connection, Problem, REQUEST_TIMEOUT, within_timeout};
+use crate::names::PLATFORM;
 use crate::replica::VirtualClusters;
+use crate::translate::namespace::API_SERVICE;
 
 /// The port of the address that selects a route. No packet is sent to it.
 const DISCARD_PORT: u16 = 9;
@@ -36,18 +41,33 @@ pub struct PodListeners {
     replica: Arc<VirtualClusters>,
     tasks: Tasks,
     /// Unset if the server has no TLS listener.
-    tls: Option<Arc<rustls::ServerConfig>>,
+    certificates: Option<Arc<ServingCertificates>>,
     by_host: Mutex<BTreeMap<String, Listener>>,
 }
 
 struct Listener {
     address: SocketAddr,
+    names: Arc<Mutex<Names>>,
+    /// The generation and the published address of the ProviderConfig that this replica has last followed.
+    followed: Option<(Option<i64>, SocketAddr)>,
     _stop: DropGuard,
 }
 
+/// The addresses for a listener's certificate, apart from those that this replica's syncer knows.
+#[derive(Clone)]
+struct Names {
+    /// The address behind the `kubernetes` Services.
+    endpoint: SocketAddr,
+    listed: Vec<IpAddr>,
+}
+
 impl PodListeners {
-    pub fn new(replica: Arc<VirtualClusters>, tasks: &Tasks, tls: Option<Arc<rustls::ServerConfig>>) -> Arc<Self> {
-        Arc::new(PodListeners { replica, tasks: tasks.clone(), tls, by_host: Mutex::default() })
+    pub fn new(
+        replica: Arc<VirtualClusters>,
+        tasks: &Tasks,
+        certificates: Option<Arc<ServingCertificates>>,
+    ) -> Arc<Self> {
+        Arc::new(PodListeners { replica, tasks: tasks.clone(), certificates, by_host: Mutex::default() })
     }
 
     /// Listens on the port that a leader has published for each host, until the future is dropped.
@@ -75,64 +95,135 @@ impl PodListeners {
 
     async fn follow_host(&self, platform: &Client, config: HostConfig) -> Result<(), Problem> {
         let published = config.status.as_ref().and_then(|status| status.platform_address.as_ref());
-        let address = published.map(|published| config.spec.platform_address.as_ref().unwrap_or(published));
-        let Some(port) = address.and_then(|it| it.parse::<SocketAddr>().ok()).map(|it| it.port()) else {
-            return Ok(());
-        };
-        if self.by_host.lock().ignore_poison().get(&config.name_any()).is_some_and(|it| it.address.port() == port) {
-            return Ok(());
-        }
+        let Some(published) = published.and_then(|it| it.parse::<SocketAddr>().ok()) else { return Ok(()) };
+        let (name, followed) = (config.name_any(), Some((config.metadata.generation, published)));
         let host = self.replica.connections.refresh(platform, config).await?;
-        host.hold().await?;
-        let Some((_, node)) = checks::best_node(&host).await? else { return Ok(()) };
-        self.listen_on(&host, node, Some(port)).map(drop)
+        if self.by_host.lock().ignore_poison().get(&name).is_none_or(|it| it.followed != followed) {
+            host.hold().await?;
+            let Some((_, node)) = checks::best_node(&host).await? else { return Ok(()) };
+            // The leader resolves a name.
+            let named = platform_name(&host.config.spec).map(|(_, port)| SocketAddr::new(published.ip(), port));
+            self.listen_on(&host, node, host.settings.platform_address.or(named), Some(published.port()))?;
+            if let Some(listener) = self.by_host.lock().ignore_poison().get_mut(&name) {
+                listener.followed = followed;
+            }
+        }
+        // Only the leader has a syncer that knows these addresses.
+        let (services, mark) = (Kind::Service.path("", ""), &self.replica.platform);
+        let path = format!(
+            "{services}?resourceVersion=0&fieldSelector=metadata.name%3D{API_SERVICE}&labelSelector={PLATFORM}%3D{mark}"
+        );
+        let services = within_timeout(host.api.send(Method::GET, &path, None))
+            .await
+            .map_err(|error| Problem::of_request(&error))?;
+        let listed = services.list("items").iter().filter_map(|it| it.text("spec.clusterIP").parse::<IpAddr>().ok());
+        if let Some(listener) = self.by_host.lock().ignore_poison().get(&name) {
+            listener.names.lock().ignore_poison().listed = listed.chain([published.ip()]).collect();
+        }
+        Ok(())
     }
 
-    /// Listens on this machine's address towards `node`, and returns the address that Pods use.
-    pub(super) fn listen(&self, host: &Connection, node: Ipv4Addr) -> Result<SocketAddr, Problem> {
-        let translated = host.settings.platform_address;
-        let address = self.listen_on(host, node, translated.map(|address| address.port()))?;
-        Ok(translated.unwrap_or(address))
+    /// Listens for the Pods on `node` and its peers. Returns the address that they use, and that of the listener.
+    ///
+    /// `previous` is the address that Pods have used since the last change of `spec.platformAddress`.
+    pub(super) async fn listen(
+        &self,
+        host: &Connection,
+        node: Ipv4Addr,
+        previous: Option<SocketAddr>,
+    ) -> Result<(SocketAddr, SocketAddr), Problem> {
+        let configured = match platform_name(&host.config.spec) {
+            Some(name) => Some(resolve(name, previous).await?),
+            None => host.settings.platform_address,
+        };
+        self.listen_on(host, node, configured, None)
     }
 
     pub(super) fn close(&self, host: &str) {
         self.by_host.lock().ignore_poison().remove(host);
     }
 
-    fn listen_on(&self, host: &Connection, node: Ipv4Addr, port: Option<u16>) -> Result<SocketAddr, Problem> {
-        let ip =
-            route_to(node).map_err(|error| failed(&format!("this machine has no route to node {node}"), &error))?;
+    /// `configured` is the resolved `spec.platformAddress`, and `port` the one that the leader has chosen.
+    fn listen_on(
+        &self,
+        host: &Connection,
+        node: Ipv4Addr,
+        configured: Option<SocketAddr>,
+        port: Option<u16>,
+    ) -> Result<(SocketAddr, SocketAddr), Problem> {
+        let route =
+            || route_to(node).map_err(|error| failed(&format!("this machine has no route to node {node}"), &error));
         let (name, mut by_host) = (host.config.name_any(), self.by_host.lock().ignore_poison());
-        let current = by_host.get(&name).map(|listener| listener.address);
-        if let Some(address) = current.filter(|it| it.ip() == ip && port.is_none_or(|port| port == it.port())) {
-            return Ok(address);
-        }
-        // With the previous port, the host's objects stay as they are.
-        let previous = host.wiring().map(|wiring| wiring.platform.port());
-        let socket = match port {
-            Some(port) => self.bind(ip, port),
-            None => self.bind(ip, previous.unwrap_or(0)).or_else(|_| self.bind(ip, 0)),
+        let current = by_host.remove(&name);
+        let at = |ip: IpAddr, port: u16| SocketAddr::new(ip, port);
+        let candidates = match (host.settings.listen_address, configured, port) {
+            (Some(address), ..) => vec![address],
+            // If the address is not one of this machine, something forwards it to the same port here.
+            (None, Some(address), _) => {
+                [address].into_iter().chain(route().ok().map(|ip| at(ip, address.port()))).collect()
+            }
+            (None, None, Some(port)) => vec![at(route()?, port)],
+            (None, None, None) => {
+                // With the previous port, the host's objects stay as they are.
+                let (ip, published) = (route()?, host.wiring().map(|wiring| wiring.platform.port()));
+                let previous = current.as_ref().map(|it| it.address.port()).or(published);
+                previous.into_iter().chain([0]).map(|port| at(ip, port)).collect()
+            }
         };
-        let listener = socket.and_then(|socket| self.serve(socket));
-        let listener = listener.map_err(|error| failed(&format!("cannot listen on {ip}"), &error))?;
+        let listener = self.first_available(&name, &candidates, current)?;
         let address = listener.address;
-        info!(host = name, %address, "serving virtual clusters to the Pods of a host");
+        let endpoint = match configured {
+            None if address.ip().is_unspecified() => at(route()?, address.port()),
+            configured => configured.unwrap_or(address),
+        };
+        listener.names.lock().ignore_poison().endpoint = endpoint;
         by_host.insert(name, listener);
-        Ok(address)
+        Ok((endpoint, address))
     }
 
-    fn bind(&self, ip: IpAddr, port: u16) -> io::Result<TcpListener> {
-        let socket = TcpSocket::new_v4()?;
+    /// Listens on the first candidate that can be bound, or that `current` has already.
+    fn first_available(
+        &self,
+        host: &str,
+        candidates: &[SocketAddr],
+        mut current: Option<Listener>,
+    ) -> Result<Listener, Problem> {
+        let mut problem = failed("cannot listen", &io::ErrorKind::AddrNotAvailable.into());
+        for address in candidates {
+            if let Some(listener) = current.take_if(|it| it.address == *address) {
+                return Ok(listener);
+            }
+            match self.bind(*address).and_then(|socket| self.serve(socket)) {
+                Ok(listener) => {
+                    info!(host, address = %listener.address, "serving virtual clusters to the Pods of a host");
+                    return Ok(listener);
+                }
+                Err(error) => problem = failed(&format!("cannot listen on {address}"), &error),
+            }
+        }
+        Err(problem)
+    }
+
+    fn bind(&self, address: SocketAddr) -> io::Result<TcpListener> {
+        let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
         socket.set_reuseaddr(true)?;
         // Several replicas can run on one machine.
         socket.set_reuseport(self.replica.sources.0.is_shared())?;
-        socket.bind(SocketAddr::new(ip, port))?;
+        socket.bind(address)?;
         socket.listen(MAX_PENDING_CONNECTIONS)
     }
 
     fn serve(&self, socket: TcpListener) -> io::Result<Listener> {
-        let (server, tls) = self.replica.server().zip(self.tls.clone()).ok_or(io::ErrorKind::NotConnected)?;
+        let (server, certificates) =
+            self.replica.server().zip(self.certificates.clone()).ok_or(io::ErrorKind::NotConnected)?;
         let address = socket.local_addr()?;
+        let names = Arc::new(Mutex::new(Names { endpoint: address, listed: Vec::new() }));
+        let (known, replica) = (names.clone(), self.replica.clone());
+        let addresses = move || {
+            let Names { endpoint, listed } = known.lock().ignore_poison().clone();
+            replica.cluster_ips(endpoint).into_iter().chain(listed).chain([endpoint.ip()]).collect::<BTreeSet<_>>()
+        };
+        let tls = server_config_with_addresses(certificates, addresses).map_err(io::Error::other)?;
         let mut limits = Limits::default();
         limits.connections = limits.connections.min(server.share_limits().max_connections().unwrap_or(usize::MAX));
         let stop: CancellationToken = self.tasks.stopping().child_token();
@@ -142,8 +233,33 @@ impl PodListeners {
                 error!(%error, "the listener for Pods failed");
             }
         });
-        Ok(Listener { address, _stop: stop.drop_guard() })
+        Ok(Listener { address, names, followed: None, _stop: stop.drop_guard() })
     }
+}
+
+/// Returns the name and the port in `spec.platformAddress`, unless that is an IP address.
+fn platform_name(spec: &HostConfigSpec) -> Option<(&str, u16)> {
+    let (name, port) =
+        spec.platform_address.as_ref().filter(|it| it.parse::<SocketAddr>().is_err())?.rsplit_once(':')?;
+    Some((name, port.parse().ok()?))
+}
+
+/// Resolves a name, because an EndpointSlice and a NetworkPolicy need an IP address.
+async fn resolve((name, port): (&str, u16), previous: Option<SocketAddr>) -> Result<SocketAddr, Problem> {
+    let found = tokio::time::timeout(REQUEST_TIMEOUT, lookup_host((name, port))).await;
+    choose(found.ok().and_then(Result::ok).into_iter().flatten(), previous).ok_or_else(|| {
+        let message = format!(
+            "spec.platformAddress: on the platform's machine, {name} does not resolve to an IPv4 address that Pods can \
+             reach; use the address that it has on the host's nodes"
+        );
+        Problem::new(HostReason::InvalidConfig, message)
+    })
+}
+
+/// Keeps the previous address while it is among the answers, or while there are none. A change affects every cluster.
+fn choose(answers: impl Iterator<Item = SocketAddr>, previous: Option<SocketAddr>) -> Option<SocketAddr> {
+    let usable = answers.filter(|it| it.is_ipv4() && !it.ip().is_loopback() && !it.ip().is_unspecified());
+    usable.min_by_key(|address| (Some(*address) != previous, *address)).or(previous)
 }
 
 fn route_to(node: Ipv4Addr) -> io::Result<IpAddr> {
@@ -153,6 +269,25 @@ fn route_to(node: Ipv4Addr) -> io::Result<IpAddr> {
 }
 
 fn failed(what: &str, error: &io::Error) -> Problem {
-    let fix = "run the platform where the host's Pods can reach it, and check the port in spec.platformAddress";
+    let fix = "set spec.listenAddress to an address of this machine with a free port";
     Problem::new(HostReason::ListenFailed, format!("{what}: {error}; {fix}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn resolved_address_changes_only_if_it_must() {
+        let parse = |text: &str| text.parse::<SocketAddr>().ok();
+        for (answers, previous, expected) in [
+            ("[2001:db8::1]:1 192.0.2.9:1 127.0.0.1:1 192.0.2.2:1", "", "192.0.2.2:1"),
+            ("192.0.2.2:1 192.0.2.9:1", "192.0.2.9:1", "192.0.2.9:1"),
+            ("192.0.2.2:1", "192.0.2.9:1", "192.0.2.2:1"),
+            ("", "192.0.2.9:1", "192.0.2.9:1"),
+            ("127.0.0.1:1", "", ""),
+        ] {
+            assert_eq!(choose(answers.split(' ').filter_map(parse), parse(previous)), parse(expected), "{answers}");
+        }
+    }
 }

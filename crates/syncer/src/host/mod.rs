@@ -196,18 +196,22 @@ impl Hosts {
         connection.hold().await?;
         let identity = checks::identity(&connection).await?;
         let (best_node, address) = checks::best_node(&connection).await?.unzip();
-        let platform = match address {
+        let previous = Verdict::last(config, &identity).map(|verdict| verdict.platform);
+        let (platform, listener) = match address {
             // No Pod needs the listener, and the previous address leaves the host's objects as they are.
-            None => Verdict::last(config, &identity).ok_or_else(checks::no_nodes)?.platform,
+            None => (previous.ok_or_else(checks::no_nodes)?, None),
             Some(_) if leader.replica.connections.in_process.get().is_some() => {
                 let missing =
                     || Problem::new(HostReason::InvalidConfig, "an in-process host needs spec.platformAddress");
-                connection.settings.platform_address.ok_or_else(missing)?
+                (connection.settings.platform_address.ok_or_else(missing)?, None)
             }
-            Some(node) => self.listeners.listen(&connection, node)?,
+            Some(node) => {
+                let (platform, listener) = self.listeners.listen(&connection, node, previous).await?;
+                (platform, Some(listener))
+            }
         };
         let lacks_room = self.with_host(&name, |host| host.syncer.as_ref().is_some_and(|(_, it, _)| it.lacks_room()));
-        Ok((connection, Observed { version, identity, platform, best_node, lacks_room, probe: None }))
+        Ok((connection, Observed { version, identity, platform, listener, best_node, lacks_room, probe: None }))
     }
 
     /// Sets the conditions of the optional features, and returns a connection that knows them.

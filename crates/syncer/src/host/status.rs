@@ -37,6 +37,8 @@ pub(super) struct Observed {
     pub(super) identity: String,
     /// The address at which Pods reach the platform.
     pub(super) platform: SocketAddr,
+    /// The address on which the platform listens for them.
+    pub(super) listener: Option<SocketAddr>,
     pub(super) best_node: Option<NodeState>,
     /// Whether a Pod of a cluster waits for free resources.
     pub(super) lacks_room: bool,
@@ -68,9 +70,10 @@ impl Builder {
 
     /// Sets the checks of a connected host, and returns the verdict to record.
     pub(super) fn connected(&mut self, config: &HostConfig, observed: Observed) -> Option<Verdict> {
-        let Observed { version, identity, platform, best_node, lacks_room, probe } = observed;
+        let Observed { version, identity, platform, listener, best_node, lacks_room, probe } = observed;
         self.status.version = Some(version);
         self.status.platform_address = Some(platform.to_string());
+        self.status.listen_address = listener.map(|address| address.to_string());
         self.set_result(HostCondition::Connected, Ok(()), "the host's API server responds");
 
         let probe = if best_node == Some(NodeState::Schedulable) { probe } else { Some(Err(no_nodes())) };
@@ -92,7 +95,7 @@ impl Builder {
             (Some(_), Some(findings)) => {
                 self.set_result(
                     HostCondition::PlatformReachable,
-                    findings.reachable,
+                    findings.reachable.map_err(|problem| with_listener(problem, listener)),
                     "a Pod on the host reached the platform",
                 );
                 self.set_result(HostCondition::NetworkIsolated, findings.isolated, "the host enforces NetworkPolicies");
@@ -186,6 +189,13 @@ impl Builder {
     }
 }
 
+fn with_listener(mut problem: Problem, listener: Option<SocketAddr>) -> Problem {
+    problem
+        .message
+        .extend(listener.map(|it| format!("; the platform listens on {it}, which spec.listenAddress changes")));
+    problem
+}
+
 #[cfg(test)]
 mod tests {
     use kube::ResourceExt as _;
@@ -202,7 +212,8 @@ mod tests {
     fn reconcile(config: &mut HostConfig, identity: &str, best_node: Option<NodeState>, probe: Outcome) -> [bool; 4] {
         let (version, identity, platform) = (String::new(), identity.to_owned(), wiring().platform);
         let mut status = Builder::new(config, Timestamp::UNIX_EPOCH);
-        let observed = Observed { version, identity, platform, best_node, lacks_room: false, probe: Some(probe) };
+        let observed =
+            Observed { version, identity, platform, listener: None, best_node, lacks_room: false, probe: Some(probe) };
         let verdict = status.connected(config, observed);
         config.annotations_mut().extend(verdict.map(|it| (ANNOTATION.to_owned(), it.encode())));
         config.status = Some(status.finish());

@@ -87,7 +87,8 @@ impl Scope<'_> {
         }
         let account = account.ok_or_else(|| ReconcileError::other(format!("{source} was deleted")))?;
         // A restore can give the account a new UID, which also ends its tokens.
-        Ok(format!("{}/{}", account.uid(), account.annotation(ACCESS_EPOCH).unwrap_or_default()))
+        // The prefix makes an upgrade from release 0.3 or a downgrade renew all tokens, because their issuers differ.
+        Ok(format!("2/{}/{}", account.uid(), account.annotation(ACCESS_EPOCH).unwrap_or_default()))
     }
 
     async fn request_tokens(&self, pod: &Object, requests: &[(String, Value)]) -> Result<(Value, Timestamp)> {
