@@ -32,6 +32,11 @@ pub const ID_PREFIX: &str = "v-";
 /// Annotation on a virtual Cluster: the Ingresses and Services that its host publishes without their protection.
 pub const UNPROTECTED: &str = "virtual.allotment.dev/unprotected";
 
+/// Label on the namespace `kube-system` in a virtual cluster: its [`NetworkPolicyMode`](crate::reasons::NetworkPolicyMode).
+pub const NETWORK_POLICIES: &str = "virtual.allotment.dev/network-policies";
+/// Label on the Service and the EndpointSlice that stand for a [`SharedService`] in a virtual cluster.
+pub const SHARED_SERVICE: &str = "virtual.allotment.dev/shared-service";
+
 /// Annotation on a virtual Cluster: the URLs of its published objects, separated by spaces.
 pub const URLS: &str = "virtual.allotment.dev/urls";
 /// Annotation on a virtual Cluster: a JSON list of the [`InactiveObject`]s that a change of the host could publish.

@@ -12,8 +12,9 @@ use allotment_macros::async_impl;
 use allotment_store::{LockMode, StoreError};
 use allotment_workloads::{Fields as _, Kind};
 
+use crate::connections::has_passed;
 use crate::names::Source;
-use crate::policy::{Findings, Policy};
+use crate::policy::{Findings, Policy, network_policy};
 use crate::replica::{HOST_UNAVAILABLE, VirtualClusters, is_virtual};
 use crate::settings::Settings;
 use crate::translate::dns;
@@ -39,8 +40,9 @@ const MAX_EXTRA_DNS_PODS: usize = 2;
 #[async_impl]
 impl InProcessAdmission for VirtualClusters {
     fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
-        Kind::of(group, resource)
-            .is_some_and(|kind| Policy::covers(kind) || MIRRORED.contains(&kind) || CLASSES.contains(&kind))
+        Kind::of(group, resource).is_some_and(|kind| {
+            kind == Kind::Namespace || Policy::covers(kind) || MIRRORED.contains(&kind) || CLASSES.contains(&kind)
+        })
     }
 
     async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
@@ -65,6 +67,10 @@ impl InProcessAdmission for VirtualClusters {
         }
         if request.operation == AdmissionOperation::Delete {
             return Ok(Vec::new());
+        }
+        if kind == Kind::Namespace {
+            let error = network_policy::check_mode(request.object, request.old);
+            return error.map_or(Ok(Vec::new()), |error| Err(invalid(request, &[error])));
         }
         // The rules must not block a deletion, or the writes of the syncer itself.
         let is_unchanged = |path: &&str| request.object.field(path) == request.old.field(path);
@@ -178,6 +184,12 @@ impl VirtualClusters {
         }
         if matches!(kind, Kind::Ingress | Kind::HTTPRoute) && findings.errors.is_empty() {
             findings.warnings.extend(self.publication_notes(kind, request, &cluster, &connection.settings).await?);
+        }
+        if kind == Kind::NetworkPolicy {
+            let holder = Source::new(Kind::Namespace, "", network_policy::MODE_NAMESPACE);
+            let holder = self.sources.get(request.tenant, &holder).await.map_err(store_error)?;
+            let host_enforces = has_passed(&connection.config, HostCondition::NetworkIsolated);
+            findings.warnings.extend(network_policy::warning(holder.as_ref(), host_enforces));
         }
         if !connection.is_ready() {
             findings.warnings.push(HOST_UNAVAILABLE.to_owned());

@@ -134,6 +134,8 @@ impl Connection {
                 .in_cluster
                 .then(|| self.api.client.default_namespace().to_owned()),
             nameservers: nameservers.iter().filter_map(|address| address.parse().ok()).collect(),
+            searches: Vec::new(),
+            shared_services: Vec::new(),
         }
     }
 }

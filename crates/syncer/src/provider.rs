@@ -4,9 +4,9 @@ use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use allotment_api::hosts::{FINALIZER, Feature, HostConfig, ID_PREFIX, PACKAGE};
+use allotment_api::hosts::{FINALIZER, Feature, HostConfig, ID_PREFIX, NETWORK_POLICIES, PACKAGE};
 use allotment_api::names::FORCE_DELETE;
-use allotment_api::reasons::{ClusterConditionReason, HostCondition, HostReason};
+use allotment_api::reasons::{ClusterConditionReason, HostCondition, HostReason, NetworkPolicyMode};
 use allotment_api::requests::{NameRef, Profile, SupportedTrait, SupportedVersion};
 use allotment_api::traits::{ADMINISTRATORS_ONLY, COMPUTE, VIRTUAL};
 use allotment_controllers::Controllers;
@@ -18,16 +18,20 @@ use allotment_controllers::providers::{
 };
 use allotment_controllers::runtimes::logical::{LogicalRuntime, Tenants};
 use allotment_core::requests::{copied_snapshot, is_provisioned};
+use allotment_machinery::json;
 use allotment_macros::async_impl;
 use allotment_pki::KeySource;
 use allotment_store::Tenant;
 use allotment_workloads::Kind;
+use http::Method;
 use kube::{Client, ResourceExt as _};
 
+use crate::api::Api;
 use crate::connections::{Problem, has_passed, within_timeout};
 use crate::host::{Hosts, PodListeners};
 use crate::host_namespace::HostNamespace;
-use crate::names::VirtualCluster;
+use crate::names::{Source, VirtualCluster};
+use crate::policy::network_policy::MODE_NAMESPACE;
 use crate::replica::VirtualClusters;
 use crate::sync::Leader;
 use crate::webhook_pods;
@@ -117,6 +121,25 @@ impl VirtualProvider {
             .is_some_and(|created| webhook_pods::may_wait(created.0, self.hosts.leader.env.now()))
     }
 
+    /// Makes a new cluster enforce its NetworkPolicies, before anyone has access to it.
+    async fn enforce_network_policies(&self, context: &ClusterContext, tenant: &Tenant) -> Result<(), ProviderError> {
+        let (leader, key) = (&self.hosts.leader, ObjectKey::new(&context.namespace, &context.name));
+        if leader.controllers().and_then(|it| it.cluster(&key)).is_some_and(|cluster| is_provisioned(&cluster)) {
+            return Ok(());
+        }
+        let (sources, failed) = (&leader.replica.sources, |error| ProviderError::Runtime(Box::new(error)));
+        let holder = sources.get(tenant, &Source::new(Kind::Namespace, "", MODE_NAMESPACE)).await.map_err(failed)?;
+        // An old Cluster can have lost its status. Its policies must not start to block traffic.
+        if holder.is_some_and(|it| it.label(NETWORK_POLICIES).is_some())
+            || (!self.is_new_copy(context) && sources.count(tenant, Kind::NetworkPolicy).await.map_err(failed)? > 0)
+        {
+            return Ok(());
+        }
+        let patch = json!({"metadata": {"labels": {NETWORK_POLICIES: (NetworkPolicyMode::Enforced.as_str())}}});
+        let (api, path) = (Api::new(leader.tenants.admin(tenant.as_str())), Kind::Namespace.path("", MODE_NAMESPACE));
+        Ok(api.send(Method::PATCH, &path, Some(patch)).await.map(drop)?)
+    }
+
     /// Returns whether the Cluster may end by a decision from before the platform's last restore or takeover.
     async fn is_deletion_in_doubt(&self, context: &ClusterContext) -> kube::Result<bool> {
         let (leader, key) = (&self.hosts.leader, ObjectKey::new(&context.namespace, &context.name));
@@ -186,6 +209,7 @@ impl Provider for VirtualProvider {
             && let Some(tenant) =
                 replica.directory.tenant(&ObjectKey::new(&context.namespace, &context.name), &context.uid)
         {
+            self.enforce_network_policies(context, &tenant).await?;
             self.hosts.add_cluster(VirtualCluster::new(&replica.platform, tenant.clone(), context));
             if self.is_new_copy(context) && self.hosts.outage(&context.profile).is_none() {
                 let unready = webhook_pods::find_unready(&replica.sources, &tenant).await;

@@ -17,6 +17,10 @@ string_enums! {
         VolumesKept,
         /// A probe Pod got a response from the nodes' DNS server under the platform's NetworkPolicy.
         Dns,
+        /// The host did not lower the resource limits of a probe Pod.
+        LimitsKept,
+        /// Every Service in `spec.sharedServices` exists, and has a cluster IP and a selector.
+        SharedServices,
         /// Claims of virtual clusters have a StorageClass.
         Volumes,
         /// The host serves the resource usage of Pods, for `kubectl top` and autoscalers.
@@ -25,6 +29,14 @@ string_enums! {
         DisruptionBudgets,
         /// The platform can attach HTTPRoutes to the host's Gateways.
         Routes,
+    }
+
+    /// Values of the label `virtual.allotment.dev/network-policies` on the namespace `kube-system` of a virtual cluster.
+    NetworkPolicyMode [non_exhaustive] {
+        /// The host enforces the cluster's NetworkPolicies. A new cluster gets this value.
+        Enforced,
+        /// The cluster's NetworkPolicies have no effect, as in a cluster without the label.
+        Ignored,
     }
 
     /// Reasons for the conditions in a ProviderConfig of the provider `virtual`.
@@ -59,5 +71,9 @@ string_enums! {
         Retained,
         /// The host lacks the program or the API that an optional feature needs.
         NotInstalled,
+        /// A probe Pod got no response from the nodes' DNS servers.
+        DnsUnreachable,
+        /// The host's admission lowers the resource limits of Pods.
+        LimitsLowered,
     }
 }

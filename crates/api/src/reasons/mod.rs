@@ -67,7 +67,7 @@ pub use catalog::CatalogReason;
 pub use common::{AdmissionReason, ConditionType, EventReason};
 pub use controlplanes::{ControlPlanePhase, ControlPlaneReason};
 pub use delivery::DeliveryReason;
-pub use hosts::{HostCondition, HostReason};
+pub use hosts::{HostCondition, HostReason, NetworkPolicyMode};
 pub use lifetimes::LifetimeReason;
 pub use nodes::{NodeCondition, NodeReason};
 pub use placement::{

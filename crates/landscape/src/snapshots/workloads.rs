@@ -1,6 +1,6 @@
 //! Removes what a host has given to the objects of a virtual cluster, so that a copy starts its workloads again.
 
-use allotment_api::hosts::SOURCE_HOST_NAMES;
+use allotment_api::hosts::{SHARED_SERVICE, SOURCE_HOST_NAMES};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_syncer::{host_names, is_host_class};
@@ -14,9 +14,9 @@ pub(super) fn rule(resource: &str) -> Option<Rule> {
     Some(match resource {
         "nodes" | "persistentvolumes" => |_| false,
         "storageclasses.storage.k8s.io" | "ingressclasses.networking.k8s.io" => |class| !is_host_class(class),
-        "endpoints" | "endpointslices.discovery.k8s.io" => |endpoints| !lists_pods(endpoints),
+        "endpoints" | "endpointslices.discovery.k8s.io" => |endpoints| !lists_pods(endpoints) && !is_shared(endpoints),
         "pods" => reset_pod,
-        "services" => reset_service,
+        "services" => |service| !is_shared(service) && reset_service(service),
         "persistentvolumeclaims" => reset_claim,
         "ingresses.networking.k8s.io" => {
             |ingress| mark_host_names(Kind::Ingress, ingress) && reset_load_balancer(ingress)
@@ -32,6 +32,11 @@ pub(super) fn rule(resource: &str) -> Option<Rule> {
         | "replicationcontrollers" => reset_readiness,
         _ => return None,
     })
+}
+
+/// Returns whether an object stands for a Service of the host, which the host may not share with a copy.
+fn is_shared(object: &Value) -> bool {
+    object.entry("metadata.labels", SHARED_SERVICE).is_some()
 }
 
 /// Returns whether Endpoints or an EndpointSlice hold addresses of the source's Pods.
@@ -103,5 +108,18 @@ fn reset_readiness(workload: &mut Value) -> bool {
 fn remove(object: &mut Value, paths: &[&str]) {
     for path in paths {
         object.take(path);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shared_services_of_the_host_are_left_out() {
+        for resource in ["services", "endpointslices.discovery.k8s.io"] {
+            let is_kept = |key: &str| rule(resource).unwrap()(&mut json!({"metadata": {"labels": {key: "true"}}}));
+            assert!(is_kept("app") && !is_kept(SHARED_SERVICE), "{resource}");
+        }
     }
 }

@@ -5,6 +5,7 @@ mod credentials;
 mod features;
 mod listener;
 mod probe;
+mod shared_services;
 mod status;
 mod verdict;
 
@@ -34,6 +35,7 @@ use crate::translate::namespace::Wiring;
 use checks::NodeState;
 pub use listener::PodListeners;
 use probe::Outcome;
+use shared_services::SharedServices;
 use status::Observed;
 use verdict::Verdict;
 
@@ -210,8 +212,9 @@ impl Hosts {
                 (platform, Some(listener))
             }
         };
+        let shared = SharedServices::read(&connection).await?;
         let lacks_room = self.with_host(&name, |host| host.syncer.as_ref().is_some_and(|(_, it, _)| it.lacks_room()));
-        Ok((connection, Observed { version, identity, platform, listener, best_node, lacks_room, probe: None }))
+        Ok((connection, Observed { version, identity, platform, listener, best_node, lacks_room, shared, probe: None }))
     }
 
     /// Sets the conditions of the optional features, and returns a connection that knows them.
@@ -348,8 +351,11 @@ impl Reconcile for Hosts {
                 if observed.best_node == Some(NodeState::Schedulable) {
                     observed.probe = self.probe(&config, &connection, inputs(&[]));
                 }
+                let shared_services = observed.shared.usable.clone();
                 verdict = status.connected(&config, observed);
-                self.ensure_syncer(&key.name, connection.clone(), inputs(status.nameservers()));
+                let mut inputs = inputs(status.nameservers());
+                inputs.wiring = Wiring { searches: status.searches.clone(), shared_services, ..inputs.wiring };
+                self.ensure_syncer(&key.name, connection.clone(), inputs);
                 let syncer = self.with_host(&key.name, |host| host.syncer.as_ref().map(|(_, it, _)| it.clone()));
                 status.set_kept_volumes(&syncer.map(|it| it.kept_volumes()).unwrap_or_default());
             }

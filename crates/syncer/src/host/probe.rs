@@ -1,9 +1,12 @@
 //! Checks with two short-lived Pods whether a host's Pods reach the platform, and whether it enforces NetworkPolicies.
 //!
 //! The target listens on three ports. The policies admit the first, deny the second at the target and deny the third at
-//! the client. The first proves that a failed connection is due to a policy.
+//! the client. The first proves that a failed connection is due to a policy. Beyond the target, the client has the egress
+//! rules of a cluster's Pod, under which it connects to the platform and sends a DNS query.
 
-use std::net::{IpAddr, SocketAddr};
+mod findings;
+
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +16,7 @@ use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_store::Tenant;
 use allotment_workloads::{Fields as _, Kind, Object, is_finished};
+use http::Method;
 use kube::ResourceExt as _;
 use tracing::warn;
 
@@ -21,9 +25,12 @@ use crate::host_namespace::HostNamespace;
 use crate::names::{NAMESPACE_PREFIX, PLATFORM, VirtualCluster, digest};
 use crate::settings::Settings;
 use crate::sync::Leader;
-use crate::translate::namespace::{SERVICE_ACCOUNT, Wiring, platform_rule, port};
+use crate::translate::namespace::{SERVICE_ACCOUNT, Wiring};
+use crate::translate::network_policy::{Allowances, HostRanges, port};
 use crate::translate::pod::unprivileged;
 use crate::translate::scheduling::{place, scheduling_failure};
+pub(super) use findings::interpret;
+use findings::{PLATFORM_ON_NODE, failed, limit_changes, nameservers};
 
 const CLEANUP_RETRY_INTERVAL: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -34,15 +41,21 @@ const POD_TIMEOUT: Duration = Duration::from_secs(180);
 const POLICY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Replaces [`POLICY_TIMEOUT`] for a host that has passed before, so that a busy plugin does not close it to users.
 const ISOLATED_POLICY_TIMEOUT: Duration = Duration::from_secs(30);
-const OPEN: u16 = 8080;
-const DENIED_INGRESS: u16 = 8081;
-const DENIED_EGRESS: u16 = 8082;
+const OPEN: i64 = 8080;
+const DENIED_INGRESS: i64 = 8081;
+const DENIED_EGRESS: i64 = 8082;
+/// The Nodes among which the probe looks for the platform's address.
+const MAX_NODES: usize = 500;
 
+/// The target's init container, which reports the name servers that the client's policy must allow.
+const RESOLVER: &str = "resolver";
+const RESOLVER_SCRIPT: &str = "busybox cat /etc/resolv.conf > /dev/termination-log";
 const TARGET_SCRIPT: &str = "busybox httpd -p 8081; busybox httpd -p 8082; exec busybox httpd -f -p 8080";
-/// Writes one line for each finding.
+/// Writes one line for each finding. `nslookup` names a server once it has responded, also to a name that cannot exist.
 const CLIENT_SCRIPT: &str = r#"
 connects() { busybox nc -w 1 "$1" "$2" < /dev/null > /dev/null 2>&1; }
 is_denied() { ! connects "$1" "$2"; }
+resolves() { busybox nslookup -type=a -timeout=2 probe.invalid. 2> /dev/null | busybox grep -q '^Server:'; }
 soon() {
   end=$((`busybox date +%s` + POLICY_TIMEOUT))
   until "$@"; do
@@ -54,19 +67,13 @@ soon() {
   soon connects "$PLATFORM_IP" "$PLATFORM_PORT" && echo platform &
   soon connects "$TARGET" 8080 && echo open
   soon is_denied "$TARGET" 8081 && echo ingress &
-  soon is_denied "$TARGET" 8082 && echo egress &
-  busybox grep '^nameserver' /etc/resolv.conf
+  soon is_denied "$TARGET" 8082 && echo egress && resolves && echo dns &
+  resolves && echo early-dns &
+  busybox grep -e '^nameserver' -e '^search' /etc/resolv.conf
+  echo queried
   wait
 } >> /dev/termination-log
 "#;
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Findings {
-    pub(super) reachable: Result<(), Problem>,
-    pub(super) isolated: Result<(), Problem>,
-    /// The DNS servers of the node.
-    pub(super) nameservers: Vec<IpAddr>,
-}
 
 /// The client's report, or the reason why there is none.
 pub(super) type Outcome = Result<String, Problem>;
@@ -125,13 +132,20 @@ async fn run_pods(
         problem => problem,
     };
     host.ensure_access(&connection.settings, &wiring.user).await.map_err(rejected)?;
-    for policy in policies(host.cluster, wiring) {
-        host.create(Kind::NetworkPolicy, policy).await.map_err(rejected)?;
+    let (cluster, settings) = (host.cluster, &connection.settings);
+    host.create(Kind::NetworkPolicy, target_policy(cluster)).await.map_err(rejected)?;
+    let requested = target_pod(cluster, settings);
+    host.create(Kind::Pod, requested.clone()).await.map_err(rejected)?;
+    let has_started =
+        |pod: &Object| pod.has("status.podIP") && resolver(pod).is_none_or(|it| it.has("state.terminated"));
+    let target = wait(host, "target", has_started, publish).await?;
+    if target.text("status.phase") == "Failed" {
+        return Err(exited(&target));
     }
-    host.create(Kind::Pod, pod(host.cluster, &connection.settings, "target", TARGET_SCRIPT, &[]))
-        .await
-        .map_err(rejected)?;
-    let target = wait(host, "target", |pod| pod.has("status.podIP"), publish).await?;
+    let address = target.text("status.podIP").parse().ok();
+    let nameservers = nameservers(resolver(&target).map_or("", |it| it.text("state.terminated.message")));
+    let policy = client_policy(cluster, settings, &Wiring { nameservers, ..wiring.clone() }, address);
+    host.create(Kind::NetworkPolicy, policy).await.map_err(rejected)?;
     let was_isolated = has_passed(&connection.config, HostCondition::NetworkIsolated);
     let timeout = if was_isolated { ISOLATED_POLICY_TIMEOUT } else { POLICY_TIMEOUT };
     let variables = [
@@ -140,40 +154,77 @@ async fn run_pods(
         ("PLATFORM_IP", wiring.platform.ip().to_string()),
         ("PLATFORM_PORT", wiring.platform.port().to_string()),
     ];
-    host.create(Kind::Pod, pod(host.cluster, &connection.settings, "client", CLIENT_SCRIPT, &variables))
-        .await
-        .map_err(rejected)?;
+    host.create(Kind::Pod, pod(cluster, settings, "client", CLIENT_SCRIPT, &variables)).await.map_err(rejected)?;
     let client = wait(host, "client", is_finished, publish).await?;
     // A connection to a target that is gone fails without any policy.
     fetch(host, "target").await?;
     let end = client.list("status.containerStatuses").first().map_or(&Value::Null, |it| it.field("state.terminated"));
-    match end.int("exitCode") {
-        Some(0) => Ok(end.text("message").to_owned()),
-        _ => {
-            Err(failed(format!("the probe Pod failed: {}; check that spec.busyboxImage names BusyBox", state(&client))))
-        }
+    if end.int("exitCode") != Some(0) {
+        return Err(exited(&client));
     }
+    let mut report: Vec<String> = end.text("message").lines().map(str::to_owned).collect();
+    report.extend(limit_changes(&requested, &target));
+    if !report.iter().any(|line| line == "platform") && is_node(host, wiring.platform.ip()).await {
+        report.push(PLATFORM_ON_NODE.to_owned());
+    }
+    Ok(report.join("\n"))
 }
 
-fn policies(cluster: &VirtualCluster, wiring: &Wiring) -> [Value; 2] {
-    let ports = |numbers: [u16; 2]| numbers.map(|number| port(number, "TCP")).to_vec();
-    let to_target = json!({"to": [{"podSelector": {}}], "ports": (ports([OPEN, DENIED_INGRESS]))});
-    let policies = [
-        ("target", json!({"policyTypes": ["Ingress"], "ingress": [{"ports": (ports([OPEN, DENIED_EGRESS]))}]})),
-        ("client", json!({"policyTypes": ["Egress"], "egress": [to_target, (platform_rule(wiring))]})),
-    ];
-    policies.map(|(name, mut spec)| {
-        spec.set("podSelector.matchLabels.probe", name);
-        let mut policy = cluster.object(name);
-        policy.set("spec", spec);
-        policy
+fn exited(pod: &Object) -> Problem {
+    failed(format!("the probe Pod failed: {}; check that spec.busyboxImage names BusyBox", state(pod)))
+}
+
+fn resolver(target: &Object) -> Option<&Value> {
+    target.list("status.initContainerStatuses").iter().find(|status| status.text("name") == RESOLVER)
+}
+
+async fn is_node(host: HostNamespace<'_>, address: IpAddr) -> bool {
+    let nodes = host.api.send(Method::GET, &format!("{}?limit={MAX_NODES}", Kind::Node.path("", "")), None).await;
+    let mut addresses = nodes.iter().flat_map(|nodes| nodes.list("items")).flat_map(|it| it.list("status.addresses"));
+    addresses.any(|it| it.text("address").parse() == Ok(address))
+}
+
+fn target_policy(cluster: &VirtualCluster) -> Value {
+    let ports = [OPEN, DENIED_EGRESS].map(|number| port(number, "TCP")).to_vec();
+    policy(cluster, "target", json!({"policyTypes": ["Ingress"], "ingress": [{"ports": ports}]}))
+}
+
+fn client_policy(cluster: &VirtualCluster, settings: &Settings, wiring: &Wiring, target: Option<IpAddr>) -> Value {
+    let ports = [OPEN, DENIED_INGRESS].map(|number| port(number, "TCP")).to_vec();
+    let mut rules = Allowances::new(settings, wiring, &HostRanges::new([].iter()), &[]).egress_beyond(target);
+    rules.push(json!({"to": [{"podSelector": {}}], "ports": ports}));
+    policy(cluster, "client", json!({"policyTypes": ["Egress"], "egress": rules}))
+}
+
+fn policy(cluster: &VirtualCluster, name: &str, mut spec: Value) -> Value {
+    spec.set("podSelector.matchLabels.probe", name);
+    let mut policy = cluster.object(name);
+    policy.set("spec", spec);
+    policy
+}
+
+fn target_pod(cluster: &VirtualCluster, settings: &Settings) -> Value {
+    let mut target = pod(cluster, settings, "target", TARGET_SCRIPT, &[]);
+    target.set("spec.initContainers", vec![container(settings, RESOLVER, RESOLVER_SCRIPT)]);
+    target
+}
+
+fn container(settings: &Settings, name: &str, script: &str) -> Value {
+    let requests = json!({"cpu": "10m", "memory": "8Mi", "ephemeral-storage": "10Mi"});
+    json!({
+        "name": name,
+        "image": (settings.busybox_image.as_str()),
+        "command": ["busybox", "sh", "-c", script],
+        "resources": {"requests": requests, "limits": {"memory": "32Mi", "ephemeral-storage": "64Mi"}},
+        "securityContext": (unprivileged()),
     })
 }
 
 fn pod(cluster: &VirtualCluster, settings: &Settings, name: &str, script: &str, variables: &[(&str, String)]) -> Value {
     let env: Vec<Value> =
         variables.iter().map(|(name, value)| json!({"name": (*name), "value": (value.as_str())})).collect();
-    let mut pod = cluster.object(name);
+    let (mut pod, mut main) = (cluster.object(name), container(settings, "probe", script));
+    main.set("env", env);
     pod.set_entry("metadata.labels", "probe", name);
     let mut spec = json!({
         "serviceAccountName": SERVICE_ACCOUNT,
@@ -183,14 +234,7 @@ fn pod(cluster: &VirtualCluster, settings: &Settings, name: &str, script: &str, 
         "activeDeadlineSeconds": 600_i64,
         "terminationGracePeriodSeconds": 1_i64,
         "tolerations": (settings.tolerations.clone()),
-        "containers": [{
-            "name": "probe",
-            "image": (settings.busybox_image.as_str()),
-            "command": ["busybox", "sh", "-c", script],
-            "env": env,
-            "resources": {"requests": {"cpu": "10m", "memory": "8Mi"}, "limits": {"memory": "32Mi"}},
-            "securityContext": (unprivileged()),
-        }],
+        "containers": [main],
     });
     place(&mut spec, settings);
     pod.set("spec", spec);
@@ -244,42 +288,15 @@ async fn wait(
 
 /// Returns the reason and the message that explain a Pod's state best.
 fn state(pod: &Object) -> String {
-    let containers = pod.list("status.containerStatuses").iter();
+    let containers =
+        pod.list("status.initContainerStatuses").iter().filter(|it| it.int("state.terminated.exitCode") != Some(0));
+    let containers = containers.chain(pod.list("status.containerStatuses"));
     let states = containers.flat_map(|it| [it.field("state.waiting"), it.field("state.terminated")]);
     let explained = states.chain(pod.condition("PodScheduled")).find(|state| state.has("reason"));
     explained.map_or_else(
         || pod.text("status.phase").to_owned(),
         |it| format!("{} {}", it.text("reason"), it.text("message")),
     )
-}
-
-pub(super) fn interpret(report: &str, platform: SocketAddr) -> Findings {
-    let has = |finding: &str| report.lines().any(|line| line == finding);
-    let unreachable = || {
-        let message = format!(
-            "a Pod on the host cannot connect to {platform}; open that port in this machine's firewall, or forward a port to it \
-             and set spec.platformAddress"
-        );
-        Problem::new(HostReason::PlatformUnreachable, message)
-    };
-    let not_enforced = || {
-        let message = "the host does not enforce NetworkPolicies, so a cluster's Pods can reach all others; install a \
-                       network plugin that does and annotate this ProviderConfig to check again, or set \
-                       spec.allowUnisolated to serve all users anyway";
-        Problem::new(HostReason::NotEnforced, message)
-    };
-    let no_network = failed("one probe Pod cannot connect to another; check the host's network plugin".to_owned());
-    let pods_connect = if has("open") { Ok(()) } else { Err(no_network) };
-    let nameservers = report.lines().filter_map(|line| line.strip_prefix("nameserver")?.trim().parse().ok());
-    Findings {
-        reachable: pods_connect.clone().and_then(|()| has("platform").then_some(()).ok_or_else(unreachable)),
-        isolated: pods_connect.and_then(|()| (has("ingress") && has("egress")).then_some(()).ok_or_else(not_enforced)),
-        nameservers: nameservers.collect(),
-    }
-}
-
-fn failed(message: String) -> Problem {
-    Problem::new(HostReason::ProbeFailed, message)
 }
 
 #[cfg(test)]
@@ -290,28 +307,23 @@ mod tests {
 
     #[test]
     fn each_policy_selects_its_pod() {
-        for policy in policies(&cluster(), &wiring()).map(|policy| strict(Kind::NetworkPolicy, policy)) {
-            let (name, variables) = (policy.text("metadata.name"), [("A", "b".to_owned())]);
-            let pod = strict(Kind::Pod, pod(&cluster(), &settings(""), name, "true", &variables));
-            assert_eq!(
-                [policy.text("spec.podSelector.matchLabels.probe"), pod.text("metadata.labels.probe")],
-                [name; 2]
-            );
+        let (cluster, settings) = (cluster(), settings(""));
+        let client = pod(&cluster, &settings, "client", "true", &[("A", "b".to_owned())]);
+        for (policy, pod) in [
+            (target_policy(&cluster), target_pod(&cluster, &settings)),
+            (client_policy(&cluster, &settings, &wiring(), Some([10, 244, 0, 5].into())), client),
+        ] {
+            let (policy, pod) = (strict(Kind::NetworkPolicy, policy), strict(Kind::Pod, pod));
+            let labels = [policy.text("spec.podSelector.matchLabels.probe"), pod.text("metadata.labels.probe")];
+            assert_eq!(labels, [policy.text("metadata.name"); 2]);
         }
     }
 
     #[test]
-    fn counts_a_denied_connection_only_if_the_open_port_works() {
-        let wiring = wiring();
-        let check = |report: &str| {
-            let Findings { reachable, isolated, .. } = interpret(report, wiring.platform);
-            [reachable, isolated].map(|result| result.err().map_or(HostReason::Passed, |problem| problem.reason))
-        };
-        assert_eq!(check("open\nplatform\negress\ningress\n"), [HostReason::Passed; 2]);
-        assert_eq!(check("open\nplatform\ningress\n"), [HostReason::Passed, HostReason::NotEnforced]);
-        assert_eq!(check("open\negress\ningress\n"), [HostReason::PlatformUnreachable, HostReason::Passed]);
-        assert_eq!(check("platform\negress\ningress\n"), [HostReason::ProbeFailed; 2]);
-        let nameservers = interpret("nameserver 192.0.2.53\nnameserver fe80::1%eth0\n", wiring.platform).nameservers;
-        assert_eq!(nameservers, [IpAddr::from([192, 0, 2, 53])]);
+    fn ranges_of_the_operator_do_not_open_the_target() {
+        let policy =
+            client_policy(&cluster(), &settings("egress: [10.0.0.0/8]"), &wiring(), Some([10, 244, 0, 5].into()));
+        let added = json!({"ipBlock": {"cidr": "10.0.0.0/8", "except": ["10.244.0.5/32"]}});
+        assert_eq!(policy.list("spec.egress")[0].list("to").last(), Some(&added));
     }
 }

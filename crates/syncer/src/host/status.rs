@@ -12,6 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use super::checks::{NodeState, no_nodes};
 use super::features::Results;
 use super::probe::{Outcome, interpret};
+use super::shared_services::SharedServices;
 use super::verdict::Verdict;
 use crate::connections::{FEATURES, Problem};
 
@@ -42,12 +43,15 @@ pub(super) struct Observed {
     pub(super) best_node: Option<NodeState>,
     /// Whether a Pod of a cluster waits for free resources.
     pub(super) lacks_room: bool,
+    pub(super) shared: SharedServices,
     pub(super) probe: Option<Outcome>,
 }
 
 pub(super) struct Builder {
     /// Whether the state of the nodes closes the host to new clusters.
     needs_nodes: bool,
+    /// The search domains of the nodes, which the status does not have.
+    pub(super) searches: Vec<String>,
     status: HostStatus,
     generation: Option<i64>,
     now: Timestamp,
@@ -58,6 +62,7 @@ impl Builder {
         let now = Timestamp::from_second(now.as_second()).unwrap_or(now);
         Builder {
             needs_nodes: false,
+            searches: Vec::new(),
             status: config.status.clone().unwrap_or_default(),
             generation: config.metadata.generation,
             now,
@@ -70,11 +75,12 @@ impl Builder {
 
     /// Sets the checks of a connected host, and returns the verdict to record.
     pub(super) fn connected(&mut self, config: &HostConfig, observed: Observed) -> Option<Verdict> {
-        let Observed { version, identity, platform, listener, best_node, lacks_room, probe } = observed;
+        let Observed { version, identity, platform, listener, best_node, lacks_room, shared, probe } = observed;
         self.status.version = Some(version);
         self.status.platform_address = Some(platform.to_string());
         self.status.listen_address = listener.map(|address| address.to_string());
         self.set_result(HostCondition::Connected, Ok(()), "the host's API server responds");
+        self.set_optional(HostCondition::SharedServices, shared.result(), "all shared Services are usable");
 
         let probe = if best_node == Some(NodeState::Schedulable) { probe } else { Some(Err(no_nodes())) };
         let verdict = match &probe {
@@ -84,7 +90,11 @@ impl Builder {
         let findings = verdict.as_ref().map(|it| interpret(&it.report, it.platform));
         if let Some(findings) = &findings {
             self.status.nameservers = findings.nameservers.iter().map(ToString::to_string).collect();
+            self.searches.clone_from(&findings.searches);
         }
+        let (dns, limits) = findings.clone().map(|it| (it.dns, it.limits)).unwrap_or_default();
+        self.set_optional(HostCondition::Dns, dns, "a Pod on the host got a response from the nodes' DNS server");
+        self.set_optional(HostCondition::LimitsKept, limits, "the host does not lower the limits of Pods");
         let obstacle = probe.clone().and_then(Result::err);
         let obstacle = obstacle.filter(|it| matches!(it.reason, HostReason::NoNodes | HostReason::Unschedulable));
         match (probe, findings) {
@@ -165,6 +175,14 @@ impl Builder {
         self.set(type_, "Unknown", HostReason::Checking.as_str(), &message, self.generation);
     }
 
+    /// Sets a condition that does not affect readiness, or removes it if there is no result.
+    fn set_optional(&mut self, type_: HostCondition, result: Option<Result<(), Problem>>, passed: &str) {
+        match result {
+            Some(result) => self.set_result(type_, result, passed),
+            None => self.status.conditions.retain(|condition| condition.type_ != type_.as_str()),
+        }
+    }
+
     fn set_result(&mut self, type_: HostCondition, result: Result<(), Problem>, passed: &str) {
         match result {
             Ok(()) => self.set(type_, "True", HostReason::Passed.as_str(), passed, self.generation),
@@ -212,8 +230,16 @@ mod tests {
     fn reconcile(config: &mut HostConfig, identity: &str, best_node: Option<NodeState>, probe: Outcome) -> [bool; 4] {
         let (version, identity, platform) = (String::new(), identity.to_owned(), wiring().platform);
         let mut status = Builder::new(config, Timestamp::UNIX_EPOCH);
-        let observed =
-            Observed { version, identity, platform, listener: None, best_node, lacks_room: false, probe: Some(probe) };
+        let observed = Observed {
+            version,
+            identity,
+            platform,
+            listener: None,
+            best_node,
+            lacks_room: false,
+            shared: SharedServices::default(),
+            probe: Some(probe),
+        };
         let verdict = status.connected(config, observed);
         config.annotations_mut().extend(verdict.map(|it| (ANNOTATION.to_owned(), it.encode())));
         config.status = Some(status.finish());
@@ -262,6 +288,16 @@ mod tests {
             for node in [OPEN, None] {
                 assert_eq!(reconcile(&mut config.clone(), identity, node, full()), [false; 4]);
             }
+        }
+    }
+
+    #[test]
+    fn failed_dns_query_is_reported_but_does_not_close_the_host() {
+        for (lines, resolves) in [("queried", false), ("queried\ndns", true)] {
+            let config = probed(&format!("{ISOLATED}\n{lines}"));
+            assert!(has_passed(&config, HostCondition::Ready));
+            let dns = config.status.unwrap().conditions.into_iter().find(|it| it.type_ == "Dns").unwrap();
+            assert_eq!((dns.status == "True", dns.message.contains("(192.0.2.53)")), (resolves, !resolves));
         }
     }
 

@@ -2,6 +2,7 @@
 //!
 //! Admission applies the rules, and the syncer applies them again, because the host's settings can change.
 
+pub(crate) mod network_policy;
 mod objects;
 mod pod;
 pub(crate) mod protection;
@@ -78,10 +79,6 @@ impl Policy<'_> {
                     self.check_claim(claim.field("spec"), &path, &mut findings);
                 }
             }
-            Kind::NetworkPolicy => findings.warnings.push(
-                "a virtual cluster does not enforce its own NetworkPolicies: all of its Pods can reach each other"
-                    .into(),
-            ),
             _ => {}
         }
         findings

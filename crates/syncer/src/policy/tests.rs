@@ -21,7 +21,6 @@ const GROUPS: &[fn(&mut Cases)] = &[
     templates,
     services,
     claims,
-    network_policies_warn,
 ];
 
 #[test]
@@ -225,12 +224,4 @@ fn claims(cases: &mut Cases) {
     let kind = Kind::PersistentVolumeClaim;
     let findings = cases.check_object("", Some(&[]), kind, &object(kind, "spec: {}"), &["~spec.storageClassName"]);
     assert_eq!(findings.pending, findings.warnings);
-}
-
-fn network_policies_warn(cases: &mut Cases) {
-    cases.check(
-        Kind::NetworkPolicy,
-        "podSelector: {}",
-        &["~a virtual cluster does not enforce its own NetworkPolicies"],
-    );
 }

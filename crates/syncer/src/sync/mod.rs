@@ -16,10 +16,12 @@ mod host_names;
 mod lanes;
 mod mirror;
 mod namespace;
+mod network_policies;
 mod objects;
 mod pods;
 mod protection;
 mod rejections;
+mod shared_services;
 mod state;
 mod sweep;
 #[cfg(test)]
@@ -99,6 +101,7 @@ pub(crate) struct Syncer {
     queue: Arc<Queue<ObjectKey>>,
     clusters: Mutex<Clusters>,
     host_names: Mutex<HostNames>,
+    nodes: Mutex<network_policies::Nodes>,
     requests: Arc<Semaphore>,
     /// The ranges of the host's default ServiceCIDR, or null if it reports none.
     service_ranges: OnceCell<Value>,
@@ -137,6 +140,7 @@ impl Syncer {
             queue,
             clusters,
             host_names,
+            nodes: Mutex::default(),
             requests,
             service_ranges,
         }
@@ -241,6 +245,8 @@ impl Syncer {
             Work::Routes => Box::pin(scope.enqueue_routes()).await,
             Work::Traffic => Box::pin(scope.report_traffic()).await,
             Work::Drains => return Box::pin(scope.sync_drains()).await,
+            Work::NetworkPolicies => Box::pin(scope.sync_network_policies()).await,
+            Work::SharedServices => return Box::pin(scope.sync_shared_services()).await,
             Work::Nodes => Box::pin(scope.sync_nodes()).await,
             Work::Classes => Box::pin(scope.sync_classes()).await,
             Work::Object(source) => match source.kind {

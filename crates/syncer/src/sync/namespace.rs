@@ -26,6 +26,7 @@ impl Scope<'_> {
         [Work::Nodes, Work::Classes, Work::Namespace, Work::Dns, Work::Endpoints, Work::Usage, Work::Drains]
             .iter()
             .for_each(|work| self.enqueue(work));
+        self.enqueue(&Work::SharedServices);
         self.follow_request();
         self.schedule_traffic_report();
         let has_namespace = self.namespace().is_some();
@@ -81,6 +82,7 @@ impl Scope<'_> {
                 self.host.update(Kind::Namespace, "", kept).await?;
             }
             self.syncer.queue.add_after(Work::Resync.key(&self.cluster.namespace), RESYNC_INTERVAL);
+            self.enqueue(&Work::NetworkPolicies);
             self.prepare().await?;
         }
         Ok(())

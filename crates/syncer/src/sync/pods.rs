@@ -4,7 +4,7 @@ use allotment_controllers::framework::{Next, ReconcileError};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Fields as _, Kind, Object, ephemeral_claim_name, is_finished};
-use futures::future::join3;
+use futures::future::join4;
 use http::Method;
 
 use super::{REJECTION_RETRY_INTERVAL, Result, Scope, Work};
@@ -125,10 +125,14 @@ impl Scope<'_> {
             return Ok(Some(obstacle));
         }
         // Each of these waits for a write on the host. All must finish, because they record what they have written.
-        let (dns, data, tokens) =
-            join3(self.prepare_dns(), self.ensure_pod_data(references), self.ensure_tokens(pod, &references.tokens))
-                .await;
-        dns.and(data).and(tokens)?;
+        let (dns, data, tokens, policies) = join4(
+            self.prepare_dns(),
+            self.ensure_pod_data(references),
+            self.ensure_tokens(pod, &references.tokens),
+            self.ensure_network_policies(pod),
+        )
+        .await;
+        dns.and(data).and(tokens).and(policies)?;
         let desired = match self.render(pod, true).await? {
             Ok(desired) => new_pod(pod, desired),
             Err(obstacle) => return Ok(Some(obstacle.to_string())),
@@ -280,6 +284,9 @@ impl Scope<'_> {
 
     /// Makes every write that the copy needs, so that one that the host rejects or undoes does not block the others.
     async fn write_copy(&self, pod: &Object, copy: &Object, desired: &Value) -> Result<()> {
+        if !self.may_relabel(pod, copy).await? {
+            return Ok(());
+        }
         let (mut update, mut copy) = (PodUpdate::new(pod, copy, desired), copy.clone());
         let resized = self.write_pod("resize", update.resize(&copy), &mut copy).await;
         if resized.is_ok() {

@@ -13,6 +13,7 @@ use kube::core::Status;
 use tokio::time::Instant;
 
 use super::lanes::Lanes;
+use super::network_policies::Applied;
 use crate::names::{Source, VirtualCluster};
 
 pub(super) struct ClusterState {
@@ -23,6 +24,8 @@ pub(super) struct ClusterState {
     pub(super) dns_address: tokio::sync::Mutex<Option<IpAddr>>,
     /// Held while a ConfigMap or a Secret is copied, because many Pods can need the same one.
     pub(super) copying: tokio::sync::Mutex<()>,
+    /// Held while the NetworkPolicies are written, so that no Pod overtakes them.
+    pub(super) network_policies: tokio::sync::Mutex<Option<Applied>>,
     pub(super) lanes: Lanes,
     memory: Mutex<Memory>,
 }
@@ -69,8 +72,8 @@ pub(super) struct Rejection {
 
 impl ClusterState {
     pub(super) fn new(cluster: VirtualCluster) -> Self {
-        let (api_address, dns_address, copying, lanes, memory) = Default::default();
-        ClusterState { cluster, api_address, dns_address, copying, lanes, memory }
+        let (api_address, dns_address, copying, network_policies, lanes, memory) = Default::default();
+        ClusterState { cluster, api_address, dns_address, copying, network_policies, lanes, memory }
     }
 
     pub(super) fn memory(&self) -> MutexGuard<'_, Memory> {

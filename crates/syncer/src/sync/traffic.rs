@@ -62,7 +62,7 @@ impl Scope<'_> {
     pub(super) fn follow_request(&self) {
         let request = self.request();
         if std::mem::replace(&mut self.state.memory().request, request.clone()) != request {
-            self.enqueue(&Work::Routes);
+            [Work::Routes, Work::SharedServices, Work::NetworkPolicies].iter().for_each(|work| self.enqueue(work));
         }
     }
 

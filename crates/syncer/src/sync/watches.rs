@@ -132,6 +132,9 @@ impl Syncer {
     /// Returns the part of a host object that the cache keeps.
     fn project(&self, kind: Kind, object: Value) -> Object {
         let object = Object::new(object);
+        if kind == Kind::Node {
+            self.observe_node(object.name(), Some(&object));
+        }
         // Without a resource version, a Node is the same after a heartbeat.
         if kind == Kind::Node { Object::new(mirror::node(&object, &self.connection.settings)) } else { object }
     }
@@ -169,6 +172,9 @@ impl Syncer {
         if ROUTE_KINDS.contains(&kind) {
             self.observe_host_names(kind, object);
         }
+        if kind == Kind::Node && self.cache.text(kind, "", object.name()).is_none() {
+            self.observe_node(object.name(), None);
+        }
         let namespace = match kind {
             Kind::Node => return [Work::Nodes, Work::Drains].iter().for_each(|work| self.enqueue_all(work)),
             Kind::StorageClass | Kind::IngressClass => return self.enqueue_all(&Work::Classes),
@@ -180,7 +186,11 @@ impl Syncer {
                 self.queue.add(Work::Namespace.key(namespace))
             };
         };
+        if kind == Kind::Service && (services::is_exposed(object) || before.is_none_or(|it| services::is_exposed(it))) {
+            self.enqueue(&state, &Work::NetworkPolicies);
+        }
         match (kind, Source::of_copy(object)) {
+            (Kind::NetworkPolicy, _) => self.enqueue(&state, &Work::NetworkPolicies),
             (Kind::Event, _) => self.enqueue(&state, &Work::Object(Source::new(kind, "", object.name()))),
             (Kind::ResourceQuota, _) => {
                 self.queue.add_after(Work::Usage.key(namespace), USAGE_DELAY);
@@ -248,6 +258,12 @@ impl Syncer {
             let source = Source::new(kind, &entry.namespace, &entry.name);
             if source.namespace == dns::NAMESPACE && source.name == dns::DEPLOYMENT {
                 self.enqueue(&state, &Work::Dns);
+            }
+            if matches!(kind, Kind::NetworkPolicy | Kind::Namespace) {
+                self.enqueue(&state, &Work::NetworkPolicies);
+            }
+            if self.concerns_shared_service(&source) {
+                self.enqueue(&state, &Work::SharedServices);
             }
             if kind == Kind::EndpointSlice && state.memory().has_manual_endpoints {
                 self.enqueue(&state, &Work::Endpoints);

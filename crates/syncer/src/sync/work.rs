@@ -29,6 +29,10 @@ pub(super) enum Work {
     Traffic,
     /// The marks of the Pods on nodes that are being drained.
     Drains,
+    /// All NetworkPolicies of the host namespace.
+    NetworkPolicies,
+    /// The Services that the host shares with the cluster.
+    SharedServices,
     Nodes,
     /// The StorageClasses and IngressClasses.
     Classes,
@@ -49,6 +53,8 @@ const NAMED: &[(&str, Work)] = &[
     ("routes", Work::Routes),
     ("traffic", Work::Traffic),
     ("drains", Work::Drains),
+    ("network-policies", Work::NetworkPolicies),
+    ("shared-services", Work::SharedServices),
     ("nodes", Work::Nodes),
     ("classes", Work::Classes),
 ];

@@ -6,6 +6,7 @@ pub(crate) mod dns;
 pub(crate) mod environment;
 pub(crate) mod mirror;
 pub(crate) mod namespace;
+pub(crate) mod network_policy;
 pub(crate) mod objects;
 pub(crate) mod pod;
 pub(crate) mod scheduling;

@@ -13,6 +13,7 @@ use allotment_workloads::{Fields as _, Kind, Object};
 
 use super::environment::{self, Network, TooManyVariables};
 use super::namespace::SERVICE_ACCOUNT;
+use super::network_policy::{POD_CLASS, pod_class};
 use super::{dns, entries, items_mut, list_of, pick, scheduling, volumes};
 use crate::names::{NAMESPACE, Source, VirtualCluster, tenant_key};
 use crate::pull_secrets;
@@ -185,6 +186,7 @@ pub(crate) fn host_pod(pod: &Object, inputs: &Inputs<'_>) -> Result<Value, TooMa
     for (key, value) in host_labels(pod.namespace(), pod.labels()) {
         copy.set_entry("metadata.labels", &key, value);
     }
+    copy.set_entry("metadata.labels", POD_CLASS, pod_class(pod));
     for (key, value) in references.annotations {
         copy.set_entry("metadata.annotations", &key, value);
     }

@@ -29,7 +29,14 @@ pub(crate) fn cluster() -> VirtualCluster {
 
 pub(crate) fn wiring() -> Wiring {
     let platform = "192.0.2.1:7444".parse().unwrap();
-    Wiring { user: "syncer".into(), platform, platform_namespace: None, nameservers: Vec::new() }
+    Wiring {
+        user: "syncer".into(),
+        platform,
+        platform_namespace: None,
+        nameservers: Vec::new(),
+        searches: Vec::new(),
+        shared_services: Vec::new(),
+    }
 }
 
 /// Returns the settings of a ProviderConfig with these additional fields.
@@ -353,24 +360,6 @@ fn node_copy_hides_private_metadata_and_heartbeats() {
         &node("1"),
         &settings("tolerations: [{operator: Exists}], nodeSelector: {team: other}")
     ));
-}
-
-#[test]
-fn network_policy_admits_no_private_address_by_default() {
-    let guards = namespace::guards(&cluster(), &settings(""), &wiring());
-    let (_, policy) = guards.iter().find(|(kind, _)| *kind == Kind::NetworkPolicy).unwrap();
-    let admits = |address: &str| {
-        let address: std::net::IpAddr = address.parse().unwrap();
-        let covers = |range: &Value| range.text("").parse::<ipnet::IpNet>().is_ok_and(|range| range.contains(&address));
-        let rules = policy.list("spec.egress").iter().inspect(|rule| assert!(!rule.list("to").is_empty()));
-        let mut peers = rules.filter(|rule| !rule.has("ports")).flat_map(|rule| rule.list("to"));
-        peers.any(|peer| covers(peer.field("ipBlock.cidr")) && !peer.list("ipBlock.except").iter().any(covers))
-    };
-    assert!(admits("203.0.113.5") && admits("2001:db8::1"));
-    for private in ["10.1.2.3", "172.20.0.1", "192.168.1.1", "100.64.0.1", "169.254.1.1", "fd00::1", "fe80::1"] {
-        assert!(!admits(private), "{private}");
-    }
-    assert_eq!(policy.field("spec.ingress"), &parse("[{from: [{podSelector: {}}]}]"));
 }
 
 #[test]

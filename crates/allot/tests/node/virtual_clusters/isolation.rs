@@ -1,10 +1,13 @@
 //! Virtual clusters on a host that enforces NetworkPolicies.
 
+mod network_policies;
+
 use std::time::Duration;
 
 use super::platform::{BUSYBOX, Platform, wait_for_probe};
 use super::workloads::{WEB, apply, reach_web};
 use crate::harness::{Kubectl, has_add_ons, signal_daemon};
+use network_policies::wait_for_connection;
 
 /// The node's address, where kube-apiserver listens.
 const HOST_API: &str = "10.244.0.1 6443";
@@ -65,12 +68,4 @@ fn probe_with_a_slow_plugin(platform: &Platform) {
     std::thread::sleep(PLUGIN_DELAY);
     signal_daemon("network-policies", "CONT");
     wait_for_probe(false);
-}
-
-/// Waits until a Pod can, or cannot, connect to `ADDRESS PORT`.
-#[track_caller]
-fn wait_for_connection(cluster: &Kubectl, pod: &str, target: &str, is_allowed: bool) {
-    let script = format!("busybox nc -w 2 {target} < /dev/null > /dev/null; echo $?");
-    let expected = if is_allowed { "0" } else { "1" };
-    cluster.wait_until(&format!("exec -i {pod} -- busybox sh"), &script, |code| code == expected);
 }

@@ -1,0 +1,49 @@
+//! Reads the Services that a host shares. This runs with each check of the host, so a cluster adds no request.
+
+use allotment_api::reasons::HostReason;
+use allotment_workloads::{Fields as _, Kind, Object};
+use futures::future::try_join_all;
+use http::Method;
+
+use crate::connections::{Connection, Problem, within_timeout};
+use crate::translate::network_policy::SharedBackend;
+
+#[derive(Default)]
+pub(super) struct SharedServices {
+    pub(super) usable: Vec<SharedBackend>,
+    /// What is wrong with each of the others.
+    faults: Vec<String>,
+}
+
+impl SharedServices {
+    pub(super) async fn read(host: &Connection) -> Result<Self, Problem> {
+        let mut names: Vec<_> = host.settings.shared_services.iter().map(|it| (&it.namespace, &it.name)).collect();
+        names.sort_unstable();
+        names.dedup();
+        // The platform's role can list Services everywhere, but get them only in its own namespaces.
+        let path = |(namespace, name): &(&String, &String)| {
+            format!("{}?fieldSelector=metadata.name%3D{name}", Kind::Service.path(namespace, ""))
+        };
+        let paths: Vec<String> = names.iter().map(path).collect();
+        let reads: Vec<_> = paths.iter().map(|path| host.api.send(Method::GET, path, None)).collect();
+        let lists = within_timeout(try_join_all(reads)).await.map_err(|error| Problem::of_request(&error))?;
+        let mut shared = SharedServices::default();
+        for ((namespace, name), list) in names.into_iter().zip(lists) {
+            match list.list("items").first().map(|service| SharedBackend::of(&Object::new(service.clone()))) {
+                Some(Ok(backend)) => shared.usable.push(backend),
+                Some(Err(lack)) => shared.faults.push(format!("Service {namespace}/{name} needs {lack}")),
+                None => shared.faults.push(format!("Service {namespace}/{name} does not exist")),
+            }
+        }
+        Ok(shared)
+    }
+
+    /// Returns the result of the condition `SharedServices`, unless the host shares none.
+    pub(super) fn result(&self) -> Option<Result<(), Problem>> {
+        if self.faults.is_empty() {
+            return (!self.usable.is_empty()).then_some(Ok(()));
+        }
+        let message = format!("{}; correct the Service on the host, or spec.sharedServices", self.faults.join("; "));
+        Some(Err(Problem::new(HostReason::InvalidConfig, message)))
+    }
+}

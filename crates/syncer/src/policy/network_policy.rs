@@ -1,0 +1,89 @@
+//! Decides whether a cluster's NetworkPolicies are enforced.
+//!
+//! The setting is a label in the cluster itself. So it is ordered with the policies, every replica can read it, and it
+//! moves with snapshots and backups. Clusters of release 0.3 lack it, because their policies never had an effect.
+
+use allotment_api::hosts::NETWORK_POLICIES;
+use allotment_api::reasons::NetworkPolicyMode;
+use allotment_machinery::field::{FieldError, Path};
+use allotment_machinery::json::Value;
+use allotment_workloads::{Fields as _, Object};
+
+/// The namespace that has the label.
+pub(crate) const MODE_NAMESPACE: &str = "kube-system";
+
+/// `namespace` is the cluster's [`MODE_NAMESPACE`].
+pub(crate) fn is_enforced(namespace: Option<&Object>) -> bool {
+    namespace.and_then(|it| it.label(NETWORK_POLICIES)) == Some(NetworkPolicyMode::Enforced.as_str())
+}
+
+/// Returns the warning for a NetworkPolicy that has no effect. `namespace` is the cluster's [`MODE_NAMESPACE`].
+pub(crate) fn warning(namespace: Option<&Object>, host_enforces: bool) -> Option<String> {
+    if !host_enforces {
+        let fix = "ask an operator to install a network plugin that does";
+        return Some(format!("this NetworkPolicy has no effect, because the host does not enforce them; {fix}"));
+    }
+    (!is_enforced(namespace)).then(|| {
+        format!(
+            "this cluster does not enforce its NetworkPolicies; to enforce all of them, run `kubectl label namespace \
+             {MODE_NAMESPACE} {NETWORK_POLICIES}={} --overwrite`",
+            NetworkPolicyMode::Enforced
+        )
+    })
+}
+
+/// Rejects a write of a Namespace that would end the enforcement by accident, or set the label without effect.
+pub(crate) fn check_mode(namespace: &Value, old: &Value) -> Option<FieldError> {
+    let [mode, old_mode] = [namespace, old].map(|it| it.entry("metadata.labels", NETWORK_POLICIES));
+    let path = Path::new("metadata").child("labels").key(NETWORK_POLICIES);
+    let is_holder = namespace.text("metadata.name") == MODE_NAMESPACE;
+    match mode {
+        _ if mode == old_mode => None,
+        None => is_holder.then(|| FieldError::forbidden(&path, "cannot be removed; set it to Enforced or Ignored")),
+        Some(_) if !is_holder => {
+            Some(FieldError::forbidden(&path, format!("applies to the whole cluster; set it on {MODE_NAMESPACE}")))
+        }
+        Some(mode) if NetworkPolicyMode::from_text(mode).is_some() => None,
+        Some(mode) => Some(FieldError::invalid(&path, mode, "must be Enforced or Ignored")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use allotment_machinery::json;
+
+    use super::*;
+
+    fn namespace(name: &str, mode: Option<&str>) -> Object {
+        let mut namespace = json!({"metadata": {"name": name}});
+        mode.inspect(|mode| namespace.set_entry("metadata.labels", NETWORK_POLICIES, *mode));
+        Object::new(namespace)
+    }
+
+    #[test]
+    fn warns_only_where_policies_are_not_enforced() {
+        let warn = |mode, host_enforces| warning(Some(&namespace(MODE_NAMESPACE, mode)), host_enforces);
+        assert_eq!(warn(Some("Enforced"), true), None);
+        assert!(warn(Some("Enforced"), false).unwrap().contains("the host does not enforce"));
+        for mode in [None, Some("Ignored")] {
+            let command = "kubectl label namespace kube-system virtual.allotment.dev/network-policies=Enforced";
+            assert!(warn(mode, true).unwrap().contains(command));
+        }
+    }
+
+    #[test]
+    fn enforcement_ends_only_on_purpose() {
+        for (name, old, new, is_valid) in [
+            (MODE_NAMESPACE, None, None, true),
+            (MODE_NAMESPACE, None, Some("Enforced"), true),
+            (MODE_NAMESPACE, Some("Enforced"), Some("Ignored"), true),
+            (MODE_NAMESPACE, Some("Enforced"), None, false),
+            (MODE_NAMESPACE, Some("Enforced"), Some("enforced"), false),
+            ("shop", None, Some("Enforced"), false),
+            ("shop", Some("Enforced"), None, true),
+        ] {
+            let error = check_mode(&namespace(name, new), &namespace(name, old));
+            assert_eq!(error.is_none(), is_valid, "{name}: {old:?} to {new:?}");
+        }
+    }
+}

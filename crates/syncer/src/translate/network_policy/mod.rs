@@ -1,0 +1,223 @@
+//! Compiles the NetworkPolicies of a cluster's host namespace. They allow a connection exactly if both the tenant's
+//! policies and the platform do.
+//!
+//! Policies add up on the host, so a copy of a tenant's policy could only widen the platform's. Instead:
+//!
+//! | Host policy | Selects | Allows |
+//! |---|---|---|
+//! | `allot-deny` | All Pods | Nothing |
+//! | `allot`, `allot-ingress`, `allot-egress` | The Pods that no tenant policy isolates in both directions, or in that one | What the platform allows |
+//! | One for each exposed Service | Its Pods, unless they are isolated | Its target ports, from anywhere |
+//! | One for each tenant policy | The same Pods | The part of its rules that the platform allows |
+//! | `allot-ports-*` | Isolated Pods | The part of their rules that concerns an exposed port, or CoreDNS |
+//!
+//! A selector cannot express "no policy selects the Pod", so these policies list [classes](pod_class) of Pods. A Pod of
+//! an unknown class gets no allowance from them. A cluster without policies has only `allot`, for all of its Pods.
+
+mod platform;
+mod ranges;
+mod selectors;
+mod tenant;
+#[cfg(test)]
+mod tests;
+mod transition;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use allotment_machinery::json;
+use allotment_machinery::json::{Map, Value};
+use allotment_pki::sha256;
+use allotment_workloads::{Fields as _, Kind, Object};
+
+use super::namespace::GUARD;
+use super::pod::host_labels;
+use super::services::{has_selector, is_exposed};
+use super::{entries, list_of};
+use crate::names::{SOURCE, VirtualCluster, digest, is_tenant_key};
+pub(crate) use platform::{Allowances, SharedBackend, port};
+pub(crate) use ranges::{HostRanges, NodeRanges};
+use selectors::one_of;
+use tenant::{Compiler, MAX_CLUSTER_COST};
+pub(crate) use transition::{Transition, Write};
+
+/// Label on a Pod: its [`pod_class`].
+pub(crate) const POD_CLASS: &str = "virtual.allotment.dev/network-class";
+/// The length of a class. A user who found a collision could evade the policies of a namespace.
+const CLASS_BYTES: usize = 16;
+
+/// The state from which the policies are compiled.
+pub(crate) struct Inputs<'a> {
+    pub(crate) cluster: &'a VirtualCluster,
+    pub(crate) allowances: &'a Allowances,
+    /// The host's copies of the Services. A copy that is a ClusterIP Service opens nothing, whatever its source is.
+    pub(crate) services: &'a [Object],
+    /// The tenant's policies. The next two fields are needed only if there are any.
+    pub(crate) policies: &'a [Object],
+    pub(crate) namespaces: &'a [Object],
+    pub(crate) classes: &'a [PodClass],
+}
+
+pub(crate) struct Compiled<'a> {
+    pub(crate) policies: Vec<Value>,
+    /// The tenant's policies that exceed the limits. They isolate their Pods and allow nothing.
+    pub(crate) too_large: Vec<&'a Object>,
+}
+
+/// The Pods that no policy can tell apart.
+#[derive(Clone, Debug)]
+pub(crate) struct PodClass {
+    pub(crate) id: String,
+    /// The labels on the host, which include the namespace.
+    labels: Map,
+    named_ports: Vec<NamedPort>,
+}
+
+/// A name, a protocol and a number.
+type NamedPort = (String, String, i64);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Direction {
+    Ingress,
+    Egress,
+}
+
+const DIRECTIONS: [Direction; 2] = [Direction::Ingress, Direction::Egress];
+
+/// Returns the digest of everything that a policy can see of a tenant's Pod: its namespace, labels and named ports.
+pub(crate) fn pod_class(pod: &Object) -> String {
+    let seen = format!("{} {} {:?}", pod.namespace(), pod.field("metadata.labels"), named_ports(pod));
+    sha256(seen.as_bytes()).iter().take(CLASS_BYTES).map(|byte| format!("{byte:02x}")).collect()
+}
+
+fn named_ports(pod: &Object) -> Vec<NamedPort> {
+    let sidecars = pod.list("spec.initContainers").iter().filter(|it| it.text("restartPolicy") == "Always");
+    let ports = pod.list("spec.containers").iter().chain(sidecars).flat_map(|container| container.list("ports"));
+    let named = |port: &Value| {
+        Some((port.field("name").as_str()?.to_owned(), port.text("protocol").to_owned(), port.int("containerPort")?))
+    };
+    ports.filter_map(named).collect()
+}
+
+impl PodClass {
+    pub(crate) fn of(pod: &Object) -> Self {
+        let labels = host_labels(pod.namespace(), pod.labels());
+        PodClass { id: pod_class(pod), labels, named_ports: named_ports(pod) }
+    }
+
+    /// Returns a host Pod with the labels of this class.
+    pub(crate) fn relabel(&self, copy: &Object) -> Value {
+        let mut updated = copy.to_value();
+        if let Some(labels) = updated.field_mut("metadata.labels").as_object_mut() {
+            labels.retain(|key, _| !is_tenant_key(key));
+        }
+        self.labels.iter().for_each(|(key, value)| updated.set_entry("metadata.labels", key, value.clone()));
+        updated.set_entry("metadata.labels", POD_CLASS, self.id.as_str());
+        updated
+    }
+
+    /// Returns whether a host Service selects these Pods.
+    fn backs(&self, service: &Object) -> bool {
+        entries(service, "spec.selector").all(|(key, value)| self.labels.get(key) == Some(value))
+    }
+}
+
+impl Direction {
+    /// Returns the entry in `policyTypes`.
+    fn name(self) -> &'static str {
+        if self == Direction::Ingress { "Ingress" } else { "Egress" }
+    }
+
+    /// Returns the field of a policy's spec that has the rules.
+    fn rules(self) -> &'static str {
+        if self == Direction::Ingress { "ingress" } else { "egress" }
+    }
+
+    /// Returns the field of a rule that has the peers.
+    fn peers(self) -> &'static str {
+        if self == Direction::Ingress { "from" } else { "to" }
+    }
+}
+
+/// Returns all policies of the host namespace, except the one that denies everything, which a [`Transition`] adds.
+pub(crate) fn compile<'a>(inputs: &Inputs<'a>) -> Compiled<'a> {
+    let Inputs { cluster, allowances, .. } = *inputs;
+    let exposed: Vec<&Object> = inputs.services.iter().filter(|it| is_exposed(it) && has_selector(it)).collect();
+    let (ingress, egress) = (allowances.ingress(), allowances.egress());
+    if inputs.policies.is_empty() {
+        let mut policies = vec![policy(cluster.object(GUARD), json!({}), [ingress, egress])];
+        policies.extend(exposed.iter().filter_map(|service| exposure(cluster, service, Value::Null)));
+        return Compiled { policies, too_large: Vec::new() };
+    }
+
+    // If the limit is reached, a new policy must not displace one that works.
+    let mut sources: Vec<&Object> = inputs.policies.iter().collect();
+    sources.sort_by_key(|it| (it.text("metadata.creationTimestamp"), it.namespace(), it.name()));
+    let mut compiler = Compiler::new(inputs, &exposed, MAX_CLUSTER_COST);
+    let (mut narrowed, mut too_large) = (Vec::new(), Vec::new());
+    let mut port_rules = BTreeMap::<&str, Vec<Value>>::new();
+    for source in sources {
+        let Ok(rules) = compiler.compile(source) else {
+            too_large.push(source);
+            continue;
+        };
+        rules.by_class.into_iter().for_each(|(class, rule)| port_rules.entry(class).or_default().push(rule));
+        if rules.by_direction.iter().any(|rules| !rules.is_empty()) {
+            narrowed.push(policy(cluster.copy_of(Kind::NetworkPolicy, source), rules.selector, rules.by_direction));
+        }
+    }
+
+    let classes = |is_isolated: [bool; 2]| {
+        let matching = inputs.classes.iter().filter(|class| compiler.isolation(class) == is_isolated);
+        matching.map(|class| class.id.as_str()).collect::<BTreeSet<_>>()
+    };
+    let for_classes = |name: &str, classes: BTreeSet<&str>, rules: [Vec<Value>; 2]| {
+        let selector = json!({"matchExpressions": [(one_of(POD_CLASS, classes.iter().copied()))]});
+        (!classes.is_empty()).then(|| policy(cluster.object(name), selector, rules))
+    };
+    let mut policies = Vec::new();
+    policies.extend(for_classes(GUARD, classes([false, false]), [ingress.clone(), egress.clone()]));
+    policies.extend(for_classes("allot-ingress", classes([false, true]), [ingress, Vec::new()]));
+    policies.extend(for_classes("allot-egress", classes([true, false]), [Vec::new(), egress]));
+    for service in &exposed {
+        let open = inputs.classes.iter().filter(|class| !compiler.isolation(class)[0] && class.backs(service));
+        let open: BTreeSet<&str> = open.map(|class| class.id.as_str()).collect();
+        if !open.is_empty() {
+            policies.extend(exposure(cluster, service, json!([(one_of(POD_CLASS, open))])));
+        }
+    }
+    let mut groups = BTreeMap::<String, (BTreeSet<&str>, Vec<Value>)>::new();
+    for (class, rules) in port_rules {
+        let name = format!("allot-ports-{}", digest(&Value::from(rules.clone()).to_vec()));
+        groups.entry(name).or_insert_with(|| (BTreeSet::new(), rules)).0.insert(class);
+    }
+    for (name, (classes, rules)) in groups {
+        policies.extend(for_classes(&name, classes, [rules, Vec::new()]));
+    }
+    policies.extend(narrowed);
+    Compiled { policies, too_large }
+}
+
+/// Returns the policy that admits all clients to the target ports of a host Service. The other clusters' Pods still
+/// cannot connect to them, because of their own egress rules.
+fn exposure(cluster: &VirtualCluster, service: &Object, expressions: Value) -> Option<Value> {
+    let target = |port: &Value| {
+        let number = port.get("targetPort").unwrap_or(port.field("port"));
+        json!({"port": (number.clone()), "protocol": (port.text("protocol"))})
+    };
+    // A rule without ports would open all of them.
+    let ports = Some(list_of(service.list("spec.ports").iter().map(target))).filter(|ports| !ports.is_null())?;
+    let mut selector = json!({"matchLabels": (service.field("spec.selector").clone())});
+    selector.set("matchExpressions", expressions);
+    let mut policy = cluster.object(service.name());
+    policy.set_entry("metadata.annotations", SOURCE, service.annotation(SOURCE)?);
+    policy.set("spec", json!({"podSelector": selector, "policyTypes": ["Ingress"], "ingress": [{"ports": ports}]}));
+    Some(policy)
+}
+
+/// Adds a spec with the ingress and the egress rules to `object`, in the form in which an API server stores it.
+fn policy(mut object: Value, selector: Value, rules: [Vec<Value>; 2]) -> Value {
+    let mut spec = json!({"podSelector": selector, "policyTypes": ["Ingress", "Egress"]});
+    DIRECTIONS.into_iter().zip(rules).for_each(|(direction, rules)| spec.set(direction.rules(), list_of(rules)));
+    object.set("spec", spec);
+    object
+}

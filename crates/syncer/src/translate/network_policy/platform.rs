@@ -1,0 +1,187 @@
+//! The connections that the platform allows. It needs no ingress rule itself, because it uses port forwarding.
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use allotment_machinery::json;
+use allotment_machinery::json::{Map, Value};
+use allotment_workloads::{Fields as _, Object};
+use ipnet::IpNet;
+
+use super::ranges::{Block, HostRanges, parse_range};
+use super::selectors::NAMESPACE_NAME;
+use crate::settings::Settings;
+use crate::translate::namespace::Wiring;
+
+/// The IPv4 ranges that are not public, and Azure's address for its virtual machine agent.
+const NOT_PUBLIC: [&str; 11] = [
+    "0.0.0.0/8",
+    "10.0.0.0/8",
+    "100.64.0.0/10",
+    "127.0.0.0/8",
+    "168.63.129.16/32",
+    "169.254.0.0/16",
+    "172.16.0.0/12",
+    "192.0.0.0/24",
+    "192.168.0.0/16",
+    "198.18.0.0/15",
+    "224.0.0.0/3",
+];
+/// The ports that policies name for the Kubernetes API. They stand for the platform's listener.
+const API_PORTS: [i64; 2] = [443, 6443];
+pub(super) const DNS_PORT: i64 = 53;
+pub(super) const DNS_PROTOCOLS: [&str; 2] = ["UDP", "TCP"];
+/// kind redirects DNS queries to Docker's resolver, on an ephemeral port, before it applies the policies.
+const DOCKER_RESOLVER: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 11));
+const EPHEMERAL_PORTS: (i64, i64) = (32768, 65535);
+
+/// A Service that the host shares with clusters.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct SharedBackend {
+    pub(crate) namespace: String,
+    pub(crate) name: String,
+    pub(crate) cluster_ip: Ipv4Addr,
+    /// Neither is empty, because an empty list in a rule would allow everything.
+    selector: Map,
+    pub(crate) ports: Vec<Value>,
+}
+
+/// What a cluster's Pods may do in addition to reaching each other.
+pub(crate) struct Allowances {
+    /// The host namespaces whose Pods may connect.
+    pub(super) ingress_namespaces: Vec<String>,
+    /// The addresses that Pods may reach on any port.
+    pub(super) blocks: Vec<Block>,
+    pub(super) destinations: Vec<Destination>,
+    pub(super) pod_ranges: Vec<IpNet>,
+}
+
+/// A server that Pods may reach. The host's rule can name another address and port than the tenant knows.
+pub(super) struct Destination {
+    pub(super) address: IpAddr,
+    /// The namespace and the labels of its Pods, if the tenant knows them.
+    pub(super) pods: Option<(String, Map)>,
+    /// A tenant's rule must allow one of these.
+    pub(super) ports: Vec<Port>,
+    pub(super) rule: Value,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Port {
+    pub(super) protocol: String,
+    pub(super) number: i64,
+    pub(super) names: Vec<String>,
+}
+
+impl Port {
+    pub(super) fn new(number: i64, protocol: &str) -> Self {
+        Port { protocol: protocol.to_owned(), number, names: Vec::new() }
+    }
+}
+
+impl SharedBackend {
+    /// Reads a host Service, or returns what it lacks.
+    pub(crate) fn of(service: &Object) -> Result<Self, &'static str> {
+        let selector = service.map("spec.selector").filter(|selector| !selector.is_empty());
+        Ok(SharedBackend {
+            namespace: service.namespace().to_owned(),
+            name: service.name().to_owned(),
+            cluster_ip: service.text("spec.clusterIP").parse().map_err(|_| "an IPv4 cluster IP")?,
+            selector: selector.ok_or("a selector")?.clone(),
+            ports: Some(service.list("spec.ports").to_vec()).filter(|ports| !ports.is_empty()).ok_or("a port")?,
+        })
+    }
+
+    fn destinations(&self) -> impl Iterator<Item = Destination> {
+        self.ports.iter().map(|port| {
+            let (protocol, target) = (port.text("protocol"), port.get("targetPort").unwrap_or(port.field("port")));
+            let names: Vec<String> = target.as_str().map(str::to_owned).into_iter().collect();
+            let numbers = port.int("port").into_iter().chain(target.as_i64());
+            let mut peer = namespace_peer(&self.namespace);
+            peer.set("podSelector.matchLabels", self.selector.clone());
+            Destination {
+                address: self.cluster_ip.into(),
+                pods: Some((self.namespace.clone(), self.selector.clone())),
+                ports: numbers.map(|number| Port { names: names.clone(), ..Port::new(number, protocol) }).collect(),
+                rule: json!({"to": [peer], "ports": [{"port": (target.clone()), "protocol": protocol}]}),
+            }
+        })
+    }
+}
+
+impl Allowances {
+    pub(crate) fn new(settings: &Settings, wiring: &Wiring, host: &HostRanges, shared: &[&SharedBackend]) -> Self {
+        let not_public = || NOT_PUBLIC.into_iter().filter_map(parse_range).chain(host.all.iter().copied());
+        let public = ["0.0.0.0/0"].into_iter().chain(settings.egress_ipv6.then_some("2000::/3"));
+        let public = public.filter_map(|range| Block::new(parse_range(range)?, not_public()));
+        let added = settings.egress.iter().filter_map(|range| Block::new(parse_range(range)?, []));
+        let mut destinations = vec![api_server(wiring)];
+        destinations.extend(wiring.nameservers.iter().flat_map(|address| name_server(*address)));
+        destinations.extend(shared.iter().flat_map(|backend| backend.destinations()));
+        Allowances {
+            ingress_namespaces: settings.ingress.iter().flat_map(|it| it.namespaces.iter().cloned()).collect(),
+            blocks: public.chain(added).collect(),
+            destinations,
+            pod_ranges: host.pods.clone(),
+        }
+    }
+
+    /// Returns the ingress rules of a Pod that the tenant does not isolate.
+    pub(super) fn ingress(&self) -> Vec<Value> {
+        let controllers = self.ingress_namespaces.iter().map(|name| namespace_peer(name));
+        vec![json!({"from": ([own_pods()].into_iter().chain(controllers).collect::<Vec<_>>())})]
+    }
+
+    /// Returns the egress rules of a Pod that the tenant does not isolate.
+    pub(super) fn egress(&self) -> Vec<Value> {
+        self.egress_to([own_pods()].into_iter().chain(self.blocks.iter().map(Block::peer)).collect())
+    }
+
+    /// Like [`Self::egress`], but without the cluster's own Pods, of which `pod` is the address.
+    pub(crate) fn egress_beyond(&self, pod: Option<IpAddr>) -> Vec<Value> {
+        self.egress_to(self.blocks.iter().filter_map(|block| Some(block.without(pod)?.peer())).collect())
+    }
+
+    fn egress_to(&self, peers: Vec<Value>) -> Vec<Value> {
+        // A rule without peers would allow every address.
+        let mut rules: Vec<Value> = (!peers.is_empty()).then(|| json!({"to": peers})).into_iter().collect();
+        for Destination { rule, .. } in &self.destinations {
+            if !rules.contains(rule) {
+                rules.push(rule.clone());
+            }
+        }
+        rules
+    }
+}
+
+fn api_server(wiring: &Wiring) -> Destination {
+    let (address, number) = (wiring.platform.ip(), i64::from(wiring.platform.port()));
+    let mut peers = vec![Block::from(address).peer()];
+    peers.extend(wiring.platform_namespace.as_deref().map(namespace_peer));
+    let ports = API_PORTS.into_iter().chain([number]).map(|number| Port::new(number, "TCP")).collect();
+    Destination { address, pods: None, ports, rule: json!({"to": peers, "ports": [(port(number, "TCP"))]}) }
+}
+
+fn name_server(address: IpAddr) -> impl Iterator<Item = Destination> {
+    DNS_PROTOCOLS.into_iter().flat_map(move |protocol| {
+        let mut ephemeral = port(EPHEMERAL_PORTS.0, protocol);
+        ephemeral.set("endPort", EPHEMERAL_PORTS.1);
+        [(address, port(DNS_PORT, protocol)), (DOCKER_RESOLVER, ephemeral)].map(|(target, port)| Destination {
+            address,
+            pods: None,
+            ports: vec![Port::new(DNS_PORT, protocol)],
+            rule: json!({"to": [(Block::from(target).peer())], "ports": [port]}),
+        })
+    })
+}
+
+pub(crate) fn port(number: i64, protocol: &str) -> Value {
+    json!({"port": number, "protocol": protocol})
+}
+
+fn own_pods() -> Value {
+    json!({"podSelector": {}})
+}
+
+pub(super) fn namespace_peer(name: &str) -> Value {
+    json!({"namespaceSelector": {"matchLabels": {NAMESPACE_NAME: name}}})
+}
