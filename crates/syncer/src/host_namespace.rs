@@ -3,6 +3,8 @@
 //! # Guarantees
 //! An object without the cluster's mark is never returned, and therefore never changed or deleted.
 
+mod own_pod;
+
 use std::net::IpAddr;
 use std::time::Duration;
 

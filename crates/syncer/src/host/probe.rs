@@ -101,7 +101,7 @@ pub(super) async fn run(
     let host = HostNamespace { api: &connection.api, cache: None, cluster: &cluster };
     // An interrupted probe may have left a Pod that waits for a node. The loop below retries a failure.
     _ = delete_namespaces(host).await;
-    let outcome = run_pods(host, &connection, &wiring, &publish).await;
+    let outcome = run_pods(host, &leader.platform, &connection, &wiring, &publish).await;
     publish(Some(outcome));
     // The next probe stops this one, and takes over the deletion.
     while let Err(error) = delete_namespaces(host).await {
@@ -121,6 +121,7 @@ async fn delete_namespaces(host: HostNamespace<'_>) -> kube::Result<()> {
 
 async fn run_pods(
     host: HostNamespace<'_>,
+    platform: &kube::Client,
     connection: &Connection,
     wiring: &Wiring,
     publish: &impl Fn(Option<Outcome>),
@@ -134,8 +135,7 @@ async fn run_pods(
     host.ensure_access(&connection.settings, &wiring.user).await.map_err(rejected)?;
     let (cluster, settings) = (host.cluster, &connection.settings);
     host.create(Kind::NetworkPolicy, target_policy(cluster)).await.map_err(rejected)?;
-    let requested = target_pod(cluster, settings);
-    host.create(Kind::Pod, requested.clone()).await.map_err(rejected)?;
+    let requested = host.create_own_pod(platform, settings, target_pod(cluster, settings)).await.map_err(rejected)?;
     let has_started =
         |pod: &Object| pod.has("status.podIP") && resolver(pod).is_none_or(|it| it.has("state.terminated"));
     let target = wait(host, "target", has_started, publish).await?;
@@ -154,7 +154,8 @@ async fn run_pods(
         ("PLATFORM_IP", wiring.platform.ip().to_string()),
         ("PLATFORM_PORT", wiring.platform.port().to_string()),
     ];
-    host.create(Kind::Pod, pod(cluster, settings, "client", CLIENT_SCRIPT, &variables)).await.map_err(rejected)?;
+    let client = pod(cluster, settings, "client", CLIENT_SCRIPT, &variables);
+    host.create_own_pod(platform, settings, client).await.map_err(rejected)?;
     let client = wait(host, "client", is_finished, publish).await?;
     // A connection to a target that is gone fails without any policy.
     fetch(host, "target").await?;

@@ -21,6 +21,7 @@ const GROUPS: &[fn(&mut Cases)] = &[
     templates,
     services,
     claims,
+    budgets_warn_on_a_host_with_an_old_role,
 ];
 
 #[test]
@@ -224,4 +225,8 @@ fn claims(cases: &mut Cases) {
     let kind = Kind::PersistentVolumeClaim;
     let findings = cases.check_object("", Some(&[]), kind, &object(kind, "spec: {}"), &["~spec.storageClassName"]);
     assert_eq!(findings.pending, findings.warnings);
+}
+
+fn budgets_warn_on_a_host_with_an_old_role(cases: &mut Cases) {
+    cases.check(Kind::PodDisruptionBudget, "minAvailable: 1", &["~spec"]);
 }

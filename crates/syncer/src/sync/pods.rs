@@ -196,7 +196,7 @@ impl Scope<'_> {
     ) -> Result<std::result::Result<Value, TooManyVariables>> {
         let (api_server, dns) = (self.prepare().await?, self.prepare_dns().await?);
         let services = if has_new_containers { self.addressed_services(pod.namespace()).await? } else { Vec::new() };
-        let network = Network { api_server, dns, services: &services, searches: &[] };
+        let network = Network { api_server, dns, services: &services, searches: &self.syncer.wiring.searches };
         let namespace = self.host.cached(Kind::Namespace, &self.cluster.namespace);
         let namespace =
             &namespace.ok_or_else(|| ReconcileError::other("the cluster's namespace on the host is gone"))?;

@@ -197,6 +197,17 @@ pub(crate) fn host_pod(pod: &Object, inputs: &Inputs<'_>) -> Result<Value, TooMa
     Ok(copy)
 }
 
+/// Adapts a Pod of the platform that has no source to the host. The platform replaces it after an eviction.
+pub(crate) fn own_pod(mut pod: Value, settings: &Settings, namespace: &Object, rules: &HostRules) -> Value {
+    let spec = pod.field_mut("spec");
+    for list in ["initContainers", "containers"] {
+        items_mut(spec, list).iter_mut().for_each(|container| rules.fit_own(container));
+    }
+    pull_secrets::attach(spec, settings);
+    drains::set_owner(&mut pod, namespace);
+    pod
+}
+
 /// Returns the host's labels for a Pod with these labels, which is also the selector for such Pods.
 pub(super) fn host_labels(namespace: &str, labels: Option<&Map>) -> Map {
     let labels = labels.into_iter().flat_map(Map::iter).map(|(key, value)| (tenant_key(key), value.clone()));
