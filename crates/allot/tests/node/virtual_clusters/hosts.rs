@@ -1,5 +1,8 @@
 //! A host that is one of the platform's Clusters, with Ingresses and short-lived tokens.
 
+mod differences;
+mod policies;
+
 use serde_json::{Value, json};
 
 use super::platform::{COPIES, HOST_KUBECONFIG, Platform};
