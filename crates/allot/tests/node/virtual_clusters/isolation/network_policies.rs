@@ -1,13 +1,8 @@
 //! A tenant's NetworkPolicies, shared Services and the probe's DNS query, on a host that enforces NetworkPolicies.
 
-use std::net::UdpSocket;
-
-use crate::harness::{Kubectl, has_add_ons};
+use crate::harness::{Kubectl, has_add_ons, signal_daemon};
 use crate::virtual_clusters::platform::{BUSYBOX, Platform};
 use crate::virtual_clusters::workloads::{WEB, apply, reach_web};
-
-/// The test node's address, which is also the name server of its Pods.
-const NODE: &str = "10.244.0.1";
 
 /// Admits only friends to `web`, which may do nothing but resolve names.
 const NARROW: &str = "
@@ -35,9 +30,11 @@ fn tenant_narrows_the_platforms_policy_but_cannot_widen_it() {
     if !has_add_ons("network-policies") {
         return;
     }
+    // The test node's own CoreDNS is the name server of its Pods.
+    signal_daemon("coredns", "STOP");
     let Some(platform) = Platform::start() else { return };
     platform.wait_for_host("Dns", "False");
-    serve_dns();
+    signal_daemon("coredns", "CONT");
     let host = Kubectl::at("data");
     host.run("create namespace data");
     for name in ["db", "private"] {
@@ -96,18 +93,6 @@ fn tenant_narrows_the_platforms_policy_but_cannot_widen_it() {
 
     host.run("delete namespace data --wait=false");
     platform.delete_clusters(&["shop"]);
-}
-
-/// Responds to every query on the test node's address that the name does not exist.
-fn serve_dns() {
-    let socket = UdpSocket::bind((NODE, 53)).expect("the test node has no name server");
-    std::thread::spawn(move || {
-        let mut message = [0; 512];
-        while let Ok((length, client)) = socket.recv_from(&mut message) {
-            message[2..4].copy_from_slice(&[0x81, 0x83]);
-            socket.send_to(&message[..length], client).expect("the response is sent");
-        }
-    });
 }
 
 /// Applies a manifest, and returns the server's warnings.
