@@ -10,6 +10,7 @@ mod cache;
 mod connections;
 mod host;
 mod host_namespace;
+mod metrics;
 mod names;
 mod policy;
 mod provider;

@@ -8,7 +8,8 @@ use std::sync::{Arc, Mutex, OnceLock};
 use allotment_api::hosts::ID_PREFIX;
 use allotment_api::requests::Cluster;
 use allotment_apiserver::server::{
-    ApiServer, ApiServiceAddresses, PodError, PodHost, PodId, PodStream, RelayBody, RelayRequest, WeakApiServer,
+    ApiServer, ApiServiceAddresses, PodError, PodHost, PodId, PodSamples, PodStream, RelayBody, RelayRequest,
+    WeakApiServer,
 };
 use allotment_apiserver::shares::HostShare;
 use allotment_controllers::framework::{Env, ObjectKey};
@@ -25,6 +26,7 @@ use tracing::debug;
 
 use crate::connections::{Connection, Connections, within_timeout};
 use crate::host_namespace::HostNamespace;
+use crate::metrics::Metrics;
 use crate::names::{SOURCE_UID, Source, VirtualCluster, digest};
 use crate::relay::HostPod;
 use crate::translate::mirror::is_host_class;
@@ -53,6 +55,7 @@ pub struct VirtualClusters {
     pub(crate) directory: Arc<dyn Directory>,
     pub(crate) connections: Connections,
     pub(crate) sources: Sources,
+    metrics: Metrics,
     server: OnceLock<WeakApiServer>,
     /// The addresses that this replica's syncers have seen.
     api_services: Mutex<BTreeMap<Tenant, ApiServiceAddresses>>,
@@ -82,6 +85,7 @@ impl VirtualClusters {
             directory,
             connections: Connections::default(),
             sources: Sources(store),
+            metrics: Metrics::default(),
             server: OnceLock::new(),
             api_services: Mutex::default(),
         }
@@ -169,6 +173,11 @@ impl PodHost for VirtualClusters {
 
     async fn connect(&self, pod: PodId<'_>, port: u16) -> Result<PodStream, PodError> {
         self.host_pod(pod).await?.connect(port).await
+    }
+
+    async fn pod_samples(&self, tenant: &Tenant) -> Result<Box<dyn PodSamples>, String> {
+        let (cluster, connection) = self.locate(tenant).await.ok_or(HOST_UNAVAILABLE)?;
+        self.metrics.samples(cluster, &connection).await
     }
 }
 

@@ -12,9 +12,9 @@ use futures::future::try_join_all;
 
 use super::{Result, Scope, Work};
 use crate::names::{DELETE_AFTER, PLATFORM, Source};
-use crate::translate::dns;
 use crate::translate::environment::api_address;
 use crate::translate::namespace::{API_SERVICE, GUARD};
+use crate::translate::{dns, metrics};
 
 /// The interval at which the copies that no watch covers are compared with their sources.
 const RESYNC_INTERVAL: Duration = Duration::from_secs(600);
@@ -132,6 +132,8 @@ impl Scope<'_> {
         }
         let mut objects = dns::objects(&self.settings.dns_image);
         let deployment = objects.pop();
+        // Like CoreDNS, this role is of no use before the first Pod.
+        objects.push(metrics::reader_role());
         let service = objects.iter().position(|(kind, _)| *kind == Kind::Service);
         let writes: Vec<_> = objects.into_iter().map(|(kind, desired)| self.ensure_dns_object(kind, desired)).collect();
         let objects = try_join_all(writes).await?;

@@ -4,6 +4,7 @@
 
 pub(crate) mod dns;
 pub(crate) mod environment;
+pub(crate) mod metrics;
 pub(crate) mod mirror;
 pub(crate) mod namespace;
 pub(crate) mod network_policy;
