@@ -192,7 +192,9 @@ fn render(millis: i64, is_binary: bool) -> String {
     let text = format!("{millis}m");
     // A sum has the format of its first term.
     let zero = if is_binary { "0Ki" } else { "0" }.parse::<Quantity>();
-    zero.and_then(|zero| Ok(zero.plus(&text.parse()?).to_string())).unwrap_or(text)
+    // The server reads a binary amount without a suffix as a decimal one, and stores 2000 as `2k`.
+    let stored = zero.and_then(|zero| zero.plus(&text.parse()?).to_string().parse::<Quantity>());
+    stored.map_or(text, |stored| stored.to_string())
 }
 
 fn describe_external(source: &Value) -> String {
