@@ -116,7 +116,18 @@ impl Kubernetes {
 
     /// Starts kube-controller-manager with the controllers that are useful without nodes, and `additional` ones.
     pub(crate) async fn start_controllers(&mut self, programs: &Path, additional: &[&str]) -> Result<()> {
-        let (program, flags) = (programs.join("kube-controller-manager"), controller_flags(additional));
+        self.start_controllers_with(programs, additional, &[]).await
+    }
+
+    /// Like [`Self::start_controllers`], with more flags.
+    pub(crate) async fn start_controllers_with(
+        &mut self,
+        programs: &Path,
+        additional: &[&str],
+        more: &[&str],
+    ) -> Result<()> {
+        let (program, mut flags) = (programs.join("kube-controller-manager"), controller_flags(additional));
+        flags.extend(more.iter().map(|flag| (*flag).to_owned()));
         self.controller_manager = Some(Process::start(&program, &flags, self.variables, &self.dir)?);
         self.wait_for_status("/api/v1/namespaces/default/serviceaccounts/default", 200).await
     }

@@ -6,6 +6,8 @@
 //!
 //! `cargo xtask assets` builds the Kubernetes binaries, and `cargo xtask live` runs this crate's binary.
 
+#[cfg(test)]
+mod autoscaler;
 pub mod campaign;
 pub mod cel;
 pub mod client;
