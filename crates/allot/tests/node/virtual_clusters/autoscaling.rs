@@ -18,7 +18,7 @@ spec:
       containers:
       - name: worker
         image: 'busybox:1.37.0'
-        args: [sh, -c, 'while :; do [ -e /load/busy ] || sleep 1; done']
+        args: [sh, -c, 'while :; do [ -e /load/busy ] || busybox sleep 1; done']
         resources: {requests: {cpu: 50m}, limits: {cpu: 200m}}
         volumeMounts: [{name: load, mountPath: /load}]
       volumes: [{name: load, emptyDir: {}}]
@@ -55,14 +55,14 @@ fn load_scales_a_deployment_up_and_down() {
     }
     assert!(cluster.try_run("top pods --as=stranger", "").is_err_and(|error| error.contains("Forbidden")));
 
-    cluster.run(&format!("exec {pod} -- touch /load/busy"));
+    cluster.run(&format!("exec {pod} -- busybox touch /load/busy"));
     cluster.wait_for(READY_REPLICAS, "3");
     let usage = |table: String| table.split_whitespace().skip(1).step_by(2).take(2).collect::<Vec<_>>().join(" ");
     assert_ne!(usage(cluster.run("top nodes --no-headers")), "0m 0Mi");
     assert_eq!(usage(neighbor.run("top nodes --no-headers")), "0m 0Mi");
     assert_eq!(neighbor.run("top pods --all-namespaces"), "");
 
-    cluster.run(&format!("exec {pod} -- rm /load/busy"));
+    cluster.run(&format!("exec {pod} -- busybox rm /load/busy"));
     cluster.wait_for(READY_REPLICAS, "1");
     let events = cluster.run("get events --field-selector=reason=SuccessfulRescale");
     assert!(events.contains("above target") && events.contains("All metrics below target"), "{events}");
