@@ -8,6 +8,7 @@
 mod access;
 mod admission;
 mod agent;
+mod applications;
 mod audit;
 mod backup;
 mod bootstrap;
@@ -51,6 +52,7 @@ mod lifetimes;
 mod local_nodes;
 mod local_platform;
 mod login;
+mod manifests;
 mod merge;
 mod monitoring;
 mod offers;
