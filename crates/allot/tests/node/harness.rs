@@ -90,19 +90,31 @@ impl Kubectl {
     /// Repeats a command with this standard input until it succeeds and `is_expected` accepts its output.
     #[track_caller]
     pub(crate) fn wait_until(&self, arguments: &str, input: &str, is_expected: impl Fn(&str) -> bool) {
-        let started = Instant::now();
-        loop {
-            let result = self.try_run(arguments, input);
-            if result.as_deref().is_ok_and(&is_expected) {
-                return;
-            }
-            assert!(
-                started.elapsed() < TIMEOUT,
-                "kubectl {arguments}: timed out with {result:?}\n{}",
-                self.try_run("get pods,pvc,events", "").unwrap_or_default()
-            );
-            std::thread::sleep(poll_delay(started.elapsed()).max(POLL_INTERVAL));
+        let result = poll(|| match self.try_run(arguments, input) {
+            Ok(printed) if is_expected(&printed) => Ok(()),
+            result => Err(format!("{result:?}")),
+        });
+        if let Err(result) = result {
+            let state = self.try_run("get pods,pvc,events", "").unwrap_or_default();
+            panic!("kubectl {arguments}: timed out with {result}\n{state}");
         }
+    }
+}
+
+/// Repeats `check` until it succeeds, or panics with its last error.
+#[track_caller]
+pub(crate) fn eventually(check: impl Fn() -> Result<(), String>) {
+    poll(check).expect("the check succeeds in time");
+}
+
+fn poll(check: impl Fn() -> Result<(), String>) -> Result<(), String> {
+    let started = Instant::now();
+    loop {
+        let result = check();
+        if result.is_ok() || started.elapsed() >= TIMEOUT {
+            return result;
+        }
+        std::thread::sleep(poll_delay(started.elapsed()).max(POLL_INTERVAL));
     }
 }
 

@@ -1,5 +1,6 @@
 //! Virtual clusters whose host is the test node. Most submodules have the tests of the soak run.
 
+mod applications;
 mod autoscaling;
 mod copies;
 mod faults;

@@ -1,0 +1,165 @@
+//! Teams install and publish a chart on a host with Traefik, metrics-server, a volume provisioner and NetworkPolicies.
+
+use std::path::Path;
+use std::process::Command;
+
+use super::platform::{HOST_KUBECONFIG, Platform, node_assets};
+use super::workloads::{DATABASE, WEB, apply, reach_web, roll_out};
+use crate::harness::{Kubectl, ROOT, eventually, has_add_ons, output};
+use crate::helm;
+
+const DOMAIN: &str = "apps.example.test";
+const TRAEFIK: &str = "http://traefik.traefik.svc.cluster.local";
+
+/// A route to the Service `web`. On a shared host name, its longer path would win.
+const NEIGHBOR_ROUTE: &str = "
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: web}
+spec:
+  parentRefs: [{name: gateway}]
+  hostnames: [HOST_NAMES]
+  rules:
+  - matches: [{path: {type: Exact, value: /hostname}}]
+    backendRefs: [{name: web, port: 80}]
+";
+
+#[test]
+#[ignore = "soak(node): needs NODE_ADD_ONS=traefik,metrics,volumes,network-policies"]
+fn team_publishes_a_chart_under_a_name_that_no_neighbor_can_take() {
+    if !has_add_ons("traefik,metrics,volumes,network-policies") {
+        return;
+    }
+    let platform = Platform::without_host();
+    platform.add_host(&format!("--host-kubeconfig {HOST_KUBECONFIG} --domain {DOMAIN}"));
+    let team = Team::new(&platform, "retail");
+    let name = team.allot("host-name shop");
+    assert!(name.ends_with(&format!(".{DOMAIN}")), "{name}");
+    let shop = team.create_cluster("shop");
+
+    import_web_server();
+    let chart = platform.home.path().join("web");
+    output(helm::command().arg("create").arg(&chart), "").expect("helm creates a chart");
+    let values = format!(
+        "autoscaling.enabled=true,resources.requests.cpu=100m,ingress.enabled=true,ingress.hosts[0].host={name},\
+         ingress.hosts[0].paths[0].path=/,ingress.hosts[0].paths[0].pathType=Prefix"
+    );
+    release(&shop, "install", &chart, &values);
+    let pod = shop.run("get pods -o jsonpath={.items[0].metadata.name}");
+    wait_for_response(&name, &pod);
+    eventually(|| {
+        let clusters = team.allot("get clusters");
+        if clusters.contains(&format!("http://{name}")) { Ok(()) } else { Err(clusters) }
+    });
+
+    shop.wait_until("top pods --no-headers", "", |usage| usage.starts_with(&pod) && usage.lines().count() == 1);
+    shop.wait_for(r#"get hpa web -o jsonpath={.status.conditions[?(@.type=="ScalingActive")].status}"#, "True");
+
+    let route_name = format!("api.{name}");
+    install_route_crd(&shop);
+    let route = format!(
+        "httpRoute.enabled=true,httpRoute.hostnames[0]={route_name},\
+         httpRoute.rules[0].matches[0].path.type=PathPrefix,httpRoute.rules[0].matches[0].path.value=/"
+    );
+    release(&shop, "upgrade", &chart, &format!("{values},{route}"));
+    wait_for_response(&route_name, &pod);
+    let accepted = r#"get httproute web -o jsonpath={.status.parents[0].conditions[?(@.type=="Accepted")].status}"#;
+    shop.wait_for(accepted, "True");
+
+    apply(&shop, DATABASE);
+    roll_out(&shop, "statefulset/db");
+    assert_eq!(shop.run("get pvc data-db-0 -o jsonpath={.spec.storageClassName}"), "local-path");
+
+    let neighbor = Team::new(&platform, "rivals");
+    claim_names(&neighbor, [&name, &route_name]);
+    for name in [&name, &route_name] {
+        assert_eq!(get(name).as_ref(), Ok(&pod), "the neighbor has taken {name}");
+    }
+
+    team.allot("delete cluster shop");
+    for name in [&name, &route_name] {
+        eventually(|| match get(name) {
+            Err(error) if error.contains("404") => Ok(()),
+            response => Err(format!("{name} is still published: {response:?}")),
+        });
+    }
+    neighbor.allot("delete cluster shop");
+    platform.delete_clusters(&[]);
+}
+
+/// Asks for another cluster's host names in an Ingress and an HTTPRoute. Each object also has a name of its own cluster,
+/// whose response shows that the host has processed the object.
+fn claim_names(neighbor: &Team<'_>, [first, second]: [&str; 2]) {
+    let (own, cluster) = (neighbor.allot("host-name shop"), neighbor.create_cluster("shop"));
+    apply(&cluster, WEB);
+    let pod = reach_web(&cluster);
+    let rules = [&own, first, second].map(|name| format!("--rule={name}/hostname=web:80")).join(" ");
+    let create = format!("create ingress web {rules} --warnings-as-errors");
+    let warnings = cluster.try_run(&create, "").expect_err("a warning");
+    for name in [first, second] {
+        assert!(warnings.contains(&format!("the host name {name} is not published")), "{warnings}");
+    }
+    wait_for_response(&own, &pod);
+
+    install_route_crd(&cluster);
+    apply(&cluster, &NEIGHBOR_ROUTE.replace("HOST_NAMES", &format!("api.{own}, {first}, {second}")));
+    wait_for_response(&format!("api.{own}"), &pod);
+}
+
+/// A user who can edit one namespace of the platform.
+struct Team<'a> {
+    platform: &'a Platform,
+    flags: String,
+}
+
+impl<'a> Team<'a> {
+    fn new(platform: &'a Platform, namespace: &str) -> Self {
+        platform.admin().run(&format!("create namespace {namespace}"));
+        let flags = format!("--kubeconfig {} --namespace {namespace}", platform.add_member(namespace).display());
+        Team { platform, flags }
+    }
+
+    #[track_caller]
+    fn allot(&self, arguments: &str) -> String {
+        self.platform.allot(&format!("{arguments} {}", self.flags))
+    }
+
+    fn create_cluster(&self, name: &str) -> Kubectl {
+        Kubectl::connect(&self.allot(&format!("create cluster {name} --pods --static --write-kubeconfig -")))
+    }
+}
+
+/// Imports a stand-in for the image of `helm create`, which serves its Pod's name.
+fn import_web_server() {
+    let script = "busybox hostname | busybox tee /tmp/index.html /tmp/hostname; exec busybox httpd -f -h /tmp";
+    let mut command = Command::new(format!("{ROOT}/tests/node/image.sh"));
+    output(command.args(["nginx:1.16.0", "/usr/bin/busybox", "sh", "-c", script]), "").expect("the import succeeds");
+}
+
+/// Runs `helm install` or `helm upgrade`, and waits until the release is ready.
+#[track_caller]
+fn release(cluster: &Kubectl, verb: &str, chart: &Path, values: &str) {
+    let mut command = cluster.configure(helm::command());
+    output(command.args([verb, "web"]).arg(chart).args(["--wait", "--set", values]), "").expect(verb);
+}
+
+fn install_route_crd(cluster: &Kubectl) {
+    let file = node_assets().join("gateway-api/crds/gateway.networking.k8s.io_httproutes.yaml");
+    cluster.run(&format!("create -f {}", file.display()));
+    cluster.wait_until("get httproutes", "", |_| true);
+}
+
+/// Asks Traefik which Pod serves a host name.
+fn get(name: &str) -> Result<String, String> {
+    let mut command = Command::new("busybox");
+    command.args(["timeout", "10", "busybox", "wget", "-qO-", "--header", &format!("Host: {name}")]);
+    output(command.arg(format!("{TRAEFIK}/hostname")), "")
+}
+
+#[track_caller]
+fn wait_for_response(name: &str, pod: &str) {
+    eventually(|| match get(name) {
+        Ok(response) if response == pod => Ok(()),
+        response => Err(format!("expected {pod} at {name}, got {response:?}")),
+    });
+}
