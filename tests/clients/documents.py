@@ -53,7 +53,7 @@ GROUPS = {
     # The end-to-end suite runs this page, because it needs an OIDC issuer.
     "login": {"docs/operations/authentication.md": 11},
     # The tests of the node run these pages, because they need a host.
-    "pods": {"README.md": 12, "docs/tasks/run-pods.md": 11},
+    "pods": {"README.md": 12, "docs/tasks/run-pods.md": 12},
     "bootstrap": {"docs/tasks/bootstrap-a-landscape.md": 3},
     # These pages share one kube-apiserver and one directory, and each builds on those before it.
     "beside": {"docs/operations/run-on-kubernetes.md": 15, "docs/tasks/use-private-profiles.md": 25,
