@@ -205,7 +205,9 @@ async fn aggregated_apis(cluster: &Client) -> Result<BTreeSet<String>, kube::Err
     match cluster.request::<ApiServiceList>(request).await {
         Ok(all) => {
             let specs = all.items.into_iter().map(|service| service.spec).filter(|spec| spec.service.is_some());
-            Ok(specs.map(|spec| format!("{}/{}", spec.group, spec.version)).collect())
+            // A virtual cluster serves its host's metrics without an APIService.
+            let metrics = "metrics.k8s.io/v1beta1".to_owned();
+            Ok(specs.map(|spec| format!("{}/{}", spec.group, spec.version)).chain([metrics]).collect())
         }
         // The server has no aggregation layer.
         Err(error) if is_not_found(&error) => Ok(BTreeSet::new()),
