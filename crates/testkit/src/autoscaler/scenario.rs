@@ -28,7 +28,10 @@ impl Scenario {
         let rng = &mut Rng::new(seed, 0);
         let (count, load) = (1 + rng.below(6), *rng.pick(&[10, 60, 120, 500]));
         let pods: Vec<Value> = (0..count).map(|index| pod(rng, index, now)).collect();
-        let samples = pods.iter().filter_map(|pod| rng.percent(85).then(|| sample(rng, pod, load, now))).collect();
+        let mut samples = Vec::new();
+        for pod in &pods {
+            samples.extend(rng.percent(85).then(|| sample(rng, pod, load, now)));
+        }
         let replicas = if rng.percent(70) { count as i64 } else { rng.below(16) as i64 };
         let status = json!({"replicas": (count as i64), "selector": (if rng.percent(97) { "app=web" } else { "" })});
         let min = *rng.pick(&[1, 1, 1, 2, 3]);
