@@ -14,8 +14,8 @@ pub(super) use types::Types;
 const CHECKED: [&str; 2] = ["crates/syncer/src/", "crates/workloads/src/"];
 /// Prefixes of the files whose paths belong to other types: a ProviderConfig, and the Gateway API.
 const UNCHECKED: &[&str] = &["crates/syncer/src/settings", "crates/syncer/src/translate/traffic/route"];
-/// Strings that look like built-in fields: a field of `/version`, the keys of resource lists, and the fields of PodMetrics.
-const OTHER_NAMES: &[&str] = &["gitVersion", "cpu", "memory", "timestamp", "usage", "window"];
+/// Strings that look like built-in fields: a resource's name, a field of `/version`, the keys of resource lists, and the fields of PodMetrics.
+const OTHER_NAMES: &[&str] = &["nodes", "gitVersion", "cpu", "memory", "timestamp", "usage", "window"];
 
 /// The methods whose only argument is a path.
 const READERS: &[&str] =
@@ -37,7 +37,7 @@ const PATH_ARGUMENTS: &[(&str, usize)] = &[
 /// Returns one violation for each unknown field in a Rust file. It ignores tests.
 pub(super) fn check(types: &Types, file: &str, text: &str) -> Vec<String> {
     let is_in = |prefixes: &[&str]| prefixes.iter().any(|prefix| file.starts_with(prefix));
-    if !is_in(&CHECKED) || is_in(UNCHECKED) || file.ends_with("/tests.rs") {
+    if !is_in(&CHECKED) || is_in(UNCHECKED) || file.ends_with("/tests.rs") || file.contains("/tests/") {
         return Vec::new();
     }
     let literals = literals::find(text.split("\nmod tests {").next().unwrap_or(text));

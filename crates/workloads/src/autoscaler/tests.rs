@@ -1,3 +1,5 @@
+//! Tables of the autoscaler's decisions.
+
 use std::sync::Arc;
 
 use allotment_machinery::json::Value;

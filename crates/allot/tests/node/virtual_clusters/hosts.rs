@@ -78,11 +78,9 @@ fn check_ingress(platform: &Platform, cluster: &Kubectl, web: &str) {
     cluster.wait_for("get ingressclasses -o name", "ingressclass.networking.k8s.io/public");
     let pki = "/etc/kubernetes/pki";
     cluster.run(&format!("create secret tls web --cert={pki}/apiserver.crt --key={pki}/apiserver.key"));
-    let create = |name: &str| cluster.try_run(&format!("create ingress web --rule={name}/*=web:80,tls=web"), "");
     let domain = format!("{}.example.com", namespace.trim_start_matches("allot-v-"));
-    let rejection = create("www.example.com").expect_err("the name is outside the cluster's subdomain");
-    assert!(rejection.contains(&domain), "{rejection}");
-    create(&format!("www.{domain}")).expect("the name is permitted");
+    cluster.run(&format!("create ingress web --rule=www.example.com/*=web:80 --rule=www.{domain}/*=web:80,tls=web"));
+    cluster.wait_until("get events --field-selector=reason=Inactive", "", |it| it.contains("www.example.com is not"));
 
     host.wait_for(&format!("-n {namespace} get ingresses -o jsonpath={{..rules[0].host}}"), &format!("www.{domain}"));
     let list: Value = serde_json::from_str(&host.run(&format!("-n {namespace} get ingresses -o json"))).expect("JSON");
