@@ -10,7 +10,6 @@ use tracing::warn;
 use crate::api::Api;
 use crate::names::Source;
 use crate::settings::Settings;
-use crate::translate::list_of;
 
 /// The namespace also holds the platform's kubeconfigs and keys, which must never reach a host.
 const TYPES: [&str; 2] = ["kubernetes.io/dockerconfigjson", "kubernetes.io/dockercfg"];
@@ -22,8 +21,12 @@ pub(crate) fn sources(settings: &Settings) -> Vec<Source> {
 
 /// Adds the pull Secrets to the spec of a host Pod, after the tenant's own.
 pub(crate) fn attach(spec: &mut Value, settings: &Settings) {
-    let added = sources(settings).into_iter().map(|source| json!({"name": (source.host_name())}));
-    spec.set("imagePullSecrets", list_of(spec.list("imagePullSecrets").iter().cloned().chain(added)));
+    for source in sources(settings) {
+        spec.set(
+            "imagePullSecrets",
+            [spec.list("imagePullSecrets"), &[json!({"name": (source.host_name())})]].concat(),
+        );
+    }
 }
 
 /// Returns the object for one of the [`sources`], if the host still has that setting and the Secret is usable.

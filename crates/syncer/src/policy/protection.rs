@@ -10,13 +10,10 @@ use allotment_machinery::json::Value;
 use allotment_workloads::{Fields as _, Kind};
 
 use crate::settings::Settings;
-use crate::translate::traffic::{CLASS_ANNOTATION as CLASS, class_of};
+use crate::translate::traffic::{CLASS_ANNOTATION as CLASS, class_of, is_for_tool};
 use crate::translate::{entries, services};
 
 // Each list holds parts of keys, separated by spaces.
-/// Tools that handle no traffic.
-const TOOLS: &str = "allotment.dev/ argoproj.io/ cert-manager.io/ external-dns. fluxcd.io/ helm.sh/ kubectl.kubernetes.io/ \
-                     prometheus.io/";
 const INGRESS_CONTROLLERS: &str = "ambassador apisix citrix contour f5.com gke.io google.com haproxy ingress konghq \
                                    nginx ngrok openshift.io pomerium skipper tailscale traefik";
 const LOAD_BALANCERS: &str = "cilium.io /elb. kube-vip load-balancer loadbalancer metallb oraclecloud \
@@ -51,11 +48,6 @@ pub(crate) fn keys<'a>(kind: Kind, object: &'a Value, settings: &Settings) -> Ve
         kind != Kind::Service || (object.text("spec.type") == "LoadBalancer" && services::is_active(settings, object));
     let annotations = entries(object, "metadata.annotations");
     annotations.filter(|(key, value)| is_public && restricts(key, value.text(""))).map(|(key, _)| key).collect()
-}
-
-/// Returns whether an annotation is meant for a tool that handles no traffic.
-pub(crate) fn is_for_tool(key: &str) -> bool {
-    has_any(key, TOOLS)
 }
 
 /// Returns the keys of a Service's annotations that may protect the Ingresses that lead to it.

@@ -18,9 +18,12 @@ use allotment_workloads::{Fields as _, Kind, Object};
 
 use super::entries;
 use crate::names::{PASSED_ANNOTATIONS, Source, VirtualCluster};
-use crate::policy::protection;
 use crate::settings::Settings;
 pub(crate) use ingress::{CLASS_ANNOTATION, class_of};
+
+/// Parts of the annotation keys of tools that handle no traffic, separated by spaces.
+const TOOLS: &str = "allotment.dev/ argoproj.io/ cert-manager.io/ external-dns. fluxcd.io/ helm.sh/ \
+                     kubectl.kubernetes.io/ prometheus.io/";
 
 /// The facts about a cluster that decide what the host publishes.
 pub(crate) struct Publisher<'a> {
@@ -159,10 +162,15 @@ pub(super) fn pass_annotations(settings: &Settings, source: &Value, copy: &mut V
     }
 }
 
+/// Returns whether an annotation is meant for a tool that handles no traffic.
+pub(crate) fn is_for_tool(key: &str) -> bool {
+    TOOLS.split(' ').any(|part| key.contains(part))
+}
+
 /// Returns a warning for each annotation that the host does not see, unless it is meant for a tool in the cluster.
 pub(crate) fn dropped_annotations(settings: &Settings, source: &Value) -> Vec<String> {
     let dropped = entries(source, "metadata.annotations").filter(|(key, value)| {
-        *key != CLASS_ANNOTATION && !protection::is_for_tool(key) && !settings.annotations.allows(key, value.text(""))
+        *key != CLASS_ANNOTATION && !is_for_tool(key) && !settings.annotations.allows(key, value.text(""))
     });
     let note = |(key, _): (&str, &Value)| {
         let fix = match settings.annotations.pattern(key) {
