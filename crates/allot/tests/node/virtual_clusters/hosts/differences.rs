@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 
 use crate::harness::{Kubectl, ROOT};
 use crate::virtual_clusters::platform::{BUSYBOX, Platform};
-use crate::virtual_clusters::workloads::apply;
 
 /// Each group of this many seeds has every option of [`FEATURES`], in another combination.
 const GROUP: usize = 4;
@@ -117,8 +116,9 @@ fn pods_differ_from_those_on_the_host_only_as_documented() {
     let pods: Vec<Value> = (0..groups * GROUP).map(seeded_pod).collect();
     let list = json!({"apiVersion": "v1", "kind": "List", "items": pods}).to_string();
     let run = |cluster: &Kubectl| {
-        apply(cluster, OBJECTS);
-        apply(cluster, &list);
+        for manifests in [OBJECTS, &list] {
+            cluster.try_run("-n same apply -f -", manifests).expect("the manifests are valid");
+        }
     };
     let source = platform.create_cluster("source");
     [&host, &source].into_iter().for_each(run);
