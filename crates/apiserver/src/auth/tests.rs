@@ -312,13 +312,23 @@ async fn legacy_token_requires_its_secret_and_account() {
 }
 
 #[tokio::test]
-async fn logical_clusters_do_not_expose_metrics() {
+async fn logical_clusters_do_not_expose_the_platforms_metrics() {
     let fixture = Fixture::new().await;
-    let (code, _) = fixture.send(&admin(), "GET", "/clusters/one/metrics", Value::Null).await;
-    assert_eq!(code, 404);
+    let mut request = Request::get("/clusters/one/metrics").body(Full::new(Bytes::new())).expect("a request");
+    request.extensions_mut().insert(admin().user.expect("an in-process user"));
+    let response = ApiService::new(fixture.server.clone()).oneshot(request).await.expect("infallible");
+    let body = response.into_body().collect().await.expect("infallible").to_bytes();
+    let text = String::from_utf8_lossy(&body);
+    let families: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()).collect();
+    assert_eq!(
+        families,
+        ["apiserver_request_total", "apiserver_store_objects", "apiserver_store_size_bytes"],
+        "{text}"
+    );
+    assert!(text.contains("Stored objects of this cluster"), "{text}");
     let (_, root) = fixture.send(&admin(), "GET", "/clusters/one/", Value::Null).await;
     let paths = root.at(&["paths"]).and_then(Value::as_array).unwrap_or_default();
-    assert!(paths.contains(&Value::from("/apis")) && !paths.contains(&Value::from("/metrics")), "{root}");
+    assert!(paths.contains(&Value::from("/apis")) && paths.contains(&Value::from("/metrics")), "{root}");
 }
 
 #[tokio::test]
