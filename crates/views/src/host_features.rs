@@ -1,4 +1,4 @@
-//! What the tenants of a host get, as its operator and as a tenant see it.
+//! The features of a host, as its operator and its tenants see them.
 
 use allotment_api::hosts::{Feature, HostConfig, URLS};
 use allotment_api::reasons::HostCondition;

@@ -1,4 +1,4 @@
-//! What a host offers to its clusters beyond running Pods.
+//! The optional features that a host offers to its clusters.
 
 use super::HostConfig;
 use crate::reasons::HostCondition;

@@ -12,7 +12,7 @@ const APP_NAME: &str = "app.kubernetes.io/name";
 const GATEWAY_LABELS: [&str; 2] =
     ["gateway.networking.k8s.io/gateway-name", "gateway.envoyproxy.io/owning-gateway-name"];
 
-/// What a host has. A kind that cannot be listed counts as absent.
+/// The IngressClasses and Gateways of a host. A kind that cannot be listed counts as absent.
 pub(super) struct Survey {
     client: Client,
     classes: Vec<Object>,

@@ -11,7 +11,7 @@ use crate::translate::network_policy::SharedBackend;
 #[derive(Default)]
 pub(super) struct SharedServices {
     pub(super) usable: Vec<SharedBackend>,
-    /// What is wrong with each of the others.
+    /// The problem with each of the others.
     faults: Vec<String>,
 }
 

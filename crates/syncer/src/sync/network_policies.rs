@@ -26,7 +26,7 @@ const MAX_CONCURRENT_WRITES: usize = 8;
 /// The policies that get an Event in one reconcile, because they exceed the limits.
 const MAX_REPORTED: usize = 10;
 
-/// What the host's policies were last compiled from. It lets most Pods start without a compilation.
+/// The inputs of the last compilation. They let most Pods start without a compilation.
 pub(super) struct Applied {
     version: String,
     /// `None` if the policies cover every Pod.

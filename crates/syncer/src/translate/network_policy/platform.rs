@@ -45,7 +45,7 @@ pub(crate) struct SharedBackend {
     pub(crate) ports: Vec<Value>,
 }
 
-/// What a cluster's Pods may do in addition to reaching each other.
+/// The connections that a cluster's Pods may have, in addition to those among them.
 pub(crate) struct Allowances {
     /// The host namespaces whose Pods may connect.
     pub(super) ingress_namespaces: Vec<String>,

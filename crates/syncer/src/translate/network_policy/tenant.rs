@@ -50,7 +50,7 @@ pub(super) struct Compiler<'a, 'b> {
     /// The isolated classes in each direction. A namespace stands for all of its classes.
     isolated_classes: [BTreeSet<&'a str>; 2],
     isolated_namespaces: [BTreeSet<&'a str>; 2],
-    /// What the cluster, and the current policy, may still cost.
+    /// The remaining budget of the cluster and of the current policy.
     cluster_budget: usize,
     policy_budget: usize,
 }

@@ -24,7 +24,7 @@ const USER_RANGE: &str = "openshift.io/sa.scc.uid-range";
 const MILLI: i128 = 1_000_000;
 const MEBI: i128 = 1_000_000_000 << 20;
 
-/// What the host's own policies demand of the Pods in one namespace.
+/// The demands of the host's own policies on the Pods in one namespace.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct HostRules {
     /// The items of the LimitRanges that the platform has not created.

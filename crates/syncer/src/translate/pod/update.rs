@@ -3,7 +3,7 @@
 //! A Pod's image or resources can differ from its source for three reasons. A change by the tenant is sent, a change by
 //! the host's admission stays, and any other is reverted. An annotation tells them apart: it has a digest of each of
 //! the tenant's fields as it was last sent, and the value that the host should have. A difference is due to admission
-//! if the Pod's generation shows that nobody has changed its spec since the syncer's last write.
+//! if the Pod's generation shows that no other client has changed its spec since the syncer's last write.
 
 use std::collections::BTreeMap;
 

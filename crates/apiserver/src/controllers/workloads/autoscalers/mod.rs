@@ -41,7 +41,7 @@ pub(super) struct Autoscalers {
     workers: JoinSet<(Item<Name>, Result<bool, ReconcileError>)>,
 }
 
-/// What each autoscaler keeps between its reconciles.
+/// The state that each autoscaler keeps between its reconciles.
 #[derive(Default)]
 struct Records(Mutex<BTreeMap<Item<Name>, Record>>);
 

@@ -63,7 +63,7 @@ impl<'a> Requests<'a> {
     /// Writes the Scale that [`Self::get_scale`] returned. The inner error is a rejection.
     ///
     /// # Errors
-    /// A conflict if somebody else has changed the replicas since.
+    /// A conflict if another client has changed the replicas since.
     pub(super) async fn set_replicas(
         &mut self,
         mut scale: Value,
