@@ -204,13 +204,11 @@ async fn check_dedicated_cluster(admin: &Client, capabilities: &Capabilities) {
     request_cluster(admin, "r", json!({"purposes": ["alone"]})).await;
     wait_for(&requests, "r", is_ready).await;
     let (clusters, name) = cluster_of(admin, "r").await;
-    let cluster = clusters.get(&name).await.expect("the Cluster");
-
-    // The platform and the provider each add one finalizer and their part of the status.
+    // The platform and the provider each add one finalizer and their part of the status, in any order.
+    let cluster = wait_for(&clusters, &name, has_full_status).await;
     let (from_platform, from_provider): (Vec<_>, Vec<_>) =
         cluster.finalizers().iter().partition(|finalizer| finalizer.starts_with("cluster.openmcp.cloud/"));
     assert_eq!((from_platform.len(), from_provider.len()), (1, 1), "{:?}", cluster.finalizers());
-    assert!(has_full_status(&cluster), "{:?}", cluster.status);
 
     let everything = json!([{"apiGroups": [""], "resources": ["configmaps"], "verbs": ["*"]}]);
     let kubeconfig = grant_access(admin, "a", "r", json!([{"namespace": "default", "rules": everything}])).await;
