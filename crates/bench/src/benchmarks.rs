@@ -6,7 +6,7 @@ use anyhow::Result;
 use serde::Serialize;
 
 use crate::components::{decisions, empty_tenants, renders, store};
-use crate::end_to_end::virtual_clusters::{idle, pod_memory, rollout};
+use crate::end_to_end::virtual_clusters::{idle, network_policies, pod_memory, rollout};
 use crate::end_to_end::{
     api, apply, backup, catalog, console, create, envtest, failover, files, fleet, grants, groups, large_platforms,
     logical, memory, neighbor, nodes, operators, payload, placement, pods, process, request, shares, sizing, snapshots,
@@ -40,6 +40,7 @@ pub(crate) const BENCHMARKS: &[Benchmark] = &[
     Benchmark::new("steady", "control-planes", steady::run).needs(Need::Programs),
     Benchmark::new("virtual", "virtual", idle::run).needs(Need::Node),
     Benchmark::new("rollout", "virtual", rollout::run).needs(Need::RateLimitedKwok),
+    Benchmark::new("network-policies", "virtual", network_policies::run).needs(Need::Kwok),
     Benchmark::new("pod-memory", "virtual", pod_memory::run).needs(Need::Kwok),
     Benchmark::new("nodes", "nodes", nodes::run).needs(Need::Sandbox),
     Benchmark::new("placement", "placement", placement::run),

@@ -4,5 +4,6 @@ mod bench;
 mod first_pod;
 pub(crate) mod idle;
 mod kwok;
+pub(crate) mod network_policies;
 pub(crate) mod pod_memory;
 pub(crate) mod rollout;
