@@ -128,7 +128,9 @@ fn rounded(resource: &str, nanos: i128, is_up: bool) -> Quantity {
 
 /// Gives each container of a Pod's spec the requests and limits that it lacks.
 pub(crate) fn apply_defaults(spec: &mut Value, settings: &Settings, rules: &HostRules) {
-    let (volumes, count) = (spec.list("volumes").to_vec(), spec.list("containers").len());
+    // On a host of an earlier release, a higher limit could exceed a quota that the Pod used to fit.
+    let volumes = if settings.resource_policy == ResourcePolicy::Fixed { &[] } else { spec.list("volumes") };
+    let (volumes, count) = (volumes.to_vec(), spec.list("containers").len());
     for resource in BASIC_RESOURCES {
         let of_pod = Amounts::of(spec, resource);
         let default = |defaults: &Map| quantity(defaults.get(resource)?.as_str()?);

@@ -61,13 +61,13 @@ fn explicit_limits_win_and_only_an_old_host_turns_a_request_into_a_limit() {
         (
             &format!("containers: [{{}}, {{}}], {disk}"),
             "ephemeral-storage",
-            "10Mi..12Gi 10Mi..2Gi",
+            "10Mi..2Gi 10Mi..2Gi",
             "10Mi..20Gi 10Mi..10Gi",
         ),
         (
             &format!("containers: [{{}}, {{volumeMounts: [{{name: shm}}]}}], {shared}"),
             "memory",
-            "32Mi..512Mi 32Mi..1536Mi",
+            "32Mi..512Mi 32Mi..512Mi",
             "32Mi..2Gi 32Mi..3Gi",
         ),
     ] {
