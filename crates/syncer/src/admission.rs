@@ -14,7 +14,7 @@ use allotment_workloads::{Fields as _, Kind};
 
 use crate::connections::has_passed;
 use crate::names::Source;
-use crate::policy::{Findings, Policy, network_policy};
+use crate::policy::{Findings, Policy, network_policy, template_path};
 use crate::replica::{HOST_UNAVAILABLE, VirtualClusters, is_virtual};
 use crate::settings::Settings;
 use crate::translate::dns;
@@ -166,7 +166,7 @@ impl VirtualClusters {
             self.check_count(kind, request, &connection.settings).await?;
         }
         let mut classes = connection.settings.storage_classes.clone();
-        if classes.is_empty() {
+        if classes.is_empty() && has_claims(kind, request.object) {
             for class in self.sources.keys(request.tenant, Kind::StorageClass).await.map_err(store_error)? {
                 let is_own = self.sources.is_own(request.tenant, &class).await.map_err(store_error)?;
                 classes.extend((!is_own).then_some(class.name));
@@ -196,6 +196,13 @@ impl VirtualClusters {
         }
         Ok(findings)
     }
+}
+
+/// Returns whether an object is a claim, or has a template for one.
+fn has_claims(kind: Kind, object: &Value) -> bool {
+    let spec = template_path(kind).map_or(&Value::Null, |path| object.field(path)).field("spec");
+    matches!(kind, Kind::PersistentVolumeClaim | Kind::StatefulSet)
+        || spec.list("volumes").iter().any(|volume| volume.has("ephemeral"))
 }
 
 /// Returns the number of objects by which a new one may exceed the count of its kind. The host's quota still applies.

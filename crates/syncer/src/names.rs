@@ -35,6 +35,9 @@ pub(crate) const PASSED_ANNOTATIONS: &str = "virtual.allotment.dev/passed-annota
 /// The domain of the labels and annotations that stand for a tenant's. No controller on the host obeys them.
 const TENANT_DOMAIN: &str = "tenant.allotment.dev/";
 
+/// The end of the name in a [`Source::certificate`]. No object can have such a name.
+const CERTIFICATE_SUFFIX: &str = ":tls";
+
 /// The identity of a virtual cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct VirtualCluster {
@@ -126,13 +129,25 @@ impl Source {
         Some(Source::new(Kind::named(kind)?, namespace, name))
     }
 
+    /// Returns the source of the copy that Ingresses get of this Secret.
+    pub(crate) fn certificate(&self) -> Self {
+        Source { name: format!("{}{CERTIFICATE_SUFFIX}", self.name), ..self.clone() }
+    }
+
+    /// Reverses [`Self::certificate`].
+    pub(crate) fn secret_of_certificate(&self) -> Option<Self> {
+        let name = self.name.strip_suffix(CERTIFICATE_SUFFIX).filter(|_| self.kind == Kind::Secret)?;
+        Some(Source::new(Kind::Secret, &self.namespace, name))
+    }
+
     /// Returns the name of the object's copy. The Secret with a Pod's tokens has the name of the Pod's copy.
     pub(crate) fn host_name(&self) -> String {
-        // The operator's pull Secrets. A tenant could search for a name with the same hash, but never gets a dot.
+        // A tenant could search for a name with the hash of a pull Secret or a certificate, but never gets a dot.
         if self.kind == Kind::Secret && self.namespace.is_empty() {
             return format!("pull.{}", hashed(&self.name, MAX_STEM, &self.name));
         }
-        hashed(&format!("{}-{}", self.name, self.namespace), MAX_STEM, &self.to_string())
+        let name = hashed(&format!("{}-{}", self.name, self.namespace), MAX_STEM, &self.to_string());
+        if self.secret_of_certificate().is_some() { format!("{name}.tls") } else { name }
     }
 }
 

@@ -1,13 +1,14 @@
 //! The operator's pull Secrets. Their copies have names that no reference of a tenant can be translated to.
 
 use allotment_api::names::PLANES_NAMESPACE;
+use allotment_api::reasons::HostReason;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Fields as _, Kind, Object};
 use kube::Client;
-use tracing::warn;
 
 use crate::api::Api;
+use crate::connections::Problem;
 use crate::names::Source;
 use crate::settings::Settings;
 
@@ -34,16 +35,28 @@ pub(crate) async fn read(platform: &Client, settings: &Settings, source: &Source
     if !settings.image_pull_secrets.contains(&source.name) {
         return Ok(None);
     }
-    let secret = Api::new(platform.clone()).get(Kind::Secret, PLANES_NAMESPACE, &source.name).await?;
-    let Some(secret) = secret.filter(|secret| TYPES.contains(&secret.text("type"))) else {
-        warn!(
-            "spec.imagePullSecrets of a host: {PLANES_NAMESPACE}/{} is not a Secret of the type {}; create it with \
-             `kubectl create secret docker-registry`",
-            source.name, TYPES[0]
-        );
-        return Ok(None);
-    };
+    let Some(secret) = usable(platform, &source.name).await? else { return Ok(None) };
     let mut secret = secret.to_value();
     secret.take("metadata.namespace");
     Ok(Some(Object::new(secret)))
+}
+
+/// Returns the result of the condition `PullSecrets`, unless the host has none.
+pub(crate) async fn check(platform: &Client, settings: &Settings) -> Option<Result<(), Problem>> {
+    for name in &settings.image_pull_secrets {
+        if usable(platform, name).await.ok()?.is_none() {
+            let message = format!(
+                "spec.imagePullSecrets: {PLANES_NAMESPACE}/{name} is not a Secret of the type {}; create it with \
+                 `kubectl create secret docker-registry`",
+                TYPES[0]
+            );
+            return Some(Err(Problem::new(HostReason::InvalidConfig, message)));
+        }
+    }
+    (!settings.image_pull_secrets.is_empty()).then_some(Ok(()))
+}
+
+async fn usable(platform: &Client, name: &str) -> kube::Result<Option<Object>> {
+    let secret = Api::new(platform.clone()).get(Kind::Secret, PLANES_NAMESPACE, name).await?;
+    Ok(secret.filter(|secret| TYPES.contains(&secret.text("type"))))
 }

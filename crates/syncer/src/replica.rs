@@ -238,12 +238,23 @@ impl Sources {
         kind: Kind,
         namespace: Option<&str>,
     ) -> Result<Vec<Arc<Entry>>, StoreError> {
-        let scope = Scope { tenant: tenant.clone(), resource: resource(kind), namespace: namespace.map(Arc::from) };
-        Ok(self.0.list(ListQuery { scope, at: None, after: None, limit: 0 }).await?.entries)
+        Ok(self.page(tenant, resource(kind), namespace, None).await?.entries)
+    }
+
+    /// Like [`Self::entries`], for any resource and revision.
+    pub(crate) async fn page(
+        &self,
+        tenant: &Tenant,
+        resource: Resource,
+        namespace: Option<&str>,
+        at: Option<allotment_store::Revision>,
+    ) -> Result<allotment_store::Page, StoreError> {
+        let scope = Scope { tenant: tenant.clone(), resource, namespace: namespace.map(Arc::from) };
+        self.0.list(ListQuery { scope, at, after: None, limit: 0 }).await
     }
 }
 
-fn resource(kind: Kind) -> Resource {
+pub(crate) fn resource(kind: Kind) -> Resource {
     Resource::new(kind.plural(), kind.group())
 }
 

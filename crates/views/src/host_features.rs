@@ -66,6 +66,14 @@ fn detail(feature: Feature, host: &HostConfig, found: &Found) -> String {
     }
 }
 
+/// Says where the platform listens for the Pods of a host, if an operator has chosen an address.
+pub fn describe_listener(host: &HostConfig) -> Option<String> {
+    let is_chosen = host.spec.platform_address.is_some() || host.spec.listen_address.is_some();
+    let status = host.status.as_ref().filter(|_| is_chosen)?;
+    let (target, listener) = (status.platform_address.as_ref()?, status.listen_address.as_ref()?);
+    Some(format!("Pods connect to {target}, and the platform listens on {listener}."))
+}
+
 /// Returns the messages of a host's failed checks that neither close it nor belong to a feature.
 pub fn warnings(host: &HostConfig) -> Vec<String> {
     let essential = [HostCondition::Ready, HostCondition::Connected, HostCondition::PlatformReachable];

@@ -55,8 +55,10 @@ pub(crate) async fn add(target: &Target, arguments: HostAdd) -> Outcome {
     {
         note(&format!("warning: {warning}"));
     }
-    let Added { summary: host, features, warnings } = Addition { name: &name, source, settings }.run(&scope).await?;
+    let Added { summary: host, features, listener, warnings } =
+        Addition { name: &name, source, settings }.run(&scope).await?;
     host.checks.iter().for_each(|check| note(&format!("Check {}", check.describe())));
+    listener.iter().for_each(|line| note(line));
     match locations::describe_host(&scope.platform, &name).await {
         Ok(lines) => lines.iter().for_each(|line| note(line)),
         Err(error) => note(&format!("warning: cannot tell whether the host is on a Seed: {error}")),

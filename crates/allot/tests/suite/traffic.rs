@@ -197,7 +197,8 @@ async fn objects_stay_inactive_until_the_operator_has_seen_what_becomes_public()
 async fn one_cluster_holds_a_name_and_a_copy_never_takes_it() {
     external_in_soak!();
     let mut fixture = Fixture::new().await;
-    fixture.add_new_host("--domain apps.test --team-domain team=shop.test", "is ready");
+    fixture.add_new_host("--domain apps.test --team-domain team=shop.test", "the platform listens on");
+    fixture.add_host("--image-pull-secret absent", 0, "allot-planes/absent is not a Secret");
     let [first_name, copy_name] =
         ["first", "copy"].map(|it| fixture.run(&format!("host-name {it}"), 0, "").trim().to_owned());
     let (first, second) = (fixture.create_cluster("first --pods").await, fixture.create_cluster("second --pods").await);

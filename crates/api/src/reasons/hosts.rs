@@ -29,6 +29,8 @@ string_enums! {
         DisruptionBudgets,
         /// The platform can attach HTTPRoutes to the host's Gateways.
         Routes,
+        /// Every Secret in `spec.imagePullSecrets` exists, and holds the credentials of a registry.
+        PullSecrets,
     }
 
     /// Values of the label `virtual.allotment.dev/network-policies` on the namespace `kube-system` of a virtual cluster.

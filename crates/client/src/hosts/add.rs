@@ -83,6 +83,8 @@ pub struct Added {
     pub summary: HostSummary,
     /// A table of what its tenants get.
     pub features: String,
+    /// Where the platform listens for its Pods, unless that is the default.
+    pub listener: Option<String>,
     /// The messages of the failed checks that leave the host usable.
     pub warnings: Vec<String>,
 }
@@ -106,7 +108,8 @@ impl Addition<'_> {
                 found = self.survey(scope, Some(&host)).await.map(|survey| survey.found());
             }
             let features = host_features::table(&host, &found.unwrap_or_default());
-            Ok(Added { summary, features, warnings: host_features::warnings(&host) })
+            let (listener, warnings) = (host_features::describe_listener(&host), host_features::warnings(&host));
+            Ok(Added { summary, features, listener, warnings })
         })
     }
 

@@ -174,12 +174,11 @@ impl Cluster<'_> {
         !is_running(pod) && !claim_names(pod).all(is_usable)
     }
 
-    /// Returns whether a running Pod or an Ingress names a ConfigMap or a Secret.
+    /// Returns whether a running Pod names a ConfigMap or a Secret. An Ingress gets only certificates.
     fn is_used(&self, data: &Object) -> bool {
         let name = format!("\"{}\"", data.name());
-        let volumes = self.pods().filter(|pod| is_running(pod)).map(|pod| (pod, "spec.volumes"));
-        let mut users = volumes.chain(self.model.all(self.tenant, Kind::Ingress).map(|it| (it, "spec.tls")));
-        users.any(|(user, path)| user.namespace() == data.namespace() && user.field(path).to_string().contains(&name))
+        let mut users = self.pods().filter(|pod| is_running(pod) && pod.namespace() == data.namespace());
+        users.any(|pod| pod.field("spec.volumes").to_string().contains(&name))
     }
 }
 

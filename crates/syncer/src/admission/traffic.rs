@@ -113,6 +113,6 @@ impl VirtualClusters {
         request: Option<ObjectKey>,
     ) -> Result<Publication, ApiError> {
         let own = self.sources.own_parents(&cluster.tenant, kind, object).await.map_err(store_error)?;
-        Ok(Publisher { cluster, settings, request, own, grants: None, taken: Vec::new() }.publish(kind, object))
+        Ok(Publisher { own, ..Publisher::new(cluster, settings, request) }.publish(kind, object))
     }
 }

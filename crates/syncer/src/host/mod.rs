@@ -214,7 +214,10 @@ impl Hosts {
         };
         let shared = SharedServices::read(&connection).await?;
         let lacks_room = self.with_host(&name, |host| host.syncer.as_ref().is_some_and(|(_, it, _)| it.lacks_room()));
-        Ok((connection, Observed { version, identity, platform, listener, best_node, lacks_room, shared, probe: None }))
+        let (pull_secrets, probe) = (crate::pull_secrets::check(&leader.platform, &connection.settings).await, None);
+        let observed =
+            Observed { version, identity, platform, listener, best_node, lacks_room, shared, pull_secrets, probe };
+        Ok((connection, observed))
     }
 
     /// Sets the conditions of the optional features, and returns a connection that knows them.

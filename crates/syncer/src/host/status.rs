@@ -44,6 +44,7 @@ pub(super) struct Observed {
     /// Whether a Pod of a cluster waits for free resources.
     pub(super) lacks_room: bool,
     pub(super) shared: SharedServices,
+    pub(super) pull_secrets: Option<Result<(), Problem>>,
     pub(super) probe: Option<Outcome>,
 }
 
@@ -75,12 +76,14 @@ impl Builder {
 
     /// Sets the checks of a connected host, and returns the verdict to record.
     pub(super) fn connected(&mut self, config: &HostConfig, observed: Observed) -> Option<Verdict> {
-        let Observed { version, identity, platform, listener, best_node, lacks_room, shared, probe } = observed;
+        let Observed { version, identity, platform, listener, best_node, lacks_room, shared, pull_secrets, probe } =
+            observed;
         self.status.version = Some(version);
         self.status.platform_address = Some(platform.to_string());
         self.status.listen_address = listener.map(|address| address.to_string());
         self.set_result(HostCondition::Connected, Ok(()), "the host's API server responds");
         self.set_optional(HostCondition::SharedServices, shared.result(), "all shared Services are usable");
+        self.set_optional(HostCondition::PullSecrets, pull_secrets, "all pull Secrets are usable");
 
         let probe = if best_node == Some(NodeState::Schedulable) { probe } else { Some(Err(no_nodes())) };
         let verdict = match &probe {
@@ -238,6 +241,7 @@ mod tests {
             best_node,
             lacks_room: false,
             shared: SharedServices::default(),
+            pull_secrets: None,
             probe: Some(probe),
         };
         let verdict = status.connected(config, observed);

@@ -15,7 +15,7 @@ use allotment_workloads::{Fields as _, Kind};
 
 use crate::names::VirtualCluster;
 use crate::settings::Settings;
-use crate::translate::entries;
+use crate::translate::{entries, items};
 pub(crate) use pod::MAX_GRACE_SECONDS;
 
 /// The limit for an object that the syncer holds in memory, and parses in every reconcile.
@@ -90,7 +90,7 @@ fn size(object: &Value) -> usize {
 }
 
 /// Returns the path of the Pod or the Pod template in an object.
-fn template_path(kind: Kind) -> Option<&'static str> {
+pub(crate) fn template_path(kind: Kind) -> Option<&'static str> {
     match kind {
         Kind::Pod => Some(""),
         Kind::CronJob => Some("spec.jobTemplate.spec.template"),
@@ -147,10 +147,4 @@ fn is_unset(value: &Value) -> bool {
         Value::Array(items) => items.is_empty(),
         _ => false,
     }
-}
-
-/// Returns the items of a list field with their paths.
-fn items<'a>(object: &'a Value, path: &Path, field: &str) -> Vec<(Path, &'a Value)> {
-    let path = field.split('.').fold(path.clone(), |path, name| path.child(name));
-    object.list(field).iter().enumerate().map(|(index, item)| (path.index(index), item)).collect()
 }

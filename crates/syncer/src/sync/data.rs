@@ -9,6 +9,7 @@ use crate::names::Source;
 use crate::pull_secrets;
 use crate::translate::environment::{self, API_VARIABLES, SERVICE_VARIABLES};
 use crate::translate::objects;
+use crate::translate::traffic::Publisher;
 
 /// The time for which an unused copy stays, because the next Pod of a rollout usually needs it.
 const UNUSED_DELAY: Duration = Duration::from_secs(10);
@@ -66,6 +67,9 @@ impl Scope<'_> {
 
     /// Returns a tenant's object, or the platform's that `source` stands for.
     async fn read_data(&self, source: &Source) -> Result<Option<Object>> {
+        if let Some(secret) = source.secret_of_certificate() {
+            return self.read_certificate(&secret).await;
+        }
         let services = match (source.kind, source.name.as_str()) {
             (Kind::Secret, _) if source.namespace.is_empty() => {
                 return Ok(pull_secrets::read(&self.syncer.leader.platform, self.settings, source).await?);
@@ -75,6 +79,26 @@ impl Scope<'_> {
             _ => return self.read(source).await,
         };
         Ok(Some(environment::variables_object(source, &services, self.prepare().await?)))
+    }
+
+    async fn read_certificate(&self, source: &Source) -> Result<Option<Object>> {
+        let Some(secret) = self.read(source).await? else { return Ok(None) };
+        let result = Publisher::new(self.cluster, self.settings, self.request()).certificate(&secret);
+        if let Err(problem) = &result {
+            self.warn(Kind::Secret, &secret, "Inactive", &format!("Ingresses do not use this Secret: {problem}")).await;
+        }
+        Ok(result.ok())
+    }
+
+    /// Checks the certificates again, because the cluster's host names may have changed.
+    pub(super) fn recheck_certificates(&self) {
+        let mut memory = self.state.memory();
+        let certificates = memory.copies.iter_mut().filter(|(source, _)| source.secret_of_certificate().is_some());
+        let stale: Vec<Source> = certificates
+            .filter_map(|(source, is_current)| std::mem::take(is_current).then(|| source.clone()))
+            .collect();
+        drop(memory);
+        stale.into_iter().for_each(|source| self.enqueue(&Work::Object(source)));
     }
 
     async fn delete_data(&self, source: &Source) -> Result<()> {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use allotment_controllers::framework::ReconcileError;
 use allotment_machinery::json::Value;
 use allotment_machinery::sync::IgnorePoison as _;
-use allotment_store::{Entry, ListQuery, Resource, Revision};
+use allotment_store::{Entry, Resource, Revision};
 use allotment_workloads::{Fields as _, Kind, Object, heap_size};
 use futures::{StreamExt as _, stream};
 use http::Method;
@@ -112,10 +112,10 @@ impl Scope<'_> {
 
     /// Reads at one revision, so that the result is a state that the cluster has had.
     async fn observe_policies(&self) -> Result<Observed> {
-        let (revision, mut policies) = self.entries_at(KIND, None).await?;
+        let (revision, mut policies) = self.entries_at(replica::resource(KIND), None).await?;
         let mut namespaces = Vec::new();
         if !policies.is_empty() {
-            namespaces = self.entries_at(Kind::Namespace, Some(revision)).await?.1;
+            namespaces = self.entries_at(replica::resource(Kind::Namespace), Some(revision)).await?.1;
             let holder = namespaces.iter().find(|it| &*it.name == MODE_NAMESPACE).map(|it| Object::summary(&it.body()));
             if !is_enforced(holder.as_ref()) {
                 (policies, namespaces) = Default::default();
@@ -128,15 +128,14 @@ impl Scope<'_> {
         Ok(Observed { revision, policies, namespaces, version })
     }
 
-    async fn entries_at(&self, kind: Kind, at: Option<Revision>) -> Result<(Revision, Vec<Arc<Entry>>)> {
-        let (tenant, resource) = (self.cluster.tenant.clone(), Resource::new(kind.plural(), kind.group()));
-        let query = ListQuery {
-            scope: allotment_store::Scope { tenant, resource, namespace: None },
-            at,
-            after: None,
-            limit: 0,
-        };
-        let page = self.syncer.leader.replica.sources.0.list(query).await.map_err(ReconcileError::other)?;
+    /// Returns all objects of a resource, and the revision of that list.
+    pub(super) async fn entries_at(
+        &self,
+        resource: Resource,
+        at: Option<Revision>,
+    ) -> Result<(Revision, Vec<Arc<Entry>>)> {
+        let page = self.syncer.leader.replica.sources.page(&self.cluster.tenant, resource, None, at).await;
+        let page = page.map_err(ReconcileError::other)?;
         Ok((page.revision, page.entries))
     }
 
@@ -179,7 +178,7 @@ impl Scope<'_> {
     /// Returns the classes of the cluster's Pods, and the names of the copies that do not have their class yet.
     async fn classify(&self, observed: &Observed) -> Result<(Vec<PodClass>, Vec<(String, PodClass)>)> {
         let (mut classes, mut stale) = (BTreeMap::new(), Vec::new());
-        for entry in self.entries_at(Kind::Pod, Some(observed.revision)).await?.1 {
+        for entry in self.entries_at(replica::resource(Kind::Pod), Some(observed.revision)).await?.1 {
             let body = entry.body();
             self.turn.spend(body.len()).await;
             let Some(pod) = replica::parse(&body) else { continue };

@@ -8,7 +8,7 @@ use allotment_controllers::framework::{Next, ObjectKey, ReconcileError};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_machinery::sync::IgnorePoison as _;
-use allotment_store::{ListQuery, Resource};
+use allotment_store::Resource;
 use allotment_workloads::{Fields as _, Kind, Object};
 
 use super::host_names::Holder;
@@ -62,6 +62,7 @@ impl Scope<'_> {
     pub(super) fn follow_request(&self) {
         let request = self.request();
         if std::mem::replace(&mut self.state.memory().request, request.clone()) != request {
+            self.recheck_certificates();
             [Work::Routes, Work::SharedServices, Work::NetworkPolicies].iter().for_each(|work| self.enqueue(work));
         }
     }
@@ -132,8 +133,7 @@ impl Scope<'_> {
         for namespace in namespaces.iter().filter(|namespace| *namespace != object.namespace()) {
             grants.extend(self.list(Kind::ReferenceGrant, Some(namespace)).await?);
         }
-        let (cluster, settings, request) = (self.cluster, self.settings, self.request());
-        Ok(Publisher { cluster, settings, request, own, grants: Some(grants), taken: Vec::new() })
+        Ok(Publisher { own, grants: Some(grants), ..Publisher::new(self.cluster, self.settings, self.request()) })
     }
 
     /// Adds the obstacles that only the syncer knows to the publisher's result.
@@ -161,15 +161,7 @@ impl Scope<'_> {
             }
         }
         for (group, plural) in route::POLICIES {
-            let (tenant, resource) = (self.cluster.tenant.clone(), Resource::new(plural, group));
-            let query = ListQuery {
-                scope: allotment_store::Scope { tenant, resource, namespace: None },
-                at: None,
-                after: None,
-                limit: 0,
-            };
-            for entry in self.syncer.leader.replica.sources.0.list(query).await.map_err(ReconcileError::other)?.entries
-            {
+            for entry in self.entries_at(Resource::new(plural, group), None).await?.1 {
                 if self.parse(&entry).await?.is_some_and(|policy| route::is_attached(&policy, object)) {
                     return Ok(Some(format!(
                         "{plural}.{group} {}/{} may restrict access, but the host does not see it; restrict access in the \

@@ -268,11 +268,14 @@ impl Syncer {
             if kind == Kind::EndpointSlice && state.memory().has_manual_endpoints {
                 self.enqueue(&state, &Work::Endpoints);
             }
-            if kind == Kind::Service {
-                let variables = Source::new(Kind::ConfigMap, &entry.namespace, SERVICE_VARIABLES);
-                if state.memory().copies.get_mut(&variables).map(std::mem::take).is_some() {
-                    self.enqueue(&state, &Work::Object(variables));
-                }
+            let derived = match kind {
+                Kind::Service => Some(Source::new(Kind::ConfigMap, &entry.namespace, SERVICE_VARIABLES)),
+                Kind::Secret => Some(source.certificate()),
+                _ => None,
+            };
+            if let Some(derived) = derived.filter(|it| state.memory().copies.get_mut(it).map(std::mem::take).is_some())
+            {
+                self.enqueue(&state, &Work::Object(derived));
             }
             // The tokens of all Pods have a new epoch.
             if (kind, &*entry.namespace, &*entry.name) == (Kind::ServiceAccount, ACCESS_NAMESPACE, POD_TOKENS_ACCOUNT)

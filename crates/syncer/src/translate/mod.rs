@@ -19,6 +19,7 @@ pub(crate) mod traffic;
 pub(crate) mod update;
 pub(crate) mod volumes;
 
+use allotment_machinery::field::Path;
 use allotment_machinery::json::{Map, Value};
 use allotment_workloads::Fields as _;
 
@@ -26,6 +27,12 @@ use allotment_workloads::Fields as _;
 fn pick(object: &Value, names: &[&str]) -> Value {
     let fields = names.iter().filter_map(|name| Some(((*name).to_owned(), object.get(name)?.clone())));
     fields.collect::<Map>().into()
+}
+
+/// Returns the items of a list field with their paths.
+pub(crate) fn items<'a>(object: &'a Value, path: &Path, field: &str) -> Vec<(Path, &'a Value)> {
+    let path = field.split('.').fold(path.clone(), |path, name| path.child(name));
+    object.list(field).iter().enumerate().map(|(index, item)| (path.index(index), item)).collect()
 }
 
 /// Returns the items of the list at `path` for editing.

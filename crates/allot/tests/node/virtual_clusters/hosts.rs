@@ -3,6 +3,7 @@
 mod differences;
 mod policies;
 
+use allotment_pki::{CertificateAuthority, KeySource as _, Leaf, LeafUsage, RandomKeys};
 use serde_json::{Value, json};
 
 use super::platform::{COPIES, HOST_KUBECONFIG, Platform};
@@ -76,9 +77,8 @@ fn check_ingress(platform: &Platform, cluster: &Kubectl, web: &str) {
     apply(&host, INGRESS_CLASS);
     platform.configure_host(r#"{"ingress":{"classes":["public"],"domain":"example.com","namespaces":["ingress"]}}"#);
     cluster.wait_for("get ingressclasses -o name", "ingressclass.networking.k8s.io/public");
-    let pki = "/etc/kubernetes/pki";
-    cluster.run(&format!("create secret tls web --cert={pki}/apiserver.crt --key={pki}/apiserver.key"));
     let domain = format!("{}.example.com", namespace.trim_start_matches("allot-v-"));
+    apply(cluster, &certificate(&format!("*.{domain}")));
     cluster.run(&format!("create ingress web --rule=www.example.com/*=web:80 --rule=www.{domain}/*=web:80,tls=web"));
     cluster.wait_until("get events --field-selector=reason=Inactive", "", |it| it.contains("www.example.com is not"));
 
@@ -95,6 +95,12 @@ fn check_ingress(platform: &Platform, cluster: &Kubectl, web: &str) {
     let content = "-o jsonpath={.type}{.data}";
     assert_eq!(host.run(&format!("{secret} {content}")), cluster.run(&format!("get secret web {content}")));
 
+    apply(cluster, &certificate("neighbor.example.com"));
+    host.wait_for(&format!("{secret} -o name"), "");
+    cluster.wait_until("get events --field-selector=reason=Inactive", "", |it| it.contains("also valid for"));
+    apply(cluster, &certificate(&domain));
+    host.wait_for(&format!("{secret} -o jsonpath={{.type}}"), "kubernetes.io/tls");
+
     let (name, status) = (field("/metadata/name"), r#"{"status":{"loadBalancer":{"ingress":[{"ip":"192.0.2.1"}]}}}"#);
     host.run(&format!("-n {namespace} patch ingress {name} --subresource=status --type=merge -p {status}"));
     cluster.wait_for("get ingress web -o jsonpath={.status.loadBalancer.ingress[0].ip}", "192.0.2.1");
@@ -103,4 +109,14 @@ fn check_ingress(platform: &Platform, cluster: &Kubectl, web: &str) {
     host.wait_for(&format!("-n {namespace} get ingresses -o name"), "");
     host.wait_for(&format!("{secret} -o name"), "");
     host.run("delete ingressclass public");
+}
+
+/// Returns the Secret `web`, with a certificate for a host name.
+fn certificate(name: &str) -> String {
+    let key = || RandomKeys.generate().expect("a key");
+    let (common_name, names) = ("web".to_owned(), vec![name.into()]);
+    let leaf = Leaf { common_name, organization: None, usage: LeafUsage::Server, names, lifetime_secs: 100 };
+    let pair = CertificateAuthority::new("ca", key(), 0, 100).and_then(|ca| ca.issue(&leaf, key(), 0)).expect("a pair");
+    let data = serde_json::json!({"tls.crt": pair.certificate_pem(), "tls.key": *pair.key_pem()});
+    format!("{{apiVersion: v1, kind: Secret, metadata: {{name: web}}, type: kubernetes.io/tls, stringData: {data}}}")
 }

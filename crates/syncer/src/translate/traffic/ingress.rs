@@ -9,6 +9,7 @@ use allotment_machinery::json::Value;
 use allotment_workloads::{Fields as _, Kind, Object};
 
 use super::{Publication, Publisher};
+use crate::names::Source;
 use crate::translate::{list_of, pick};
 
 pub(crate) const CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";
@@ -54,8 +55,8 @@ impl Publisher<'_> {
             }
             let mut certificate = json!({"hosts": hosts});
             if tls.has("secretName") {
-                certificate
-                    .set("secretName", result.use_copy(Kind::Secret, ingress.namespace(), tls.text("secretName")));
+                let secret = Source::new(Kind::Secret, ingress.namespace(), tls.text("secretName"));
+                certificate.set("secretName", result.use_copy(secret.certificate()));
             }
             certificates.push(certificate);
         }
@@ -108,8 +109,8 @@ impl Publisher<'_> {
             }
             for path in &mut paths {
                 *path = pick(path, &["backend", "path", "pathType"]);
-                let service = result.use_copy(Kind::Service, ingress.namespace(), path.text("backend.service.name"));
-                path.set("backend.service.name", service);
+                let service = Source::new(Kind::Service, ingress.namespace(), path.text("backend.service.name"));
+                path.set("backend.service.name", result.use_copy(service));
             }
             let mut copy = json!({"host": name});
             if !paths.is_empty() {

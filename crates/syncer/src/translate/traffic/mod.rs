@@ -3,6 +3,7 @@
 //! A tenant can store any such object. The parts that the host does not offer stay inactive, and a note says why. Admission
 //! shows the notes as warnings, and the syncer as Events.
 
+mod certificate;
 mod ingress;
 pub(crate) mod route;
 #[cfg(test)]
@@ -54,7 +55,12 @@ pub(crate) struct Publication {
     pub(crate) is_for_host: bool,
 }
 
-impl Publisher<'_> {
+impl<'a> Publisher<'a> {
+    /// Returns a publisher that knows nothing of the cluster's other objects, or of other clusters.
+    pub(crate) fn new(cluster: &'a VirtualCluster, settings: &'a Settings, request: Option<ObjectKey>) -> Self {
+        Publisher { cluster, settings, request, own: Vec::new(), grants: None, taken: Vec::new() }
+    }
+
     pub(crate) fn publish(&self, kind: Kind, object: &Object) -> Publication {
         if kind == Kind::Ingress { self.ingress(object) } else { self.route(object) }
     }
@@ -72,22 +78,30 @@ impl Publisher<'_> {
         all.filter(|team| self.request.as_ref().is_some_and(|it| it.namespace == team.namespace)).map(|it| &*it.domain)
     }
 
+    fn may_use(&self, name: &str) -> bool {
+        self.own_names().iter().map(String::as_str).chain(self.team_domains()).any(|domain| is_within(name, domain))
+    }
+
+    /// Returns the domains to suggest to the tenant.
+    fn domains(&self) -> Vec<String> {
+        self.own_names().into_iter().take(1).chain(self.team_domains().map(str::to_owned)).collect()
+    }
+
     /// Returns the host name to publish for `name`, which is empty for the default. Otherwise adds a note.
     fn resolve(&self, object: &Object, name: &str, path: &Path, result: &mut Publication) -> Option<String> {
         let own = self.own_names();
         let (default, mut copied) = (own.first()?, object.annotation(SOURCE_HOST_NAMES).unwrap_or_default().split(' '));
         let name = if name.is_empty() { default } else { name };
         let is_own = own.iter().any(|domain| is_within(name, domain));
-        let problem = if !is_own && !self.team_domains().any(|domain| is_within(name, domain)) {
+        let problem = if !self.may_use(name) {
             match result.needs.last_mut() {
                 Some(Need::HostName(names)) => names.push(name.to_owned()),
                 _ => result.needs.push(Need::HostName(vec![name.to_owned()])),
             }
-            let domains: Vec<&str> = [default.as_str()].into_iter().chain(self.team_domains()).collect();
             format!(
                 "this cluster can use only {} and the names below; an operator can grant a domain with `allot host \
                  add {} --team-domain NAMESPACE=DOMAIN`",
-                domains.join(", "),
+                self.domains().join(", "),
                 self.cluster.host
             )
         } else if !is_own && copied.any(|copied| copied == name) {
@@ -124,8 +138,7 @@ impl Publication {
     }
 
     /// Returns the name of an object's copy, and records that the object is used.
-    fn use_copy(&mut self, kind: Kind, namespace: &str, name: &str) -> String {
-        let source = Source::new(kind, namespace, name);
+    fn use_copy(&mut self, source: Source) -> String {
         let name = source.host_name();
         self.used.push(source);
         name

@@ -11,7 +11,7 @@ use allotment_workloads::{Fields as _, Kind, Object};
 
 use super::{Publication, Publisher};
 use crate::names::Source;
-use crate::translate::{entries, items_mut, pick};
+use crate::translate::{entries, items, items_mut, pick};
 
 /// The name under which the platform reports the status of the host's Gateways.
 const CONTROLLER: &str = "virtual.allotment.dev/host";
@@ -140,7 +140,7 @@ impl Publisher<'_> {
         backend.take("namespace");
         let grants = |grant: &Object| grant.namespace() == service.namespace && permits(grant, route, &service.name);
         if service.namespace == route.namespace() || self.grants.as_ref().is_none_or(|all| all.iter().any(grants)) {
-            return backend.set("name", result.use_copy(Kind::Service, &service.namespace, &service.name));
+            return backend.set("name", result.use_copy(service));
         }
         backend.set("name", NOT_PERMITTED);
         let Source { namespace, name, .. } = service;
@@ -250,10 +250,6 @@ fn permits(grant: &Object, route: &Object, service: &str) -> bool {
     let is_target =
         |to: &Value| (to.text("group"), to.text("kind")) == ("", "Service") && ["", service].contains(&to.text("name"));
     grant.list("spec.from").iter().any(is_source) && grant.list("spec.to").iter().any(is_target)
-}
-
-fn items<'a>(holder: &'a Value, path: &Path, field: &str) -> Vec<(Path, &'a Value)> {
-    holder.list(field).iter().enumerate().map(|(index, item)| (path.child(field).index(index), item)).collect()
 }
 
 /// Returns the filters of all rules and backends.

@@ -2,6 +2,9 @@
 
 use allotment_api::reasons::HostCondition;
 use allotment_machinery::json;
+use allotment_pki::{CertificateAuthority, KeySource as _, Leaf, LeafUsage, RandomKeys};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 
 use super::*;
 use crate::strict::strict;
@@ -25,7 +28,7 @@ fn copy_name(namespace: &str, name: &str) -> String {
 fn with_publisher<T>(config: &str, run: impl FnOnce(Publisher<'_>) -> T) -> T {
     let (cluster, settings) = (&cluster(), &Settings { features: vec![HostCondition::Routes], ..settings(config) });
     let request = Some(ObjectKey::new("team", "shop"));
-    run(Publisher { cluster, settings, request, own: Vec::new(), grants: Some(Vec::new()), taken: Vec::new() })
+    run(Publisher { grants: Some(Vec::new()), ..Publisher::new(cluster, settings, request) })
 }
 
 fn ingress(config: &str, fields: &str) -> Publication {
@@ -88,12 +91,42 @@ fn rule_without_a_host_and_default_backend_get_the_clusters_name() {
     let paths = copy.list("spec.rules")[0].list("http.paths").iter();
     let paths: Vec<_> = paths.map(|path| (path.text("path"), path.text("backend.service.name").to_owned())).collect();
     assert_eq!(paths, [("/api", copy_name("shop", "web")), ("/", copy_name("shop", "rest"))]);
-    let secret = Source::new(Kind::Secret, "shop", "tls").host_name();
+    let secret = Source::new(Kind::Secret, "shop", "tls").certificate().host_name();
     assert_eq!(copy.field("spec.tls"), &json!([{"hosts": [(own.as_str())], "secretName": secret}]));
     assert_eq!((copy.has("spec.defaultBackend"), copy.text("spec.ingressClassName")), (false, "public"));
     assert_eq!(urls::of_ingress(&Object::new(copy)), [format!("https://{own}")]);
     assert_eq!(outcome(Kind::Ingress, &ingress(OFFER, &format!("spec: {{{fallback}}}"))).0, [&own]);
     assert_eq!(outcome(Kind::HTTPRoute, &publish_route("parentRefs: [{name: main}]")).0, [&own]);
+}
+
+#[test]
+fn ingress_controller_gets_only_certificates_for_the_clusters_own_names() {
+    let key = || RandomKeys.generate().unwrap();
+    let authority = CertificateAuthority::new("ca", key(), 0, 100).unwrap();
+    let issue = |common_name: &str, names: &[&str]| {
+        let (common_name, names) = (common_name.to_owned(), names.iter().map(|name| (*name).into()).collect());
+        let leaf = Leaf { common_name, organization: None, usage: LeafUsage::Server, names, lifetime_secs: 100 };
+        authority.issue(&leaf, key(), 0).unwrap().certificate().to_pem()
+    };
+    let publish = |chain: &str| {
+        let data = format!("data: {{tls.crt: {}, tls.key: a2V5, rsa.crt: b3RoZXI=}}", STANDARD.encode(chain));
+        with_publisher(OFFER, |it| it.certificate(&object(Kind::Secret, &data)))
+    };
+    let (own, neighbor) = (own_name(), format!("{}.apps.test", host_name::of_request("other", "shop")));
+    let chain = issue("Example Inc.", &[&own, "*.Shop.test", "localhost", "127.0.0.1"]) + &issue("issuer.test", &[]);
+    let copy = publish(&format!("Bag Attributes\n{chain}")).unwrap();
+    assert_eq!(copy.field("data"), &json!({"tls.crt": (STANDARD.encode(chain)), "tls.key": "a2V5"}));
+    for (common_name, name, expected) in [
+        ("web", neighbor.as_str(), neighbor.as_str()),
+        ("web", "*.apps.test", "*.apps.test"),
+        ("web", "192.0.2.80", "192.0.2.80"),
+        ("www.bank.test", &own, "www.bank.test"),
+        ("a b,www.bank.test", &own, "www.bank.test"),
+    ] {
+        let error = publish(&issue(common_name, &[&own, name])).unwrap_err();
+        assert!(error.contains(&format!("also valid for {expected:?}")), "{error}");
+    }
+    assert!(publish("text").unwrap_err().contains("PEM certificate"));
 }
 
 #[test]

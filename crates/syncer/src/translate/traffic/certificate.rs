@@ -1,0 +1,57 @@
+//! Decides whether the host's ingress controller may have a certificate.
+//!
+//! Traefik and HAProxy choose among the certificates of all namespaces by the names in them. So an Ingress gets its own copy
+//! of a Secret, which exists only while every such name is the cluster's.
+
+use allotment_machinery::json::Value;
+use allotment_pki::Certificate;
+use allotment_workloads::{Fields as _, Kind, Object};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
+use super::Publisher;
+use crate::names::Source;
+
+const CHAIN: &str = "tls.crt";
+/// The other keys that ingress controllers read.
+const OTHER_KEYS: [&str; 2] = ["tls.key", "ca.crt"];
+const END: &str = "-----END CERTIFICATE-----";
+
+impl Publisher<'_> {
+    /// Returns the object that [`Source::certificate`] stands for, or the reason why the host must not have it.
+    pub(crate) fn certificate(&self, secret: &Object) -> Result<Object, String> {
+        let unreadable = || format!("{CHAIN} must start with a PEM certificate for an RSA, P-256 or P-384 key");
+        let chain = secret.entry("data", CHAIN).and_then(|it| String::from_utf8(STANDARD.decode(it).ok()?).ok());
+        let (first, issuers) = chain.as_deref().and_then(|chain| chain.split_once(END)).ok_or_else(unreadable)?;
+        let leaf = Certificate::from_pem(&format!("{first}{END}\n")).map_err(|_| unreadable())?;
+        if let Some(name) = self.foreign_name(&leaf) {
+            return Err(format!(
+                "the certificate is also valid for {name:?}, which other clusters can have; use one only for {} and \
+                 the names below",
+                self.domains().join(", ")
+            ));
+        }
+        let mut copy = Value::Null;
+        copy.set("type", secret.text("type"));
+        copy.set("metadata.namespace", secret.namespace());
+        copy.set("metadata.name", Source::of(Kind::Secret, secret).certificate().name);
+        copy.set("metadata.uid", secret.uid());
+        // Another parser might skip to a later certificate, so the host gets the checked one in its usual form.
+        copy.set_entry("data", CHAIN, STANDARD.encode(format!("{}{}", leaf.to_pem(), issuers.trim_start())));
+        for (key, value) in OTHER_KEYS.into_iter().filter_map(|key| Some((key, secret.entry("data", key)?))) {
+            copy.set_entry("data", key, value);
+        }
+        Ok(Object::new(copy))
+    }
+
+    /// Returns a name for which a controller could serve the certificate to the clients of another cluster.
+    fn foreign_name(&self, leaf: &Certificate) -> Option<String> {
+        // Traefik joins the names with commas, and splits them again.
+        let names =
+            leaf.dns_names().iter().map(String::as_str).chain([leaf.common_name()]).flat_map(|it| it.split(','));
+        let mut host_names = names.filter(|name| name.contains(['.', '*']) && !name.contains(' '));
+        let foreign = host_names.find(|name| !self.may_use(&name.to_lowercase())).map(str::to_owned);
+        // A request without a server name is matched by the controller's address.
+        foreign.or_else(|| leaf.ip_addresses().iter().find(|it| !it.is_loopback()).map(ToString::to_string))
+    }
+}
