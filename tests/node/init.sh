@@ -70,7 +70,7 @@ create_network
 echo "    the node is ready after $SECONDS s; logs are in $NODE_LOGS" >&2
 
 if (($# == 0)); then
-    export -p | grep -E '^declare -x (PATH|KUBECONFIG|KUBECACHEDIR|ALLOTMENT_NODE|ALLOTMENT_KUBERNETES|NODE_[A-Z_]+)=' > /run/node.env
+    export -p | grep -E '^declare -x (PATH|KUBECONFIG|KUBECACHEDIR|ALLOTMENT_(NODE|KUBERNETES|XTASK_SUPERVISED)|NODE_[A-Z_]+)=' > /run/node.env
     echo "    press Ctrl-C to remove it. To open a shell in it, run:" >&2
     pid=$(< "$ALLOTMENT_NODE/pid")
     echo "    nsenter --target $pid --mount --net --pid=/proc/$pid/ns/pid_for_children --wdns=\"\$PWD\" bash --rcfile /run/node.env" >&2
