@@ -176,6 +176,20 @@ spec:
                       type: object
                     maxItems: 16
                     type: array
+                  httpPort:
+                    description: The port at which clients reach the controllers with HTTP, for the URLs that the platform shows. Defaults to 80.
+                    format: int32
+                    maximum: 65535.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  httpsPort:
+                    description: The same for HTTPS. Defaults to 443.
+                    format: int32
+                    maximum: 65535.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
                   namespaces:
                     description: The namespaces of the ingress controllers and Gateways, whose Pods can reach the Pods of every cluster.
                     items:

@@ -70,7 +70,13 @@ spec:
                     nullable: true
                     properties:
                       disabled:
-                        description: The add-ons that you provide yourself.
+                        description: The add-ons that you provide yourself, or do not want.
+                        items:
+                          type: string
+                        maxItems: 16
+                        type: array
+                      enabled:
+                        description: 'The optional add-ons of local nodes: `volumes`, `network-policies`, `metrics`, `ingress` and `load-balancers`. Unless a ProviderConfig lists some, its new pools get all.'
                         items:
                           type: string
                         maxItems: 16
@@ -90,6 +96,13 @@ spec:
                         maxLength: 64
                         nullable: true
                         type: string
+                      ingressPort:
+                        description: The port of 127.0.0.1 on which the add-on `ingress` serves HTTP. HTTPS has the next one. Defaults to the first free pair from 7080.
+                        format: int32
+                        maximum: 65534.0
+                        minimum: 1024.0
+                        nullable: true
+                        type: integer
                       podCIDR:
                         description: The IPv4 range of Pods, from which each node gets a /24. It is immutable. Defaults to `10.244.0.0/16`, and for local nodes to a range that the machine does not route.
                         maxLength: 64
@@ -134,7 +147,7 @@ spec:
                         - infrastructureRef
                         type: object
                       local:
-                        description: Linux namespaces on the platform's machine. The cluster's administrators are root on that machine.
+                        description: Linux namespaces on the platform's machine. The cluster's administrators can act as the platform's user there.
                         nullable: true
                         properties:
                           disablePodNetwork:

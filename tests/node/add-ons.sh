@@ -44,7 +44,7 @@ start_second_node() {
 }
 
 enforce_network_policies() {
-    local controller=("$ALLOTMENT_KUBERNETES/network-policies" "$NODE_SERVICES") started='full sync goroutine'
+    local controller=("$ALLOTMENT_KUBERNETES/network-policies" --service-cluster-ip-range="$NODE_SERVICES") started='full sync goroutine'
     daemon "${controller[@]}"
     if has_add_on second-node; then
         daemon_on_second_node "${controller[@]}"

@@ -48,4 +48,4 @@ mount --bind /dev "$GUEST/dev"
 chroot "$GUEST" qemu-system-x86_64 -accel tcg -cpu Nehalem -smp 2 -m 2G -nodefaults -nic none -display none -serial stdio \
     -no-reboot -drive file=/disk,format=raw,if=virtio,cache=unsafe -kernel "/boot/vmlinuz-$KERNEL" -initrd /initrd \
     -append 'console=ttyS0 quiet panic=-1 mitigations=off' < /dev/null | tee /var/log/console.log
-[[ $(grep --text --count 'test result: ok. [1-9]' /var/log/console.log) == 2 ]]
+[[ $(grep --text --count 'test result: ok. [1-9]' /var/log/console.log) == 3 ]]

@@ -1,4 +1,4 @@
-//! `cargo xtask cgroup-v2`: tests a local node on cgroup v2, with and without systemd, in QEMU with Debian's kernel.
+//! `cargo xtask cgroup-v2`: tests a local node on cgroup v2, with and without systemd and root, in QEMU with Debian's kernel.
 
 use anyhow::{Context as _, Result};
 
@@ -8,7 +8,7 @@ use crate::run::{root, run};
 use crate::{artifacts, node, server};
 
 const PACKAGES: &str = "base-files base-passwd bash containerd containernetworking-plugins coreutils dash findutils grep \
-                        iproute2 libc-bin linux-image-cloud-amd64 nftables qemu-system-x86 systemd util-linux";
+                        iproute2 libc-bin linux-image-cloud-amd64 nftables qemu-system-x86 sed systemd uidmap util-linux";
 
 pub(crate) fn check() -> Result<()> {
     let (mut sandbox, debian) = (node::empty_command()?, assets_dir()?.join("qemu"));

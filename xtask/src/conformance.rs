@@ -179,6 +179,12 @@ fn create_cluster_with_nodes(binary: &Path, platform: &Server) -> Result<PathBuf
     let [kubeconfig, data] = ["nodes", "data"].map(|name| platform.dir.path().join(name));
     let create = "create cluster conformance --nodes=2 --static --ttl=12h --timeout=10m --write-kubeconfig";
     output(client(platform, binary, create).arg(&kubeconfig))?;
+    // The tests wait for every Pod in kube-system, and the sandbox has no images of the optional add-ons.
+    let pool =
+        output(&mut client(platform, Path::new("kubectl"), "get nodepools --namespace=allot-planes --output=name"))?;
+    let patch =
+        format!(r#"patch {} --namespace=allot-planes --type=merge --patch={{"spec":{{"addOns":null}}}}"#, pool.trim());
+    output(&mut client(platform, Path::new("kubectl"), &patch))?;
     let archive = install_dir()?.join(images::ARCHIVE);
     output(client(platform, binary, "load image --cluster conformance --data-dir").arg(data).arg(archive))?;
     Ok(kubeconfig)

@@ -41,9 +41,7 @@ pub(crate) fn shellcheck() -> Result<PathBuf> {
 
 /// Installs the programs, and returns a command that runs its arguments in a new cluster.
 pub(crate) fn command() -> Result<Command> {
-    let command = sandbox("init.sh", &target_dir().join("node-logs"))?;
-    add_ons::install(&std::env::var_os(add_ons::VARIABLE).unwrap_or_default())?;
-    Ok(command)
+    sandbox("init.sh", &target_dir().join("node-logs"))
 }
 
 /// Like [`command`], without a cluster. Several of these sandboxes can run at once.
@@ -71,6 +69,7 @@ fn sandbox(init: &str, logs: &Path) -> Result<Command> {
     command.env("ALLOTMENT_KUBERNETES", assets::kubernetes()?.canonicalize()?);
     command.env("ALLOTMENT_PACKAGED_KUBERNETES", assets::node::packaged_kubernetes()?.canonicalize()?);
     command.env("ALLOTMENT_REGISTRY", assets::node::registry()?);
+    add_ons::install(&std::env::var_os(add_ons::VARIABLE).unwrap_or_default())?;
     command.env("NODE_XTASK", executable()?).envs(assets::install()?.helm_variables());
     Ok(command)
 }

@@ -51,7 +51,9 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use self::envtest::EtcdStandIn;
 use self::serve::Service;
 
-pub(crate) use assets::{AssetsCommand, AssetsInstall, AssetsList, ChannelsCommand, ChannelsExport, CpTemplates};
+pub(crate) use assets::{
+    AssetsCommand, AssetsInstall, AssetsList, ChannelsCommand, ChannelsExport, CpTemplates, mirror,
+};
 pub(crate) use backup::{CpBackup, CpRestore};
 pub(crate) use bootstrap::Bootstrap;
 pub(crate) use catalog::{Catalog, CatalogDiff, CatalogExpiring, CatalogLint, CatalogRender, DocumentFormat};
@@ -71,7 +73,7 @@ pub(crate) use inspect::{Simulate, Top, TopFormat, Tree};
 pub(crate) use lifetimes::{Extend, ExtendCluster, Run};
 pub(crate) use line::Line;
 pub(crate) use load::{Load, LoadImage};
-pub(crate) use local::{Doctor, Down, Logs, Status};
+pub(crate) use local::{Doctor, Down, Logs, Status, Uninstall};
 pub(crate) use nodes::{NodeCluster, NodeCommand, NodeJoin, NodeList, NodeRemove};
 pub(crate) use objects::{ByNoun, DeleteObjects, ExplainObject, GetObjects};
 pub(crate) use orphans::{Orphan, OrphanArgs, OrphanList};
@@ -162,7 +164,7 @@ pub(crate) enum Command {
     /// Join, list and remove the nodes of a cluster
     #[command(subcommand)]
     Node(NodeCommand),
-    /// Load an image into the local nodes of a cluster
+    /// Load images into local nodes
     #[command(subcommand)]
     Load(Load),
     /// Manage the hosts that run the Pods of virtual clusters
@@ -180,6 +182,8 @@ pub(crate) enum Command {
     /// Stop the platform on this machine
     #[command(alias = "stop")]
     Down(Down),
+    /// Delete the platform on this machine, with all its data
+    Uninstall(Uninstall),
     /// Check the platform, hosts, kubeconfigs and programs, and say how to fix problems
     Doctor(Doctor),
     /// Run the controllers and admission webhooks against an existing Kubernetes API server
@@ -259,6 +263,10 @@ Do not run it in a restore drill: the platform deletes the Pods and access that 
     #[cfg(target_os = "linux")]
     #[command(hide = true)]
     LocalNode,
+    /// Carry connections between this machine and its local nodes
+    #[cfg(target_os = "linux")]
+    #[command(hide = true)]
+    LocalGateway,
     /// Print the CustomResourceDefinitions
     Crds(Crds),
     /// List the well-known traits
@@ -300,7 +308,7 @@ pub(crate) struct Demo {
     /// Show projects, a private seed and a request that becomes a Shoot
     #[arg(long)]
     pub(crate) garden: bool,
-    /// Start a node on this machine, and run a Pod in a virtual cluster. Needs root and `allot assets install`
+    /// Start a node on this machine, and run a Pod in a virtual cluster. Needs `allot assets install`
     #[arg(long, conflicts_with = "garden")]
     pub(crate) pods: bool,
     /// Directory that replaces the built-in channels, if they do not list your installed version of Kubernetes

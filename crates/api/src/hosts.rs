@@ -238,6 +238,14 @@ pub struct IngressSettings {
     /// Each cluster can use the host names at and below its own subdomain of this domain.
     #[schemars(length(min = 1, max = 180))]
     pub domain: String,
+    /// The port at which clients reach the controllers with HTTP, for the URLs that the platform shows. Defaults to 80.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 65535))]
+    pub http_port: Option<i32>,
+    /// The same for HTTPS. Defaults to 443.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 65535))]
+    pub https_port: Option<i32>,
     /// Further domains for the clusters of some teams.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256))]

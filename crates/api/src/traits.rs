@@ -149,6 +149,8 @@ pub const ADMINISTRATORS_ONLY: &str = "allotment.dev/administrators-only";
 pub const FEATURE_PREFIX: &str = "virtual.allotment.dev/feature/";
 /// The start of the trait that names the domain of a host's clusters.
 pub const DOMAIN_PREFIX: &str = "virtual.allotment.dev/domain/";
+/// The start of the trait that names the port of their host names, unless that is 80.
+pub const HTTP_PORT_PREFIX: &str = "virtual.allotment.dev/http-port/";
 
 /// The well-known traits. `docs/reference/traits.md` is generated from this list.
 pub const KNOWN_TRAITS: &[KnownTrait] = &[
@@ -157,7 +159,7 @@ pub const KNOWN_TRAITS: &[KnownTrait] = &[
     KnownTrait { name: COMPUTE, meaning: "The cluster runs Pods." },
     KnownTrait {
         name: ADMINISTRATORS_ONLY,
-        meaning: "Only administrators get the cluster, because its host does not enforce NetworkPolicies.",
+        meaning: "Only administrators get the cluster, because its host does not enforce NetworkPolicies, or runs without root.",
     },
     KnownTrait {
         name: LOCAL_NODES,
@@ -169,6 +171,7 @@ pub const KNOWN_TRAITS: &[KnownTrait] = &[
                   `network-policies`, `metrics` or `disruption-budgets`.",
     },
     KnownTrait { name: "virtual.allotment.dev/domain/<x>", meaning: "The cluster gets a host name below this domain." },
+    KnownTrait { name: "virtual.allotment.dev/http-port/<x>", meaning: "Its host name serves HTTP on this port." },
     KnownTrait {
         name: "infrastructure/vendor/<x>",
         meaning: "Where the cluster runs: a cloud vendor, or `local`, `kind`, `nested`, `virtual`.",

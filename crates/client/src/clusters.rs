@@ -1,10 +1,10 @@
 //! Lists ClusterRequests with their Clusters and access.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{Cluster, ClusterRequestGrant, ExtendedAccessRequest, ExtendedClusterRequest};
-use allotment_core::providers::node_pool::node_problem;
+use allotment_core::providers::node_pool::{NodesSummary, node_problem};
 use allotment_system::terminal::note;
 use allotment_views::cluster::Row;
 use allotment_views::host::HostUsage;
@@ -18,6 +18,7 @@ use kube::ResourceExt;
 use crate::connection::PlatformClient;
 use crate::listing::{self, ListError};
 use crate::person;
+use crate::request_status::is_virtual;
 use crate::role_access::refers_to;
 use crate::roles;
 use crate::scope::Object;
@@ -48,9 +49,22 @@ pub async fn list(platform: &PlatformClient, namespace: Option<&str>, name: Opti
     }
     let related = Related::fetch(platform, namespace).await?;
     let rows: Vec<Row> = requests.iter().map(|request| related.row(request)).collect();
+    let mut hosts = BTreeSet::new();
     for row in &rows {
-        if let Some(problem) = row.cluster.as_ref().and_then(|key| node_problem(related.clusters.get(key)?)) {
+        let Some(cluster) = row.cluster.as_ref().and_then(|key| related.clusters.get(key)) else { continue };
+        if let Some(problem) = node_problem(cluster) {
             note(&format!("warning: the nodes of cluster {} are not ready: {problem}", row.name));
+        }
+        for problem in NodesSummary::of(cluster).map(NodesSummary::degradations).unwrap_or_default() {
+            note(&format!("warning: cluster {}: {problem}", row.name));
+        }
+        hosts.extend(is_virtual(cluster).then_some(&cluster.spec.cluster_provider_ref.profile));
+    }
+    // The list of all namespaces has the hosts' own clusters.
+    if namespace.is_some() && !hosts.is_empty() {
+        let all = crate::hosts::if_allowed(platform).await.ok().flatten().unwrap_or_default();
+        for host in all.iter().filter(|host| hosts.contains(&host.name)) {
+            host.degraded.iter().for_each(|check| note(&format!("warning: host {}: {}", host.name, check.message)));
         }
     }
     Ok(rows)

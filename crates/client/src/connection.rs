@@ -20,7 +20,9 @@ use http::response::Parts;
 
 use crate::errors::{request_error, root_cause};
 
-pub use discovery::{CONTEXT_PREFIX, Discovered, discover, discover_strictly, is_platform, selected_daemon};
+pub use discovery::{
+    CONTEXT_PREFIX, Discovered, current_cluster, discover, discover_strictly, is_platform, selected_daemon,
+};
 pub(crate) use discovery::{granting_platform, with_one_platform};
 pub use forwarding::{ForwardedToken, Upstream};
 pub use inline::INLINE_KUBECONFIG;

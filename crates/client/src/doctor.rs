@@ -12,6 +12,7 @@ use allotment_api::placement::Seed;
 use allotment_api::reasons::{ClusterConditionReason, HostCondition, HostReason, ProviderReason};
 use allotment_api::requests::{Cluster, ClusterProvider};
 use allotment_controllers::instance::read_instance;
+use allotment_core::providers::node_pool::NodesSummary;
 use allotment_core::requests::describe_retention;
 use allotment_core::write::ObjectKey;
 use allotment_system::daemon::start_command;
@@ -38,6 +39,7 @@ pub async fn check(target: &Target) -> Vec<Finding> {
             findings.extend(check_kept_volumes(&platform).await);
             findings.extend(check_providers(&platform).await);
             findings.extend(check_hosts(&platform).await);
+            findings.extend(check_nodes(&platform).await);
             findings.extend(released_hosts::check(&platform).await);
             findings.extend(placement::check(&platform).await);
             findings.extend(ingresses::check(&platform).await);
@@ -129,6 +131,27 @@ async fn check_kept_volumes(platform: &PlatformClient) -> Vec<Finding> {
     listing::all::<HostConfig>(platform, None).await.unwrap_or_default().into_iter().filter_map(kept).collect()
 }
 
+/// Reports the nodes and add-ons that do not work, in all namespaces or else in the user's own.
+async fn check_nodes(platform: &PlatformClient) -> Vec<Finding> {
+    let of = |cluster: Cluster| {
+        let Some(nodes) = NodesSummary::of(&cluster) else { return Vec::new() };
+        let name = cluster
+            .spec
+            .tenants
+            .first()
+            .map_or_else(|| cluster.name_any(), |it| format!("{}/{}", it.namespace, it.name));
+        let problems = nodes.problem.clone().into_iter().chain(nodes.degradations());
+        // These messages end with their fix.
+        problems.map(|problem| Status::Warning.of("nodes", format!("cluster {name}: {problem}"))).collect()
+    };
+    for namespace in [None, Some(platform.namespace.as_str())] {
+        if let Ok(findings) = listing::list_with::<Cluster, _, _>(platform, namespace, of, drop).await {
+            return findings.into_iter().flatten().collect();
+        }
+    }
+    Vec::new()
+}
+
 async fn check_providers(platform: &PlatformClient) -> Vec<Finding> {
     const CHECK: &str = "providers";
     let providers = match listing::all::<ClusterProvider>(platform, None).await {
@@ -179,6 +202,9 @@ async fn check_hosts(platform: &PlatformClient) -> Vec<Finding> {
             (None, _) if host.unschedulable.is_some() => {
                 (Status::Warning, "add or uncordon a node; running Pods and access are not affected".to_owned())
             }
+            (None, Some(_)) if host.unshareable.is_some() => {
+                (Status::Warning, format!("to serve all users anyway, run `allot host add {name} --allow-unisolated`"))
+            }
             (None, Some(_)) => {
                 (Status::Warning, "install a network plugin on the host that enforces NetworkPolicies".to_owned())
             }
@@ -189,7 +215,8 @@ async fn check_hosts(platform: &PlatformClient) -> Vec<Finding> {
     match hosts::if_allowed(platform).await {
         Ok(None) => vec![Status::Skipped.of(CHECK, "you cannot list them")],
         Ok(Some(hosts)) if hosts.is_empty() => {
-            let fix = "run `allot create host NAME --host-kubeconfig FILE`, or as root `allot create host local`";
+            let fix =
+                "run `allot create host NAME --host-kubeconfig FILE`, or `allot create host local` for this machine";
             vec![Status::Warning.of(CHECK, "there is no host to run the Pods of virtual clusters").with_fix(fix)]
         }
         Ok(Some(hosts)) => hosts.iter().map(finding).collect(),

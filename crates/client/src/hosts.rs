@@ -14,6 +14,7 @@ use allotment_core::lifetime::deadline_of;
 use allotment_core::requests::{Object, Snapshot};
 use allotment_core::write::ObjectKey;
 use allotment_views::host::{self, HostDetails, HostSummary, HostUsage};
+use allotment_views::host_features;
 use anyhow::{anyhow, bail};
 use futures::future::LocalBoxFuture;
 use k8s_openapi::api::core::v1::Secret;
@@ -111,6 +112,7 @@ pub fn explain<'a>(
             details.host =
                 host.filter(|host| host.spec.provider_ref == profile.name).map(|host| HostSummary::new(&host));
             details.host_usage = HostUsage::of(&cluster);
+            (details.urls, details.inactive) = (host_features::urls(&cluster), host_features::inactive(&cluster));
         }
         details
     })

@@ -37,12 +37,34 @@ pub fn platform_id(platform: &PlatformClient) -> String {
     let Some(daemon) = daemons.find(|daemon| daemon.url().as_ref() == Some(&platform.server)) else {
         return platform.server.clone();
     };
-    let dir = paths::resolve(daemon.data_dir());
+    local_id(daemon.data_dir())
+}
+
+/// Returns the [`platform_id`] of a data directory.
+pub fn local_id(data_dir: &Path) -> String {
+    let dir = paths::resolve(data_dir);
     if paths::home_data_dir().is_some_and(|home| paths::resolve(&home) == dir) {
         return LOCAL.to_owned();
     }
     let [a, b, c, d, ..] = token_digest(dir.as_os_str().as_encoded_bytes());
     format!("{LOCAL}_{:08x}", u32::from_be_bytes([a, b, c, d]))
+}
+
+/// Returns the files at the default paths of a local platform's clusters that the user has not extended.
+pub fn written_for(platform: &str) -> Vec<PathBuf> {
+    let entries = |dir: &Path| std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    let Some(root) = paths::cluster_kubeconfigs() else { return Vec::new() };
+    let root = if platform == LOCAL { root } else { root.join(platform) };
+    let is_namespace =
+        |dir: &PathBuf| dir.is_dir() && dir.file_name().is_some_and(|it| !it.as_encoded_bytes().contains(&b'_'));
+    let all = entries(&root).chain(entries(&root).filter(is_namespace).flat_map(|dir| entries(&dir)));
+    let is_own = |file: &PathBuf| {
+        file.extension().is_some_and(|it| it == "kubeconfig")
+            && std::fs::read_to_string(file).is_ok_and(|it| is_replaceable(&it))
+    };
+    let mut files: Vec<PathBuf> = all.filter(is_own).collect();
+    files.sort();
+    files
 }
 
 pub fn is_stdout(path: &Path) -> bool {

@@ -1,13 +1,19 @@
-//! Waits for the local nodes of a cluster.
+//! Finds the control plane of a cluster with local nodes, and waits for those nodes.
 
 use std::time::Duration;
 
-use allotment_api::requests::{Cluster, ExtendedClusterRequest};
+use allotment_api::controlplanes::NestedControlPlane;
+use allotment_api::names::{CLUSTER_UID, PLANES_NAMESPACE};
+use allotment_api::requests::{Cluster, ExtendedClusterRequest, ObjectRef};
+use allotment_controllers::MOVED_FROM;
 use allotment_core::providers::node_pool::NodesSummary;
 use allotment_system::exit::Failure;
 use anyhow::anyhow;
-use kube::ResourceExt;
+use kube::api::ListParams;
+use kube::{Api, ResourceExt};
 
+use crate::connection::PlatformClient;
+use crate::control_planes::explain;
 use crate::errors;
 use crate::request_status;
 use crate::scope::Scope;
@@ -42,4 +48,24 @@ pub async fn wait(scope: &Scope, request: &ExtendedClusterRequest) -> Result<(),
     // The cluster is usable without them, and `request_status::notes` reports the problem.
     let _ = until(api, &name, ADD_ON_TIMEOUT.min(scope.remaining() / 2), has_add_ons).await;
     Ok(())
+}
+
+/// Returns the control plane of a Cluster, if it has one.
+pub async fn control_plane_of(
+    platform: &PlatformClient,
+    cluster: &Cluster,
+) -> anyhow::Result<Option<NestedControlPlane>> {
+    let uid = cluster.annotations().get(MOVED_FROM).cloned().or_else(|| cluster.uid()).unwrap_or_default();
+    let planes = Api::<NestedControlPlane>::namespaced(platform.client.clone(), PLANES_NAMESPACE);
+    Ok(planes.list(&ListParams::default().labels(&format!("{CLUSTER_UID}={uid}"))).await.map_err(explain)?.items.pop())
+}
+
+/// Works like [`control_plane_of`] for a reference with a namespace.
+pub async fn control_plane_at(
+    platform: &PlatformClient,
+    cluster: &ObjectRef,
+) -> anyhow::Result<Option<NestedControlPlane>> {
+    let clusters =
+        Api::<Cluster>::namespaced(platform.client.clone(), cluster.namespace.as_deref().unwrap_or_default());
+    control_plane_of(platform, &clusters.get(&cluster.name).await.map_err(explain)?).await
 }

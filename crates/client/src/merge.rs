@@ -64,9 +64,18 @@ pub fn check(name: &str) -> anyhow::Result<()> {
 
 /// Removes the entries that [`apply`] wrote for this name and platform.
 pub fn remove(name: &str, platform: &str) -> anyhow::Result<()> {
-    let is_merged = |entry: &Value| owner(entry) == Some((name, platform));
+    remove_entries(name, |entry| owner(entry) == Some((name, platform)))
+}
+
+/// Removes all entries that [`apply`] wrote for a platform.
+pub fn remove_all(platform: &str) -> anyhow::Result<()> {
+    remove_entries(EXTENSION_NAME, |entry| owner(entry).is_some_and(|(_, owner)| owner == platform))
+}
+
+/// Reads only the files that contain `word`.
+fn remove_entries(word: &str, is_merged: impl Fn(&Value) -> bool + Copy) -> anyhow::Result<()> {
     for path in candidates()? {
-        let Some(before) = read_optional(&path)?.filter(|text| text.contains(name)) else { continue };
+        let Some(before) = read_optional(&path)?.filter(|text| text.contains(word)) else { continue };
         let original = parse_kubeconfig(&path, &before)?;
         let mut content = original.clone();
         for (list, _) in LISTS {

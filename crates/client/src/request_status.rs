@@ -138,7 +138,7 @@ pub fn notes<'a>(platform: &'a PlatformClient, request: &'a ExtendedClusterReque
         }
         if is_workerless(platform, request).await {
             notes.push(
-                "This cluster has no nodes and runs no Pods. For workloads, use `allot create cluster NAME --pods`, or as root `--nodes 1`.".to_owned(),
+                "This cluster has no nodes and runs no Pods. For workloads, use `allot create cluster NAME --pods`, or `--nodes 1`.".to_owned(),
             );
         }
         notes
@@ -148,14 +148,18 @@ pub fn notes<'a>(platform: &'a PlatformClient, request: &'a ExtendedClusterReque
 /// Returns what the users of a Cluster must know about its nodes. `namespace` is that of their request.
 fn node_notes(cluster: &Cluster, namespace: &str) -> Vec<String> {
     let mut notes = Vec::new();
-    if let Some(NodesSummary { ready_replicas, problem, add_on_problem, .. }) = NodesSummary::of(cluster) {
+    if let Some(NodesSummary { ready_replicas, problem, add_on_problem, limits_problem, .. }) =
+        NodesSummary::of(cluster)
+    {
         notes.push(format!("Ready nodes: {ready_replicas}."));
-        notes.extend(problem.or(add_on_problem).map(|problem| format!("warning: {problem}")));
+        notes.extend(
+            problem.or(add_on_problem).into_iter().chain(limits_problem).map(|problem| format!("warning: {problem}")),
+        );
     }
     if has_local_nodes(cluster) {
         notes.push(format!(
-            "Local nodes give root on the platform's machine to this cluster's administrators, and so to all who can \
-             read Secrets in the platform's namespace {namespace}."
+            "Local nodes give the rights of the platform's user on its machine to this cluster's administrators, and so \
+             to all who can read Secrets in the platform's namespace {namespace}."
         ));
     }
     notes

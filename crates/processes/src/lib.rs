@@ -8,3 +8,4 @@ pub mod control_planes;
 pub mod nodes;
 pub mod programs;
 pub mod providers;
+mod user_namespace;

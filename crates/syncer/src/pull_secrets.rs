@@ -1,14 +1,12 @@
 //! The operator's pull Secrets. Their copies have names that no reference of a tenant can be translated to.
 
 use allotment_api::names::PLANES_NAMESPACE;
-use allotment_api::reasons::HostReason;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Fields as _, Kind, Object};
 use kube::Client;
 
 use crate::api::Api;
-use crate::connections::Problem;
 use crate::names::Source;
 use crate::settings::Settings;
 
@@ -41,19 +39,18 @@ pub(crate) async fn read(platform: &Client, settings: &Settings, source: &Source
     Ok(Some(Object::new(secret)))
 }
 
-/// Returns the result of the condition `PullSecrets`, unless the host has none.
-pub(crate) async fn check(platform: &Client, settings: &Settings) -> Option<Result<(), Problem>> {
+/// Describes the first of a host's pull Secrets that is not usable.
+pub(crate) async fn problem(platform: &Client, settings: &Settings) -> kube::Result<Option<String>> {
     for name in &settings.image_pull_secrets {
-        if usable(platform, name).await.ok()?.is_none() {
-            let message = format!(
+        if usable(platform, name).await?.is_none() {
+            return Ok(Some(format!(
                 "spec.imagePullSecrets: {PLANES_NAMESPACE}/{name} is not a Secret of the type {}; create it with \
                  `kubectl create secret docker-registry`",
                 TYPES[0]
-            );
-            return Some(Err(Problem::new(HostReason::InvalidConfig, message)));
+            )));
         }
     }
-    (!settings.image_pull_secrets.is_empty()).then_some(Ok(()))
+    Ok(None)
 }
 
 async fn usable(platform: &Client, name: &str) -> kube::Result<Option<Object>> {

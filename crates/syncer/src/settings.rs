@@ -19,7 +19,6 @@ use allotment_machinery::quantity::Quantity;
 use ipnet::IpNet;
 
 const DNS_IMAGE: &str = "registry.k8s.io/coredns/coredns:v1.13.1";
-const BUSYBOX_IMAGE: &str = "docker.io/library/busybox:1.37.0";
 /// Long enough for a database member to start elsewhere, and short enough for a maintenance window.
 const DEFAULT_DRAIN_DELAY: Duration = Duration::from_secs(3600);
 
@@ -109,7 +108,7 @@ impl Settings {
             egress: spec.egress.clone(),
             egress_ipv6: spec.egress_ipv6.unwrap_or(true),
             dns_image: spec.dns_image.as_deref().unwrap_or(DNS_IMAGE).to_owned(),
-            busybox_image: spec.busybox_image.as_deref().unwrap_or(BUSYBOX_IMAGE).to_owned(),
+            busybox_image: spec.busybox_image.as_deref().unwrap_or(allotment_core::nodes::images::BUSYBOX).to_owned(),
             features: Vec::new(),
         }
     }

@@ -19,7 +19,7 @@ use crate::format;
 
 /// The advice for a platform without hosts.
 pub const ADD_HOST: &str =
-    "To add one, run `allot host add NAME --host-kubeconfig FILE`, or as root `allot host add local`.";
+    "To add one, run `allot host add NAME --host-kubeconfig FILE`, or `allot host add local` for this machine.";
 
 const CHECKS: [HostCondition; 3] =
     [HostCondition::Connected, HostCondition::PlatformReachable, HostCondition::NetworkIsolated];
@@ -38,6 +38,12 @@ pub struct HostSummary {
     /// The condition `Schedulable`, if it is false.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unschedulable: Option<Check>,
+    /// The condition `Shareable`, if it is false.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unshareable: Option<Check>,
+    /// The condition `AddOns`, if it is false.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub degraded: Option<Check>,
     pub allow_unisolated: bool,
     pub version: Option<String>,
     /// The number of Clusters, if the user can list them all.
@@ -89,13 +95,16 @@ impl Check {
 impl HostSummary {
     /// Summarizes a host, without counting its Clusters.
     pub fn new(host: &HostConfig) -> Self {
+        let failed = |kind| Some(Check::new(host, kind)).filter(|it| it.passed == Some(false));
         HostSummary {
             name: host.name_any(),
             provider: host.spec.provider_ref.clone(),
             source: describe_source(&host.spec.host),
             ready: Check::new(host, HostCondition::Ready),
             checks: CHECKS.into_iter().map(|kind| Check::new(host, kind)).collect(),
-            unschedulable: Some(Check::new(host, HostCondition::Schedulable)).filter(|it| it.passed == Some(false)),
+            unschedulable: failed(HostCondition::Schedulable),
+            unshareable: failed(HostCondition::Shareable),
+            degraded: failed(HostCondition::AddOns),
             allow_unisolated: host.spec.allow_unisolated,
             version: host.status.as_ref().and_then(|status| status.version.clone()),
             clusters: None,
@@ -120,10 +129,10 @@ impl HostSummary {
         self.failure().is_some() || self.checks.iter().chain([&self.ready]).all(|check| check.passed.is_some())
     }
 
-    /// Returns the failed isolation check, if it limits the host to administrators.
+    /// Returns the failed check of the nodes or the isolation, if it limits the host to administrators.
     pub fn restriction(&self) -> Option<&Check> {
         let isolation = self.checks.iter().find(|check| check.name == HostCondition::NetworkIsolated.as_str());
-        isolation.filter(|check| check.passed == Some(false) && !self.allow_unisolated)
+        self.unshareable.as_ref().or(isolation).filter(|check| check.passed == Some(false) && !self.allow_unisolated)
     }
 
     /// Returns `Ready`, `AdministratorsOnly`, `Checking` or the reason why the host fails or cannot schedule Pods.
@@ -217,6 +226,11 @@ pub struct HostDetails {
     pub host: Option<HostSummary>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host_usage: Option<HostUsage>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub urls: Vec<String>,
+    /// The objects that wait for a setting of the host.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub inactive: Vec<String>,
     /// The result of [`advice`].
     #[serde(rename = "hostAdvice", skip_serializing_if = "Vec::is_empty")]
     pub advice: Vec<String>,
@@ -228,7 +242,9 @@ impl HostDetails {
         let host = self.host.iter().map(|host| ("host", format!("{} ({})", host.name, host.state())));
         let problem = self.host.iter().filter_map(HostSummary::problem).map(|problem| ("", problem));
         let quota = self.host_usage.iter().map(|usage| ("quota", usage.describe()));
-        for (label, line) in host.chain(problem).chain(quota) {
+        let urls = self.urls.iter().map(|url| ("url", url.clone()));
+        let inactive = self.inactive.iter().map(|object| ("inactive", format!("{object}; its Events say why")));
+        for (label, line) in host.chain(problem).chain(quota).chain(urls).chain(inactive) {
             text += &format!("\n  {label:<11}{}", sanitize(&line));
         }
         // The next step of a denial may already be the only advice.

@@ -1,9 +1,9 @@
 //! The features of a host, as its operator and its tenants see them.
 
-use allotment_api::hosts::{Feature, HostConfig, URLS};
+use allotment_api::hosts::{Feature, HostConfig, INACTIVE, InactiveObject, URLS};
 use allotment_api::reasons::HostCondition;
 use allotment_api::requests::{Cluster, Offer};
-use allotment_api::traits::{DOMAIN_PREFIX, FEATURE_PREFIX, VIRTUAL};
+use allotment_api::traits::{DOMAIN_PREFIX, FEATURE_PREFIX, HTTP_PORT_PREFIX, VIRTUAL};
 use kube::ResourceExt as _;
 
 use crate::format;
@@ -32,7 +32,9 @@ pub fn table(host: &HostConfig, found: &Found) -> String {
         list("pull-secrets", spec.image_pull_secrets.clone(), "--image-pull-secret NAME"),
         list("shared-services", services, "--shared-service NAMESPACE/NAME"),
     ];
-    let rows: Vec<Vec<String>> = Feature::ALL.iter().map(feature).chain(others).collect();
+    let teams = spec.ingress.iter().flat_map(|it| &it.team_domains);
+    let teams = teams.map(|it| row("team-domain", true, format!("{} for namespace {}", it.domain, it.namespace)));
+    let rows: Vec<Vec<String>> = Feature::ALL.iter().map(feature).chain(others).chain(teams).collect();
     format::table(&["FEATURE", "OFFERED", "DETAIL"], &rows)
 }
 
@@ -85,7 +87,7 @@ pub fn warnings(host: &HostConfig) -> Vec<String> {
 
 /// Returns whether a trait describes what a host offers.
 pub fn is_feature_trait(name: &str) -> bool {
-    name.starts_with(FEATURE_PREFIX) || name.starts_with(DOMAIN_PREFIX)
+    [FEATURE_PREFIX, DOMAIN_PREFIX, HTTP_PORT_PREFIX].iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Returns the domain below which the clusters of an offer get their host names.
@@ -106,6 +108,20 @@ pub fn describe(offer: &Offer) -> Option<String> {
 /// Returns the URLs of a virtual cluster's published objects.
 pub fn urls(cluster: &Cluster) -> Vec<String> {
     cluster.annotations().get(URLS).iter().flat_map(|urls| urls.split_whitespace()).map(str::to_owned).collect()
+}
+
+/// Returns the objects of a virtual cluster that wait for a setting of its host.
+pub fn inactive(cluster: &Cluster) -> Vec<String> {
+    let listed: Option<Vec<InactiveObject>> =
+        cluster.annotations().get(INACTIVE).and_then(|it| serde_json::from_str(it).ok());
+    listed.into_iter().flatten().map(|it| it.object).collect()
+}
+
+/// Returns the URL of a cluster's own host name, given its DNS label and its traits.
+pub fn default_url(label: &str, traits: &[String]) -> Option<String> {
+    let value = |prefix: &str| traits.iter().find_map(|name| name.strip_prefix(prefix));
+    let port = value(HTTP_PORT_PREFIX).map(|port| format!(":{port}")).unwrap_or_default();
+    Some(format!("http://{label}.{}{port}", value(DOMAIN_PREFIX)?))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-// Enforces NetworkPolicies on the test node with kube-router's controller. The whole of kube-router would add a BGP
+// Enforces NetworkPolicies in tests with kube-router's controller and flags. The whole of kube-router would add a BGP
 // speaker and cloud SDKs to the build.
 package main
 
@@ -10,17 +10,16 @@ import (
 	"github.com/cloudnativelabs/kube-router/v2/pkg/controllers/netpol"
 	"github.com/cloudnativelabs/kube-router/v2/pkg/healthcheck"
 	"github.com/cloudnativelabs/kube-router/v2/pkg/options"
+	"github.com/spf13/pflag"
 	"k8s.io/client-go/informers"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/clientcmd"
 )
 
 func main() {
-	if len(os.Args) != 2 {
-		log.Fatal("usage: KUBECONFIG=FILE network-policies SERVICE_CIDR")
-	}
 	config := options.NewKubeRouterConfig()
-	config.EnableIPv4, config.ClusterIPCIDRs = true, os.Args[1:]
+	config.AddFlags(pflag.CommandLine)
+	pflag.Parse()
 	iptables, ipsets, err := netpol.NewIPTablesHandlers(config)
 	if err != nil {
 		log.Fatal(err)

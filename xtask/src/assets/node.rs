@@ -50,6 +50,11 @@ pub(crate) fn install_traefik() -> Result<()> {
     })
 }
 
+/// Adds the packages of `tests/node/laptop.sh` to the directory of [`install`].
+pub(crate) fn install_laptop() -> Result<()> {
+    ensure_installed(&install()?.join("laptop"), &["redis-tools", "uidmap"], unpack_debian_closure)
+}
+
 /// Installs two consecutive releases of Kubernetes, and returns the parent of their directories.
 pub(crate) fn packaged_kubernetes() -> Result<PathBuf> {
     let dir = assets_dir()?.join("packaged-kubernetes");

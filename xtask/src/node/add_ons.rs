@@ -18,13 +18,16 @@ pub(crate) fn named_in(reason: &str) -> Option<&str> {
 pub(crate) fn install(list: &OsStr) -> Result<()> {
     for name in list.to_string_lossy().split(',').filter(|name| !name.is_empty()) {
         let installed = match name {
+            "laptop" => {
+                install("network-policies,traefik,volumes".as_ref()).and_then(|()| assets::node::install_laptop())
+            }
             "metrics" => go::METRICS_SERVER.build(&assets::kubernetes()?),
             "network-policies" => go::NETWORK_POLICIES.build(&assets::kubernetes()?),
             "second-node" => Ok(()),
             "traefik" => assets::node::install_traefik(),
             "volumes" => go::LOCAL_PATH_PROVISIONER.build(&assets::kubernetes()?),
             _ => bail!(
-                "{VARIABLE} names the unknown add-on {name:?}; use metrics, network-policies, second-node, traefik or volumes"
+                "{VARIABLE} names the unknown add-on {name:?}; use laptop, metrics, network-policies, second-node, traefik or volumes"
             ),
         };
         installed.with_context(|| format!("cannot install the add-on {name}"))?;

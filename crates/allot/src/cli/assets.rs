@@ -36,7 +36,7 @@ pub(crate) struct AssetsInstall {
     /// Etcd version, such as 3.5 or 3.5.21 [default: the newest with a template, or the newest in --from]
     #[arg(long, value_name = "VERSION")]
     pub(crate) etcd_version: Option<VersionRequest>,
-    /// Download from this server, which must serve the same paths as dl.k8s.io and github.com
+    /// Download from this server, which must serve the same paths as dl.k8s.io and github.com [default: $ALLOT_ASSETS_MIRROR]
     #[arg(long, value_name = "URL", group = "source", value_parser = mirror)]
     pub(crate) mirror: Option<String>,
     /// Copy the programs from this directory or its subdirectories
@@ -99,7 +99,7 @@ pub(crate) struct CpTemplates {
     pub(crate) output: Option<Format>,
 }
 
-fn mirror(text: &str) -> Result<String, String> {
+pub(crate) fn mirror(text: &str) -> Result<String, String> {
     let is_http = text.parse::<http::Uri>().is_ok_and(|url| matches!(url.scheme_str(), Some("http" | "https")));
     if !is_http || text.contains(['@', '?', '#']) {
         return Err("expected http(s)://HOST[:PORT][/PATH], without credentials or a query".to_owned());

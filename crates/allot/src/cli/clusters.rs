@@ -114,7 +114,7 @@ Examples:
   allot create cluster shop -n team-a --purpose workload --prefix shop- --role edit --ttl 8h
 
 By default, you get a dedicated cluster (Purpose `mcp`) with full access. It runs no Pods unless you pass \
---pods, which needs a host (see `allot host add`), or --nodes. If no platform is configured, a local one starts in the \
+--pods or --nodes. On a local platform without a host, --pods offers to make this machine one. If no platform is configured, a local one starts in the \
 background. Running the command again keeps the cluster, and keeps its role, TTL and nodes unless you pass new ones.
 
 Exits with 0 when the cluster is usable, 2 if the cluster or the access is denied, and 1 on timeout.")]
@@ -148,7 +148,7 @@ pub(crate) struct ClusterFlags {
     /// Start with the objects of this snapshot, given as NAME or NAMESPACE/NAME
     #[arg(long, value_name = "SNAPSHOT", value_parser = parse_reference, conflicts_with = "nodes")]
     pub(crate) from: Option<ObjectRef>,
-    /// Give the cluster this many nodes on the platform's machine, or scale it. The platform must run as root
+    /// Give the cluster this many nodes on the platform's machine, or scale it
     #[arg(long, value_name = "NUMBER", value_parser = node_count, allow_negative_numbers = true)]
     pub(crate) nodes: Option<i32>,
     /// Your role. On a shared cluster, it applies in the namespace `PREFIX-default` [default: cluster-admin]
@@ -163,6 +163,9 @@ pub(crate) struct ClusterFlags {
     /// Embed the current token, for clients that cannot run allot. The kubeconfig expires with that token
     #[arg(long = "static")]
     pub(crate) static_token: bool,
+    /// For --nodes, or `create cluster --pods`, set up this machine without asking: download programs, and restart the local platform
+    #[arg(short, long)]
+    pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) install: InstallArgs,
     /// Maximum time to wait for the cluster
@@ -214,7 +217,8 @@ Examples:
   allot delete cluster dev
   allot delete cluster shop web -n team-a
 
-Deletes a dedicated cluster and its data, unless its Purpose retains clusters. A shared cluster keeps running. If \
+Deletes a dedicated cluster and its data, unless its Purpose retains clusters. Its access and its URLs end at once, \
+and its Pods after the grace period, by default five minutes. A shared cluster keeps running. If \
 the cluster does not exist, the command warns and exits with 0.")]
 pub(crate) struct DeleteCluster {
     /// Names of the clusters

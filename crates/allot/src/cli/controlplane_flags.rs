@@ -34,7 +34,7 @@ pub(crate) struct ControlPlaneFlags {
     #[arg(long = "controllers", value_name = "LIST", default_value = "*", value_parser = disabled_kinds)]
     #[arg(allow_hyphen_values = true, help_heading = HEADING)]
     pub(crate) disabled: BTreeSet<ComponentKind>,
-    /// Let NodePools run nodes on this machine. It needs root, and makes the administrators of those clusters root here
+    /// Let NodePools run nodes on this machine. The administrators of those clusters can then act as this user here
     #[arg(long, help_heading = HEADING)]
     pub(crate) local_nodes: bool,
     /// Registry that replaces registry.k8s.io in the images of control planes

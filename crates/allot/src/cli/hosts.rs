@@ -36,7 +36,7 @@ credentials. If no platform is configured, a local one starts in the background.
 settings that you do not pass. An empty address or image restores the default. The command ends with a table of what \
 tenants get, and of the flag that enables each missing feature.
 
-The name `local` needs no cluster: the platform then starts one with a node on its own machine, which needs root.
+The name `local` needs no cluster: the platform then starts one with a node on its own machine.
 
 Exits with 0 when the host is ready, and 1 if it is not or on timeout.")]
 pub(crate) struct HostAdd {
@@ -52,7 +52,7 @@ pub(crate) struct HostAdd {
     /// Use a Cluster of this platform. The platform installs its role there
     #[arg(long, value_name = "[NAMESPACE/]NAME", value_parser = cluster)]
     pub(crate) cluster: Option<ObjectRef>,
-    /// Serve all users, even if the host does not enforce NetworkPolicies
+    /// Serve all users, even if the host does not enforce NetworkPolicies or runs without root
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub(crate) allow_unisolated: Option<bool>,
     /// Address at which the host's Pods reach the platform [default: its own address towards the nodes]
@@ -111,13 +111,19 @@ pub(crate) struct TrafficFlags {
     /// Further domain for the clusters that a namespace requests (repeatable). NAMESPACE= removes its domains
     #[arg(long = "team-domain", value_name = "NAMESPACE=DOMAIN", value_parser = team_domain)]
     pub(crate) team_domains: Vec<(String, String)>,
+    /// Port at which clients reach the controllers with HTTP, for the URLs that are shown. 0 restores the default, 80
+    #[arg(long, value_name = "PORT")]
+    pub(crate) http_port: Option<u16>,
+    /// The same for HTTPS, whose default is 443
+    #[arg(long, value_name = "PORT")]
+    pub(crate) https_port: Option<u16>,
     /// LoadBalancer Services for each cluster. Each also gets four node ports, unless the host has a quota for those
     #[arg(long, value_name = "N")]
     pub(crate) load_balancers: Option<u32>,
     /// Node ports for each cluster
     #[arg(long, value_name = "N")]
     pub(crate) node_ports: Option<u32>,
-    /// Publish the inactive objects of existing clusters, instead of listing them and stopping
+    /// Publish the inactive objects of existing clusters, instead of listing them and stopping. For `local`, also set up this machine without asking
     #[arg(long)]
     pub(crate) yes: bool,
 }

@@ -8,7 +8,7 @@ use clap::{Args, Subcommand};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Load {
-    /// Load an image archive into the current and future local nodes of a cluster
+    /// Load images into the current and future local nodes of a cluster, or of its host
     Image(LoadImage),
 }
 
@@ -16,14 +16,17 @@ pub(crate) enum Load {
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  allot load image web.tar --cluster dev
+  allot load image web.tar db.tar
+  allot load image web:1 --cluster dev
   allot load image web.tar.gz --cluster dev --name web:2")]
 pub(crate) struct LoadImage {
-    /// An OCI archive or the output of `docker save`, uncompressed or with gzip; - is standard input
-    pub(crate) file: PathBuf,
-    /// Name of the cluster, or of a NestedControlPlane
+    /// An OCI archive or the output of `docker save`, uncompressed or with gzip; - for standard input; or the name of an
+    /// image in Docker or Podman
+    #[arg(value_name = "IMAGE", required = true)]
+    pub(crate) images: Vec<PathBuf>,
+    /// Name of the cluster, host or NestedControlPlane [default: the cluster of kubectl's context, or the host `local`]
     #[arg(long, value_name = "NAME", value_parser = super::object_name)]
-    pub(crate) cluster: String,
+    pub(crate) cluster: Option<String>,
     /// Namespace of the cluster [default: the context's namespace]
     #[arg(short, long, value_parser = super::namespace)]
     pub(crate) namespace: Option<String>,

@@ -73,3 +73,24 @@ pub(crate) struct Down {
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) timeout: Duration,
 }
+
+/// `allot uninstall`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot uninstall
+  allot uninstall --data-dir ./platform --yes
+
+Lists what will be lost, and asks. It then stops the platform and its nodes, and deletes the data directory and the \
+clusters' kubeconfigs. Without --data-dir, it also deletes the downloaded programs.")]
+pub(crate) struct Uninstall {
+    /// Data directory of the platform [default: the same as for `allot up`]
+    #[arg(long, value_name = "DIR")]
+    pub(crate) data_dir: Option<PathBuf>,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    pub(crate) yes: bool,
+    /// Maximum time to wait for the server to exit
+    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration::parse, allow_hyphen_values = true)]
+    pub(crate) timeout: Duration,
+}

@@ -22,19 +22,31 @@ use crate::output;
 
 /// The default ClusterProvider for nested control planes.
 const PROVIDER: &str = "nested";
+pub(super) const MIRROR: &str = "ALLOT_ASSETS_MIRROR";
 /// Time for a running platform to notice an installation. It checks every second.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Installs one release of etcd and one of Kubernetes, and the programs for its nodes.
 pub(crate) async fn install(target: &Target, arguments: AssetsInstall) -> Outcome {
     let Some(version) = tokio::task::spawn_blocking(|| install_releases(arguments)).await?? else { return Ok(()) };
-    if timeout(PUBLISH_TIMEOUT, wait_until_offered(target, &version.to_string())).await.is_err() {
+    wait_until_offered(target, &version.to_string()).await;
+    Ok(())
+}
+
+/// Returns the mirror that the environment names.
+pub(super) fn mirror() -> Result<Option<String>> {
+    let url = std::env::var(MIRROR).ok().filter(|url| !url.is_empty());
+    url.map(|url| crate::cli::mirror(&url).map_err(|error| anyhow::anyhow!("{MIRROR}: {error}"))).transpose()
+}
+
+/// Waits until a platform on this machine offers `version`, so that the user's next command can request it.
+pub(super) async fn wait_until_offered(target: &Target, version: &str) {
+    if timeout(PUBLISH_TIMEOUT, watch_offers(target, version)).await.is_err() {
         output::note(&format!(
             "warning: the running platform does not offer Kubernetes {version} yet; check that it uses the same \
              --assets directory, and that `allot controlplane templates` lists the installed versions"
         ));
     }
-    Ok(())
 }
 
 /// Prints the programs on the search path, in order of precedence.
@@ -68,7 +80,7 @@ fn install_releases(arguments: AssetsInstall) -> Result<Option<Version>> {
         (Some(url), _) => Source::Mirror(url),
         (_, Some(dir)) => Source::Directory(dir),
         _ if arguments.build => Source::GoModules,
-        _ => Source::Upstream,
+        _ => mirror()?.map_or(Source::Upstream, Source::Mirror),
     };
     let etcd = resolve(Project::Etcd, &arguments.etcd_version.unwrap_or_default(), &source)?;
     let assets = Assets::new(arguments.assets.clone());
@@ -119,8 +131,7 @@ fn resolve(project: Project, request: &VersionRequest, source: &Source) -> Resul
     Ok(version.clone())
 }
 
-/// Waits until a platform on this machine offers `version`, so that the user's next command can request it.
-async fn wait_until_offered(target: &Target, version: &str) {
+async fn watch_offers(target: &Target, version: &str) {
     let Some(client) = connection::connect_loopback(target) else { return };
     let is_settled = |provider: Option<&ClusterProvider>| {
         let profiles =

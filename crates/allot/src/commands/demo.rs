@@ -54,7 +54,7 @@ pub(crate) async fn run(arguments: Demo) -> Outcome {
         let data = quote_path(&dir.keep().join(DATA_DIR));
         return Err(anyhow!("cannot clean up: {:#}\nhint: run `allot down --data-dir {data}`", failure.error).into());
     }
-    dir.close().context("cannot remove the temporary directory")?;
+    allotment_processes::control_planes::remove_directory(&dir.keep())?;
     if result.is_ok() {
         let commands = match arguments.pods {
             true => "allot host add local\n  allot create cluster dev --pods",

@@ -4,14 +4,14 @@ pub(super) mod local_host;
 
 use allotment_client::connection::{self, Target};
 use allotment_client::hosts::{self, Added, Addition, HostTarget, MANIFESTS, Settings, Source, Traffic};
+use allotment_client::locations;
 use allotment_client::scope::Scope;
-use allotment_client::{errors, locations};
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_views::host::{self, ADD_HOST, HostSummary};
 use anyhow::anyhow;
 use jiff::Timestamp;
 
-use super::local;
+use super::{local, setup};
 use crate::cli::{HostAdd, HostList, HostRemove, TrafficFlags};
 use crate::output::{self, note};
 
@@ -39,7 +39,11 @@ pub(crate) async fn add(target: &Target, arguments: HostAdd) -> Outcome {
         note(&format!("These objects would be applied to {location}. Nothing was changed."));
         return output::data(MANIFESTS.trim_end());
     }
-    let scope = Scope::new(local::connect_or_start(target, source.is_none()).await?, None, arguments.timeout);
+    let platform = match source {
+        None => setup::connect_with_nodes(target, arguments.traffic.yes).await?,
+        Some(_) => local::connect_or_start(target).await?,
+    };
+    let scope = Scope::new(platform, None, arguments.timeout);
     note(&format!("Host {name} needs these objects on {location}:\n  {}", hosts::role_objects().join("\n  ")));
     if let Some(Source::Kubeconfig(host)) = &source
         && let Some(problem) = host.storage_problem(&settings.storage_classes).await
@@ -47,8 +51,12 @@ pub(crate) async fn add(target: &Target, arguments: HostAdd) -> Outcome {
         note(&format!("warning: {problem}"));
     }
     let source = match source {
+        Some(Source::Cluster(cluster)) => {
+            local_host::use_gateway(&scope, &cluster, &mut settings).await;
+            Source::Cluster(cluster)
+        }
         Some(source) => source,
-        None => prepare_local(&scope, &mut settings).await?,
+        None => local_host::prepare(&scope, &mut settings).await?,
     };
     if let Source::Cluster(cluster) = &source
         && let Some(warning) = hosts::lifetime_warning(&scope, cluster).await
@@ -78,8 +86,18 @@ pub(crate) async fn add(target: &Target, arguments: HostAdd) -> Outcome {
 
 fn settings(arguments: &HostAdd) -> Settings {
     let it = arguments.clone();
-    let TrafficFlags { domain, classes, gateways, namespaces, team_domains, load_balancers, node_ports, yes } =
-        it.traffic;
+    let TrafficFlags {
+        domain,
+        classes,
+        gateways,
+        namespaces,
+        team_domains,
+        http_port,
+        https_port,
+        load_balancers,
+        node_ports,
+        yes,
+    } = it.traffic;
     Settings {
         allow_unisolated: it.allow_unisolated,
         platform_address: it.platform_address,
@@ -96,6 +114,8 @@ fn settings(arguments: &HostAdd) -> Settings {
             gateways,
             namespaces,
             team_domains,
+            http_port,
+            https_port,
             load_balancers,
             node_ports,
             publishes_inactive: yes,
@@ -107,26 +127,6 @@ fn settings(arguments: &HostAdd) -> Settings {
 async fn exists(target: &Target, name: &str) -> anyhow::Result<bool> {
     let platform = connection::discover(target).await?.connect().await?;
     Ok(hosts::list(&platform).await?.iter().any(|host| host.name == name))
-}
-
-/// Starts the Cluster of the host `local`. A new host gets an image for its checks, unless the settings name one.
-async fn prepare_local(scope: &Scope, settings: &mut Settings) -> Result<Source, Failure> {
-    let cluster = local_host::ensure_cluster(scope).await?;
-    note(&format!(
-        "The node is ready. To give it an image, run `allot load image FILE --cluster {}`.",
-        local_host::selector()
-    ));
-    let is_new = hosts::list(&scope.platform).await?.iter().all(|host| host.name != local_host::NAME);
-    match local_host::load_busybox(scope).await {
-        Ok(()) if is_new && settings.busybox_image.is_none() => {
-            settings.busybox_image = Some(local_host::BUSYBOX_IMAGE.to_owned())
-        }
-        Ok(()) => {}
-        Err(failure) => {
-            note(&format!("warning: the checks must download their image: {}", errors::describe(&failure.error)));
-        }
-    }
-    Ok(Source::Cluster(cluster))
 }
 
 /// Prints the hosts.

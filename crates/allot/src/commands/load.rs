@@ -1,47 +1,76 @@
-//! `allot load image`: loads an image archive into a cluster's local nodes.
+//! `allot load image`: loads images into the local nodes of a cluster or of its host.
 
 use std::path::Path;
+use std::process::Stdio;
 
 use allotment_api::catalog::Shoot;
 use allotment_api::controlplanes::NestedControlPlane;
-use allotment_api::names::{CLUSTER_UID, PLANES_NAMESPACE};
+use allotment_api::hosts::HostConfig;
+use allotment_api::names::CLUSTER_UID;
 use allotment_api::requests::ExtendedClusterRequest;
-use allotment_client::connection::{PlatformClient, Target};
+use allotment_client::connection::{self, PlatformClient, Target};
 use allotment_client::control_planes::explain;
+use allotment_client::local_nodes::{control_plane_at, control_plane_of};
 use allotment_client::request_status;
 use allotment_client::wait::with_timeout;
 use allotment_controllers::framework::ObjectKey;
-use allotment_controllers::{MOVED_FROM, shoot_control_plane_uid};
+use allotment_controllers::shoot_control_plane_uid;
 use allotment_core::agent::workers::selects_local_nodes;
 use allotment_core::nodes::NodeNetwork;
 use allotment_processes::nodes::{Loaded, load_image};
 use allotment_system::daemon::Daemon;
 use allotment_system::exit::Outcome;
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, bail, ensure};
 use kube::ResourceExt as _;
 use kube::api::{Api, ListParams};
+use tempfile::{NamedTempFile, TempPath};
+use tokio::process::Command;
 
+use super::hosts::local_host;
 use crate::cli::{Load, LoadImage};
 use crate::output::note;
+
+const ENGINES: [&str; 2] = ["docker", "podman"];
 
 pub(super) async fn run(target: &Target, Load::Image(arguments): Load) -> Outcome {
     with_timeout(arguments.timeout, Box::pin(async { Ok(load(target, arguments).await?) })).await
 }
 
 async fn load(target: &Target, arguments: LoadImage) -> Result<()> {
-    let LoadImage { file, cluster, namespace, name, data_dir, .. } = arguments;
-    let platform = PlatformClient::connect(target).await?;
-    let namespace = namespace.as_ref().unwrap_or(&platform.namespace);
-    let uid = find_local_nodes(&platform, namespace, &cluster).await?.with_context(|| {
+    let LoadImage { images, cluster, namespace, name, data_dir, .. } = arguments;
+    ensure!(name.is_none() || images.len() == 1, "--name needs exactly one image");
+    let platform = connection::discover(target).await?.connect().await?;
+    let current = connection::current_cluster().filter(|_| cluster.is_none() && namespace.is_none());
+    if current.is_none() && cluster.is_none() {
+        let host = find_host(&platform, &platform.namespace, local_host::NAME).await;
+        host.context(
+            "kubectl's context is none of the platform's clusters, and there is no local host; pass --cluster",
+        )?;
+    }
+    let (namespace, cluster) = current.unwrap_or_else(|| {
+        (
+            namespace.unwrap_or_else(|| platform.namespace.clone()),
+            cluster.unwrap_or_else(|| local_host::NAME.to_owned()),
+        )
+    });
+    let uid = find_local_nodes(&platform, &namespace, &cluster).await?.with_context(|| {
         format!(
-            "cluster {namespace}/{cluster} has no local nodes; push the image to a registry, or create a cluster with \
-             --nodes. For a virtual cluster, name the cluster of its host, which `allot get clusters -A` lists"
+            "cluster {namespace}/{cluster} has no local nodes, and neither has its host; push the image to a registry, \
+             or pass another --cluster"
         )
     })?;
     let selected = Daemon::of_kubeconfig(&platform.kubeconfig).filter(|_| data_dir.is_none());
     let daemon = selected.map_or_else(|| Daemon::new(data_dir.as_deref()), Ok)?;
-    let file = if file == Path::new("-") { Path::new("/dev/stdin") } else { &file };
-    let Loaded { images, nodes } = load_image(daemon.data_dir(), &uid, file, name.as_deref()).await?;
+    for image in &images {
+        let exported =
+            if image == Path::new("-") || image.exists() { None } else { Some(export(image, &daemon).await?) };
+        let file = if image == Path::new("-") { Path::new("/dev/stdin") } else { exported.as_deref().unwrap_or(image) };
+        report(load_image(daemon.data_dir(), &uid, file, name.as_deref()).await?);
+    }
+    Ok(())
+}
+
+fn report(Loaded { images, nodes }: Loaded) {
     for image in images {
         note(&match nodes {
             0 => format!("Saved {image}. The nodes import it when they start."),
@@ -52,12 +81,45 @@ async fn load(target: &Target, arguments: LoadImage) -> Result<()> {
             note("warning: Pods pull the tag latest anyway; set imagePullPolicy: IfNotPresent, or use another tag");
         }
     }
-    Ok(())
 }
 
-/// Returns the UID of the control plane behind `name`, if it has local nodes.
+/// Returns an archive of an image that Docker or Podman has.
+async fn export(name: &Path, daemon: &Daemon) -> Result<TempPath> {
+    let is_file_name = name.extension().is_some_and(|it| ["tar", "tgz", "gz"].iter().any(|known| it == *known));
+    let mut failures = Vec::new();
+    for engine in ENGINES.into_iter().filter(|_| !is_file_name) {
+        // The temporary directory can be in memory.
+        let (file, path) =
+            NamedTempFile::new_in(daemon.data_dir()).context("cannot create a temporary file")?.into_parts();
+        let mut command = Command::new(engine);
+        command
+            .args(["save", "--"])
+            .arg(name)
+            .stdin(Stdio::null())
+            .stdout(file)
+            .stderr(Stdio::piped())
+            .kill_on_drop(true);
+        let Ok(child) = command.spawn() else { continue };
+        let output = child.wait_with_output().await?;
+        if output.status.success() {
+            return Ok(path);
+        }
+        failures.push(format!("; {engine} says: {}", String::from_utf8_lossy(&output.stderr).trim()));
+    }
+    let cause = if failures.is_empty() && !is_file_name { ", and neither docker nor podman is in PATH" } else { "" };
+    bail!("cannot load {}: there is no such file{cause}{}", name.display(), failures.concat())
+}
+
+/// Returns the UID of the control plane whose local nodes run the Pods of `name`.
 async fn find_local_nodes(platform: &PlatformClient, namespace: &str, name: &str) -> Result<Option<String>> {
-    match find_control_plane(platform, namespace, name).await {
+    let mut found = find_control_plane(platform, namespace, name).await;
+    if !matches!(found, Ok(Some(_)))
+        && let Some(host) = find_host(platform, namespace, name).await
+    {
+        let Some(cluster) = &host.spec.host.cluster_ref else { return Ok(None) };
+        found = control_plane_at(platform, cluster).await;
+    }
+    match found {
         Ok(Some(ncp)) => Ok(ncp.uid().filter(|_| NodeNetwork::recorded(&ncp).is_some_and(|network| network.is_local))),
         missing => match find_shoot(platform, namespace, name).await.filter(|shoot| selects_local_nodes(&shoot.spec)) {
             Some(shoot) => Ok(shoot_control_plane_uid(&platform.client, &ObjectKey::of(&shoot.metadata)).await?),
@@ -78,21 +140,31 @@ async fn find_shoot(platform: &PlatformClient, namespace: &str, name: &str) -> O
     <[Shoot; 1]>::try_from(shoots.ok()?.items).ok().map(|[shoot]| shoot)
 }
 
+/// Returns the host of the virtual cluster `name`, or else the host with that name.
+async fn find_host(platform: &PlatformClient, namespace: &str, name: &str) -> Option<HostConfig> {
+    let hosts = Api::<HostConfig>::all(platform.client.clone());
+    match Api::<ExtendedClusterRequest>::namespaced(platform.client.clone(), namespace).get_opt(name).await.ok()? {
+        Some(request) => {
+            let cluster = request_status::cluster(platform, &request).await.filter(request_status::is_virtual)?;
+            hosts.get(&cluster.spec.cluster_provider_ref.profile).await.ok()
+        }
+        None => hosts.get(name).await.ok(),
+    }
+}
+
 /// Returns the control plane of the request `name`, if it has one. Without such a request, `name` is a control plane.
 pub(super) async fn find_control_plane(
     platform: &PlatformClient,
     namespace: &str,
     name: &str,
 ) -> Result<Option<NestedControlPlane>> {
-    let planes = |namespace| Api::<NestedControlPlane>::namespaced(platform.client.clone(), namespace);
+    let planes = Api::<NestedControlPlane>::namespaced(platform.client.clone(), namespace);
     let requests = Api::<ExtendedClusterRequest>::namespaced(platform.client.clone(), namespace);
     let Some(request) = requests.get_opt(name).await.map_err(explain)? else {
-        return planes(namespace).get_opt(name).await.map_err(explain)?.map(Some).with_context(|| {
+        return planes.get_opt(name).await.map_err(explain)?.map(Some).with_context(|| {
             format!("there is no cluster or NestedControlPlane {namespace}/{name}; `allot tree` lists those that exist")
         });
     };
     let Some(cluster) = request_status::cluster(platform, &request).await else { return Ok(None) };
-    let uid = cluster.annotations().get(MOVED_FROM).cloned().or_else(|| cluster.uid()).unwrap_or_default();
-    let selector = ListParams::default().labels(&format!("{CLUSTER_UID}={uid}"));
-    Ok(planes(PLANES_NAMESPACE).list(&selector).await.map_err(explain)?.items.pop())
+    control_plane_of(platform, &cluster).await
 }

@@ -55,8 +55,14 @@ pub(super) async fn detach(daemon: &Daemon, settings: &Settings) -> Outcome {
 }
 
 /// Connects to the configured platform, or else to the default one, which it starts if necessary.
-pub(super) async fn connect_or_start(target: &Target, needs_local_nodes: bool) -> Result<PlatformClient, Failure> {
-    let discovered = connection::discover(target).await?;
+pub(super) async fn connect_or_start(target: &Target) -> Result<PlatformClient, Failure> {
+    start_and_connect(connection::discover(target).await?, false).await
+}
+
+pub(super) async fn start_and_connect(
+    discovered: Discovered,
+    needs_local_nodes: bool,
+) -> Result<PlatformClient, Failure> {
     if let Discovered::Local(daemon) = &discovered {
         let flags = Settings::after_restart(daemon);
         let lacks_flag = needs_local_nodes && !flags.iter().any(|flag| flag == LOCAL_NODES_FLAG);
@@ -87,7 +93,7 @@ pub(super) fn assets(flags: &[String]) -> Assets {
 }
 
 /// Starts the default platform with the flags of its last start and `extra_flag`, unless it is running.
-async fn ensure_running(daemon: &Daemon, extra_flag: Option<&str>) -> Outcome {
+pub(super) async fn ensure_running(daemon: &Daemon, extra_flag: Option<&str>) -> Outcome {
     let flags = Settings::after_restart(daemon);
     let mut arguments: Vec<OsString> =
         vec!["up".into(), "--keep".into(), "--data-dir".into(), daemon.data_dir().into()];
@@ -276,7 +282,7 @@ impl Report {
 }
 
 /// Selects a platform by its data directory. Ignoring `--kubeconfig` could stop a platform that the user did not mean.
-fn select(target: &Target, data_dir: Option<PathBuf>) -> Result<Daemon, Failure> {
+pub(super) fn select(target: &Target, data_dir: Option<PathBuf>) -> Result<Daemon, Failure> {
     if data_dir.is_none() && (target.kubeconfig.is_some() || target.context.is_some()) {
         return Err(Failure::new(Code::Usage, "this command does not use a kubeconfig; pass --data-dir instead"));
     }

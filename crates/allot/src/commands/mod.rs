@@ -28,6 +28,7 @@ mod purposes;
 mod release;
 mod request;
 mod request_spec;
+mod setup;
 mod simulate;
 mod snapshots;
 mod store;
@@ -36,6 +37,7 @@ mod teams;
 mod top;
 mod traits;
 mod tree;
+mod uninstall;
 mod up;
 mod version;
 
@@ -138,6 +140,9 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         Command::Load(command) => Box::pin(load::run(target, command)),
         #[cfg(target_os = "linux")]
         Command::LocalNode => Box::pin(async { Ok(allotment_processes::nodes::run_machine().await?) }),
+        #[cfg(target_os = "linux")]
+        Command::LocalGateway => Box::pin(async { Ok(allotment_processes::nodes::run_gateway().await?) }),
+        Command::Uninstall(arguments) => Box::pin(uninstall::run(target, arguments)),
         Command::Up(arguments) => Box::pin(up::run(target, arguments)),
         Command::Status(arguments) => Box::pin(local::status(target, arguments)),
         Command::Logs(arguments) => Box::pin(local::logs(target, arguments)),

@@ -12,3 +12,4 @@ mod local;
 mod manual;
 mod pools;
 mod shoots;
+mod tour;

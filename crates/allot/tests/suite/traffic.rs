@@ -198,6 +198,7 @@ async fn one_cluster_holds_a_name_and_a_copy_never_takes_it() {
     external_in_soak!();
     let mut fixture = Fixture::new().await;
     fixture.add_new_host("--domain apps.test --team-domain team=shop.test", "the platform listens on");
+    fixture.add_host("--domain=", 1, "also removes the domains of all teams");
     fixture.add_host("--image-pull-secret absent", 0, "allot-planes/absent is not a Secret");
     let [first_name, copy_name] =
         ["first", "copy"].map(|it| fixture.run(&format!("host-name {it}"), 0, "").trim().to_owned());
@@ -228,6 +229,13 @@ async fn one_cluster_holds_a_name_and_a_copy_never_takes_it() {
 
     // A new cluster gets the name of a deleted one.
     fixture.run("delete cluster first", 0, "Deleted");
+    // The Cluster stays for some minutes, without its Ingresses.
+    eventually(async || {
+        let all = send(&fixture.host, "GET", &format!("{NETWORKING}/ingresses"), Value::Null).await?;
+        if all["items"].as_array().map(Vec::len) == Some(2) { Ok(()) } else { Err(all.to_string()) }
+    })
+    .await;
+    fixture.run("explain cluster copy", 0, &format!("http://{copy_name}"));
     create_ingress(&fixture.create_cluster("first --pods").await, "default", None, "").await;
     fixture.wait_for_urls("first", &[&format!("http://{first_name}")]).await;
 }

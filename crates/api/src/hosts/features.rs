@@ -2,7 +2,7 @@
 
 use super::HostConfig;
 use crate::reasons::HostCondition;
-use crate::traits::{DOMAIN_PREFIX, FEATURE_PREFIX};
+use crate::traits::{DOMAIN_PREFIX, FEATURE_PREFIX, HTTP_PORT_PREFIX};
 
 /// An optional feature of a host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,6 +83,7 @@ impl Feature {
     pub fn traits(host: &HostConfig) -> Vec<String> {
         let offered = Feature::ALL.iter().filter(|feature| feature.is_offered(host));
         let domain = host.spec.ingress.as_ref().map(|ingress| format!("{DOMAIN_PREFIX}{}", ingress.domain));
-        offered.map(|feature| format!("{FEATURE_PREFIX}{}", feature.as_str())).chain(domain).collect()
+        let port = host.spec.ingress.as_ref().and_then(|it| Some(format!("{HTTP_PORT_PREFIX}{}", it.http_port?)));
+        offered.map(|feature| format!("{FEATURE_PREFIX}{}", feature.as_str())).chain(domain).chain(port).collect()
     }
 }

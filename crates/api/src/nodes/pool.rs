@@ -96,13 +96,23 @@ pub struct PoolNetwork {
     /// are local.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tunnel: Option<bool>,
+    /// The port of 127.0.0.1 on which the add-on `ingress` serves HTTP. HTTPS has the next one. Defaults to the first
+    /// free pair from 7080.
+    #[serde(default, rename = "ingressPort", skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1024, max = 65534))]
+    pub ingress_port: Option<i32>,
 }
 
-/// The add-ons of a cluster with nodes: `kube-proxy`, `coredns` and `konnectivity-agent`.
+/// The add-ons of a cluster with nodes. Every cluster has `kube-proxy`, `coredns` and `konnectivity-agent`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct PoolAddOns {
-    /// The add-ons that you provide yourself.
+    /// The optional add-ons of local nodes: `volumes`, `network-policies`, `metrics`, `ingress` and `load-balancers`.
+    /// Unless a ProviderConfig lists some, its new pools get all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    pub enabled: Vec<String>,
+    /// The add-ons that you provide yourself, or do not want.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub disabled: Vec<String>,
@@ -128,7 +138,7 @@ pub struct NodePoolStatus {
     /// The generation that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// `Ready`, `UpToDate` and `AddOnsReady`.
+    /// `Ready`, `UpToDate` and `AddOnsReady`, and further conditions for local nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions_schema")]
     pub conditions: Vec<Condition>,
@@ -138,5 +148,12 @@ impl PoolTemplate {
     /// Returns the number of nodes, with the default applied.
     pub fn replicas(&self) -> i32 {
         self.replicas.unwrap_or(1)
+    }
+}
+
+impl PoolAddOns {
+    /// Returns whether an optional add-on is requested.
+    pub fn is_enabled(&self, name: &str) -> bool {
+        self.enabled.iter().any(|it| it == name) && !self.disabled.iter().any(|it| it == name)
     }
 }

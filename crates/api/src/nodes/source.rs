@@ -10,7 +10,7 @@ pub struct MachineSource {
     /// Machines that you join with the command from `allot node join-command`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub manual: Option<ManualSource>,
-    /// Linux namespaces on the platform's machine. The cluster's administrators are root on that machine.
+    /// Linux namespaces on the platform's machine. The cluster's administrators can act as the platform's user there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub local: Option<LocalSource>,
     /// A MachineDeployment of the Cluster API Cluster that owns the control plane.

@@ -31,6 +31,12 @@ string_enums! {
         Routes,
         /// Every Secret in `spec.imagePullSecrets` exists, and holds the credentials of a registry.
         PullSecrets,
+        /// The host's local nodes enforce the limits of Pods. The condition exists only while it is false.
+        LimitsEnforced,
+        /// The host's local nodes run as root. The condition exists only while it is false.
+        Shareable,
+        /// The add-ons and the outbound access of the host's local nodes work. The condition exists only while it is false.
+        AddOns,
     }
 
     /// Values of the label `virtual.allotment.dev/network-policies` on the namespace `kube-system` of a virtual cluster.
@@ -77,5 +83,7 @@ string_enums! {
         DnsUnreachable,
         /// The host's admission lowers the resource limits of Pods.
         LimitsLowered,
+        /// The NodePool of the host's Cluster reports a problem.
+        NodesDegraded,
     }
 }

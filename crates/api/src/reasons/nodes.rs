@@ -13,6 +13,16 @@ string_enums! {
         Joinable,
         /// Shoot: all worker pools are ready.
         EveryNodeReady,
+        /// The optional add-ons of local nodes run, and their load balancers listen.
+        OptionalAddOnsReady,
+        /// The add-on `network-policies` runs on every node.
+        PoliciesEnforced,
+        /// Local nodes can reach other machines.
+        OutboundAccess,
+        /// Local nodes have cgroups, which limit and measure Pods.
+        LimitsEnforced,
+        /// Local nodes run as root, so they can keep tenants apart.
+        Shareable,
     }
 
     /// Reasons for the conditions and Events of worker nodes.
@@ -59,5 +69,11 @@ string_enums! {
         HoldsVolumes,
         /// A local pool of the control plane was written without the webhooks. Revert the change, or accept it.
         AdmissionBypassed,
+        /// pasta is missing or keeps exiting, or the nodes cannot reach the configured proxy.
+        NoOutboundAccess,
+        /// The platform's user has no cgroup of its own.
+        NoCgroups,
+        /// The platform does not run as root.
+        Rootless,
     }
 }

@@ -155,6 +155,15 @@ pub(super) fn follow(target: &Target) -> Target {
     }
 }
 
+/// Returns the namespace and the name in kubectl's current context, if `allot create cluster` wrote that context.
+pub fn current_cluster() -> Option<(String, String)> {
+    let default = std::env::home_dir().map(|home| home.join(".kube/config")).filter(|_| !has_kubeconfig_variable());
+    let kubeconfig = Kubeconfig::load(&locate(&Target { kubeconfig: default, context: None }).ok()?).ok()?;
+    let context = kubeconfig.context(None).ok()?;
+    let (namespace, name) = context.name.strip_prefix(CONTEXT_PREFIX)?.split_once('/')?;
+    Some((namespace.to_owned(), name.to_owned()))
+}
+
 /// Returns the platform from which the given or current context fetches its token.
 pub(crate) fn granting_platform(kubeconfig: &Kubeconfig, context: Option<&str>) -> Option<Target> {
     let context = kubeconfig.context(context).ok().filter(|context| context.name.starts_with(CONTEXT_PREFIX))?;

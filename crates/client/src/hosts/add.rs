@@ -96,7 +96,7 @@ impl Addition<'_> {
             let (mut traffic, unchanged) = (&self.settings.traffic, Traffic::default());
             // The survey of one of the platform's Clusters needs the credentials that it gets as a host.
             if matches!(self.source, Source::Cluster(_))
-                && traffic.changes_ingress()
+                && traffic.needs_survey()
                 && HostSummary::new(&self.converge(scope, &unchanged).await?).failure().is_some()
             {
                 traffic = &unchanged;
@@ -144,7 +144,7 @@ impl Addition<'_> {
     ) -> anyhow::Result<(HostConfig, bool)> {
         let (mut is_replaced, mut host_uid) = (false, None);
         let planes = scope.with_namespace(PLANES_NAMESPACE);
-        let survey = if traffic.changes_ingress() { self.survey(scope, existing).await } else { None };
+        let survey = if traffic.needs_survey() { self.survey(scope, existing).await } else { None };
         let mut spec = self.spec_patch(&scope.namespace, existing);
         traffic.add_to(&mut spec, existing.map(|host| &host.spec), survey.as_ref()).await?;
         let desired = self.write(api, existing, &spec, None, true).await?;

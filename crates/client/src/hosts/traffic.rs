@@ -27,6 +27,9 @@ pub struct Traffic {
     pub namespaces: Vec<String>,
     /// Each is a namespace and a domain to add. An empty domain removes those of the namespace.
     pub team_domains: Vec<(String, String)>,
+    /// The ports in the URLs. Zero restores the default.
+    pub http_port: Option<u16>,
+    pub https_port: Option<u16>,
     pub load_balancers: Option<u32>,
     pub node_ports: Option<u32>,
     /// Whether inactive objects may become public.
@@ -34,8 +37,14 @@ pub struct Traffic {
 }
 
 impl Traffic {
-    pub(super) fn changes_ingress(&self) -> bool {
+    /// Returns whether the settings depend on what the host has.
+    pub(super) fn needs_survey(&self) -> bool {
+        self.changes_ingress() && (self.classes.is_empty() || self.namespaces.is_empty())
+    }
+
+    fn changes_ingress(&self) -> bool {
         self.domain.is_some()
+            || self.http_port.or(self.https_port).is_some()
             || !(self.classes.is_empty()
                 && self.gateways.is_empty()
                 && self.namespaces.is_empty()
@@ -58,6 +67,12 @@ impl Traffic {
             }
         }
         if self.domain.as_deref() == Some("") {
+            let has_teams =
+                current.and_then(|spec| spec.ingress.as_ref()).is_some_and(|it| !it.team_domains.is_empty());
+            ensure!(
+                !has_teams || self.publishes_inactive,
+                "--domain '' also removes the domains of all teams; add --yes"
+            );
             patch["ingress"] = Value::Null;
         } else if self.changes_ingress() {
             patch["ingress"] = self.ingress(current.and_then(|spec| spec.ingress.as_ref()), survey).await?;
@@ -100,6 +115,9 @@ impl Traffic {
             }
         }
         let mut ingress = json!({"domain": domain, "namespaces": namespaces});
+        for (field, port) in [("httpPort", self.http_port), ("httpsPort", self.https_port)] {
+            port.into_iter().for_each(|port| ingress[field] = json!((port > 0).then_some(port)));
+        }
         if current.is_none() || !classes.is_empty() {
             ingress["classes"] = json!(classes);
         }

@@ -23,7 +23,7 @@ pub(crate) async fn list(cx: &Context) -> View {
         cells.extend(facts(&key.namespace, pool).map(|(_, value)| value));
         cells
     };
-    let hint = ui::sentence("To get a cluster with its own nodes, run `allot create cluster NAME --nodes 1` as root.");
+    let hint = ui::sentence("To get a cluster with its own nodes, run `allot create cluster NAME --nodes 1`.");
     let headings = ["Pool", "Status", "Ready nodes", "Machines", "Version", "Control plane"];
     let table = lists::table(cx, "page", &found, &headings, row, lists::empty(cx, "No node pools", hint));
     let body = lists::card(html! { h2 { "Node pools" } (ui::filter(cx, "Filter node pools")) }, table);

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use allotment_api::nodes::NodePool;
-use allotment_api::reasons::NodeReason;
-use allotment_core::nodes::{AddOnInput, AddOns, NodeProblem, items, text};
+use allotment_api::reasons::{NodeCondition, NodeReason};
+use allotment_core::nodes::images::NETWORK_POLICIES;
+use allotment_core::nodes::{AddOnInput, AddOnWorkload, AddOns, ClusterReport, NodeProblem, items, text};
 use allotment_core::releases::apply::{Readiness, ReadinessCheck};
 use allotment_machinery::sync::IgnorePoison as _;
 use base64::Engine as _;
@@ -25,12 +26,24 @@ const INVENTORY: &str = "allotment-add-ons";
 const REPAIR_INTERVAL: Duration = Duration::from_secs(60);
 
 impl Pass<'_> {
-    pub(super) async fn ensure_add_ons(&mut self, cluster: &Cluster, pools: &[&NodePool]) -> Result<(), NodeProblem> {
+    pub(super) async fn ensure_add_ons(&mut self, cluster: &Cluster, pools: &[&NodePool]) -> ClusterReport {
+        let report = match self.apply_add_ons(cluster, pools).await {
+            Ok(add_ons) => self.check_add_ons(cluster, &add_ons).await,
+            Err(problem) => Err(problem).into(),
+        };
+        if report.add_ons.is_err() {
+            self.poll();
+        }
+        report
+    }
+
+    async fn apply_add_ons(&self, cluster: &Cluster, pools: &[&NodePool]) -> Result<AddOns, NodeProblem> {
         if pools.is_empty() {
             return Err(unavailable("the control plane has no valid pool".to_owned()));
         }
         let Cluster { settings, connection, client, .. } = cluster;
         let ca = records::entry(&settings.ca, "tls.crt").unwrap_or_default();
+        let metrics = if settings.network.is_local { read(client, AddOnWorkload::METRICS).await? } else { None };
         let add_ons = AddOns::render(&AddOnInput {
             network: &settings.network,
             version: &settings.version,
@@ -39,27 +52,48 @@ impl Pass<'_> {
             ca,
             ca_base64: &STANDARD.encode(ca),
             ca_digest: &STANDARD.encode(&allotment_pki::sha256(ca.as_bytes())[..12]),
+            serves_metrics: metrics.is_some_and(|it| it["status"]["availableReplicas"].as_i64() > Some(0)),
         });
-        let result = async {
-            let is_current = |(applied, at): &(AddOns, Instant)| *applied == add_ons && at.elapsed() < REPAIR_INTERVAL;
-            if !connection.applied.lock().ignore_poison().as_ref().is_some_and(is_current) {
-                let payload = add_ons.payload().map_err(|error| unavailable(error.to_string()))?;
-                let applied = releases::apply_separately(client, &self.controller.env, &payload, INVENTORY).await;
-                applied.map_err(|error| unavailable(error.to_string()))?;
-                *connection.applied.lock().ignore_poison() = Some((add_ons.clone(), Instant::now()));
+        let is_current = |(applied, at): &(AddOns, Instant)| *applied == add_ons && at.elapsed() < REPAIR_INTERVAL;
+        if !connection.applied.lock().ignore_poison().as_ref().is_some_and(is_current) {
+            let payload = add_ons.payload().map_err(|error| unavailable(error.to_string()))?;
+            let applied = releases::apply_separately(client, &self.controller.env, &payload, INVENTORY).await;
+            applied.map_err(|error| unavailable(error.to_string()))?;
+            *connection.applied.lock().ignore_poison() = Some((add_ons.clone(), Instant::now()));
+        }
+        Ok(add_ons)
+    }
+
+    async fn check_add_ons(&mut self, cluster: &Cluster, add_ons: &AddOns) -> ClusterReport {
+        let (mut report, mut optional) = (ClusterReport::from(Ok(())), Ok(()));
+        for workload in add_ons.workloads() {
+            let result = check(&cluster.client, workload).await;
+            if workload.add_on == NETWORK_POLICIES {
+                report.local.push((NodeCondition::PoliciesEnforced, result.clone().map(|()| "kube-router runs")));
             }
-            for (name, resource) in add_ons.workloads() {
-                check(client, name, resource).await?;
-            }
-            Ok(())
-        };
-        result.await.inspect_err(|_| self.poll())
+            let first = if workload.is_optional() { &mut optional } else { &mut report.add_ons };
+            *first = first.clone().and(result);
+        }
+        if cluster.settings.network.is_local {
+            let result = self.ensure_load_balancers(cluster, add_ons).await.and(optional);
+            report
+                .local
+                .push((NodeCondition::OptionalAddOnsReady, result.map(|()| "the enabled add-ons are available")));
+        }
+        report
     }
 }
 
-async fn check(client: &Client, name: &str, resource: &str) -> Result<(), NodeProblem> {
+async fn read(
+    client: &Client,
+    AddOnWorkload { resource, name, .. }: AddOnWorkload,
+) -> Result<Option<Value>, NodeProblem> {
     let live = Rest::new(client, format!("/apis/apps/v1/namespaces/kube-system/{resource}")).get(name).await;
-    let live = live.map_err(cannot("read an add-on"))?;
+    live.map_err(cannot("read an add-on"))
+}
+
+async fn check(client: &Client, workload: AddOnWorkload) -> Result<(), NodeProblem> {
+    let (name, live) = (workload.add_on, read(client, workload).await?);
     let live =
         live.ok_or_else(|| unavailable(format!("{name} was deleted and will be restored; see spec.addOns.disabled")))?;
     let check = if live["kind"] == "Deployment" { ReadinessCheck::Deployment } else { ReadinessCheck::DaemonSet };

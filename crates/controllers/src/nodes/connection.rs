@@ -16,8 +16,9 @@ use super::certificates::REQUESTS;
 use crate::framework::{ObjectKey, Queue, Tasks, watch_json};
 use crate::providers::RemoteClient;
 
-const WATCHED: [&str; 4] = [
+const WATCHED: [&str; 5] = [
     "/api/v1/nodes",
+    "/api/v1/services",
     REQUESTS,
     "/apis/apps/v1/namespaces/kube-system/daemonsets",
     "/apis/apps/v1/namespaces/kube-system/deployments",

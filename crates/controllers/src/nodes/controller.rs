@@ -10,13 +10,15 @@ use std::time::Duration;
 
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::nodes::NodePool;
-use allotment_api::reasons::NodeReason;
+use allotment_api::reasons::{NodeCondition, NodeReason};
 use allotment_core::controlplanes::ownership::is_paused;
 use allotment_core::controlplanes::{ControlPlane, SecretKind};
 use allotment_core::instance::NotHolder;
 use allotment_core::nodes::certificates::SigningRequest;
 use allotment_core::nodes::images::DEFAULT_REGISTRY;
-use allotment_core::nodes::{Machine, Node, NodeNetwork, NodeProblem, PoolReport, check_pools};
+use allotment_core::nodes::{
+    ClusterReport, Machine, NO_CGROUPS, Node, NodeNetwork, NodeProblem, PoolReport, check_pools,
+};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_machinery::version::Version;
 use allotment_macros::async_impl;
@@ -44,6 +46,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const RESYNC_INTERVAL: Duration = Duration::from_secs(60);
 /// Timeout for the work in one cluster, whose administrator can make every request slow.
 const PASS_TIMEOUT: Duration = Duration::from_secs(120);
+const ROOTLESS: &str = "the nodes run without root, where one tenant's Pods and policies can exceed the rules that the \
+    kernel accepts, and so end the isolation of all";
 
 pub(super) struct PoolController {
     pub(super) cache: Arc<Cache<State>>,
@@ -128,7 +132,7 @@ impl Reconcile for PoolController {
         {
             let problem = waiting(NotHolder::Restored.to_string());
             for pool in &pools {
-                self.finish(pool.clone(), Outcome::blocked(pool, &problem), &Err(problem.clone())).await?;
+                self.finish(pool.clone(), Outcome::blocked(pool, &problem), &Err(problem.clone()).into()).await?;
             }
             return Ok(Next::After(POLL_INTERVAL));
         }
@@ -149,16 +153,17 @@ impl Reconcile for PoolController {
             Pass { controller: self, ncp: &ncp, plane, pools: &pools, machines: Vec::new(), requeue: RESYNC_INTERVAL };
         let result = tokio::time::timeout(PASS_TIMEOUT, Box::pin(pass.converge())).await;
         let slow = |_| Err(NodeProblem::new(NodeReason::ClusterUnreachable, "the cluster responds too slowly"));
-        let (outcomes, add_ons) = match result.unwrap_or_else(slow) {
+        let (outcomes, mut report) = match result.unwrap_or_else(slow) {
             Ok(result) => result,
             Err(problem) => {
                 self.disconnect(key);
                 pass.poll();
-                (pass.reconcile_offline(&problem).await, Err(problem))
+                (pass.reconcile_offline(&problem).await, Err(problem).into())
             }
         };
+        pass.report_machine(&mut report);
         for (pool, outcome) in pools.iter().zip(outcomes) {
-            self.finish(pool.clone(), outcome, &add_ons).await?;
+            self.finish(pool.clone(), outcome, &report).await?;
         }
         Ok(Next::After(pass.requeue))
     }
@@ -198,7 +203,7 @@ impl PoolController {
 
 impl Pass<'_> {
     /// Returns an outcome for each pool, and the state of the add-ons.
-    async fn converge(&mut self) -> Result<(Vec<Outcome>, Result<(), NodeProblem>), NodeProblem> {
+    async fn converge(&mut self) -> Result<(Vec<Outcome>, ClusterReport), NodeProblem> {
         // An unsigned pool holds all of them, because they share the add-ons. It can still be deleted.
         let trust = self.controller.cache.read().trust.clone();
         for pool in self.pools.iter().filter(|pool| pool.metadata.deletion_timestamp.is_none()) {
@@ -221,6 +226,19 @@ impl Pass<'_> {
         }
         self.remove_orphaned_machines().await?;
         Ok((outcomes, self.ensure_add_ons(&cluster, &valid).await))
+    }
+
+    /// Adds what the platform's machine cannot give to local nodes.
+    fn report_machine(&self, report: &mut ClusterReport) {
+        let network = NodeNetwork::recorded(self.ncp).filter(|network| network.is_local);
+        let Some((network, machines)) = network.zip(self.controller.nodes.machines.as_ref()) else { return };
+        let outbound = machines.check_outbound(&self.plane).map(|()| "pasta runs");
+        let limits = network.has_cgroups().then_some("the nodes have cgroups");
+        let limits = limits.ok_or_else(|| NodeProblem::new(NodeReason::NoCgroups, NO_CGROUPS));
+        let shareable = network.rootless.is_none().then_some("the nodes run as root");
+        let shareable = shareable.ok_or_else(|| NodeProblem::new(NodeReason::Rootless, ROOTLESS));
+        let kinds = [NodeCondition::OutboundAccess, NodeCondition::LimitsEnforced, NodeCondition::Shareable];
+        report.local.extend(kinds.into_iter().zip([outbound, limits, shareable]));
     }
 
     async fn observe(&mut self) -> Result<Cluster, NodeProblem> {

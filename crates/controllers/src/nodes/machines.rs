@@ -1,12 +1,13 @@
 //! The interface between the controllers and the machines of local nodes.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::sync::Arc;
 
 use allotment_api::reasons::NodeReason;
 use allotment_core::controlplanes::ControlPlane;
-use allotment_core::nodes::{Machine, NodeNetwork, NodeProblem};
+use allotment_core::nodes::{Forward, Machine, NodeNetwork, NodeProblem};
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Secret;
 
@@ -31,6 +32,17 @@ pub trait LocalMachines: Debug + Send + Sync + 'static {
     /// Creates the network of a cluster's nodes, with routes from the platform to the nodes and their Pods.
     async fn ensure_network(&self, plane: &ControlPlane, pod_cidr: Option<&str>) -> Result<LocalNetwork, NodeProblem>;
 
+    /// Returns why a cluster's nodes cannot reach other machines.
+    fn check_outbound(&self, plane: &ControlPlane) -> Result<(), NodeProblem>;
+
+    /// Forwards exactly these ports of the platform's machine to the nodes. A later call has the result for a new one.
+    async fn publish(
+        &self,
+        plane: &ControlPlane,
+        network: &NodeNetwork,
+        forwards: &[Forward],
+    ) -> Result<Listening, NodeProblem>;
+
     /// Returns a cluster's machines.
     async fn list(&self, plane: &ControlPlane) -> Result<Vec<Machine>, NodeProblem>;
 
@@ -44,12 +56,19 @@ pub trait LocalMachines: Debug + Send + Sync + 'static {
     async fn purge(&self, plane: &ControlPlane) -> Result<Progress, NodeProblem>;
 }
 
+/// The addresses on which the platform's machine has tried to listen, each with its error.
+pub type Listening = BTreeMap<SocketAddrV4, Option<String>>;
+
 /// The addresses of a cluster's local nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LocalNetwork {
     /// The platform's address in the nodes' network.
     pub address: Ipv4Addr,
     pub pod_cidr: String,
+    /// The first of two ports of 127.0.0.1 that no other cluster has.
+    pub ingress_port: u16,
+    /// For nodes in a user namespace, whether they have cgroups.
+    pub rootless: Option<bool>,
 }
 
 /// Everything that is needed to run one machine. It holds a key, so it does not implement `Debug`.

@@ -5,11 +5,12 @@ mod certificates;
 mod cluster_api;
 mod connection;
 mod controller;
+mod load_balancers;
 mod machines;
 mod pools;
 mod rest;
 mod rollout;
 
 pub(crate) use controller::register;
-pub use machines::{DesiredMachine, LocalMachines, LocalNetwork, NodeOptions};
+pub use machines::{DesiredMachine, Listening, LocalMachines, LocalNetwork, NodeOptions};
 pub use rest::Rest;

@@ -8,7 +8,7 @@ use allotment_core::controlplanes::ControlPlane;
 use allotment_core::controlplanes::orphaning::Orphaning;
 use allotment_core::controlplanes::ownership::is_paused;
 use allotment_core::metadata::{has_finalizer, is_forced};
-use allotment_core::nodes::{NodeNetwork, NodeProblem};
+use allotment_core::nodes::{ClusterReport, NodeNetwork, NodeProblem};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::ResourceExt as _;
 
@@ -72,7 +72,7 @@ impl PoolController {
                     continue;
                 }
             };
-            self.finish(pool, outcome, &Err(problem.clone())).await?;
+            self.finish(pool, outcome, &Err(problem.clone()).into()).await?;
         }
         Ok(is_done)
     }
@@ -91,10 +91,10 @@ impl PoolController {
         &self,
         mut pool: NodePool,
         outcome: Outcome,
-        add_ons: &Result<(), NodeProblem>,
+        cluster: &ClusterReport,
     ) -> kube::Result<()> {
         let edit = |pool: &mut NodePool| match outcome {
-            Outcome::Report(report) => pool.status = Some(report.status(pool, add_ons, self.env.now())),
+            Outcome::Report(report) => pool.status = Some(report.status(pool, cluster, self.env.now())),
             Outcome::Finalize => pool.metadata.finalizers.iter_mut().for_each(|all| all.retain(|it| it != FINALIZER)),
         };
         self.writes.edit(&mut pool, edit).await

@@ -34,12 +34,9 @@ spec:
       - name: kube-proxy
         image: ${IMAGE}
         command: [kube-proxy]
-        args:
-        - --proxy-mode=${PROXY_MODE}
-        - --cluster-cidr=${POD_CIDR}
-        - --hostname-override=$(NODE_NAME)
         # The size of the connection table is a setting of the whole machine.
-        - --conntrack-max-per-core=0
+        args: ["--proxy-mode=${PROXY_MODE}", "--cluster-cidr=${POD_CIDR}", "--hostname-override=$(NODE_NAME)",
+               --conntrack-max-per-core=0${PROXY_FLAGS}]
         env:
         - name: NODE_NAME
           valueFrom: {fieldRef: {fieldPath: spec.nodeName}}

@@ -7,6 +7,7 @@ use allotment_machinery::version::Version;
 use allotment_machinery::yaml;
 use serde_json::{Value, json};
 
+use super::images::{INGRESS, LOAD_BALANCERS, METRICS, NETWORK_POLICIES, OPTIONAL_ADD_ONS, VOLUME_HELPER, VOLUMES};
 use super::{NodeNetwork, PoolSummary, images};
 use crate::releases::{ClusterProfile, Payload};
 
@@ -33,6 +34,35 @@ pub struct AddOnInput<'a> {
     pub ca_base64: &'a str,
     /// A short digest of the bundle. The add-ons load it only when they start.
     pub ca_digest: &'a str,
+    /// Whether metrics-server has a ready Pod.
+    pub serves_metrics: bool,
+}
+
+/// The workload of an add-on, in `kube-system`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AddOnWorkload {
+    pub add_on: &'static str,
+    pub resource: &'static str,
+    pub name: &'static str,
+}
+
+const WORKLOADS: [AddOnWorkload; 7] = [
+    AddOnWorkload { add_on: "kube-proxy", resource: "daemonsets", name: "kube-proxy" },
+    AddOnWorkload { add_on: "coredns", resource: "deployments", name: "coredns" },
+    AddOnWorkload { add_on: "konnectivity-agent", resource: "daemonsets", name: "konnectivity-agent" },
+    AddOnWorkload { add_on: NETWORK_POLICIES, resource: "daemonsets", name: "allot-network-policies" },
+    AddOnWorkload { add_on: VOLUMES, resource: "deployments", name: "allot-volumes" },
+    AddOnWorkload { add_on: INGRESS, resource: "deployments", name: "allot-ingress" },
+    AddOnWorkload::METRICS,
+];
+
+impl AddOnWorkload {
+    pub const METRICS: Self = AddOnWorkload { add_on: METRICS, resource: "deployments", name: "allot-metrics" };
+
+    /// Returns whether Pods run without the add-on.
+    pub fn is_optional(&self) -> bool {
+        OPTIONAL_ADD_ONS.contains(&self.add_on)
+    }
 }
 
 /// The manifests of each component, as YAML.
@@ -44,6 +74,8 @@ impl AddOns {
         let AddOnInput { network, version, pools, registry, .. } = *input;
         let settings: PoolAddOns = pools.iter().find_map(|pool| pool.spec.template.add_ons.clone()).unwrap_or_default();
         let has_tunnel = network.tunnel.is_some();
+        let is_enabled = |name: &str| settings.is_enabled(name) && network.is_local;
+        let has_metrics = is_enabled(METRICS) && network.has_cgroups();
         let components = [
             (embed!("cluster"), true, None),
             (embed!("join"), !network.is_local, None),
@@ -51,8 +83,16 @@ impl AddOns {
             (embed!("kube-proxy"), true, Some(images::kube_proxy(registry, &version.to_string()))),
             (embed!("coredns"), true, Some(images::coredns(registry))),
             (embed!("konnectivity-agent"), has_tunnel, Some(images::konnectivity(registry, "proxy-agent"))),
+            (embed!("network-policies"), is_enabled(NETWORK_POLICIES), Some(images::KUBE_ROUTER.to_owned())),
+            (embed!("volumes"), is_enabled(VOLUMES), Some(images::LOCAL_PATH_PROVISIONER.to_owned())),
+            (embed!("ingress"), is_enabled(INGRESS), Some(images::TRAEFIK.to_owned())),
+            (embed!("metrics"), has_metrics, Some(images::metrics_server(registry))),
+            (embed!("metrics-api"), has_metrics && input.serves_metrics, None),
+            ((LOAD_BALANCERS, ""), is_enabled(LOAD_BALANCERS), None),
         ];
         let (mut variables, mut files) = (variables(input), BTreeMap::new());
+        let helper = settings.images.get(VOLUME_HELPER).map_or(images::BUSYBOX, String::as_str);
+        variables.insert("HELPER_IMAGE", json!(helper).to_string());
         for ((name, template), is_needed, image) in components {
             if is_needed && !settings.disabled.iter().any(|disabled| disabled == name) {
                 variables.insert("IMAGE", json!(settings.images.get(name).or(image.as_ref())).to_string());
@@ -62,10 +102,12 @@ impl AddOns {
         AddOns(files)
     }
 
-    /// Returns the name and the resource of each workload in `kube-system`.
-    pub fn workloads(&self) -> Vec<(&'static str, &'static str)> {
-        let enabled = images::ADD_ONS.into_iter().filter(|name| self.0.contains_key(name));
-        enabled.map(|name| (name, if name == "coredns" { "deployments" } else { "daemonsets" })).collect()
+    pub fn has(&self, name: &str) -> bool {
+        self.0.contains_key(name)
+    }
+
+    pub fn workloads(&self) -> impl Iterator<Item = AddOnWorkload> {
+        WORKLOADS.into_iter().filter(|workload| self.has(workload.add_on))
     }
 
     /// Returns the payload, in which the default profile includes every manifest.
@@ -90,6 +132,10 @@ fn variables(input: &AddOnInput<'_>) -> BTreeMap<&'static str, String> {
     let AddOnInput { network, version, pools, .. } = *input;
     let is_modern = version.minor >= FIRST_MODERN_MINOR;
     let tunnel = network.tunnel.unwrap_or(network.api_server);
+    let ingress_port = network.ingress_port.unwrap_or_default();
+    // In a user namespace, these settings of the connection table are read-only.
+    let proxy_flags = ["--conntrack-tcp-timeout-established=0", "--conntrack-tcp-timeout-close-wait=0"];
+    let proxy_flags = proxy_flags.iter().filter(|_| network.rootless.is_some()).map(|flag| format!(", {flag}"));
     let summary =
         |pool: &&NodePool| Some((pool.metadata.name.clone()?, json!(PoolSummary::of(pool, input)?).to_string()));
     BTreeMap::from([
@@ -103,6 +149,9 @@ fn variables(input: &AddOnInput<'_>) -> BTreeMap<&'static str, String> {
         ("VERSION", version.to_string()),
         ("KUBEADM_API", if is_modern { "v1beta4" } else { "v1beta3" }.to_owned()),
         ("PROXY_MODE", if is_modern { "nftables" } else { "iptables" }.to_owned()),
+        ("PROXY_FLAGS", proxy_flags.collect()),
+        ("HTTP_PORT", ingress_port.to_string()),
+        ("HTTPS_PORT", ingress_port.saturating_add(1).to_string()),
         ("CA", input.ca_base64.to_owned()),
         ("CA_DIGEST", input.ca_digest.to_owned()),
         ("POOLS", pools.iter().filter_map(summary).collect::<Value>().to_string()),

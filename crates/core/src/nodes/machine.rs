@@ -5,6 +5,10 @@ use super::NodeProblem;
 /// Maximum number of local nodes in one cluster. Each takes about 100 MiB and several inotify instances.
 pub const MAX_LOCAL_NODES: usize = 16;
 
+/// The consequence of a missing cgroup, and its fix.
+pub const NO_CGROUPS: &str = "Pods get no CPU or memory limits and no metrics, because the platform's user has no \
+    cgroup; use cgroup v2 with systemd 252 or later, or delegate the controllers cpu, memory and pids";
+
 /// A local machine. It exists until it is removed, also while it is stopped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Machine {

@@ -30,9 +30,28 @@ pub struct NodeNetwork {
     pub dns: Ipv4Addr,
     /// Whether the nodes are local. Local and other nodes cannot reach each other, so a cluster has only one sort.
     pub is_local: bool,
+    /// The port of 127.0.0.1 for the HTTP Ingresses of local nodes. HTTPS has the next one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ingress_port: Option<u16>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rootless: Option<Rootless>,
+}
+
+/// The settings of local nodes in a user namespace, to which the platform's machine has no route.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Rootless {
+    /// A second port of the API server's address that leads to 127.0.0.1, for the Pods of virtual clusters.
+    pub platform_port: u16,
+    pub has_cgroups: bool,
 }
 
 impl NodeNetwork {
+    /// Returns whether the nodes can limit and measure Pods.
+    pub fn has_cgroups(&self) -> bool {
+        self.rootless.is_none_or(|rootless| rootless.has_cgroups)
+    }
+
     /// Returns the recorded network, also while the control plane is down.
     pub fn recorded(ncp: &NestedControlPlane) -> Option<Self> {
         serde_json::from_str(annotation(&ncp.metadata, names::NODE_NETWORK)?).ok()

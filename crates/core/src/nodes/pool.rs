@@ -90,6 +90,10 @@ fn check_pool(pool: &NodePool, older: &[&NodePool], network: &NodeNetwork) -> Re
         format!("spec.network.address: the cluster uses {}; set it in only one pool", network.api_server.ip())
     } else if own.tunnel.is_some_and(|tunnel| tunnel != network.tunnel.is_some()) {
         "spec.network.tunnel: the cluster has the opposite setting; set it in only one pool".to_owned()
+    } else if own.ingress_port.is_some_and(|port| Some(port) != network.ingress_port.map(i32::from))
+        && !older.is_empty()
+    {
+        "spec.network.ingressPort: the cluster has another port; set it in only one pool".to_owned()
     } else if template.add_ons.as_ref().zip(add_ons).is_some_and(|(own, other)| own != other) {
         "spec.addOns: an older pool has other settings; set them in only one pool".to_owned()
     } else {

@@ -19,6 +19,20 @@ pub struct PoolReport {
     up_to_date: Result<(), NodeProblem>,
 }
 
+/// What a reconcile found out about the cluster of all pools.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ClusterReport {
+    pub add_ons: Result<(), NodeProblem>,
+    /// The conditions that only local nodes have, each with its message.
+    pub local: Vec<(NodeCondition, Result<&'static str, NodeProblem>)>,
+}
+
+impl From<Result<(), NodeProblem>> for ClusterReport {
+    fn from(add_ons: Result<(), NodeProblem>) -> Self {
+        ClusterReport { add_ons, local: Vec::new() }
+    }
+}
+
 impl PoolReport {
     /// Reports a pool whose nodes cannot be observed. It keeps the last known size and version.
     pub fn blocked(pool: &NodePool, problem: &NodeProblem) -> Self {
@@ -40,7 +54,7 @@ impl PoolReport {
         PoolReport { joined: versions().count(), ready_nodes, version, ready, up_to_date }
     }
 
-    pub fn status(&self, pool: &NodePool, add_ons: &Result<(), NodeProblem>, now: Timestamp) -> NodePoolStatus {
+    pub fn status(&self, pool: &NodePool, cluster: &ClusterReport, now: Timestamp) -> NodePoolStatus {
         let (mut status, generation) = (pool.status.clone().unwrap_or_default(), pool.metadata.generation);
         status.replicas = self.joined.try_into().unwrap_or(i32::MAX);
         status.ready_replicas = self.ready_nodes.try_into().unwrap_or(i32::MAX);
@@ -49,12 +63,15 @@ impl PoolReport {
         let outcomes = [
             (NodeCondition::Ready, &self.ready, count(pool, self.ready_nodes)),
             (NodeCondition::UpToDate, &self.up_to_date, "the nodes match the spec".to_owned()),
-            (NodeCondition::AddOnsReady, add_ons, "the add-ons are available".to_owned()),
+            (NodeCondition::AddOnsReady, &cluster.add_ons, "the add-ons are available".to_owned()),
         ];
         let conditions = outcomes.map(|(kind, outcome, success)| {
             condition(kind, outcome.as_ref().map(|()| success.as_str()), &status.conditions, generation, now)
         });
-        status.conditions = conditions.into();
+        let local = cluster.local.iter();
+        let local = local
+            .map(|(kind, outcome)| condition(*kind, outcome.as_ref().copied(), &status.conditions, generation, now));
+        status.conditions = conditions.into_iter().chain(local).collect();
         status
     }
 }

@@ -9,7 +9,7 @@ use allotment_machinery::names::{dns1035_label, dns1123_label, dns1123_subdomain
 use ipnet::Ipv4Net;
 
 use super::MAX_LOCAL_NODES;
-use super::images::ADD_ONS;
+use super::images::{ADD_ONS, LOAD_BALANCERS, OPTIONAL_ADD_ONS, VOLUME_HELPER};
 use crate::requests::Version;
 
 /// Maximum length of a pool's name. A local Node is named `POOL-N`, which must be a DNS label too.
@@ -60,7 +60,7 @@ pub fn validate_template(at: &Path, template: &PoolTemplate) -> Vec<FieldError> 
         errors.extend(validate_network(&at.child("network"), network, is_local(template)));
     }
     if let Some(add_ons) = &template.add_ons {
-        errors.extend(validate_add_ons(&at.child("addOns"), add_ons));
+        errors.extend(validate_add_ons(&at.child("addOns"), add_ons, is_local(template)));
     }
     errors
 }
@@ -196,6 +196,9 @@ fn validate_network(at: &Path, network: &PoolNetwork, is_local: bool) -> Vec<Fie
         };
         errors.extend(detail.map(|detail| FieldError::invalid(&at.child("address"), text, detail)));
     }
+    if !is_local && network.ingress_port.is_some() {
+        errors.push(FieldError::forbidden(&at.child("ingressPort"), "only local nodes have one; remove this field"));
+    }
     if is_local && network.tunnel == Some(true) {
         let detail = "the API server reaches local nodes directly; remove this field";
         errors.push(FieldError::forbidden(&at.child("tunnel"), detail));
@@ -221,11 +224,22 @@ fn is_routable(address: Ipv4Addr) -> bool {
     !is_special && address.octets()[0] != 0
 }
 
-fn validate_add_ons(at: &Path, add_ons: &PoolAddOns) -> Vec<FieldError> {
-    let disabled = add_ons.disabled.iter().enumerate().map(|(index, name)| (at.child("disabled").index(index), name));
-    let named = disabled.chain(add_ons.images.keys().map(|name| (at.child("images"), name)));
-    let unknown = named.filter(|(_, name)| !ADD_ONS.contains(&name.as_str()));
-    let mut errors: Vec<_> = unknown.map(|(at, name)| FieldError::not_supported(&at, name, &ADD_ONS)).collect();
+fn validate_add_ons(at: &Path, add_ons: &PoolAddOns, is_local: bool) -> Vec<FieldError> {
+    let optional = if is_local { &OPTIONAL_ADD_ONS[..] } else { &[] };
+    let all = [&ADD_ONS, optional].concat();
+    let images: Vec<&str> = all.iter().map(|name| if *name == LOAD_BALANCERS { VOLUME_HELPER } else { name }).collect();
+    let mut errors = Vec::new();
+    let mut check = |at: Path, name: &String, known: &[&str]| {
+        errors.extend((!known.contains(&name.as_str())).then(|| FieldError::not_supported(&at, name, known)));
+    };
+    add_ons.disabled.iter().enumerate().for_each(|(index, name)| check(at.child("disabled").index(index), name, &all));
+    add_ons.images.keys().for_each(|name| check(at.child("images"), name, &images));
+    for (index, name) in add_ons.enabled.iter().enumerate() {
+        check(at.child("enabled").index(index), name, &OPTIONAL_ADD_ONS);
+    }
+    if !is_local && !add_ons.enabled.is_empty() {
+        errors.push(FieldError::forbidden(&at.child("enabled"), "only local nodes have these; install them yourself"));
+    }
     for (name, image) in &add_ons.images {
         let at = at.child("images").key(name);
         if add_ons.disabled.contains(name) {

@@ -66,7 +66,7 @@ impl Inventory {
             kubernetes.extend(complete.map(|version| SupportedVersion { version, deprecated: false }));
         }
         let hint = install_command.map(|command| match kubernetes.is_empty() {
-            true => format!("etcd or Kubernetes is not installed; run `{command}` on the platform's machine"),
+            true => format!("etcd or Kubernetes is not installed, or only in a version without a template; run `{command}` on the platform's machine"),
             false => format!("to add a version, run `{command} --version VERSION` on the platform's machine"),
         });
         Inventory { runtime, etcd, kubernetes, hint }

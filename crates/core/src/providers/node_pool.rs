@@ -12,6 +12,7 @@ use super::Health;
 use super::nested::WORKERLESS_TRAIT;
 use crate::metadata::annotation;
 use crate::nodes::NodeProblem;
+use crate::nodes::images::OPTIONAL_ADD_ONS;
 use crate::nodes::validation::is_local;
 use crate::requests::{LOCAL_NODES_DENIAL, has_trait, is_provisioned, requested_nodes};
 
@@ -29,6 +30,16 @@ pub struct NodesSummary {
     pub problem: Option<String>,
     /// Why an add-on does not run.
     pub add_on_problem: Option<String>,
+    /// Why an optional add-on or the outbound access of local nodes does not work.
+    #[serde(default)]
+    pub warnings: Vec<String>,
+    /// Why local nodes do not enforce limits.
+    pub limits_problem: Option<String>,
+    /// Why local nodes cannot keep tenants apart.
+    pub sharing_problem: Option<String>,
+    /// Whether the add-on that enforces NetworkPolicies runs.
+    #[serde(default)]
+    pub enforces_policies: bool,
 }
 
 impl NodesSummary {
@@ -41,6 +52,14 @@ impl NodesSummary {
                 None => Some("the NodePool is being updated".to_owned()),
             }
         };
+        let has = |kind: NodeCondition, value: &str| {
+            status
+                .conditions
+                .iter()
+                .find(|it| it.type_ == kind.as_str() && it.status == value)
+                .map(|it| it.message.clone())
+        };
+        let optional = [NodeCondition::OutboundAccess, NodeCondition::OptionalAddOnsReady];
         let is_shrinking = is_local(template) && status.replicas > template.replicas();
         let shrinking = || problem_of(NodeCondition::UpToDate).unwrap_or_else(|| "removing nodes".to_owned());
         NodesSummary {
@@ -48,7 +67,16 @@ impl NodesSummary {
             ready_replicas: status.ready_replicas,
             problem: problem_of(NodeCondition::Ready).or_else(|| is_shrinking.then(shrinking)),
             add_on_problem: problem_of(NodeCondition::AddOnsReady),
+            warnings: optional.into_iter().filter_map(|kind| has(kind, "False")).collect(),
+            limits_problem: has(NodeCondition::LimitsEnforced, "False"),
+            sharing_problem: has(NodeCondition::Shareable, "False"),
+            enforces_policies: has(NodeCondition::PoliciesEnforced, "True").is_some(),
         }
+    }
+
+    /// Returns what does not work although the nodes are ready.
+    pub fn degradations(self) -> Vec<String> {
+        if self.problem.is_some() { Vec::new() } else { self.add_on_problem.into_iter().chain(self.warnings).collect() }
     }
 
     /// Returns the summary in a Cluster's status.
@@ -106,6 +134,11 @@ pub fn new_pool(
     }
     let mut spec = NodePoolSpec::default();
     (spec.control_plane, spec.template) = (metadata.name.clone().unwrap_or_default(), template.clone());
+    if runs_pods_unaided(template) && template.add_ons.as_ref().is_none_or(|it| it.enabled.is_empty()) {
+        let add_ons = spec.template.add_ons.get_or_insert_default();
+        let wanted = OPTIONAL_ADD_ONS.into_iter().filter(|name| !add_ons.disabled.iter().any(|it| it == name));
+        add_ons.enabled = wanted.map(str::to_owned).collect();
+    }
     let mut pool = NodePool::new("", spec);
     pool.metadata = metadata;
     Ok(desired_pool(&pool, requested))
@@ -202,6 +235,19 @@ mod tests {
             [None, Some(2), Some(3)].map(|nodes| desired_pool(&scaled, nodes).spec.template.replicas()),
             [5, 5, 3]
         );
+    }
+
+    #[test]
+    fn only_a_new_local_pool_gets_the_optional_add_ons() {
+        let enabled = |template: Value| {
+            let pool = new_pool(true, ObjectMeta::default(), &from_value(template).unwrap(), None).unwrap();
+            pool.spec.template.add_ons.unwrap_or_default().enabled.join(" ")
+        };
+        let local = |add_ons: Value| enabled(json!({"source": {"local": {}}, "addOns": add_ons}));
+        assert_eq!(local(json!({"disabled": ["ingress"]})), "volumes network-policies metrics load-balancers");
+        assert_eq!(local(json!({"enabled": ["volumes"]})), "volumes");
+        assert_eq!(enabled(json!({"source": {"manual": {}}})), "");
+        assert_eq!(desired_pool(&pool(&json!({"local": {}}), "True"), None).spec.template.add_ons, None);
     }
 
     #[test]

@@ -27,7 +27,7 @@ pub const LOCAL_NODES_DENIAL: &str = "local nodes give root on the platform's ma
     then create the object again";
 
 /// The denial for a request that needs local nodes on a platform without them.
-pub(super) const NOT_OFFERED: &str = "no profile offers local nodes; the platform must run as root with --local-nodes, \
+pub(super) const NOT_OFFERED: &str = "no profile offers local nodes; the platform must run with --local-nodes, \
     and have a ProviderConfig of the provider nested with spec.nodePool.source.local";
 
 /// Returns whether a Cluster's provider may give it local nodes. Unlike the profile's trait, this never changes.

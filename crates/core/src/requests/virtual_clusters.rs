@@ -22,7 +22,7 @@ pub const PLATFORM_PURPOSE: &str = "platform";
 /// The denial for a tenant that asks for a profile which serves only administrators.
 #[doc(hidden)]
 pub const UNISOLATED_HOST: &str = "the matching profile serves only administrators, because its host does not enforce \
-    NetworkPolicies; ask an operator to install a network plugin that enforces them, or to set spec.allowUnisolated in \
+    NetworkPolicies or runs without root; ask an operator to correct that, or to set spec.allowUnisolated in \
     the host's ProviderConfig";
 
 /// A rule that keeps some requests from the profiles with a trait. A request cannot override it.

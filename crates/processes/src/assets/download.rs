@@ -34,14 +34,42 @@ pub(super) struct ChecksumMismatch(String);
 
 /// Downloads a package's programs into `staging`.
 pub(super) fn fetch(package: Package, version: &Version, mirror: Option<&str>, staging: &Path) -> Result<()> {
+    let (release, files) = locate(package, version, mirror)?;
+    for (file, checksums) in files {
+        release.download(&file, &checksums, staging)?;
+        if package == Package::Runc {
+            std::fs::rename(staging.join(file), staging.join("runc"))?;
+        } else if !package.programs().contains(&file.as_str()) {
+            unpack(&staging.join(&file), package.programs(), staging)
+                .with_context(|| format!("cannot unpack {file}"))?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the number of bytes that [`fetch`] would download, if the server tells it.
+pub(super) fn size(package: Package, version: &Version, mirror: Option<&str>) -> Result<Option<u64>> {
+    let (release, files) = locate(package, version, mirror)?;
+    let sizes = files.iter().map(|(file, _)| Ok(content_length(&release.get(file)?)));
+    sizes.collect::<Result<Vec<_>>>().map(|sizes| sizes.into_iter().sum())
+}
+
+fn content_length<T>(response: &Response<T>) -> Option<u64> {
+    response.headers().get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
+}
+
+/// Returns a package's files, each with the file that has its checksum.
+fn locate(package: Package, version: &Version, mirror: Option<&str>) -> Result<(Release, Vec<(String, String)>)> {
     let arch = release_arch()?;
     // In the name of a checksum file, `*` stands for the name of the download.
     let (repository, file, checksums) = match package {
         Package::Kubernetes | Package::Scheduler | Package::Kubelet => {
             let server = mirror.unwrap_or(KUBERNETES_SERVER);
             let release = Release::new(format!("{server}/release/v{version}/bin/linux/{arch}"))?;
-            let download = |name: &&str| release.download(name, &format!("{name}.sha256"), staging);
-            return package.programs().iter().try_for_each(download);
+            return Ok((
+                release,
+                package.programs().iter().map(|name| ((*name).to_owned(), format!("{name}.sha256"))).collect(),
+            ));
         }
         Package::Etcd => ("etcd-io/etcd", format!("etcd-v{version}-linux-{arch}.tar.gz"), "SHA256SUMS"),
         Package::Containerd => {
@@ -55,11 +83,8 @@ pub(super) fn fetch(package: Package, version: &Version, mirror: Option<&str>, s
         Package::Konnectivity => bail!(Unavailable("konnectivity publishes only images".to_owned())),
     };
     let release = Release::new(format!("{}/{repository}/releases/download/v{version}", mirror.unwrap_or(GITHUB)))?;
-    release.download(&file, &checksums.replace('*', &file), staging)?;
-    if package == Package::Runc {
-        return Ok(std::fs::rename(staging.join(file), staging.join("runc"))?);
-    }
-    unpack(&staging.join(&file), package.programs(), staging).with_context(|| format!("cannot unpack {file}"))
+    let checksums = checksums.replace('*', &file);
+    Ok((release, vec![(file, checksums)]))
 }
 
 /// Returns this machine's architecture as release files name it.
@@ -93,7 +118,7 @@ impl Release {
 
         terminal::note(&format!("downloading {}/{name}", self.url));
         let response = self.get(name)?;
-        let size = response.headers().get(CONTENT_LENGTH).and_then(|size| size.to_str().ok()?.parse().ok());
+        let size = content_length(&response);
         // The bar hides itself without a terminal, and is cleared when it is dropped.
         let style = ProgressStyle::with_template("{wide_bar} {bytes}/{total_bytes} {bytes_per_sec} {eta}")?;
         let bar = size.map_or_else(ProgressBar::no_length, ProgressBar::new).with_style(style);

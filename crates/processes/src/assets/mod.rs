@@ -7,6 +7,7 @@ mod install;
 mod lookup;
 mod nodes;
 mod package;
+mod plan;
 #[cfg(test)]
 mod tests;
 
@@ -16,3 +17,4 @@ pub(crate) use lookup::Program;
 pub use lookup::{Assets, ENVTEST_HEADER, default_dir, is_envtest_script};
 pub use nodes::NodeProgram;
 pub use package::{Package, Project};
+pub use plan::Download;

@@ -18,7 +18,10 @@ use allotment_core::controlplanes::Role;
 use allotment_core::controlplanes::membership::MAX_MEMBERS;
 use anyhow::{Context as _, Result, ensure};
 
+use crate::user_namespace;
+
 pub(super) const DATA: &str = "data";
+pub(crate) const NODES: &str = "nodes";
 pub(super) const PROGRAMS: &str = "programs";
 pub(super) const VOTERS: &str = "etcd-voters";
 
@@ -106,9 +109,15 @@ pub(crate) fn entries(dir: &Path) -> Result<Vec<PathBuf>> {
     Ok(if_exists(entries).with_context(|| format!("cannot read {}", dir.display()))?.unwrap_or_default())
 }
 
-/// Deletes a directory if it exists.
-pub(crate) fn remove(dir: &Path) -> Result<()> {
-    if_exists(fs::remove_dir_all(dir)).map(drop).with_context(|| format!("cannot delete {}", dir.display()))
+/// Deletes a directory if it exists, with the files that Pods have written under subordinate IDs.
+pub fn remove(dir: &Path) -> Result<()> {
+    let result = match if_exists(fs::remove_dir_all(dir)) {
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied && user_namespace::is_needed() => {
+            user_namespace::remove_directory(dir).context(error)
+        }
+        result => result.map(drop).map_err(Into::into),
+    };
+    result.with_context(|| format!("cannot delete {}", dir.display()))
 }
 
 /// Turns "not found" into `None`.

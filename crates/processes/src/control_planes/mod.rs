@@ -31,6 +31,8 @@ mod supervisor;
 mod unsupported;
 mod volumes;
 
+pub use directory::remove as remove_directory;
 pub use ports::Ports;
 pub use restore::Restore;
 pub use runtime::{ProcessRuntime, stop_all};
+pub(crate) use sidecars::GATEWAY_SOCKET;

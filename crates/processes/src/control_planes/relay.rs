@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use tokio::io::{AsyncWriteExt as _, copy};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, copy, split};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -16,13 +16,11 @@ use tokio::time::sleep;
 /// Further connections wait in the listener's backlog.
 const MAX_CONNECTIONS: usize = 8192;
 /// The pause after a failed `accept`, for example when no file descriptor is left.
-const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_millis(100);
+pub(crate) const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Forwards connections until the process is stopped.
 pub async fn run(listen: SocketAddr, target: SocketAddr) -> Result<()> {
-    // Each connection takes two descriptors. If this fails, the relay serves fewer.
-    let maximum = getrlimit(Resource::Nofile).maximum;
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+    raise_file_limit();
     let listener = TcpListener::bind(listen).await.with_context(|| format!("cannot listen on {listen}"))?;
     let mut connections = JoinSet::new();
     loop {
@@ -37,12 +35,21 @@ pub async fn run(listen: SocketAddr, target: SocketAddr) -> Result<()> {
     }
 }
 
-/// Ends when the server closes its side, so the server's timeouts also free the slots of silent clients.
-async fn forward(mut client: TcpStream, target: SocketAddr) -> io::Result<u64> {
-    let mut server = TcpStream::connect(target).await?;
+/// Each connection takes two descriptors. If this fails, the process serves fewer.
+pub(crate) fn raise_file_limit() {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+}
+
+async fn forward(client: TcpStream, target: SocketAddr) -> io::Result<u64> {
     client.set_nodelay(true)?;
+    splice(client, TcpStream::connect(target).await?).await
+}
+
+/// Ends when the server closes its side, so the server's timeouts also free the slots of silent clients.
+pub(crate) async fn splice(client: impl AsyncRead + AsyncWrite, mut server: TcpStream) -> io::Result<u64> {
     server.set_nodelay(true)?;
-    let ((mut from_client, mut to_client), (mut from_server, mut to_server)) = (client.split(), server.split());
+    let ((mut from_client, mut to_client), (mut from_server, mut to_server)) = (split(client), server.split());
     let requests = async {
         copy(&mut from_client, &mut to_server).await?;
         to_server.shutdown().await

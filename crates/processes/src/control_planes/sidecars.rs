@@ -27,6 +27,8 @@ use super::{substitute, volumes};
 
 /// The path is relative to the working directory, because an absolute one can exceed the limit of about 100 bytes.
 pub(super) const TUNNEL_SOCKET: &str = "konnectivity.sock";
+/// The socket of the gateway of local nodes, in their directory.
+pub(crate) const GATEWAY_SOCKET: &str = "gateway.sock";
 const TUNNEL_CREDENTIALS: &str = "volumes/konnectivity/credentials";
 
 #[async_impl]
@@ -50,11 +52,15 @@ impl NodeRuntime for ProcessRuntime {
             NodeProblem::new(NodeReason::NoAddress, format!("{cause}; {fix}"))
         };
         let ip = plan.address.ok_or_else(|| no_address("the control plane listens only on the loopback address"))?;
-        UdpSocket::bind((ip, 0)).map_err(|error| no_address(&format!("cannot listen on {ip}: {error}")))?;
+        // The gateway of nodes in a user namespace listens there, in place of the relay.
+        if plan.rootless.is_none() {
+            UdpSocket::bind((ip, 0)).map_err(|error| no_address(&format!("cannot listen on {ip}: {error}")))?;
+        }
         let ports = self.supervised(plane).await.and_then(|it| ports_of(&it.members)).map_err(node_problem)?;
         Ok(Addresses {
             api_server: SocketAddrV4::new(ip, ports.apiserver()),
             tunnel: plan.has_tunnel.then(|| SocketAddrV4::new(ip, ports.of(MemberId::TUNNEL).start)),
+            spare_port: (!plan.has_tunnel).then(|| ports.of(MemberId::TUNNEL).start),
         })
     }
 
@@ -87,7 +93,8 @@ impl NodeRuntime for ProcessRuntime {
 impl ProcessRuntime {
     fn ensure_sidecars(&self, members: &Members, network: Option<&NodeNetwork>, secret: Option<&Secret>) -> Result<()> {
         let launch = |spec| Launch { spec, peer_args: Vec::new(), needs_data: false };
-        let relay = network.map(|network| self.relay_spec(members, network.api_server)).transpose()?;
+        let routed = network.filter(|network| network.rootless.is_none());
+        let relay = routed.map(|network| self.relay_spec(members, network.api_server)).transpose()?;
         members.set_desired(MemberId::RELAY, relay.map(launch))?;
         let Some(agents) = network.and_then(|network| network.tunnel) else {
             return members.set_desired(MemberId::TUNNEL, None);

@@ -10,8 +10,9 @@ use allotment_system::files::{create_private_dir, write_private};
 use anyhow::{Context as _, Result};
 use k8s_openapi::api::core::v1::{Container, Secret, SecretVolumeSource, Volume};
 
+use super::directory::NODES;
 use super::directory::{self, if_exists};
-use super::sidecars::TUNNEL_SOCKET;
+use super::sidecars::{GATEWAY_SOCKET, TUNNEL_SOCKET};
 
 /// Brings the volumes up to date. Returns the directory for each mount path, relative to `dir`.
 pub(super) fn ensure(
@@ -31,16 +32,20 @@ pub(super) fn ensure(
                 secret.map_or(Ok(()), |secret| replace_files(&path, &files(source, secret)))
             }
             Some(Volume { empty_dir: Some(_), .. }) => create_private_dir(&path).map_err(Into::into),
-            Some(volume) if volume.name == tunnel::EGRESS_VOLUME => replace_files(
-                &path,
-                &[(tunnel::EGRESS_FILE, tunnel::egress_configuration(TUNNEL_SOCKET).as_bytes())].into(),
-            ),
+            Some(volume) if volume.name == tunnel::EGRESS_VOLUME => write_egress(&path, "GRPC", TUNNEL_SOCKET),
+            Some(volume) if volume.name == tunnel::GATEWAY_VOLUME => {
+                write_egress(&path, "HTTPConnect", &format!("{NODES}/{GATEWAY_SOCKET}"))
+            }
             _ => continue,
         };
         written.with_context(|| format!("cannot write {}", path.display()))?;
         mounts.insert(mount.mount_path.clone(), format!("{parent}/{}", mount.name));
     }
     Ok(mounts)
+}
+
+fn write_egress(path: &Path, protocol: &str, socket: &str) -> Result<()> {
+    replace_files(path, &[(tunnel::EGRESS_FILE, tunnel::egress_configuration(protocol, socket).as_bytes())].into())
 }
 
 /// Writes all entries of a Secret to the directory `path`.

@@ -2,11 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead, Read, Write};
+use std::path::Path;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use flate2::bufread::MultiGzDecoder;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use tar::{EntryType, Header};
+
+use super::platforms::{Documents, architecture};
 
 pub(super) const BUFFER_BYTES: usize = 256 * 1024;
 pub(super) const DOCKER_INDEX: &str = "manifest.json";
@@ -17,6 +20,9 @@ const OCI_NAME: &str = "org.opencontainers.image.ref.name";
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// An index needs about 500 bytes for each image.
 const MAX_INDEX_BYTES: u64 = 4 * 1024 * 1024;
+/// The limits for the manifests and configurations that are read to find the images' platforms.
+const MAX_DOCUMENT_BYTES: u64 = 128 * 1024;
+const MAX_DOCUMENTS: usize = 1024;
 const FORMATS: &str = "use an OCI archive or the output of `docker save`, uncompressed or with gzip";
 
 /// Writes an uncompressed copy, and returns the names of its images. `name` replaces the name of the only image.
@@ -26,6 +32,7 @@ pub(super) fn normalize(mut input: impl BufRead, output: impl Write, name: Optio
         false => Box::new(input),
     };
     let (mut output, mut indexes) = (tar::Builder::new(output), BTreeMap::<_, Value>::new());
+    let mut documents = Documents::default();
     for entry in tar::Archive::new(input).entries()? {
         // The library's error quotes the file's bytes.
         let mut entry = entry.ok().with_context(|| format!("it is truncated, or not a tar archive; {FORMATS}"))?;
@@ -37,13 +44,18 @@ pub(super) fn normalize(mut input: impl BufRead, output: impl Write, name: Optio
         } else if !entry.header().entry_type().is_dir() {
             let mut header = entry.header().clone();
             header.set_size(entry.size());
-            output.append_data(&mut header, &path, &mut entry)?;
+            let mut start = Vec::new();
+            if entry.size() <= MAX_DOCUMENT_BYTES && documents.0.len() < MAX_DOCUMENTS {
+                entry.read_to_end(&mut start)?;
+                documents.0.extend(serde_json::from_slice(&start).ok().map(|document| (relative.into(), document)));
+            }
+            output.append_data(&mut header, &path, start.as_slice().chain(&mut entry))?;
         }
     }
     // Like containerd, prefer the OCI index.
     let found = [OCI_INDEX, DOCKER_INDEX].into_iter().find_map(|file| indexes.remove_entry(file));
     let (file, mut index) = found.with_context(|| format!("it has no {OCI_INDEX} or {DOCKER_INDEX}; {FORMATS}"))?;
-    let names = name_images(&mut index, name)?;
+    let names = name_images(&mut index, name, &documents)?;
     append_json(&mut output, file, &index)?;
     output.into_inner()?.flush()?;
     Ok(names)
@@ -80,29 +92,55 @@ pub(super) fn append_json(tar: &mut tar::Builder<impl Write>, path: &str, docume
     tar.append_data(&mut header(EntryType::Regular, 0o644, text.len() as u64), path, text.as_bytes())
 }
 
-fn name_images(index: &mut Value, name: Option<&str>) -> Result<BTreeSet<String>> {
+/// Rewrites an index so that it lists the named images for this machine. An OCI image also gets its digests as names.
+fn name_images(index: &mut Value, name: Option<&str>, documents: &Documents) -> Result<BTreeSet<String>> {
     let is_oci = index.is_object();
     let images = if is_oci { &mut index["manifests"] } else { index };
     let images = images.as_array_mut().filter(|images| !images.is_empty()).context("it has no image")?;
     ensure!(name.is_none() || images.len() == 1, "it has {} images, but --name needs exactly one", images.len());
-    let mut all = BTreeSet::new();
-    for image in images.iter_mut().filter_map(Value::as_object_mut) {
-        let names = name.map_or_else(|| recorded_names(image), |name| vec![name]);
+    let (mut all, mut foreign) = (BTreeSet::new(), BTreeMap::new());
+    for mut image in std::mem::take(images).into_iter().filter(Value::is_object) {
+        let names = name.map_or_else(|| recorded_names(&image), |name| vec![name]);
         let names = names.into_iter().map(qualify).collect::<Result<Vec<_>>>()?;
-        match names.first() {
-            Some(first) if is_oci => image.insert("annotations".to_owned(), json!({CONTAINERD_NAME: first})),
-            Some(_) => image.insert("RepoTags".to_owned(), json!(names)),
-            None => continue,
-        };
+        let Some(first) = names.first() else { continue };
+        let config = || documents.0.get(Path::new(image["Config"].as_str()?));
+        match if is_oci { documents.select(&image) } else { Documents::check(config()).map(|()| &image) } {
+            Err(platforms) => {
+                foreign.insert(first.clone(), platforms);
+                continue;
+            }
+            Ok(manifest) if is_oci => {
+                let digests = [&image, manifest].map(|descriptor| descriptor["digest"].as_str());
+                images.extend(references(first, digests.into_iter().flatten()).into_iter().map(|reference| {
+                    let mut named = manifest.clone();
+                    named["annotations"] = json!({CONTAINERD_NAME: reference});
+                    named
+                }));
+            }
+            Ok(_) => {
+                image["RepoTags"] = json!(names);
+                images.push(image);
+            }
+        }
         all.extend(names);
     }
-    if all.is_empty() {
-        bail!("it does not name its image; pass --name NAME:TAG");
+    if let Some((name, platforms)) = foreign.into_iter().find(|(name, _)| !all.contains(name)) {
+        let own = format!("linux/{}", architecture());
+        bail!("its image {name} is for {platforms:?}, but the nodes are {own}; build or pull it with --platform {own}");
     }
+    ensure!(!all.is_empty(), "it does not name its image; pass --name NAME:TAG");
     Ok(all)
 }
 
-fn recorded_names(image: &Map<String, Value>) -> Vec<&str> {
+/// Returns the names under which the kubelet looks for an image. It ignores the tag of a name with a digest.
+fn references<'a>(name: &'a str, digests: impl Iterator<Item = &'a str>) -> BTreeSet<String> {
+    let (tagged, pinned) = name.split_once('@').map_or((name, None), |(tagged, digest)| (tagged, Some(digest)));
+    let repository = tagged.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map(|(repository, _)| repository);
+    let pinned = digests.chain(pinned).map(|digest| format!("{}@{digest}", repository.unwrap_or(tagged)));
+    pinned.chain(repository.map(|_| tagged.to_owned())).collect()
+}
+
+fn recorded_names(image: &Value) -> Vec<&str> {
     if let Some(Value::Array(tags)) = image.get("RepoTags") {
         return tags.iter().filter_map(Value::as_str).collect();
     }
@@ -141,6 +179,40 @@ mod tests {
         ] {
             assert_eq!(qualify(name).ok().as_deref(), expected, "{name}");
         }
+    }
+
+    #[test]
+    fn keeps_the_variant_for_this_machine_under_its_tag_and_digests() {
+        let blob = |name: &str| json!({"digest": format!("sha256:{name}")});
+        let load = |top: &str, name| {
+            let mut tar = tar::Builder::new(Vec::new());
+            let index = json!({"manifests": [{"digest": format!("sha256:{top}"), "annotations": {OCI_NAME: "web:1"}}]});
+            append_json(&mut tar, OCI_INDEX, &index).unwrap();
+            for (name, document) in [
+                ("all", json!({"manifests": [blob("absent"), blob("foreign"), blob("native")]})),
+                ("foreign", json!({"config": blob("mips")})),
+                ("native", json!({"config": blob("own")})),
+                ("mips", json!({"os": "linux", "architecture": "mips"})),
+                ("own", json!({"os": "linux", "architecture": architecture()})),
+            ] {
+                append_json(&mut tar, &format!("blobs/sha256/{name}"), &document).unwrap();
+            }
+            let mut copy = Vec::new();
+            normalize(tar.into_inner().unwrap().as_slice(), &mut copy, name).map_err(|error| error.to_string())?;
+            let mut entries = tar::Archive::new(copy.as_slice());
+            let index = entries.entries().unwrap().flatten().find(|it| it.path().unwrap().ends_with(OCI_INDEX));
+            let index: Value = serde_json::from_reader(index.unwrap()).unwrap();
+            let images =
+                index["manifests"].as_array().unwrap().iter().inspect(|it| assert_eq!(it["digest"], "sha256:native"));
+            let names =
+                images.map(|it| it["annotations"][CONTAINERD_NAME].as_str().unwrap().replace("docker.io/library/", ""));
+            Ok::<_, String>(names.collect::<Vec<_>>().join(" "))
+        };
+        assert_eq!(load("all", None).unwrap(), "web:1 web@sha256:all web@sha256:native");
+        assert_eq!(load("native", Some("db:2@sha256:00")).unwrap(), "db:2 db@sha256:00 db@sha256:native");
+        assert!(
+            load("foreign", None).unwrap_err().contains(r#"web:1 is for ["linux/mips"], but the nodes are linux/"#)
+        );
     }
 
     #[test]

@@ -5,16 +5,21 @@ use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use anyhow::{Context as _, Result, ensure};
+use rustix::fs::{Access, access};
+use rustix::process::geteuid;
 use tokio::time::sleep;
 
 use super::layout;
 use crate::control_planes::directory::if_exists;
+use crate::user_namespace;
 
 pub(super) const MOUNT: &str = "/sys/fs/cgroup";
 /// The file in which a machine lists the parents of its cgroups before it creates them.
 pub(super) const PARENTS: &str = "cgroups.json";
 const V1_CONTROLLERS: [&str; 7] = ["cpu", "cpuacct", "cpuset", "devices", "freezer", "memory", "pids"];
 pub(super) const V2_CONTROLLERS: [&str; 4] = ["cpu", "cpuset", "memory", "pids"];
+/// systemd gives these to each user.
+const DELEGATED_CONTROLLERS: [&str; 3] = ["cpu", "memory", "pids"];
 /// Time for the kernel to end the killed processes of a machine.
 const REMOVE_TIMEOUT: Duration = Duration::from_secs(30);
 const REMOVE_INTERVAL: Duration = Duration::from_millis(20);
@@ -26,6 +31,27 @@ pub(super) fn is_v2() -> bool {
 /// Returns whether systemd owns the hierarchy. It then creates and removes a scope for each machine.
 pub(super) fn uses_systemd() -> bool {
     is_v2() && Path::new("/run/systemd/system").exists()
+}
+
+/// Returns whether machines can have cgroups. An ordinary user needs a delegated part of cgroup v2.
+pub(super) fn is_available() -> bool {
+    if !user_namespace::is_needed() {
+        return true;
+    }
+    let user = geteuid().as_raw();
+    let parent = match uses_systemd() {
+        true => Some(Path::new(MOUNT).join(format!("user.slice/user-{user}.slice/user@{user}.service"))),
+        false => own_v2().map(|own| Path::new(MOUNT).join(own.with_file_name(""))),
+    };
+    parent.filter(|parent| access(parent, Access::WRITE_OK).is_ok()).is_some_and(|parent| {
+        let offered = fs::read_to_string(parent.join("cgroup.controllers")).unwrap_or_default();
+        DELEGATED_CONTROLLERS.iter().all(|name| offered.split_whitespace().any(|it| it == *name))
+    })
+}
+
+/// Returns this process's cgroup, relative to the root of the hierarchy.
+pub(super) fn own_v2() -> Option<PathBuf> {
+    fs::read_to_string("/proc/self/cgroup").ok()?.lines().find_map(|line| line.strip_prefix("0::/")).map(PathBuf::from)
 }
 
 /// Checks that the kernel has the controllers that the kubelet needs.

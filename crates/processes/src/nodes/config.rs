@@ -1,22 +1,21 @@
 //! Renders the configuration of a machine's kubelet and Pod network.
 
-use std::net::Ipv4Addr;
-
+use allotment_core::nodes::NodeNetwork;
 use ipnet::Ipv4Net;
 use serde_json::{Value, json};
 
 use super::layout::{CA_BUNDLE, SERVING_PAIR, STATIC_PODS};
 use super::network::MTU;
 
-pub(super) fn render_kubelet(cluster_dns: Ipv4Addr) -> Value {
-    json!({
+pub(super) fn render_kubelet(network: &NodeNetwork) -> Value {
+    let mut config = json!({
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
         "kind": "KubeletConfiguration",
         "authentication": {"x509": {"clientCAFile": format!("/{CA_BUNDLE}")}},
         "tlsCertFile": format!("/{SERVING_PAIR}"),
         "tlsPrivateKeyFile": format!("/{SERVING_PAIR}"),
         "clusterDomain": "cluster.local",
-        "clusterDNS": [cluster_dns],
+        "clusterDNS": [network.dns],
         "staticPodPath": format!("/{STATIC_PODS}"),
         "serializeImagePulls": false,
         "volumePluginDir": "/var/lib/kubelet/volume-plugins",
@@ -28,7 +27,14 @@ pub(super) fn render_kubelet(cluster_dns: Ipv4Addr) -> Value {
         // A nearly full disk must neither evict Pods nor remove loaded images, which cannot be pulled again.
         "evictionHard": {"memory.available": "50Mi"},
         "imageGCHighThresholdPercent": 100,
-    })
+    });
+    if network.rootless.is_some() {
+        config["featureGates"] = json!({"KubeletInUserNamespace": true});
+    }
+    if !network.has_cgroups() {
+        (config["cgroupsPerQOS"], config["enforceNodeAllocatable"]) = (json!(false), json!([]));
+    }
+    config
 }
 
 /// Uses `ptp`, because Services behind a bridge would need the kernel module `br_netfilter`, which affects the whole host.

@@ -39,7 +39,7 @@ pub(super) fn ensure(root: &Path, desired: &DesiredMachine<'_>, address: Ipv4Add
         })
     };
     let (bundle, server) = (entry("tls.crt")?, format!("https://{}", network.api_server));
-    let config = config::render_kubelet(network.dns);
+    let config = config::render_kubelet(network);
     let inputs = layout::fingerprint(&format!("{bundle} {server} {address} {config}"));
     let is_current = |issued: Issued| issued.inputs == inputs && (now - issued.at).abs() < RENEWAL_AGE_SECS;
     if layout::load(&root.join(RECORD))?.is_some_and(is_current) && root.join(KUBECONFIG).exists() {

@@ -13,6 +13,7 @@ use tar::EntryType;
 use tempfile::NamedTempFile;
 
 use super::archive::{BUFFER_BYTES, DOCKER_INDEX, append_json, header, qualify};
+use super::platforms::architecture;
 use super::{host, layout};
 
 const BIN_DIR: &str = "usr/local/bin";
@@ -79,15 +80,6 @@ impl ProgramImage {
             files.insert(Path::new(BIN_DIR).join(program.file_name().unwrap_or_default()), source);
         }
         Ok(files)
-    }
-}
-
-/// Returns the host's architecture as images name it.
-fn architecture() -> &'static str {
-    match std::env::consts::ARCH {
-        "x86_64" => "amd64",
-        "aarch64" => "arm64",
-        other => other,
     }
 }
 

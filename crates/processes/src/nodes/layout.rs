@@ -1,8 +1,10 @@
 //! The files of local nodes, in `control-planes/<uid>/nodes`. They move and are deleted with the control plane.
 //!
 //! - `ranges.json`: the cluster's address ranges.
-//! - `router.pid` and `pasta.pid`, with their logs: the processes of the network.
-//! - `resolvers`: the host's name servers when pasta started.
+//! - `ingress-port`: the port of 127.0.0.1 that the cluster has reserved, with the next one.
+//! - `router.pid`, `pasta.pid` and `gateway.pid`, with their logs: the processes of the network.
+//! - `resolvers`: the host's name servers when pasta started. `pasta.failed` has the reason why it keeps exiting.
+//! - `gateway.json`, `gateway.sock`, `published.json` and `listening.json`: the interface of the gateway.
 //! - `images/`: the archives that every machine imports, in the order of their names.
 //! - `machines/<name>/`: the server's record `machine.json`, the machine's input `boot.json`, its PID file and log, the
 //!   list `cgroups.json`, and its root directory `root/`.
@@ -20,9 +22,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::ranges::Ranges;
-use crate::control_planes::directory::{self, if_exists};
+use crate::control_planes::directory::{self, NODES, if_exists};
 
-const NODES: &str = "nodes";
 pub(super) const IMAGES: &str = "images";
 pub(super) const BOOT: &str = "boot.json";
 pub(super) const ROOT: &str = "root";
@@ -53,6 +54,7 @@ pub(super) struct Boot {
     pub(super) router: String,
     pub(super) programs: BTreeMap<String, PathBuf>,
     pub(super) cni_plugins: BTreeMap<String, PathBuf>,
+    pub(super) has_cgroups: bool,
 }
 
 /// Returns the directory of a control plane's nodes.

@@ -37,7 +37,9 @@ pub struct Loaded {
 pub async fn load_image(data_dir: &Path, uid: &str, archive: &Path, name: Option<&str>) -> Result<Loaded> {
     let cluster = layout::cluster(data_dir, uid)?;
     ensure!(
-        cluster.try_exists().with_context(|| format!("cannot read {}; run this as root", data_dir.display()))?,
+        cluster
+            .try_exists()
+            .with_context(|| format!("cannot read {}; run this as the platform's user", data_dir.display()))?,
         "the cluster's nodes are not in {}; run this on the platform's machine, with its --data-dir",
         data_dir.display()
     );

@@ -7,17 +7,22 @@ use std::time::Duration;
 use allotment_api::reasons::NodeReason;
 use allotment_core::nodes::{Machine, NodeProblem};
 use anyhow::{Context as _, Result};
+use rustix::process::geteuid;
 use serde::{Deserialize, Serialize};
 
 use super::layout::{self, BOOT, BOOTING, Boot, FAILURES, ROOT};
+use super::network::Router;
 use super::{cgroup, host};
 use crate::control_planes::child::Child;
 use crate::control_planes::directory;
+use crate::user_namespace;
 
 const MACHINES: &str = "machines";
 const PROCESS: &str = "machine";
 const LOG: &str = "machine.log";
 const RECORD: &str = "machine.json";
+const SCOPE_FLAGS: [&str; 5] =
+    ["--scope", "--quiet", "--collect", "--property=Delegate=yes", "--property=TasksMax=infinity"];
 /// Minimum time between two attempts to start a machine that fails.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -78,7 +83,7 @@ impl MachineDir {
     }
 
     /// Starts a machine that is not running, unless its last start has only just failed.
-    pub(super) async fn start(&self, executable: &Path, boot: &Boot) -> Result<()> {
+    pub(super) async fn start(&self, router: &Router, executable: &Path, boot: &Boot) -> Result<()> {
         let (booting, log) = (self.root().join(BOOTING), self.0.join(LOG));
         if let (Ok(attempt), Ok(output)) = (fs::metadata(&booting), fs::read(&log)) {
             layout::write(&self.root().join(FAILURES).join(PROCESS), &host::last_line(&output))?;
@@ -90,18 +95,14 @@ impl MachineDir {
         layout::delete(&log)?;
         layout::save(&self.0.join(BOOT), boot)?;
         layout::write(&booting, "")?;
-        let mut command = Child::command(executable);
-        if cgroup::uses_systemd() {
-            command = Child::command("systemd-run");
-            command.args([
-                "--scope",
-                "--quiet",
-                "--collect",
-                "--property=Delegate=yes",
-                "--property=TasksMax=infinity",
-            ]);
-            command.arg("--unit").arg(layout::kernel_name(&self.0)?).arg(executable);
+        let mut command = Child::command("env");
+        if boot.has_cgroups && cgroup::uses_systemd() {
+            command.arg("systemd-run").args(SCOPE_FLAGS).arg("--unit").arg(layout::kernel_name(&self.0)?);
+            if user_namespace::is_needed() {
+                command.arg("--user").env("XDG_RUNTIME_DIR", format!("/run/user/{}", geteuid().as_raw()));
+            }
         }
+        command.args(router.as_root()).arg(executable);
         command.arg("local-node").envs(host::environment(&host::PROXY_VARIABLES)).env("TOKIO_WORKER_THREADS", "1");
         Child::spawn(&self.0, PROCESS, command).map(drop).with_context(|| format!("cannot start machine {}", boot.name))
     }

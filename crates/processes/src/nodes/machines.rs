@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::net::{Ipv4Addr, TcpListener};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use allotment_api::reasons::NodeReason;
 use allotment_controllers::controlplanes::Progress;
-use allotment_controllers::nodes::{DesiredMachine, LocalMachines, LocalNetwork};
+use allotment_controllers::nodes::{DesiredMachine, Listening, LocalMachines, LocalNetwork};
 use allotment_core::controlplanes::ControlPlane;
-use allotment_core::nodes::{MAX_LOCAL_NODES, Machine, NodeProblem};
+use allotment_core::nodes::{Forward, MAX_LOCAL_NODES, Machine, NodeNetwork, NodeProblem};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_macros::async_impl;
 use allotment_pki::sha256;
@@ -27,11 +29,14 @@ use super::machine::{MachineDir, Record};
 use super::network::{self, Router};
 use super::preload::Preloader;
 use super::ranges::Ranges;
-use super::{config, credentials, host};
+use super::{cgroup, config, credentials, gateway, host, requirements};
 use crate::assets::{Assets, Program};
 use crate::control_planes::directory::{self, if_exists};
+use crate::user_namespace;
 
 const RANGES: &str = "ranges.json";
+const INGRESS_PORT: &str = "ingress-port";
+const INGRESS_PORTS: Range<u16> = 7080..7400;
 const REMOVED: &str = "removed";
 const POD_NETWORK: &str = "etc/cni/net.d/10-allot.conflist";
 
@@ -71,11 +76,11 @@ impl NamespaceMachines {
 
     fn check_host(&self) -> Result<(), NodeProblem> {
         if !self.is_enabled {
-            return Err(host::unavailable(
-                "local nodes are turned off; restart the platform as root with --local-nodes",
+            return Err(requirements::unavailable(
+                "local nodes are turned off; restart the platform with --local-nodes",
             ));
         }
-        host::check_machine(&self.assets)
+        requirements::check_machine(&self.assets)
     }
 
     fn find_kubelet(&self, version: &str) -> Result<Program, NodeProblem> {
@@ -115,6 +120,20 @@ impl NamespaceMachines {
         Ok(ranges)
     }
 
+    /// Returns the first of the cluster's two ports for Ingresses. It keeps them, because URLs contain them.
+    async fn ensure_ingress_port(&self, cluster: &Path) -> Result<u16> {
+        let _reservation = self.range_reservation.lock().await;
+        if let Some(port) = layout::load(&cluster.join(INGRESS_PORT))? {
+            return Ok(port);
+        }
+        let of_cluster = |other: &PathBuf| layout::load(&other.join(INGRESS_PORT)).ok().flatten();
+        let used: Vec<u16> = layout::clusters(&self.data_dir)?.iter().filter_map(of_cluster).collect();
+        let is_free = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
+        let port = INGRESS_PORTS.step_by(2).find(|port| !used.contains(port) && is_free(*port) && is_free(port + 1));
+        let port = port.with_context(|| format!("no two ports in {INGRESS_PORTS:?} are free; delete a cluster"))?;
+        layout::save(&cluster.join(INGRESS_PORT), &port).map(|()| port)
+    }
+
     async fn ensure_router(&self, cluster: &Path, ranges: Ranges) -> Result<Router> {
         let router = match Router::adopt(cluster, ranges)? {
             Some(router) => router,
@@ -122,7 +141,7 @@ impl NamespaceMachines {
                 // Machines connect to the router only when they start.
                 stop_cluster(cluster).await?;
                 let router = Router::start(cluster, ranges).await?;
-                if let Some(warning) = host::pull_warning(&self.assets) {
+                if let Some(warning) = requirements::pull_warning(&self.assets) {
                     warn!("{warning}");
                 }
                 router
@@ -137,7 +156,12 @@ impl NamespaceMachines {
         let (cluster, pods) = (self.lock(plane).await?, pod_cidr.map(parse_range).transpose()?);
         let ranges = self.ensure_ranges(&cluster, pods, sha256(plane.uid.as_bytes())[0]).await?;
         self.ensure_router(&cluster, ranges).await?;
-        Ok(LocalNetwork { address: ranges.platform().addr(), pod_cidr: ranges.pods.to_string() })
+        Ok(LocalNetwork {
+            address: ranges.platform().addr(),
+            pod_cidr: ranges.pods.to_string(),
+            ingress_port: self.ensure_ingress_port(&cluster).await?,
+            rootless: user_namespace::is_needed().then(cgroup::is_available),
+        })
     }
 
     async fn ensure_machine(&self, plane: &ControlPlane, desired: &DesiredMachine<'_>) -> Result<Machine> {
@@ -147,6 +171,9 @@ impl NamespaceMachines {
             bail!(NodeProblem::new(NodeReason::WaitingForControlPlane, "the control plane has no network for nodes"));
         };
         let router = self.ensure_router(&cluster, ranges).await?;
+        if desired.network.rootless.is_some() {
+            gateway::ensure(&cluster, &router, desired.network, self.executable()?).await?;
+        }
         self.preloader.ensure(&cluster, desired).await?;
 
         let dir = MachineDir::new(&cluster, desired.name)?;
@@ -167,19 +194,39 @@ impl NamespaceMachines {
         }
         credentials::ensure(&dir.root(), desired, ranges.machine(record.slot).addr(), env::now().as_second())?;
         if !is_running {
-            let executable = self.executable.as_deref().context("cannot find the path of this executable")?;
-            dir.start(executable, &self.render_boot(desired.name, record.slot, router, kubelet.path)).await?;
+            dir.start(&router, self.executable()?, &self.render_boot(desired, record.slot, &router, kubelet.path))
+                .await?;
         }
         Ok(dir.observe(record))
     }
 
-    fn render_boot(&self, name: &str, slot: u8, router: Router, kubelet: PathBuf) -> Boot {
+    async fn publish_ports(
+        &self,
+        plane: &ControlPlane,
+        network: &NodeNetwork,
+        forwards: &[Forward],
+    ) -> Result<Listening> {
+        let cluster = self.lock(plane).await?;
+        let ranges =
+            layout::load::<Ranges>(&cluster.join(RANGES))?.context("the control plane has no network for nodes")?;
+        if let Some(router) = Router::adopt(&cluster, ranges)?.filter(|_| !forwards.is_empty()) {
+            gateway::ensure(&cluster, &router, network, self.executable()?).await?;
+        }
+        gateway::publish(&cluster, ranges, forwards)
+    }
+
+    fn executable(&self) -> Result<&Path> {
+        self.executable.as_deref().context("cannot find the path of this executable")
+    }
+
+    fn render_boot(&self, desired: &DesiredMachine<'_>, slot: u8, router: &Router, kubelet: PathBuf) -> Boot {
         let find =
             |required: &[&str], optional: &[&str]| host::find_tools(&self.assets, &[required, optional].concat());
         let mut programs = find(&host::RUNTIME_PROGRAMS, &["iptables", "nft"]);
         programs.insert("kubelet".to_owned(), kubelet);
         let cni_plugins = find(&host::CNI_PLUGINS, &["bridge"]);
-        Boot { name: name.to_owned(), slot, ranges: router.ranges, router: router.namespace, programs, cni_plugins }
+        let (name, has_cgroups) = (desired.name.to_owned(), desired.network.has_cgroups());
+        Boot { name, slot, ranges: router.ranges, router: router.namespace.clone(), programs, cni_plugins, has_cgroups }
     }
 
     fn observe(&self, plane: &ControlPlane) -> Result<Vec<Machine>> {
@@ -219,6 +266,27 @@ impl LocalMachines for NamespaceMachines {
 
     async fn ensure_network(&self, plane: &ControlPlane, pod_cidr: Option<&str>) -> Result<LocalNetwork, NodeProblem> {
         self.ensure_cluster(plane, pod_cidr).await.map_err(problem)
+    }
+
+    fn check_outbound(&self, plane: &ControlPlane) -> Result<(), NodeProblem> {
+        let failure = || {
+            let cause = network::pasta_failure(&layout::cluster(&self.data_dir, &plane.uid).ok()?)?;
+            Some(format!(
+                "the nodes cannot pull images or reach other machines, because pasta keeps exiting: {cause}; check that \
+                 this machine is online, and that its user can open /dev/net/tun"
+            ))
+        };
+        let message = requirements::pull_warning(&self.assets).or_else(failure);
+        message.map_or(Ok(()), |message| Err(NodeProblem::new(NodeReason::NoOutboundAccess, message)))
+    }
+
+    async fn publish(
+        &self,
+        plane: &ControlPlane,
+        network: &NodeNetwork,
+        forwards: &[Forward],
+    ) -> Result<Listening, NodeProblem> {
+        self.publish_ports(plane, network, forwards).await.map_err(problem)
     }
 
     async fn list(&self, plane: &ControlPlane) -> Result<Vec<Machine>, NodeProblem> {

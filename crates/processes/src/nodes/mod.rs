@@ -1,17 +1,19 @@
 //! Local nodes: kubelet and containerd in Linux namespaces on the platform's machine, which this module calls the host.
 //!
 //! `network` gives each cluster a router, `machine` starts and stops a node's machine, and `guest` runs inside it.
-//! `layout` describes the files through which they communicate.
+//! `layout` describes the files through which they communicate. Without root, the router also holds the cluster's user
+//! namespace, and `gateway` takes the place of the host's link.
 //!
 //! # Guarantees
 //! - Machines and routers outlive the server, which adopts them when it starts again. [`stop_all`] stops them.
-//! - Outside its namespaces, a cluster has one link with its routes, and a cgroup for each machine. Their names derive from
+//! - Outside its namespaces, a cluster has at most one link with its routes, and a cgroup for each machine. Their names derive from
 //!   directories that are deleted last, so a crash cannot orphan them.
 
 mod archive;
 mod cgroup;
 mod config;
 mod credentials;
+mod gateway;
 #[cfg(target_os = "linux")]
 mod guest;
 mod host;
@@ -21,12 +23,14 @@ mod load;
 mod machine;
 mod machines;
 mod network;
+mod platforms;
 mod preload;
 mod ranges;
+mod requirements;
 
 #[cfg(target_os = "linux")]
-pub use guest::run_machine;
-pub use host::{check_machine, pull_warning};
+pub use guest::{run_gateway, run_machine};
 pub use image::ProgramImage;
 pub use load::{Loaded, load_image};
 pub use machines::{NamespaceMachines, stop_all};
+pub use requirements::{check_for_setup, check_machine, limits_warning, pull_warning};

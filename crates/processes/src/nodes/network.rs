@@ -18,10 +18,12 @@ use super::ranges::Ranges;
 use super::{host, layout};
 use crate::assets::Assets;
 use crate::control_planes::child::Child;
+use crate::user_namespace;
 
 /// The MTU of nodes and Pods, which is pasta's default. With 1500, uploads stall in some versions of pasta.
 pub(super) const MTU: u16 = 65520;
 const ROUTER: &str = "router";
+pub(super) const GATEWAY: &str = "gateway";
 const PASTA: &str = "pasta";
 const RESOLVERS: &str = "resolvers";
 /// Configures the new namespace, and keeps it alive. pasta can open it only if the process has no capabilities.
@@ -29,8 +31,15 @@ const ROUTER_SCRIPT: &str = "set -e; cd /proc/sys/net
 echo 1 > ipv4/ip_forward
 echo 0 | tee ipv4/conf/all/send_redirects > ipv4/conf/default/send_redirects
 exec setpriv --bounding-set=-all --inh-caps=-all sleep 2147483647";
-/// pasta exits while the host is offline. The delay limits the rate of restarts.
-const PASTA_SCRIPT: &str = r#""$@"; sleep 10"#;
+/// Runs pasta in its own mount namespace. Debian's AppArmor profile lets it open a network namespace only in /run/user.
+/// It exits while the host is offline. The delay limits the rate of restarts.
+const PASTA_SCRIPT: &str = r#"namespace=$1 bound=/run/user/0/netns/router; shift
+mount -t tmpfs netns /run/user && mkdir -p "${bound%/*}" && : > $bound && mount --bind "$namespace" $bound && namespace=$bound
+"$@" --netns="$namespace" &
+sleep 2; kill -0 $! 2> /dev/null && rm -f pasta.failed
+wait $!; [ -s pasta.failed ] || tail -n 1 pasta.log > pasta.failed
+sleep 10"#;
+const PASTA_FAILURE: &str = "pasta.failed";
 /// By default, pasta would forward ports in both directions, and map the gateway to the host's loopback address.
 const PASTA_FLAGS: &str = "--foreground --runas 0 --no-netns-quit --config-net --ipv4-only --ns-ifname outside \
                            --no-map-gw --tcp-ports none --udp-ports none --tcp-ns none --udp-ns none";
@@ -59,8 +68,14 @@ impl Router {
     /// Returns the cluster's router if it runs and is connected to the platform.
     pub(super) fn adopt(cluster: &Path, ranges: Ranges) -> Result<Option<Self>> {
         let Some(pid) = Child::adopt(cluster, ROUTER)?.and_then(|child| child.pid()) else { return Ok(None) };
-        let routes = fs::read_to_string("/proc/net/route")?.matches(&layout::kernel_name(cluster)?).count();
-        Ok((routes >= ROUTES_PER_LINK).then(|| Router::of_process(pid, ranges)))
+        let is_complete = match user_namespace::is_needed() {
+            true => fs::read_to_string(format!("/proc/{pid}/net/route")).is_ok_and(|routes| routes.contains("nodes")),
+            false => {
+                fs::read_to_string("/proc/net/route")?.matches(&layout::kernel_name(cluster)?).count()
+                    >= ROUTES_PER_LINK
+            }
+        };
+        Ok(is_complete.then(|| Router::of_process(pid, ranges)))
     }
 
     /// Starts the router of a cluster that has none.
@@ -72,18 +87,21 @@ impl Router {
         let (link, Ranges { nodes, pods }) = (layout::kernel_name(cluster)?, ranges);
         let (platform, uplink, bridge) = (ranges.platform(), ranges.router_to_platform(), ranges.bridge());
         let (own_mac, bridge_mac, gateway) = (mac(platform), mac(bridge), uplink.addr());
-        ip(&format!("link add {link} address {own_mac} type veth peer name platform netns {}", router.namespace))
-            .await?;
+        // `adopt` looks for the route of the last line.
         let inside = format!(
             "link set lo up
-             link set platform up
-             address add {uplink} dev platform
-             link add nodes address {bridge_mac} up type bridge
-             address add {bridge} dev nodes
              route add unreachable {nodes}
-             route add unreachable {pods} metric 1"
+             route add unreachable {pods} metric 1
+             link add nodes address {bridge_mac} up type bridge
+             address add {bridge} dev nodes"
         );
-        router.ip(&inside).await?;
+        if user_namespace::is_needed() {
+            router.ip(&format!("address add {} dev lo\n{inside}", platform.addr())).await?;
+            return Ok(router);
+        }
+        ip(&format!("link add {link} address {own_mac} type veth peer name platform netns {}", router.namespace))
+            .await?;
+        router.ip(&format!("link set platform up\naddress add {uplink} dev platform\n{inside}")).await?;
         let outside = format!(
             "link set {link} up
              address add {platform} dev {link}
@@ -108,10 +126,10 @@ impl Router {
         let Some((pasta, nft)) = assets.find_tool(PASTA).zip(assets.find_tool("nft")) else { return Ok(()) };
         host::run(self.command(nft).arg(OUTSIDE_RULES)).await.context("nft cannot set up address translation")?;
         let address = self.ranges.router_to_pasta();
-        let mut command = Child::command("/bin/sh");
-        command.envs(host::environment(&[])).args(["-c", PASTA_SCRIPT, "sh"]).arg(pasta);
+        let mut command = Child::command("env");
+        command.args(self.as_root()).args(["unshare", "--mount", "sh", "-c", PASTA_SCRIPT, "sh", &self.namespace]);
+        command.envs(host::environment(&[])).arg(pasta);
         command.args(PASTA_FLAGS.split_whitespace()).args([
-            format!("--netns={}", self.namespace),
             format!("--mtu={MTU}"),
             format!("--address={}", address.addr()),
             format!("--netmask={}", address.netmask()),
@@ -127,15 +145,30 @@ impl Router {
         run_lines(lines, || self.command("ip")).await
     }
 
+    /// Returns the words that run a command in the cluster's user namespace, if this process is outside of one.
+    pub(super) fn as_root(&self) -> Vec<String> {
+        let user = format!("--user={}", Path::new(&self.namespace).with_file_name("user").display());
+        if user_namespace::is_needed() {
+            vec!["nsenter".into(), "--preserve-credentials".into(), user]
+        } else {
+            Vec::new()
+        }
+    }
+
     fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = host::command("nsenter");
-        command.arg(format!("--net={}", self.namespace)).arg(program);
+        command.args(self.as_root().iter().skip(1)).arg(format!("--net={}", self.namespace)).arg(program);
         command
     }
 
     fn of_process(pid: u32, ranges: Ranges) -> Self {
         Router { namespace: format!("/proc/{pid}/ns/net"), ranges }
     }
+}
+
+/// Returns why pasta keeps exiting.
+pub(super) fn pasta_failure(cluster: &Path) -> Option<String> {
+    Some(host::last_line(&fs::read(cluster.join(PASTA_FAILURE)).ok()?))
 }
 
 /// Removes whatever exists of a cluster's network.
@@ -147,7 +180,8 @@ pub(super) async fn stop(cluster: &Path) -> Result<()> {
     {
         return Err(error);
     }
-    for name in [PASTA, ROUTER] {
+    layout::delete(&cluster.join(PASTA_FAILURE))?;
+    for name in [GATEWAY, PASTA, ROUTER] {
         if let Some(mut child) = Child::adopt(cluster, name)? {
             child.stop().await;
         }
@@ -189,8 +223,11 @@ async fn run_lines(lines: &str, ip: impl Fn() -> Command) -> Result<()> {
 
 /// Returns the router's PID once the process has left the host's namespace.
 async fn start_namespace(cluster: &Path) -> Result<u32> {
-    let (mut command, log) = (Child::command("unshare"), cluster.join("router.log"));
-    command.envs(host::environment(&[])).args(["--net", "sh", "-c", ROUTER_SCRIPT]);
+    let (mut command, log) = (Child::command("env"), cluster.join("router.log"));
+    if user_namespace::is_needed() {
+        command.args(user_namespace::prefix()?);
+    }
+    command.envs(host::environment(&[])).args(["unshare", "--net", "sh", "-c", ROUTER_SCRIPT]);
     layout::delete(&log)?;
     let pid = Child::spawn(cluster, ROUTER, command)?.pid().context("the router has exited")?;
     let started = Instant::now();

@@ -1,6 +1,7 @@
 //! Gives a cluster the images that can be built from installed programs, so that its nodes need not pull them.
 
 use std::fs;
+use std::io::Read as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -10,7 +11,7 @@ use allotment_core::nodes::images;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_machinery::version::Version;
 use allotment_system::files::create_private_dir;
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use tokio::task::spawn_blocking;
 
 use super::host;
@@ -77,6 +78,11 @@ impl Preloader {
     }
 
     fn link(&self, image: &ProgramImage, archive: &Path) -> Result<()> {
+        for program in &image.programs {
+            let mut start = [0; 2];
+            fs::File::open(program)?.read_exact(&mut start)?;
+            ensure!(start != *b"#!", "{} is a script; put the real program first in PATH", program.display());
+        }
         let cache = self.cache.lock().ignore_poison();
         let stamp = |program| fs::metadata(program).map(|file| (file.len(), file.mtime()));
         let stamps = image.programs.iter().map(stamp).collect::<Result<Vec<_>, _>>()?;

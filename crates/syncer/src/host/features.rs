@@ -34,6 +34,13 @@ pub(super) async fn check(host: &Connection) -> Results {
     results.into_iter().filter_map(|(feature, result)| Some((feature, result?))).collect()
 }
 
+/// Returns the result of the condition `PullSecrets`, unless the host has none.
+pub(super) async fn pull_secrets(platform: &kube::Client, host: &Connection) -> Option<Result<(), Problem>> {
+    let problem = crate::pull_secrets::problem(platform, &host.settings).await.ok()?;
+    let result = problem.map_or(Ok(()), |message| Err(Problem::new(HostReason::InvalidConfig, message)));
+    Some(result).filter(|_| !host.settings.image_pull_secrets.is_empty())
+}
+
 async fn volumes(host: &Connection) -> Option<Result<String, Problem>> {
     let mut names = host.settings.storage_classes.clone();
     if names.is_empty() {

@@ -19,6 +19,7 @@ use allotment_api::requests::ClusterProvider;
 use allotment_controllers::framework::{
     Next, ObjectKey, Queue, Reconcile, ReconcileError, Synced, Tasks, run_controller, run_watch,
 };
+use allotment_core::providers::node_pool::NodesSummary;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_macros::async_impl;
 use allotment_workloads::Kind;
@@ -81,6 +82,7 @@ struct Probe {
     inputs: Inputs,
     /// A change of the ProviderConfig's annotations repeats the probe.
     annotations: BTreeMap<String, String>,
+    had_plugin: bool,
     outcome: Arc<Mutex<Option<(Outcome, Instant)>>>,
     _stop: DropGuard,
 }
@@ -214,7 +216,7 @@ impl Hosts {
         };
         let shared = SharedServices::read(&connection).await?;
         let lacks_room = self.with_host(&name, |host| host.syncer.as_ref().is_some_and(|(_, it, _)| it.lacks_room()));
-        let (pull_secrets, probe) = (crate::pull_secrets::check(&leader.platform, &connection.settings).await, None);
+        let (pull_secrets, probe) = (features::pull_secrets(&leader.platform, &connection).await, None);
         let observed =
             Observed { version, identity, platform, listener, best_node, lacks_room, shared, pull_secrets, probe };
         Ok((connection, observed))
@@ -247,14 +249,32 @@ impl Hosts {
         }
     }
 
+    /// Returns the state of the nodes of a host that is a Cluster of this platform.
+    fn nodes_of(&self, config: &HostConfig) -> Option<NodesSummary> {
+        let reference = config.spec.host.cluster_ref.as_ref()?;
+        let key = ObjectKey::new(reference.namespace.as_ref()?, &reference.name);
+        NodesSummary::of(&*self.leader.controllers()?.cluster(&key)?)
+    }
+
     /// Starts a probe unless one has the same inputs. Returns its outcome once it has one.
-    fn probe(&self, config: &HostConfig, connection: &Arc<Connection>, inputs: Inputs) -> Option<Outcome> {
+    ///
+    /// `has_plugin` says that an add-on should enforce NetworkPolicies now. It can start after the first probe.
+    fn probe(
+        &self,
+        config: &HostConfig,
+        connection: &Arc<Connection>,
+        inputs: Inputs,
+        has_plugin: bool,
+    ) -> Option<Outcome> {
         let (name, mut annotations) = (config.name_any(), config.annotations().clone());
         annotations.remove(verdict::ANNOTATION);
         self.with_host(&name, |host| {
             if let Some(probe) = host.probe.as_ref().filter(|it| it.inputs == inputs && it.annotations == annotations) {
                 let (outcome, at) = probe.outcome.lock().ignore_poison().clone()?;
-                if probe.has_reached_platform() || at.elapsed() < PROBE_RETRY_INTERVAL {
+                let is_isolated = |report: &str| probe::interpret(report, inputs.wiring.platform).isolated.is_ok();
+                let lacks_isolation = has_plugin && !outcome.as_deref().is_ok_and(is_isolated);
+                let is_recent = at.elapsed() < PROBE_RETRY_INTERVAL && (probe.had_plugin || !lacks_isolation);
+                if is_recent || (probe.has_reached_platform() && !lacks_isolation) {
                     return Some(outcome);
                 }
             }
@@ -268,7 +288,7 @@ impl Hosts {
                 }
             };
             self.spawn(&stop, probe::run(self.leader.clone(), connection.clone(), inputs.wiring.clone(), publish));
-            host.probe = Some(Probe { inputs, annotations, outcome, _stop: stop.drop_guard() });
+            host.probe = Some(Probe { inputs, annotations, had_plugin: has_plugin, outcome, _stop: stop.drop_guard() });
             None
         })
     }
@@ -351,9 +371,12 @@ impl Reconcile for Hosts {
                     wiring: connection.wiring_with(platform, nameservers),
                     optional_kinds: optional_kinds(&connection.settings),
                 };
+                let nodes = self.nodes_of(&config);
                 if observed.best_node == Some(NodeState::Schedulable) {
-                    observed.probe = self.probe(&config, &connection, inputs(&[]));
+                    let has_plugin = nodes.as_ref().is_some_and(|nodes| nodes.enforces_policies);
+                    observed.probe = self.probe(&config, &connection, inputs(&[]), has_plugin);
                 }
+                nodes.into_iter().for_each(|nodes| status.set_nodes(nodes));
                 let shared_services = observed.shared.usable.clone();
                 verdict = status.connected(&config, observed);
                 let mut inputs = inputs(status.nameservers());

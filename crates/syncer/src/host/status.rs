@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use allotment_api::hosts::{HostConfig, HostStatus};
 use allotment_api::reasons::{HostCondition, HostReason};
+use allotment_core::providers::node_pool::NodesSummary;
 use allotment_machinery::text::truncate;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -136,6 +137,14 @@ impl Builder {
             self.set_result(feature, result.map(drop), &message);
         }
         FEATURES.into_iter().filter(|feature| self.get(*feature).is_some_and(|it| it.status == "True")).collect()
+    }
+
+    /// Repeats what the NodePool of the host's Cluster reports.
+    pub(super) fn set_nodes(&mut self, nodes: NodesSummary) {
+        let result = |problem: Option<String>| problem.map(|it| Err(Problem::new(HostReason::NodesDegraded, it)));
+        self.set_optional(HostCondition::LimitsEnforced, result(nodes.limits_problem.clone()), "");
+        self.set_optional(HostCondition::Shareable, result(nodes.sharing_problem.clone()), "");
+        self.set_optional(HostCondition::AddOns, result(nodes.degradations().into_iter().next()), "");
     }
 
     pub(super) fn set_kept_volumes(&mut self, kept: &[String]) {

@@ -95,6 +95,13 @@ pub(super) fn validate(spec: &HostConfigSpec) -> Vec<FieldError> {
                 "would include the names of other teams' clusters; use a domain beside or below spec.ingress.domain",
             );
         }
+        let overlaps = |other: &str| is_within(other, &team.domain) || is_within(&team.domain, other);
+        if ingress.team_domains[..index]
+            .iter()
+            .any(|other| other.namespace != team.namespace && overlaps(&other.domain))
+        {
+            faults.push("overlaps the domain of another namespace; remove that one first");
+        }
         check(path.child("domain"), &team.domain, faults);
         check(path.child("namespace"), &team.namespace, dns1123_label(&team.namespace));
     }
@@ -129,7 +136,8 @@ mod tests {
             "{providerRef: virtual, host: {inCluster: true},
               allowedAnnotations: {nginx.org/server-Snippets: '.*', example.com/a: 'a)|(b', example.com/b: 'b+'},
               ingress: {classes: [], domain: apps.example.com, namespaces: [ingress], teamDomains: [
-                {namespace: a, domain: example.com}, {namespace: a, domain: shop.apps.example.com}]}}",
+                {namespace: a, domain: example.com}, {namespace: a, domain: shop.apps.example.com},
+                {namespace: b, domain: eu.shop.apps.example.com}]}}",
         );
         let errors = validate(&serde_json::from_slice(&spec.to_vec()).unwrap());
         let paths: Vec<String> = errors.iter().map(|error| error.path.to_string()).collect();
@@ -138,6 +146,7 @@ mod tests {
             "spec.allowedAnnotations[nginx.org/server-Snippets]",
             "spec.ingress.classes",
             "spec.ingress.teamDomains[0].domain",
+            "spec.ingress.teamDomains[2].domain",
         ];
         assert_eq!(paths, expected);
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use allotment_machinery::sync::IgnorePoison as _;
 use allotment_workloads::{Kind, Object};
 
 use super::{Result, Scope, Work};
@@ -83,14 +84,19 @@ impl Scope<'_> {
 
     async fn read_certificate(&self, source: &Source) -> Result<Option<Object>> {
         let Some(secret) = self.read(source).await? else { return Ok(None) };
-        let result = Publisher::new(self.cluster, self.settings, self.request()).certificate(&secret);
+        let result = self.check_certificate(&secret);
         if let Err(problem) = &result {
             self.warn(Kind::Secret, &secret, "Inactive", &format!("Ingresses do not use this Secret: {problem}")).await;
         }
         Ok(result.ok())
     }
 
-    /// Checks the certificates again, because the cluster's host names may have changed.
+    pub(super) fn check_certificate(&self, secret: &Object) -> std::result::Result<Object, String> {
+        let is_held = |name: &str| self.syncer.host_names.lock().ignore_poison().is_held(name, &self.cluster.namespace);
+        Publisher::new(self.cluster, self.settings, self.request()).certificate(secret, is_held)
+    }
+
+    /// Checks the certificates again, because the holders of host names have changed.
     pub(super) fn recheck_certificates(&self) {
         let mut memory = self.state.memory();
         let certificates = memory.copies.iter_mut().filter(|(source, _)| source.secret_of_certificate().is_some());

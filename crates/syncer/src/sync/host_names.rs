@@ -45,6 +45,12 @@ impl HostNames {
         (taken, woken)
     }
 
+    /// Returns whether another cluster than that of `namespace` has published a name.
+    pub(super) fn is_held(&self, name: &str, namespace: &str) -> bool {
+        let others = self.published.iter().filter(|((holder, _), _)| holder != namespace);
+        others.flat_map(|(_, names)| names).any(|other| overlap(name, other))
+    }
+
     /// Drops the reservations of a cluster that is no longer served. Returns the objects that may get a name now.
     pub(super) fn forget(&mut self, namespace: &str) -> BTreeSet<Holder> {
         self.reserved.retain(|(holder, _), _| holder != namespace);

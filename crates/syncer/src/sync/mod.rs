@@ -238,6 +238,10 @@ impl Syncer {
             }
             Work::FinishedPods => Box::pin(scope.delete_finished_pods()).await,
             Work::Unprotected => Box::pin(scope.report_unprotected()).await,
+            Work::Certificates => {
+                scope.recheck_certificates();
+                Ok(())
+            }
             Work::Request => {
                 scope.follow_request();
                 Ok(())
@@ -299,11 +303,11 @@ impl Scope<'_> {
     }
 
     /// Maps the cluster's cached objects of a kind, with one of them parsed at a time.
-    async fn map_copies<T>(&self, kind: Kind, map: fn(&Object) -> Option<T>) -> Vec<T> {
+    async fn map_copies<T>(&self, kind: Kind, map: impl Fn(&Object) -> Option<T> + Sync) -> Vec<T> {
         let mut results = Vec::new();
         for text in self.syncer.cache.texts(kind, &self.cluster.namespace, usize::MAX) {
             self.turn.spend(text.len()).await;
-            results.extend(cache::parse(&text).filter(|copy| self.cluster.owns(copy)).as_ref().and_then(map));
+            results.extend(cache::parse(&text).filter(|copy| self.cluster.owns(copy)).as_ref().and_then(&map));
         }
         results
     }

@@ -31,7 +31,8 @@ impl Scope<'_> {
         self.report_inactive(source, service.as_ref()).await;
         self.recheck_backend(source, service.as_deref());
         let mut next = Next::Change;
-        let mut is_active = service.as_ref().is_some_and(|service| services::is_active(self.settings, service));
+        let mut is_active =
+            service.as_ref().is_some_and(|it| services::is_active(self.settings, it) && !self.is_unclaimed());
         // The node ports of a Service that was inactive do not come from the host.
         let is_activated = is_active
             && self.host.cached(Kind::Service, &source.host_name()).is_some_and(|it| services::is_inactive_copy(&it));

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use allotment_api::hosts::{INACTIVE, InactiveObject, Need, URLS};
+use allotment_api::hosts::{INACTIVE, InactiveObject, Need, URLS, is_within};
+use allotment_api::requests::DeletionPolicy;
 use allotment_controllers::framework::{Next, ObjectKey, ReconcileError};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
@@ -42,6 +43,11 @@ impl Syncer {
         let current = self.cache.get(kind, object.namespace(), object.name());
         let names = current.map(|copy| owned_names(kind, &copy)).unwrap_or_default();
         let woken = self.host_names.lock().ignore_poison().observe((object.namespace().to_owned(), source), names);
+        let teams = self.connection.settings.ingress.iter().flat_map(|it| &it.team_domains);
+        let changed = traffic::host_names(kind, object);
+        if teams.into_iter().any(|team| changed.iter().any(|name| is_within(name, &team.domain))) {
+            self.enqueue_all(&Work::Certificates);
+        }
         self.enqueue_holders(woken);
     }
 
@@ -58,12 +64,19 @@ impl Scope<'_> {
         request_of(&*self.syncer.leader.controllers()?.cluster(&self.cluster.key)?)
     }
 
+    /// Returns whether the cluster only waits for its deletion, or for its first request. It then publishes nothing.
+    pub(super) fn is_unclaimed(&self) -> bool {
+        let cluster = self.syncer.leader.controllers().and_then(|it| it.cluster(&self.cluster.key));
+        cluster.is_some_and(|it| it.spec.deletion_policy == Some(DeletionPolicy::WhenIdle) && request_of(&it).is_none())
+    }
+
     /// Enqueues the work that depends on the cluster's request, if that has changed.
     pub(super) fn follow_request(&self) {
         let request = self.request();
         if std::mem::replace(&mut self.state.memory().request, request.clone()) != request {
-            self.recheck_certificates();
-            [Work::Routes, Work::SharedServices, Work::NetworkPolicies].iter().for_each(|work| self.enqueue(work));
+            [Work::Certificates, Work::Routes, Work::SharedServices, Work::NetworkPolicies]
+                .iter()
+                .for_each(|work| self.enqueue(work));
         }
     }
 
@@ -79,7 +92,9 @@ impl Scope<'_> {
     }
 
     pub(super) async fn enqueue_routes(&self) -> Result<()> {
-        for kind in ROUTE_KINDS {
+        let has_ports =
+            ["services.loadbalancers", "services.nodeports"].iter().any(|it| self.settings.limit(it) > Some(0));
+        for kind in ROUTE_KINDS.into_iter().chain(has_ports.then_some(Kind::Service)) {
             self.keys(kind).await?.into_iter().for_each(|source| self.enqueue(&Work::Object(source)));
         }
         Ok(())
@@ -100,7 +115,11 @@ impl Scope<'_> {
         if !publisher.taken.is_empty() {
             result = self.publish(source.kind, &object, &publisher).await?;
         }
-        let Publication { copy, used, notes, needs, .. } = result;
+        let Publication { copy, used, mut notes, needs, .. } = result;
+        for source in used.iter().filter_map(Source::secret_of_certificate) {
+            let problem = self.read(&source).await?.and_then(|secret| self.check_certificate(&secret).err());
+            notes.extend(problem.map(|problem| format!("spec.tls: Secret {} is not used: {problem}", source.name)));
+        }
         self.record_needs(source, needs);
         for note in notes.iter().take(MAX_NOTES) {
             self.warn(source.kind, &object, "Inactive", note).await;
@@ -141,7 +160,8 @@ impl Scope<'_> {
         let mut result = publisher.publish(kind, object);
         if result.copy.is_some() {
             let protection = if kind == Kind::HTTPRoute { self.route_protection(object).await? } else { None };
-            if let Some(obstacle) = self.violations(kind, object).or(protection) {
+            let unclaimed = self.is_unclaimed().then(|| "the cluster has no request".to_owned());
+            if let Some(obstacle) = unclaimed.or_else(|| self.violations(kind, object)).or(protection) {
                 result.notes.insert(0, format!("the {} is not published: {obstacle}", kind.name()));
                 result.copy = None;
             }
@@ -215,14 +235,18 @@ impl Scope<'_> {
 
     /// Lists the URLs and the inactive objects on the Cluster.
     pub(super) async fn report_traffic(&self) -> Result<()> {
-        let mut all = Vec::new();
-        all.extend(self.map_copies(Kind::Ingress, |copy| Some(urls::of_ingress(copy))).await);
+        let (mut all, settings) = (Vec::new(), self.settings.ingress.as_ref());
+        all.extend(self.map_copies(Kind::Ingress, |copy| Some(urls::of_ingress(copy, settings))).await);
         all.extend(
-            self.map_copies(Kind::HTTPRoute, |copy| route::is_accepted(copy).then(|| urls::of_route(copy))).await,
+            self.map_copies(Kind::HTTPRoute, |copy| route::is_accepted(copy).then(|| urls::of_route(copy, settings)))
+                .await,
         );
         all.extend(self.map_copies(Kind::Service, |copy| Some(urls::of_service(copy))).await);
         let distinct: BTreeSet<String> = all.into_iter().flatten().collect();
-        let urls: Vec<String> = distinct.into_iter().take(MAX_URLS).collect();
+        let mut urls: Vec<String> = distinct.into_iter().collect();
+        // Lists show only the first.
+        urls.sort_by_key(|url| (url.contains('*'), !url.starts_with("https:")));
+        urls.truncate(MAX_URLS);
         self.annotate_cluster(URLS, (!urls.is_empty()).then(|| urls.join(" "))).await?;
 
         let (mut entries, mut bytes) = (Vec::new(), 0);

@@ -23,8 +23,10 @@ pub(super) enum Work {
     Unprotected,
     /// Enqueue the work that depends on the cluster's ClusterRequest, if that has changed.
     Request,
-    /// Enqueue all Ingresses and HTTPRoutes.
+    /// Enqueue all objects that can be public.
     Routes,
+    /// Enqueue the certificates of all Ingresses.
+    Certificates,
     /// The URLs and the inactive objects in the Cluster's annotations.
     Traffic,
     /// The marks of the Pods on nodes that are being drained.
@@ -51,6 +53,7 @@ const NAMED: &[(&str, Work)] = &[
     ("unprotected", Work::Unprotected),
     ("request", Work::Request),
     ("routes", Work::Routes),
+    ("certificates", Work::Certificates),
     ("traffic", Work::Traffic),
     ("drains", Work::Drains),
     ("network-policies", Work::NetworkPolicies),

@@ -14,12 +14,14 @@ use allotment_client::role_access::{Granted, RoleAccess};
 use allotment_client::roles::Role;
 use allotment_client::scope::Scope;
 use allotment_client::{access, kind_provider, local_nodes, request_status, simulated_rollouts};
+use allotment_controllers::providers::host_name;
 use allotment_core::lifetime;
 use allotment_pki::KubeconfigUser;
 use allotment_system::duration;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::shell::quote_path;
 use allotment_views::lifetime::{deadline, describe};
+use allotment_views::{host_features, request};
 use anyhow::bail;
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -28,8 +30,9 @@ use tokio::time::Instant;
 use zeroize::Zeroizing;
 
 use crate::cli::{ClusterFlags, CreateCluster};
+use crate::commands::hosts::local_host;
 use crate::commands::release::Installation;
-use crate::commands::{local, request_spec};
+use crate::commands::{local, request_spec, setup};
 use crate::output::{self, note};
 
 /// Creates the cluster, or refreshes the kubeconfig of an existing one.
@@ -43,12 +46,18 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
     }
     let name = arguments.object.name.as_str();
     let flags = &arguments.flags;
-    let (scope, installation) = prepare(target, arguments.object.namespace.as_deref(), flags).await?;
+    let (mut scope, installation) = prepare(target, arguments.object.namespace.as_deref(), flags).await?;
     if arguments.merge {
         merge::check(&scope.context_name(name))?;
     }
     let is_submitted = submit(&scope, name, flags, arguments.lifetime, &[]).await?;
-    let request = wait_until_ready(&scope, name, is_submitted).await?;
+    let request = match wait_until_ready(&scope, name, is_submitted).await {
+        Err(denial) if denial.code == Code::Denied => {
+            scope = Box::pin(local_host::offer(&scope, name, flags.yes, flags.timeout)).await?.ok_or(denial)?;
+            wait_until_ready(&scope, name, is_submitted).await?
+        }
+        result => result?,
+    };
     let is_new = is_submitted || is_unfinished(&scope, &request).await?;
     let (access, stored) =
         tokio::join!(ensure_access(&scope, &request, flags), scope.get::<ExtendedClusterRequest>(name));
@@ -88,6 +97,9 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
     if !is_submitted && arguments.lifetime.is_some() && arguments.lifetime != stored_lifetime {
         note("warning: --lifetime applies only to a new cluster, so it has no effect.");
     }
+    let traits = request::granted(&request).map_or(&[][..], |granted| &granted.traits);
+    let url = host_features::default_url(&host_name::of_request(&scope.namespace, name), traits);
+    url.iter().for_each(|url| note(&format!("An Ingress without a host name gets {url}")));
     let release = install(&scope, installation, &request, &granted).await?;
     suggest_next(path.as_deref(), &scope.context_name(name), &granted);
     if arguments.output.is_none() {
@@ -98,6 +110,9 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
         "server": access::text(&granted.secret, access_secret::HOST)?, "context": scope.context_name(name),
         "kubeconfig": path.as_deref().map(Path::to_string_lossy),
     });
+    if let Some(url) = url {
+        result["url"] = json!(url);
+    }
     if let Some(release) = release {
         result["release"] = release;
     }
@@ -121,7 +136,10 @@ pub(super) async fn prepare(
         ));
     }
     let installation = Installation::prepare(&flags.install).await?;
-    let platform = local::connect_or_start(target, flags.nodes.is_some()).await?;
+    let platform = match flags.nodes {
+        Some(_) => setup::connect_with_nodes(target, flags.yes).await?,
+        None => local::connect_or_start(target).await?,
+    };
     let remaining = flags.timeout.saturating_sub(started.elapsed());
     let scope = Scope::new(platform, namespace, remaining);
     Ok((scope, installation))

@@ -8,7 +8,7 @@ use allotment_api::requests::ExtendedClusterRequest;
 use allotment_api::traits::COMPUTE;
 use allotment_client::access;
 use allotment_client::connection::{self, PlatformClient, Target};
-use allotment_client::hosts::{Addition, Settings, Source};
+use allotment_client::hosts::{Addition, Settings};
 use allotment_client::role_access::RoleAccess;
 use allotment_client::roles::Role;
 use allotment_client::scope::{Scope, post_params};
@@ -60,11 +60,10 @@ pub(super) async fn run(kubeconfig: &Path, steps: &mut Steps) -> Outcome {
 }
 
 async fn add_host(scope: &Scope, steps: &mut Steps) -> Outcome {
-    let source = Source::Cluster(local_host::ensure_cluster(scope).await?);
+    let mut settings = Settings::default();
+    let source = local_host::prepare(scope, &mut settings).await?;
     steps.done("started Kubernetes with one node on this machine");
-    local_host::load_busybox(scope).await?;
     steps.done(&format!("built the image {BUSYBOX_IMAGE} from this machine's busybox"));
-    let settings = Settings { busybox_image: Some(BUSYBOX_IMAGE.to_owned()), ..Settings::default() };
     let host = Addition { name: local_host::NAME, source, settings }.run(scope).await?;
     if let Some(failure) = host.summary.failure() {
         return Err(anyhow!("the host is not ready: {}", failure.message).into());

@@ -1,24 +1,34 @@
 //! The Cluster behind the host `local`, which has a node on the platform's machine.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
+use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::hosts::HostConfig;
-use allotment_api::names::CLUSTERS_NAMESPACE;
+use allotment_api::names::{CLUSTERS_NAMESPACE, PLANES_NAMESPACE};
+use allotment_api::nodes::NodePool;
 use allotment_api::requests::{ClusterRequestSpec, ExtendedClusterRequest, ObjectRef, RequestExtensions};
+use allotment_client::connection::Discovered;
 use allotment_client::creation::{ensure_request, wait_until_ready};
+use allotment_client::hosts::{self, Addition, Source};
+use allotment_client::local_nodes::control_plane_at;
 use allotment_client::scope::Scope;
 use allotment_client::{deletion, errors};
+use allotment_core::nodes::images::{INGRESS, LOAD_BALANCERS};
+use allotment_core::nodes::{NodeNetwork, Rootless};
 use allotment_processes::nodes::{ProgramImage, load_image};
 use allotment_system::daemon::Daemon;
 use allotment_system::exit::Failure;
 use allotment_system::files::private_temp_dir;
+use allotment_views::host::{self, HostSummary};
 use anyhow::{Context as _, anyhow};
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 
 use crate::cli::Settings;
-use crate::commands::load::find_control_plane;
 use crate::commands::local;
+use crate::commands::setup::{self, Consent};
+use crate::output::note;
 
 pub(crate) const NAME: &str = "local";
 /// The image that is built from this machine's BusyBox.
@@ -26,14 +36,96 @@ pub(crate) const BUSYBOX_IMAGE: &str = "localhost/busybox:allot";
 /// The ClusterRequest, in a namespace that only operators can read.
 const REQUEST: &str = "local-host";
 const NOBODY: u32 = 65534;
+/// Browsers and curl resolve every name below this domain to 127.0.0.1.
+const DOMAIN: &str = "localhost";
+const DEFAULT_LOAD_BALANCERS: u32 = 4;
 
-/// Returns the arguments that select the host's cluster in a suggested command.
-pub(super) fn selector() -> String {
-    format!("{REQUEST} -n {CLUSTERS_NAMESPACE}")
+/// Makes this machine the host for a request that no host serves, if the platform is the local one and the user agrees.
+/// Returns a scope for the restarted platform.
+pub(crate) async fn offer(scope: &Scope, name: &str, yes: bool, timeout: Duration) -> Result<Option<Scope>, Failure> {
+    let daemon = Daemon::new(None).ok().filter(|daemon| daemon.url().as_ref() == Some(&scope.platform.server));
+    let Some((daemon, consent)) = daemon.zip(Consent::of(yes)) else { return Ok(None) };
+    let request = scope.get::<ExtendedClusterRequest>(name).await?;
+    let needs_host =
+        request.is_some_and(|it| it.status.is_some_and(|status| host::needs_host(&it.spec.base, &status.base.reason)));
+    // A user who cannot list the hosts cannot add one.
+    let Some(hosts) = list_hosts(scope).await.ok().filter(|_| needs_host) else { return Ok(None) };
+    let steps = match &hosts[..] {
+        [] => vec![format!("Start a node, which pulls the images of its add-ons, and make it the host {NAME}.")],
+        [own] if own.name_any() == NAME && HostSummary::new(own).ready.passed != Some(true) => Vec::new(),
+        _ => return Ok(None),
+    };
+    if !setup::ensure(&daemon, consent, &steps).await? {
+        return Ok(None);
+    }
+    let scope = Scope::new(Discovered::Local(daemon).connect().await?, Some(&scope.namespace), timeout);
+    note("Starting the node.");
+    let mut settings = hosts::Settings::default();
+    let source = prepare(&scope, &mut settings).await?;
+    note("Checking the host.");
+    if let Some(check) = (Addition { name: NAME, source, settings }).run(&scope).await?.summary.failure() {
+        let fix = "correct that and run this command again; `allot doctor` may say more";
+        return Err(anyhow!("host {NAME} is not ready: {}\nhint: {fix}", check.message).into());
+    }
+    note(&format!("Host {NAME} is ready. To give it an image, run `allot load image FILE`."));
+    Ok(Some(scope))
+}
+
+/// Starts the host's Cluster, and completes the settings. A new host offers what the Cluster's add-ons provide.
+pub(crate) async fn prepare(scope: &Scope, settings: &mut hosts::Settings) -> Result<Source, Failure> {
+    let cluster = ensure_cluster(scope).await?;
+    let plane =
+        control_plane_at(&scope.platform, &cluster).await?.context("the host's Cluster has no control plane")?;
+    let existing = list_hosts(scope).await?.into_iter().find(|host| host.name_any() == NAME);
+    if let Ok(busybox) = find_busybox(&Settings::after_restart(&daemon_of(scope)?)) {
+        match load_busybox(scope, &plane, busybox).await {
+            Ok(()) if existing.is_none() => _ = settings.busybox_image.get_or_insert_with(|| BUSYBOX_IMAGE.to_owned()),
+            Ok(()) => {}
+            Err(error) => note(&format!("warning: the checks must download their image: {}", errors::describe(&error))),
+        }
+    }
+    use_gateway(scope, &cluster, settings).await;
+
+    let pool = scope.with_namespace(PLANES_NAMESPACE).get::<NodePool>(&plane.name_any()).await?;
+    let (add_ons, traffic) = (pool.and_then(|it| it.spec.template.add_ons).unwrap_or_default(), &mut settings.traffic);
+    let port = NodeNetwork::recorded(&plane).and_then(|it| it.ingress_port).filter(|_| add_ons.is_enabled(INGRESS));
+    let current = existing.as_ref().map(|host| host.spec.ingress.as_ref().map_or("", |it| &it.domain));
+    if let Some(port) = port.filter(|_| traffic.domain.as_deref().or(current).is_none_or(|it| it == DOMAIN)) {
+        traffic.domain = Some(DOMAIN.to_owned());
+        (traffic.http_port, traffic.https_port) =
+            (traffic.http_port.or(Some(port)), traffic.https_port.or(port.checked_add(1)));
+        if traffic.classes.is_empty() && current != Some(DOMAIN) {
+            (traffic.classes, traffic.namespaces) = (vec!["allot".to_owned()], vec!["kube-system".to_owned()]);
+        }
+    }
+    // A load balancer takes a port of this machine, which the users of other machines must not do by default.
+    let is_private = daemon_of(scope)?.address().is_some_and(|address| address.ip().is_loopback());
+    if existing.is_none() && is_private && add_ons.is_enabled(LOAD_BALANCERS) {
+        traffic.load_balancers.get_or_insert(DEFAULT_LOAD_BALANCERS);
+    }
+    Ok(Source::Cluster(cluster))
+}
+
+/// Makes the Pods of a Cluster with rootless nodes reach the platform through its gateway, unless the settings differ.
+pub(super) async fn use_gateway(scope: &Scope, cluster: &ObjectRef, settings: &mut hosts::Settings) {
+    let mut cluster = cluster.clone();
+    cluster.namespace.get_or_insert_with(|| scope.namespace.clone());
+    let network =
+        control_plane_at(&scope.platform, &cluster).await.ok().flatten().and_then(|it| NodeNetwork::recorded(&it));
+    if let Some(NodeNetwork { api_server, rootless: Some(Rootless { platform_port, .. }), .. }) = network
+        && settings.platform_address.is_none()
+    {
+        settings.platform_address = Some(format!("{}:{platform_port}", api_server.ip()));
+        settings.listen_address = Some(format!("127.0.0.1:{platform_port}"));
+    }
+}
+
+fn daemon_of(scope: &Scope) -> anyhow::Result<Daemon> {
+    Daemon::of_kubeconfig(&scope.platform.kubeconfig).map_or_else(|| Daemon::new(None), Ok)
 }
 
 /// Requests the Cluster unless it exists, and waits for its node.
-pub(crate) async fn ensure_cluster(scope: &Scope) -> Result<ObjectRef, Failure> {
+async fn ensure_cluster(scope: &Scope) -> Result<ObjectRef, Failure> {
     let scope = scope.with_namespace(CLUSTERS_NAMESPACE);
     let existing = scope.get::<ExtendedClusterRequest>(REQUEST).await?;
     let is_foreign = |host: &HostConfig| host.name_any() == NAME && !existing.as_ref().is_some_and(|it| uses(host, it));
@@ -58,16 +150,12 @@ pub(crate) fn find_busybox(flags: &[String]) -> anyhow::Result<PathBuf> {
 }
 
 /// Builds [`BUSYBOX_IMAGE`] and loads it into the nodes.
-pub(crate) async fn load_busybox(scope: &Scope) -> Result<(), Failure> {
-    let daemon = Daemon::of_kubeconfig(&scope.platform.kubeconfig).map_or_else(|| Daemon::new(None), Ok)?;
-    let (programs, entry_point) = (vec![find_busybox(&Settings::after_restart(&daemon))?], vec!["busybox".to_owned()]);
+async fn load_busybox(scope: &Scope, plane: &NestedControlPlane, busybox: PathBuf) -> anyhow::Result<()> {
+    let (programs, entry_point) = (vec![busybox], vec!["busybox".to_owned()]);
     let dir = private_temp_dir("allot-image-").context("cannot create a temporary directory")?;
     let archive = dir.path().join("busybox.tar");
     ProgramImage { name: BUSYBOX_IMAGE.to_owned(), programs, entry_point, user: NOBODY }.write(&archive)?;
-    let plane = find_control_plane(&scope.platform, CLUSTERS_NAMESPACE, REQUEST).await?;
-    let uid = plane.and_then(|plane| plane.uid()).context("the host's Cluster has no control plane")?;
-    load_image(daemon.data_dir(), &uid, &archive, None).await?;
-    Ok(())
+    load_image(daemon_of(scope)?.data_dir(), &plane.uid().unwrap_or_default(), &archive, None).await.map(drop)
 }
 
 /// Deletes the Cluster unless a host uses it, and describes the result. Returns `None` if it does not exist.

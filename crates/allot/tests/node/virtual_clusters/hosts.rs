@@ -116,7 +116,9 @@ fn certificate(name: &str) -> String {
     let key = || RandomKeys.generate().expect("a key");
     let (common_name, names) = ("web".to_owned(), vec![name.into()]);
     let leaf = Leaf { common_name, organization: None, usage: LeafUsage::Server, names, lifetime_secs: 100 };
-    let pair = CertificateAuthority::new("ca", key(), 0, 100).and_then(|ca| ca.issue(&leaf, key(), 0)).expect("a pair");
+    let pair = CertificateAuthority::new("ca", key(), 1 << 30, 100)
+        .and_then(|ca| ca.issue(&leaf, key(), 1 << 30))
+        .expect("a pair");
     let data = serde_json::json!({"tls.crt": pair.certificate_pem(), "tls.key": *pair.key_pem()});
     format!("{{apiVersion: v1, kind: Secret, metadata: {{name: web}}, type: kubernetes.io/tls, stringData: {data}}}")
 }

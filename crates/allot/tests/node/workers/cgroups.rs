@@ -60,7 +60,9 @@ async fn machine_limits_a_pod_and_removes_its_cgroups() {
     fs::write(root.join("etc/kubernetes/manifests/web.yaml"), POD).unwrap();
 
     let network = json!({"apiServer": format!("{}:1", local.address), "podCidr": local.pod_cidr,
-        "serviceCidr": "10.96.0.0/16", "dns": "10.96.0.10", "isLocal": true});
+        "serviceCidr": "10.96.0.0/16", "dns": "10.96.0.10", "isLocal": true,
+        "rootless": local.rootless.map(|has_cgroups| json!({"platformPort": 2, "hasCgroups": has_cgroups}))});
+    assert_ne!(local.rootless, Some(false), "the user has no cgroup");
     let desired = DesiredMachine {
         name: "a",
         pool: "test",
@@ -92,6 +94,10 @@ async fn machine_limits_a_pod_and_removes_its_cgroups() {
 
 fn memory_limit(root: &Path) -> Option<u64> {
     let address = fs::read_to_string(root.join("tmp/address")).ok()?;
+    // An ordinary user's machine has no route to the Pod.
+    if !rustix::process::geteuid().is_root() {
+        return fs::read_to_string(root.join("tmp/limit")).ok()?.trim().parse().ok();
+    }
     shell(&format!("timeout 10 busybox wget -qO- http://{}/limit", address.trim())).parse().ok()
 }
 

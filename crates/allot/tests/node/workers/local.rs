@@ -215,7 +215,10 @@ fn errors_name_what_is_missing() {
     let mut unprivileged = Command::new("setpriv");
     unprivileged.args(["--reuid=65534", ALLOT, "create", "cluster", "real", "--nodes=1"]).env("HOME", "/run/nobody");
     let error = output(&mut unprivileged, "").unwrap_err();
-    assert!(error.contains("need root") && error.contains("allot host add"), "{error}");
+    assert!(
+        error.contains("as root:\n") && error.contains("usermod --add-subuids") && error.contains("allot host add"),
+        "{error}"
+    );
 }
 
 /// Creates the standalone control plane `demo`, with one node that runs [`WEB`].

@@ -163,6 +163,7 @@ impl<'a> Pass<'a> {
         if let Some(options) = self.controller.options.nodes.as_ref().filter(|_| plan.is_local) {
             let local = options.local()?.ensure_network(&self.plane, plan.pod_cidr.as_deref()).await?;
             (plan.address, plan.pod_cidr) = (Some(local.address), Some(local.pod_cidr));
+            (plan.ingress_port, plan.rootless) = (plan.ingress_port.or(Some(local.ingress_port)), local.rootless);
         } else if self.plane.runtime == RuntimeKind::Process {
             // The pool that named the address may be gone, and this runtime has no default.
             plan.address = plan.address.or(self.nodes.network.as_ref().map(|network| *network.api_server.ip()));

@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::{Service, ServicePort};
 
 use super::tunnel;
 use crate::controlplanes::Workload;
-use crate::nodes::{NodeNetwork, NodeProblem};
+use crate::nodes::{NodeNetwork, NodeProblem, Rootless};
 
 const DEFAULT_POD_CIDR: &str = "10.244.0.0/16";
 /// The range of a kube-apiserver without `--service-cluster-ip-range`.
@@ -25,6 +25,9 @@ pub struct NetworkPlan {
     pub has_tunnel: bool,
     pub address: Option<Ipv4Addr>,
     pub pod_cidr: Option<String>,
+    pub ingress_port: Option<u16>,
+    /// For local nodes in a user namespace, whether they have cgroups.
+    pub rootless: Option<bool>,
     services: Ipv4Net,
 }
 
@@ -33,6 +36,8 @@ pub struct NetworkPlan {
 pub struct Addresses {
     pub api_server: SocketAddrV4,
     pub tunnel: Option<SocketAddrV4>,
+    /// A reserved port of the platform's machine, for [`Rootless::platform_port`].
+    pub spare_port: Option<u16>,
 }
 
 impl NetworkPlan {
@@ -62,8 +67,10 @@ impl NetworkPlan {
         }
         let Some(IpNet::V4(services)) = service_ranges(apiserver).next() else { return Err(unusable_services()) };
         let address = settings().find_map(|network| network.address.as_deref()).map(parse_address).transpose()?;
-        let plan = NetworkPlan { is_local, has_tunnel, address, pod_cidr: pod_cidr.map(str::to_owned), services };
-        if pod_cidr.is_some() {
+        let ingress_port = settings().find_map(|network| network.ingress_port?.try_into().ok());
+        let pod_cidr = pod_cidr.map(str::to_owned);
+        let plan = NetworkPlan { is_local, has_tunnel, address, pod_cidr, ingress_port, rootless: None, services };
+        if plan.pod_cidr.is_some() {
             plan.pod_range()?;
         }
         Ok(plan)
@@ -90,11 +97,15 @@ impl NetworkPlan {
         Some(Addresses {
             api_server: address(ports.first()?)?,
             tunnel: if self.has_tunnel { Some(tunnel?) } else { None },
+            spare_port: None,
         })
     }
 
     /// Returns the network to publish.
-    pub fn complete(&self, Addresses { api_server, tunnel }: Addresses) -> Result<NodeNetwork, NodeProblem> {
+    pub fn complete(
+        &self,
+        Addresses { api_server, tunnel, spare_port }: Addresses,
+    ) -> Result<NodeNetwork, NodeProblem> {
         let (pods, services, ip) = (self.pod_range()?, self.services, api_server.ip());
         // Nodes would route the address into their own cluster.
         if let Some(range) = [pods, services].into_iter().find(|range| range.contains(ip)) {
@@ -106,7 +117,10 @@ impl NetworkPlan {
         }
         let dns = services.hosts().nth(DNS_INDEX).ok_or_else(unusable_services)?;
         let (pod_cidr, service_cidr) = (pods.to_string(), services.to_string());
-        Ok(NodeNetwork { api_server, tunnel, pod_cidr, service_cidr, dns, is_local: self.is_local })
+        let rootless =
+            spare_port.zip(self.rootless).map(|(platform_port, has_cgroups)| Rootless { platform_port, has_cgroups });
+        let (is_local, ingress_port) = (self.is_local, self.ingress_port);
+        Ok(NodeNetwork { api_server, tunnel, pod_cidr, service_cidr, dns, is_local, ingress_port, rootless })
     }
 
     fn pod_range(&self) -> Result<Ipv4Net, NodeProblem> {

@@ -2,7 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 
-use k8s_openapi::api::core::v1::{PodSpec, Service, ServicePort, VolumeMount};
+use k8s_openapi::api::core::v1::{PodSpec, Service, ServicePort, Volume, VolumeMount};
 use serde_json::json;
 
 use crate::controlplanes::{ControlPlane, SecretId, Workload};
@@ -11,6 +11,8 @@ use crate::nodes::{TUNNEL_AUDIENCE, TUNNEL_SERVICE_ACCOUNT, images};
 pub const PROGRAM: &str = "proxy-server";
 /// The API server's volume with [`EGRESS_FILE`].
 pub const EGRESS_VOLUME: &str = "konnectivity-egress";
+/// The same for local nodes in a user namespace. The runtime writes its file.
+pub const GATEWAY_VOLUME: &str = "gateway-egress";
 pub const EGRESS_FILE: &str = "egress.json";
 pub(super) const EGRESS_FLAG: &str = "egress-selector-config-file";
 pub(super) const PORT_NAME: &str = "konnectivity";
@@ -64,9 +66,9 @@ impl Server<'_> {
     }
 }
 
-/// Returns the content of [`EGRESS_FILE`].
-pub fn egress_configuration(socket: &str) -> String {
-    let connection = json!({"proxyProtocol": "GRPC", "transport": {"uds": {"udsName": socket}}});
+/// Returns the content of [`EGRESS_FILE`]. `protocol` is `GRPC` for konnectivity, or `HTTPConnect`.
+pub fn egress_configuration(protocol: &str, socket: &str) -> String {
+    let connection = json!({"proxyProtocol": protocol, "transport": {"uds": {"udsName": socket}}});
     let configuration = json!({
         "apiVersion": "apiserver.k8s.io/v1beta1",
         "kind": "EgressSelectorConfiguration",
@@ -84,6 +86,17 @@ pub fn add_port(service: &mut Service) {
         only.name.get_or_insert_with(|| "https".to_owned());
     }
     ports.push(port);
+}
+
+/// Makes the API server reach its local nodes through their gateway.
+pub(super) fn use_gateway(apiserver: &mut Workload) {
+    let pod = apiserver.stateful_set.spec.get_or_insert_default().template.spec.get_or_insert_default();
+    let (name, mount_path) = (GATEWAY_VOLUME.to_owned(), "/etc/kubernetes/gateway".to_owned());
+    pod.volumes.get_or_insert_default().push(Volume { name: name.clone(), ..Volume::default() });
+    if let Some(main) = pod.containers.first_mut() {
+        main.args.get_or_insert_default().push(format!("--{EGRESS_FLAG}={mount_path}/{EGRESS_FILE}"));
+        main.volume_mounts.get_or_insert_default().push(VolumeMount { name, mount_path, ..VolumeMount::default() });
+    }
 }
 
 /// Adds a server to each Pod of the API server. It has no readiness probe, because it is ready only with an agent.
@@ -131,7 +144,7 @@ pub(super) fn add_sidecar(apiserver: &mut Workload, plane: &ControlPlane, regist
     let added: PodSpec = serde_json::from_str(&added.to_string()).expect("the sidecar is a valid Pod spec");
 
     let annotations = set.template.metadata.get_or_insert_default().annotations.get_or_insert_default();
-    annotations.insert(EGRESS_ANNOTATION.to_owned(), egress_configuration(server.socket));
+    annotations.insert(EGRESS_ANNOTATION.to_owned(), egress_configuration("GRPC", server.socket));
     let pod = set.template.spec.get_or_insert_default();
     if let Some(main) = pod.containers.first_mut() {
         main.args.get_or_insert_default().push(format!("--{EGRESS_FLAG}={}/{EGRESS_FILE}", egress.mount_path));

@@ -20,6 +20,9 @@ pub fn adapt_to_nodes(workload: &mut Workload, plane: &ControlPlane, network: &N
             if network.tunnel.is_none() {
                 // No kube-proxy translates Service addresses where the API server runs.
                 default_flag(workload, "enable-aggregator-routing", "true");
+                if network.rootless.is_some() && workload.flag(tunnel::EGRESS_FLAG).is_none() {
+                    tunnel::use_gateway(workload);
+                }
             } else if workload.flag(tunnel::EGRESS_FLAG).is_none() {
                 tunnel::add_sidecar(workload, plane, registry);
             }

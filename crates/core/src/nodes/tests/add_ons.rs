@@ -2,15 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use allotment_machinery::version::Version;
 use serde_json::{Value, json};
 
 use super::{network, pool};
-use crate::nodes::{AddOnInput, AddOns, NodeNetwork, PoolSummary, text};
+use crate::nodes::images::OPTIONAL_ADD_ONS;
+use crate::nodes::{AddOnInput, AddOns, NodeNetwork, PoolSummary, Rootless, text};
 use crate::releases::Selector;
 
 /// Returns the manifests by kind and name.
 fn render(network: &NodeNetwork, version: &str, spec: Value) -> BTreeMap<String, Value> {
-    let (version, pools) = (&version.parse().unwrap(), &[&pool("a", "manual", spec)]);
+    let (version, pools) = (&version.parse::<Version>().unwrap(), &[&pool("a", "manual", spec)]);
     let input = AddOnInput {
         network,
         version,
@@ -19,6 +21,7 @@ fn render(network: &NodeNetwork, version: &str, spec: Value) -> BTreeMap<String,
         ca: "A\n",
         ca_base64: "QQo=",
         ca_digest: "1",
+        serves_metrics: version.minor > 35,
     };
     let manifests = AddOns::render(&input).payload().unwrap().select(&Selector::default()).unwrap().manifests;
     manifests
@@ -46,6 +49,29 @@ fn local_nodes_get_no_tunnel_and_no_anonymous_access() {
     let all =
         json!(render(&NodeNetwork { is_local: true, tunnel: None, ..network() }, "1.36.3", json!({}))).to_string();
     assert!(all.contains("coredns") && !all.contains("konnectivity") && !all.contains("system:anonymous"));
+}
+
+#[test]
+fn local_nodes_get_the_optional_add_ons_that_they_ask_for_and_can_run() {
+    let names = |rootless, version, add_ons: Value| {
+        let network = NodeNetwork { is_local: true, tunnel: None, ingress_port: Some(7080), rootless, ..network() };
+        let all = render(&network, version, json!({"addOns": add_ons}));
+        let is_shown = |name: &String| {
+            ["Deployment allot-", "DaemonSet allot-", "APIService"].iter().any(|it| name.starts_with(it))
+        };
+        all.into_keys()
+            .filter(is_shown)
+            .filter_map(|name| Some(name.split_once(' ')?.1.replace("allot-", "")))
+            .collect::<Vec<_>>()
+            .join(" ")
+    };
+    let (all, limitless) =
+        (json!({"enabled": OPTIONAL_ADD_ONS}), Some(Rootless { platform_port: 1, has_cgroups: false }));
+    assert_eq!(names(None, "1.36.3", json!({})), "");
+    assert_eq!(names(None, "1.36.3", all.clone()), "v1beta1.metrics.k8s.io network-policies ingress metrics volumes");
+    assert_eq!(names(None, "1.35.4", all.clone()), "network-policies ingress metrics volumes", "not ready yet");
+    assert_eq!(names(limitless, "1.36.3", all), "network-policies ingress volumes");
+    assert_eq!(names(None, "1.36.3", json!({"enabled": ["metrics", "volumes"], "disabled": ["metrics"]})), "volumes");
 }
 
 #[test]

@@ -61,11 +61,11 @@ fn the_status_counts_nodes_and_gives_the_reasons() {
         let observed =
             ObservedPool { pool: &pool, version: Some(&version), machines: vec![], nodes: vec![&node], is_last: false };
         let report = PoolReport::new(&observed, &version, None);
-        let status = report.status(&pool, &Ok(()), Timestamp::UNIX_EPOCH);
+        let status = report.status(&pool, &Ok(()).into(), Timestamp::UNIX_EPOCH);
         assert_eq!((status.replicas, status.ready_replicas, status.version.as_deref()), (1, 1, Some("1.36.3")));
         assert_eq!([&status.conditions[0].reason, &status.conditions[1].reason], expected);
         pool.status = Some(status.clone());
-        assert_eq!(report.status(&pool, &Ok(()), Timestamp::from_second(60).unwrap()), status);
+        assert_eq!(report.status(&pool, &Ok(()).into(), Timestamp::from_second(60).unwrap()), status);
     }
 }
 

@@ -29,7 +29,7 @@ pub async fn run_machine() -> Result<()> {
     let boot: Boot = layout::load(Path::new(BOOT))?.context("this command is internal; create a NodePool instead")?;
     // In the new PID namespace, the host's /proc shows another PID for this process.
     if fs::read_link("/proc/self")? == Path::new(&process::id().to_string()) {
-        return enter_namespaces();
+        return enter_namespaces(&boot);
     }
     umask(Mode::from_raw_mode(0o022));
     let limit = getrlimit(Resource::Nofile).maximum.map(|limit| limit.min(MAX_OPEN_FILES));
@@ -38,7 +38,7 @@ pub async fn run_machine() -> Result<()> {
     connect(&boot).await?;
     root::enter(&boot)?;
     fs::write("/proc/sys/net/ipv4/ip_forward", "1").context("cannot enable forwarding")?;
-    let containerd = Containerd::configure().await?;
+    let containerd = Containerd::configure(boot.has_cgroups).await?;
     directory::remove(Path::new(FAILURES))?;
     layout::delete(Path::new(BOOTING))?;
 
@@ -52,8 +52,10 @@ pub async fn run_machine() -> Result<()> {
 }
 
 /// Replaces this process with one that runs the same command in new namespaces.
-fn enter_namespaces() -> Result<()> {
-    cgroup::enter()?;
+fn enter_namespaces(boot: &Boot) -> Result<()> {
+    if boot.has_cgroups {
+        cgroup::enter()?;
+    }
     let mut command = Command::new("unshare");
     command.args(["--kill-child", "--pid", "--mount", "--net", "--uts", "--ipc", "sh", "-c", INIT_SCRIPT]);
     Err(command.arg(env::current_exe()?).exec()).context("cannot run unshare")

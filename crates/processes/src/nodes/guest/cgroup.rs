@@ -8,14 +8,14 @@ use anyhow::{Context as _, Result};
 use rustix::thread::UnshareFlags;
 
 use super::mounts::mount;
-use crate::nodes::cgroup::{MOUNT, PARENTS, V2_CONTROLLERS, is_v2, uses_systemd};
+use crate::nodes::cgroup::{MOUNT, PARENTS, V2_CONTROLLERS, is_v2, own_v2, uses_systemd};
 use crate::nodes::layout;
 
 /// Moves this process into the machine's cgroup, and this thread into a new cgroup namespace.
 pub(super) fn enter() -> Result<()> {
     let name = layout::kernel_name(Path::new("."))?;
     let membership = fs::read_to_string("/proc/self/cgroup")?;
-    if is_v2() { enter_v2(&name, &membership) } else { enter_v1(&name, &membership) }
+    if is_v2() { enter_v2(&name) } else { enter_v1(&name, &membership) }
 }
 
 /// Mounts the host's hierarchies at `target`.
@@ -72,19 +72,22 @@ fn enter_v1(name: &str, membership: &str) -> Result<()> {
 
 /// A cgroup with processes cannot pass controllers on. The machine's cgroup is therefore a sibling of the platform's, and
 /// its own processes are in a leaf.
-fn enter_v2(name: &str, membership: &str) -> Result<()> {
-    let own = Path::new(membership.lines().find_map(|line| line.strip_prefix("0::/")).context("no v2 cgroup found")?);
+fn enter_v2(name: &str) -> Result<()> {
+    let own = own_v2().context("no v2 cgroup found")?;
     let parent = Path::new(MOUNT).join(own.with_file_name(""));
     layout::save(Path::new(PARENTS), &[&parent])?;
     let cgroup = if uses_systemd() {
         Path::new(MOUNT).join(own)
     } else {
-        delegate(&parent, V2_CONTROLLERS).with_context(|| {
-            format!(
-                "move the processes of the cgroup {} into a child of it, and restart the platform",
-                parent.display()
-            )
-        })?;
+        let offered = fs::read_to_string(parent.join("cgroup.controllers"))?;
+        delegate(&parent, offered.split_whitespace().filter(|name| V2_CONTROLLERS.contains(name))).with_context(
+            || {
+                format!(
+                    "move the processes of the cgroup {} into a child of it, and restart the platform",
+                    parent.display()
+                )
+            },
+        )?;
         parent.join(name)
     };
     join(&cgroup)?;

@@ -1,5 +1,6 @@
 //! Configures and runs a machine's containerd, and imports the cluster's images into it.
 
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::Duration;
 use std::{env, fs};
@@ -20,6 +21,19 @@ use crate::nodes::preload::{BUILT_IN_PREFIX, SANDBOX_IMAGE};
 
 const CONFIG: &str = "/etc/containerd/config.toml";
 const SOCKET: &str = "/run/containerd/containerd.sock";
+const RUNC_WITHOUT_CGROUPS: &str = "/run/allot/bin/runc-without-cgroups";
+/// Hides a container's limits from runc, which would fail to apply them. Version 2 of containerd has no such setting.
+/// A privileged container also gets a read-only sysfs, because such a host may have no other.
+const RUNC_SCRIPT: &str = r#"#!/bin/sh
+for argument; do
+    if [ "${previous:-}" = --bundle ]; then
+        sed -i 's/"resources":{/"unusedResources":{/; s/"cgroupsPath":/"unusedPath":/g' "$argument/config.json"
+        sed -i 's/\("source":"sysfs","options":\[[^]]*\)"rw"/\1"ro"/' "$argument/config.json"
+    fi
+    previous=$argument
+done
+exec runc "$@"
+"#;
 const CONNECT_INTERVAL: Duration = Duration::from_millis(20);
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 /// Delay before a failed import is repeated. The disk may have been full.
@@ -32,9 +46,14 @@ pub(super) struct Containerd {
 }
 
 impl Containerd {
-    pub(super) async fn configure() -> Result<Self> {
+    pub(super) async fn configure(has_cgroups: bool) -> Result<Self> {
+        let runtime = if has_cgroups { "runc" } else { RUNC_WITHOUT_CGROUPS };
+        if !has_cgroups {
+            fs::write(runtime, RUNC_SCRIPT)?;
+            fs::set_permissions(runtime, fs::Permissions::from_mode(0o755))?;
+        }
         let snapshotter = if supports_overlays()? { "overlayfs" } else { "native" };
-        layout::write(Path::new(CONFIG), &render_config(snapshotter))?;
+        layout::write(Path::new(CONFIG), &render_config(snapshotter, runtime))?;
         let help = host::run(service::command("ctr").args(["images", "import", "--help"])).await?;
         Ok(Containerd { snapshotter, local_flag: Some("--local").filter(|flag| help.contains(flag)) })
     }
@@ -109,7 +128,7 @@ fn supports_overlays() -> Result<bool> {
 }
 
 /// Uses the format of containerd 1.6, which later versions convert.
-fn render_config(snapshotter: &str) -> String {
+fn render_config(snapshotter: &str, runtime: &str) -> String {
     format!(
         r#"version = 2
 # This plugin would load a kernel module.
@@ -130,6 +149,9 @@ snapshotter = "{snapshotter}"
 # Without this table, version 2 does not convert the snapshotter.
 [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
 runtime_type = "io.containerd.runc.v2"
+
+[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
+BinaryName = "{runtime}"
 
 [plugins."io.containerd.grpc.v1.cri".registry]
 config_path = "/etc/containerd/certs.d"

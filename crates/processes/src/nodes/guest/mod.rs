@@ -1,10 +1,12 @@
-//! The inside of a machine: the hidden command `allot local-node`, which runs in the machine's directory.
+//! The hidden commands that run inside a cluster's namespaces: `allot local-node` and `allot local-gateway`.
 
 mod boot;
 mod cgroup;
 mod containerd;
+mod gateway;
 mod mounts;
 mod root;
 mod service;
 
 pub use boot::run_machine;
+pub use gateway::run_gateway;

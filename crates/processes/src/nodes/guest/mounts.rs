@@ -6,12 +6,28 @@ use std::io;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
+use rustix::fs::{StatVfsMountFlags, statvfs};
 use rustix::mount::{self, MountFlags};
 
+/// In a user namespace, a remount must repeat these flags.
+const LOCKED_FLAGS: [(StatVfsMountFlags, MountFlags); 3] = [
+    (StatVfsMountFlags::NOSUID, MountFlags::NOSUID),
+    (StatVfsMountFlags::NODEV, MountFlags::NODEV),
+    (StatVfsMountFlags::NOEXEC, MountFlags::NOEXEC),
+];
+
 pub(super) fn mount(kind: &str, target: &Path, options: &str) -> Result<()> {
+    mount_with(kind, target, MountFlags::empty(), options)
+}
+
+pub(super) fn mount_read_only(kind: &str, target: &Path) -> Result<()> {
+    mount_with(kind, target, MountFlags::RDONLY, "")
+}
+
+fn mount_with(kind: &str, target: &Path, flags: MountFlags, options: &str) -> Result<()> {
     let failure = || format!("cannot mount {kind} at {}", target.display());
     fs::create_dir_all(target).with_context(failure)?;
-    mount::mount(kind, target, kind, MountFlags::empty(), CString::new(options)?.as_c_str()).with_context(failure)
+    mount::mount(kind, target, kind, flags, CString::new(options)?.as_c_str()).with_context(failure)
 }
 
 /// Shows `lower` at `target`, and keeps changes in `scratch`.
@@ -35,7 +51,9 @@ pub(super) fn bind_read_only(source: &Path, target: &Path) -> Result<()> {
 
 /// Changes only this mount, and neither its file system nor the mounts below it.
 pub(super) fn make_read_only(target: &Path) -> Result<()> {
-    mount::mount_remount(target, MountFlags::BIND | MountFlags::RDONLY, "")
+    let current = statvfs(target)?.f_flag;
+    let kept = LOCKED_FLAGS.into_iter().filter(|(flag, _)| current.contains(*flag)).map(|(_, flag)| flag);
+    mount::mount_remount(target, kept.chain([MountFlags::BIND, MountFlags::RDONLY]).collect(), "")
         .with_context(|| format!("cannot make {} read-only", target.display()))
 }
 

@@ -10,7 +10,8 @@ use anyhow::{Context as _, Result};
 use rustix::mount::{MountPropagationFlags, UnmountFlags, mount_change, unmount};
 
 use super::cgroup;
-use super::mounts::{bind, bind_read_only, make_read_only, mount, overlay};
+use super::mounts::{bind, bind_read_only, make_read_only, mount, mount_read_only, overlay};
+use crate::nodes::cgroup::MOUNT;
 use crate::nodes::host::LIBRARY_VARIABLES;
 use crate::nodes::layout::{self, Boot, IMAGES, ROOT, STATIC_PODS};
 
@@ -46,7 +47,7 @@ pub(super) fn enter(boot: &Boot) -> Result<()> {
     write_files(boot).context("cannot write the machine's files")?;
     mount_system()?;
     mount_programs(boot)?;
-    mount_kernel()?;
+    mount_kernel(boot)?;
     bind_read_only(&Path::new("../..").join(IMAGES), &inside(IMAGE_DIR))?;
 
     env::set_current_dir(root)?;
@@ -126,12 +127,18 @@ fn mount_programs(boot: &Boot) -> Result<()> {
     paths.iter().try_for_each(|path| bind_read_only(path, &inside(path)))
 }
 
-fn mount_kernel() -> Result<()> {
+fn mount_kernel(boot: &Boot) -> Result<()> {
     bind(Path::new("/dev"), &inside("/dev"))?;
     mount("tmpfs", &inside("/dev/shm"), "mode=1777")?;
-    mount("sysfs", &inside("/sys"), "")?;
+    // A user namespace cannot get a writable sysfs if the host's is read-only, as in a container.
+    mount("sysfs", &inside("/sys"), "").or_else(|_| mount_read_only("sysfs", &inside("/sys")))?;
     make_read_only(&inside("/sys"))?;
-    cgroup::mount_hierarchies(&inside("/sys/fs/cgroup"))?;
+    if boot.has_cgroups {
+        cgroup::mount_hierarchies(&inside(MOUNT))?;
+    } else {
+        // The kubelet reads the hierarchies even if it cannot write them.
+        bind(Path::new(MOUNT), &inside(MOUNT))?;
+    }
 
     mount("proc", &inside("/proc"), "")?;
     let sysctls = inside("/proc/sys");

@@ -43,8 +43,8 @@ pub(crate) fn interpret(report: &str, platform: SocketAddr) -> Findings {
     };
     let not_enforced = || {
         let message = "the host does not enforce NetworkPolicies, so a cluster's Pods can reach all others; install a \
-                       network plugin that does and annotate this ProviderConfig to check again, or set \
-                       spec.allowUnisolated to serve all users anyway";
+                       network plugin that does and annotate this ProviderConfig to check again. Unless \
+                       spec.allowUnisolated is set, the host serves only administrators";
         Problem::new(HostReason::NotEnforced, message)
     };
     let no_network = failed("one probe Pod cannot connect to another; check the host's network plugin".to_owned());

@@ -19,7 +19,9 @@ const END: &str = "-----END CERTIFICATE-----";
 
 impl Publisher<'_> {
     /// Returns the object that [`Source::certificate`] stands for, or the reason why the host must not have it.
-    pub(crate) fn certificate(&self, secret: &Object) -> Result<Object, String> {
+    ///
+    /// `is_held` says whether another cluster has published a name. The clusters of a team can share a wildcard.
+    pub(crate) fn certificate(&self, secret: &Object, is_held: impl Fn(&str) -> bool) -> Result<Object, String> {
         let unreadable = || format!("{CHAIN} must start with a PEM certificate for an RSA, P-256 or P-384 key");
         let chain = secret.entry("data", CHAIN).and_then(|it| String::from_utf8(STANDARD.decode(it).ok()?).ok());
         let (first, issuers) = chain.as_deref().and_then(|chain| chain.split_once(END)).ok_or_else(unreadable)?;
@@ -29,6 +31,11 @@ impl Publisher<'_> {
                 "the certificate is also valid for {name:?}, which other clusters can have; use one only for {} and \
                  the names below",
                 self.domains().join(", ")
+            ));
+        }
+        if let Some(name) = host_names(&leaf).find(|name| !name.contains('*') && is_held(name)) {
+            return Err(format!(
+                "the certificate is also valid for {name:?}, which another cluster holds; use one without it"
             ));
         }
         let mut copy = Value::Null;
@@ -46,12 +53,14 @@ impl Publisher<'_> {
 
     /// Returns a name for which a controller could serve the certificate to the clients of another cluster.
     fn foreign_name(&self, leaf: &Certificate) -> Option<String> {
-        // Traefik joins the names with commas, and splits them again.
-        let names =
-            leaf.dns_names().iter().map(String::as_str).chain([leaf.common_name()]).flat_map(|it| it.split(','));
-        let mut host_names = names.filter(|name| name.contains(['.', '*']) && !name.contains(' '));
-        let foreign = host_names.find(|name| !self.may_use(&name.to_lowercase())).map(str::to_owned);
+        let foreign = host_names(leaf).find(|name| !self.may_use(name));
         // A request without a server name is matched by the controller's address.
         foreign.or_else(|| leaf.ip_addresses().iter().find(|it| !it.is_loopback()).map(ToString::to_string))
     }
+}
+
+fn host_names(leaf: &Certificate) -> impl Iterator<Item = String> {
+    // Traefik joins the names with commas, and splits them again.
+    let names = leaf.dns_names().iter().map(String::as_str).chain([leaf.common_name()]).flat_map(|it| it.split(','));
+    names.filter(|name| name.contains(['.', '*']) && !name.contains(' ')).map(str::to_lowercase)
 }

@@ -94,7 +94,7 @@ fn rule_without_a_host_and_default_backend_get_the_clusters_name() {
     let secret = Source::new(Kind::Secret, "shop", "tls").certificate().host_name();
     assert_eq!(copy.field("spec.tls"), &json!([{"hosts": [(own.as_str())], "secretName": secret}]));
     assert_eq!((copy.has("spec.defaultBackend"), copy.text("spec.ingressClassName")), (false, "public"));
-    assert_eq!(urls::of_ingress(&Object::new(copy)), [format!("https://{own}")]);
+    assert_eq!(urls::of_ingress(&Object::new(copy), None), [format!("https://{own}")]);
     assert_eq!(outcome(Kind::Ingress, &ingress(OFFER, &format!("spec: {{{fallback}}}"))).0, [&own]);
     assert_eq!(outcome(Kind::HTTPRoute, &publish_route("parentRefs: [{name: main}]")).0, [&own]);
 }
@@ -102,15 +102,15 @@ fn rule_without_a_host_and_default_backend_get_the_clusters_name() {
 #[test]
 fn ingress_controller_gets_only_certificates_for_the_clusters_own_names() {
     let key = || RandomKeys.generate().unwrap();
-    let authority = CertificateAuthority::new("ca", key(), 0, 100).unwrap();
+    let authority = CertificateAuthority::new("ca", key(), 1 << 30, 100).unwrap();
     let issue = |common_name: &str, names: &[&str]| {
         let (common_name, names) = (common_name.to_owned(), names.iter().map(|name| (*name).into()).collect());
         let leaf = Leaf { common_name, organization: None, usage: LeafUsage::Server, names, lifetime_secs: 100 };
-        authority.issue(&leaf, key(), 0).unwrap().certificate().to_pem()
+        authority.issue(&leaf, key(), 1 << 30).unwrap().certificate().to_pem()
     };
     let publish = |chain: &str| {
         let data = format!("data: {{tls.crt: {}, tls.key: a2V5, rsa.crt: b3RoZXI=}}", STANDARD.encode(chain));
-        with_publisher(OFFER, |it| it.certificate(&object(Kind::Secret, &data)))
+        with_publisher(OFFER, |it| it.certificate(&object(Kind::Secret, &data), |name| name.ends_with(".shop.test")))
     };
     let (own, neighbor) = (own_name(), format!("{}.apps.test", host_name::of_request("other", "shop")));
     let chain = issue("Example Inc.", &[&own, "*.Shop.test", "localhost", "127.0.0.1"]) + &issue("issuer.test", &[]);
@@ -119,6 +119,7 @@ fn ingress_controller_gets_only_certificates_for_the_clusters_own_names() {
     for (common_name, name, expected) in [
         ("web", neighbor.as_str(), neighbor.as_str()),
         ("web", "*.apps.test", "*.apps.test"),
+        ("web", "www.shop.test", "www.shop.test"),
         ("web", "192.0.2.80", "192.0.2.80"),
         ("www.bank.test", &own, "www.bank.test"),
         ("a b,www.bank.test", &own, "www.bank.test"),

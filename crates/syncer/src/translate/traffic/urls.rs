@@ -1,22 +1,32 @@
 //! The URLs at which clients reach a host object.
 
+use allotment_api::hosts::IngressSettings;
 use allotment_workloads::{Fields as _, Kind, Object};
 
 use super::host_names;
 
-pub(crate) fn of_ingress(copy: &Object) -> Vec<String> {
+pub(crate) fn of_ingress(copy: &Object, settings: Option<&IngressSettings>) -> Vec<String> {
     let certified: Vec<&str> =
         copy.list("spec.tls").iter().flat_map(|tls| tls.list("hosts")).map(|host| host.text("")).collect();
-    let url = |name: &str| {
+    let with_scheme = |name: &str| {
         let is_covered = |it: &&str| *it == name || it.strip_prefix("*.") == name.split_once('.').map(|(_, rest)| rest);
-        format!("{}://{name}", if certified.iter().any(is_covered) { "https" } else { "http" })
+        url(name, certified.iter().any(is_covered), settings)
     };
-    host_names(Kind::Ingress, copy).into_iter().map(url).collect()
+    host_names(Kind::Ingress, copy).into_iter().map(with_scheme).collect()
 }
 
 /// The Gateway's listener decides the scheme. One that serves only HTTPS usually has another that redirects to it.
-pub(crate) fn of_route(copy: &Object) -> Vec<String> {
-    host_names(Kind::HTTPRoute, copy).into_iter().map(|name| format!("http://{name}")).collect()
+pub(crate) fn of_route(copy: &Object, settings: Option<&IngressSettings>) -> Vec<String> {
+    host_names(Kind::HTTPRoute, copy).into_iter().map(|name| url(name, false, settings)).collect()
+}
+
+fn url(name: &str, is_secure: bool, settings: Option<&IngressSettings>) -> String {
+    let port = settings.and_then(|it| if is_secure { it.https_port } else { it.http_port });
+    format!(
+        "http{}://{name}{}",
+        if is_secure { "s" } else { "" },
+        port.map(|port| format!(":{port}")).unwrap_or_default()
+    )
 }
 
 pub(crate) fn of_service(copy: &Object) -> Vec<String> {
@@ -24,10 +34,14 @@ pub(crate) fn of_service(copy: &Object) -> Vec<String> {
     for ingress in copy.list("status.loadBalancer.ingress") {
         let address = ingress.field("hostname").as_str().unwrap_or(ingress.text("ip"));
         let address = if address.contains(':') { format!("[{address}]") } else { address.to_owned() };
-        urls.extend(copy.list("spec.ports").iter().map(|port| match (port.text("protocol"), port.int("port")) {
-            ("TCP", Some(80)) => format!("http://{address}"),
-            ("TCP", Some(443)) => format!("https://{address}"),
-            (protocol, number) => format!("{}://{address}:{}", protocol.to_lowercase(), number.unwrap_or_default()),
+        // A local load balancer can listen on other ports than the Service has.
+        let ports = if ingress.has("ports") { ingress.list("ports") } else { copy.list("spec.ports") };
+        urls.extend(ports.iter().filter(|port| !port.has("error")).map(|port| {
+            match (port.text("protocol"), port.int("port")) {
+                ("TCP", Some(80)) => format!("http://{address}"),
+                ("TCP", Some(443)) => format!("https://{address}"),
+                (protocol, number) => format!("{}://{address}:{}", protocol.to_lowercase(), number.unwrap_or_default()),
+            }
         }));
     }
     urls

@@ -1,0 +1,80 @@
+//! Publishes the LoadBalancer Services of a cluster with local nodes, and writes their status.
+
+use allotment_api::reasons::NodeReason;
+use allotment_core::nodes::images::{INGRESS, LOAD_BALANCERS};
+use allotment_core::nodes::{AddOns, Forward, LoadBalancer, NodeProblem, text};
+use kube::api::ListParams;
+use serde_json::{Value, json};
+
+use super::Listening;
+use super::controller::{Cluster, Pass, cannot};
+use super::rest::Rest;
+
+/// The first minor version that can select Services by their type.
+const FIRST_SELECTOR_MINOR: u64 = 31;
+
+impl Pass<'_> {
+    /// Fails with the first port that gets no traffic.
+    pub(super) async fn ensure_load_balancers(
+        &mut self,
+        cluster: &Cluster,
+        add_ons: &AddOns,
+    ) -> Result<(), NodeProblem> {
+        let (network, has_selector) =
+            (&cluster.settings.network, cluster.settings.version.minor >= FIRST_SELECTOR_MINOR);
+        let selector =
+            ListParams::default().fields(if has_selector { "spec.type=LoadBalancer" } else { "metadata.name!=" });
+        let all = Rest::new(&cluster.client, "/api/v1/services").list(selector).await;
+        let mut all = all.map_err(cannot("list the Services"))?;
+        all.retain(|it| it["spec"]["type"] == "LoadBalancer" && it["spec"]["loadBalancerClass"].is_null());
+        // The add-on's Service comes first, so that no other can take its ports.
+        all.sort_by_key(|it| (!is_ingress(it), text(&it["metadata"]["creationTimestamp"]).to_owned()));
+        let (served, others): (Vec<&Value>, Vec<&Value>) =
+            all.iter().partition(|it| add_ons.has(if is_ingress(it) { INGRESS } else { LOAD_BALANCERS }));
+
+        let balancers = LoadBalancer::place(&served, network);
+        let forwards: Vec<_> = balancers.iter().flat_map(LoadBalancer::forwards).collect();
+        let listening = self.controller.nodes.local()?.publish(&self.plane, network, &forwards).await?;
+        let mut result = Ok(());
+        for balancer in &balancers {
+            if balancer.forwards().any(|forward| !listening.contains_key(&forward.listen)) {
+                self.hurry();
+                continue;
+            }
+            let (status, problem) =
+                balancer.status(|forward| failure(&listening, forward, is_ingress(balancer.service)));
+            result = result.and(set_status(cluster, balancer.service, status).await);
+            if let Some(problem) = problem {
+                let [namespace, name] = ["namespace", "name"].map(|field| text(&balancer.service["metadata"][field]));
+                let message = format!("Service {namespace}/{name}: {problem}");
+                result = result.and(Err(NodeProblem::new(NodeReason::AddOnUnavailable, message)));
+            }
+        }
+        // Another controller's address stays.
+        let was_served = |it: &&&Value| text(&it["status"]["loadBalancer"]["ingress"][0]["ip"]).starts_with("127.");
+        for service in others.iter().filter(was_served) {
+            result = result.and(set_status(cluster, service, json!({})).await);
+        }
+        result
+    }
+}
+
+fn failure(listening: &Listening, forward: &Forward, is_ingress: bool) -> Option<String> {
+    let cause = listening.get(&forward.listen)?.as_ref()?;
+    let fix = if is_ingress { "set spec.network.ingressPort in the NodePool" } else { "change the Service's port" };
+    Some(format!("cannot listen on {}: {cause}; stop the program that has it, or {fix}", forward.listen))
+}
+
+fn is_ingress(service: &Value) -> bool {
+    service["metadata"]["namespace"] == "kube-system" && service["metadata"]["name"] == "allot-ingress"
+}
+
+async fn set_status(cluster: &Cluster, service: &Value, status: Value) -> Result<(), NodeProblem> {
+    if service["status"]["loadBalancer"]["ingress"] == status["ingress"] {
+        return Ok(());
+    }
+    let [namespace, name] = ["namespace", "name"].map(|field| text(&service["metadata"][field]));
+    let patch = json!({"status": {"loadBalancer": {"ingress": status["ingress"]}}});
+    let services = Rest::new(&cluster.client, format!("/api/v1/namespaces/{namespace}/services"));
+    services.patch(&format!("{name}/status"), &patch).await.map_err(cannot("write the status of a Service"))
+}

@@ -1,0 +1,180 @@
+//! The hidden command `allot local-gateway`, which runs in the directory of a cluster's nodes.
+//!
+//! The process stays in the host's network namespace. One thread enters the router's, and creates the sockets there.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
+use std::os::fd::AsFd as _;
+use std::path::Path;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+use allotment_controllers::nodes::Listening;
+use anyhow::{Context as _, Result};
+use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener, UnixStream};
+use tokio::sync::{oneshot, watch};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use crate::control_planes::relay::{ACCEPT_RETRY_INTERVAL, raise_file_limit, splice};
+use crate::control_planes::{GATEWAY_SOCKET, directory};
+use crate::nodes::gateway::{LISTENING, PUBLISHED, Published, SETTINGS, Settings};
+use crate::nodes::layout;
+
+const WATCH_INTERVAL: Duration = Duration::from_millis(250);
+/// A node without a Pod of the Service can drop the connection silently. The next node then gets it.
+const NODE_TIMEOUT: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+const MAX_PENDING_CONNECTIONS: u32 = 1024;
+const MAX_HEADER_BYTES: u64 = 8192;
+
+/// Creates sockets in the router.
+#[derive(Clone)]
+struct Sockets(mpsc::Sender<oneshot::Sender<io::Result<TcpSocket>>>);
+
+/// Runs the gateway of the working directory until a signal ends this process.
+///
+/// # Errors
+/// Fails if the router is gone.
+pub async fn run_gateway() -> Result<()> {
+    let settings: Settings = layout::load(Path::new(SETTINGS))?.context("this command is internal")?;
+    let (sockets, mut tasks) = (Sockets::open(&settings.router)?, JoinSet::new());
+    raise_file_limit();
+    for &port in &settings.platform_ports {
+        let listener = listen(sockets.create().await?, SocketAddrV4::new(settings.ranges.platform().addr(), port))?;
+        tasks.spawn(serve(listener, move || TcpStream::connect((Ipv4Addr::LOCALHOST, port))));
+    }
+    if !settings.platform_ports.is_empty() {
+        directory::if_exists(std::fs::remove_file(GATEWAY_SOCKET))?;
+        tasks.spawn(serve_api_server(UnixListener::bind(GATEWAY_SOCKET)?, sockets.clone(), Arc::new(settings)));
+    }
+    follow_published(&sockets).await
+}
+
+impl Sockets {
+    fn open(namespace: &str) -> Result<Self> {
+        let namespace = File::open(namespace).context("cannot open the router's network namespace")?;
+        let (sender, requests) = mpsc::channel::<oneshot::Sender<_>>();
+        std::thread::Builder::new().spawn(move || {
+            let entered = move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network));
+            for reply in requests {
+                // The caller may have given up.
+                let _ = reply.send(entered.map_err(io::Error::from).and_then(|()| TcpSocket::new_v4()));
+            }
+        })?;
+        Ok(Sockets(sender))
+    }
+
+    async fn create(&self) -> io::Result<TcpSocket> {
+        let (reply, socket) = oneshot::channel();
+        self.0.send(reply).map_err(|_| io::ErrorKind::BrokenPipe)?;
+        socket.await.map_err(|_| io::ErrorKind::BrokenPipe)?
+    }
+
+    async fn connect(&self, address: SocketAddrV4, limit: Duration) -> io::Result<TcpStream> {
+        timeout(limit, self.create().await?.connect(address.into())).await?
+    }
+
+    async fn connect_to_any(self, nodes: Vec<SocketAddrV4>) -> io::Result<TcpStream> {
+        for node in nodes {
+            if let Ok(stream) = self.connect(node, NODE_TIMEOUT).await {
+                return Ok(stream);
+            }
+        }
+        Err(io::ErrorKind::ConnectionRefused.into())
+    }
+}
+
+fn listen(socket: TcpSocket, address: SocketAddrV4) -> io::Result<TcpListener> {
+    socket.set_reuseaddr(true)?;
+    socket.bind(address.into())?;
+    socket.listen(MAX_PENDING_CONNECTIONS)
+}
+
+/// Gives each client the connection from `connect`.
+async fn serve<F>(listener: TcpListener, connect: impl Fn() -> F)
+where
+    F: Future<Output = io::Result<TcpStream>> + Send + 'static,
+{
+    let mut connections = JoinSet::new();
+    loop {
+        tokio::select! {
+            biased;
+            Some(_) = connections.join_next() => {}
+            accepted = listener.accept() => {
+                let Ok((client, _)) = accepted else {
+                    sleep(ACCEPT_RETRY_INTERVAL).await;
+                    continue;
+                };
+                let server = connect();
+                connections.spawn(async move {
+                    client.set_nodelay(true)?;
+                    splice(client, server.await?).await
+                });
+            }
+        }
+    }
+}
+
+/// Listens on the published addresses. One that is taken is tried again.
+async fn follow_published(sockets: &Sockets) -> Result<()> {
+    let mut open: BTreeMap<SocketAddrV4, (watch::Sender<Vec<SocketAddrV4>>, JoinSet<()>)> = BTreeMap::new();
+    loop {
+        let published: Published = layout::load(Path::new(PUBLISHED)).ok().flatten().unwrap_or_default();
+        open.retain(|address, _| published.contains_key(address));
+        let mut results = Listening::new();
+        for (address, nodes) in published {
+            let result = match open.get(&address) {
+                Some((targets, _)) => Ok(drop(targets.send_replace(nodes))),
+                None => TcpSocket::new_v4().and_then(|socket| listen(socket, address)).map(|listener| {
+                    let ((targets, nodes), sockets, mut task) =
+                        (watch::channel(nodes), sockets.clone(), JoinSet::new());
+                    task.spawn(serve(listener, move || sockets.clone().connect_to_any(nodes.borrow().clone())));
+                    open.insert(address, (targets, task));
+                }),
+            };
+            results.insert(address, result.err().map(|error| error.kind().to_string()));
+        }
+        // A full disk must not disconnect the nodes.
+        let _ = layout::save(Path::new(LISTENING), &results);
+        sleep(WATCH_INTERVAL).await;
+    }
+}
+
+/// Serves the HTTP proxy through which the API server reaches kubelets, webhooks and aggregated APIs.
+async fn serve_api_server(listener: UnixListener, sockets: Sockets, settings: Arc<Settings>) {
+    let mut connections = JoinSet::new();
+    loop {
+        tokio::select! {
+            biased;
+            Some(_) = connections.join_next() => {}
+            accepted = listener.accept() => match accepted {
+                Ok((client, _)) => drop(connections.spawn(tunnel(client, sockets.clone(), settings.clone()))),
+                Err(_) => sleep(ACCEPT_RETRY_INTERVAL).await,
+            },
+        }
+    }
+}
+
+async fn tunnel(client: UnixStream, sockets: Sockets, settings: Arc<Settings>) -> io::Result<u64> {
+    let (mut client, mut header) = (BufReader::new(client), String::new());
+    while !header.ends_with("\r\n\r\n") {
+        if (&mut client).take(MAX_HEADER_BYTES.saturating_sub(header.len() as u64)).read_line(&mut header).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+    }
+    let target = header.strip_prefix("CONNECT ").and_then(|rest| rest.split(' ').next()).unwrap_or_default();
+    let is_inside = |ip: &Ipv4Addr| settings.ranges.nodes.contains(ip) || settings.ranges.pods.contains(ip);
+    // A webhook's URL can name any server that the host reaches.
+    let server = match target.parse() {
+        Ok(SocketAddr::V4(address)) if is_inside(address.ip()) => sockets.connect(address, CONNECT_TIMEOUT).await,
+        _ => timeout(CONNECT_TIMEOUT, TcpStream::connect(target)).await.unwrap_or_else(|error| Err(error.into())),
+    };
+    let status = server.as_ref().map_or_else(|error| format!("502 {}", error.kind()), |_| "200 OK".to_owned());
+    client.write_all(format!("HTTP/1.1 {status}\r\n\r\n").as_bytes()).await?;
+    splice(client, server?).await
+}
