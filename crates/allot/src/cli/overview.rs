@@ -7,8 +7,8 @@ use super::Cli;
 /// The headings and their commands. The short help describes the first group, and omits the last.
 const GROUPS: [(&str, &str); 7] = [
     ("Clusters", "create get explain share extend run delete console"),
-    ("Setup", "demo doctor completion version help"),
-    ("Platform", "up down uninstall status logs top tree simulate backup restore"),
+    ("Setup", "demo doctor uninstall completion version help"),
+    ("Platform", "up down status logs top tree simulate backup restore"),
     ("Compute", "host host-name node load controlplane certs assets channels"),
     ("Gardener", "shoot placement catalog"),
     ("Advanced", "release envtest controllers bootstrap store take-over orphan"),

@@ -12,7 +12,8 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The lists in specs that the controllers of 0.3 write as a whole, without the fields that they do not know.
 const REPLACED_LISTS: [&str; 4] = ["Cluster.tenants.", "Cluster.ceilings.", "Project.tolerations.", "Seed.taints."];
 /// The fields that 0.3 drops, but that this build's controllers write again, in the form `KIND.FIELD`.
-const REBUILT_FIELDS: [&str; 0] = [];
+/// The agent writes a Shoot's NodePools from the Seed's `spec.machines`.
+const REBUILT_FIELDS: [&str; 2] = ["NodePool.addOns.enabled", "NodePool.network.ingressPort"];
 
 /// The guard compares versions, so a release replaces the CRDs of a build whose version is not above its own.
 #[test]
