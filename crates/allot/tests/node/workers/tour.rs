@@ -67,7 +67,8 @@ impl Laptop {
 impl Drop for Laptop {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            eprintln!("{:?}", self.try_run("allot doctor || true; kubectl get pods,events"));
+            let state = self.try_run("allot doctor || true; kubectl get pods,events");
+            let _ = fs::write("/var/log/state.log", state.unwrap_or_else(|error| error));
             let copy = ". -name *.log -type f -exec cp --parents --target-directory=/var/log {} +";
             let _ = Command::new("find").args(copy.split(' ')).current_dir(self.dir.join("home")).status();
         }

@@ -129,7 +129,10 @@ async fn follow_published(sockets: &Sockets) -> Result<()> {
         let mut results = Listening::new();
         for (address, nodes) in published {
             let result = match open.get(&address) {
-                Some((targets, _)) => Ok(drop(targets.send_replace(nodes))),
+                Some((targets, _)) => {
+                    targets.send_replace(nodes);
+                    Ok(())
+                }
                 None => TcpSocket::new_v4().and_then(|socket| listen(socket, address)).map(|listener| {
                     let ((targets, nodes), sockets, mut task) =
                         (watch::channel(nodes), sockets.clone(), JoinSet::new());
