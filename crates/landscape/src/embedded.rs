@@ -286,9 +286,12 @@ impl Landscape {
 }
 
 /// Waits briefly for the providers to publish their profiles. A request would be denied until then.
+///
+/// Also waits for the first reconciles of any control planes, whose stored status says that they are ready.
 async fn wait_for_providers(controllers: &Controllers) {
     let deadline = Instant::now() + PROVIDERS_TIMEOUT;
-    while !controllers.providers_have_status() && Instant::now() < deadline {
+    let is_current = || !controllers.has_control_planes() || controllers.is_idle();
+    while !(controllers.providers_have_status() && is_current()) && Instant::now() < deadline {
         sleep(PROVIDERS_POLL_INTERVAL).await;
     }
 }

@@ -236,6 +236,7 @@ fn health(cluster: &Cluster) -> &'static str {
         () if cluster.annotations().contains_key(names::DRAINING) => "Draining",
         () if ConditionType::Withdrawn.is_true(conditions) => "Withdrawn",
         () if ConditionType::Ready.is_true(conditions) => "Ready",
+        () if allotment_core::providers::is_starting(cluster) => "Starting",
         () if ConditionType::Provisioned.is_true(conditions) => "Unhealthy",
         () => "Creating",
     }
@@ -321,7 +322,7 @@ pub fn health_rank(cluster: &ClusterSummary) -> i64 {
         "Unhealthy" => 0,
         "DeletionBlocked" => 1,
         "Withdrawn" => 2,
-        "Creating" => 3,
+        "Creating" | "Starting" => 3,
         "Deleting" => 4,
         "Draining" => 5,
         _ => 6,

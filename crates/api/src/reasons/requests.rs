@@ -127,7 +127,7 @@ string_enums! {
         ClusterReady,
         /// The Cluster has not become usable yet.
         ClusterCreating,
-        /// The Cluster was usable but is now unhealthy.
+        /// The Cluster was usable but is now unhealthy. While its control plane starts again, the reason is `Starting` instead.
         ClusterUnhealthy,
         /// The Cluster will be deleted once it is unused. Existing grants keep working, but nothing new is granted.
         ClusterDeleting,

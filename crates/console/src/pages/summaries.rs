@@ -243,7 +243,7 @@ pub(super) fn tone(state: &str) -> Tone {
         "Ready" | "Granted" => Tone::Good,
         "Pending" => Tone::Warning,
         "Denied" | "Unhealthy" | "Lost" | "DeletionBlocked" | "Withdrawn" | "Failed" | "DataLost" => Tone::Bad,
-        "Creating" | "WaitingForRelease" => Tone::Info,
+        "Creating" | "Starting" | "WaitingForRelease" => Tone::Info,
         _ => Tone::Neutral,
     }
 }

@@ -15,7 +15,7 @@ use super::writes::Writes;
 use super::{ControlPlaneOptions, Notifier};
 use crate::admission_check::Trust;
 use crate::dependents::DeletionGuard;
-use crate::framework::{Executor, Registry, WatchOptions};
+use crate::framework::{Controllers, Executor, Registry, WatchOptions};
 use crate::runtimes::kubernetes::KubernetesRuntime;
 
 const FIELD_MANAGER: &str = "allot-control-planes";
@@ -58,4 +58,12 @@ pub(crate) fn register(registry: &mut Registry, options: &ControlPlaneOptions, k
     let controller =
         ControlPlaneController { cache: cache.clone(), client, writes, options, keys, env, guard, name_lock };
     registry.controller(&cache, &cache.queues.control_planes, controller);
+}
+
+impl Controllers {
+    /// Returns whether any NestedControlPlane exists.
+    #[doc(hidden)]
+    pub fn has_control_planes(&self) -> bool {
+        self.cache::<State>().is_some_and(|cache| cache.read().control_planes.iter().next().is_some())
+    }
 }

@@ -41,6 +41,6 @@ pub use kind::{
 pub use package::{PackageRef, Refusal, external_group};
 pub use provider::{Package, ProviderObserved, ProviderPlan, Readiness, Run, decide_provider, is_served};
 pub use provisioning::{
-    Health, ProviderResponse, ProvisioningObserved, ProvisioningPlan, Removal, decide_provisioning,
+    Health, ProviderResponse, ProvisioningObserved, ProvisioningPlan, Removal, decide_provisioning, is_starting,
 };
 pub use text::one_line;

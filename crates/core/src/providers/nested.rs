@@ -169,7 +169,10 @@ fn health(cluster: &Cluster, plane: &NestedControlPlane) -> Health {
     // The provider is about to create the components of a new control plane, so the user has nothing to do.
     let ready = ready.filter(|it| is_provisioned(cluster) || it.reason != ControlPlaneReason::RefNotFound.as_str());
     let message = ready.map_or("the control plane is starting", |condition| &condition.message).to_owned();
+    let is_starting = ready.is_some_and(|it| it.reason == ControlPlaneReason::ComponentsNotReady.as_str())
+        && status.is_some_and(|status| status.errors.is_empty());
     match is_provisioned(cluster) {
+        true if is_starting => Health::starting(message),
         true => Health::Unhealthy { reason: ClusterConditionReason::NotServed, message },
         false => Health::Progressing { message },
     }
@@ -205,6 +208,17 @@ mod tests {
         });
         let (cluster, config) = (cluster(version, provisioned), NestedConfigSpec::default());
         decide(&cluster, "c", plane.as_ref(), Some(&config), |_| inventory(&["3.6.8", "1.35.4", "1.36.2"]))
+    }
+
+    #[test]
+    fn a_control_plane_that_starts_again_is_unhealthy_only_with_an_error() {
+        for (errors, is_starting) in [(json!([]), true), (json!(["etcd has exited"]), false)] {
+            let mut ready = condition("Ready", false);
+            ready["reason"] = json!("ComponentsNotReady");
+            let status = json!({"ready": false, "errors": errors, "conditions": [ready]});
+            let plane = serde_json::from_value(json!({"metadata": {}, "spec": {}, "status": status})).unwrap();
+            assert_eq!(health(&cluster("1.36", true), &plane) == Health::starting(String::new()), is_starting);
+        }
     }
 
     #[test]

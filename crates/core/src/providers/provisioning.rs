@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use allotment_api::names;
-use allotment_api::reasons::{ClusterConditionReason, ConditionType};
+use allotment_api::reasons::{ClusterConditionReason, ConditionType, ControlPlaneReason};
 use allotment_api::requests::{Cluster, ClusterPhase, ClusterStatus, KubernetesVersion};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
@@ -40,6 +40,13 @@ pub enum Health {
         /// The human-readable message.
         message: String,
     },
+}
+
+impl Health {
+    /// Describes a cluster that was healthy before, and whose control plane is starting again without an error.
+    pub(crate) fn starting(message: String) -> Self {
+        Health::Unhealthy { reason: ClusterConditionReason::NotReported, message }
+    }
 }
 
 /// The progress of a cluster's removal.
@@ -157,7 +164,13 @@ fn report(observed: &ProvisioningObserved<'_>, health: &Health, terminating: boo
         }
         Health::Unhealthy { reason, message } => (false, *reason, message.as_str(), ClusterPhase::Failed),
     };
-    let condition = DesiredCondition::new(ConditionType::ClusterHealthy, healthy, reason.as_str(), message);
+    let (reason, phase) = match (reason, phase) {
+        (ClusterConditionReason::NotReported, ClusterPhase::Failed) => {
+            (ControlPlaneReason::Starting.as_str(), ClusterPhase::Progressing)
+        }
+        _ => (reason.as_str(), phase),
+    };
+    let condition = DesiredCondition::new(ConditionType::ClusterHealthy, healthy, reason, message);
     set(&mut new.conditions, condition.to_condition(&old.conditions, cluster.metadata.generation, observed.now));
     new.phase = Some(if terminating { ClusterPhase::Deleting } else { phase });
     if new == old {
@@ -177,6 +190,14 @@ fn report(observed: &ProvisioningObserved<'_>, health: &Health, terminating: boo
         Some(write) => ProvisioningPlan::WriteStatus(write),
         None => ProvisioningPlan::Done { again: None },
     }
+}
+
+/// Returns whether a Cluster was healthy before, and its control plane is starting again.
+#[doc(hidden)]
+pub fn is_starting(cluster: &Cluster) -> bool {
+    let conditions = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
+    conditions::find(conditions, ConditionType::ClusterHealthy)
+        .is_some_and(|healthy| healthy.reason == ControlPlaneReason::Starting.as_str())
 }
 
 fn unhealthy_poll_interval(status: &ClusterStatus, now: Timestamp) -> Duration {

@@ -1,6 +1,8 @@
 //! Computes the status of a ClusterRequest.
 
-use allotment_api::reasons::{ConditionType, CopyReason, PrefixReason, RequestReadyReason, RequestReason};
+use allotment_api::reasons::{
+    ConditionType, ControlPlaneReason, CopyReason, PrefixReason, RequestReadyReason, RequestReason,
+};
 use allotment_api::requests::{
     Cluster, ClusterRequest, ClusterRequestGrant, ClusterRequestStatus, GrantedCluster, ObjectRef,
 };
@@ -19,6 +21,7 @@ use super::snapshot::{Snapshot, is_provisioned};
 use crate::conditions::{DesiredCondition, find, is_true};
 use crate::fleet;
 use crate::metadata::whole_seconds;
+use crate::providers::is_starting;
 use crate::providers::node_pool::node_problem;
 use crate::write::{Kind, ObjectKey, apply_status, write_json, write_status};
 
@@ -182,7 +185,11 @@ fn desired_status(request: &ClusterRequest, outcome: &Outcome<'_>, now: Timestam
             let (ready, reason, message) = readiness(cluster, bound);
             status.message = message.clone();
             status.cluster_ref = Some(reference(bound));
-            let reason = copy_failure(cluster).map_or(reason.as_str(), |_| CopyReason::CopyFailed.as_str());
+            let reason = match reason {
+                _ if copy_failure(cluster).is_some() => CopyReason::CopyFailed.as_str(),
+                RequestReadyReason::ClusterUnhealthy if is_starting(cluster) => ControlPlaneReason::Starting.as_str(),
+                reason => reason.as_str(),
+            };
             let mut conditions = vec![DesiredCondition::new(ConditionType::Ready, ready, reason, message)];
             conditions.extend(prefix_condition(
                 request,
@@ -237,7 +244,8 @@ fn readiness(cluster: &Cluster, bound: &ObjectKey) -> (bool, RequestReadyReason,
         };
         (true, RequestReadyReason::ClusterReady, message)
     } else if is_provisioned(cluster) {
-        (false, RequestReadyReason::ClusterUnhealthy, format!("bound to {bound}, which is not healthy"))
+        let state = if is_starting(cluster) { "starting" } else { "not healthy" };
+        (false, RequestReadyReason::ClusterUnhealthy, format!("bound to {bound}, which is {state}"))
     } else if let Some(cause) = copy_failure(cluster) {
         (false, RequestReadyReason::ClusterUnhealthy, format!("bound to {bound}, which has failed: {cause}"))
     } else {

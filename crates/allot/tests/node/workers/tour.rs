@@ -128,7 +128,8 @@ fn ordinary_user_runs_an_application_and_keeps_its_data() {
 
     laptop.run("allot down");
     let taken = TcpListener::bind("127.0.0.1:7080").unwrap();
-    laptop.run("allot up --detach --keep");
+    let starting = laptop.run("allot up --detach --keep; allot get clusters --all-namespaces");
+    assert!(starting.lines().any(|line| line.contains("local-host") && line.contains("Starting")), "{starting}");
     laptop.wait_for("allot get clusters", "cannot listen on 127.0.0.1:7080: address in use");
     assert!(laptop.run("allot doctor || true").contains("set spec.network.ingressPort"));
     drop(taken);
