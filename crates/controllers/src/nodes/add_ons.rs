@@ -10,6 +10,7 @@ use allotment_core::releases::apply::{Readiness, ReadinessCheck};
 use allotment_machinery::sync::IgnorePoison as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use jiff::{SignedDuration, Timestamp};
 use kube::Client;
 use kube::api::{ListParams, ObjectMeta};
 use serde_json::Value;
@@ -24,27 +25,61 @@ use crate::releases;
 const INVENTORY: &str = "allotment-add-ons";
 /// Interval for reverting edits of the applied objects.
 const REPAIR_INTERVAL: Duration = Duration::from_secs(60);
+/// Maximum time for which the optional add-ons of a new cluster wait for CoreDNS.
+const DNS_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 
 impl Pass<'_> {
     pub(super) async fn ensure_add_ons(&mut self, cluster: &Cluster, pools: &[&NodePool]) -> ClusterReport {
-        let report = match self.apply_add_ons(cluster, pools).await {
-            Ok(add_ons) => self.check_add_ons(cluster, &add_ons).await,
-            Err(problem) => Err(problem).into(),
-        };
+        let report = self.converge_add_ons(cluster, pools).await.unwrap_or_else(|problem| Err(problem).into());
         if report.add_ons.is_err() {
             self.poll();
         }
         report
     }
 
-    async fn apply_add_ons(&self, cluster: &Cluster, pools: &[&NodePool]) -> Result<AddOns, NodeProblem> {
+    async fn converge_add_ons(&mut self, cluster: &Cluster, pools: &[&NodePool]) -> Result<ClusterReport, NodeProblem> {
+        let add_ons = self.render_add_ons(cluster, pools).await?;
+        if !self.awaits_dns(&cluster.client, &add_ons).await? {
+            self.apply_add_ons(cluster, &add_ons).await?;
+            return Ok(self.check_add_ons(cluster, &add_ons).await);
+        }
+        self.apply_add_ons(cluster, &add_ons.required()).await?;
+        self.hurry();
+        let waiting = || unavailable("the optional add-ons start after coredns".to_owned());
+        let policies = add_ons.has(NETWORK_POLICIES).then_some(NodeCondition::PoliciesEnforced);
+        let local = policies.into_iter().chain([NodeCondition::OptionalAddOnsReady]).map(|kind| (kind, Err(waiting())));
+        let dns = check(&cluster.client, AddOnWorkload::DNS).await;
+        Ok(ClusterReport { add_ons: dns.and(Err(waiting())), local: local.collect() })
+    }
+
+    /// Returns whether the first start of the optional add-ons should wait, because it would delay CoreDNS.
+    async fn awaits_dns(&self, client: &Client, add_ons: &AddOns) -> Result<bool, NodeProblem> {
+        let optional: Vec<_> = add_ons.workloads().filter(AddOnWorkload::is_optional).collect();
+        if optional.is_empty() || !add_ons.has(AddOnWorkload::DNS.add_on) {
+            return Ok(false);
+        }
+        if let Some(dns) = read(client, AddOnWorkload::DNS).await? {
+            let created = text(&dns["metadata"]["creationTimestamp"]).parse::<Timestamp>().unwrap_or_default();
+            if is_available(&dns) || self.controller.env.now().duration_since(created) > DNS_TIMEOUT {
+                return Ok(false);
+            }
+        }
+        for workload in optional {
+            if read(client, workload).await?.is_some() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    async fn render_add_ons(&self, cluster: &Cluster, pools: &[&NodePool]) -> Result<AddOns, NodeProblem> {
         if pools.is_empty() {
             return Err(unavailable("the control plane has no valid pool".to_owned()));
         }
-        let Cluster { settings, connection, client, .. } = cluster;
+        let Cluster { settings, client, .. } = cluster;
         let ca = records::entry(&settings.ca, "tls.crt").unwrap_or_default();
         let metrics = if settings.network.is_local { read(client, AddOnWorkload::METRICS).await? } else { None };
-        let add_ons = AddOns::render(&AddOnInput {
+        Ok(AddOns::render(&AddOnInput {
             network: &settings.network,
             version: &settings.version,
             pools,
@@ -52,16 +87,20 @@ impl Pass<'_> {
             ca,
             ca_base64: &STANDARD.encode(ca),
             ca_digest: &STANDARD.encode(&allotment_pki::sha256(ca.as_bytes())[..12]),
-            serves_metrics: metrics.is_some_and(|it| it["status"]["availableReplicas"].as_i64() > Some(0)),
-        });
-        let is_current = |(applied, at): &(AddOns, Instant)| *applied == add_ons && at.elapsed() < REPAIR_INTERVAL;
+            serves_metrics: metrics.as_ref().is_some_and(is_available),
+        }))
+    }
+
+    async fn apply_add_ons(&self, cluster: &Cluster, add_ons: &AddOns) -> Result<(), NodeProblem> {
+        let Cluster { connection, client, .. } = cluster;
+        let is_current = |(applied, at): &(AddOns, Instant)| applied == add_ons && at.elapsed() < REPAIR_INTERVAL;
         if !connection.applied.lock().ignore_poison().as_ref().is_some_and(is_current) {
             let payload = add_ons.payload().map_err(|error| unavailable(error.to_string()))?;
             let applied = releases::apply_separately(client, &self.controller.env, &payload, INVENTORY).await;
             applied.map_err(|error| unavailable(error.to_string()))?;
             *connection.applied.lock().ignore_poison() = Some((add_ons.clone(), Instant::now()));
         }
-        Ok(add_ons)
+        Ok(())
     }
 
     async fn check_add_ons(&mut self, cluster: &Cluster, add_ons: &AddOns) -> ClusterReport {
@@ -108,6 +147,10 @@ async fn check(client: &Client, workload: AddOnWorkload) -> Result<(), NodeProbl
         Some(image) => format!("{name}: a node cannot pull {image}; load the image, or set spec.addOns.images"),
         None => format!("{name}: {state}; see `kubectl describe pods -n kube-system -l {selector}`"),
     }))
+}
+
+fn is_available(deployment: &Value) -> bool {
+    deployment["status"]["availableReplicas"].as_i64() > Some(0)
 }
 
 fn missing_image(pod: &Value) -> Option<&str> {

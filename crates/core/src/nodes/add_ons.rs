@@ -48,7 +48,7 @@ pub struct AddOnWorkload {
 
 const WORKLOADS: [AddOnWorkload; 7] = [
     AddOnWorkload { add_on: "kube-proxy", resource: "daemonsets", name: "kube-proxy" },
-    AddOnWorkload { add_on: "coredns", resource: "deployments", name: "coredns" },
+    AddOnWorkload::DNS,
     AddOnWorkload { add_on: "konnectivity-agent", resource: "daemonsets", name: "konnectivity-agent" },
     AddOnWorkload { add_on: NETWORK_POLICIES, resource: "daemonsets", name: "allot-network-policies" },
     AddOnWorkload { add_on: VOLUMES, resource: "deployments", name: "allot-volumes" },
@@ -57,6 +57,7 @@ const WORKLOADS: [AddOnWorkload; 7] = [
 ];
 
 impl AddOnWorkload {
+    pub const DNS: Self = AddOnWorkload { add_on: "coredns", resource: "deployments", name: "coredns" };
     pub const METRICS: Self = AddOnWorkload { add_on: METRICS, resource: "deployments", name: "allot-metrics" };
 
     /// Returns whether Pods run without the add-on.
@@ -104,6 +105,12 @@ impl AddOns {
 
     pub fn has(&self, name: &str) -> bool {
         self.0.contains_key(name)
+    }
+
+    /// Returns the add-ons that Pods need.
+    #[must_use]
+    pub fn required(&self) -> Self {
+        AddOns(self.0.clone().into_iter().filter(|(name, _)| !OPTIONAL_ADD_ONS.contains(name)).collect())
     }
 
     pub fn workloads(&self) -> impl Iterator<Item = AddOnWorkload> {
