@@ -9,7 +9,12 @@ fn opt_in_profile_needs_its_trait_or_a_listing() {
     let asks = json!([{"trait": "x/real"}]);
     for (preferred, traits, version, expected) in [
         (json!([]), json!([]), "1.36", "local"),
-        (json!([]), json!([]), "1.36.9", "available versions: 1.36.3, 1.35.1, 1.30.4"),
+        (
+            json!([]),
+            json!([]),
+            "1.36.9",
+            "use 1.36 for its newest patch, or one of the available versions: 1.36.3, 1.35.1, 1.30.4",
+        ),
         (json!([]), json!([{"trait": "x/real", "optional": true}]), "1.36", "real"),
         (json!(["real"]), json!([]), "1.36", "real"),
         (json!([]), asks.clone(), "1.36", "real"),

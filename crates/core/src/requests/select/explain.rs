@@ -7,6 +7,7 @@ use allotment_api::reasons::{FindingReason, ProviderReason, RequestReason};
 use allotment_api::traits::{COMPUTE, LOCAL_NODES};
 
 use super::{Search, is_usable_from, matching_version, opts_in, quoted, unmet_demands, unmet_traits};
+use crate::requests::Version;
 use crate::requests::aggregate::Aggregated;
 use crate::requests::findings::{Audience, Candidates, Findings, Unmet};
 use crate::requests::local_nodes::NOT_OFFERED;
@@ -90,12 +91,15 @@ impl Snapshot {
         let versions: BTreeSet<_> =
             eligible.iter().flat_map(|profile| profile.versions.current()).map(Reverse).collect();
         let texts: Vec<&str> = versions.iter().take(MAX_SUGGESTIONS).map(|Reverse((_, text))| *text).collect();
-        let list = match texts.len() {
-            0 => String::new(),
-            count if count < versions.len() => {
-                format!("; use one of the available versions: {} and older", texts.join(", "))
-            }
-            _ => format!("; use one of the available versions: {}", texts.join(", ")),
+        let minor = requirements.version_text.rsplit_once('.').map(|(minor, _)| minor).filter(|minor| {
+            let minor = Version::parse(minor).filter(|minor| minor.components() == 2);
+            minor.is_some_and(|minor| versions.iter().any(|Reverse((version, _))| minor.matches(version)))
+        });
+        let minor = minor.map(|minor| format!("{minor} for its newest patch, or ")).unwrap_or_default();
+        let older = if texts.len() < versions.len() { " and older" } else { "" };
+        let list = match texts.is_empty() {
+            true => String::new(),
+            false => format!("; use {minor}one of the available versions: {}{older}", texts.join(", ")),
         };
         match eligible.iter().find_map(|entry| entry.profile.version_hint.as_ref()) {
             Some(hint) => format!("{list}; {hint}"),
