@@ -163,7 +163,7 @@ pub(crate) struct ClusterFlags {
     /// Embed the current token, for clients that cannot run allot. The kubeconfig expires with that token
     #[arg(long = "static")]
     pub(crate) static_token: bool,
-    /// For --nodes, or `create cluster --pods`, set up this machine without asking: download programs, and restart the local platform
+    /// For --nodes or --pods, set up this machine without asking: download programs, and restart the local platform
     #[arg(short, long)]
     pub(crate) yes: bool,
     #[command(flatten)]

@@ -19,7 +19,7 @@ use allotment_core::requests::SKIP_IDLE_GRACE;
 use allotment_machinery::env::Entropy as _;
 use allotment_system::duration;
 use allotment_system::env::RandomBytes;
-use allotment_system::exit::{Failure, Outcome};
+use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::files::{private_temp_dir, write_private};
 use anyhow::{Context as _, anyhow};
 use tokio::process::Command;
@@ -27,6 +27,7 @@ use tokio::process::Command;
 use super::child::{self, StopSignals};
 use super::create;
 use crate::cli::Run;
+use crate::commands::hosts::local_host;
 use crate::commands::release::Installation;
 use crate::commands::request_spec;
 use crate::output::note;
@@ -101,7 +102,14 @@ impl TemporaryCluster {
         let is_new =
             create::submit(scope, name, flags, Some(self.lifetime_at(Duration::ZERO)), &[(SKIP_IDLE_GRACE, "true")])
                 .await?;
-        let request = wait_with_hint(scope, name, is_new, "to wait longer, raise --timeout").await?;
+        let wait = || wait_with_hint(scope, name, is_new, "to wait longer, raise --timeout");
+        let request = match wait().await {
+            Err(denial) if denial.code == Code::Denied => {
+                Box::pin(local_host::offer(scope, name, flags.yes, flags.timeout)).await?.ok_or(denial)?;
+                wait().await?
+            }
+            result => result?,
+        };
         let (granted, notes) = create::ensure_access(scope, &request, flags).await?;
         write_private(kubeconfig, create::render_kubeconfig(scope, name, flags, &granted)?.as_bytes())?;
         note(&format!("Created cluster {name} in {} ({}).", duration::human(started.elapsed()), granted.describe()));
