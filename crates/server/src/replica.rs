@@ -65,6 +65,7 @@ const STANDBY_DELAY: Duration = Duration::from_secs(1);
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(120);
 /// Maximum time to delay the listener while existing logical clusters are restored.
 const FIRST_RECONCILE_TIMEOUT: Duration = Duration::from_secs(10);
+const DELAY_REPORT_INTERVAL: Duration = Duration::from_secs(20);
 const FIRST_RECONCILE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The options for starting a [`Replica`].
@@ -486,13 +487,13 @@ impl Replica {
             }
             Ok(())
         };
-        futures::future::try_join(install, serve).await?;
+        report_delay("the webhooks and CRDs", futures::future::try_join(install, serve)).await?;
         let not_running = || Failure::new(Code::Failed, "the logical cluster server is not running");
         let server = served.as_ref().or(self.shared.as_ref()).ok_or_else(not_running)?;
         self.record_safeguards(client, server).await;
         let clusters = &server.clusters;
         let controllers = self.external.run_controllers(tasks, client, clusters);
-        controllers.synced().await;
+        report_delay("the controllers' caches", controllers.synced()).await;
         if self.shared.is_some() {
             clusters.set_controllers(&controllers);
         }
@@ -510,6 +511,17 @@ impl Replica {
         tasks.spawn(usage::publish(client.clone(), clusters.server().clone()));
         server.listen(&self.metrics);
         Ok(())
+    }
+}
+
+/// Runs a step of a leader's start, and names it in the log if it is slow.
+async fn report_delay<T>(what: &str, step: impl Future<Output = T>) -> T {
+    let mut step = Box::pin(step);
+    loop {
+        match tokio::time::timeout(DELAY_REPORT_INTERVAL, &mut step).await {
+            Ok(result) => return result,
+            Err(_) => info!("still waiting for {what}"),
+        }
     }
 }
 
