@@ -157,7 +157,7 @@ impl Traffic {
         let objects = listing::list_with::<Cluster, _, _>(platform, None, list, drop).await?.concat();
         ensure!(
             objects.is_empty(),
-            "these inactive objects would become public:\n  {}\nNothing was changed. To publish them, add --yes.",
+            "these inactive objects would become public, unless another cluster holds their names:\n  {}\nNothing was changed. To publish them, add --yes.",
             objects.join("\n  ")
         );
         Ok(())
