@@ -7,6 +7,7 @@ use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::hosts::HostConfig;
 use allotment_api::names::{CLUSTERS_NAMESPACE, PLANES_NAMESPACE};
 use allotment_api::nodes::NodePool;
+use allotment_api::reasons::HostCondition;
 use allotment_api::requests::{ClusterRequestSpec, ExtendedClusterRequest, ObjectRef, RequestExtensions};
 use allotment_client::connection::Discovered;
 use allotment_client::creation::{ensure_request, wait_until_ready};
@@ -39,6 +40,7 @@ const NOBODY: u32 = 65534;
 /// Browsers and curl resolve every name below this domain to 127.0.0.1.
 const DOMAIN: &str = "localhost";
 const DEFAULT_LOAD_BALANCERS: u32 = 4;
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Makes this machine the host for a request that no host serves, if the platform is the local one and the user agrees.
 /// Returns a scope for the restarted platform.
@@ -63,7 +65,16 @@ pub(crate) async fn offer(scope: &Scope, name: &str, yes: bool, timeout: Duratio
     let mut settings = hosts::Settings::default();
     let source = prepare(&scope, &mut settings).await?;
     note("Checking the host.");
-    if let Some(check) = (Addition { name: NAME, source, settings }).run(&scope).await?.summary.failure() {
+    let addition = Addition { name: NAME, source, settings };
+    let mut host = addition.run(&scope).await?.summary;
+    // While the add-ons start on a slow machine, the API server can miss the check's deadline.
+    while host.failure().is_some_and(|check| check.name == HostCondition::Connected.as_str())
+        && scope.remaining() > RETRY_DELAY
+    {
+        tokio::time::sleep(RETRY_DELAY).await;
+        host = addition.run(&scope).await?.summary;
+    }
+    if let Some(check) = host.failure() {
         let fix = "correct that and run this command again; `allot doctor` may say more";
         return Err(anyhow!("host {NAME} is not ready: {}\nhint: {fix}", check.message).into());
     }
