@@ -6,7 +6,7 @@ if [[ $$ != 1 || -z ${ALLOTMENT_NODE:-} ]]; then
 fi
 
 HERE=$(dirname "$(realpath "${BASH_SOURCE[0]}")")
-readonly HERE STARTUP_TIMEOUT=300
+readonly HERE STARTUP_TIMEOUT=${NODE_STARTUP_SECONDS:-300}
 unset CONTAINERD_ADDRESS {http,https}_proxy {HTTP,HTTPS}_PROXY
 
 isolate_files() {
@@ -29,6 +29,9 @@ isolate_kernel() {
     while read -r type target options; do
         mount --mkdir --types "$type" --options "$options" cgroup "$target"
     done <<< "$hierarchies"
+    if [[ -f /sys/fs/cgroup/cgroup.controllers ]]; then
+        sed 's/[a-z_]\+/+&/g' /sys/fs/cgroup/cgroup.controllers > /sys/fs/cgroup/cgroup.subtree_control
+    fi
 
     # The kubelet writes sysctls that affect the whole machine. Give it copies, and keep only net.* writable.
     mount --bind /proc/sys /proc/sys

@@ -131,8 +131,12 @@ enum Task {
         #[arg(trailing_var_arg = true)]
         command: Vec<std::ffi::OsString>,
     },
-    /// Test a local node on cgroup v2, in a virtual machine (needs root)
-    CgroupV2,
+    /// Test local nodes and the test node on cgroup v2, in a virtual machine (needs root)
+    CgroupV2 {
+        /// The parts to run
+        #[arg(value_parser = cgroup_v2::PARTS, default_values = cgroup_v2::PARTS)]
+        parts: Vec<String>,
+    },
     /// Run the Kubernetes conformance tests against a virtual cluster, local nodes, and the test node as the reference
     Conformance(conformance::Options),
     #[command(flatten)]
@@ -191,7 +195,7 @@ fn main() -> Result<ExitCode> {
         Task::Node { test: true, .. } => return verify::test(&["allot/node ".to_owned()], false).map(exit_code),
         Task::Node { command, empty: true, .. } => node::exec(node::empty_command()?, &command),
         Task::Node { command, .. } => node::exec(node::command()?, &command),
-        Task::CgroupV2 => cgroup_v2::check(),
+        Task::CgroupV2 { parts } => cgroup_v2::check(&parts),
         Task::Conformance(options) => conformance::check(&options),
         Task::Release(task) => task.run(),
         Task::Semver(options) => semver::check(&options),

@@ -57,6 +57,13 @@ pub(crate) fn empty_command() -> Result<Command> {
     sandbox("init-empty.sh", &logs.join(std::process::id().to_string()))
 }
 
+/// Installs the add-ons in `list`, and gives them to a sandbox.
+pub(crate) fn with_add_ons(mut sandbox: Command, list: &str) -> Result<Command> {
+    add_ons::install(list.as_ref())?;
+    sandbox.env(add_ons::VARIABLE, list);
+    Ok(sandbox)
+}
+
 fn sandbox(init: &str, logs: &Path) -> Result<Command> {
     check_machine().context("this machine cannot run the test node")?;
     if logs.exists() {
@@ -76,22 +83,15 @@ fn sandbox(init: &str, logs: &Path) -> Result<Command> {
 
 /// Fails with the first requirement that this machine does not meet.
 pub(crate) fn check_machine() -> Result<()> {
-    let release = fs::read_to_string("/etc/os-release").unwrap_or_default();
-    ensure!(
-        cfg!(target_arch = "x86_64") && release.contains("VERSION_CODENAME=bookworm"),
-        "the node's packages need Debian 12 on amd64"
-    );
+    ensure!(cfg!(target_arch = "x86_64") && is_installed("apt-get"), "the node's packages need Debian on amd64");
     for program in ["micromamba", "openssl"] {
         ensure!(is_installed(program), "{program} is not on PATH");
     }
     check_privileges()?;
     let mounts = fs::read_to_string("/proc/mounts").context("cannot read /proc/mounts")?;
-    for controller in ["cpu", "cpuacct", "cpuset", "memory", "devices", "freezer", "pids"] {
-        ensure!(
-            mounts.contains(&format!(" /sys/fs/cgroup/{controller} cgroup rw")),
-            "/sys/fs/cgroup/{controller} is not a writable cgroup v1 mount; cgroup v2 is not supported"
-        );
-    }
+    let is_writable = |controller| mounts.contains(&format!(" /sys/fs/cgroup/{controller} cgroup rw"));
+    let has_v1 = ["cpu", "cpuacct", "cpuset", "memory", "devices", "freezer", "pids"].into_iter().all(is_writable);
+    ensure!(has_v1 || mounts.contains(" /sys/fs/cgroup cgroup2 rw"), "/sys/fs/cgroup lacks writable controllers");
     ensure!(Path::new("/proc/sys/net/bridge").exists(), "bridge filtering is off; run `modprobe br_netfilter`");
     Ok(())
 }

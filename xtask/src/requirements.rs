@@ -126,9 +126,8 @@ impl Requirement {
             Self::Go => (system::has_go() || (is_x86 && (apt || is_installed("go"))), system::install_hint("go")),
             Self::Root => return node::check_privileges(),
             Self::Kubelet => {
-                return node::check_machine().map_err(|error| {
-                    anyhow!("run `cargo xtask node --test` as root on Debian 12 with cgroup v1 ({error})")
-                });
+                return node::check_machine()
+                    .map_err(|error| anyhow!("run `cargo xtask node --test` as root on Debian ({error})"));
             }
             Self::Kubernetes | Self::Conformance => return Ok(()),
         };

@@ -41,7 +41,7 @@ pub(crate) enum Part {
     Node,
     /// All conformance tests, in a virtual cluster, on local nodes and on the test node
     Conformance,
-    /// A local node on cgroup v2, in a virtual machine
+    /// Local nodes and the test node on cgroup v2, in a virtual machine
     CgroupV2,
     /// Injects each fault 20 times into three replicas on etcd
     Faults,

@@ -12,19 +12,8 @@ use crate::run::{info, output};
 
 const CONDA_PACKAGES: &[&str] = &["kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "coredns=1.8.4"];
 /// The Debian release determines the versions.
-const DEBIAN_PACKAGES: &[&str] = &[
-    "busybox-static",
-    "containerd",
-    "containernetworking-plugins",
-    "ipset",
-    "iptables",
-    "libipset13",
-    "libnftables1",
-    "libnftnl11",
-    "libxtables12",
-    "nftables",
-    "runc",
-];
+pub(crate) const DEBIAN_PACKAGES: &[&str] =
+    &["busybox-static", "containerd", "containernetworking-plugins", "ipset", "iptables", "nftables", "runc"];
 const TRAEFIK: &str = "traefik=3.7.1";
 /// The release that [`TRAEFIK`] supports, as a Go module, and the module's checksum.
 const GATEWAY_API: &str = "sigs.k8s.io/gateway-api@v1.5.1";
@@ -34,7 +23,14 @@ const GATEWAY_API_SUM: &str = "h1:RqVRIlkhLhUO8wOHKTLnTJA6o/1un4po4/6M1nRzdd0=";
 pub(crate) fn install() -> Result<PathBuf> {
     let dir = assets_dir()?.join("node");
     ensure_installed(&dir.join("conda"), CONDA_PACKAGES, unpack_conda)?;
-    ensure_installed(&dir.join("debian"), DEBIAN_PACKAGES, unpack_debian)?;
+    ensure_installed(&dir.join("debian"), DEBIAN_PACKAGES, |dir, packages| {
+        unpack_debian_closure(dir, packages)?;
+        // From Debian 13, packages have no files in /bin.
+        if !dir.join("bin").exists() {
+            std::os::unix::fs::symlink("usr/bin", dir.join("bin"))?;
+        }
+        Ok(())
+    })?;
     ensure_installed(&dir.join("passt"), &["passt"], unpack_debian)?;
     Ok(dir)
 }
