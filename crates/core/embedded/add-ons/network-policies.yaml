@@ -22,7 +22,10 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: "allotme
 subjects:
 - {kind: ServiceAccount, name: allot-network-policies, namespace: kube-system}
 ---
-# kube-router only logs that the kernel has rejected its rules. This wrapper records the result for the readiness probe.
+# These scripts adapt how kube-router writes its rules:
+# - It learns the address of a new Pod late. A dropped packet is sent again, where a rejected one would fail the Pod's first connection.
+# - Without root, a transaction must fit a socket's default buffer, which holds the rules of about 15 Pods.
+# - It only logs a failure, so the result is recorded for the readiness probe.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -33,13 +36,42 @@ data:
     #!/bin/sh
     export PATH=/usr/sbin:/usr/bin:/sbin:/bin
     case "$*" in *filter*) ;; *) exec iptables-restore "$@" ;; esac
-    iptables-restore "$@" && : > /run/enforced || { rm -f /run/enforced; exit 1; }
+    sed '/^-A KUBE-POD-FW-/s/-j REJECT.*/-j DROP/' > /run/desired
+    iptables-restore "$@" < /run/desired 2> /dev/null || {
+        iptables-save -t filter > /run/current &&
+            awk -f /opt/allot/split.awk /run/current /run/desired > /run/steps && iptables-restore --wait --noflush < /run/steps
+    } && : > /run/enforced || { rm -f /run/enforced; exit 1; }
+  split.awk: |
+    # Prints small transactions that turn the current table into the desired one. The old rules apply until the new ones are complete.
+    function commit() { print "COMMIT\n*filter"; pending = 0 }
+    function emit(line) { if (pending++ >= 150) commit(); print line }
+    function append(chain,    lines, count, i) {
+        count = split(after[chain], lines, "\n")
+        for (i = 1; i < count; i++) emit(lines[i])
+    }
+    FILENAME == "/run/current" {
+        if (/^:/) old[substr($1, 2)] = 0
+        if ($1 == "-A") { old[$2]++; before[$2] = before[$2] $0 "\n" }
+        next
+    }
+    /^:/ { new[substr($1, 2)] = 1 }
+    $1 == "-A" { after[$2] = after[$2] $0 "\n" }
+    $1 == "-I" { chain = $2; sub(/^-I [^ ]+ 1/, "-A " chain); after[chain] = $0 "\n" after[chain] }
+    END {
+        print "*filter"
+        for (chain in new) if (!(chain in old)) emit(":" chain " - [0:0]"); else if (before[chain] != after[chain]) changed[chain] = 1
+        for (chain in new) if (!(chain in old)) append(chain)
+        for (chain in changed) append(chain)
+        commit()
+        # The last old rule accepts what the earlier ones have marked, so it goes first.
+        for (chain in changed) for (number = old[chain]; number > 0; number--) emit("-D " chain " " number)
+        for (chain in old) if (!(chain in new)) emit("-F " chain)
+        for (chain in old) if (!(chain in new)) emit("-X " chain)
+        print "COMMIT"
+    }
   probe: |
     #!/bin/sh
-    [ -e /run/enforced ] && exit
-    echo "The rules are not applied. Without root, they must fit a socket's buffer: delete Pods, or run"
-    echo "sysctl -w net.core.wmem_default=4194304 as root."
-    exit 1
+    [ -e /run/enforced ] || { echo "The rules are not applied. The Pod's log has the cause." && exit 1; }
 ---
 apiVersion: apps/v1
 kind: DaemonSet
