@@ -193,7 +193,10 @@ async fn check_hosts(platform: &PlatformClient) -> Vec<Finding> {
     const CHECK: &str = "hosts";
     let finding = |host: &HostSummary| {
         let name = &host.name;
-        let Some(problem) = host.problem() else { return Status::Ok.of(CHECK, format!("{name} is ready")) };
+        let Some(problem) = host.problem() else {
+            let remark = if host.failed_isolation().is_some() { ", and does not isolate its clusters" } else { "" };
+            return Status::Ok.of(CHECK, format!("{name} is ready{remark}"));
+        };
         let (status, fix) = match (host.failure(), host.restriction()) {
             (Some(check), _) if check.reason == HostReason::Taken.as_str() => (Status::Failed, TAKE_OVER.to_owned()),
             (Some(_), _) => {
@@ -202,13 +205,13 @@ async fn check_hosts(platform: &PlatformClient) -> Vec<Finding> {
             (None, _) if host.unschedulable.is_some() => {
                 (Status::Warning, "add or uncordon a node; running Pods and access are not affected".to_owned())
             }
-            (None, Some(_)) if host.unshareable.is_some() => {
+            (None, Some(_)) if host.unshareable.is_some() && host.ready.passed == Some(true) => {
                 (Status::Warning, format!("to serve all users anyway, run `allot host add {name} --allow-unisolated`"))
             }
-            (None, Some(_)) => {
+            (None, Some(_)) if host.unshareable.is_none() => {
                 (Status::Warning, "install a network plugin on the host that enforces NetworkPolicies".to_owned())
             }
-            (None, None) => (Status::Warning, "wait with `allot get hosts --watch`".to_owned()),
+            (None, _) => (Status::Warning, "wait with `allot get hosts --watch`".to_owned()),
         };
         status.of(CHECK, problem).with_fix(fix)
     };

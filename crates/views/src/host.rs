@@ -131,8 +131,7 @@ impl HostSummary {
 
     /// Returns the failed check of the nodes or the isolation, if it limits the host to administrators.
     pub fn restriction(&self) -> Option<&Check> {
-        let isolation = self.checks.iter().find(|check| check.name == HostCondition::NetworkIsolated.as_str());
-        self.unshareable.as_ref().or(isolation).filter(|check| check.passed == Some(false) && !self.allow_unisolated)
+        self.unshareable.as_ref().or(self.failed_isolation()).filter(|_| !self.allow_unisolated)
     }
 
     /// Returns `Ready`, `AdministratorsOnly`, `Checking` or the reason why the host fails or cannot schedule Pods.
@@ -164,6 +163,12 @@ impl HostSummary {
             (None, Some(check)) => Some(format!("Host {name} serves only administrators: {}", check.message)),
             (None, None) => None,
         }
+    }
+
+    /// Returns the failed check of the isolation, also if the operator has accepted that.
+    pub fn failed_isolation(&self) -> Option<&Check> {
+        let isolation = self.checks.iter().find(|check| check.name == HostCondition::NetworkIsolated.as_str());
+        isolation.filter(|check| check.passed == Some(false))
     }
 }
 

@@ -40,6 +40,8 @@ pub struct NodesSummary {
     /// Whether the add-on that enforces NetworkPolicies runs.
     #[serde(default)]
     pub enforces_policies: bool,
+    /// Why that add-on is turned on but does not work.
+    pub policies_problem: Option<String>,
 }
 
 impl NodesSummary {
@@ -71,6 +73,7 @@ impl NodesSummary {
             limits_problem: has(NodeCondition::LimitsEnforced, "False"),
             sharing_problem: has(NodeCondition::Shareable, "False"),
             enforces_policies: has(NodeCondition::PoliciesEnforced, "True").is_some(),
+            policies_problem: has(NodeCondition::PoliciesEnforced, "False"),
         }
     }
 

@@ -74,6 +74,8 @@ struct Host {
     has_updated_role: bool,
     /// Whether the Clusters were last told that the host is down.
     is_down: bool,
+    /// Whether an add-on enforced NetworkPolicies when the nodes were last ready.
+    has_plugin: bool,
     probe: Option<Probe>,
     syncer: Option<(Inputs, Arc<Syncer>, DropGuard)>,
 }
@@ -256,19 +258,24 @@ impl Hosts {
         NodesSummary::of(&*self.leader.controllers()?.cluster(&key)?)
     }
 
+    /// Follows the add-on that enforces NetworkPolicies, and returns why the last probe says nothing about isolation.
+    fn follow_plugin(&self, name: &str, nodes: &NodesSummary) -> Option<String> {
+        let has_stopped = nodes.problem.is_none()
+            && self.with_host(name, |host| {
+                let has_stopped = std::mem::replace(&mut host.has_plugin, nodes.enforces_policies) && !host.has_plugin;
+                host.probe.take_if(|_| has_stopped);
+                has_stopped
+            });
+        nodes.policies_problem.clone().or_else(|| has_stopped.then(|| "network-policies is turned off".to_owned()))
+    }
+
     /// Starts a probe unless one has the same inputs. Returns its outcome once it has one.
-    ///
-    /// `has_plugin` says that an add-on should enforce NetworkPolicies now. It can start after the first probe.
-    fn probe(
-        &self,
-        config: &HostConfig,
-        connection: &Arc<Connection>,
-        inputs: Inputs,
-        has_plugin: bool,
-    ) -> Option<Outcome> {
+    fn probe(&self, config: &HostConfig, connection: &Arc<Connection>, inputs: Inputs) -> Option<Outcome> {
         let (name, mut annotations) = (config.name_any(), config.annotations().clone());
         annotations.remove(verdict::ANNOTATION);
         self.with_host(&name, |host| {
+            // The add-on can start after the first probe.
+            let has_plugin = host.has_plugin;
             if let Some(probe) = host.probe.as_ref().filter(|it| it.inputs == inputs && it.annotations == annotations) {
                 let (outcome, at) = probe.outcome.lock().ignore_poison().clone()?;
                 let is_isolated = |report: &str| probe::interpret(report, inputs.wiring.platform).isolated.is_ok();
@@ -372,13 +379,14 @@ impl Reconcile for Hosts {
                     optional_kinds: optional_kinds(&connection.settings),
                 };
                 let nodes = self.nodes_of(&config);
+                let plugin_problem = nodes.as_ref().and_then(|nodes| self.follow_plugin(&key.name, nodes));
                 if observed.best_node == Some(NodeState::Schedulable) {
-                    let has_plugin = nodes.as_ref().is_some_and(|nodes| nodes.enforces_policies);
-                    observed.probe = self.probe(&config, &connection, inputs(&[]), has_plugin);
+                    observed.probe = self.probe(&config, &connection, inputs(&[]));
                 }
                 nodes.into_iter().for_each(|nodes| status.set_nodes(nodes));
                 let shared_services = observed.shared.usable.clone();
                 verdict = status.connected(&config, observed);
+                plugin_problem.inspect(|cause| status.set_not_isolated(cause));
                 let mut inputs = inputs(status.nameservers());
                 inputs.wiring = Wiring { searches: status.searches.clone(), shared_services, ..inputs.wiring };
                 self.ensure_syncer(&key.name, connection.clone(), inputs);

@@ -147,6 +147,13 @@ impl Builder {
         self.set_optional(HostCondition::AddOns, result(nodes.degradations().into_iter().next()), "");
     }
 
+    /// Overrides the probe, because the add-on that enforces NetworkPolicies does not work.
+    pub(super) fn set_not_isolated(&mut self, cause: &str) {
+        let message =
+            format!("the host does not enforce NetworkPolicies, so a cluster's Pods can reach all others: {cause}");
+        self.set_result(HostCondition::NetworkIsolated, Err(Problem::new(HostReason::NotEnforced, message)), "");
+    }
+
     pub(super) fn set_kept_volumes(&mut self, kept: &[String]) {
         let type_ = HostCondition::VolumesKept;
         if kept.is_empty() {

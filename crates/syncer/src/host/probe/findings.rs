@@ -43,8 +43,9 @@ pub(crate) fn interpret(report: &str, platform: SocketAddr) -> Findings {
     };
     let not_enforced = || {
         let message = "the host does not enforce NetworkPolicies, so a cluster's Pods can reach all others; install a \
-                       network plugin that does and annotate this ProviderConfig to check again. Unless \
-                       spec.allowUnisolated is set, the host serves only administrators";
+                       network plugin that does, or enable the add-on network-policies of local nodes, and run \
+                       `allot host add NAME` to check again. Without its flag --allow-unisolated, the host serves \
+                       only administrators";
         Problem::new(HostReason::NotEnforced, message)
     };
     let no_network = failed("one probe Pod cannot connect to another; check the host's network plugin".to_owned());
