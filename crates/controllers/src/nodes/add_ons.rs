@@ -27,6 +27,8 @@ const INVENTORY: &str = "allotment-add-ons";
 const REPAIR_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum time for which the optional add-ons of a new cluster wait for CoreDNS.
 const DNS_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
+const TOO_MANY_SERVICES: &str = "Without root, it fails above about 100 Services: delete some, or run \
+                                 `sysctl -w net.core.wmem_default=4194304` as root";
 
 impl Pass<'_> {
     pub(super) async fn ensure_add_ons(&mut self, cluster: &Cluster, pools: &[&NodePool]) -> ClusterReport {
@@ -106,7 +108,10 @@ impl Pass<'_> {
     async fn check_add_ons(&mut self, cluster: &Cluster, add_ons: &AddOns) -> ClusterReport {
         let (mut report, mut optional) = (ClusterReport::from(Ok(())), Ok(()));
         for workload in add_ons.workloads() {
-            let result = check(&cluster.client, workload).await;
+            let mut result = check(&cluster.client, workload).await;
+            if workload == AddOnWorkload::PROXY && cluster.settings.network.rootless.is_some() {
+                result = result.map_err(|problem| unavailable(format!("{}. {TOO_MANY_SERVICES}", problem.message)));
+            }
             if workload.add_on == NETWORK_POLICIES {
                 report.local.push((NodeCondition::PoliciesEnforced, result.clone().map(|()| "kube-router runs")));
             }
@@ -145,7 +150,9 @@ async fn check(client: &Client, workload: AddOnWorkload) -> Result<(), NodeProbl
         Rest::new(client, "/api/v1/namespaces/kube-system/pods").list(ListParams::default().labels(&selector)).await;
     Err(unavailable(match pods.unwrap_or_default().iter().find_map(missing_image) {
         Some(image) => format!("{name}: a node cannot pull {image}; load the image, or set spec.addOns.images"),
-        None => format!("{name}: {state}; see `kubectl describe pods -n kube-system -l {selector}`"),
+        None => format!(
+            "{name}: {state}; in the cluster that has the nodes, see `kubectl describe pods -n kube-system -l {selector}`"
+        ),
     }))
 }
 

@@ -46,8 +46,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const RESYNC_INTERVAL: Duration = Duration::from_secs(60);
 /// Timeout for the work in one cluster, whose administrator can make every request slow.
 const PASS_TIMEOUT: Duration = Duration::from_secs(120);
-const ROOTLESS: &str = "the nodes run without root, where one tenant's Pods and policies can exceed the rules that the \
-    kernel accepts, and so end the isolation of all";
+const ROOTLESS: &str = "the nodes run without root, where one tenant's Services can exceed the rules that the kernel \
+    accepts at once. The flag --allow-unisolated of `allot host add` accepts that";
 
 pub(super) struct PoolController {
     pub(super) cache: Arc<Cache<State>>,

@@ -3,12 +3,16 @@
 use allotment_api::reasons::NodeReason;
 use allotment_core::nodes::images::{INGRESS, LOAD_BALANCERS};
 use allotment_core::nodes::{AddOns, Forward, LoadBalancer, NodeProblem, text};
+use k8s_openapi::api::core::v1::Service;
+use kube::Resource as _;
 use kube::api::ListParams;
 use serde_json::{Value, json};
+use tracing::debug;
 
 use super::Listening;
 use super::controller::{Cluster, Pass, cannot};
 use super::rest::Rest;
+use crate::framework::{emit, new_event, with_timeout};
 
 /// The first minor version that can select Services by their type.
 const FIRST_SELECTOR_MINOR: u64 = 31;
@@ -43,6 +47,10 @@ impl Pass<'_> {
             }
             let (status, problem) =
                 balancer.status(|forward| failure(&listening, forward, is_ingress(balancer.service)));
+            let is_new = balancer.service["status"]["loadBalancer"]["ingress"] != status["ingress"];
+            if let Some(message) = balancer.moved_port().filter(|_| is_new) {
+                self.warn(cluster, balancer.service, &message).await;
+            }
             result = result.and(set_status(cluster, balancer.service, status).await);
             if let Some(problem) = problem {
                 let [namespace, name] = ["namespace", "name"].map(|field| text(&balancer.service["metadata"][field]));
@@ -56,6 +64,18 @@ impl Pass<'_> {
             result = result.and(set_status(cluster, service, json!({})).await);
         }
         result
+    }
+
+    async fn warn(&self, cluster: &Cluster, service: &Value, message: &str) {
+        let object = Service {
+            metadata: serde_json::from_value(service["metadata"].clone()).unwrap_or_default(),
+            ..Service::default()
+        };
+        let event =
+            new_event(self.controller.env.now(), object.object_ref(&()), "Warning", NodeReason::Rootless, message);
+        if let Err(error) = with_timeout(emit(&cluster.client, &event)).await {
+            debug!(%error, "failed to create an Event");
+        }
     }
 }
 

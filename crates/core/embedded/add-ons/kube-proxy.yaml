@@ -42,6 +42,7 @@ spec:
           valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
         - {name: KUBERNETES_SERVICE_HOST, value: "${API_ADDRESS}"}
         - {name: KUBERNETES_SERVICE_PORT, value: "${API_PORT}"}
+        ${PROXY_PROBE}
         resources:
           requests: {cpu: 20m, memory: 32Mi}
         securityContext: {privileged: true, runAsUser: 0}

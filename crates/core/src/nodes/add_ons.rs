@@ -47,7 +47,7 @@ pub struct AddOnWorkload {
 }
 
 const WORKLOADS: [AddOnWorkload; 7] = [
-    AddOnWorkload { add_on: "kube-proxy", resource: "daemonsets", name: "kube-proxy" },
+    AddOnWorkload::PROXY,
     AddOnWorkload::DNS,
     AddOnWorkload { add_on: "konnectivity-agent", resource: "daemonsets", name: "konnectivity-agent" },
     AddOnWorkload { add_on: NETWORK_POLICIES, resource: "daemonsets", name: "allot-network-policies" },
@@ -57,6 +57,7 @@ const WORKLOADS: [AddOnWorkload; 7] = [
 ];
 
 impl AddOnWorkload {
+    pub const PROXY: Self = AddOnWorkload { add_on: "kube-proxy", resource: "daemonsets", name: "kube-proxy" };
     pub const DNS: Self = AddOnWorkload { add_on: "coredns", resource: "deployments", name: "coredns" };
     pub const METRICS: Self = AddOnWorkload { add_on: METRICS, resource: "deployments", name: "allot-metrics" };
 
@@ -143,6 +144,9 @@ fn variables(input: &AddOnInput<'_>) -> BTreeMap<&'static str, String> {
     // In a user namespace, these settings of the connection table are read-only.
     let proxy_flags = ["--conntrack-tcp-timeout-established=0", "--conntrack-tcp-timeout-close-wait=0"];
     let proxy_flags = proxy_flags.iter().filter(|_| network.rootless.is_some()).map(|flag| format!(", {flag}"));
+    // There, the kernel also rejects a large update of the rules, and kube-proxy keeps running with the old ones.
+    let proxy_probe =
+        network.rootless.map(|_| "readinessProbe: {httpGet: {path: /livez, port: 10256}, periodSeconds: 2}");
     let summary =
         |pool: &&NodePool| Some((pool.metadata.name.clone()?, json!(PoolSummary::of(pool, input)?).to_string()));
     BTreeMap::from([
@@ -157,6 +161,7 @@ fn variables(input: &AddOnInput<'_>) -> BTreeMap<&'static str, String> {
         ("KUBEADM_API", if is_modern { "v1beta4" } else { "v1beta3" }.to_owned()),
         ("PROXY_MODE", if is_modern { "nftables" } else { "iptables" }.to_owned()),
         ("PROXY_FLAGS", proxy_flags.collect()),
+        ("PROXY_PROBE", proxy_probe.unwrap_or_default().to_owned()),
         ("HTTP_PORT", ingress_port.to_string()),
         ("HTTPS_PORT", ingress_port.saturating_add(1).to_string()),
         ("CA", input.ca_base64.to_owned()),

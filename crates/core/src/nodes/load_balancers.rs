@@ -63,6 +63,16 @@ impl<'a> LoadBalancer<'a> {
         self.ports.iter().flatten().copied()
     }
 
+    /// Says where the first port is served that an ordinary user cannot listen on.
+    pub fn moved_port(&self) -> Option<String> {
+        items(&self.service["spec"]["ports"]).iter().zip(&self.ports).find_map(|(spec, port)| {
+            let (listen, port) = (port.ok()?.listen, &spec["port"]);
+            (*port != listen.port()).then(|| {
+                format!("port {port} is served at {listen}; without root, use a port from {FIRST_UNPRIVILEGED_PORT}")
+            })
+        })
+    }
+
     /// Returns `status.loadBalancer`, and the reason why a port gets no traffic. `failure` tells why a forward has failed.
     pub fn status(&self, failure: impl Fn(&Forward) -> Option<String>) -> (Value, Option<String>) {
         let (mut ports, mut problem) = (Vec::new(), None);
