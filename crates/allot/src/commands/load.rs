@@ -11,8 +11,8 @@ use allotment_api::requests::ExtendedClusterRequest;
 use allotment_client::connection::{self, PlatformClient, Target};
 use allotment_client::control_planes::explain;
 use allotment_client::local_nodes::{control_plane_at, control_plane_of};
-use allotment_client::request_status;
 use allotment_client::wait::with_timeout;
+use allotment_client::{hosts, request_status};
 use allotment_controllers::framework::ObjectKey;
 use allotment_controllers::shoot_control_plane_uid;
 use allotment_core::agent::workers::selects_local_nodes;
@@ -40,9 +40,29 @@ async fn load(target: &Target, arguments: LoadImage) -> Result<()> {
     let LoadImage { images, cluster, namespace, name, data_dir, .. } = arguments;
     ensure!(name.is_none() || images.len() == 1, "--name needs exactly one image");
     let platform = connection::discover(target).await?.connect().await?;
+    let uid = match select_nodes(&platform, namespace, cluster).await {
+        Err(_) if matches!(hosts::if_allowed(&platform).await, Ok(None)) => {
+            bail!("only the platform's operator can load images, on its machine; ask for that, or use a registry")
+        }
+        result => result?,
+    };
+    let selected = Daemon::of_kubeconfig(&platform.kubeconfig).filter(|_| data_dir.is_none());
+    let daemon = selected.map_or_else(|| Daemon::new(data_dir.as_deref()), Ok)?;
+    for (number, image) in images.iter().enumerate() {
+        let result = load_one(&daemon, &uid, image, name.as_deref()).await;
+        if let (Err(_), Some(next)) = (&result, images.get(number + 1)) {
+            note(&format!("Stopping before {}.", next.display()));
+        }
+        report(result?);
+    }
+    Ok(())
+}
+
+/// Returns the UID of the control plane that gets the images.
+async fn select_nodes(platform: &PlatformClient, namespace: Option<String>, cluster: Option<String>) -> Result<String> {
     let current = connection::current_cluster().filter(|_| cluster.is_none() && namespace.is_none());
     if current.is_none() && cluster.is_none() {
-        let host = find_host(&platform, &platform.namespace, local_host::NAME).await;
+        let host = find_host(platform, &platform.namespace, local_host::NAME).await;
         host.context(
             "kubectl's context is none of the platform's clusters, and there is no local host; pass --cluster",
         )?;
@@ -53,21 +73,24 @@ async fn load(target: &Target, arguments: LoadImage) -> Result<()> {
             cluster.unwrap_or_else(|| local_host::NAME.to_owned()),
         )
     });
-    let uid = find_local_nodes(&platform, &namespace, &cluster).await?.with_context(|| {
+    find_local_nodes(platform, &namespace, &cluster).await?.with_context(|| {
         format!(
             "cluster {namespace}/{cluster} has no local nodes, and neither has its host; push the image to a registry, \
              or pass another --cluster"
         )
-    })?;
-    let selected = Daemon::of_kubeconfig(&platform.kubeconfig).filter(|_| data_dir.is_none());
-    let daemon = selected.map_or_else(|| Daemon::new(data_dir.as_deref()), Ok)?;
-    for image in &images {
-        let exported =
-            if image == Path::new("-") || image.exists() { None } else { Some(export(image, &daemon).await?) };
-        let file = if image == Path::new("-") { Path::new("/dev/stdin") } else { exported.as_deref().unwrap_or(image) };
-        report(load_image(daemon.data_dir(), &uid, file, name.as_deref()).await?);
+    })
+}
+
+async fn load_one(daemon: &Daemon, uid: &str, image: &Path, name: Option<&str>) -> Result<Loaded> {
+    if image == Path::new("-") {
+        return load_image(daemon.data_dir(), uid, Path::new("/dev/stdin"), name).await;
     }
-    Ok(())
+    if image.exists() {
+        return load_image(daemon.data_dir(), uid, image, name).await;
+    }
+    // Podman would record web:1 as localhost/web:1, which a Pod with the image web:1 does not find.
+    let tagged = image.to_str().filter(|it| it.contains(':') && !it.contains("sha256:"));
+    load_image(daemon.data_dir(), uid, &export(image, daemon).await?, name.or(tagged)).await
 }
 
 fn report(Loaded { images, nodes }: Loaded) {
@@ -77,6 +100,9 @@ fn report(Loaded { images, nodes }: Loaded) {
             1 => format!("Loaded {image} into 1 node."),
             _ => format!("Loaded {image} into {nodes} nodes."),
         });
+        if let Some(short) = image.strip_prefix("localhost/") {
+            note(&format!("Pods must use this whole name. To load it as {short}, pass --name {short}."));
+        }
         if image.ends_with(":latest") {
             note("warning: Pods pull the tag latest anyway; set imagePullPolicy: IfNotPresent, or use another tag");
         }

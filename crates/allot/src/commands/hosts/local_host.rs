@@ -46,7 +46,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// Returns a scope for the restarted platform.
 pub(crate) async fn offer(scope: &Scope, name: &str, yes: bool, timeout: Duration) -> Result<Option<Scope>, Failure> {
     let daemon = Daemon::new(None).ok().filter(|daemon| daemon.url().as_ref() == Some(&scope.platform.server));
-    let Some((daemon, consent)) = daemon.zip(Consent::of(yes)) else { return Ok(None) };
+    let Some(daemon) = daemon else { return Ok(None) };
     let request = scope.get::<ExtendedClusterRequest>(name).await?;
     let needs_host =
         request.is_some_and(|it| it.status.is_some_and(|status| host::needs_host(&it.spec.base, &status.base.reason)));
@@ -57,7 +57,12 @@ pub(crate) async fn offer(scope: &Scope, name: &str, yes: bool, timeout: Duratio
         [own] if own.name_any() == NAME && HostSummary::new(own).ready.passed != Some(true) => Vec::new(),
         _ => return Ok(None),
     };
-    if !setup::ensure(&daemon, consent, &steps).await? {
+    let has_agreed = match Consent::of(yes) {
+        Some(consent) => setup::ensure(&daemon, consent, &steps).await?,
+        None => false,
+    };
+    if !has_agreed {
+        note("This machine was not set up to run Pods. To do that without a question, add --yes.");
         return Ok(None);
     }
     let scope = Scope::new(Discovered::Local(daemon).connect().await?, Some(&scope.namespace), timeout);

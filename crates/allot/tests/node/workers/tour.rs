@@ -5,11 +5,14 @@ use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::Command;
 
+use serde_json::json;
+
 use crate::harness::{ALLOT, Kubectl, ROOT, eventually, has_add_ons, output};
 
 const ORDINARY_USER: u32 = 2000;
 const KUBELET: &str = "downloads/release/v1.34.3/bin/linux/amd64/kubelet";
 const CREATE: &str = "allot create cluster shop --pods --yes";
+const POOLS: &str = "kubectl --kubeconfig $HOME/.local/share/allot/kubeconfig --namespace allot-planes";
 const LEFTOVERS: &str =
     "cat /proc/[0-9]*/comm | grep -E 'kube|etcd|containerd|pasta|allot|redis'; find $HOME -type f; true";
 
@@ -86,7 +89,7 @@ fn tour() -> Vec<String> {
 #[ignore = "needs a sandbox with NODE_ADD_ONS=laptop"]
 fn ordinary_user_runs_an_application_and_keeps_its_data() {
     let Some(mut laptop) = Laptop::new(ORDINARY_USER, "laptop") else { return };
-    laptop.fails("allot create cluster shop --pods", &["Denied", "allot host add local"]);
+    laptop.fails("allot create cluster shop --pods", &["Denied", "add --yes", "allot host add local"]);
     let ids = fs::read("/etc/subuid").unwrap();
     fs::write("/etc/subuid", "").unwrap();
     fs::rename("/usr/bin/newuidmap", "/usr/bin/absent").unwrap();
@@ -115,6 +118,13 @@ fn ordinary_user_runs_an_application_and_keeps_its_data() {
     assert!(laptop.run("kubectl logs db-0").contains("Ready to accept connections"));
     laptop.wait_for("allot get clusters", url);
     laptop.wait_for("allot get hosts", "AdministratorsOnly   passed      passed      passed");
+    // These rules exceed what an ordinary user can send to the kernel at once.
+    let ports: Vec<_> = (2000..2250).map(|port| json!({"port": port})).collect();
+    let policy = json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "large"},
+        "spec": {"podSelector": {"matchLabels": {"app": "db"}}, "ingress": [{"ports": ports}]}});
+    laptop.run(&format!("echo '{policy}' | kubectl create -f -"));
+    laptop.run("kubectl run first --image busybox:1.37.0 --restart Never -- wget -qO- web");
+    laptop.wait_for("kubectl logs first", "Visits");
     laptop.run("kubectl run other --image busybox:1.37.0 --overrides '{\"spec\": {\"terminationGracePeriodSeconds\": 0}}' -- sleep 1d");
     laptop.wait_for(
         "kubectl exec other -- sh -c 'wget -qO- web && ! echo QUIT | nc -w 2 db 6379 && echo denied'",
@@ -125,6 +135,8 @@ fn ordinary_user_runs_an_application_and_keeps_its_data() {
     let address = "kubectl get service outside -o jsonpath={.status.loadBalancer.ingress[0].ip}";
     laptop.wait_for(address, "127.");
     laptop.visit(&format!("http://{}:8081", laptop.run(address)));
+    laptop.run("kubectl expose deployment web --name low --type LoadBalancer --port 80 --target-port 8080");
+    laptop.wait_for("kubectl get events", "port 80 is served at 127.");
 
     laptop.run("allot down");
     let taken = TcpListener::bind("127.0.0.1:7080").unwrap();
@@ -143,6 +155,11 @@ fn ordinary_user_runs_an_application_and_keeps_its_data() {
     laptop.wait_for("allot up --detach --keep", "Started the platform");
     assert!(first < restarted && restarted < laptop.visit(url), "the database has lost its data");
 
+    laptop.wait_for("allot get hosts", "passed      passed      passed");
+    let patch = r#"{"spec": {"addOns": {"disabled": ["network-policies"]}}}"#;
+    laptop.run(&format!("{POOLS} patch $({POOLS} get nodepools -o name) --type merge --patch '{patch}'"));
+    laptop.wait_for("allot get hosts", "passed      passed      failed");
+
     laptop.fails("allot uninstall", &["cluster default/shop", "pass --yes"]);
     laptop.run("allot uninstall --yes; rm -r $HOME/.kube/cache");
     laptop.wait_for(&format!("echo \"[$({LEFTOVERS})]\""), "[]");
@@ -160,9 +177,8 @@ fn cluster_with_nodes_has_every_add_on_until_it_is_turned_off() {
     laptop.run(&format!("kubectl run pinned --image web:1@{digest} --image-pull-policy Never -- echo hello"));
     laptop.wait_for("kubectl logs pinned", "hello");
 
-    let pools = "kubectl --kubeconfig $HOME/.local/share/allot/kubeconfig --namespace allot-planes";
     let patch = r#"{"spec": {"addOns": {"disabled": ["metrics"], "images": {"volumes": "absent:1"}}, "network": {"ingressPort": 7500}}}"#;
-    laptop.run(&format!("{pools} patch $({pools} get nodepools -o name) --type merge --patch '{patch}'"));
+    laptop.run(&format!("{POOLS} patch $({POOLS} get nodepools -o name) --type merge --patch '{patch}'"));
     laptop.visit("http://web.localhost:7500");
     laptop.wait_for("allot get clusters", "volumes: a node cannot pull absent:1");
     laptop.wait_for("! kubectl get apiservice v1beta1.metrics.k8s.io", "NotFound");
