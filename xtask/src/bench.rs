@@ -42,6 +42,7 @@ enum Need {
     Programs,
     Operators,
     Sandbox,
+    Laptop,
     Node,
     Kwok,
     RateLimitedKwok,
@@ -123,7 +124,7 @@ impl Benchmark {
         match self.need? {
             Need::Programs => None,
             Need::Operators => std::env::var_os("OPERATORS").is_none().then_some("`OPERATORS` is not set"),
-            Need::Sandbox | Need::Node | Need::Kwok | Need::RateLimitedKwok => {
+            Need::Sandbox | Need::Laptop | Need::Node | Need::Kwok | Need::RateLimitedKwok => {
                 node::check_machine().is_err().then_some("the machine cannot run the test node")
             }
         }
@@ -143,6 +144,7 @@ impl Benchmark {
         let mut command = match self.need {
             None | Some(Need::Programs | Need::Operators) => Command::new("env"),
             Some(Need::Sandbox) => node::empty_command()?,
+            Some(Need::Laptop) => node::with_add_ons(node::empty_command()?, "laptop,metrics")?,
             Some(Need::Node | Need::Kwok | Need::RateLimitedKwok) => node::command()?,
         };
         command.arg(&binaries.bench).arg(&self.name).arg(&binaries.allot).current_dir(root());

@@ -43,6 +43,7 @@ pub(crate) const BENCHMARKS: &[Benchmark] = &[
     Benchmark::new("network-policies", "virtual", network_policies::run).needs(Need::Kwok),
     Benchmark::new("pod-memory", "virtual", pod_memory::run).needs(Need::Kwok),
     Benchmark::new("nodes", "nodes", nodes::run).needs(Need::Sandbox),
+    Benchmark::new("local-host", "nodes", nodes::idle_host).needs(Need::Laptop),
     Benchmark::new("placement", "placement", placement::run),
     Benchmark::new("groups", "placement", groups::run),
     Benchmark::new("payload", "releases", payload::run),
@@ -81,6 +82,8 @@ enum Need {
     Operators,
     /// An empty sandbox.
     Sandbox,
+    /// An empty sandbox with the programs of `tests/node/laptop.sh`.
+    Laptop,
     /// The test node.
     Node,
     /// The test node and kwok.

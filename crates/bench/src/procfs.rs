@@ -18,6 +18,17 @@ pub(crate) fn peak_resident(pid: u32) -> Result<u64> {
     status_field(pid, "VmHWM:")
 }
 
+/// Returns the name and the proportional set size in KiB of each process. Processes that share a page divide its size.
+pub(crate) fn proportional_sizes() -> Result<Vec<(String, u64)>> {
+    let size = |entry: std::fs::DirEntry| {
+        entry.file_name().to_str()?.parse::<u32>().ok()?;
+        let read = |name| std::fs::read_to_string(entry.path().join(name)).ok();
+        let size = read("smaps_rollup")?.split_once("\nPss:")?.1.split_whitespace().next()?.parse().ok()?;
+        Some((read("comm")?.trim().to_owned(), size))
+    };
+    Ok(std::fs::read_dir("/proc")?.flatten().filter_map(size).collect())
+}
+
 /// Returns the clock ticks of all cores that the hypervisor has given to other machines, and the total ticks.
 pub(crate) fn steal_ticks() -> Result<(u64, u64)> {
     let stat = std::fs::read_to_string("/proc/stat")?;

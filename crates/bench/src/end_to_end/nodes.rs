@@ -1,6 +1,6 @@
-//! The time from a request to a Ready node with working DNS, beside the script that starts the test node.
+//! The start time of a local node, and the memory of the local host. Both run in an empty sandbox.
 //!
-//! It runs in an empty sandbox. The script starts the same programs, but CoreDNS and kube-proxy are not Pods there.
+//! The peer of the start time is the script of the test node. It starts the same programs, but CoreDNS and kube-proxy are not Pods there.
 
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
@@ -13,13 +13,19 @@ use kube::config::Kubeconfig;
 use super::platform::start_platform_with;
 use super::rest::get;
 use super::server::{Server, client};
-use crate::figure::p50;
+use crate::figure::{kibibytes, megabytes, p50};
+use crate::procfs;
 use crate::row::{Ratio, Row};
 use crate::scale::scaled;
 
 const ROUNDS: usize = 3;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const TIMEOUT: Duration = Duration::from_secs(600);
+const CLUSTERS: [usize; 2] = [1, 20];
+/// Time for the add-ons to start and for the programs to collect their garbage.
+const SETTLING_TIME: Duration = Duration::from_secs(45);
+/// The programs in the sandbox that do not belong to the platform.
+const BYSTANDERS: [&str; 4] = ["allotment-bench", "bash", "busybox", "docker-registry"];
 
 #[tokio::main]
 pub(crate) async fn run(binary: &Path) -> Result<()> {
@@ -36,6 +42,37 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
         .versus("a script", p50(&scripted), Ratio::AtMost(1.25))
         .headline("From no cluster to a Ready local node with DNS")
         .report()
+}
+
+/// Measures all processes of a local platform whose host has every add-on, and whose clusters have no Pods.
+#[tokio::main]
+pub(crate) async fn idle_host(binary: &Path) -> Result<()> {
+    output(&mut Command::new("tests/node/laptop.sh"), &binary.to_string_lossy())?;
+    let allot = |line: &str| {
+        let mut command = Command::new(binary);
+        output(command.env("ALLOT_ASSETS_MIRROR", "http://192.0.2.1:8000").env_remove("KUBEBUILDER_ASSETS"), line)
+    };
+    let mut created = 0;
+    for count in CLUSTERS {
+        for number in std::mem::replace(&mut created, count)..count {
+            allot(&format!("create cluster idle-{number} --pods --yes"))?;
+        }
+        tokio::time::sleep(SETTLING_TIME).await;
+        retry(async || allot("doctor").map(drop)).await?;
+        let processes = procfs::proportional_sizes()?;
+        let sum = |is_counted: fn(&str) -> bool| {
+            let sizes = processes.iter().filter(|(name, _)| is_counted(name));
+            kibibytes(sizes.map(|(_, size)| size).sum()).in_units_of(megabytes(1))
+        };
+        let clusters = if count == 1 { "one cluster".to_owned() } else { format!("{count} clusters") };
+        Row::new(
+            format!("Idle PSS of the local host and the platform, with {clusters}"),
+            sum(|it| !BYSTANDERS.contains(&it)),
+        )
+        .beside("`allot` alone", sum(|name| name == "allot"))
+        .report()?;
+    }
+    Ok(())
 }
 
 async fn measure_request(binary: &Path, server: &Server, name: &str) -> Result<Duration> {
