@@ -134,7 +134,7 @@ enum Task {
     /// Test local nodes and the test node on cgroup v2, in a virtual machine (needs root)
     CgroupV2 {
         /// The parts to run
-        #[arg(value_parser = cgroup_v2::PARTS, default_values = cgroup_v2::PARTS)]
+        #[arg(value_parser = cgroup_v2::PARTS, default_values = ["machine", "test-node"])]
         parts: Vec<String>,
     },
     /// Run the Kubernetes conformance tests against a virtual cluster, local nodes, and the test node as the reference
