@@ -42,7 +42,7 @@ fn two_clusters_run_the_same_manifests_apart() {
     first.wait_until("logs deployment/web", "", |log| log.contains("response:200"));
     assert_eq!(first.run("get --raw /api/v1/namespaces/default/services/web:80/proxy/hostname"), pod);
     assert_eq!(first.try_run("exec -i deployment/web -- busybox cat", "typed").as_deref(), Ok("typed"));
-    assert!(first.run("get events").contains(&format!("Successfully assigned default/{pod} to node")));
+    first.wait_until("get events", "", |it| it.contains(&format!("Successfully assigned default/{pod} to node")));
 
     // The host does not enforce NetworkPolicies, so a team gets a cluster only after the operator opts in.
     let (admin, as_member) = (platform.admin(), platform.add_member("default"));

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use allotment_controllers::framework::ReconcileError;
+use allotment_controllers::framework::{Next, ReconcileError};
 use allotment_machinery::json::Value;
 use allotment_machinery::{json, time};
 use allotment_workloads::{Fields as _, Kind, Object};
@@ -21,6 +21,9 @@ use crate::translate::update::contains;
 const MAX_SPARE_NODES: usize = 10;
 /// The time for which deletions of Pods are collected, because finding the unused Nodes reads all Pods.
 const UNUSED_NODE_DELAY: Duration = Duration::from_secs(10);
+/// The time for which an Event waits for its object, which arrives through another connection.
+const EARLY_EVENT_TIMEOUT: Duration = Duration::from_secs(10);
+const EARLY_EVENT_INTERVAL: Duration = Duration::from_secs(2);
 const DEFAULT_SERVICE_CIDR: &str = "kubernetes";
 
 impl Scope<'_> {
@@ -150,12 +153,20 @@ impl Scope<'_> {
     }
 
     /// Copies the host Event `name` if it is about a copy. The cache then drops it.
-    pub(super) async fn sync_event(&self, name: &str) -> Result<()> {
-        let Some(event) = self.syncer.cache.get(Kind::Event, &self.cluster.namespace, name) else { return Ok(()) };
+    pub(super) async fn sync_event(&self, name: &str) -> Result<Next> {
+        let Some(event) = self.syncer.cache.get(Kind::Event, &self.cluster.namespace, name) else {
+            return Ok(Next::Change);
+        };
         let about = event.field("involvedObject");
         let copy = Kind::named(about.text("kind"))
             .and_then(|kind| self.host.cached(kind, about.text("name")))
             .filter(|it| it.uid() == about.text("uid"));
+        let age = |created| self.syncer.leader.env.now().duration_since(created).unsigned_abs();
+        let is_new =
+            time::parse(event.text("metadata.creationTimestamp")).is_ok_and(|it| age(it) < EARLY_EVENT_TIMEOUT);
+        if copy.is_none() && is_new {
+            return Ok(Next::After(EARLY_EVENT_INTERVAL));
+        }
         // The tenant does not see the init container that writes /etc/hosts, unless it fails.
         let is_hidden =
             event.text("type") == "Normal" && about.text("fieldPath").ends_with(&format!("{{{HOSTS_NAME}}}"));
@@ -184,6 +195,6 @@ impl Scope<'_> {
             }
         }
         self.syncer.cache.forget(Kind::Event, &event);
-        Ok(())
+        Ok(Next::Change)
     }
 }

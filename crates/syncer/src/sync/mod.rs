@@ -260,7 +260,7 @@ impl Syncer {
                 Kind::PersistentVolumeClaim => return Box::pin(scope.sync_claim(&source)).await,
                 Kind::PodDisruptionBudget => return Box::pin(scope.sync_budget(&source)).await,
                 Kind::ConfigMap | Kind::Secret => Box::pin(scope.sync_data(&source)).await,
-                Kind::Event => Box::pin(scope.sync_event(&source.name)).await,
+                Kind::Event => return Box::pin(scope.sync_event(&source.name)).await,
                 _ => Ok(()),
             },
         };

@@ -1,5 +1,6 @@
 //! The syncer on one API server that also plays the host. Time is paused, so rates are exact.
 
+mod events;
 mod host_policies;
 mod network_policies;
 mod restores;
