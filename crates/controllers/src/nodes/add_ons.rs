@@ -27,6 +27,7 @@ const INVENTORY: &str = "allotment-add-ons";
 const REPAIR_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum time for which the optional add-ons of a new cluster wait for CoreDNS.
 const DNS_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
+const POLICY_PODS: &str = "k8s-app=allot-network-policies";
 const TOO_MANY_SERVICES: &str = "Without root, it fails above about 100 Services: delete some, or run \
                                  `sysctl -w net.core.wmem_default=4194304` as root";
 
@@ -119,6 +120,11 @@ impl Pass<'_> {
             *first = first.clone().and(result);
         }
         if cluster.settings.network.is_local {
+            // A host's probe would still pass.
+            if !add_ons.has(NETWORK_POLICIES) && !list_pods(&cluster.client, POLICY_PODS).await.is_empty() {
+                let stopping = unavailable(format!("{NETWORK_POLICIES} is turned off"));
+                report.local.push((NodeCondition::PoliciesEnforced, Err(stopping)));
+            }
             let result = self.ensure_load_balancers(cluster, add_ons).await.and(optional);
             report
                 .local
@@ -146,14 +152,17 @@ async fn check(client: &Client, workload: AddOnWorkload) -> Result<(), NodeProbl
         return Ok(());
     };
     let selector = format!("k8s-app={}", text(&live["spec"]["selector"]["matchLabels"]["k8s-app"]));
-    let pods =
-        Rest::new(client, "/api/v1/namespaces/kube-system/pods").list(ListParams::default().labels(&selector)).await;
-    Err(unavailable(match pods.unwrap_or_default().iter().find_map(missing_image) {
+    Err(unavailable(match list_pods(client, &selector).await.iter().find_map(missing_image) {
         Some(image) => format!("{name}: a node cannot pull {image}; load the image, or set spec.addOns.images"),
         None => format!(
             "{name}: {state}; in the cluster that has the nodes, see `kubectl describe pods -n kube-system -l {selector}`"
         ),
     }))
+}
+
+async fn list_pods(client: &Client, selector: &str) -> Vec<Value> {
+    let pods = Rest::new(client, "/api/v1/namespaces/kube-system/pods");
+    pods.list(ListParams::default().labels(selector)).await.unwrap_or_default()
 }
 
 fn is_available(deployment: &Value) -> bool {

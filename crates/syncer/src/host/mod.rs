@@ -74,10 +74,21 @@ struct Host {
     has_updated_role: bool,
     /// Whether the Clusters were last told that the host is down.
     is_down: bool,
-    /// Whether an add-on enforced NetworkPolicies when the nodes were last ready.
-    has_plugin: bool,
+    plugin: Plugin,
     probe: Option<Probe>,
     syncer: Option<(Inputs, Arc<Syncer>, DropGuard)>,
+}
+
+/// The state of the add-on that enforces NetworkPolicies on local nodes.
+#[derive(Clone, Copy, Default, PartialEq)]
+enum Plugin {
+    /// The host can have a plugin of its own.
+    #[default]
+    Off,
+    /// The nodes are not ready.
+    Unknown,
+    Failing,
+    Running,
 }
 
 struct Probe {
@@ -260,12 +271,17 @@ impl Hosts {
 
     /// Follows the add-on that enforces NetworkPolicies, and returns why the last probe says nothing about isolation.
     fn follow_plugin(&self, name: &str, nodes: &NodesSummary) -> Option<String> {
-        let has_stopped = nodes.problem.is_none()
-            && self.with_host(name, |host| {
-                let has_stopped = std::mem::replace(&mut host.has_plugin, nodes.enforces_policies) && !host.has_plugin;
-                host.probe.take_if(|_| has_stopped);
-                has_stopped
-            });
+        let plugin = match nodes {
+            NodesSummary { enforces_policies: true, .. } => Plugin::Running,
+            NodesSummary { policies_problem: Some(_), .. } => Plugin::Failing,
+            NodesSummary { problem: Some(_), .. } => Plugin::Unknown,
+            _ => Plugin::Off,
+        };
+        let has_stopped = self.with_host(name, |host| {
+            let previous = std::mem::replace(&mut host.plugin, plugin);
+            host.probe.take_if(|_| plugin == Plugin::Off && previous != plugin);
+            plugin == Plugin::Off && matches!(previous, Plugin::Running | Plugin::Failing)
+        });
         nodes.policies_problem.clone().or_else(|| has_stopped.then(|| "network-policies is turned off".to_owned()))
     }
 
@@ -275,7 +291,7 @@ impl Hosts {
         annotations.remove(verdict::ANNOTATION);
         self.with_host(&name, |host| {
             // The add-on can start after the first probe.
-            let has_plugin = host.has_plugin;
+            let has_plugin = host.plugin == Plugin::Running;
             if let Some(probe) = host.probe.as_ref().filter(|it| it.inputs == inputs && it.annotations == annotations) {
                 let (outcome, at) = probe.outcome.lock().ignore_poison().clone()?;
                 let is_isolated = |report: &str| probe::interpret(report, inputs.wiring.platform).isolated.is_ok();
