@@ -156,7 +156,7 @@ async fn objects_stay_inactive_until_the_operator_has_seen_what_becomes_public()
     let admin = client(&fixture.env.kubeconfig()).await;
     wait_for_text(&admin, "/apis/cluster.openmcp.cloud/v1alpha1/clusters", "Ingress default/foreign").await;
     let listed =
-        "public:\n  Ingress default/web of cluster team/shop\n  Service default/web of cluster team/shop\nNothing";
+        "their names:\n  Ingress default/web of cluster team/shop\n  Service default/web of cluster team/shop\nNothing";
     fixture.add_host("--domain apps.test --load-balancers 1", 1, listed);
     fixture.add_host("--domain apps.test --load-balancers 1 --yes", 0, "IngressClass public, at NAME-HASH.apps.test");
     let name = fixture.run("host-name shop", 0, ".apps.test").trim().to_owned();

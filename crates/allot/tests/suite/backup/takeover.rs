@@ -267,7 +267,11 @@ async fn providers_control_planes_and_pools_wait_for_the_takeover() {
 pub(crate) async fn restore_beside(original: &TestEnv, copy: &TestEnv) -> Server {
     check(original, &format!("backup {}", copy.path().join("saved").display()), 0, "Wrote");
     check(copy, "restore saved --data-dir data --take-over", 0, "Restored");
-    Server::start(copy).await
+    let server = Server::start(copy).await;
+    // A deletion's time has whole seconds, so one in the second of the takeover would count as an earlier one.
+    let elapsed = u64::from(jiff::Timestamp::now().subsec_millisecond().unsigned_abs());
+    tokio::time::sleep(std::time::Duration::from_millis(1000 - elapsed)).await;
+    server
 }
 
 pub(super) async fn instance_id(env: &TestEnv) -> String {
