@@ -28,8 +28,8 @@ const REPAIR_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum time for which the optional add-ons of a new cluster wait for CoreDNS.
 const DNS_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 const POLICY_PODS: &str = "k8s-app=allot-network-policies";
-const TOO_MANY_SERVICES: &str = "Without root, it fails above about 100 Services: delete some, or run \
-                                 `sysctl -w net.core.wmem_default=4194304` as root";
+const TOO_MANY_SERVICES: &str = "Without root, a pulled image of it fails above about 100 Services: use Kubernetes 1.32 or \
+                                 later with the built-in image, or run `sysctl -w net.core.wmem_default=4194304` as root";
 
 impl Pass<'_> {
     pub(super) async fn ensure_add_ons(&mut self, cluster: &Cluster, pools: &[&NodePool]) -> ClusterReport {

@@ -17,6 +17,7 @@ use super::platforms::architecture;
 use super::{host, layout};
 
 const BIN_DIR: &str = "usr/local/bin";
+const SCRIPT_DIR: &str = "usr/local/sbin";
 const LIB_DIR: &str = "usr/local/lib";
 /// ldd omits the loader for some Go programs that need it.
 const LOADERS: [&str; 2] = ["/lib64/ld-linux-x86-64.so.2", "/lib/ld-linux-aarch64.so.1"];
@@ -25,12 +26,14 @@ const LOADERS: [&str; 2] = ["/lib64/ld-linux-x86-64.so.2", "/lib/ld-linux-aarch6
 const PROTOCOLS: &[u8] = b"icmp 1 ICMP\ntcp 6 TCP\nudp 17 UDP\nsctp 132 SCTP\n";
 
 /// An image without a base image.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct ProgramImage {
     /// The name and tag.
     pub name: String,
     /// The programs, which keep their file names and are in the image's `PATH`.
     pub programs: Vec<PathBuf>,
+    /// The names and texts of scripts that precede the programs in `PATH`.
+    pub scripts: &'static [(&'static str, &'static str)],
     pub entry_point: Vec<String>,
     /// The user and group ID.
     pub user: u32,
@@ -44,14 +47,14 @@ impl ProgramImage {
     pub fn write(&self, archive: &Path) -> Result<()> {
         let dir = std::path::absolute(archive)?.with_file_name("");
         let mut layer = tempfile::tempfile_in(&dir).with_context(|| format!("cannot write to {}", dir.display()))?;
-        write_layer(&layer, &self.files()?)?;
+        write_layer(&layer, &self.files()?, self.scripts)?;
         let config = json!({
             "os": "linux",
             "architecture": architecture(),
             "rootfs": {"type": "layers", "diff_ids": [digest_of(&layer)?]},
             "config": {
                 "Entrypoint": self.entry_point,
-                "Env": [format!("PATH=/{BIN_DIR}"), format!("LD_LIBRARY_PATH=/{LIB_DIR}")],
+                "Env": [format!("PATH=/{SCRIPT_DIR}:/{BIN_DIR}"), format!("LD_LIBRARY_PATH=/{LIB_DIR}")],
                 "User": format!("{0}:{0}", self.user),
             },
         });
@@ -100,7 +103,7 @@ fn library_path(name: &str) -> PathBuf {
     name.strip_prefix('/').map_or_else(|| Path::new(LIB_DIR).join(name), PathBuf::from)
 }
 
-fn write_layer(output: &File, files: &BTreeMap<PathBuf, PathBuf>) -> Result<()> {
+fn write_layer(output: &File, files: &BTreeMap<PathBuf, PathBuf>, scripts: &[(&str, &str)]) -> Result<()> {
     let mut tar = tar::Builder::new(BufWriter::with_capacity(BUFFER_BYTES, output));
     let dirs: BTreeSet<_> = files.keys().flat_map(|path| path.ancestors().skip(1)).collect();
     for dir in dirs.into_iter().filter(|dir| dir.file_name().is_some()) {
@@ -109,6 +112,11 @@ fn write_layer(output: &File, files: &BTreeMap<PathBuf, PathBuf>) -> Result<()> 
     tar.append_data(&mut header(EntryType::Directory, 0o1777, 0), "tmp", io::empty())?;
     tar.append_data(&mut header(EntryType::Directory, 0o755, 0), "etc", io::empty())?;
     tar.append_data(&mut header(EntryType::Regular, 0o644, PROTOCOLS.len() as u64), "etc/protocols", PROTOCOLS)?;
+    tar.append_data(&mut header(EntryType::Directory, 0o755, 0), SCRIPT_DIR, io::empty())?;
+    for (name, text) in scripts {
+        let path = Path::new(SCRIPT_DIR).join(name);
+        tar.append_data(&mut header(EntryType::Regular, 0o755, text.len() as u64), path, text.as_bytes())?;
+    }
     for (path, source) in files {
         let file = File::open(source).with_context(|| format!("cannot read {}", source.display()))?;
         tar.append_data(&mut header(EntryType::Regular, 0o755, file.metadata()?.len()), path, file)?;

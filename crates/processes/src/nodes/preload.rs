@@ -19,12 +19,27 @@ use super::image::ProgramImage;
 use super::layout::{self, IMAGES};
 use crate::assets::Assets;
 use crate::control_planes::directory;
+use crate::user_namespace;
 
 pub(super) const SANDBOX_IMAGE: &str = "allot.invalid/sandbox:1";
 /// Distinguishes these archives from those that users load.
 pub(super) const BUILT_IN_PREFIX: &str = "built-in-";
 /// A waiting shell reaps the orphans of a Pod with a shared PID namespace.
 const SANDBOX_SCRIPT: &str = "while :; do sleep 2147483647; done";
+/// Without root, a transaction must fit a socket's default buffer, which holds the rules of about 100 Services.
+/// This applies a large one in parts. It prefers to split between two Services, so that each has either its old or its new rules.
+const SPLITTING_NFT: &str = r#"#!/usr/local/bin/sh
+[ "$*" = "-f -" ] || exec /usr/local/bin/nft "$@"
+apply() { printf %s "$part" | /usr/local/bin/nft -f - || exit; part= count=0; }
+part= count=0
+while IFS= read -r line; do
+    case "${previous:-}|$line" in "add rule "*"|add chain "*) limit=150 ;; *) limit=300 ;; esac
+    [ $count -lt $limit ] || apply
+    previous=$line count=$((count + 1)) part="$part$line
+"
+done
+apply
+"#;
 /// The user of upstream's images that do not run as root.
 const NON_ROOT: u32 = 65532;
 /// Earlier versions of kube-proxy also run `conntrack` or `iptables`.
@@ -59,19 +74,18 @@ impl Preloader {
         let DesiredMachine { registry, proxy_version, .. } = *desired;
         let image = |name: String, programs: &[Option<PathBuf>], entry_point: &[&str], user| {
             let entry_point = entry_point.iter().map(|word| (*word).to_owned()).collect();
-            Some(ProgramImage { name, programs: programs.iter().cloned().collect::<Option<_>>()?, entry_point, user })
+            let programs = programs.iter().cloned().collect::<Option<_>>()?;
+            Some(ProgramImage { name, programs, scripts: &[], entry_point, user })
         };
         let needs_only_nft = proxy_version.parse::<Version>().is_ok_and(|version| version.minor >= MIN_PROXY_MINOR);
         let proxy = self.assets.find("kube-proxy", proxy_version).ok().filter(|_| needs_only_nft).map(|it| it.path);
         let shell = ["sh", "sleep"].map(host::system_program);
+        let programs = [proxy, self.assets.find_tool("nft"), shell[0].clone()];
+        let scripts: &[_] = if user_namespace::is_needed() { &[("nft", SPLITTING_NFT)] } else { &[] };
+        let proxy = image(images::kube_proxy(registry, proxy_version), &programs, &["kube-proxy"], 0);
         let all = [
             image(SANDBOX_IMAGE.to_owned(), &shell, &["sh", "-c", SANDBOX_SCRIPT], NON_ROOT),
-            image(
-                images::kube_proxy(registry, proxy_version),
-                &[proxy, self.assets.find_tool("nft")],
-                &["kube-proxy"],
-                0,
-            ),
+            proxy.map(|image| ProgramImage { scripts, ..image }),
             image(images::coredns(registry), &[self.assets.find_tool("coredns")], &["coredns"], NON_ROOT),
         ];
         all.into_iter().flatten().collect()

@@ -170,7 +170,8 @@ async fn load_busybox(scope: &Scope, plane: &NestedControlPlane, busybox: PathBu
     let (programs, entry_point) = (vec![busybox], vec!["busybox".to_owned()]);
     let dir = private_temp_dir("allot-image-").context("cannot create a temporary directory")?;
     let archive = dir.path().join("busybox.tar");
-    ProgramImage { name: BUSYBOX_IMAGE.to_owned(), programs, entry_point, user: NOBODY }.write(&archive)?;
+    ProgramImage { name: BUSYBOX_IMAGE.to_owned(), programs, scripts: &[], entry_point, user: NOBODY }
+        .write(&archive)?;
     load_image(daemon_of(scope)?.data_dir(), &plane.uid().unwrap_or_default(), &archive, None).await.map(drop)
 }
 

@@ -53,7 +53,9 @@ async fn machine_limits_a_pod_and_removes_its_cgroups() {
     let local = machines.ensure_network(&plane, Some("10.200.0.0/16")).await.unwrap();
 
     let (programs, entry_point) = (vec![assets.find_tool("busybox").unwrap()], vec!["busybox".to_owned()]);
-    ProgramImage { name: "web:1".to_owned(), programs, entry_point, user: 0 }.write(&dir.join("web.tar")).unwrap();
+    ProgramImage { name: "web:1".to_owned(), programs, scripts: &[], entry_point, user: 0 }
+        .write(&dir.join("web.tar"))
+        .unwrap();
     load_image(&dir, &plane.uid, &dir.join("web.tar"), None).await.unwrap();
     let root = dir.join("control-planes/test/nodes/machines/a/root");
     fs::create_dir_all(root.join("etc/kubernetes/manifests")).unwrap();

@@ -185,7 +185,13 @@ fn nodes_pull_through_pasta_and_load_images() {
     // The last archive with a name wins, and replaces the earlier one.
     let (archive, load) = (platform.home.join("echo.tar"), format!("{ALLOT} load image - --cluster demo"));
     let entry_point = vec!["echo".to_owned(), "replaced".to_owned()];
-    let echo = ProgramImage { name: "web:1".to_owned(), programs: vec!["/bin/echo".into()], entry_point, user: 1 };
+    let echo = ProgramImage {
+        name: "web:1".to_owned(),
+        programs: vec!["/bin/echo".into()],
+        scripts: &[],
+        entry_point,
+        user: 1,
+    };
     echo.write(&archive).expect("the image is built");
     let pipe = |source: &str| {
         let line = format!("{source} < {} | {load}", archive.display());

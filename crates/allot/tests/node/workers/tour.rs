@@ -138,6 +138,16 @@ fn ordinary_user_runs_an_application_and_keeps_its_data() {
     laptop.run("kubectl expose deployment web --name low --type LoadBalancer --port 80 --target-port 8080");
     laptop.wait_for("kubectl get events", "port 80 is served at 127.");
 
+    // So do these rules, when kube-proxy starts again.
+    let ports: Vec<_> =
+        (1..=80).map(|port| json!({"name": format!("p{port}"), "port": port, "targetPort": 8080})).collect();
+    for name in ["many-1", "many-2", "many-3", "many-4"] {
+        let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name},
+            "spec": {"selector": {"app": "web"}, "ports": ports}});
+        laptop.run(&format!("echo '{service}' | kubectl create -f -"));
+    }
+    laptop.wait_for("kubectl exec other -- wget -qO- many-4", "Visits");
+
     laptop.run("allot down");
     let taken = TcpListener::bind("127.0.0.1:7080").unwrap();
     let starting = laptop.run("allot up --detach --keep; allot get clusters --all-namespaces");
