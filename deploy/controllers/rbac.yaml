@@ -76,7 +76,7 @@ rules:
 - apiGroups: [admissionregistration.k8s.io]
   resources: [mutatingwebhookconfigurations, validatingwebhookconfigurations]
   verbs: [get, list, watch, create, patch]
-# Authenticate requests for /metrics. The controllers also start without this rule and the next.
+# Authenticate logins and requests for /metrics. The controllers also start without this rule and the next.
 - apiGroups: [authentication.k8s.io]
   resources: [tokenreviews]
   verbs: [create]

@@ -157,6 +157,25 @@ spec:
                 - Flux
                 nullable: true
                 type: string
+              subject:
+                description: 'The person or group that gets the access, in a logical or virtual cluster. There is then no Secret: each person exchanges their login for a token with their own name. It cannot be changed.'
+                nullable: true
+                properties:
+                  kind:
+                    description: '`User` or `Group`.'
+                    enum:
+                    - User
+                    - Group
+                    type: string
+                  name:
+                    description: The name, as `allot whoami` shows it.
+                    maxLength: 512
+                    minLength: 1
+                    type: string
+                required:
+                - kind
+                - name
+                type: object
               ttl:
                 description: Lifetime of the access from the time it is granted, as a Go duration such as `8h`. If unset, access does not expire.
                 maxLength: 64
@@ -422,6 +441,25 @@ spec:
                 - Flux
                 nullable: true
                 type: string
+              subject:
+                description: 'The person or group that gets the access, in a logical or virtual cluster. There is then no Secret: each person exchanges their login for a token with their own name. It cannot be changed.'
+                nullable: true
+                properties:
+                  kind:
+                    description: '`User` or `Group`.'
+                    enum:
+                    - User
+                    - Group
+                    type: string
+                  name:
+                    description: The name, as `allot whoami` shows it.
+                    maxLength: 512
+                    minLength: 1
+                    type: string
+                required:
+                - kind
+                - name
+                type: object
               ttl:
                 description: Lifetime of the access from the time it is granted, as a Go duration such as `8h`. If unset, access does not expire.
                 maxLength: 64

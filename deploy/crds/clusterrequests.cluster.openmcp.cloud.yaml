@@ -89,6 +89,31 @@ spec:
                 maxItems: 16
                 minItems: 1
                 type: array
+              quota:
+                description: Limits for a virtual cluster, which replace those of its host. A change requires the verb `modify-spec-quota`. The quota of the namespace's Project still applies.
+                nullable: true
+                properties:
+                  cpu:
+                    description: CPU that those Pods request.
+                    maxLength: 64
+                    nullable: true
+                    x-kubernetes-int-or-string: true
+                  memory:
+                    description: Memory that those Pods request.
+                    maxLength: 64
+                    nullable: true
+                    x-kubernetes-int-or-string: true
+                  pods:
+                    description: Pods that have not finished, except for CoreDNS.
+                    maxLength: 64
+                    nullable: true
+                    x-kubernetes-int-or-string: true
+                  storage:
+                    description: Storage that PersistentVolumeClaims request.
+                    maxLength: 64
+                    nullable: true
+                    x-kubernetes-int-or-string: true
+                type: object
               snapshotRef:
                 description: The ClusterSnapshot whose objects the cluster starts with. The cluster is dedicated, and has the kind and version of the source. It needs the verb `use` on the snapshot.
                 nullable: true

@@ -40,7 +40,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: A ClusterSnapshot holds the objects of a dedicated logical or virtual cluster at one revision, including its Secrets. It never changes and outlives its source. Copying it requires the verb `use`.
+        description: A ClusterSnapshot holds the objects of a dedicated logical or virtual cluster at one revision, including its Secrets. It outlives its source. Copying it requires the verb `use`.
         properties:
           spec:
             description: The source of the snapshot. The spec is immutable.
@@ -56,6 +56,12 @@ spec:
                 required:
                 - name
                 type: object
+              serial:
+                description: Raise this number to replace the snapshot's objects with those that the source has now. The source can change in the same write. Copies get the earlier objects until the new ones are stored.
+                format: int64
+                minimum: 1.0
+                nullable: true
+                type: integer
             required:
             - clusterRequestRef
             type: object
@@ -124,6 +130,10 @@ spec:
                     - name
                     - profile
                     type: object
+                  dataID:
+                    description: The ID of the stored objects, if it is not the snapshot's UID.
+                    nullable: true
+                    type: string
                   objects:
                     description: The number of objects.
                     format: int64

@@ -59,6 +59,45 @@ spec:
                 maxLength: 4096
                 nullable: true
                 type: string
+              invitations:
+                description: The invitations of members who have no other login. A write can only add entries, and removing a member ends that member's entries.
+                items:
+                  description: An invitation, and the login that it has led to.
+                  properties:
+                    codeDigest:
+                      description: SHA-256 digest of the code, in lowercase hexadecimal. A code is `PROJECT.` and 64 random hexadecimal digits.
+                      pattern: ^[0-9a-f]{64}$
+                      type: string
+                    expiresAt:
+                      description: Time until which the code can be used. It defaults to 3 days from now, and can be at most 30 days away.
+                      format: date-time
+                      nullable: true
+                      type: string
+                    invitedBy:
+                      description: The inviter. Admission sets it.
+                      maxLength: 1024
+                      type: string
+                    loginDigest:
+                      description: SHA-256 digest of the login's secret, while the state is `Accepted`. The platform sets it.
+                      maxLength: 64
+                      type: string
+                    state:
+                      description: '`Pending`, `Accepted` or `Ended`. The platform sets it.'
+                      enum:
+                      - Pending
+                      - Accepted
+                      - Ended
+                      type: string
+                    user:
+                      description: The member, whose name has the form `invited:PROJECT:NAME`.
+                      maxLength: 256
+                      type: string
+                  required:
+                  - codeDigest
+                  - user
+                  type: object
+                maxItems: 1000
+                type: array
               members:
                 description: The members and their roles.
                 items:
@@ -121,6 +160,36 @@ spec:
                 maxLength: 4096
                 nullable: true
                 type: string
+              quota:
+                description: Limits for all clusters of the team together. A change requires the verb `modify-spec-quota`. Lowering a limit stops nothing that exists.
+                nullable: true
+                properties:
+                  clusters:
+                    description: ClusterRequests in the team's namespace.
+                    maxLength: 64
+                    nullable: true
+                    x-kubernetes-int-or-string: true
+                  cpu:
+                    description: CPU that those Pods request.
+                    maxLength: 64
+                    nullable: true
+                    x-kubernetes-int-or-string: true
+                  memory:
+                    description: Memory that those Pods request.
+                    maxLength: 64
+                    nullable: true
+                    x-kubernetes-int-or-string: true
+                  pods:
+                    description: Pods that have not finished, except for CoreDNS.
+                    maxLength: 64
+                    nullable: true
+                    x-kubernetes-int-or-string: true
+                  storage:
+                    description: Storage that PersistentVolumeClaims request.
+                    maxLength: 64
+                    nullable: true
+                    x-kubernetes-int-or-string: true
+                type: object
               tolerations:
                 description: The tolerations of the project's Shoots.
                 nullable: true
@@ -215,6 +284,37 @@ spec:
                 description: '`Pending`, `Ready` or `Terminating`.'
                 nullable: true
                 type: string
+              usage:
+                description: What counts against `spec.quota`. It is unset if the team has neither a quota nor Pods or claims.
+                nullable: true
+                properties:
+                  clusters:
+                    description: ClusterRequests in the team's namespace.
+                    maxLength: 64
+                    nullable: true
+                    x-kubernetes-int-or-string: true
+                  cpu:
+                    description: CPU that those Pods request.
+                    maxLength: 64
+                    nullable: true
+                    x-kubernetes-int-or-string: true
+                  memory:
+                    description: Memory that those Pods request.
+                    maxLength: 64
+                    nullable: true
+                    x-kubernetes-int-or-string: true
+                  pods:
+                    description: Pods that have not finished, except for CoreDNS.
+                    maxLength: 64
+                    nullable: true
+                    x-kubernetes-int-or-string: true
+                  storage:
+                    description: Storage that PersistentVolumeClaims request.
+                    maxLength: 64
+                    nullable: true
+                    x-kubernetes-int-or-string: true
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
         required:

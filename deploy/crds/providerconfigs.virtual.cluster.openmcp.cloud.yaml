@@ -359,6 +359,11 @@ spec:
             description: The results of the host's checks.
             nullable: true
             properties:
+              capacity:
+                additionalProperties:
+                  type: string
+                description: The `pods`, `cpu` and `memory` that the nodes for virtual clusters can allocate, also to other Pods.
+                type: object
               conditions:
                 description: The conditions `Ready`, `Connected`, `PlatformReachable`, `NetworkIsolated`, `Schedulable` and `Dns`, and one for each optional feature.
                 items:

@@ -17,6 +17,7 @@ mod mistakes;
 #[doc(hidden)]
 pub mod nodes;
 pub mod placement;
+mod quotas;
 mod requests;
 #[doc(hidden)]
 pub mod snapshots;

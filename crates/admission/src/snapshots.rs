@@ -36,18 +36,24 @@ pub fn protected_annotations(kind: &str) -> &'static [&'static str] {
 pub fn snapshot_use(kind: &str, namespace: &str, new: &Value, old: &Value) -> Result<Option<SnapshotUse>, FieldError> {
     let (spec, is_create) = (Path::new("spec"), old.is_null());
     let changes = |path: &[&str]| new.at(path) != old.at(path);
-    let mut protected = protected_annotations(kind).iter().copied();
+    let serial = |object: &Value| object.at(&["spec", "serial"]).and_then(Value::as_i64);
+    let is_replaced =
+        kind == "ClusterSnapshot" && serial(new) > serial(old) && annotation(old, ClusterSnapshot::FAILURE).is_none();
+    // The check of the source covers this annotation.
+    let mut protected =
+        protected_annotations(kind).iter().copied().filter(|key| !is_replaced || *key != ClusterSnapshot::SOURCE_UID);
     if let Some(key) = protected.find(|key| !is_create && annotation(new, key) != annotation(old, key)) {
         return Err(FieldError::forbidden(&annotation_path(key), "field is immutable"));
     }
     match kind {
-        "ClusterSnapshot" if is_create => {
+        "ClusterSnapshot" if is_create || is_replaced => {
             let name = text(new, &["spec", "clusterRequestRef", "name"]).unwrap_or_default();
             Ok(Some(SnapshotUse::Take(valid_key(namespace, name, &spec.child("clusterRequestRef"))?)))
         }
-        "ClusterSnapshot" if changes(&["spec"]) => {
-            Err(FieldError::forbidden(&spec, "field is immutable; create another ClusterSnapshot instead"))
-        }
+        "ClusterSnapshot" if changes(&["spec"]) => Err(FieldError::forbidden(
+            &spec,
+            "field is immutable; create another ClusterSnapshot instead, or raise spec.serial of a ready one",
+        )),
         "ClusterRequest" if changes(&["spec"]) => {
             Ok(reference(new, namespace)?.filter(|_| changes(&["spec", "snapshotRef"])).map(SnapshotUse::Request))
         }

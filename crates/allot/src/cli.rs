@@ -39,6 +39,7 @@ mod settings;
 mod snapshots;
 mod store;
 mod substitute;
+mod teams;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -50,6 +51,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use self::envtest::EtcdStandIn;
 use self::serve::Service;
+pub(crate) use self::teams::{CreateTeam, Invite, Login, Logout, QuotaCommand, TeamCommand, Whoami};
 
 pub(crate) use assets::{
     AssetsCommand, AssetsInstall, AssetsList, ChannelsCommand, ChannelsExport, CpTemplates, mirror,
@@ -141,7 +143,7 @@ pub(crate) struct ReadFlags {
 /// The top-level commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Create a cluster, a snapshot or a host
+    /// Create a cluster, a snapshot, a team or a host
     #[command(subcommand)]
     Create(Create),
     /// List clusters, Purposes and other objects, or print a kubeconfig
@@ -161,6 +163,20 @@ pub(crate) enum Command {
     Extend(Extend),
     /// Run a command with a temporary cluster
     Run(Box<Run>),
+    /// Sign in to a platform, and make it the default
+    Login(Login),
+    /// End the login to a platform
+    Logout(Logout),
+    /// Show your user name, groups and teams
+    Whoami(Whoami),
+    /// Add a person to a team, and print their login command
+    Invite(Invite),
+    /// Add, list and remove the members of a team
+    #[command(subcommand)]
+    Team(TeamCommand),
+    /// Show or change the quota of a team or a cluster
+    #[command(subcommand)]
+    Quota(QuotaCommand),
     /// Join, list and remove the nodes of a cluster
     #[command(subcommand)]
     Node(NodeCommand),

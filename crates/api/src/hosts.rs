@@ -298,6 +298,9 @@ pub struct HostStatus {
     /// The DNS servers of the host's nodes, which Pods can reach.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nameservers: Vec<String>,
+    /// The `pods`, `cpu` and `memory` that the nodes for virtual clusters can allocate, also to other Pods.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub capacity: BTreeMap<String, String>,
     /// The host's Kubernetes version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,

@@ -67,6 +67,10 @@ pub const GRANTED_AT: &str = "cluster.openmcp.cloud/granted-at";
 /// AccessRequest annotation: UID of the Cluster that may contain the request's objects. It is set before the first
 /// object is created and removed after the last is deleted. Access counts as live while it is set.
 pub const LIVE_IN: &str = "cluster.openmcp.cloud/live-in";
+/// AccessRequest annotation: its subject has been a member of the namespace's Project, so the access ends with that.
+pub const FOR_MEMBER: &str = "cluster.openmcp.cloud/for-member";
+/// ClusterRequest annotation in which admission records the creator's user name.
+pub const CREATED_BY: &str = "allotment.dev/created-by";
 /// AccessRequest annotation: `namespace/name` of the Cluster in [`LIVE_IN`].
 pub const LIVE_IN_NAME: &str = "cluster.openmcp.cloud/live-in-name";
 /// AccessRequest annotation: the generation whose `spec.ttl` expired.
@@ -210,3 +214,6 @@ pub mod access_secret {
     /// Expiration time of the token (RFC 3339).
     pub const EXPIRATION: &str = "expirationTimestamp";
 }
+
+/// The reason in the causes of a denied ClusterRequest that can be created once another one is deleted.
+pub const NO_ROOM: &str = "NoRoom";

@@ -39,6 +39,7 @@ pub use body::ResponseBody;
 #[doc(hidden)]
 #[doc(hidden)]
 pub use builtin::is_quota_resource;
+pub use builtin::limits::quota_usage;
 pub use builtin::pod_security::pod_security_violations;
 pub use controllers::is_simulated_resource;
 pub use health::ReadinessCheck;

@@ -9,6 +9,7 @@
 mod pods;
 mod replicas;
 mod request_body;
+mod routes;
 
 use std::borrow::Cow;
 use std::convert::Infallible;
@@ -53,6 +54,7 @@ pub(crate) use pods::FromPod;
 pub use pods::PodService;
 pub(crate) use request_body::MAX_BODY_BYTES;
 use request_body::read_body;
+pub use routes::{RouteRequest, Routes};
 
 /// The timeout for reading the body of an in-process request.
 const BODY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -191,6 +193,9 @@ fn unhandled() -> Response<ResponseBody> {
 async fn serve(server: &ApiServer, request: Request<RequestBody>) -> Response<ResponseBody> {
     let (_running, started) = (server.metrics().begin(), Instant::now());
     let (mut parts, body) = request.into_parts();
+    if let Some(routes) = routes::of(server, &parts) {
+        return finish(server, &parts, Box::pin(routes::serve(server, routes, &parts, body)).await);
+    }
     websocket::extract_token(&mut parts.headers);
     let query = Query::parse(parts.uri.query().unwrap_or_default());
     let is_shared = server.store().is_shared();

@@ -121,6 +121,14 @@ pub fn fetch_secret<'a>(
     Box::pin(async move {
         let name = request.name_any();
         let status = request.status.clone().unwrap_or_default();
+        if let Some(subject) =
+            request.spec.extensions.subject.as_ref().filter(|_| status.status == Some(Verdict::Granted))
+        {
+            return Err(anyhow!(
+                "AccessRequest {namespace}/{name} has no Secret, because it is personal; as {subject}, run `allot login`, and \
+                 then `allot get kubeconfig CLUSTER`"
+            ));
+        }
         let Some(access) = status.access.filter(|_| status.status == Some(Verdict::Granted)) else {
             let verdict = status.status.map_or("not decided", Verdict::as_str);
             let details = match status.reason.as_str() {

@@ -2,8 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use allotment_api::names::CREATED_BY;
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{Cluster, ClusterRequestGrant, ExtendedAccessRequest, ExtendedClusterRequest};
+use allotment_api::tenancy::Project;
+use allotment_api::tenancy::login::PersonalAccess;
 use allotment_core::providers::node_pool::{NodesSummary, node_problem};
 use allotment_system::terminal::note;
 use allotment_views::cluster::Row;
@@ -17,12 +20,14 @@ use kube::ResourceExt;
 
 use crate::connection::PlatformClient;
 use crate::listing::{self, ListError};
+use crate::login::Login;
 use crate::person;
 use crate::request_status::is_virtual;
 use crate::role_access::refers_to;
 use crate::roles;
 use crate::scope::Object;
 use crate::teams::suggest_namespaces;
+use crate::{own_access, teams};
 
 /// Objects by `NAMESPACE/NAME`.
 type Index<K> = BTreeMap<String, K>;
@@ -36,19 +41,54 @@ struct Related {
 
 /// Lists the clusters of one namespace or all, and warns about nodes that are not ready. Fails if none has `name`.
 pub async fn list(platform: &PlatformClient, namespace: Option<&str>, name: Option<&str>) -> anyhow::Result<Vec<Row>> {
+    let mut login = Login::of(platform);
+    let mut personal = match &mut login {
+        Some(login) => own_access::personal(login).await?,
+        None => Vec::new(),
+    };
+    // The default namespace stands for all clusters of the user.
+    personal.retain(|it| {
+        namespace.is_none_or(|namespace| namespace == platform.namespace || namespace == it.cluster.namespace)
+    });
     let mut requests = match listing::all::<ExtendedClusterRequest>(platform, namespace).await {
+        Err(ListError::Forbidden(_)) if login.is_some() && namespace.is_none() => requests_of_teams(platform).await?,
+        Err(ListError::Forbidden(_)) if !personal.is_empty() => Vec::new(),
         Err(error @ ListError::Forbidden(_)) => return Err(suggest_namespaces(platform, namespace, error.into()).await),
         listed => listed?,
     };
     let location = namespace.map(|namespace| format!(" in namespace {namespace}")).unwrap_or_default();
     if let Some(name) = name {
         requests.retain(|request| request.name_any() == name);
-        if requests.is_empty() {
+        personal.retain(|access| access.cluster.name == name);
+        if requests.is_empty() && personal.is_empty() {
             return Err(anyhow!("cluster {name} does not exist{location}; run `allot get clusters -A` to list all"));
         }
     }
     let related = Related::fetch(platform, namespace).await?;
-    let rows: Vec<Row> = requests.iter().map(|request| related.row(request)).collect();
+    let user = login.as_ref().map(Login::user);
+    let mut rows: Vec<Row> = requests.iter().map(|request| related.row(request, user)).collect();
+    for PersonalAccess { cluster, shared_by, prefix, permissions, .. } in personal {
+        let access = Some(roles::name_of(&permissions, &prefix).to_owned());
+        match rows.iter_mut().find(|row| row.namespace == cluster.namespace && row.name == cluster.name) {
+            Some(row) => row.access = access,
+            None => {
+                let (status, message) = ("Shared".to_owned(), format!("shared by {shared_by}"));
+                let prefix = Some(prefix).filter(|prefix| !prefix.is_empty());
+                rows.push(Row {
+                    name: cluster.name,
+                    namespace: cluster.namespace,
+                    status,
+                    message,
+                    access,
+                    prefix,
+                    ..Row::default()
+                });
+            }
+        }
+    }
+    if namespace.is_none() && name.is_none() {
+        related.clusters.values().filter_map(describe_released).for_each(|line| note(&line));
+    }
     let mut hosts = BTreeSet::new();
     for row in &rows {
         let Some(cluster) = row.cluster.as_ref().and_then(|key| related.clusters.get(key)) else { continue };
@@ -70,11 +110,33 @@ pub async fn list(platform: &PlatformClient, namespace: Option<&str>, name: Opti
     Ok(rows)
 }
 
+async fn requests_of_teams(platform: &PlatformClient) -> anyhow::Result<Vec<ExtendedClusterRequest>> {
+    let mut requests = Vec::new();
+    for team in teams::list_own::<Project>(platform).await? {
+        requests.extend(index(platform, Some(&team.namespace)).await?.into_values());
+    }
+    Ok(requests)
+}
+
+/// Describes a virtual Cluster that has no request, but still has Pods.
+fn describe_released(cluster: &Cluster) -> Option<String> {
+    let tenant = cluster.spec.tenants.last().filter(|_| cluster.spec.tenants.iter().all(|tenant| tenant.released))?;
+    let usage = HostUsage::of(cluster).filter(|usage| usage.pods() > 0)?;
+    let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
+    Some(format!(
+        "warning: the deleted cluster {}/{} still runs {} Pods; to end them now, run `kubectl delete cluster {name} -n {namespace}`",
+        tenant.namespace,
+        tenant.name,
+        usage.pods()
+    ))
+}
+
 impl Related {
     async fn fetch(platform: &PlatformClient, namespace: Option<&str>) -> Result<Self, ListError> {
         let grants: Index<ClusterRequestGrant> = index(platform, namespace).await?;
         let mut namespaces: Vec<Option<&str>> =
             grants.values().map(|grant| namespace.and(Some(grant.spec.cluster_ref.namespace.as_str()))).collect();
+        namespaces.extend(namespace.is_none().then_some(None));
         namespaces.sort_unstable();
         namespaces.dedup();
         let mut clusters = Index::new();
@@ -84,7 +146,7 @@ impl Related {
         Ok(Related { grants, clusters, access: index(platform, namespace).await? })
     }
 
-    fn row(&self, request: &ExtendedClusterRequest) -> Row {
+    fn row(&self, request: &ExtendedClusterRequest, user: Option<&str>) -> Row {
         let key = key(request);
         let grant = self.grants.get(&key).map(|grant| &grant.spec);
         let prefix = grant.map(|grant| grant.prefix.clone()).unwrap_or_default();
@@ -93,7 +155,9 @@ impl Related {
         let granted = granted(request).cloned().unwrap_or_default();
         let is_granted =
             |access: &ExtendedAccessRequest| access.status.as_ref().and_then(|s| s.status) == Some(Verdict::Granted);
-        let access = self.access.get(&key).filter(|access| refers_to(access, request)).and_then(|access| {
+        // A login's personal access comes from the platform's own list.
+        let own = user.map_or(key.clone(), |user| own_access::token_name(&key, user));
+        let access = self.access.get(&own).filter(|access| refers_to(access, request)).and_then(|access| {
             match is_granted(access) {
                 true => Some(roles::name_of(&access.spec.base.permissions, &prefix).to_owned()),
                 false => access.status.as_ref().map(|status| status.reason.clone()),
@@ -115,7 +179,11 @@ impl Related {
             traits: granted.traits,
             runs_pods: granted.runs_pods,
             access,
-            shared_with: shares.map(|(encoded, _)| person::decode(encoded)).collect(),
+            shared_with: shares
+                .map(|(encoded, access)| holder(encoded, access))
+                .filter(|name| Some(name.as_str()) != user)
+                .collect(),
+            created_by: request.annotations().get(CREATED_BY).cloned(),
             prefix: (!prefix.is_empty()).then_some(prefix),
             host_usage: cluster.as_ref().and_then(|key| HostUsage::of(self.clusters.get(key)?)),
             urls: cluster.as_ref().and_then(|key| self.clusters.get(key)).map(host_features::urls).unwrap_or_default(),
@@ -124,6 +192,14 @@ impl Related {
             created: request.creation_timestamp().map(|time| time.0),
         }
     }
+}
+
+/// Returns who has an AccessRequest. `encoded` is the part of its name that follows the cluster's.
+fn holder(encoded: &str, access: &ExtendedAccessRequest) -> String {
+    let author = access.spec.base.requested_by.as_ref().map(|author| &author.username);
+    let is_own_token = |author: &&String| own_access::token_name("", author).strip_prefix('.') == Some(encoded);
+    let named = access.spec.extensions.subject.as_ref().map(|subject| &subject.name).or(author.filter(is_own_token));
+    named.cloned().unwrap_or_else(|| person::decode(encoded))
 }
 
 /// Lists the objects of a kind. The result is empty if the user may not list them.

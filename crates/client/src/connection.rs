@@ -76,7 +76,10 @@ impl PlatformClient {
         Box::pin(async move {
             let platform = PlatformClient::open(&discovery::follow(target), on_warning)?;
             let command = Daemon::of_kubeconfig(&platform.kubeconfig).as_ref().map(start_command);
-            let hint = format!("start it with `{}`", command.as_deref().unwrap_or("allot up --detach"));
+            let hint = match crate::login::Login::of(&platform) {
+                Some(_) => "check your network".to_owned(),
+                None => format!("start it with `{}`", command.as_deref().unwrap_or("allot up --detach")),
+            };
             check_reachable(&platform.client, &platform.server, Some(&platform.kubeconfig), &hint).await?;
             Ok(platform)
         })
@@ -136,6 +139,15 @@ pub fn connect_external(
     Box::pin(async move {
         Ok(connect_explicit(target, Retry::Reads, Box::new(move |response| on_status(response.status))).await?.client)
     })
+}
+
+/// Returns the address and the CAs of the server that [`connect_external`] uses.
+pub fn external_endpoint(target: &Target) -> anyhow::Result<allotment_api::tenancy::login::Endpoint> {
+    let config = match target.kubeconfig.is_some() || has_kubeconfig_variable() {
+        true => select(target)?.config,
+        false => ClientConfig::in_cluster()?.ok_or_else(|| anyhow!("no API server configured; pass --kubeconfig"))?,
+    };
+    Ok(allotment_api::tenancy::login::Endpoint { url: config.server(), ca: config.certificate_authority()? })
 }
 
 /// A connection to any cluster.
@@ -276,8 +288,8 @@ pub fn has_kubeconfig_variable() -> bool {
     std::env::var_os("KUBECONFIG").is_some_and(|list| !list.is_empty())
 }
 
-/// Finds the kubeconfig files to merge. Tries `--kubeconfig`, `$KUBECONFIG`, the one from `allot up` and
-/// `~/.kube/config`, in order.
+/// Finds the kubeconfig files to merge. Tries `--kubeconfig`, `$KUBECONFIG`, the one from `allot login`, the one from
+/// `allot up` and `~/.kube/config`, in order.
 fn locate(target: &Target) -> anyhow::Result<Vec<PathBuf>> {
     if let Some(path) = &target.kubeconfig {
         // The flag also takes a list, which credential plugins need for a context that spans files.
@@ -292,9 +304,11 @@ fn locate(target: &Target) -> anyhow::Result<Vec<PathBuf>> {
         );
         return Ok(files);
     }
+    let from_login =
+        crate::login::Login::current().filter(|_| target.context.is_none()).map(|login| login.kubeconfig());
     let from_up = paths::default_data_dir().map(|dir| paths::kubeconfig(&dir));
     let from_kubectl = std::env::home_dir().map(|home| home.join(".kube/config"));
-    let found = [from_up, from_kubectl].into_iter().flatten().find(|path| path.exists());
+    let found = [from_login, from_up, from_kubectl].into_iter().flatten().find(|path| path.exists());
     Ok(vec![found.ok_or_else(|| anyhow!("no platform found; start one with `allot up`, or pass --kubeconfig"))?])
 }
 

@@ -141,7 +141,10 @@ fn is_managed(request: &ExtendedClusterRequest) -> bool {
 
 /// Returns whether an earlier run of the command was denied or interrupted before it requested access.
 pub async fn is_unfinished(scope: &Scope, request: &ExtendedClusterRequest) -> anyhow::Result<bool> {
-    Ok(is_managed(request) && scope.get::<ExtendedAccessRequest>(&request.name_any()).await?.is_none())
+    // With logins, each user has an AccessRequest of another name.
+    Ok(is_managed(request)
+        && crate::login::Login::of(&scope.platform).is_none()
+        && scope.get::<ExtendedAccessRequest>(&request.name_any()).await?.is_none())
 }
 
 /// Creates a missing namespace if the user may. Otherwise, creating the request reports the problem.

@@ -45,7 +45,7 @@ static NOUNS: [Noun; 16] = [
     Noun::namespaced::<PrivateCloudProfile>("privatecloudprofile", "privatecloudprofiles").or(&["pcp"]),
     Noun::cluster_scoped::<CloudProfile>("cloudprofile", "cloudprofiles"),
     Noun::cluster_scoped::<Seed>("seed", "seeds"),
-    Noun::cluster_scoped::<Project>("project", "projects"),
+    Noun { aliases: &["team"], ..Noun::cluster_scoped::<Project>("project", "projects") },
     Noun::cluster_scoped::<ProjectGroup>("projectgroup", "projectgroups"),
     Noun::cluster_scoped::<ExtendedPurpose>("purpose", "purposes"),
     Noun::cluster_scoped::<ClusterProvider>("provider", "providers"),

@@ -1,25 +1,34 @@
-//! Lists the Pods of a cluster that the platform serves, with the token in an access Secret.
+//! Reads the Pods of a cluster that the platform serves, and their logs and Events.
 //!
-//! A tenant can edit that Secret. Its address is therefore used only below a trusted URL, and its kubeconfig is ignored.
+//! A tenant can edit an access Secret. Its address is therefore used only below a trusted URL, and its kubeconfig is
+//! ignored.
 
 use std::time::Duration;
 
 use allotment_api::names::access_secret;
+use allotment_api::tenancy::login::{AccessName, Endpoint};
 use allotment_controllers::client::RequestTimeout;
-use allotment_machinery::names::dns1123_label;
+use allotment_machinery::names::{dns1123_label, dns1123_subdomain};
 use allotment_pki::{Kubeconfig, KubeconfigUser};
 use anyhow::{anyhow, ensure};
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::core::v1::{Event, Pod, Secret};
+use kube::core::ObjectList;
 use serde_json::Value;
 
-use crate::{access, connection, errors};
+use crate::connection::PlatformClient;
+use crate::{access, connection, errors, login};
 
 /// Maximum number of Pods to read, which is one page of the console.
 const MAX_PODS: usize = 50;
 /// Each row has the metadata of a Pod, whose size a tenant chooses.
 const MAX_RESPONSE_BYTES: usize = 2 << 20;
-/// A page waits for the list.
-const LIST_TIMEOUT: Duration = Duration::from_secs(3);
+pub const MAX_LOG_LINES: usize = 200;
+const MAX_LOG_BYTES: usize = 256 << 10;
+/// A page waits for the response.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A connection to one cluster.
+pub struct Pods(kube::Client);
 
 /// The first Pods of a cluster or a namespace.
 pub struct PodList {
@@ -37,38 +46,85 @@ pub struct PodSummary {
     pub age: String,
 }
 
-/// Lists Pods in one namespace or all. Returns `None`, without connecting, unless a trusted URL serves the cluster.
-pub async fn list(trusted_urls: &[&str], secret: &Secret, namespace: Option<&str>) -> anyhow::Result<Option<PodList>> {
-    let server = access::text(secret, access_secret::HOST)?;
-    if !trusted_urls.iter().any(|url| is_served_by(url, &server)) {
-        return Ok(None);
+impl Pods {
+    /// Returns `None` unless a trusted URL serves the Secret's cluster.
+    pub fn with_secret(trusted_urls: &[&str], secret: &Secret) -> anyhow::Result<Option<Self>> {
+        let url = access::text(secret, access_secret::HOST)?;
+        if !trusted_urls.iter().any(|trusted| is_served_by(trusted, &url)) {
+            return Ok(None);
+        }
+        let server = Endpoint { url, ca: Some(access::text(secret, access_secret::CA_CRT)?) };
+        Pods::new(server, access::text(secret, access_secret::TOKEN)?).map(Some)
     }
-    ensure!(namespace.is_none_or(|name| dns1123_label(name).is_empty()), "the access names an invalid namespace");
-    let kubeconfig = Kubeconfig {
-        name: "cluster".to_owned(),
-        server,
-        ca_pem: Some(access::text(secret, access_secret::CA_CRT)?),
-        tls_server_name: None,
-        namespace: None,
-        user: KubeconfigUser::Token(bearer_token(secret)?.into()),
-    };
-    let scope = namespace.map(|name| format!("/namespaces/{name}")).unwrap_or_default();
-    let request = http::Request::get(format!("/api/v1{scope}/pods?limit={MAX_PODS}"))
-        .header(http::header::ACCEPT, "application/json;as=Table;v=v1;g=meta.k8s.io")
-        .extension(RequestTimeout(LIST_TIMEOUT))
-        .body(Vec::new())?;
-    let client = connection::from_text_with_limit(&kubeconfig.to_yaml(), MAX_RESPONSE_BYTES)?;
-    let table: Value = client.request(request).await.map_err(|error| anyhow!(errors::explain(&error)))?;
-    Ok(Some(PodList {
-        pods: table["rows"].as_array().into_iter().flatten().map(summarize).collect(),
-        has_more: table["metadata"]["continue"].as_str().is_some_and(|token| !token.is_empty()),
-    }))
+
+    /// Connects with personal access. Returns `None` unless a trusted URL issues its tokens.
+    pub async fn with_login(
+        trusted_urls: &[&str],
+        platform: &PlatformClient,
+        access: &AccessName,
+    ) -> anyhow::Result<Option<Self>> {
+        let exchanged = login::exchange_once(platform, trusted_urls, access).await?;
+        exchanged.map(|(server, token)| Pods::new(server, token)).transpose()
+    }
+
+    fn new(Endpoint { url, ca }: Endpoint, token: String) -> anyhow::Result<Self> {
+        ensure!(token.bytes().all(|byte| byte.is_ascii_graphic()), "the token in the access Secret is malformed");
+        let (name, user) = ("cluster".to_owned(), KubeconfigUser::Token(token.into()));
+        let kubeconfig = Kubeconfig { name, server: url, ca_pem: ca, tls_server_name: None, namespace: None, user };
+        Ok(Pods(connection::from_text_with_limit(&kubeconfig.to_yaml(), MAX_RESPONSE_BYTES)?))
+    }
+
+    /// Lists Pods in one namespace or all.
+    pub async fn list(&self, namespace: Option<&str>) -> anyhow::Result<PodList> {
+        ensure!(namespace.is_none_or(|name| dns1123_label(name).is_empty()), "the access names an invalid namespace");
+        let scope = namespace.map(|name| format!("/namespaces/{name}")).unwrap_or_default();
+        let accept = "application/json;as=Table;v=v1;g=meta.k8s.io";
+        let table: Value = serde_json::from_str(&self.get(&format!("{scope}/pods?limit={MAX_PODS}"), accept).await?)?;
+        Ok(PodList {
+            pods: table["rows"].as_array().into_iter().flatten().map(summarize).collect(),
+            has_more: table["metadata"]["continue"].as_str().is_some_and(|token| !token.is_empty()),
+        })
+    }
+
+    pub async fn pod(&self, namespace: &str, name: &str) -> anyhow::Result<Pod> {
+        Ok(serde_json::from_str(&self.get(&pod_path(namespace, name)?, "application/json").await?)?)
+    }
+
+    pub async fn events(&self, namespace: &str, name: &str) -> anyhow::Result<Vec<Event>> {
+        pod_path(namespace, name)?;
+        let path = format!(
+            "/namespaces/{namespace}/events?limit=100&fieldSelector=involvedObject.kind=Pod,involvedObject.name={name}"
+        );
+        Ok(serde_json::from_str::<ObjectList<Event>>(&self.get(&path, "application/json").await?)?.items)
+    }
+
+    /// Returns the end of a container's log, or that of its previous run.
+    pub async fn log(&self, namespace: &str, name: &str, container: &str, previous: bool) -> anyhow::Result<String> {
+        ensure!(dns1123_label(container).is_empty(), "the container's name is invalid");
+        let query =
+            format!("container={container}&previous={previous}&tailLines={MAX_LOG_LINES}&limitBytes={MAX_LOG_BYTES}");
+        let request = request(&format!("{}/log?{query}", pod_path(namespace, name)?), "*/*")?;
+        // A log need not be UTF-8.
+        let mut stream =
+            std::pin::pin!(self.0.request_stream(request).await.map_err(|error| anyhow!(errors::explain(&error)))?);
+        let mut log = Vec::new();
+        tokio::time::timeout(REQUEST_TIMEOUT, futures::AsyncReadExt::read_to_end(&mut stream, &mut log)).await??;
+        Ok(String::from_utf8_lossy(&log).into_owned())
+    }
+
+    async fn get(&self, path: &str, accept: &str) -> anyhow::Result<String> {
+        self.0.request_text(request(path, accept)?).await.map_err(|error| anyhow!(errors::explain(&error)))
+    }
 }
 
-fn bearer_token(secret: &Secret) -> anyhow::Result<String> {
-    let token = access::text(secret, access_secret::TOKEN)?;
-    ensure!(token.bytes().all(|byte| byte.is_ascii_graphic()), "the token in the access Secret is malformed");
-    Ok(token)
+fn request(path: &str, accept: &str) -> http::Result<http::Request<Vec<u8>>> {
+    let request = http::Request::get(format!("/api/v1{path}")).header(http::header::ACCEPT, accept);
+    request.extension(RequestTimeout(REQUEST_TIMEOUT)).body(Vec::new())
+}
+
+fn pod_path(namespace: &str, name: &str) -> anyhow::Result<String> {
+    ensure!(dns1123_label(namespace).is_empty() && dns1123_subdomain(name).is_empty(), "the Pod's name is invalid");
+    Ok(format!("/namespaces/{namespace}/pods/{name}"))
 }
 
 fn is_served_by(url: &str, server: &str) -> bool {

@@ -1,5 +1,6 @@
 //! Creates and updates ClusterRequests.
 
+use allotment_api::names::NO_ROOM;
 use allotment_api::nodes::names::{MAY_USE_LOCAL_NODES, REQUESTED_NODES};
 use allotment_api::requests::{ExtendedClusterRequest, RequestExtensions};
 use allotment_controllers::framework::is_conflict;
@@ -8,8 +9,14 @@ use kube::ResourceExt;
 use kube::api::{ObjectMeta, Patch, PatchParams, ValidationDirective};
 use serde_json::json;
 
+use crate::errors;
 use crate::request_status;
 use crate::scope::{Scope, post_params};
+
+/// The denial of a request that can succeed once another one is deleted.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct NoRoom(String);
 
 /// Creates a request, unless one with its name and spec exists.
 pub async fn create(scope: &Scope, mut desired: ExtendedClusterRequest) -> anyhow::Result<()> {
@@ -32,6 +39,11 @@ pub async fn create(scope: &Scope, mut desired: ExtendedClusterRequest) -> anyho
             let stored = api.get(&name).await.map_err(failed)?.spec;
             let is_same = stored.base == *base && first_difference(extensions, &stored.extensions).is_none();
             ensure!(is_same, request_status::conflict(&scope.namespace, &name, &stored.base, base));
+        }
+        Err(kube::Error::Api(status))
+            if status.details.iter().flat_map(|it| &it.causes).any(|it| it.reason == NO_ROOM) =>
+        {
+            return Err(NoRoom(errors::describe(&failed(kube::Error::Api(status)))).into());
         }
         Err(error) => return Err(failed(error)),
     }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use allotment_api::names::{GRANTED_AT, LIVE_IN, access_secret};
 use allotment_api::reasons::{AccessReason, Verdict};
+use allotment_api::requests::AccessSubject;
 use allotment_api::requests::{
     AccessRequestSpec, AccessType, ClusterRequestGrant, ExtendedAccessRequest, ExtendedAccessRequestSpec,
     ExtendedClusterRequest, ExtendedPurpose, ObjectRef,
@@ -40,6 +41,8 @@ pub struct RoleAccess<'a> {
     pub role: Option<Role>,
     pub default_role: Role,
     pub ttl: Option<Ttl>,
+    /// The person or group that gets personal tokens. Without one, a Secret has the token.
+    pub subject: Option<&'a AccessSubject>,
 }
 
 /// The lifetime of an access.
@@ -53,7 +56,8 @@ pub enum Ttl {
 pub struct Granted {
     pub access: ExtendedAccessRequest,
     pub grant: ClusterRequestGrant,
-    pub secret: Secret,
+    /// Personal access has none.
+    pub secret: Option<Secret>,
     /// The AccessRequest that had this name before the command.
     pub previous: Option<ExtendedAccessRequest>,
 }
@@ -123,13 +127,16 @@ impl RoleAccess<'_> {
                 );
                 return Err(Failure::new(Code::Denied, message));
             }
+            if self.subject.is_some() {
+                return Ok(Granted { access, grant, secret: None, previous });
+            }
             let mut secret = access::fetch_secret(&scope.platform, &access, &scope.namespace).await?;
             let deadline = Instant::now() + ADDRESS_TIMEOUT.min(scope.remaining());
             while has_old_address(scope, self.request, &secret).await && Instant::now() < deadline {
                 tokio::time::sleep(ADDRESS_POLL_INTERVAL).await;
                 secret = access::fetch_secret(&scope.platform, &access, &scope.namespace).await?;
             }
-            Ok(Granted { access, grant, secret, previous })
+            Ok(Granted { access, grant, secret: Some(secret), previous })
         })
     }
 
@@ -145,6 +152,7 @@ impl RoleAccess<'_> {
             ..AccessRequestSpec::default()
         };
         let mut access = ExtendedAccessRequest::new(self.name, ExtendedAccessRequestSpec::from_base(spec));
+        access.spec.extensions.subject = self.subject.cloned();
         access.owner_references_mut().extend(self.request.owner_ref(&()));
         access
     }
@@ -156,7 +164,10 @@ impl RoleAccess<'_> {
         mut desired: ExtendedAccessRequest,
         prefix: &str,
     ) -> anyhow::Result<()> {
-        if !refers_to(&existing, self.request) || existing.spec.base.type_ == Some(AccessType::Oidc) {
+        if !refers_to(&existing, self.request)
+            || existing.spec.base.type_ == Some(AccessType::Oidc)
+            || existing.spec.extensions.subject.as_ref() != self.subject
+        {
             bail!(
                 "AccessRequest {}/{} already exists with another target or type; delete it, or choose another name",
                 scope.namespace,
@@ -174,7 +185,10 @@ impl RoleAccess<'_> {
                 spec.ttl = requested_ttl(&existing).map(str::to_owned);
             }
         }
-        let is_expired = existing.status.as_ref().is_some_and(|status| status.reason == AccessReason::Expired.as_str());
+        // The access of a former member stays denied, and so does that of a group which the user has left.
+        let ended = [AccessReason::Expired].into_iter().chain(self.subject.map(|_| AccessReason::NotAllowed));
+        let is_expired =
+            ended.into_iter().any(|reason| existing.status.as_ref().is_some_and(|it| it.reason == reason.as_str()));
         if !is_obsolete && !is_expired {
             return self.update(scope, &existing, spec).await;
         }
@@ -299,9 +313,15 @@ impl Granted {
         self.access.spec.base.permissions.iter().find_map(|permission| permission.namespace.clone())
     }
 
+    pub fn secret(&self) -> anyhow::Result<&Secret> {
+        self.secret
+            .as_ref()
+            .ok_or_else(|| anyhow!("AccessRequest {} is personal, and has no Secret", self.access.name_any()))
+    }
+
     pub fn kubeconfig(&self, scope: &Scope, user: KubeconfigUser) -> anyhow::Result<Kubeconfig> {
         let name = scope.context_name(&self.access.name_any());
-        Ok(Kubeconfig { namespace: self.namespace(), ..access::cluster_kubeconfig(name, &self.secret, user)? })
+        Ok(Kubeconfig { namespace: self.namespace(), ..access::cluster_kubeconfig(name, self.secret()?, user)? })
     }
 }
 

@@ -50,8 +50,10 @@ impl ClusterType {
         let traits = granted(request).cloned().unwrap_or_default().traits;
         let has = |name: &str| traits.iter().any(|granted| granted == name);
         // Any provider can publish these traits, so the address must confirm them.
-        let is_logical = (has("infrastructure/vendor/local") || has(VIRTUAL))
-            && address(scope, request).await.is_some_and(|url| url.contains("/clusters/"));
+        // The platform grants the access of a login only in its own clusters.
+        let is_logical = crate::own_access::is_logical(request)
+            && (crate::login::Login::of(&scope.platform).is_some()
+                || address(scope, request).await.is_some_and(|url| url.contains("/clusters/")));
         ClusterType { is_logical, may_be_virtual: traits.is_empty() || has(VIRTUAL) }
     }
 }
@@ -151,8 +153,10 @@ pub fn ensure_account<'a>(
         let name = account_name(&granted.access);
         let mut metadata = json!({"name": name, "ownerReferences": [granted.access.owner_ref(&())]});
         let read = |group: &str, resource: &str, name: String| json!({"apiGroups": [group], "resources": [resource], "resourceNames": [name], "verbs": ["get"]});
-        let rules =
-            [read(GROUP, "accessrequests", granted.access.name_any()), read("", "secrets", granted.secret.name_any())];
+        let rules = [
+            read(GROUP, "accessrequests", granted.access.name_any()),
+            read("", "secrets", granted.secret()?.name_any()),
+        ];
         ensure_missing::<ServiceAccount>(scope, &from_value(json!({"metadata": metadata}))?).await?;
         ensure_missing::<rbac::Role>(scope, &from_value(json!({"metadata": metadata, "rules": rules}))?).await?;
         let binding = json!({

@@ -9,6 +9,7 @@ use allotment_system::exit::{Code, Failure};
 use allotment_views::snapshot::SnapshotSummary;
 use anyhow::anyhow;
 use kube::ResourceExt as _;
+use kube::api::{Patch, PatchParams};
 
 use crate::errors;
 use crate::listing::{ListError, PAGE_SIZE};
@@ -62,9 +63,7 @@ pub async fn create(scope: &Scope, name: &str, cluster: &str) -> Result<Snapshot
     }
     api.create(&post_params(), &ClusterSnapshot::of_request(name, cluster)).await.map_err(|error| {
         if is_conflict(&error) {
-            anyhow!(
-                "snapshot {namespace}/{name} already exists and never changes; choose another name, or run {delete}"
-            )
+            anyhow!("snapshot {namespace}/{name} already exists; choose another name, pass --replace, or run {delete}")
         } else {
             scope.error::<ClusterSnapshot>(name, &error)
         }
@@ -77,6 +76,36 @@ pub async fn create(scope: &Scope, name: &str, cluster: &str) -> Result<Snapshot
     snapshot.usable_content().cloned().ok_or_else(|| {
         let (_, cause) = snapshot.state();
         Failure::new(Code::Denied, format!("snapshot {namespace}/{name}: {cause}\nhint: to remove it, run {delete}"))
+    })
+}
+
+/// Like [`create`], but replaces the objects of an existing snapshot. Copies get the old ones until then.
+pub async fn replace(scope: &Scope, name: &str, cluster: &str) -> Result<SnapshotContent, Failure> {
+    let existing = scope.get::<ClusterSnapshot>(name).await?;
+    let Some(existing) = existing.filter(|it| !it.annotations().contains_key(ClusterSnapshot::FAILURE)) else {
+        return create(scope, name, cluster).await;
+    };
+    let serial = Some(existing.spec.serial.unwrap_or(0).saturating_add(1));
+    let patch = serde_json::json!({"metadata": {"uid": existing.uid()}, "spec": {"serial": serial, "clusterRequestRef": {"name": cluster}}});
+    let patched = scope.api::<ClusterSnapshot>().patch(name, &PatchParams::default(), &Patch::Merge(patch)).await;
+    let patched = patched.map_err(|error| scope.error::<ClusterSnapshot>(name, &error))?;
+    if patched.spec.serial != serial {
+        return Err(
+            anyhow!("this platform cannot replace snapshots; upgrade it, or delete snapshot {name} first").into()
+        );
+    }
+    let failure =
+        |snapshot: &ClusterSnapshot| snapshot.annotations().get(ClusterSnapshot::REPLACEMENT_FAILURE).cloned();
+    let check = |it: &ClusterSnapshot| match it.spec.serial >= serial
+        && (failure(it).is_some() || it.data_id() == it.desired_data_id())
+    {
+        true => WaitStatus::Done,
+        false => WaitStatus::Pending("waiting for the new objects".to_owned()),
+    };
+    let snapshot = wait::until(scope.api(), name, scope.remaining(), check).await?;
+    snapshot.usable_content().filter(|_| failure(&snapshot).is_none()).cloned().ok_or_else(|| {
+        let cause = failure(&snapshot).unwrap_or_else(|| snapshot.state().1.to_owned());
+        Failure::new(Code::Denied, format!("snapshot {}/{name} was not replaced: {cause}", scope.namespace))
     })
 }
 

@@ -29,9 +29,26 @@ pub async fn list<K: Object + Into<TeamSummary>>(platform: &PlatformClient) -> a
         Err(ListError::Forbidden(_)) => {}
         all => return Ok(all?.into_iter().map(Into::into).collect()),
     }
+    list_own::<K>(platform).await
+}
+
+/// Counts the clusters of the teams whose status has no usage, as far as the user can list them.
+pub async fn count_clusters(platform: &PlatformClient, teams: &mut [TeamSummary]) {
+    let all = Noun::CLUSTER.names(platform, None).await.ok();
+    for team in teams.iter_mut().filter(|team| team.usage.is_none()) {
+        let count = match &all {
+            Some(all) => Some(all.iter().filter(|(namespace, _)| *namespace == team.namespace).count()),
+            None => Noun::CLUSTER.names(platform, Some(&team.namespace)).await.ok().map(|names| names.len()),
+        };
+        team.usage = count.map(allotment_views::team::usage_without_pods);
+    }
+}
+
+/// Lists the objects of which the user is a member.
+pub async fn list_own<K: Object + Into<TeamSummary>>(platform: &PlatformClient) -> anyhow::Result<Vec<TeamSummary>> {
     let plural = K::plural(&());
     let failed = |error: kube::Error| anyhow!("cannot list your {plural}: {}", errors::explain(&error));
-    let names = readable_names(platform, &plural).await.map_err(failed)?;
+    let names = readable_names(&platform.client, &platform.namespace, &plural).await.map_err(failed)?;
     let mut reads = stream::iter(&names).map(|name| platform.get::<K>(None, name)).buffered(MAX_CONCURRENCY);
     let mut teams = Vec::new();
     while let Some(read) = reads.next().await {
@@ -42,6 +59,11 @@ pub async fn list<K: Object + Into<TeamSummary>>(platform: &PlatformClient) -> a
         }
     }
     Ok(teams)
+}
+
+/// Returns whether the user is in a Project.
+pub async fn is_member(client: &kube::Client) -> kube::Result<bool> {
+    Ok(!readable_names(client, "default", "projects").await?.is_empty())
 }
 
 /// Adds the namespaces of the user's Projects to an error, unless the command has `selected` one of them.
@@ -88,8 +110,8 @@ pub async fn check_empty<K: Object + Into<TeamSummary>>(platform: &PlatformClien
 }
 
 /// Returns the objects of a Gardener resource that the user's RBAC rules name.
-async fn readable_names(platform: &PlatformClient, resource: &str) -> kube::Result<BTreeSet<String>> {
-    let all = rules::review(&platform.client, &platform.namespace).await?.resource_rules;
+async fn readable_names(client: &kube::Client, namespace: &str, resource: &str) -> kube::Result<BTreeSet<String>> {
+    let all = rules::review(client, namespace).await?.resource_rules;
     let readable = all.into_iter().filter(|rule| rules::covers(rule, "get", GROUP, resource));
     let names = readable.flat_map(|rule| rule.resource_names.unwrap_or_default());
     // A rule can name any text, which must not become part of a URL.

@@ -35,8 +35,12 @@ pub(crate) async fn perform(console: &Console, action: &str, form: &Form) -> Res
             let render = |words: Vec<String>| ui::command(&cx, &words.iter().map(String::as_str).collect::<Vec<_>>());
             Ok(Reply::html(form.request_command().map(render).unwrap_or_default()))
         }
-        "access" => access::submit(&scope, &form.object(&cx).await?, form.name()?, form.access_terms()?).await,
-        "kubeconfig" => access::grant(&scope, &form.object(&cx).await?, form.name()?, form.access_terms()?).await,
+        "access" => {
+            access::submit(&scope, &form.object(&cx).await?, &cx.own_access(form.name()?), form.access_terms()?).await
+        }
+        "kubeconfig" => {
+            access::grant(&scope, &form.object(&cx).await?, &cx.own_access(form.name()?), form.access_terms()?).await
+        }
         "share" => access::share(&scope, &form.object(&cx).await?, form).await,
         "download" => access::download(&scope, &form.object(&cx).await?).await,
         "revoke" => {

@@ -84,6 +84,11 @@ impl Context {
         self.location.param(name)
     }
 
+    /// Returns the name of the user's own AccessRequest for a cluster.
+    pub(crate) fn own_access(&self, cluster: &str) -> String {
+        allotment_client::own_access::download_name(&self.platform, self.user.as_deref(), cluster)
+    }
+
     /// Returns all objects of a kind. If that is forbidden, returns those in the namespaces that the user can read.
     pub(crate) async fn list<T: Cached>(&self) -> Result<Objects<T>, Problem> {
         self.list_kind(Kind::of::<T>()).await.map(|(parts, is_complete)| Objects::new(parts, None, is_complete))

@@ -9,6 +9,7 @@ use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::hosts::HostConfig;
 use allotment_api::nodes::NodePool;
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterSnapshot, ExtendedClusterRequest};
+use allotment_api::tenancy::Project;
 use futures::future::join_all;
 use kube::api::{ApiResource, DynamicObject, ListParams};
 use kube::{Api, Client};
@@ -47,6 +48,8 @@ enum Audience {
     Tenants,
     /// Those who can list all objects of the kind.
     GlobalReaders(Kind),
+    /// Those who can list all Projects, or who are in one.
+    Members,
     /// Those who can list the kind in some namespace.
     Readers(Kind),
     /// Those who can list all objects of one of the kinds, or who have one. Every tenant may list these kinds.
@@ -55,7 +58,7 @@ enum Audience {
 
 const CLUSTER_ICON: &str = "M12 3l8 4v10l-8 4-8-4V7zM4 7l8 4 8-4M12 11v10";
 
-static SECTIONS: [Section; 12] = [
+static SECTIONS: [Section; 13] = [
     Section {
         path: "/",
         label: "Overview",
@@ -87,6 +90,14 @@ static SECTIONS: [Section; 12] = [
         key: 'c',
         icon: CLUSTER_ICON,
         audience: Audience::GlobalReaders(ApiResource::erase::<Cluster>),
+    },
+    Section {
+        path: "/teams",
+        label: "Teams",
+        group: "",
+        key: 't',
+        icon: "M9 11a3 3 0 100-6 3 3 0 000 6zM3 19c0-3 3-5 6-5s6 2 6 5M16 5a3 3 0 010 6M18 14c2 1 3 3 3 5",
+        audience: Audience::Members,
     },
     Section {
         path: "/snapshots",
@@ -197,6 +208,10 @@ impl Audience {
             Audience::Operators => return Ok(is_operator),
             Audience::Tenants => return Ok(!is_operator),
             Audience::GlobalReaders(kind) => return Ok(probe(client, *kind, None).await?.is_some()),
+            Audience::Members => {
+                let reads_all = probe(client, ApiResource::erase::<Project>, None).await?.is_some();
+                return Ok(reads_all || allotment_client::teams::is_member(client).await?);
+            }
             Audience::Readers(kind) => (std::slice::from_ref(kind), 0),
             Audience::Owners(kinds) => (*kinds, 1),
         };

@@ -6,6 +6,7 @@ use allotment_api::hosts::HostConfig;
 use allotment_api::nodes::NodePool;
 use allotment_api::placement::Seed;
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterSnapshot, ExtendedClusterRequest};
+use allotment_api::tenancy::ExtendedProject;
 use futures::future::LocalBoxFuture;
 use kube::Resource;
 use kube::api::ApiResource;
@@ -14,8 +15,8 @@ use crate::context::Context;
 use crate::navigation::Section;
 use crate::pages::object::{self, Subject};
 use crate::pages::{
-    cluster, clusters, control_plane, control_planes, hosts, nodes, overview, placement, profile, profiles, providers,
-    releases, request, request_form, requests, search, seeds, shoot, snapshots,
+    cluster, clusters, control_plane, control_planes, hosts, nodes, overview, placement, pod, profile, profiles,
+    providers, releases, request, request_form, requests, search, seeds, shoot, snapshots, teams,
 };
 use crate::problem::Problem;
 use crate::ui::View;
@@ -40,6 +41,9 @@ fn route(cx: &Context) -> LocalBoxFuture<'_, View> {
         ["requests", "new"] => Box::pin(request_form::show(cx)),
         ["requests", ns, name] => tabs::<ExtendedClusterRequest>(cx, ns, name, request::show(cx, ns, name)),
         ["requests", ns, name, "edit"] => Box::pin(request_form::edit(cx, ns, name)),
+        ["requests", ns, name, "pods", pod_ns, pod] => Box::pin(pod::show(cx, [ns, name], pod_ns, pod)),
+        ["teams"] => Box::pin(teams::list(cx)),
+        ["teams", name] => tabs::<ExtendedProject>(cx, "", name, teams::show(cx, name)),
         ["clusters"] => Box::pin(clusters::list(cx)),
         ["clusters", ns, name] => tabs::<Cluster>(cx, ns, name, cluster::show(cx, ns, name)),
         ["snapshots"] => Box::pin(snapshots::list(cx)),

@@ -8,8 +8,6 @@
 
 mod cookies;
 mod gateway;
-mod id_token;
-mod issuer;
 mod login;
 mod namespaces;
 mod session;
@@ -21,6 +19,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use allotment_client::connection::Upstream;
+use allotment_client::login::{Issuer, IssuerOptions};
 use allotment_system::exit::Outcome;
 use allotment_system::signal::stop_signal;
 use allotment_system::{net, terminal};
@@ -32,8 +31,6 @@ use tokio::task::LocalSet;
 use tracing::info;
 
 use self::gateway::{CALLBACK_PATH, Gateway};
-use self::issuer::Issuer;
-pub use self::issuer::IssuerOptions;
 use self::login::Logins;
 use self::sessions::{MAX_REQUESTS, Sessions};
 use crate::listener::{self, Handler};

@@ -42,7 +42,7 @@ pub use fleet::FleetOptions;
 #[doc(hidden)]
 pub use framework as frame;
 pub use framework::Controllers;
-pub use moved::{MOVED_FROM, has_cluster_id};
+pub use moved::{MOVED_FROM, cluster_id, has_cluster_id};
 pub use remote::remove_prefix_policy;
 pub use requests::cache::kubeconfig_fault;
 pub use settings::Settings;

@@ -12,7 +12,8 @@ use kube::ResourceExt;
 pub const MOVED_FROM: &str = allotment_core::metadata::MOVED_FROM;
 
 /// Returns the ID from which providers derive the names of a Cluster's resources: the UID that it was created with.
-pub(crate) fn cluster_id(cluster: &Cluster) -> String {
+#[doc(hidden)]
+pub fn cluster_id(cluster: &Cluster) -> String {
     cluster.annotations().get(MOVED_FROM).cloned().or_else(|| cluster.uid()).unwrap_or_default()
 }
 

@@ -62,11 +62,13 @@ pub fn decide_snapshot(snapshot: &ClusterSnapshot, stored: &Stored, now: Timesta
     }
     match (stored, annotation(&snapshot.metadata, ClusterSnapshot::TAKEN).is_some()) {
         (Stored::Absent, false) => SnapshotPlan::Take,
-        (Stored::Present(_), false) => record(ClusterSnapshot::TAKEN, "true"),
+        (Stored::Present(_), false) => record(ClusterSnapshot::TAKEN, &taken_mark(snapshot)),
         (Stored::Refused(cause), false) => record(ClusterSnapshot::FAILURE, cause),
         (Stored::Delayed(cause), false) => report(SnapshotReason::Pending, &format!("{cause}; the platform retries")),
         (Stored::Present(content), true) => {
-            let message = "new clusters can be copied from the snapshot";
+            let failure = annotation(&snapshot.metadata, ClusterSnapshot::REPLACEMENT_FAILURE);
+            let failure = failure.map(|cause| format!(", which was not replaced: {cause}")).unwrap_or_default();
+            let message = &format!("new clusters can be copied from the snapshot{failure}");
             SnapshotPlan::Report(with_status(snapshot, SnapshotReason::Taken, message, Some(content.clone()), now))
         }
         (Stored::Absent, true) => report(
@@ -77,6 +79,41 @@ pub fn decide_snapshot(snapshot: &ClusterSnapshot, stored: &Stored, now: Timesta
         (Stored::Refused(cause), true) => report(SnapshotReason::DataLost, cause),
         (Stored::Delayed(_), true) => SnapshotPlan::Report(snapshot.clone()),
     }
+}
+
+/// Returns the ID of the objects that were stored last, or else of those to store first.
+#[doc(hidden)]
+pub fn taken_id(snapshot: &ClusterSnapshot) -> String {
+    match annotation(&snapshot.metadata, ClusterSnapshot::TAKEN) {
+        None => snapshot.desired_data_id(),
+        Some("true") => snapshot.metadata.uid.clone().unwrap_or_default(),
+        Some(serial) => format!("{}-{serial}", snapshot.metadata.uid.as_deref().unwrap_or_default()),
+    }
+}
+
+/// Returns whether the spec asks for other objects than those that were stored.
+#[doc(hidden)]
+pub fn needs_replacement(snapshot: &ClusterSnapshot) -> bool {
+    taken_id(snapshot) != snapshot.desired_data_id()
+        && annotation(&snapshot.metadata, ClusterSnapshot::REPLACEMENT_FAILURE).is_none()
+        && snapshot.metadata.deletion_timestamp.is_none()
+}
+
+/// Returns the snapshot with the annotation that records the outcome of its replacement, once there is one.
+#[doc(hidden)]
+pub fn decide_replacement(snapshot: &ClusterSnapshot, stored: &Stored) -> Option<ClusterSnapshot> {
+    let (key, value) = match stored {
+        Stored::Present(_) => (ClusterSnapshot::TAKEN, taken_mark(snapshot)),
+        Stored::Refused(cause) => (ClusterSnapshot::REPLACEMENT_FAILURE, cause.clone()),
+        Stored::Absent | Stored::Delayed(_) => return None,
+    };
+    let mut desired = snapshot.clone();
+    desired.metadata.annotations.get_or_insert_default().insert(key.to_owned(), value);
+    Some(desired)
+}
+
+fn taken_mark(snapshot: &ClusterSnapshot) -> String {
+    snapshot.spec.serial.map_or_else(|| "true".to_owned(), |serial| serial.to_string())
 }
 
 /// Returns a terminating snapshot with the status that it has while it waits for its unfinished copies.

@@ -28,6 +28,10 @@ impl Directory for ClusterDirectory {
         self.platform.get().cloned()
     }
 
+    fn controllers(&self) -> Option<Arc<allotment_controllers::framework::Controllers>> {
+        self.controllers.get()
+    }
+
     fn cluster(&self, tenant: &Tenant) -> Option<ClusterContext> {
         let (key, uid) = self.index.get(tenant.as_str())?;
         let cluster = self.controllers.get()?.cluster(&key)?;

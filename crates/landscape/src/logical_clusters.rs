@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use allotment_api::names::ACCESS_NAMESPACE;
+use allotment_api::tenancy::login::LoginInfo;
 use allotment_apiserver::ReadinessCheck;
 use allotment_apiserver::builtin::kinds;
 use allotment_apiserver::registry::Registry;
@@ -31,6 +32,7 @@ use kube::Client;
 use crate::access_drift::AccessDrift;
 use crate::cluster_index::ClusterIndex;
 use crate::directory::ClusterDirectory;
+use crate::logins::Logins;
 use crate::metrics::ControllerMetrics;
 use crate::owners::Owners;
 use crate::prefixes::PrefixPolicy;
@@ -159,6 +161,8 @@ impl LogicalClusters {
         let metrics = Arc::<ControllerMetrics>::default();
         let (source, names) = (metrics.clone(), index.clone());
         server.add_metrics(move || source.render());
+        let teams = directory.clone();
+        server.add_metrics(move || crate::metrics::render_teams(&teams.controllers));
         server.set_tenant_names(move |tenant| names.name(tenant.as_str()));
         let tenants = Arc::new(LogicalTenants::new(
             server.clone(),
@@ -213,6 +217,12 @@ impl LogicalClusters {
     /// controllers start.
     pub fn set_serving_certificates(&self, certificates: Arc<ServingCertificates>) {
         self.tenants.certificates.get_or_init(|| certificates);
+    }
+
+    /// Serves the routes of `allot login`. Personal tokens last at most `token_lifetime`.
+    #[doc(hidden)]
+    pub fn serve_logins(&self, info: LoginInfo, token_lifetime: std::time::Duration) {
+        self.server.set_routes(Logins::new(info, self.directory.clone(), self.env.clone(), token_lifetime));
     }
 
     /// Makes `client` the client for every host of virtual clusters. Call it once, before the controllers start.

@@ -1,14 +1,24 @@
 //! Connects the metrics of the controllers, which restart, to the API server that serves them.
 
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use allotment_api::catalog::Amount;
+use allotment_api::requests::Extensions as _;
+use allotment_api::tenancy::{ProjectStatusExtensions, TeamQuota};
 use allotment_controllers::Controllers;
+use allotment_core::requests::Snapshot;
 use allotment_machinery::sync::IgnorePoison;
+use kube::ResourceExt as _;
 use prometheus_client::encoding::prometheus_text;
 use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
+
+use crate::controllers::CurrentControllers;
 
 /// The controllers that this process started last.
 #[derive(Debug, Default)]
@@ -53,4 +63,28 @@ impl ControllerMetrics {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().ignore_poison()
     }
+}
+
+/// Renders the quota and the usage of each team that has one.
+pub(crate) fn render_teams(controllers: &CurrentControllers) -> String {
+    let [quotas, usages] = [(); 2].map(|()| Family::<[(&str, String); 2], Gauge<f64, AtomicU64>>::default());
+    let read = |snapshot: &Snapshot| {
+        for team in snapshot.teams() {
+            let usage = ProjectStatusExtensions::of(&team.project).usage;
+            for (family, amounts) in [(&quotas, &team.extensions.quota), (&usages, &usage)] {
+                for (resource, amount) in amounts.iter().flat_map(TeamQuota::entries) {
+                    let Some(quantity) = amount.and_then(Amount::quantity) else { continue };
+                    let labels = [("team", team.project.name_any()), ("resource", resource.to_owned())];
+                    family.get_or_create(&labels).set(quantity.nanos() as f64 / 1e9);
+                }
+            }
+        }
+    };
+    controllers.get().and_then(|controllers| controllers.try_with_snapshot(read));
+    let (mut registry, mut text) = (Registry::with_prefix("allot_team"), String::new());
+    registry.register("quota", "The limit of a team, in objects, cores or bytes", quotas);
+    registry.register("usage", "What counts against the quota of a team, in objects, cores or bytes", usages);
+    // Writing into a string cannot fail.
+    let _ = prometheus_text::encode(&mut text, &registry);
+    text
 }

@@ -160,7 +160,7 @@ impl InProcessAdmission for PrefixPolicy {
         let verdict = |refusal: Option<String>| {
             refusal.map_or(Ok(Vec::new()), |message| Err(ApiError::forbidden(about, &message)))
         };
-        match self.allowed_on_any_replica(request.tenant.as_str(), &request.user.name).await {
+        match self.allowed_on_any_replica(request.tenant.as_str(), request.user.account()).await {
             NamesAllowed::Any => verdict(self.nested_refusal(request, write).await?),
             NamesAllowed::Prefix { prefix, .. } if owns(&prefix, name(request)) => {
                 let refusal = write.refusal(&prefix).or_else(|| write.crd_name_refusal(&prefix, request.old));

@@ -17,6 +17,8 @@ pub mod jwk;
 mod key;
 mod kubeconfig;
 #[doc(hidden)]
+pub mod login;
+#[doc(hidden)]
 pub mod mac;
 mod request;
 #[doc(hidden)]

@@ -25,6 +25,7 @@ use std::time::Duration;
 
 use allotment_api::controlplanes::RuntimeKind;
 use allotment_api::names::SYSTEM_NAMESPACE;
+use allotment_api::tenancy::login::LoginInfo;
 use allotment_apiserver::AddressRange;
 use allotment_apiserver::audit::AuditLog;
 use allotment_apiserver::shares::ShareLimits;
@@ -98,6 +99,8 @@ pub struct ReplicaOptions {
     pub simulate_rollouts: bool,
     pub webhook_allowed_addresses: Vec<AddressRange>,
     pub settings: Settings,
+    /// What `allot login` needs. The replica adds its own server.
+    pub login: LoginInfo,
 }
 
 /// A replica's role in leader election.
@@ -130,6 +133,8 @@ pub struct Replica {
     /// Whether the platform has strict defaults.
     is_strict: Arc<AtomicBool>,
     audit_log: Option<AuditLog>,
+    login: LoginInfo,
+    token_lifetime: Duration,
     webhooks: Webhooks,
     metrics: Metrics,
     tasks: Tasks,
@@ -153,7 +158,7 @@ impl Replica {
             let dir = DataDir::inspect(&options.data_dir)?.with_keyring(options.keyring.clone());
             dir.check_platform(None)?;
             dir.undo_fs_group();
-            let uses_etcd = options.etcd.is_some();
+            let (uses_etcd, token_lifetime) = (options.etcd.is_some(), options.settings.access_token_lifetime);
             storage::check_storage(&dir, uses_etcd)?;
             if !uses_etcd {
                 dir.identity()?;
@@ -243,6 +248,8 @@ impl Replica {
                 webhook_allowed_addresses: options.webhook_allowed_addresses,
                 is_strict,
                 audit_log: options.audit_log,
+                login: options.login,
+                token_lifetime,
                 webhooks,
                 metrics,
                 tasks,

@@ -34,8 +34,6 @@ const COUNTED: [(Kind, &str); 5] = [
     // The host's quota cannot name a kind that the host may lack.
     (Kind::HTTPRoute, "count/ingresses.networking.k8s.io"),
 ];
-/// The Pods that CoreDNS can have beyond `count/pods`: one that is terminating, and its replacement.
-const MAX_EXTRA_DNS_PODS: usize = 2;
 
 #[async_impl]
 impl InProcessAdmission for VirtualClusters {
@@ -43,6 +41,10 @@ impl InProcessAdmission for VirtualClusters {
         Kind::of(group, resource).is_some_and(|kind| {
             kind == Kind::Namespace || Policy::covers(kind) || MIRRORED.contains(&kind) || CLASSES.contains(&kind)
         })
+    }
+
+    async fn turn(&self, request: &AdmissionRequest<'_>) -> Result<Option<AdmissionGuard>, ApiError> {
+        if may_grow(request) { self.lock_quotas(request.tenant).await } else { Ok(None) }
     }
 
     async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
@@ -92,6 +94,9 @@ impl InProcessAdmission for VirtualClusters {
         {
             return Ok(Vec::new());
         }
+        if may_grow(request) {
+            self.check_quotas(kind, request).await?;
+        }
         let findings = self.check(kind, request).await?;
         if findings.errors.is_empty() { Ok(findings.warnings) } else { Err(invalid(request, &findings.errors)) }
     }
@@ -103,13 +108,22 @@ impl InProcessAdmission for VirtualClusters {
     /// Repeats the count under a lock, because concurrent creates have all seen the same free place.
     async fn reserve(&self, request: &AdmissionRequest<'_>) -> Result<Option<AdmissionGuard>, ApiError> {
         let kind = Kind::of(request.group, request.resource).filter(|kind| COUNTED.iter().any(|(it, _)| it == kind));
-        let is_exempt = request.dry_run || (kind == Some(Kind::Service) && is_api_service(request));
+        let is_exempt = kind == Some(Kind::Service) && is_api_service(request);
         let Some(kind) = kind.filter(|_| is_virtual(request.tenant) && !is_exempt) else { return Ok(None) };
-        let (_, connection) = self.locate(request.tenant).await.ok_or_else(host_unavailable)?;
-        let name = format!("count/{}/{}", request.tenant.as_str(), request.resource);
-        let guard = self.sources.0.lock(&name, LockMode::Exclusive).await.map_err(store_error)?;
-        self.check_count(kind, request, &connection.settings).await?;
-        Ok(Some(Box::new(guard)))
+        // The syncer recovers the claims whose volumes exist.
+        let has_quotas = kind == Kind::Pod || (kind == Kind::PersistentVolumeClaim && !request.user.is_in_process());
+        let mut guards = Vec::<AdmissionGuard>::new();
+        if !request.dry_run {
+            let (cluster, connection) = self.locate(request.tenant).await.ok_or_else(host_unavailable)?;
+            let name = format!("count/{}/{}", request.tenant.as_str(), request.resource);
+            guards.push(Box::new(self.sources.0.lock(&name, LockMode::Exclusive).await.map_err(store_error)?));
+            self.check_count(kind, request, &self.settings_of(&cluster.key, &connection.settings)).await?;
+        }
+        if has_quotas {
+            guards.extend(self.lock_quotas(request.tenant).await?);
+            self.check_quotas(kind, request).await?;
+        }
+        Ok(Some(Box::new(guards)))
     }
 }
 
@@ -163,7 +177,7 @@ impl VirtualClusters {
     async fn check(&self, kind: Kind, request: &AdmissionRequest<'_>) -> Result<Findings, ApiError> {
         let (cluster, connection) = self.locate(request.tenant).await.ok_or_else(host_unavailable)?;
         if request.old.is_null() {
-            self.check_count(kind, request, &connection.settings).await?;
+            self.check_count(kind, request, &self.settings_of(&cluster.key, &connection.settings)).await?;
         }
         let mut classes = connection.settings.storage_classes.clone();
         if classes.is_empty() && has_claims(kind, request.object) {
@@ -198,6 +212,14 @@ impl VirtualClusters {
     }
 }
 
+/// Returns whether a tenant's update can raise what a Pod or a claim requests.
+fn may_grow(request: &AdmissionRequest<'_>) -> bool {
+    request.operation == AdmissionOperation::Update
+        && matches!((request.resource, request.subresource), ("pods", "resize") | ("persistentvolumeclaims", ""))
+        && is_virtual(request.tenant)
+        && !request.user.is_in_process()
+}
+
 /// Returns whether an object is a claim, or has a template for one.
 fn has_claims(kind: Kind, object: &Value) -> bool {
     let spec = template_path(kind).map_or(&Value::Null, |path| object.field(path)).field("spec");
@@ -208,7 +230,7 @@ fn has_claims(kind: Kind, object: &Value) -> bool {
 /// Returns the number of objects by which a new one may exceed the count of its kind. The host's quota still applies.
 fn extra_count(kind: Kind, namespace: &str, object: &Value) -> usize {
     let is_dns = kind == Kind::Pod && dns::is_pod(namespace, object.text("metadata.generateName"));
-    if is_dns { MAX_EXTRA_DNS_PODS } else { 0 }
+    if is_dns { crate::quotas::FREE_DNS_PODS } else { 0 }
 }
 
 /// Returns whether the Service is `default/kubernetes`, which the API server maintains.
@@ -241,7 +263,7 @@ mod tests {
     #[test]
     fn only_pods_of_coredns_can_exceed_their_count() {
         for (kind, namespace, prefix, expected) in [
-            (Kind::Pod, "kube-system", "coredns-5d78c9869d-", MAX_EXTRA_DNS_PODS),
+            (Kind::Pod, "kube-system", "coredns-5d78c9869d-", crate::quotas::FREE_DNS_PODS),
             (Kind::Pod, "default", "coredns-5d78c9869d-", 0),
             (Kind::Pod, "kube-system", "coredns2-", 0),
             (Kind::Service, "kube-system", "coredns-", 0),

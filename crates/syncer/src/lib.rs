@@ -15,6 +15,7 @@ mod names;
 mod policy;
 mod provider;
 mod pull_secrets;
+mod quotas;
 mod relay;
 mod replica;
 mod settings;

@@ -41,6 +41,11 @@ pub trait Directory: Send + Sync + 'static {
     /// Returns a client for the platform API, once there is one.
     fn platform(&self) -> Option<Client>;
 
+    /// Returns the controllers, whose cache has the teams and the requests.
+    fn controllers(&self) -> Option<Arc<allotment_controllers::framework::Controllers>> {
+        None
+    }
+
     /// Returns the Cluster of a logical cluster that is served.
     fn cluster(&self, tenant: &Tenant) -> Option<ClusterContext>;
 
@@ -55,6 +60,7 @@ pub struct VirtualClusters {
     pub(crate) directory: Arc<dyn Directory>,
     pub(crate) connections: Connections,
     pub(crate) sources: Sources,
+    pub(crate) ledgers: crate::quotas::Ledgers,
     metrics: Metrics,
     server: OnceLock<WeakApiServer>,
     /// The addresses that this replica's syncers have seen.
@@ -85,6 +91,7 @@ impl VirtualClusters {
             directory,
             connections: Connections::default(),
             sources: Sources(store),
+            ledgers: Default::default(),
             metrics: Metrics::default(),
             server: OnceLock::new(),
             api_services: Mutex::default(),

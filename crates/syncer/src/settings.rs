@@ -10,6 +10,7 @@ use allotment_api::catalog::Amount;
 use allotment_api::hosts::{HostConfigSpec, IngressSettings, PodSecurityLevel, ResourcePolicy, SharedService};
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::reasons::HostCondition;
+use allotment_api::tenancy::Quota;
 use allotment_apiserver::is_quota_resource;
 use allotment_machinery::duration::parse_flag;
 use allotment_machinery::field::{FieldError, Path};
@@ -111,6 +112,37 @@ impl Settings {
             busybox_image: spec.busybox_image.as_deref().unwrap_or(allotment_core::nodes::images::BUSYBOX).to_owned(),
             features: Vec::new(),
         }
+    }
+
+    /// Returns the settings of a cluster that has its own quota. Admission enforces that, so the host's quota leaves room
+    /// for CoreDNS and for default requests, and its related entries grow along.
+    pub(crate) fn with_quota(&self, own: &Quota) -> Self {
+        let read = |map: &Map, entry: &str| quantity(map.get(entry)?.as_str()?);
+        let times = |amount: Quantity, factor: i128| {
+            quantity(&format!("{}m", amount.nanos().saturating_mul(factor) / 1_000_000))
+        };
+        let mut settings = self.clone();
+        let mut set = |entry: &str, amount: Option<Quantity>, related: &[&str]| {
+            let Some(amount) = amount else { return };
+            let before = read(&self.quota, entry).map_or(i128::MAX, |it| it.nanos().max(1));
+            let factor = (amount.nanos() - 1) / before + 1;
+            for related in related.iter().filter(|_| factor > 1) {
+                let grown =
+                    read(&self.quota, related).and_then(|it| times(it, factor)).max(read(&settings.quota, related));
+                grown.inspect(|grown| drop(settings.quota.insert(*related, grown.to_string())));
+            }
+            settings.quota.insert(entry, amount.to_string());
+        };
+        let [pods, cpu, memory, storage] = own.entries().map(|(_, amount)| amount.and_then(Amount::quantity));
+        let pods = pods.map(|pods| pods.plus(&Quantity::from_units(crate::quotas::FREE_DNS_PODS as i64)));
+        let count = pods.or(read(&self.quota, "pods")).map_or(0, |pods| i128::from(pods.units()));
+        let with_defaults =
+            |amount: Quantity, name: &str| Some(amount.plus(&times(read(&self.default_requests, name)?, count)?));
+        set("pods", pods, &["count/pods", "secrets", "limits.cpu", "limits.memory", "limits.ephemeral-storage"]);
+        set("requests.cpu", cpu.and_then(|it| with_defaults(it, "cpu")), &["limits.cpu"]);
+        set("requests.memory", memory.and_then(|it| with_defaults(it, "memory")), &["limits.memory"]);
+        set("requests.storage", storage, &[]);
+        settings
     }
 
     /// Returns whether the host has an optional feature.

@@ -7,8 +7,11 @@ use crate::format::{self, age};
 use crate::host::HostUsage;
 use crate::lifetime::remaining;
 
+/// The user of the kubeconfig that `allot up` writes.
+pub const LOCAL_ADMINISTRATOR: &str = "allotment-admin";
+
 /// One cluster in the output.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Row {
     pub name: String,
@@ -26,6 +29,8 @@ pub struct Row {
     pub prefix: Option<String>,
     pub cluster: Option<String>,
     pub created: Option<Timestamp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub created_by: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Timestamp>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -45,6 +50,7 @@ pub fn table(rows: &[Row], with_namespace: bool, wide: bool, now: Timestamp) -> 
         "ACCESS",
         "PREFIX",
         "PODS",
+        "CREATOR",
         "AGE",
         "EXPIRES",
         "URL",
@@ -56,7 +62,10 @@ pub fn table(rows: &[Row], with_namespace: bool, wide: bool, now: Timestamp) -> 
     let has_pods = wide || rows.iter().any(|row| row.host_usage.is_some());
     let has_deadline = rows.iter().any(|row| row.expires_at.is_some());
     let has_urls = rows.iter().any(|row| !row.urls.is_empty());
-    let optional = [("PODS", has_pods), ("EXPIRES", has_deadline), ("URL", has_urls)];
+    // The administrator of a laptop has no need for the column.
+    let has_creators =
+        wide || rows.iter().any(|row| row.created_by.as_ref().is_some_and(|name| name != LOCAL_ADMINISTRATOR));
+    let optional = [("CREATOR", has_creators), ("PODS", has_pods), ("EXPIRES", has_deadline), ("URL", has_urls)];
     let is_shown = |title: &str| !optional.contains(&(title, false));
     let columns: Vec<usize> = columns.filter(|column| is_shown(heading[*column])).collect();
     let cells = |row: &Row| {
@@ -75,6 +84,7 @@ pub fn table(rows: &[Row], with_namespace: bool, wide: bool, now: Timestamp) -> 
             access.to_owned(),
             row.prefix.clone().unwrap_or_default(),
             row.host_usage.as_ref().map(|usage| usage.summary()).or(runs_pods).unwrap_or_default(),
+            row.created_by.clone().unwrap_or_default(),
             age(row.created, now),
             row.expires_at.map(|time| remaining(time, now)).unwrap_or_default(),
             match &row.urls[..] {

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::format;
+use crate::team::Amounts;
 
 /// The advice for a platform without hosts.
 pub const ADD_HOST: &str =
@@ -286,6 +287,18 @@ impl HostUsage {
     pub fn pods(&self) -> usize {
         let pods = self.used.get("pods").and_then(|pods| pods.parse::<Quantity>().ok());
         pods.and_then(|pods| usize::try_from(pods.nanos() / 1_000_000_000).ok()).unwrap_or(0)
+    }
+
+    /// Returns the Pods, and what they and the claims request.
+    pub fn amounts(&self) -> [Amounts; 4] {
+        let entries =
+            [("pods", "pods"), ("cpu", "requests.cpu"), ("memory", "requests.memory"), ("storage", "requests.storage")];
+        let read = |map: &BTreeMap<String, String>, entry: &str| map.get(entry)?.parse().ok();
+        entries.map(|(resource, entry)| Amounts {
+            resource,
+            used: read(&self.used, entry),
+            limit: read(&self.hard, entry),
+        })
     }
 
     /// Returns `USED/LIMIT` for a resource.

@@ -29,6 +29,8 @@ pub struct ClusterSummary {
     pub spare: bool,
     /// Whether a user, rather than the scheduler, created the Cluster.
     pub manual: bool,
+    /// The namespace and the name of a dedicated Cluster's request, by which its users know it.
+    pub request: Option<Box<(String, String)>>,
     pub tenants: usize,
     pub released: usize,
     pub prefixes: Vec<String>,
@@ -191,6 +193,11 @@ impl ClusterCounts {
 }
 
 impl ClusterSummary {
+    /// Returns `NAMESPACE/NAME` of the request if the Cluster is dedicated to one, and otherwise its own.
+    pub fn display_name(&self) -> String {
+        self.request.as_deref().map_or_else(|| self.name.clone(), |(namespace, name)| format!("{namespace}/{name}"))
+    }
+
     pub fn namespace(&self) -> &str {
         self.name.split_once('/').map_or("", |(namespace, _)| namespace)
     }
@@ -210,6 +217,8 @@ impl ClusterSummary {
             dedicated: cluster.spec.dedicated == Some(true),
             spare: cluster.annotations().contains_key(names::SPARE),
             manual: cluster.spec.deletion_policy.is_none(),
+            request: (live.clone().next().filter(|_| cluster.spec.dedicated == Some(true)))
+                .map(|it| Box::new((it.namespace.clone(), it.name.clone()))),
             tenants: live.clone().count(),
             released: cluster.spec.tenants.iter().filter(|tenant| tenant.released).count(),
             prefixes: live

@@ -1,7 +1,13 @@
-//! The rows of `allot get projects` and `allot get projectgroups`.
+//! Teams, their members and their usage.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use allotment_api::catalog::Amount;
+use allotment_api::tenancy::{ExtendedProject, InvitationState, TeamQuota};
 use allotment_api::tenancy::{Project, ProjectGroup};
 use allotment_core::tenancy::Team;
+use allotment_machinery::quantity::Quantity;
 use jiff::Timestamp;
 use serde::Serialize;
 
@@ -19,6 +25,31 @@ pub struct TeamSummary {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub projects: Option<Vec<String>>,
     pub created: Option<Timestamp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub quota: Option<TeamQuota>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub usage: Option<TeamQuota>,
+}
+
+/// A user, group or ServiceAccount in a team.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MemberSummary {
+    pub name: String,
+    pub kind: String,
+    pub roles: Vec<String>,
+    /// The state of an invited user's login.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub login: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub invited_by: Option<String>,
+}
+
+/// What is used of one resource, and its limit.
+pub struct Amounts {
+    pub resource: &'static str,
+    pub used: Option<Quantity>,
+    pub limit: Option<Quantity>,
 }
 
 impl TeamSummary {
@@ -31,7 +62,34 @@ impl TeamSummary {
             members: team.members.iter().map(|member| member.subject.name.clone()).collect(),
             projects,
             created: team.metadata.creation_timestamp.as_ref().map(|time| time.0),
+            quota: None,
+            usage: None,
         }
+    }
+
+    pub fn amounts(&self) -> [Amounts; 5] {
+        let [usage, quota] = [&self.usage, &self.quota].map(|it| it.clone().unwrap_or_default());
+        let quantity = |amount: Option<&Amount>| amount?.quantity();
+        let (usage, quota) = (usage.entries(), quota.entries());
+        std::array::from_fn(|at| Amounts {
+            resource: usage[at].0,
+            used: quantity(usage[at].1),
+            limit: quantity(quota[at].1),
+        })
+    }
+}
+
+impl fmt::Display for Amounts {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let used = self.used.map_or("?".to_owned(), |used| used.to_string());
+        write!(formatter, "{used}{}", self.limit.map(|limit| format!("/{limit}")).unwrap_or_default())
+    }
+}
+
+impl From<ExtendedProject> for TeamSummary {
+    fn from(project: ExtendedProject) -> Self {
+        let usage = project.status.as_ref().and_then(|status| status.extensions.usage.clone());
+        TeamSummary { quota: project.spec.extensions.quota.clone(), usage, ..project.fold().into() }
     }
 }
 
@@ -62,4 +120,50 @@ pub fn table(teams: &[TeamSummary], wide: bool, now: Timestamp) -> String {
         cells
     };
     format::table(&heading, &teams.iter().map(row).collect::<Vec<_>>())
+}
+
+/// Returns the usage of a team that has only clusters.
+pub fn usage_without_pods(clusters: usize) -> TeamQuota {
+    TeamQuota::new(Some(Amount::new(clusters.to_string())), [(); 4].map(|()| Some(Amount::new("0"))).into())
+}
+
+/// Formats what each team uses, and after a slash its quota.
+pub fn usage_table(teams: &[TeamSummary]) -> String {
+    let row =
+        |team: &TeamSummary| [team.name.clone()].into_iter().chain(team.amounts().map(|it| it.to_string())).collect();
+    format::table(&["TEAM", "CLUSTERS", "PODS", "CPU", "MEMORY", "STORAGE"], &teams.iter().map(row).collect::<Vec<_>>())
+}
+
+/// Returns the owner and the members, each once.
+pub fn members(project: &ExtendedProject, now: Timestamp) -> Vec<MemberSummary> {
+    let spec = &project.spec.base;
+    let mut roles = BTreeMap::<_, BTreeSet<&str>>::new();
+    let listed = spec.members.iter().flat_map(|member| member.role_names().map(|role| (&member.subject, role)));
+    for (subject, role) in listed.chain(spec.owner.iter().map(|owner| (owner, "owner"))) {
+        roles.entry((&subject.name, &subject.kind)).or_default().insert(role);
+    }
+    let summarize = |((name, kind), roles): ((&String, &String), BTreeSet<&str>)| {
+        let own = project.spec.extensions.invitations.iter().filter(|it| it.user == *name);
+        let invitation = own.max_by_key(|it| it.state == InvitationState::Accepted);
+        let login = invitation.map(|it| match it.state {
+            InvitationState::Accepted => "logged in",
+            InvitationState::Pending if it.expires_at.as_ref().is_some_and(|time| time.0 <= now) => {
+                "invitation expired"
+            }
+            InvitationState::Pending => "invited",
+            _ => "logged out",
+        });
+        let (roles, invited_by) =
+            (roles.into_iter().map(str::to_owned).collect(), invitation.map(|it| it.invited_by.clone()));
+        MemberSummary { name: name.clone(), kind: kind.clone(), roles, login, invited_by }
+    };
+    roles.into_iter().map(summarize).collect()
+}
+
+pub fn member_table(members: &[MemberSummary]) -> String {
+    let row = |it: &MemberSummary| {
+        let [login, inviter] = [it.login, it.invited_by.as_deref()].map(|text| text.unwrap_or("-").to_owned());
+        vec![it.name.clone(), it.kind.clone(), it.roles.join(","), login, inviter]
+    };
+    format::table(&["NAME", "KIND", "ROLES", "LOGIN", "INVITED-BY"], &members.iter().map(row).collect::<Vec<_>>())
 }

@@ -10,6 +10,7 @@ mod request;
 mod requested_by;
 mod review;
 mod selectors;
+mod subjects;
 mod traits;
 mod upgrades;
 mod validate;

@@ -53,6 +53,8 @@ pub(crate) fn check(request: &Request<'_>, object: &Value, snapshot: Option<&Sna
             with_spec(object, report, |spec, report| purpose(spec, makes_copies, snapshot, report));
         }
         "ClusterRequest" => {
+            let quota = allotment_api::tenancy::Quota::deserialize(&object["spec"]["quota"]).unwrap_or_default();
+            report.errors.extend(crate::quotas::errors(&quota.entries()));
             with_spec(object, report, |spec, report| cluster_request(request, object, spec, snapshot, report))
         }
         "ClusterRequestGrant" if request.operation == Operation::Update => {
@@ -60,6 +62,7 @@ pub(crate) fn check(request: &Request<'_>, object: &Value, snapshot: Option<&Sna
         }
         "AccessRequest" => {
             with_spec(object, report, access_request);
+            super::subjects::check(object, request.old_object, report);
             report.warnings.extend(snapshot.and_then(|snapshot| preview_access(request, object, snapshot)));
         }
         "AccessPolicy" => with_spec(object, report, access_policy),

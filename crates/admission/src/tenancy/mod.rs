@@ -5,6 +5,7 @@
 
 mod binding;
 mod group;
+mod invitations;
 mod lookups;
 mod project;
 mod request;

@@ -1,12 +1,13 @@
 //! Admission rules for Projects.
 
 use allotment_api::placement::Toleration;
-use allotment_api::tenancy::{Project, ProjectTolerations, Role, names};
+use allotment_api::tenancy::{ExtendedProject, Project, ProjectTolerations, Role, names};
 use allotment_core::placement::is_whitelisted;
 use allotment_core::tenancy::{Team, TeamKind};
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names::{label_value, qualified_name};
 
+use super::invitations::Invitations;
 use super::lookups::{Review, forbid, reject_any};
 use super::tolerations::{StoredTolerations, tolerations};
 use super::{Permission, Stop, team};
@@ -14,9 +15,50 @@ use crate::change::Change;
 
 pub(super) fn mutate(
     review: &Review<'_>,
-    change: &Change<Project>,
+    change: &Change<ExtendedProject>,
     warnings: &mut Vec<String>,
-) -> Result<Project, Stop> {
+) -> Result<ExtendedProject, Stop> {
+    let base = mutate_base(review, &base(change), warnings)?;
+    let mut project = change.new.clone();
+    project.spec.extensions.invitations = invitations(change).mutate(review, &Team::from(&base))?;
+    (project.metadata, project.spec.base) = (base.metadata, base.spec);
+    Ok(project)
+}
+
+pub(super) fn validate(
+    review: &Review<'_>,
+    change: &Change<ExtendedProject>,
+    warnings: &mut Vec<String>,
+) -> Result<(), Stop> {
+    let base = base(change);
+    validate_base(review, &base, warnings)?;
+    let team = Team::from(&base.new);
+    invitations(change).validate(review, &team, base.old.as_ref().map(Team::from).as_ref())?;
+    let quota = change.new.spec.extensions.quota.as_ref();
+    if quota == change.old.as_ref().and_then(|old| old.spec.extensions.quota.as_ref()) {
+        return Ok(());
+    }
+    reject_any(quota.map(|quota| crate::quotas::errors(&quota.entries())).unwrap_or_default())?;
+    let verb = names::MODIFY_QUOTA;
+    if review.is_allowed(Permission::on(verb, TeamKind::Project, &team.key.name))? {
+        return Ok(());
+    }
+    forbid(format!("changing spec.quota requires the verb {verb} on {}; ask an operator", team.key))
+}
+
+/// Returns the change without the later fields.
+fn base(change: &Change<ExtendedProject>) -> Change<Project> {
+    let base =
+        |it: &ExtendedProject| Project { metadata: it.metadata.clone(), spec: it.spec.base.clone(), status: None };
+    Change { new: base(&change.new), old: change.old.as_ref().map(base) }
+}
+
+fn invitations(change: &Change<ExtendedProject>) -> Invitations<'_> {
+    let old = change.old.as_ref().map(|old| old.spec.extensions.invitations.as_slice());
+    Invitations { new: &change.new.spec.extensions.invitations, old: old.unwrap_or_default() }
+}
+
+fn mutate_base(review: &Review<'_>, change: &Change<Project>, warnings: &mut Vec<String>) -> Result<Project, Stop> {
     let old = change.old.as_ref().map(Team::from);
     let defaults = team::defaults(review.write.caller, &Team::from(&change.new), old.as_ref());
     let mut project = Project { metadata: defaults.metadata, ..change.new.clone() };
@@ -28,7 +70,7 @@ pub(super) fn mutate(
     Ok(project)
 }
 
-pub(super) fn validate(review: &Review<'_>, change: &Change<Project>, warnings: &mut Vec<String>) -> Result<(), Stop> {
+fn validate_base(review: &Review<'_>, change: &Change<Project>, warnings: &mut Vec<String>) -> Result<(), Stop> {
     let (new, old) = (Team::from(&change.new), change.old.as_ref().map(Team::from));
     team::validate(review, &new, old.as_ref(), warnings)?;
     let spec = &change.new.spec;

@@ -25,6 +25,8 @@ pub(crate) enum Create {
     Cluster(Box<CreateCluster>),
     /// Save a cluster's objects, so that new clusters can start from them
     Snapshot(super::CreateSnapshot),
+    /// Create a team, which is a Project, with an optional quota
+    Team(super::CreateTeam),
     /// Write the manifests that a release profile includes to a directory
     #[command(alias = "manifest")]
     Manifests(CreateManifests),
@@ -49,8 +51,8 @@ pub(crate) enum Get {
     /// List the Purposes, with the versions and traits that you can request
     #[command(alias = "purpose")]
     Purposes(super::GetPurposes),
-    /// List your Projects
-    #[command(alias = "project")]
+    /// List your teams, which are Projects
+    #[command(alias = "project", visible_alias = "teams", alias = "team")]
     Projects(super::GetTeams),
     /// List your ProjectGroups
     #[command(name = "projectgroups", alias = "projectgroup")]
@@ -230,6 +232,9 @@ pub(crate) struct DeleteCluster {
     /// As an administrator, destroy the data of the clusters that run on it, and do not wait for an unavailable host
     #[arg(long)]
     pub(crate) force: bool,
+    /// Do not ask before deleting a cluster that somebody else has created
+    #[arg(short, long)]
+    pub(crate) yes: bool,
     /// Maximum time to wait
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) timeout: Duration,
@@ -241,16 +246,20 @@ pub(crate) struct DeleteCluster {
 Examples:
   allot share cluster dev --with alice --role edit --ttl 30d
   allot share cluster dev --with alice --revoke
+  allot share cluster dev --user oidc:bob@example.com
 
-The kubeconfig renews its token with a credential that can fetch only that token. Your colleague needs allot in \
+A user or group that can log in gets personal access, without a file. Otherwise the kubeconfig renews its token with a credential that can fetch only that token. Your colleague needs allot in \
 $PATH, and network access to the platform and the cluster. Without --static, you need the ClusterRole `admin` in the \
 namespace. Sharing again keeps the role and the TTL that you do not pass.")]
 pub(crate) struct ShareCluster {
     #[command(flatten)]
     pub(crate) object: ObjectArgs,
-    /// Name or email address under which to record the access. Anyone who has the file can use it
+    /// A teammate if you are logged in, or else any name or email address for a kubeconfig file that you send
     #[arg(long = "with", value_name = "PERSON", value_parser = allotment_client::person::parse)]
-    pub(crate) person: String,
+    #[arg(required_unless_present_any = ["user", "group"], conflicts_with_all = ["user", "group"])]
+    pub(crate) person: Option<String>,
+    #[command(flatten)]
+    pub(crate) subject: super::teams::SubjectArgs,
     /// Your colleague's role [default: view]
     #[arg(long, value_name = "ROLE", value_parser = role())]
     pub(crate) role: Option<Role>,
@@ -258,10 +267,10 @@ pub(crate) struct ShareCluster {
     #[arg(long, value_name = "DURATION", value_parser = parse_ttl, allow_hyphen_values = true)]
     pub(crate) ttl: Option<Ttl>,
     /// File to write the kubeconfig to, or `-` for stdout [default: NAME.PERSON.kubeconfig]
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["user", "group"])]
     pub(crate) write_kubeconfig: Option<PathBuf>,
     /// Embed the current token instead of renewing it. The kubeconfig expires with that token
-    #[arg(long = "static", conflicts_with = "revoke")]
+    #[arg(long = "static", conflicts_with_all = ["revoke", "user", "group"])]
     pub(crate) static_token: bool,
     /// Revoke the access now
     #[arg(long, conflicts_with_all = ["role", "ttl", "write_kubeconfig"])]

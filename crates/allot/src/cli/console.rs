@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use allotment_console::shared::{IssuerOptions, Options};
+use allotment_client::login::IssuerOptions;
+use allotment_console::shared::Options;
 use allotment_system::duration;
 use clap::Args;
 

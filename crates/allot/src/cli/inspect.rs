@@ -81,6 +81,7 @@ const SECTIONS: Choices<Section> = &[
     ("providers", Section::Providers, "ClusterProviders"),
     ("hosts", Section::Hosts, "The hosts of virtual clusters, with their checks"),
     ("pods", Section::Pods, "The Pods and quotas of virtual clusters"),
+    ("teams", Section::Teams, "What each team uses, and its quota"),
     ("storage", Section::Storage, "Objects and bytes in logical clusters, with their limits"),
     ("shares", Section::Shares, "The server's connections, watches and memory, and who uses most of them"),
 ];

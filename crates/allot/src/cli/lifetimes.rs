@@ -57,6 +57,15 @@ pub(crate) struct Run {
     /// Time after which the platform deletes the cluster if allot is killed. It is renewed while the command runs
     #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = lifetime::parse, allow_hyphen_values = true)]
     pub(crate) lifetime: Duration,
+    /// After a failure, keep the cluster for this time
+    #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "1h", value_parser = lifetime::parse)]
+    pub(crate) keep_on_failure: Option<Duration>,
+    /// After a failure, write the cluster's objects, Events and logs to this directory, without its Secrets
+    #[arg(long, value_name = "DIR")]
+    pub(crate) export_on_failure: Option<std::path::PathBuf>,
+    /// If the team or namespace has its maximum of clusters, wait until --timeout for one to be deleted
+    #[arg(long)]
+    pub(crate) wait_for_room: bool,
     /// Program to run, and its arguments
     #[arg(value_name = "COMMAND", required = true, trailing_var_arg = true)]
     pub(crate) command: Vec<OsString>,

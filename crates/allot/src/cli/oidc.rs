@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use allotment_api::tenancy::login::{Endpoint, LoginInfo, LoginIssuer};
 use allotment_apiserver::auth::{OidcAuthenticator, OidcConfig};
 use allotment_pki::input::read_file;
 use allotment_system::exit::{Code, Failure};
@@ -15,6 +16,9 @@ pub(crate) struct OidcFlags {
     /// Accept the ID tokens of this OpenID Connect issuer. Must use https
     #[arg(long, value_name = "URL", requires = "oidc_client_id")]
     oidc_issuer_url: Option<String>,
+    /// Accept the ID tokens of the issuers in this AuthenticationConfiguration. People sign in at the first one
+    #[arg(long, value_name = "FILE", conflicts_with = "oidc_issuer_url")]
+    authentication_config: Option<PathBuf>,
     /// Client ID that tokens must be issued for
     #[arg(long, value_name = "ID", requires = "oidc_issuer_url")]
     oidc_client_id: Option<String>,
@@ -41,9 +45,57 @@ pub(crate) struct OidcFlags {
     oidc_signing_algs: Vec<String>,
 }
 
+/// What `allot login` needs to know in external mode, in which the API server authenticates users.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct ExternalLoginFlags {
+    /// URL at which users reach the API server [default: the one that the controllers use]
+    #[arg(long, value_name = "URL", value_parser = super::url)]
+    platform_url: Option<String>,
+    /// CAs that verify --platform-url [default: those that the controllers use]
+    #[arg(long, value_name = "FILE", requires = "platform_url")]
+    platform_ca_file: Option<PathBuf>,
+    /// OpenID Connect issuer that the API server trusts, at which `allot login` signs in
+    #[arg(long, value_name = "URL", requires = "oidc_client_id")]
+    oidc_issuer_url: Option<String>,
+    /// Client ID that the API server expects in tokens
+    #[arg(long, value_name = "ID", requires = "oidc_issuer_url")]
+    oidc_client_id: Option<String>,
+    /// CAs that verify the issuer [default: each user's own]
+    #[arg(long, value_name = "FILE", requires = "oidc_issuer_url")]
+    oidc_ca_file: Option<PathBuf>,
+}
+
+impl ExternalLoginFlags {
+    /// `own` is the controllers' address of the API server.
+    pub(crate) fn info(&self, own: Endpoint) -> anyhow::Result<LoginInfo> {
+        let read = |flag: &str, path: &Option<PathBuf>| {
+            let read =
+                |path: &PathBuf| read_file(path).with_context(|| format!("{flag}: cannot read {}", path.display()));
+            anyhow::Ok(path.as_ref().map(read).transpose()?.map(|pem| allotment_pki::login::certificates_only(&pem)))
+        };
+        let (ca, issuer_ca) =
+            (read("--platform-ca-file", &self.platform_ca_file)?, read("--oidc-ca-file", &self.oidc_ca_file)?);
+        let issuer = self.oidc_issuer_url.clone().zip(self.oidc_client_id.clone());
+        Ok(LoginInfo {
+            platform: Some(Endpoint { url: self.platform_url.clone().unwrap_or(own.url), ca: ca.or(own.ca) }),
+            issuer: issuer.map(|(url, client_id)| LoginIssuer { endpoint: Endpoint { url, ca: issuer_ca }, client_id }),
+            ..LoginInfo::default()
+        })
+    }
+}
+
 impl OidcFlags {
     /// Returns the authenticator if the flags name an issuer. Does not contact the issuer.
     pub(crate) fn authenticator(&self) -> Result<Option<Arc<OidcAuthenticator>>, Failure> {
+        if let Some(path) = &self.authentication_config {
+            let flag = format!("--authentication-config {}", path.display());
+            let text =
+                allotment_pki::input::read_text(path).with_context(|| format!("{flag}: cannot read the file"))?;
+            let authenticator = OidcAuthenticator::from_configuration(&text);
+            return Ok(Some(Arc::new(
+                authenticator.map_err(|cause| Failure::new(Code::Usage, format!("{flag}: {cause}")))?,
+            )));
+        }
         let (Some(issuer), Some(client)) = (&self.oidc_issuer_url, &self.oidc_client_id) else { return Ok(None) };
         let mut config = OidcConfig::new(issuer, client);
         if let Some(path) = &self.oidc_ca_file {

@@ -5,8 +5,9 @@ use clap::{Command, CommandFactory as _};
 use super::Cli;
 
 /// The headings and their commands. The short help describes the first group, and omits the last.
-const GROUPS: [(&str, &str); 7] = [
+const GROUPS: [(&str, &str); 8] = [
     ("Clusters", "create get explain share extend run delete console"),
+    ("Teams", "login logout whoami invite team quota"),
     ("Setup", "demo doctor uninstall completion version help"),
     ("Platform", "up down status logs top tree simulate backup restore"),
     ("Compute", "host host-name node load controlplane certs assets channels"),

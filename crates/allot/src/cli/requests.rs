@@ -116,8 +116,15 @@ pub(crate) struct Access {
 /// `allot credential`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Credential {
-    #[command(flatten)]
-    pub(crate) object: ObjectArgs,
+    /// Name of the AccessRequest
+    #[arg(value_parser = object_name, required_unless_present = "login")]
+    pub(crate) name: Option<String>,
+    /// Namespace of the AccessRequest [default: from the kubeconfig context]
+    #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace)]
+    pub(crate) namespace: Option<String>,
+    /// Use the login that --kubeconfig belongs to. Without a name, print its token of the platform API
+    #[arg(long)]
+    pub(crate) login: bool,
 }
 
 /// `allot explain`

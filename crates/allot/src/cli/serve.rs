@@ -9,7 +9,7 @@ use allotment_system::duration;
 use clap::Args;
 
 use super::audit::AuditFlags;
-use super::oidc::OidcFlags;
+use super::oidc::{ExternalLoginFlags, OidcFlags};
 use super::{ControlPlaneFlags, EtcdFlags, address, limits, namespace, service, url};
 
 /// `allot up`
@@ -100,10 +100,6 @@ pub(crate) struct ServerFlags<Login: Args> {
     pub(crate) webhook_allowed_addresses: Vec<AddressRange>,
 }
 
-/// The login flags of external mode, in which the external API server authenticates users.
-#[derive(Clone, Copy, Debug, Args)]
-pub(crate) struct NoLogin {}
-
 /// Lifetimes and deadlines shared by `allot up` and `allot controllers`.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct Lifetimes {
@@ -167,7 +163,7 @@ pub(crate) struct Controllers {
     #[arg(long)]
     pub(crate) in_cluster_host: bool,
     #[command(flatten)]
-    pub(crate) server: ServerFlags<NoLogin>,
+    pub(crate) server: ServerFlags<ExternalLoginFlags>,
 }
 
 /// A reference to a port of a Kubernetes Service.

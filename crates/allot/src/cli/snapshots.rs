@@ -22,6 +22,9 @@ pub(crate) struct CreateSnapshot {
     /// Name of the cluster, in the same namespace
     #[arg(long, value_name = "CLUSTER", value_parser = object_name)]
     pub(crate) cluster: String,
+    /// Replace the objects of an existing snapshot. Copies get the old ones until then
+    #[arg(long)]
+    pub(crate) replace: bool,
     /// Maximum time to wait
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) timeout: Duration,

@@ -52,6 +52,9 @@ pub(crate) async fn run(target: &Target, arguments: Access) -> Outcome {
     let denied = request.status.as_ref().is_some_and(|status| status.status == Some(Verdict::Denied));
     let code = if denied && arguments.waiting.wait { Code::Denied } else { Code::Failed };
     let secret = fetch_secret(&platform, &request, &namespace).await.map_err(|error| Failure { code, error })?;
+    if let Ok(server) = allotment_client::access::text(&secret, allotment_api::names::access_secret::HOST) {
+        allotment_client::own_access::check_reachable(&platform.server, &server)?;
+    }
     let text = kubeconfig(&platform, &arguments, &namespace, &secret)?;
     if arguments.merge {
         let name = format!("{namespace}/{name}");

@@ -32,7 +32,8 @@ pub(crate) async fn run(target: &Target, arguments: Controllers) -> Outcome {
     let client = connection::connect_external(target, Box::new(move |status| recorder.record(status))).await?;
     let mut renewal = Box::pin(renew_controllers_token(client.clone(), target.kubeconfig.as_deref()));
     let (mut host, is_host) = (Box::pin(hosts::ensure_in_cluster(client.clone())), arguments.in_cluster_host);
-    let options = options(client, rejections, keyring, audit_log, arguments);
+    let login = arguments.server.login.info(connection::external_endpoint(target)?)?;
+    let options = options(client, rejections, keyring, audit_log, login, arguments);
     let (mut stopped, stop) = (std::pin::pin!(stop_signal()?), CancellationToken::new());
     let replica = tokio::select! {
         biased;
@@ -87,6 +88,7 @@ fn options(
     rejections: CredentialRejections,
     keyring: Option<Keyring>,
     audit_log: Option<AuditLog>,
+    login: allotment_api::tenancy::login::LoginInfo,
     arguments: Controllers,
 ) -> ReplicaOptions {
     let etcd = arguments.etcd.options(keyring.clone());
@@ -99,6 +101,7 @@ fn options(
     ReplicaOptions {
         client,
         rejections,
+        login,
         data_dir: arguments.data_dir,
         keyring,
         listen: arguments.listen,

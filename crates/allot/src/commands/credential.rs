@@ -4,10 +4,13 @@ use std::time::Duration;
 
 use allotment_api::names::access_secret;
 use allotment_api::requests::ExtendedAccessRequest;
+use allotment_api::tenancy::login::AccessName;
 use allotment_client::access::{fetch_secret, is_oidc, text};
 use allotment_client::connection::{self, PlatformClient, Target};
 use allotment_client::errors;
+use allotment_client::login::Login;
 use allotment_system::exit::Outcome;
+use anyhow::Context as _;
 use anyhow::anyhow;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
@@ -24,13 +27,25 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Prints an ExecCredential with the current token.
 pub(crate) async fn run(target: &Target, arguments: Credential) -> Outcome {
+    let name = arguments.name.as_deref().unwrap_or_default();
+    if arguments.login {
+        let mut login = target
+            .kubeconfig
+            .as_deref()
+            .and_then(Login::of_kubeconfig)
+            .context("you are logged out; run `allot login`")?;
+        let token = match arguments.namespace {
+            Some(namespace) => login.cluster_token(&AccessName { namespace, name: name.to_owned() }).await?,
+            None => login.platform_token().await?,
+        };
+        return print(&token.token, &token.expires_at.to_string());
+    }
     let inline = std::env::var(connection::INLINE_KUBECONFIG).ok().filter(|_| target.kubeconfig.is_none());
     let platform = match &inline {
         Some(encoded) => PlatformClient::from_inline(encoded)?,
         None => PlatformClient::connect(target).await?,
     };
-    let namespace = arguments.object.namespace.clone().unwrap_or_else(|| platform.namespace.clone());
-    let name = arguments.object.name.as_str();
+    let namespace = arguments.namespace.clone().unwrap_or_else(|| platform.namespace.clone());
     let requests = Api::<ExtendedAccessRequest>::namespaced(platform.client.clone(), &namespace);
     let request = requests.get(name).await;
     let request = request.map_err(|error| match &error {
@@ -51,15 +66,14 @@ pub(crate) async fn run(target: &Target, arguments: Credential) -> Outcome {
         )
         .into());
     }
-    let credential = json!({
-        "apiVersion": "client.authentication.k8s.io/v1",
-        "kind": "ExecCredential",
-        "status": {
-            "token": text(&secret, access_secret::TOKEN)?,
-            // Clients call the plugin again at this time. The controller renews the token well before it.
-            "expirationTimestamp": text(&secret, access_secret::EXPIRATION)?,
-        }
-    });
+    print(&text(&secret, access_secret::TOKEN)?, &text(&secret, access_secret::EXPIRATION)?)
+}
+
+/// Clients call the plugin again at `expiry`. The token is renewed well before it.
+fn print(token: &str, expiry: &str) -> Outcome {
+    let status = json!({"token": token, "expirationTimestamp": expiry});
+    let credential =
+        json!({"apiVersion": "client.authentication.k8s.io/v1", "kind": "ExecCredential", "status": status});
     output::data(&credential.to_string())
 }
 

@@ -21,10 +21,13 @@ mod help;
 mod hosts;
 mod load;
 mod local;
+mod login;
+mod members;
 mod objects;
 mod orphans;
 mod placement;
 mod purposes;
+mod quotas;
 mod release;
 mod request;
 mod request_spec;
@@ -88,6 +91,13 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         Command::Create(Create::Snapshot(arguments)) => {
             Box::pin(with_timeout(arguments.timeout, Box::pin(snapshots::create(target, arguments))))
         }
+        Command::Create(Create::Team(arguments)) => Box::pin(members::create_team(target, arguments)),
+        Command::Invite(arguments) => Box::pin(members::invite(target, arguments)),
+        Command::Team(command) => Box::pin(members::run(target, command)),
+        Command::Quota(command) => Box::pin(quotas::run(target, command)),
+        Command::Login(arguments) => Box::pin(login::login(arguments)),
+        Command::Logout(arguments) => Box::pin(login::logout(arguments)),
+        Command::Whoami(arguments) => Box::pin(login::whoami(target, arguments)),
         Command::Get(Get::Snapshots(arguments)) => Box::pin(snapshots::get(target, arguments)),
         Command::Explain(Explain::Snapshot(arguments)) => Box::pin(snapshots::explain(target, arguments)),
         Command::Delete(Delete::Snapshot(arguments)) => {

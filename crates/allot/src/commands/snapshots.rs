@@ -16,7 +16,10 @@ pub(super) async fn create(target: &Target, arguments: CreateSnapshot) -> Outcom
     let (started, name) = (Instant::now(), &arguments.object.name);
     let platform = connection::discover(target).await?.connect().await?;
     let scope = Scope::new(platform, arguments.object.namespace.as_deref(), arguments.timeout);
-    let content = snapshots::create(&scope, name, &arguments.cluster).await?;
+    let content = match arguments.replace {
+        true => snapshots::replace(&scope, name, &arguments.cluster).await?,
+        false => snapshots::create(&scope, name, &arguments.cluster).await?,
+    };
     note(&format!("Created snapshot {name} in {} ({}).", duration::human(started.elapsed()), describe(&content)));
     for line in notes(&content) {
         note(&line);

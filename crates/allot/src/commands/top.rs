@@ -23,6 +23,9 @@ pub(crate) async fn run(target: &Target, arguments: Top) -> Outcome {
         let kind = if arguments.output == TopFormat::Json { Output::Data } else { Output::Report };
         return watch::run(interval, kind, &|| refresh(&platform, &arguments).boxed_local()).await;
     }
+    if arguments.section == Some(Section::Teams) {
+        return super::quotas::top_teams(&platform, &arguments).await;
+    }
     let mut snapshot = overview::read_overview(&platform, arguments.namespace.as_deref()).await?;
     let is_readable = match arguments.section {
         Some(Section::Storage | Section::Shares) if snapshot.storage.is_some() => {
@@ -46,6 +49,9 @@ pub(crate) async fn run(target: &Target, arguments: Top) -> Outcome {
 
 /// Prints one frame of `--watch`, which continues even if the user can list nothing.
 async fn refresh(platform: &PlatformClient, arguments: &Top) -> Outcome {
+    if arguments.section == Some(Section::Teams) {
+        return super::quotas::top_teams(platform, arguments).await;
+    }
     let snapshot = overview::read_overview(platform, arguments.namespace.as_deref()).await?;
     output::data(&render(&snapshot, arguments, system_env().now())?)?;
     let mut omissions = snapshot.omissions.iter().filter(|_| arguments.output != TopFormat::Json);

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use allotment_client::connection::{Discovered, Target};
+use allotment_client::login::Login;
 use allotment_client::{clusters, kubeconfig_file, merge};
 use allotment_processes::assets::default_dir;
 use allotment_processes::control_planes::remove_directory;
@@ -65,6 +66,9 @@ pub(super) async fn run(target: &Target, arguments: Uninstall) -> Outcome {
     }
     dirs.iter().try_for_each(|dir| remove_directory(dir))?;
     note("Deleted the local data. To remove allot itself, delete its executable.");
+    for url in Login::all().iter().map(|login| &login.server().url) {
+        note(&format!("Your login to {url} stays. To end it, run `allot logout {url}`."));
+    }
     Ok(())
 }
 

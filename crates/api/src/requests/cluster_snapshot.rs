@@ -23,7 +23,7 @@ use crate::reasons::{ConditionType, SnapshotReason};
     derive = "PartialEq",
     attr = "non_exhaustive",
     doc = "A ClusterSnapshot holds the objects of a dedicated logical or virtual cluster at one revision, including \
-     its Secrets. It never changes and outlives its source. Copying it requires the verb `use`.",
+     its Secrets. It outlives its source. Copying it requires the verb `use`.",
     printcolumn(name = "Source", type_ = "string", json_path = ".spec.clusterRequestRef.name"),
     printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].status"),
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason"),
@@ -37,6 +37,11 @@ use crate::reasons::{ConditionType, SnapshotReason};
 pub struct ClusterSnapshotSpec {
     /// The granted ClusterRequest in the same namespace whose cluster is the source.
     pub cluster_request_ref: NameRef,
+    /// Raise this number to replace the snapshot's objects with those that the source has now. The source can change
+    /// in the same write. Copies get the earlier objects until the new ones are stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub serial: Option<i64>,
 }
 
 /// Observed state of the ClusterSnapshot.
@@ -75,6 +80,9 @@ pub struct SnapshotContent {
     pub secrets: i64,
     /// The size of the objects as JSON, in bytes.
     pub bytes: i64,
+    /// The ID of the stored objects, if it is not the snapshot's UID.
+    #[serde(default, rename = "dataID", skip_serializing_if = "Option::is_none")]
+    pub data_id: Option<String>,
 }
 
 impl ClusterSnapshot {
@@ -82,6 +90,8 @@ impl ClusterSnapshot {
     pub const USE_VERB: &str = "use";
     /// The finalizer that releases a snapshot's data.
     pub const FINALIZER: &str = "cluster.openmcp.cloud/snapshot-data";
+    /// Annotation with the reason why the objects for `spec.serial` could not be stored. The earlier ones stay.
+    pub const REPLACEMENT_FAILURE: &str = "allotment.dev/snapshot-replacement-failure";
     /// Annotation that admission sets: the UID of the Cluster for which it checked the author's access.
     pub const SOURCE_UID: &str = "allotment.dev/snapshot-source-uid";
     /// Annotation that admission sets on an external API server, on a snapshot and on a request for a copy. It proves
@@ -98,7 +108,10 @@ impl ClusterSnapshot {
 
     /// Returns a new snapshot of the cluster of a ClusterRequest.
     pub fn of_request(name: &str, request: &str) -> Self {
-        ClusterSnapshot::new(name, ClusterSnapshotSpec { cluster_request_ref: NameRef { name: request.to_owned() } })
+        ClusterSnapshot::new(
+            name,
+            ClusterSnapshotSpec { cluster_request_ref: NameRef { name: request.to_owned() }, serial: None },
+        )
     }
 
     /// Returns the content, if new clusters can be copied from the snapshot.
@@ -116,5 +129,19 @@ impl ClusterSnapshot {
             Some(ready) => (&ready.reason, &ready.message),
             None => (SnapshotReason::Pending.as_str(), "the snapshot has not been taken yet; wait until it is ready"),
         }
+    }
+}
+
+impl ClusterSnapshot {
+    /// Returns the ID of the objects that copies get now.
+    pub fn data_id(&self) -> &str {
+        let replaced = self.status.as_ref().and_then(|status| status.content.as_ref()?.data_id.as_deref());
+        replaced.or(self.metadata.uid.as_deref()).unwrap_or_default()
+    }
+
+    /// Returns the ID of the objects that the spec asks for. It starts with the UID.
+    pub fn desired_data_id(&self) -> String {
+        let uid = self.metadata.uid.clone().unwrap_or_default();
+        self.spec.serial.map_or(uid.clone(), |serial| format!("{uid}-{serial}"))
     }
 }

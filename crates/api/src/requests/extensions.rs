@@ -31,6 +31,10 @@ pub struct RequestExtensions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub lifetime: Option<String>,
+    /// Limits for a virtual cluster, which replace those of its host. A change requires the verb `modify-spec-quota`.
+    /// The quota of the namespace's Project still applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota: Option<crate::tenancy::Quota>,
 }
 
 /// The later fields of a ClusterRequest's status.
@@ -160,6 +164,62 @@ pub struct AccessExtensions {
     /// ones. It needs the type `Token`, and the permission to create Secrets in this namespace. It cannot be changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_format: Option<SecretFormat>,
+    /// The person or group that gets the access, in a logical or virtual cluster. There is then no Secret: each
+    /// person exchanges their login for a token with their own name. It cannot be changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject: Option<AccessSubject>,
+}
+
+/// A user or a group of the platform API.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct AccessSubject {
+    /// `User` or `Group`.
+    pub kind: SubjectKind,
+    /// The name, as `allot whoami` shows it.
+    #[schemars(length(min = 1, max = 512))]
+    pub name: String,
+}
+
+/// The kind of a subject: `User` or `Group`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub enum SubjectKind {
+    /// One person.
+    User,
+    /// Everybody whose login has the group.
+    Group,
+}
+
+impl SubjectKind {
+    /// Returns the string used in the API.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            SubjectKind::User => "User",
+            SubjectKind::Group => "Group",
+        }
+    }
+}
+
+impl AccessSubject {
+    /// Creates a subject.
+    pub fn new(kind: SubjectKind, name: impl Into<String>) -> Self {
+        AccessSubject { kind, name: name.into() }
+    }
+
+    /// Returns whether the subject is this user, or one of these groups.
+    pub fn includes(&self, user: &str, groups: &[String]) -> bool {
+        match self.kind {
+            SubjectKind::User => self.name == user,
+            SubjectKind::Group => groups.contains(&self.name),
+        }
+    }
+}
+
+impl std::fmt::Display for AccessSubject {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "{} {}", self.kind.as_str().to_lowercase(), self.name)
+    }
 }
 
 /// The GitOps tool that reads a Secret: `ArgoCD` or `Flux`.

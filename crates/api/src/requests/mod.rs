@@ -42,10 +42,10 @@ pub use cluster_snapshot::{ClusterSnapshot, ClusterSnapshotSpec, ClusterSnapshot
 pub use equivalence::{TraitEquivalence, TraitEquivalenceSpec};
 pub use existing_config::{ExistingConfig, ExistingConfigSpec, KubeconfigRef, KubeconfigRefType};
 pub use extensions::{
-    AccessExtensions, ExtendedAccessRequest, ExtendedAccessRequestSpec, ExtendedClusterRequest,
+    AccessExtensions, AccessSubject, ExtendedAccessRequest, ExtendedAccessRequestSpec, ExtendedClusterRequest,
     ExtendedClusterRequestSpec, ExtendedClusterRequestStatus, ExtendedPurpose, ExtendedPurposeSpec,
     ExtendedPurposeStatus, PurposeExtensions, PurposeStatusExtensions, RequestExtensions, RequestStatusExtensions,
-    SecretFormat,
+    SecretFormat, SubjectKind,
 };
 pub use fleet::{ClusterReleaseStatus, FleetRelease};
 pub use grant::{

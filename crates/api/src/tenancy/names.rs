@@ -37,6 +37,14 @@ pub const TAINT_SEEDS: &str = "taint-seeds";
 /// Verb on a Project that allows changing `spec.tolerations.whitelist`.
 pub const MODIFY_WHITELIST: &str = "modify-spec-tolerations-whitelist";
 
+/// Verb on Projects and ClusterRequests that allows changing `spec.quota`. Only a ClusterRoleBinding gives it.
+pub const MODIFY_QUOTA: &str = "modify-spec-quota";
+
+/// Prefix of the user names that invitations give out. The Project's name and a colon follow it.
+pub const INVITED_PREFIX: &str = "invited:";
+/// Namespace of the ServiceAccounts through which invited users authenticate.
+pub const LOGIN_NAMESPACE: &str = "allot-logins";
+
 /// ClusterRole that owners and admins have in their namespace.
 pub const ADMIN_ROLE: &str = "allotment:project-admin";
 /// ClusterRole that viewers have in their namespace.
@@ -53,4 +61,15 @@ pub const OPERATOR_ROLE: &str = "allotment:garden-operator";
 /// Returns the taint key of the SeedBinding with this name.
 pub fn taint_key(binding: &str) -> String {
     format!("{TAINT_PREFIX}{binding}")
+}
+
+/// Returns the Project that has invited the user with this name.
+pub fn team_of_invited(user: &str) -> Option<&str> {
+    Some(user.strip_prefix(INVITED_PREFIX)?.split_once(':')?.0)
+}
+
+/// Returns the Project of a login's ServiceAccount, and the account's name.
+pub fn login_of_user(user: &str) -> Option<(&str, &str)> {
+    let account = user.strip_prefix("system:serviceaccount:")?.strip_prefix(LOGIN_NAMESPACE)?.strip_prefix(':')?;
+    Some((account.split_once('.')?.0, account))
 }

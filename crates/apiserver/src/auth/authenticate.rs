@@ -74,8 +74,8 @@ pub(super) struct CredentialCache {
     tokens: Mutex<BTreeMap<[u8; 32], VerifiedClaims>>,
 }
 
-/// The claims of a token, and the origin that it names.
-type VerifiedClaims = (Claims, Option<BoundObject>);
+/// The claims of a token, and the origin and the person that it names.
+type VerifiedClaims = (Claims, Option<BoundObject>, Option<super::Person>);
 
 #[derive(Clone, Debug)]
 struct CachedCertificate {
@@ -137,7 +137,7 @@ pub(crate) async fn authenticate(
 /// Returns the claims of the request's service account token, if its signature is valid.
 pub(super) fn token_claims(tenant: &TenantState, parts: &Parts) -> Option<Claims> {
     let issuer = tenant.access.service_account_issuer()?;
-    verified_claims(tenant, &issuer, bearer_token(parts)?).ok().map(|(claims, _)| claims)
+    verified_claims(tenant, &issuer, bearer_token(parts)?).ok().map(|(claims, ..)| claims)
 }
 
 /// Returns the resource, namespace and name of each object that a token refers to.
@@ -184,7 +184,7 @@ pub(crate) fn claimed_issuer(parts: &Parts) -> Option<String> {
     unverified_issuer(bearer_token(parts).filter(|_| !has_other)?)
 }
 
-fn bearer_token(parts: &Parts) -> Option<&str> {
+pub(crate) fn bearer_token(parts: &Parts) -> Option<&str> {
     let header = parts.headers.get(http::header::AUTHORIZATION)?.to_str().ok()?;
     let (scheme, token) = header.trim().split_once(' ')?;
     let token = token.trim();
@@ -253,7 +253,7 @@ async fn authenticate_service_account(
     audiences: &[String],
 ) -> Result<AuthenticatedToken, TokenRejection> {
     let issuer = tenant.access.service_account_issuer().ok_or(TokenRejection::Unknown)?;
-    let (mut claims, origin) = verified_claims(tenant, &issuer, token)?;
+    let (mut claims, origin, person) = verified_claims(tenant, &issuer, token)?;
     // Legacy tokens have no audience and are valid for the API audiences.
     let token_audiences = if claims.aud.is_empty() { issuer.api_audiences() } else { claims.aud.clone() };
     let matching: Vec<String> =
@@ -273,6 +273,10 @@ async fn authenticate_service_account(
         claims.kubernetes.node = Box::pin(node_of_pod(server, tenant, &claims)).await?;
     }
     let mut user = user_from_claims(&claims);
+    // Only the tokens of managed accounts have an origin and a person.
+    if let Some(person) = person.filter(|_| origin.is_some()) {
+        user = person.assume(user);
+    }
     user.extra.extend(origin.map(|origin| (EXTRA_ORIGIN.to_owned(), vec![origin.name, origin.uid])));
     Ok(AuthenticatedToken { user, audiences: matching })
 }
@@ -305,7 +309,7 @@ fn verified_claims(
     if claims.sub != super::user::service_account_user(&account.namespace, &account.serviceaccount.name) {
         return Err(TokenRejection::Invalid("the subject of the token is not its service account".to_owned()));
     }
-    let claims = (claims, claimed_origin(token));
+    let claims = (claims, claimed_origin(token), payload(token).as_ref().and_then(super::Person::of_token));
     cache_insert(verified, key, claims.clone());
     Ok(claims)
 }

@@ -12,6 +12,7 @@ mod impersonate;
 mod oidc;
 mod openid;
 pub(crate) mod origin;
+mod personal;
 mod pod_epochs;
 mod rbac;
 mod reviews;
@@ -27,17 +28,18 @@ pub(crate) use access::{authorize, decide};
 pub(crate) use action::{Action, ActionTarget};
 #[doc(hidden)]
 pub use authenticate::claimed_origin;
-pub(crate) use authenticate::{authenticate, claimed_issuer};
+pub(crate) use authenticate::{authenticate, bearer_token, claimed_issuer};
 pub(crate) use forbidden::forbidden;
 pub(crate) use impersonate::impersonate;
 pub use oidc::{OidcAuthenticator, OidcConfig, OidcConfigError};
 pub(crate) use openid::{OpenIdDocument, openid_document};
+pub use personal::Person;
 pub use rbac::bootstrap_policy;
 pub(crate) use rbac::{Aggregation, check_escalation, run_aggregation};
 pub use reviews::{LocalSubjectAccessReview, SelfSubjectAccessReview, SelfSubjectReview, SelfSubjectRulesReview};
 pub use reviews::{SubjectAccessReview, TokenReview};
 pub(crate) use token::mint_secret_token;
-pub use token::{MintedToken, TokenRequest, TokenSpec, mint_service_account_token};
+pub use token::{MintedToken, TokenRequest, TokenSpec, mint_personal_token, mint_service_account_token};
 pub use user::{
     GROUP_AUTHENTICATED, GROUP_MASTERS, GROUP_SERVICE_ACCOUNTS, GROUP_UNAUTHENTICATED, USER_ANONYMOUS, UserInfo,
     service_account_user,

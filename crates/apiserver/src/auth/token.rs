@@ -5,6 +5,7 @@ use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_macros::async_impl;
 use allotment_pki::{BoundObject, Claims, KubernetesClaims, SECRET_TOKEN_ISSUER, SecretTokenClaims, Zeroizing};
+use allotment_store::Tenant;
 use jiff::{SignedDuration, Timestamp};
 
 use super::ServiceAccountIssuer;
@@ -129,6 +130,29 @@ pub async fn mint_service_account_token(
     tenant: &TenantState,
     spec: &TokenSpec<'_>,
 ) -> Result<MintedToken, ApiError> {
+    mint_with(server, tenant, spec, Payload::new()).await
+}
+
+/// Like [`mint_service_account_token`], for a managed account. The token authenticates as `person`.
+#[doc(hidden)]
+pub async fn mint_personal_token(
+    server: &ApiServer,
+    tenant: &Tenant,
+    spec: &TokenSpec<'_>,
+    super::Person { name, groups }: super::Person,
+) -> Result<MintedToken, ApiError> {
+    server.catch_up(tenant).await?;
+    let tenant = server.tenant(tenant).ok_or_else(|| ApiError::unavailable("the cluster is not served yet; retry"))?;
+    let claim = serde_json::json!({super::personal::PERSON: {"name": name, "groups": groups}});
+    mint_with(server, &tenant, spec, fields(claim)).await
+}
+
+async fn mint_with(
+    server: &ApiServer,
+    tenant: &TenantState,
+    spec: &TokenSpec<'_>,
+    payload: Payload,
+) -> Result<MintedToken, ApiError> {
     let account = service_account(server, tenant, spec.namespace, spec.name).await?;
     check_lifetime(spec.lifetime_secs, 1)?;
     let issuer = issuer(tenant)?;
@@ -141,7 +165,7 @@ pub async fn mint_service_account_token(
         serviceaccount: BoundObject { name: spec.name.to_owned(), uid: account.uid },
     };
     let claims = new_claims(server, issuer.issuer.clone(), bound, audiences, spec.lifetime_secs);
-    mint(&issuer, &claims, None, Payload::new())
+    mint(&issuer, &claims, None, payload)
 }
 
 /// Mints a legacy token for a service account token Secret. Returns `None` if the tenant issues no tokens.

@@ -219,7 +219,7 @@ impl Context {
     /// Names the tenant of a shared cluster that a request counts against, or else its user. A tenant therefore gains
     /// nothing from more ServiceAccounts.
     fn holder(&self) -> String {
-        let account = self.user.name.strip_prefix("system:serviceaccount:").and_then(|name| name.split_once(':'));
+        let account = self.user.account().strip_prefix("system:serviceaccount:").and_then(|name| name.split_once(':'));
         let target = Some(self.info.namespace.as_str()).filter(|_| self.info.resource != "namespaces");
         // The identities of tenants are ServiceAccounts. Other users do not queue behind the tenant that they write to.
         let mut namespaces = account.map(|(namespace, _)| namespace).into_iter().chain(account.and(target));

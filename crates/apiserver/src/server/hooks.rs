@@ -17,6 +17,7 @@ pub(super) struct Hooks {
     managed_accounts: OnceLock<ManagedAccounts>,
     audit_log: OnceLock<Option<AuditLog>>,
     tenant_names: OnceLock<TenantNames>,
+    routes: OnceLock<Box<dyn crate::service::Routes>>,
 }
 
 impl ApiServer {
@@ -48,6 +49,16 @@ impl ApiServer {
     /// Sets the source of the names that audit events give logical clusters. Only the first call has an effect.
     pub fn set_tenant_names(&self, name: impl Fn(&Tenant) -> Option<String> + Send + Sync + 'static) {
         self.shared.hooks.tenant_names.get_or_init(|| Box::new(name));
+    }
+
+    /// Adds routes to the server. Only the first call has an effect.
+    #[doc(hidden)]
+    pub fn set_routes(&self, routes: impl crate::service::Routes) {
+        self.shared.hooks.routes.get_or_init(|| Box::new(routes));
+    }
+
+    pub(crate) fn routes(&self) -> Option<&dyn crate::service::Routes> {
+        self.shared.hooks.routes.get().map(Box::as_ref)
     }
 
     /// Waits until the audit events so far are written. [`ApiServer::stop`] does this too.

@@ -62,13 +62,13 @@ impl ApiServer {
         if user.is_in_process() || (cluster.is_platform() && user.is_in(GROUP_MASTERS)) {
             return None;
         }
-        if let Some(holder) = cache.and_then(|cache| cache.get(cluster, &user.name)) {
+        if let Some(holder) = cache.and_then(|cache| cache.get(cluster, user.account())) {
             return Some(holder);
         }
         if cluster.is_platform() && Box::pin(self.has_all_permissions(state, user)).await {
             return None;
         }
-        Some(self.find_holder(cluster, &user.name, cache))
+        Some(self.find_holder(cluster, user.account(), cache))
     }
 
     pub(super) fn find_holder(&self, cluster: &Tenant, user: &str, cache: Option<&CachedHolder>) -> Arc<Holder> {

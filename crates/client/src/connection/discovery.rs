@@ -14,6 +14,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::APIResourceList;
 
 use super::{PlatformClient, Target, file_list, has_kubeconfig_variable, locate, print_warning, select};
 use crate::errors::{explain, root_cause};
+use crate::login::Login;
 
 /// The prefix of the kubeconfig entries that `allot create cluster` and `allot share cluster` write.
 pub const CONTEXT_PREFIX: &str = "allot:";
@@ -71,22 +72,31 @@ async fn find(target: &Target, is_strict: bool) -> anyhow::Result<Discovered> {
         (false, true) => "unset KUBECONFIG",
         (false, false) => "run `allot up --detach`",
     };
-    let local = || Daemon::new(None).map(Discovered::Local);
+    let other = if Login::current().is_some() { "the platform of your login" } else { "the local platform" };
+    let fallback = async || match Login::current() {
+        Some(login) => connect_login(login).await,
+        None => Daemon::new(None).map(Discovered::Local),
+    };
     let files = match locate(target) {
         Ok(files) if is_explicit || !has_no_context(&files) => files,
         Err(error) if is_explicit => return Err(error),
         Ok(_) | Err(_) if from_env && is_strict => {
-            bail!("KUBECONFIG selects no cluster; unset it to use the local platform")
+            bail!("KUBECONFIG selects no cluster; unset it to use {other}")
         }
         Ok(_) | Err(_) => {
             if from_env {
-                note("KUBECONFIG selects no cluster; using the local platform.");
+                note(&format!("KUBECONFIG selects no cluster; using {other}."));
             }
-            return local();
+            return fallback().await;
         }
     };
     if is_local(&files, target.context.as_deref()) {
-        return local();
+        return Daemon::new(None).map(Discovered::Local);
+    }
+    if let [file] = &files[..]
+        && let Some(login) = Login::of_kubeconfig(file)
+    {
+        return connect_login(login).await;
     }
     let timeout = if is_explicit || from_env { SELECTED_TIMEOUT } else { DEFAULT_CONTEXT_TIMEOUT };
     let context = target.context.as_ref().map_or("the current context".to_owned(), |name| format!("context {name:?}"));
@@ -94,19 +104,37 @@ async fn find(target: &Target, is_strict: bool) -> anyhow::Result<Discovered> {
     match probe(target, timeout).await {
         Ok(Some(platform)) => return Ok(Discovered::Configured(Box::new(platform))),
         Ok(None) if is_explicit => {
-            bail!("{source} is not an Allotment platform; {fix} to use the local platform")
+            bail!("{source} is not an Allotment platform; {fix} to use {other}")
         }
         Ok(None) if from_env && is_strict => {
-            bail!("{source} is not an Allotment platform; unset KUBECONFIG to use the local platform")
+            bail!("{source} is not an Allotment platform; unset KUBECONFIG to use {other}")
         }
-        Ok(None) => note(&format!("Using the local platform, because {source} is not an Allotment platform.")),
+        Ok(None) => note(&format!("Using {other}, because {source} is not an Allotment platform.")),
         // The server may be a platform that is down. Falling back would act on the wrong clusters.
         Err(error) if is_explicit || from_env => {
-            bail!("cannot use {source}: {error}\nhint: to use the local platform, {fix}")
+            bail!("cannot use {source}: {error}\nhint: to use {other}, {fix}")
         }
-        Err(error) => note(&format!("Using the local platform, because {source} is unavailable: {error}")),
+        Err(error) => note(&format!("Using {other}, because {source} is unavailable: {error}")),
     }
-    local()
+    fallback().await
+}
+
+/// Connects to the platform of a login. It never falls back to another one.
+async fn connect_login(mut login: Login) -> anyhow::Result<Discovered> {
+    let (url, hint) = (
+        login.server().url.clone(),
+        "hint: to use a platform on this machine, pass --kubeconfig or run `allot logout`",
+    );
+    let failed = |error: anyhow::Error| {
+        anyhow::anyhow!("cannot use your login to {url}: {}\n{hint}", crate::errors::describe(&error))
+    };
+    login.platform_token().await.map_err(failed)?;
+    match probe(&login.target(), SELECTED_TIMEOUT).await {
+        Ok(platform) => Ok(Discovered::Configured(Box::new(
+            platform.ok_or_else(|| failed(anyhow::anyhow!("it has no Allotment API")))?,
+        ))),
+        Err(error) => Err(failed(login.diagnose().await.unwrap_or(error))),
+    }
 }
 
 /// Returns the platform on this machine that the user's kubeconfig belongs to, if any.

@@ -52,6 +52,14 @@ pub struct ForwardedToken {
     permits: Semaphore,
 }
 
+impl PlatformClient {
+    /// Returns the user's token, if this connection forwards one.
+    pub(crate) fn forwarded_token(&self) -> Option<String> {
+        let header = self.forwarded.as_ref()?.header.lock().ignore_poison().clone()?;
+        Some(header.to_str().ok()?.strip_prefix("Bearer ")?.to_owned())
+    }
+}
+
 impl ForwardedToken {
     pub fn new(upstream: Upstream, token: &str) -> anyhow::Result<Arc<Self>> {
         let forwarded = ForwardedToken { upstream, header: Mutex::default(), permits: Semaphore::new(MAX_CONCURRENCY) };

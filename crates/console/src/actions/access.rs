@@ -27,7 +27,8 @@ pub(super) async fn submit(
     terms: AccessTerms,
 ) -> Result<Reply, Problem> {
     let AccessTerms { role, ttl } = terms;
-    let (_, previous) = RoleAccess { name, request, role: Some(role), default_role: role, ttl }.submit(scope).await?;
+    let (_, previous) =
+        RoleAccess { name, request, role: Some(role), default_role: role, ttl, subject: None }.submit(scope).await?;
     // A shared kubeconfig for access that has ended must not read its successor.
     if let Some(previous) = previous
         && scope.get::<ExtendedAccessRequest>(name).await?.is_none_or(|current| current.uid() != previous.uid())

@@ -70,7 +70,7 @@ pub(super) async fn create_cluster(cx: &Context, scope: &Scope, form: &Form) -> 
         // The page's forms start with the same role and duration.
         return Ok(Reply::default().open(url(&path, &[("role", form.get("role")), ("ttl", form.get("ttl"))])));
     }
-    let reply = access::grant(scope, &request, name, terms).await;
+    let reply = access::grant(scope, &request, &cx.own_access(name), terms).await;
     let without_access = |problem| Reply::message(format!("Created cluster {name}, but got no kubeconfig: {problem}"));
     Ok(reply.unwrap_or_else(without_access).open(url(&path, &[])))
 }

@@ -55,10 +55,11 @@ pub(super) fn table(cx: &Context, all: &[(&ObjectKey, &AccessRow)], hint: &str) 
         };
         let actions = html! {
             div.row {
-                @if access.is_granted() && cx.may(Action::DOWNLOAD, &key.namespace) { (download(cx, key, access)) }
+                @if access.is_granted() && access.subject.is_none() && cx.may(Action::DOWNLOAD, &key.namespace) { (download(cx, key, access)) }
                 @if cx.may(Action::REVOKE, &key.namespace) { (revoke(cx, key, access)) }
             }
         };
+        let name = html! { @if let Some(subject) = &access.subject { strong { (subject.name) } div.muted.small { "Personal, with " code { "allot login" } } } @else { (name) } };
         cells![name, access.requested_by, role, state, until, actions]
     });
     html! { (ui::table(&["Access", "Requested by", "Role", "Status", "Ends", "Actions"], rows)) (pager) }

@@ -18,11 +18,13 @@ use crate::ui::{self, Page, Tone, View, cells};
 
 pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
     let cluster = cx.get_complete::<ClusterRow>(namespace, name).await?;
-    let (access, purposes, usage) = tokio::join!(
-        cx.list::<AccessRow>(),
-        summaries::purposes(cx, None),
-        overview::read_storage(&cx.platform.client)
-    );
+    // A dedicated Cluster has the page of its request.
+    if let Some((namespace, name)) = ClusterSummary::new(&cluster).request.as_deref()
+        && cx.get::<RequestRow>(namespace, name).await.is_ok()
+    {
+        return Box::pin(super::request::show(cx, namespace, name)).await;
+    }
+    let (access, purposes) = tokio::join!(cx.list::<AccessRow>(), summaries::purposes(cx, None));
     let key = ObjectKey::new(namespace, name);
     let ClusterRow { summary, message, deleted_at } = ClusterRow::from_object(cluster.clone());
     let deletion = match (deleted_at, cluster.spec.deletion_policy) {
@@ -39,8 +41,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         ("Deletion", deletion),
     ];
     let details = ui::facts(facts.into_iter().chain(hosts::urls(&summary.urls)).chain(ui::labels(cluster.labels())));
-    let quotas = usage.iter().flatten().flat_map(|report| &report.quotas);
-    let quotas: Vec<&QuotaUsage> = quotas.filter(|quota| quota.cluster == summary.name).collect();
+    let usage = usage(cx, &summary).await;
     let conditions = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
     let is_current = |access: &AccessRow| access.live_in.as_ref().is_none_or(|uid| *uid == summary.uid);
     let named = access.iter().flat_map(Objects::entries).filter(|(_, access)| access.cluster.as_ref() == Some(&key));
@@ -64,13 +65,23 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
             }
         })))
         (pods)
-        @if let Some(usage) = &summary.host_usage { (hosts::quota(usage)) }
-        @if !quotas.is_empty() { (ui::card("Storage", storage_usage(cx, &quotas))) }
+        (usage)
         (ui::folded("Conditions", ui::conditions(cx, conditions)))
     };
     Ok(Page::new(name, body)
         .subtitle(format!("Cluster in namespace {namespace}"))
         .badges(clusters::badges(&summary, runs_pods)))
+}
+
+/// Renders what a Cluster uses of its host's quota and of the platform's storage.
+pub(super) async fn usage(cx: &Context, cluster: &ClusterSummary) -> Markup {
+    let report = overview::read_storage(&cx.platform.client).await;
+    let quotas = report.iter().flatten().flat_map(|report| &report.quotas);
+    let quotas: Vec<&QuotaUsage> = quotas.filter(|quota| quota.cluster == cluster.name).collect();
+    html! {
+        @if let Some(usage) = &cluster.host_usage { (hosts::quota(usage)) }
+        @if !quotas.is_empty() { (ui::card("Storage", storage_usage(cx, &quotas))) }
+    }
 }
 
 /// Returns whether the Cluster runs Pods. A user who cannot read its provider learns that from a request.

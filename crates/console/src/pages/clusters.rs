@@ -50,7 +50,7 @@ pub(crate) async fn list(cx: &Context) -> View {
             @if has_all_access { (live.get(cluster.uid.as_str()).unwrap_or(&0)) } @else { (ui::none()) }
         };
         cells![
-            links::cluster(&key.namespace, &key.name),
+            link(key, cluster),
             badges(cluster, providers.as_ref().and_then(|all| providers::runs_pods(all, cluster))),
             cluster.purposes.join(", "),
             tenants(cluster, &purposes),
@@ -85,9 +85,18 @@ pub(crate) async fn list(cx: &Context) -> View {
     Ok(Page::new("Clusters", body).subtitle("Health, tenants and access").actions(button))
 }
 
+/// Links to a Cluster under the name of its request, if it is dedicated to one.
+pub(super) fn link(key: &ObjectKey, cluster: &ClusterSummary) -> Markup {
+    match cluster.request.as_deref() {
+        Some((namespace, name)) => links::request(namespace, name),
+        None => links::cluster(&key.namespace, &key.name),
+    }
+}
+
 pub(super) fn matches(cx: &Context, cluster: &ClusterRow) -> bool {
     let ClusterSummary { name, health, provider, version, purposes, .. } = &cluster.summary;
-    cx.param("q").is_empty() || ui::matches(cx, &[name, health, provider, version, &purposes.join(" ")])
+    cx.param("q").is_empty()
+        || ui::matches(cx, &[name, &cluster.summary.display_name(), health, provider, version, &purposes.join(" ")])
 }
 
 pub(super) fn badges(cluster: &ClusterSummary, runs_pods: Option<bool>) -> Markup {

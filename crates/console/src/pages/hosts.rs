@@ -1,11 +1,16 @@
 //! The hosts of virtual clusters with their checks, and a cluster's quota on its host.
 
 use allotment_api::hosts::HostConfig;
+use allotment_controllers::framework::ObjectKey;
+use allotment_machinery::quantity::Quantity;
 use allotment_views::host::{ADD_HOST, Check, HostSummary, HostUsage};
+use allotment_views::overview::ClusterSummary;
+use allotment_views::team::Amounts;
 use maud::{Markup, html};
 
 use super::lists;
 use super::summaries::ClusterRow;
+use super::usage;
 use crate::context::Context;
 use crate::links;
 use crate::problem::Problem;
@@ -29,11 +34,36 @@ pub(crate) async fn show(cx: &Context, name: &str) -> View {
         ("Created", ui::time(cx, host.created)),
     ];
     let conditions = config.status.as_ref().map_or(&[][..], |status| &status.conditions);
+    let all = cx.list_all::<ClusterRow>().await;
+    let is_own = |cluster: &ClusterSummary| cluster.provider == host.provider && cluster.profile == name;
+    let clusters: Vec<_> = all
+        .iter()
+        .flat_map(|all| all.entries())
+        .map(|(key, it)| (key, &it.summary))
+        .filter(|(_, it)| is_own(it))
+        .collect();
+    let capacity = config.status.as_ref().map(|status| status.capacity.clone()).unwrap_or_default();
+    let total = |index: usize, resource| {
+        let used = clusters.iter().filter_map(|(_, cluster)| cluster.host_usage.as_ref()?.amounts()[index].used);
+        let used = Some(used.fold(Quantity::from_units(0), |sum, used| sum.plus(&used)));
+        Amounts { resource, used, limit: capacity.get(resource).and_then(|amount| amount.parse().ok()) }
+    };
+    let totals = [total(0, "pods"), total(1, "cpu"), total(2, "memory"), total(3, "storage")];
+    let row = |(key, cluster): &(&ObjectKey, &ClusterSummary)| {
+        let amounts = cluster.host_usage.as_ref().map(|usage| usage.amounts());
+        let [pods, cpu, memory] =
+            [0, 1, 2].map(|index| amounts.as_ref().map_or_else(ui::none, |it| usage::bar(&it[index])));
+        cells![super::clusters::link(key, cluster), pods, cpu, memory]
+    };
+    let empty = ui::empty("No clusters", ui::sentence("Request one with `allot create cluster NAME --pods`."));
+    let table = lists::table(cx, "clusters", &clusters, &["Cluster", "Pods", "CPU", "Memory"], row, empty);
     let body = html! {
         @if let Some(problem) = host.problem() {
             (ui::notice(tone(&host), "This host does not serve every request", ui::sentence(&problem)))
         }
         (ui::card("Details", ui::facts(facts)))
+        @if all.is_ok() { (usage::card("Usage", "Of all virtual clusters, against the capacity of the nodes", &totals)) }
+        (ui::card_with("Clusters", "Against each cluster's quota", ui::or_problem(&all, |_| table)))
         (ui::card("Conditions", ui::conditions(cx, conditions)))
     };
     Ok(Page::new(name, body).subtitle("Host").badges(badge(&host)))
@@ -97,5 +127,8 @@ pub(super) fn urls(urls: &[String]) -> Option<(&'static str, Markup)> {
 /// Renders each limit of a virtual cluster with its use.
 pub(super) fn quota(usage: &HostUsage) -> Markup {
     let rows = usage.hard.keys().map(|resource| cells![resource, usage.ratio(resource)]);
-    ui::card("Quota", ui::table(&["Resource", "Used of limit"], rows))
+    html! {
+        (usage::card("Usage", "Against the cluster's quota on its host", &usage.amounts()))
+        (ui::folded("Quota", ui::table(&["Resource", "Used of limit"], rows)))
+    }
 }

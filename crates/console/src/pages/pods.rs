@@ -1,6 +1,7 @@
 //! The Pods of a cluster, read with access that the user has requested.
 
-use allotment_client::pods::{self, PodList};
+use allotment_api::tenancy::login::AccessName;
+use allotment_client::pods::{PodList, Pods};
 use allotment_core::write::ObjectKey;
 use k8s_openapi::api::core::v1::Secret;
 use maud::{Markup, html};
@@ -23,34 +24,51 @@ pub(super) async fn card(cx: &Context, runs_pods: Option<bool>, access: &[(&Obje
     if !cx.param("tab").is_empty() {
         return html! {};
     }
-    // Opening a page must not act as another user, even if that user's Secret is readable.
-    let mut own = access.iter().filter(|(_, it)| it.is_granted() && cx.user.as_ref() == Some(&it.requested_by));
-    let Some((key, access, secret)) = own.find_map(|(key, it)| Some((key, it, it.token_secret.as_ref()?))) else {
-        return unlisted("The console lists Pods only with access that you requested yourself.", None);
-    };
-    let namespace = access.namespaces.first().and_then(Option::as_deref);
-    match read(cx, &key.namespace, secret, namespace).await {
-        Ok(Some(list)) => {
-            let scope = namespace.map_or_else(|| "In all namespaces".to_owned(), |name| format!("In namespace {name}"));
-            ui::card_with("Pods", scope, table(&list, namespace))
-        }
-        Ok(None) => unlisted("This cluster has its own address, to which the console does not connect.", namespace),
-        Err(problem) => unlisted(&problem.to_string(), namespace),
+    let cluster = access.iter().find_map(|(_, access)| access.request.as_ref());
+    match connect(cx, access).await {
+        Ok((pods, namespace)) => match pods.list(namespace).await {
+            Ok(list) => {
+                let scope =
+                    namespace.map_or_else(|| "In all namespaces".to_owned(), |name| format!("In namespace {name}"));
+                ui::card_with("Pods", scope, table(&list, cluster, namespace))
+            }
+            Err(error) => unlisted(&Problem::from(error).to_string(), namespace),
+        },
+        Err(cause) => unlisted(&cause, own(cx, access).and_then(|(_, access)| access.namespaces.first()?.as_deref())),
     }
 }
 
-async fn read(
+/// Connects with the user's own access, and returns its namespace. The error says why that is not possible.
+pub(super) async fn connect<'a>(
     cx: &Context,
-    secret_namespace: &str,
-    secret: &str,
-    namespace: Option<&str>,
-) -> Result<Option<PodList>, Problem> {
-    let secret: Secret = cx.fetch(secret_namespace, secret).await?;
+    access: &[(&'a ObjectKey, &'a AccessRow)],
+) -> Result<(Pods, Option<&'a str>), String> {
+    let (key, access) =
+        own(cx, access).ok_or("The console lists Pods only with access that you requested yourself.")?;
     let trusted: Vec<&str> = cx.clusters_url.iter().chain([&cx.platform.server]).map(String::as_str).collect();
-    Ok(pods::list(&trusted, &secret, namespace).await?)
+    let connected = async {
+        let Some(secret) = &access.token_secret else {
+            let access = AccessName { namespace: key.namespace.clone(), name: key.name.clone() };
+            return Ok(Pods::with_login(&trusted, &cx.platform, &access).await?);
+        };
+        Ok::<_, Problem>(Pods::with_secret(&trusted, &cx.fetch::<Secret>(&key.namespace, secret).await?)?)
+    };
+    let pods = connected.await.map_err(|problem| problem.to_string())?;
+    let pods = pods.ok_or("This cluster has its own address, to which the console does not connect.")?;
+    Ok((pods, access.namespaces.first().and_then(Option::as_deref)))
 }
 
-fn table(list: &PodList, namespace: Option<&str>) -> Markup {
+/// Opening a page must not act as another user, even if that user's Secret is readable.
+fn own<'a>(cx: &Context, access: &[(&'a ObjectKey, &'a AccessRow)]) -> Option<(&'a ObjectKey, &'a AccessRow)> {
+    let user = cx.user.as_ref()?;
+    let is_own = |it: &AccessRow| match &it.subject {
+        Some(subject) => subject.includes(user, &[]),
+        None => it.requested_by == *user && it.token_secret.is_some(),
+    };
+    access.iter().copied().find(|(_, it)| it.is_granted() && is_own(it))
+}
+
+fn table(list: &PodList, cluster: Option<&ObjectKey>, namespace: Option<&str>) -> Markup {
     if list.pods.is_empty() {
         return ui::empty("No Pods yet", "Create a workload with the cluster's kubeconfig, and its Pods appear here.");
     }
@@ -60,7 +78,12 @@ fn table(list: &PodList, namespace: Option<&str>) -> Markup {
             "Completed" | "Terminating" => Tone::Neutral,
             _ => Tone::Warning,
         };
-        let name = html! { span.muted { (pod.namespace) "/" } wbr; strong { (pod.name) } };
+        let name = match cluster {
+            Some(key) => {
+                crate::links::object(&["requests", &key.namespace, &key.name, "pods"], &pod.namespace, &pod.name)
+            }
+            None => html! { span.muted { (pod.namespace) "/" } wbr; strong { (pod.name) } },
+        };
         cells![name, ui::badge(tone, &pod.status), pod.ready, pod.restarts, pod.age]
     });
     html! {

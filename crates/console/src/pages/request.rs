@@ -30,11 +30,12 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         Err(Problem::NotFound(_)) => return missing(cx, &ObjectKey::new(namespace, name)).await,
         read => read?,
     };
+    let own_name = cx.own_access(name);
     let (grant, clusters, access, own_access) = tokio::join!(
         cx.fetch::<ClusterRequestGrant>(namespace, name),
         cx.list::<ClusterRow>(),
         list_access(cx, namespace),
-        cx.get::<AccessRow>(namespace, name),
+        cx.get::<AccessRow>(namespace, &own_name),
     );
     let (key, row, grant) = (ObjectKey::new(namespace, name), RequestRow::from_object(request.clone()), grant.ok());
     let (status, is_granted) = (request.status.clone().unwrap_or_default(), row.not_granted.is_none());
@@ -55,6 +56,12 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
     } else {
         html! {}
     };
+    let cluster =
+        row.cluster.as_ref().zip(clusters.as_ref().ok()).and_then(|(key, all)| all.get(&key.namespace, &key.name));
+    let usage = match cluster.as_ref().filter(|it| it.summary.dedicated) {
+        Some(cluster) => super::cluster::usage(cx, &cluster.summary).await,
+        None => html! {},
+    };
     let body = html! {
         (notices)
         (ui::card("Details", details(cx, &request, &row, grant.as_ref(), clusters.as_ref().ok())))
@@ -66,6 +73,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
             ))
         }
         (pods)
+        (usage)
         (decision::candidates(&Rejections::of(&status.base)))
         @if !status.base.conditions.is_empty() { (ui::folded("Conditions", ui::conditions(cx, &status.base.conditions))) }
         (ui::command(cx, &["allot", "explain", "cluster", name, "-n", namespace]))
@@ -162,8 +170,12 @@ fn details(
     facts.extend(request.spec.extensions.snapshot_ref.as_ref().map(|it| ("Copy of snapshot", ui::text(&it.name))));
     facts.extend(request.spec.extensions.nodes.map(|nodes| ("Nodes", html! { (nodes) })));
     facts.extend(spec.priority.map(|priority| ("Priority", html! { (priority) })));
-    facts.extend(row.cluster.as_ref().map(|key| ("Cluster", summaries::cluster_link(clusters, key))));
+    facts.extend(row.creator.as_ref().map(|creator| ("Created by", ui::text(creator))));
     let cluster = row.cluster.as_ref().zip(clusters).and_then(|(key, all)| all.get(&key.namespace, &key.name));
+    facts.extend(row.cluster.as_ref().map(|key| match cluster.as_ref().filter(|it| it.summary.dedicated) {
+        Some(it) => ("Runs on", html! { (it.summary.provider) "/" (it.summary.profile) " as " (key.name) }),
+        None => ("Cluster", summaries::cluster_link(clusters, key)),
+    }));
     facts.extend(cluster.and_then(|cluster| super::hosts::urls(&cluster.summary.urls)));
     facts.extend(
         (!traits.is_empty()).then(|| (label, html! { div.row { @for it in &traits { code.label { (it) } } } })),

@@ -3,6 +3,7 @@
 use allotment_api::catalog::CloudProfile;
 use allotment_api::names;
 use allotment_api::reasons::{AccessReason, ConditionType, Verdict};
+use allotment_api::requests::AccessSubject;
 use allotment_api::requests::{
     AccessType, Cluster, DeletionPolicy, ExtendedAccessRequest, ExtendedClusterRequest, ExtendedPurpose, ObjectRef,
 };
@@ -58,6 +59,7 @@ impl ClusterRow {
 }
 
 pub(super) struct RequestRow {
+    pub(super) creator: Option<String>,
     pub(super) uid: String,
     /// The state that `allot get clusters` shows.
     pub(super) state: String,
@@ -80,6 +82,7 @@ impl Cached for RequestRow {
         let granted = request.status.as_ref().and_then(|status| status.extensions.granted.clone()).unwrap_or_default();
         let cluster = request.status.as_ref().and_then(|status| status.base.cluster_ref.as_ref());
         RequestRow {
+            creator: request.annotations().get(names::CREATED_BY).cloned(),
             uid: request.uid().unwrap_or_default(),
             state: overview::request_state(&request).to_owned(),
             purposes: request.spec.base.purposes.clone(),
@@ -123,6 +126,8 @@ pub(super) struct AccessRow {
     /// The UID of the Cluster in which the access is live.
     pub(super) live_in: Option<String>,
     pub(super) requested_by: String,
+    /// The person or group of personal access.
+    pub(super) subject: Option<AccessSubject>,
     /// The name of a default role, or `custom`.
     pub(super) role: &'static str,
     /// The namespace of each permission, or `None` for a cluster-wide one.
@@ -158,6 +163,7 @@ impl Cached for AccessRow {
             cluster: live_in_name.or_else(|| spec.cluster_ref.as_ref().map(target)),
             live_in: annotation(names::LIVE_IN).cloned(),
             requested_by: spec.requested_by.as_ref().map(|user| user.username.clone()).unwrap_or_default(),
+            subject: access.spec.extensions.subject.clone(),
             role: roles::name_of(&spec.permissions, prefix.unwrap_or_default()),
             namespaces,
             state: match access.metadata.deletion_timestamp {

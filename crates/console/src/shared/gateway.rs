@@ -13,6 +13,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use allotment_client::connection::{ForwardedToken, Upstream};
+use allotment_client::login::{Issuer, IssuerError, Tokens};
 use allotment_system::env;
 use http::header::{ORIGIN, REFERER};
 use http::request::Parts;
@@ -23,7 +24,6 @@ use tokio::task::spawn_local;
 use tracing::{debug, warn};
 
 use super::cookies::{LOGIN, NAMESPACES, SESSION};
-use super::issuer::{Issuer, IssuerError, Tokens};
 use super::login::{LOGIN_TIMEOUT, Logins};
 use super::namespaces::{self, DEFAULT_NAMESPACE};
 use super::session::Session;
@@ -115,7 +115,8 @@ impl Gateway {
     fn start_login(&self, headers: &HeaderMap) -> Result<Response, LoginError> {
         let path = headers.get(REFERER).and_then(|url| url.to_str().ok()?.strip_prefix(self.origin.as_str()));
         let login = self.logins.start(path.unwrap_or_default(), env::now())?;
-        let url = self.issuer.authorization_url(&login, SESSION.get(headers) == SIGNED_OUT);
+        let url =
+            self.issuer.authorization_url(&login.challenge, (SESSION.get(headers) == SIGNED_OUT).then_some("login"));
         Ok(LOGIN.set(response::redirect(&url), &login.cookie, LOGIN_TIMEOUT))
     }
 
@@ -126,7 +127,7 @@ impl Gateway {
         if query.param("code").is_empty() {
             return Err(LoginError::Refused(format!("{}. {}", query.param("error"), query.param("error_description"))));
         }
-        let tokens = self.issuer.redeem(query.param("code"), &login).await.map_err(|error| match error {
+        let tokens = self.issuer.redeem(query.param("code"), &login.challenge).await.map_err(|error| match error {
             IssuerError::Rejected => LoginError::Stale,
             IssuerError::Failed(error) => LoginError::Failed(error),
         })?;

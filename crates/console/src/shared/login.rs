@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use allotment_client::login::Challenge;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::hmac;
 use base64::Engine as _;
@@ -24,9 +25,7 @@ pub(super) struct Logins(hmac::Key);
 /// The values of one login.
 pub(super) struct Login {
     pub(super) cookie: String,
-    pub(super) state: String,
-    pub(super) nonce: String,
-    pub(super) verifier: String,
+    pub(super) challenge: Challenge,
     /// The path and query to return to. It starts with a slash.
     pub(super) path: String,
 }
@@ -50,14 +49,14 @@ impl Logins {
         let deadline: i64 = parts.next()?.parse().ok()?;
         let path = String::from_utf8(URL_SAFE_NO_PAD.decode(parts.next()?).ok()?).ok()?;
         let login = self.derive(cookie.to_owned(), path);
-        verify_slices_are_equal(login.state.as_bytes(), state.as_bytes()).ok()?;
+        verify_slices_are_equal(login.challenge.state.as_bytes(), state.as_bytes()).ok()?;
         (now.as_second() < deadline).then_some(login)
     }
 
     fn derive(&self, cookie: String, path: String) -> Login {
         let secret = |name: &str| URL_SAFE_NO_PAD.encode(hmac::sign(&self.0, format!("{name} {cookie}").as_bytes()));
         let (state, nonce, verifier) = (secret("state"), secret("nonce"), secret("verifier"));
-        Login { cookie, state, nonce, verifier, path }
+        Login { cookie, challenge: Challenge { state, nonce, verifier }, path }
     }
 }
 
@@ -71,15 +70,15 @@ mod tests {
     fn resumes_only_an_unchanged_login_with_its_own_state() {
         let logins = Logins::new().unwrap();
         let (login, other) = (logins.start("/a?b", NOW).unwrap(), logins.start("/a?b", NOW).unwrap());
-        let resumed = logins.resume(&login.cookie, &login.state, NOW).unwrap();
-        assert_eq!((resumed.path.as_str(), resumed.verifier), ("/a?b", login.verifier));
+        let resumed = logins.resume(&login.cookie, &login.challenge.state, NOW).unwrap();
+        assert_eq!((resumed.path.as_str(), resumed.challenge.verifier), ("/a?b", login.challenge.verifier));
 
-        for state in [other.state.as_str(), login.nonce.as_str(), ""] {
+        for state in [other.challenge.state.as_str(), login.challenge.nonce.as_str(), ""] {
             assert!(logins.resume(&login.cookie, state, NOW).is_none());
         }
-        assert!(logins.resume(&format!("9{}", login.cookie), &login.state, NOW).is_none());
-        assert!(logins.resume(&login.cookie, &login.state, NOW + LOGIN_TIMEOUT).is_none());
-        assert!(Logins::new().unwrap().resume(&login.cookie, &login.state, NOW).is_none());
+        assert!(logins.resume(&format!("9{}", login.cookie), &login.challenge.state, NOW).is_none());
+        assert!(logins.resume(&login.cookie, &login.challenge.state, NOW + LOGIN_TIMEOUT).is_none());
+        assert!(Logins::new().unwrap().resume(&login.cookie, &login.challenge.state, NOW).is_none());
     }
 
     #[test]

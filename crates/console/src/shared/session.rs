@@ -5,12 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_client::connection::ForwardedToken;
+use allotment_client::login::{IdToken, Issuer, IssuerError, Tokens};
 use allotment_system::env;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tracing::{info, warn};
 
-use super::id_token::IdToken;
-use super::issuer::{Issuer, IssuerError, Tokens};
 use crate::state::Console;
 
 /// The time after which an unread watch stops. It is short, because each holds a connection to the API server.

@@ -7,7 +7,9 @@ use std::time::Duration;
 use allotment_api::hosts;
 use allotment_api::names::CLUSTER_NAME;
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterSnapshot, SnapshotContent};
-use allotment_core::cluster_snapshots::{SnapshotPlan, Stored, decide_snapshot, desired_while_deleting};
+use allotment_core::cluster_snapshots::{
+    SnapshotPlan, Stored, decide_replacement, decide_snapshot, desired_while_deleting, needs_replacement, taken_id,
+};
 use allotment_core::metadata::{annotation, has_finalizer, is_forced, whole_seconds};
 use allotment_core::requests::{copied_snapshot, is_provisioned};
 use allotment_core::snapshot_signatures::take_message;
@@ -68,10 +70,20 @@ impl Reconcile for SnapshotController {
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
-        let uid = self.cache.read().cluster_snapshots.get(key).and_then(|snapshot| snapshot.uid());
-        let Some((uid, store)) = uid.zip(self.runtime.tenants().snapshots()) else { return Ok(Next::Change) };
-        let stored = store.describe(&uid).await.transpose().map_or(Stored::Absent, to_stored);
-        run_steps(MAX_STEPS, stored, |stored| self.step(store, key, &uid, stored)).await
+        let cached = || self.cache.read().cluster_snapshots.get(key).cloned();
+        let Some((mut snapshot, store)) = cached().zip(self.runtime.tenants().snapshots()) else {
+            return Ok(Next::Change);
+        };
+        if needs_replacement(&snapshot) {
+            self.replace(store, &snapshot).await?;
+            snapshot = cached().unwrap_or(snapshot);
+        }
+        let id = taken_id(&snapshot);
+        let stored = store.describe(&id).await.transpose().map_or(Stored::Absent, |it| to_stored(&snapshot, it));
+        let next = run_steps(MAX_STEPS, stored, |stored| self.step(store, key, &id, stored)).await?;
+        let Some(snapshot) = cached().filter(|it| it.spec.serial.is_some()) else { return Ok(next) };
+        let is_done = self.release(store, &snapshot, |id| !is_in_use(&snapshot, id), true).await?;
+        Ok(if is_done && !needs_replacement(&snapshot) { next } else { Next::After(RETRY_INTERVAL) })
     }
 }
 
@@ -80,18 +92,18 @@ impl SnapshotController {
         &self,
         store: &dyn Snapshots,
         key: &ObjectKey,
-        uid: &str,
+        id: &str,
         stored: Stored,
     ) -> Result<Step<Stored>, ReconcileError> {
         let cached = self.cache.read().cluster_snapshots.get(key).cloned();
-        let Some(snapshot) = cached.filter(|it| it.metadata.uid.as_deref() == Some(uid)) else {
+        let Some(snapshot) = cached.filter(|it| taken_id(it) == id) else {
             return Ok(Step::AWAIT_CHANGE);
         };
         if snapshot.metadata.deletion_timestamp.is_some() {
-            return self.finalize(store, &snapshot, uid).await.map(Step::Done);
+            return self.finalize(store, &snapshot).await.map(Step::Done);
         }
         Ok(match decide_snapshot(&snapshot, &stored, self.env.now()) {
-            SnapshotPlan::Take => Step::Continue(self.take(store, &snapshot, uid).await?),
+            SnapshotPlan::Take => Step::Continue(self.take(store, &snapshot, id).await?),
             SnapshotPlan::Update(desired) => {
                 self.update(&snapshot, &desired).await?;
                 Step::Continue(stored)
@@ -108,11 +120,46 @@ impl SnapshotController {
         })
     }
 
+    /// Stores the objects that the spec asks for beside the current ones. One write then switches to them.
+    async fn replace(&self, store: &dyn Snapshots, snapshot: &ClusterSnapshot) -> Result<(), ReconcileError> {
+        let id = snapshot.desired_data_id();
+        let stored = match store.describe(&id).await.transpose() {
+            Some(result) => to_stored(snapshot, result),
+            None => self.take(store, snapshot, &id).await?,
+        };
+        let Some(desired) = decide_replacement(snapshot, &stored) else { return Ok(()) };
+        Ok(self.update(snapshot, &desired).await?)
+    }
+
+    /// Releases the selected data of a snapshot. Returns `false` if it has kept some for an unfinished copy.
+    async fn release(
+        &self,
+        store: &dyn Snapshots,
+        snapshot: &ClusterSnapshot,
+        is_selected: impl Fn(&str) -> bool,
+        may_wait: bool,
+    ) -> Result<bool, ReconcileError> {
+        let uid = snapshot.uid().unwrap_or_default();
+        let listed = if snapshot.spec.serial.is_some() {
+            store.list().await.map_err(ReconcileError::other)?
+        } else {
+            Vec::new()
+        };
+        let later = listed.into_iter().map(|info| info.id).filter(|id| id.starts_with(&format!("{uid}-")));
+        for id in later.chain([uid.clone()]).filter(|id| is_selected(id)).collect::<Vec<_>>() {
+            if may_wait && self.has_unfinished_copies(&id).await {
+                return Ok(false);
+            }
+            store.release(&id).await.map_err(ReconcileError::other)?;
+        }
+        Ok(true)
+    }
+
     async fn take(
         &self,
         store: &dyn Snapshots,
         snapshot: &ClusterSnapshot,
-        uid: &str,
+        id: &str,
     ) -> Result<Stored, ReconcileError> {
         let namespace = snapshot.namespace().unwrap_or_default();
         let source_uid = annotation(&snapshot.metadata, ClusterSnapshot::SOURCE_UID).unwrap_or_default();
@@ -127,12 +174,12 @@ impl SnapshotController {
             return Ok(Stored::Refused(cause.to_owned()));
         };
         let Some(tenant) = self.runtime.read_record(&ClusterContext::of(&cluster, None)).await? else {
-            return Ok(to_stored(Err(SnapshotError::SourceNotServed)));
+            return Ok(to_stored(snapshot, Err(SnapshotError::SourceNotServed)));
         };
         // The store keeps this for `to_content`, so that the status can be rebuilt without the source.
         let record = json!([cluster.spec.cluster_provider_ref, has_finalizer(&cluster.metadata, hosts::FINALIZER)]);
-        let request = SnapshotRequest::new(uid, &tenant.id, &namespace, &record.to_string());
-        Ok(to_stored(without_worker(store.take(&request)).await))
+        let request = SnapshotRequest::new(id, &tenant.id, &namespace, &record.to_string());
+        Ok(to_stored(snapshot, without_worker(store.take(&request)).await))
     }
 
     /// Reads a request's Cluster from the API server, because a stale cache must not cause a permanent failure.
@@ -145,19 +192,13 @@ impl SnapshotController {
         with_timeout(clusters.get_opt(&key.name)).await
     }
 
-    async fn finalize(
-        &self,
-        store: &dyn Snapshots,
-        snapshot: &ClusterSnapshot,
-        uid: &str,
-    ) -> Result<Next, ReconcileError> {
+    async fn finalize(&self, store: &dyn Snapshots, snapshot: &ClusterSnapshot) -> Result<Next, ReconcileError> {
         let (metadata, now) = (&snapshot.metadata, self.env.now());
         let may_wait = metadata.deletion_timestamp.as_ref().is_some_and(|since| now < since.0 + COPY_TIMEOUT);
-        if may_wait && !is_forced(metadata) && self.has_unfinished_copies(uid).await {
+        if !self.release(store, snapshot, |_| true, may_wait && !is_forced(metadata)).await? {
             self.report(snapshot, &desired_while_deleting(snapshot, now)).await?;
             return Ok(Next::After(RETRY_INTERVAL));
         }
-        store.release(uid).await.map_err(ReconcileError::other)?;
         if has_finalizer(metadata, ClusterSnapshot::FINALIZER) {
             let mut desired = snapshot.clone();
             desired.finalizers_mut().retain(|name| name != ClusterSnapshot::FINALIZER);
@@ -203,8 +244,9 @@ impl SnapshotController {
     async fn sweep(&self) -> Result<(), ReconcileError> {
         let Some(store) = self.runtime.tenants().snapshots() else { return Ok(()) };
         let stored = store.list().await.map_err(ReconcileError::other)?;
-        let cached: BTreeSet<String> =
-            self.cache.read().cluster_snapshots.iter().filter_map(|(_, snapshot)| snapshot.uid()).collect();
+        let snapshots: Vec<_> =
+            self.cache.read().cluster_snapshots.iter().map(|(_, snapshot)| snapshot.clone()).collect();
+        let cached: BTreeSet<String> = snapshots.iter().map(|snapshot| taken_id(snapshot)).collect();
         for SnapshotInfo { id, namespace, .. } in stored {
             if cached.contains(&id) {
                 continue;
@@ -212,7 +254,7 @@ impl SnapshotController {
             // An object exists before its data, so a later list proves that it is gone.
             let api = Api::<ClusterSnapshot>::namespaced(self.client.clone(), &namespace);
             let live = with_timeout(api.list(&ListParams::default())).await?;
-            if live.iter().all(|snapshot| snapshot.metadata.uid.as_ref() != Some(&id)) {
+            if live.iter().all(|snapshot| !is_in_use(snapshot, &id)) {
                 store.release(&id).await.map_err(ReconcileError::other)?;
                 tracing::info!(%namespace, uid = %id, "released the data of a deleted ClusterSnapshot");
             }
@@ -221,9 +263,17 @@ impl SnapshotController {
     }
 }
 
-fn to_stored(result: Result<SnapshotInfo, SnapshotError>) -> Stored {
+/// Returns whether copies get the data with this ID, or are about to.
+fn is_in_use(snapshot: &ClusterSnapshot, id: &str) -> bool {
+    id == snapshot.data_id() || id == taken_id(snapshot) || id == snapshot.desired_data_id()
+}
+
+fn to_stored(snapshot: &ClusterSnapshot, result: Result<SnapshotInfo, SnapshotError>) -> Stored {
     match result.and_then(to_content) {
-        Ok(content) => Stored::Present(content),
+        Ok(mut content) => {
+            content.data_id.take_if(|id| Some(&*id) == snapshot.metadata.uid.as_ref());
+            Stored::Present(content)
+        }
         Err(error @ (SnapshotError::SourceNotServed | SnapshotError::Unavailable(_))) => {
             Stored::Delayed(error.to_string())
         }
@@ -239,6 +289,6 @@ fn to_content(info: SnapshotInfo) -> Result<SnapshotContent, SnapshotError> {
         [info.objects, info.secrets, info.bytes].map(|count| i64::try_from(count).unwrap_or(i64::MAX));
     content.taken_at = Some(Time(whole_seconds(info.taken)));
     content.revision = info.revision.to_string();
-    content.version = info.version;
+    (content.version, content.data_id) = (info.version, Some(info.id));
     Ok(content)
 }

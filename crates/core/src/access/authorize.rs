@@ -72,6 +72,7 @@ pub(crate) fn authorize(snapshot: &Snapshot, request: &AccessRequest, now: Times
         return Err(refused);
     }
     let reference = reference(request)?;
+    super::personal::check_subject(snapshot, request)?;
     check_access_policies(snapshot, request, &reference)?;
     let (key, cluster, prefix) = match &reference {
         Reference::Cluster(key) => {
@@ -104,6 +105,9 @@ pub(crate) fn authorize(snapshot: &Snapshot, request: &AccessRequest, now: Times
         if let Some(message) = snapshot.deny_access_by_location(cluster, namespace) {
             return Err(Refused::new(AccessReason::NotAllowed, message));
         }
+    }
+    if matches!(method, AccessMethod::Personal(_)) && !is_active {
+        super::personal::check_cluster(cluster)?;
     }
     let dedicated = cluster.spec.dedicated == Some(true);
     let tenant = match &reference {

@@ -57,6 +57,8 @@ pub fn decide_access(snapshot: &Snapshot, observed: &AccessObserved<'_>) -> Acce
     }
     match &allowed.method {
         AccessMethod::Token => decide_platform_access(observed, &allowed, uid, Some(Subject::ServiceAccount)),
+        AccessMethod::Personal(subject) => super::personal::mark_member(snapshot, request)
+            .unwrap_or_else(|| decide_platform_access(observed, &allowed, uid, Some(Subject::Personal(subject)))),
         AccessMethod::Oidc(user) => decide_platform_access(observed, &allowed, uid, Some(Subject::User(user))),
         AccessMethod::ExistingOidc => decide_platform_access(observed, &allowed, uid, None),
         AccessMethod::Provider(provider) => delegated::fulfil(snapshot, observed, &allowed, provider),
@@ -82,7 +84,7 @@ fn revoke_if_moved(snapshot: &Snapshot, observed: &AccessObserved<'_>, allowed: 
     let cluster_changed = active_in.is_some_and(|active_in| active_in != allowed.target.uid);
     let manager_changed = match &allowed.method {
         AccessMethod::Provider(provider) => delegate.map_or(active_in.is_some(), |delegate| delegate != provider),
-        AccessMethod::Token | AccessMethod::Oidc(_) | AccessMethod::ExistingOidc => delegate.is_some(),
+        _ => delegate.is_some(),
     };
     if !cluster_changed && !manager_changed {
         return None;
@@ -210,6 +212,24 @@ fn grant(
     if !revocations.is_empty() || !grants.is_empty() {
         return AccessPlan::Change { cluster: allowed.target.clone(), takes: revocations, gives: grants };
     }
+    match subject {
+        Subject::Personal(subject) => {
+            report(observed, &Outcome::Personal(subject), Some(next_check(observed.now, ttl_end(request))))
+        }
+        Subject::ServiceAccount => deliver(observed, allowed, uid, None, state),
+        Subject::User(user) => deliver(observed, allowed, uid, Some(user), state),
+    }
+}
+
+/// Reconciles the Secret, then the status. The Secret has the issuer of `user`, or else a token.
+fn deliver(
+    observed: &AccessObserved<'_>,
+    allowed: &Allowed,
+    uid: &str,
+    user: Option<&OidcUser>,
+    state: &RemoteState,
+) -> AccessPlan {
+    let (request, subject) = (observed.request, user.map_or(Subject::ServiceAccount, Subject::User));
     let owned = observed.secret.filter(|secret| secret.owned);
     if let Some(secret) = owned.filter(|secret| secret.holds.is_some_and(|type_| type_ != access_type(Some(subject)))) {
         // An update would leave the keys of the previous access type in the Secret.
@@ -219,28 +239,23 @@ fn grant(
     let current =
         owned.filter(|secret| is_current(secret, &allowed.target, Some(subject), observed.now, ttl_end(request)));
     // A Cluster's address and CA can change at any time without an event.
-    let valid = current.filter(|secret| secret.endpoint == state.endpoint).filter(|secret| match subject {
-        Subject::ServiceAccount => remote_objects::identity(uid, state) == Some(secret.service_account_uid.as_str()),
-        Subject::User(_) => true,
+    let valid = current.filter(|secret| secret.endpoint == state.endpoint).filter(|secret| {
+        user.is_some() || remote_objects::identity(uid, state) == Some(secret.service_account_uid.as_str())
     });
     let name = || owned.map_or_else(|| secret_name(request, uid), |secret| secret.name.clone());
-    match (valid, subject) {
+    match (valid, user) {
         (Some(secret), _) => {
-            let again = secret_deadline(secret, ttl_end(request))
-                .map_or(next_drift_check(observed.now), |at| at.min(next_drift_check(observed.now)));
-            let user = match subject {
-                Subject::User(user) if !request.spec.permissions.is_empty() => Some(user.name.as_str()),
-                Subject::User(_) | Subject::ServiceAccount => None,
-            };
+            let again = next_check(observed.now, secret_deadline(secret, ttl_end(request)));
+            let user = user.filter(|_| !request.spec.permissions.is_empty()).map(|user| user.name.as_str());
             report(observed, &Outcome::Granted(access_info(request, secret, &allowed.target), user), Some(again))
         }
-        (None, Subject::ServiceAccount) => AccessPlan::Mint {
+        (None, None) => AccessPlan::Mint {
             cluster: allowed.target.clone(),
             service_account: remote_objects::service_account(uid),
             lifetime_secs: lifetime(observed),
             secret: name(),
         },
-        (None, Subject::User(user)) => {
+        (None, Some(user)) => {
             AccessPlan::Describe { cluster: allowed.target.clone(), issuer: user.issuer.clone(), secret: name() }
         }
     }
@@ -279,7 +294,7 @@ fn verify_prefix(observed: &AccessObserved<'_>, allowed: &Allowed, state: &Remot
 
 fn access_type(subject: Option<Subject<'_>>) -> AccessType {
     match subject {
-        Some(Subject::ServiceAccount) => AccessType::Token,
+        Some(Subject::ServiceAccount | Subject::Personal(_)) => AccessType::Token,
         Some(Subject::User(_)) | None => AccessType::Oidc,
     }
 }
@@ -295,24 +310,27 @@ fn requeue_if_current(
 ) -> Option<Option<Timestamp>> {
     let request = observed.request;
     let status = request.status.as_ref()?;
-    let secret = observed.secret?;
     let granted = is_granted(request) && observes_current(request);
     let same_cluster = annotation(request, names::LIVE_IN) == Some(allowed.target.uid.as_str());
-    let end = ttl_end(request);
-    let same_access = status.access.as_ref() == Some(&access_info(request, secret, &allowed.target));
     let last_check = observed.looked.filter(|check| check.generation == request.metadata.generation)?;
-    let next_check = next_drift_check(last_check.at);
-    let current = is_current(secret, &allowed.target, subject, observed.now, end);
-    (granted && same_cluster && same_access && current && observed.now < next_check)
-        .then(|| Some(secret_deadline(secret, end).map_or(next_check, |at| at.min(next_check))))
+    let mut deadline = ttl_end(request);
+    if !matches!(subject, Some(Subject::Personal(_))) {
+        let secret = observed.secret.filter(|it| is_current(it, &allowed.target, subject, observed.now, deadline))?;
+        status.access.as_ref().filter(|access| **access == access_info(request, secret, &allowed.target))?;
+        deadline = secret_deadline(secret, deadline);
+    }
+    (granted && same_cluster && observed.now < next_check(last_check.at, None))
+        .then(|| Some(next_check(last_check.at, deadline)))
 }
 
 fn observes_current(request: &AccessRequest) -> bool {
     request.status.as_ref().is_some_and(|status| status.observed_generation == request.metadata.generation)
 }
 
-fn next_drift_check(last: Timestamp) -> Timestamp {
-    last.saturating_add(SignedDuration::from_secs(DRIFT_CHECK_INTERVAL_SECS)).unwrap_or(Timestamp::MAX)
+/// Returns the time of the next drift check, or `deadline` if that is earlier.
+fn next_check(last: Timestamp, deadline: Option<Timestamp>) -> Timestamp {
+    let next = last.saturating_add(SignedDuration::from_secs(DRIFT_CHECK_INTERVAL_SECS)).unwrap_or(Timestamp::MAX);
+    deadline.map_or(next, |deadline| deadline.min(next))
 }
 
 pub(super) fn is_granted(request: &AccessRequest) -> bool {
@@ -339,7 +357,7 @@ fn is_current(
     match subject {
         // A token that lasts until the end of `spec.ttl` needs no renewal.
         Some(Subject::ServiceAccount) => end.is_some_and(|end| end <= secret.expires_at) || now < renew_after(secret),
-        None => true,
+        None | Some(Subject::Personal(_)) => true,
         Some(Subject::User(user)) => {
             let (issuer, client) = (&user.issuer.issuer, &user.issuer.client_id);
             let same = secret.issuer.as_ref().is_some_and(|named| (&named.0, &named.1) == (issuer, client));
@@ -391,7 +409,7 @@ pub(super) fn record(request: &AccessRequest, allowed: &Allowed, now: Timestamp)
     let name = target.key.to_string();
     let delegate = match &allowed.method {
         AccessMethod::Provider(provider) => Some(provider.as_str()),
-        AccessMethod::Token | AccessMethod::Oidc(_) | AccessMethod::ExistingOidc => None,
+        _ => None,
     };
     let recorded = annotation(request, names::LIVE_IN) == Some(target.uid.as_str())
         && annotation(request, names::LIVE_IN_NAME) == Some(name.as_str())

@@ -19,6 +19,8 @@ const SYSTEM_USER_PREFIX: &str = "system:";
 pub(crate) enum AccessMethod {
     /// The platform creates a ServiceAccount and issues tokens.
     Token,
+    /// The platform creates a ServiceAccount, and issues personal tokens to this subject.
+    Personal(allotment_api::requests::AccessSubject),
     /// The platform binds roles to an OIDC user.
     Oidc(OidcUser),
     /// The profile and its issuer are not published. The existing OIDC user keeps the requested permissions.
@@ -54,6 +56,9 @@ pub(crate) fn select_method(
     prefix: &str,
     is_active: bool,
 ) -> Result<AccessMethod, Refused> {
+    if let Some(subject) = &snapshot.extensions.access.of(request).subject {
+        return Ok(AccessMethod::Personal(subject.clone()));
+    }
     let requested = request.spec.type_.unwrap_or_default();
     let Some(entry) = snapshot.profile_of(cluster) else {
         return match (delegated_provider(request), requested) {

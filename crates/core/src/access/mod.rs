@@ -18,6 +18,7 @@ mod leftovers;
 mod method;
 mod names;
 mod node_ports;
+mod personal;
 mod plan;
 pub mod prefix_policy;
 mod prefix_table;
@@ -40,6 +41,7 @@ pub use leftovers::{active_uids, owner_uids, prune_leftovers, removal_of_leftove
 pub use method::is_accessed_by_provider;
 pub use names::{NamesAllowed, enforced_prefixes, names_allowed};
 pub use node_ports::DENY_NODE_PORTS;
+pub use personal::{PersonalGrant, is_logical, personal_grant};
 pub use plan::{
     AccessObserved, AccessPlan, Change, DriftCheck, LeftBehind, LeftoverObjects, ObservedSecret, PrefixScan,
     RemoteObservation, RemoteState, TargetCluster,

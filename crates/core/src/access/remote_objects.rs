@@ -42,6 +42,8 @@ pub(crate) fn service_account(uid: &str) -> ObjectKey {
 pub(crate) enum Subject<'a> {
     /// A ServiceAccount created for the AccessRequest.
     ServiceAccount,
+    /// The group of the personal tokens of such a ServiceAccount.
+    Personal(&'a allotment_api::requests::AccessSubject),
     /// An OIDC user, which needs no object in the cluster.
     User(&'a OidcUser),
 }
@@ -73,6 +75,10 @@ pub(crate) fn desired(request: &AccessRequest, uid: &str, subject: Subject<'_>) 
     let (mut objects, subject) = match subject {
         Subject::ServiceAccount => {
             (vec![account], json!({ "kind": "ServiceAccount", "name": name, "namespace": names::ACCESS_NAMESPACE }))
+        }
+        Subject::Personal(_) => {
+            let group = super::personal::group(uid);
+            (vec![account], json!({ "apiGroup": "rbac.authorization.k8s.io", "kind": "Group", "name": group }))
         }
         Subject::User(user) => {
             (Vec::new(), json!({ "apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": user.name }))
@@ -175,7 +181,7 @@ pub(crate) fn changes(
     });
     let losses = obsolete.into_iter().map(delete).chain(narrowed.into_iter().map(Change::Apply));
     let needed = |name: &String| match subject {
-        Subject::ServiceAccount => true,
+        Subject::ServiceAccount | Subject::Personal(_) => true,
         Subject::User(_) => request.spec.permissions.iter().any(|requested| requested.namespace.as_ref() == Some(name)),
     };
     let namespaces = namespaces(request).into_iter().filter(|name| !state.namespaces.contains(name)).filter(needed);

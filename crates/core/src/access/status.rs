@@ -24,6 +24,8 @@ const ALLOWED: &str = "Allowed";
 pub(crate) enum Outcome<'a> {
     /// The platform granted the access. Holds the bound user name for OIDC access.
     Granted(AccessInfo, Option<&'a str>),
+    /// The platform granted personal access to this subject. There is no Secret.
+    Personal(&'a allotment_api::requests::AccessSubject),
     /// The request is approved and delegated. Holds the result of checking the provider's response.
     Approved(Result<(), Refused>),
     /// The request is denied or pending.
@@ -78,6 +80,11 @@ fn desired(
             with_user = format!("Cluster is ready; the permissions are bound to user {user:?}");
             (AccessReason::Success, with_user.as_str())
         }
+        Outcome::Personal(subject) => {
+            with_user =
+                format!("Cluster is ready; {subject} gets a kubeconfig with `allot login` and `allot get kubeconfig`");
+            (AccessReason::Success, with_user.as_str())
+        }
         Outcome::Granted(_, None) | Outcome::Approved(Ok(())) => (AccessReason::Success, "Cluster is ready"),
         Outcome::Approved(Err(refused)) => (refused.reason, refused.message.as_str()),
         Outcome::Refused(refused) => (refused.reason, refused.message.as_str()),
@@ -87,6 +94,7 @@ fn desired(
     let was_approved = ConditionType::Approved.is_true(&old.conditions);
     let (provided, access) = match outcome {
         Outcome::Granted(access, _) => (false, Some(access.clone())),
+        Outcome::Personal(_) => (false, None),
         Outcome::Approved(_) => {
             let provider = delegated_provider(request).unwrap_or_default();
             let message =

@@ -188,7 +188,7 @@ impl Snapshot {
             let message = format!("ClusterSnapshot {key} is not ready: {}", snapshot.state().1);
             return Err(refusal(CopyReason::SnapshotNotReady, message));
         };
-        let uid = snapshot.metadata.uid.as_deref().unwrap_or_default();
+        let uid = snapshot.data_id();
         Ok(Some(CopySource { key, uid, content, signing_key: self.copies.signing_key.as_deref() }))
     }
 

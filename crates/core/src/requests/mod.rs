@@ -61,8 +61,8 @@ pub use request::{decide_request, first_grant_status, tenant_of};
 pub use retention::{RETENTION, Takeover, describe_retention};
 pub use select::{Placement, Refusal, counts_against};
 pub use snapshot::{
-    DEFAULT_PROVISIONING_DEADLINE_SECS, DirtyKeys, MAX_TENANT_RECORDS, Object, ObjectKind, Snapshot, is_provisioned,
-    live_tenants, same_for_provider,
+    DEFAULT_PROVISIONING_DEADLINE_SECS, DirtyKeys, MAX_TENANT_RECORDS, Object, ObjectKind, Snapshot, TeamEntry,
+    is_provisioned, live_tenants, same_for_provider,
 };
 pub use spares::decide_purpose;
 #[doc(hidden)]

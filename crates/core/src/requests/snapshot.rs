@@ -15,6 +15,7 @@ mod location;
 mod location_rule;
 mod object;
 mod open;
+mod teams;
 mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -50,6 +51,7 @@ pub(crate) use location_rule::Violation;
 pub use object::{Object, ObjectKind};
 pub(crate) use open::Shape;
 use open::Slot;
+pub use teams::TeamEntry;
 use waiting::Waiting;
 
 /// Maximum number of tenants per Cluster, including released ones. They must all fit in one object.
@@ -164,6 +166,7 @@ pub struct Snapshot {
     /// Purposes with a positive `spec.warm`.
     warm: BTreeSet<String>,
     garden: Garden,
+    teams: teams::Teams,
     pub(crate) links: Links,
     pub(super) copies: CopyInputs,
     /// See [`Snapshot::with_folded_objects`].
@@ -230,6 +233,7 @@ impl Snapshot {
             deleted_clusters: VecDeque::new(),
             warm: BTreeSet::new(),
             garden: Garden::default(),
+            teams: teams::Teams::default(),
             links: Links::default(),
             copies: CopyInputs::default(),
             is_folded: false,

@@ -1,8 +1,9 @@
 //! The lifecycle that Projects and ProjectGroups share: the finalizer, the namespace and the roles.
 
 use allotment_api::reasons::{AdmissionReason, ConditionType, ProjectPhase, TenancyReason};
-use allotment_api::tenancy::SeedBinding;
+use allotment_api::requests::Extensions as _;
 use allotment_api::tenancy::names::{ADOPTED_NAMESPACE, FINALIZER, KEEP_NAMESPACE};
+use allotment_api::tenancy::{ProjectExtensions, SeedBinding};
 use allotment_machinery::text::join_truncated;
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -11,8 +12,8 @@ use serde_json::json;
 
 use super::plan::{MAX_MESSAGE_NAMES, ready};
 use super::roles::{
-    decide_roles, render_expiring_role, render_namespace_roles, render_object_roles, render_request_roles,
-    without_new_subjects,
+    decide_roles, render_expiring_role, render_login_roles, render_namespace_roles, render_object_roles,
+    render_request_roles, without_new_subjects,
 };
 use super::snapshot::in_namespace;
 use super::{Action, Plan, Precondition, Resource, Snapshot, Team, TeamKind};
@@ -90,6 +91,10 @@ impl<'a> Lifecycle<'a> {
             roles.extend(render_request_roles(team));
         }
         roles.extend(render_object_roles(team));
+        if let Some(project) = self.snapshot.projects.get(&team.key.name).filter(|_| team.key.kind == TeamKind::Project)
+        {
+            roles.extend(render_login_roles(team, &ProjectExtensions::of(project).invitations));
+        }
         if self.snapshot.unadmitted.contains(&team.key) {
             roles = without_new_subjects(self.snapshot, &team.key, roles);
         }

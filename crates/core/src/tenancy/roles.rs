@@ -2,10 +2,11 @@
 //!
 //! Each object is named `allotment:<kind>:<name>:<role>` and exists only while a subject has the role.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use allotment_api::catalog::GROUP;
-use allotment_api::tenancy::{Role, names};
+use allotment_api::tenancy::{Invitation, InvitationState, Role, names};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, PolicyRule, RoleBinding, RoleRef, Subject};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -96,9 +97,10 @@ pub fn owner_binding_name(team: &TeamKey) -> String {
 /// Plans the next write towards `desired`. It revokes before it grants.
 pub(super) fn decide_roles(snapshot: &Snapshot, team: &TeamKey, desired: &[RbacObject]) -> Option<Plan> {
     let existing = snapshot.rbac.get(team);
-    for object in existing.iter().flat_map(|objects| objects.values()) {
+    let by_id: BTreeMap<_, _> = desired.iter().map(|wanted| (wanted.id(), wanted)).collect();
+    for (id, object) in existing.into_iter().flatten() {
         let (resource, metadata, _) = object.parts();
-        if metadata.deletion_timestamp.is_none() && !desired.iter().any(|wanted| object.can_become(wanted)) {
+        if metadata.deletion_timestamp.is_none() && !by_id.get(id).is_some_and(|wanted| object.can_become(wanted)) {
             return Some(Plan::delete(resource, metadata));
         }
     }
@@ -169,10 +171,39 @@ fn render_role(team: &Team<'_>, metadata: ObjectMeta, verbs: &[&str], subjects: 
         verbs: READ.iter().chain(verbs).map(|verb| (*verb).to_owned()).collect(),
         ..PolicyRule::default()
     };
+    bind_rule(metadata, rule, subjects)
+}
+
+fn bind_rule(metadata: ObjectMeta, rule: PolicyRule, subjects: Vec<Subject>) -> Vec<RbacObject> {
     let role_ref = role_ref(metadata.name.as_deref().unwrap_or_default());
     let cluster_role = ClusterRole { metadata: metadata.clone(), rules: Some(vec![rule]), aggregation_rule: None };
     let binding = ClusterRoleBinding { metadata, role_ref, subjects: Some(subjects) };
     vec![RbacObject::ClusterRole(Arc::new(cluster_role)), RbacObject::ClusterRoleBinding(Arc::new(binding))]
+}
+
+/// Returns the objects that let the ServiceAccount of each login act as its invited user.
+pub(super) fn render_login_roles(team: &Team<'_>, invitations: &[Invitation]) -> Vec<RbacObject> {
+    let render = |invitation: &Invitation| {
+        let rule = PolicyRule {
+            api_groups: Some(vec![String::new()]),
+            resources: Some(vec!["users".to_owned()]),
+            resource_names: Some(vec![invitation.user.clone()]),
+            verbs: vec!["impersonate".to_owned()],
+            ..PolicyRule::default()
+        };
+        let (name, namespace) = (invitation.account(&team.key.name), Some(names::LOGIN_NAMESPACE.to_owned()));
+        let account = Subject { api_group: None, kind: "ServiceAccount".to_owned(), name, namespace };
+        let name = Some(login_binding_name(&team.key.name, invitation));
+        bind_rule(ObjectMeta { name, ..metadata(team, Role::Owner) }, rule, vec![account])
+    };
+    let is_own = |it: &&Invitation| names::team_of_invited(&it.user) == Some(&team.key.name);
+    invitations.iter().filter(|it| it.state == InvitationState::Accepted).filter(is_own).flat_map(render).collect()
+}
+
+/// Returns the name of the ClusterRoleBinding that exists while an invitation's login is valid.
+#[doc(hidden)]
+pub fn login_binding_name(project: &str, invitation: &Invitation) -> String {
+    format!("{NAME_PREFIX}project:{project}:login{}", invitation.account(""))
 }
 
 /// Returns the RoleBindings that give access to the team's namespace.

@@ -36,7 +36,7 @@ pub(super) trait Resolver: Sync {
 
 /// A failed lookup. It converts to a 503 response, so that the client retries.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum LookupError {
+pub(crate) enum LookupError {
     #[error("cannot look up {target}")]
     Request {
         target: String,
@@ -135,16 +135,16 @@ where
 }
 
 /// A verb on an object, or on its `resource/subresource`. Empty fields are omitted from the review.
-pub(super) struct Permission<'a> {
-    pub(super) verb: &'a str,
-    pub(super) group: &'a str,
-    pub(super) resource: &'a str,
-    pub(super) namespace: &'a str,
-    pub(super) name: &'a str,
+pub(crate) struct Permission<'a> {
+    pub(crate) verb: &'a str,
+    pub(crate) group: &'a str,
+    pub(crate) resource: &'a str,
+    pub(crate) namespace: &'a str,
+    pub(crate) name: &'a str,
 }
 
 /// Checks with a SubjectAccessReview whether `user` has a permission.
-pub(super) async fn is_allowed(
+pub(crate) async fn is_allowed(
     client: &Client,
     user: &UserInfo,
     permission: Permission<'_>,

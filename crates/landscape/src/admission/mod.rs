@@ -21,7 +21,7 @@ pub(crate) mod in_flight;
 pub(crate) mod lifetimes;
 pub(crate) mod local_nodes;
 mod locks;
-mod lookup;
+pub(crate) mod lookup;
 pub(crate) mod nodes;
 pub(crate) mod offers;
 pub(crate) mod placement;
@@ -35,6 +35,7 @@ pub(crate) mod signatures;
 pub(crate) mod signer;
 pub(crate) mod snapshots;
 pub(crate) mod team_creation;
+pub(crate) mod team_requests;
 pub(crate) mod tenancy;
 
 pub(crate) use bundled_roles::{BundledRoles, INSTALLED_BY};

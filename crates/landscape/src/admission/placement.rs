@@ -14,6 +14,7 @@ use allotment_admission::{Denial, Write};
 use allotment_api::catalog::{GROUP, Shoot, Stored};
 use allotment_api::placement::{BINDING_SUBRESOURCE, GARDEN_NAMESPACE, SCHEDULER_CONFIG, Seed};
 use allotment_api::requests::Cluster;
+use allotment_api::tenancy::ExtendedProject;
 use allotment_api::tenancy::names::{GROUP_NAMESPACE_PREFIX, PROJECT_NAMESPACE_PREFIX, TAINT_SEEDS};
 use allotment_api::tenancy::{Project, ProjectGroup};
 use allotment_apiserver::registry::Subresource;
@@ -301,7 +302,7 @@ impl Resolver for PlacementResolver<'_> {
 impl PlacementResolver<'_> {
     /// Reads the Project that owns the namespace. The cache only provides its name, which saves a list.
     async fn project(&self, client: &Client) -> Result<Found, kube::Error> {
-        let (api, namespace) = (Api::<Project>::all(client.clone()), self.request.namespace);
+        let (api, namespace) = (Api::<ExtendedProject>::all(client.clone()), self.request.namespace);
         if !namespace.starts_with(PROJECT_NAMESPACE_PREFIX) {
             return Ok(Found::Nothing);
         }
@@ -309,10 +310,10 @@ impl PlacementResolver<'_> {
         let claims = |project: &Project| project.namespace_name() == namespace;
         let mut claimants = Vec::new();
         if let Some(name) = self.context.controllers.get().and_then(|controllers| controllers.with_placement(read)?) {
-            claimants.extend(get_for_reading(&api, &name).await?.filter(claims));
+            claimants.extend(get_for_reading(&api, &name).await?.map(ExtendedProject::fold).filter(claims));
         }
         if claimants.is_empty() {
-            for_each_object(&api, |project| claimants.extend(Some(project).filter(claims))).await?;
+            for_each_object(&api, |project| claimants.extend(Some(project.fold()).filter(claims))).await?;
         }
         let oldest = claimants.into_iter().min_by_key(ResourceExt::creation_timestamp);
         Ok(oldest.map(Box::new).map_or(Found::Nothing, Found::Project))

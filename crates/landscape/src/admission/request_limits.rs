@@ -22,6 +22,7 @@ use super::claims::{Claims, Limit};
 use super::context::{Context, caller, denial_error};
 use super::lookup::{LookupError, Permission, failed, for_each_object, is_allowed, with_timeout};
 use super::requests::purposes_of;
+use super::team_requests::no_room;
 
 /// Admission for the ClusterRequests of tenants.
 #[derive(Debug)]
@@ -49,12 +50,12 @@ impl InProcessAdmission for RequestLimits {
         if request.operation == AdmissionOperation::Delete && !request.dry_run {
             self.claims.release(request.namespace, name_of(request.old));
         }
-        let denial = if self.lacks_mark(request).await? {
-            Some(format!("the platform maintains the annotation {REQUESTED_BY_TENANT}; retry without changing it"))
-        } else {
-            self.exceeded_limit(request).await?
-        };
-        denial.map_or(Ok(Vec::new()), |message| Err(denial_error(Denial::Forbidden(message), request)))
+        if self.lacks_mark(request).await? {
+            let message =
+                format!("the platform maintains the annotation {REQUESTED_BY_TENANT}; retry without changing it");
+            return Err(denial_error(Denial::Forbidden(message), request));
+        }
+        self.exceeded_limit(request).await?.map_or(Ok(Vec::new()), |message| Err(no_room(message, request)))
     }
 }
 

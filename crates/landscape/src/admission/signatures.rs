@@ -13,6 +13,7 @@ use allotment_api::placement::{SeedSpec, ShootCertificate};
 use allotment_api::requests::{
     AccessExtensions, AccessRequest, AccessRequestSpec, ClusterRequestSpec, ClusterSpec, Extensions as _, PurposeSpec,
 };
+use allotment_api::tenancy::ProjectExtensions;
 use allotment_api::tenancy::names::PROJECT_UIDS;
 use allotment_api::tenancy::{ProjectGroupSpec, ProjectSpec, SeedBinding};
 use jiff::Timestamp;
@@ -25,7 +26,7 @@ use crate::admission_key::AdmissionKey;
 pub(crate) const ACCESS_REQUESTS: &str = "accessrequests";
 /// The signed kinds in Gardener's API group.
 pub(crate) const SIGNED_KINDS: [SignedKind; 5] = [
-    (catalog::API_VERSION, "projects", "Project", "the owner, members or toleration whitelist"),
+    (catalog::API_VERSION, "projects", "Project", "the owner, members, invitations, quota or toleration whitelist"),
     (catalog::API_VERSION, "projectgroups", "ProjectGroup", "the owner, members or projects"),
     (catalog::API_VERSION, "seedbindings", "SeedBinding", "taintSeed, seedSelector or the lock"),
     (catalog::API_VERSION, "shoots", "Shoot", "the spec"),
@@ -59,8 +60,11 @@ pub(super) fn signed_fields(resource: &str, object: &Value) -> Option<Value> {
     // The controllers check objects after decoding them, which drops empty and unknown fields.
     let mut fields = match resource {
         "projects" => {
+            let folded = annotations[ProjectExtensions::KEY].as_str().and_then(|text| serde_json::from_str(text).ok());
+            let later = folded.unwrap_or_else(|| ProjectExtensions::deserialize(spec).unwrap_or_default());
             let spec = ProjectSpec::deserialize(spec).unwrap_or_default();
-            json!([spec.owner, spec.members, spec.tolerations.unwrap_or_default().whitelist])
+            let released = json!([spec.owner, spec.members, spec.tolerations.unwrap_or_default().whitelist]);
+            if later == ProjectExtensions::default() { released } else { json!([released, later]) }
         }
         "projectgroups" => {
             let spec = ProjectGroupSpec::deserialize(spec).unwrap_or_default();

@@ -61,6 +61,9 @@ impl InProcessAdmission for SnapshotAdmission {
                 set_annotation(request.object, key, annotation(request.old, key).map(str::to_owned));
             }
         }
+        if request.resource == SNAPSHOTS && request.object.get("spec") != request.old.get("spec") {
+            set_annotation(request.object, ClusterSnapshot::REPLACEMENT_FAILURE, None);
+        }
         if matches!(request.resource, SNAPSHOTS | "clusters")
             && let Some((key, value)) = self.approve(request).await?.mark
         {
@@ -136,7 +139,7 @@ impl SnapshotAdmission {
                 self.require_use(request, &format!("metadata.annotations[{}]", ClusterSnapshot::COPY_OF), &key).await?;
                 let snapshot = self.read_snapshot(&key).await?;
                 check_copy(request.object, &key, snapshot.as_deref()).map_err(invalid)?;
-                let mark = snapshot.and_then(|it| it.uid()).map(|uid| (ClusterSnapshot::COPY_OF_UID, uid));
+                let mark = snapshot.map(|it| (ClusterSnapshot::COPY_OF_UID, it.data_id().to_owned()));
                 let message = mark.as_ref().map(|(_, uid)| copy_message(request.namespace, uid));
                 Ok(Approval { mark, message, warning: None })
             }

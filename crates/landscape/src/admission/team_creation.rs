@@ -7,6 +7,7 @@ use std::sync::Arc;
 use allotment_admission::Denial;
 use allotment_api::catalog::GROUP;
 use allotment_api::tenancy::names::{GROUP_NAMESPACE_PREFIX, MEMBER_RBAC, PROJECT_NAMESPACE_PREFIX};
+use allotment_api::tenancy::names::{login_of_user, team_of_invited};
 use allotment_api::tenancy::{Project, ProjectGroup};
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
@@ -88,6 +89,12 @@ impl TeamCreation {
             return Ok(None);
         }
         let (account, kind) = (account_of(&user.name), team.kind.name());
+        if team_of_invited(&user.name).is_some() || login_of_user(&user.name).is_some() {
+            return Ok(Some(format!(
+                "invited users cannot create {kind}s, because a team could invite more of them to exceed the limit; ask \
+                 an operator"
+            )));
+        }
         if would_multiply(account, team.kind) {
             return Ok(Some(format!(
                 "ServiceAccounts in the namespace of a team cannot create {kind}s, because its members could use them to \

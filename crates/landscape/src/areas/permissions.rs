@@ -75,7 +75,7 @@ pub(crate) const CLUSTER_RULES: &[RequiredRule] = &[
 #[cfg(test)]
 pub(super) const METRICS_RULES: &[RequiredRule] = &[
     RequiredRule {
-        purpose: "Authenticate requests for /metrics. The controllers also start without this rule and the next.",
+        purpose: "Authenticate logins and requests for /metrics. The controllers also start without this rule and the next.",
         groups: &["authentication.k8s.io"],
         resources: &["tokenreviews"],
         verbs: &["create"],

@@ -18,6 +18,7 @@ use crate::admission::request_limits::RequestLimits;
 use crate::admission::requests::RequestsAdmission;
 use crate::admission::secret_formats::SecretFormats;
 use crate::admission::snapshots::SnapshotAdmission;
+use crate::admission::team_requests::TeamRequests;
 use crate::error::LandscapeError;
 
 const PROVIDER: &str = include_str!("../../embedded/provider.yaml");
@@ -53,6 +54,7 @@ pub(crate) const AREA: Area = Area {
             marks,
             snapshots,
             limits,
+            Box::new(TeamRequests::new(context.clone())),
             offers,
             Box::new(DirectClusters(context)),
         ]))

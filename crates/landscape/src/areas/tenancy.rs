@@ -93,7 +93,7 @@ fn roles() -> Roles {
         (GROUP, PROJECT_RESOURCES, MANAGE),
         (GROUP, &["seeds/status", "shoots/binding"], &["get", "update", "patch"]),
         (GROUP, &["projects", "projectgroups"], &[names::ASSIGN_PROJECTS]),
-        (GROUP, &["projects"], &[names::MODIFY_WHITELIST]),
+        (GROUP, &["projects"], &[names::MODIFY_WHITELIST, names::MODIFY_QUOTA]),
         (GROUP, &["seedbindings"], &[names::TAINT_SEEDS]),
     ];
     Roles {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_api::controlplanes::RuntimeKind;
+use allotment_api::tenancy::login::{Endpoint, LoginInfo, LoginIssuer};
 use allotment_apiserver::AddressRange;
 use allotment_apiserver::audit::AuditLog;
 use allotment_apiserver::auth::OidcAuthenticator;
@@ -198,7 +199,7 @@ impl PlatformServer {
         let server = landscape.server().clone();
         transfer::restored::publish(server.store().as_ref(), landscape.client()).await?;
         server.start_event_expiry();
-        let listen = (!uses_etcd).then_some(address);
+        let (listen, advertised) = ((!uses_etcd).then_some(address), public_url.clone());
         let saved = shared_identity::SharedIdentity { identity, url: public_url, listen, platform: None };
         let identity_object = move || transfer::identity_object(&saved).map_err(|error| format!("{error:#}"));
         server.serve_backups(identity_object, options.keyring.clone());
@@ -230,6 +231,20 @@ impl PlatformServer {
         let is_strict = strict_defaults::track(&tasks, landscape.client().clone(), exposure, |_| ()).await?;
         server.block_private_webhook_addresses(is_strict);
         server.set_oidc_authenticator(options.oidc.clone());
+        let people = options.oidc.as_ref().and_then(|oidc| oidc.first_issuer()).map(|config| {
+            // Everybody can read this, and the file may also hold a key.
+            let ca = config.ca_pem.as_ref().map(|pem| allotment_pki::login::certificates_only(pem));
+            LoginIssuer {
+                endpoint: Endpoint { url: config.issuer_url.clone(), ca },
+                client_id: config.client_id.clone(),
+            }
+        });
+        let info = LoginInfo {
+            server: Endpoint { url: advertised, ca: Some(root_ca_pem.to_string()) },
+            platform: None,
+            issuer: people,
+        };
+        landscape.clusters().serve_logins(info, options.access_token_lifetime);
         server.set_audit_log(options.audit_log.clone());
         landscape.clusters().set_fleet_options(fleets::options());
         landscape.clusters().set_serving_certificates(certificates.clone());

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_api::names::{DATA_DIR_ID, SYSTEM_NAMESPACE};
+use allotment_api::tenancy::login::{Endpoint, LoginInfo};
 use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_controllers::framework::{LogThrottle, Tasks, error_chain};
 use allotment_landscape::{LEASE, LogicalClusters, LogicalClustersConfig};
@@ -37,6 +38,7 @@ const RECORD_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct ClusterServer {
     pub(super) clusters: LogicalClusters,
     store: Storage,
+    login: LoginInfo,
     /// The tasks for the listener and its connections.
     pub(super) tasks: Tasks,
     /// The listener, until it starts accepting connections.
@@ -61,6 +63,8 @@ impl Replica {
         let names = certificates::server_names(&url, listener.address);
         let issuer = Issuer::new(&identity.authority, &names, self.leaf_lifetime);
         let certificates = issuer.serving_certificates(env.clone(), since)?;
+        let own = Endpoint { url: url.clone(), ca: Some(identity.authority.certificate().to_pem()) };
+        let login = LoginInfo { server: own, ..self.login.clone() };
         let config = LogicalClustersConfig {
             store: store.store(),
             seams: env,
@@ -72,6 +76,7 @@ impl Replica {
             programs: store.programs(),
         };
         let clusters = LogicalClusters::serve(config, None, Vec::new());
+        clusters.serve_logins(login.clone(), self.token_lifetime);
         clusters.set_tenant_limits(self.tenant_limits);
         clusters.server().set_share_limits(self.share_limits);
         clusters.set_simulate_rollouts(self.simulate_rollouts);
@@ -85,7 +90,7 @@ impl Replica {
         fatal::monitor(&tasks, clusters.server(), &store);
         let tls = server_config(certificates.clone())?;
         let pending = Mutex::new(Some(PendingListener { listener, tls, certificates, issuer, since }));
-        Ok(ClusterServer { clusters, store, tasks, pending })
+        Ok(ClusterServer { clusters, store, login, tasks, pending })
     }
 
     /// Records which data directory and which Cluster hold the platform's data, and whether it was restored. Retries
@@ -102,6 +107,9 @@ impl Replica {
                 warn!(error = %error_chain(error.as_ref()), "failed to prepare for the controllers, retrying");
             }
             tokio::time::sleep(RECORD_RETRY_INTERVAL).await;
+        }
+        if let Err(error) = allotment_landscape::publish_login_info(client, &server.login).await {
+            warn!(%error, "failed to publish the address for logins, which `allot invite` needs; restart to retry");
         }
     }
 
@@ -156,7 +164,7 @@ impl ClusterServer {
 
 /// Stops serving logical clusters and unlocks the data directory.
 pub(super) async fn close(served: Option<ClusterServer>) {
-    let Some(ClusterServer { clusters, store, tasks, pending }) = served else { return };
+    let Some(ClusterServer { clusters, store, tasks, pending, .. }) = served else { return };
     drop(pending);
     // Stop both concurrently: the listener waits for open requests, and watches end only when the server stops.
     tokio::join!(tasks.stop(), clusters.server().stop());

@@ -64,6 +64,7 @@ impl TestReplica {
             audit_log: None,
             tenant_limits: Default::default(),
             share_limits: Default::default(),
+            login: Default::default(),
             simulate_rollouts: false,
             webhook_allowed_addresses: Vec::new(),
             leaf_lifetime: Duration::from_secs(3600),

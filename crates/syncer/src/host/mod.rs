@@ -123,6 +123,7 @@ impl Hosts {
 
     pub(crate) fn start(self: &Arc<Self>) {
         self.tasks.spawn(run_controller(self.clone(), self.queue.clone(), MAX_CONCURRENCY));
+        self.tasks.spawn(self.leader.replica.clone().report_team_usage(self.leader.platform.clone()));
         let (hosts, mut listed) = (self.clone(), BTreeMap::new());
         let api = kube::Api::<HostConfig>::all(self.leader.platform.clone());
         self.tasks.spawn(run_watch(api, "", Synced::default(), move |event| match event {
@@ -229,9 +230,21 @@ impl Hosts {
         };
         let shared = SharedServices::read(&connection).await?;
         let lacks_room = self.with_host(&name, |host| host.syncer.as_ref().is_some_and(|(_, it, _)| it.lacks_room()));
+        let syncer = self.with_host(&name, |host| host.syncer.as_ref().map(|(_, it, _)| it.clone()));
+        let capacity = syncer.map(|syncer| syncer.capacity()).unwrap_or_default();
         let (pull_secrets, probe) = (features::pull_secrets(&leader.platform, &connection).await, None);
-        let observed =
-            Observed { version, identity, platform, listener, best_node, lacks_room, shared, pull_secrets, probe };
+        let observed = Observed {
+            version,
+            identity,
+            platform,
+            listener,
+            best_node,
+            lacks_room,
+            capacity,
+            shared,
+            pull_secrets,
+            probe,
+        };
         Ok((connection, observed))
     }
 

@@ -44,6 +44,8 @@ pub(super) struct Observed {
     pub(super) best_node: Option<NodeState>,
     /// Whether a Pod of a cluster waits for free resources.
     pub(super) lacks_room: bool,
+    /// It is empty until the syncer has listed the nodes.
+    pub(super) capacity: std::collections::BTreeMap<String, String>,
     pub(super) shared: SharedServices,
     pub(super) pull_secrets: Option<Result<(), Problem>>,
     pub(super) probe: Option<Outcome>,
@@ -77,9 +79,22 @@ impl Builder {
 
     /// Sets the checks of a connected host, and returns the verdict to record.
     pub(super) fn connected(&mut self, config: &HostConfig, observed: Observed) -> Option<Verdict> {
-        let Observed { version, identity, platform, listener, best_node, lacks_room, shared, pull_secrets, probe } =
-            observed;
+        let Observed {
+            version,
+            identity,
+            platform,
+            listener,
+            best_node,
+            lacks_room,
+            capacity,
+            shared,
+            pull_secrets,
+            probe,
+        } = observed;
         self.status.version = Some(version);
+        if !capacity.is_empty() {
+            self.status.capacity = capacity;
+        }
         self.status.platform_address = Some(platform.to_string());
         self.status.listen_address = listener.map(|address| address.to_string());
         self.set_result(HostCondition::Connected, Ok(()), "the host's API server responds");
@@ -256,6 +271,7 @@ mod tests {
             listener: None,
             best_node,
             lacks_room: false,
+            capacity: Default::default(),
             shared: SharedServices::default(),
             pull_secrets: None,
             probe: Some(probe),

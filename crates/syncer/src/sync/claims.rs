@@ -5,6 +5,7 @@
 //! new claim with the same name adopts it (docs/adr/backups-and-snapshots.md#restored-decisions).
 
 use allotment_controllers::framework::Next;
+use allotment_controllers::framework::ReconcileError;
 use allotment_controllers::instance::read_instance;
 use allotment_core::requests::RETENTION;
 use allotment_machinery::json::Value;
@@ -20,6 +21,7 @@ use crate::translate::mirror;
 use crate::translate::namespace::GUARD;
 use crate::translate::objects;
 
+const QUOTA_RETRY_INTERVAL: std::time::Duration = std::time::Duration::from_secs(30);
 const CLAIM: Kind = Kind::PersistentVolumeClaim;
 const FINALIZER: &str = "virtual.allotment.dev/host-claim";
 /// Annotation on a copy: when a claim took it back from its retention. Until the next restore, it is not kept again.
@@ -159,6 +161,12 @@ impl Scope<'_> {
         // The host enforces a quota only once it has a status.
         if self.host.cached(Kind::ResourceQuota, GUARD).is_none_or(|quota| !quota.has("status.used")) {
             return Ok(Next::After(REJECTION_RETRY_INTERVAL));
+        }
+        let exceeded = self.syncer.leader.replica.exceeded_storage(&self.cluster.tenant).await;
+        if let Some(cause) = exceeded.map_err(ReconcileError::other)? {
+            self.warn(CLAIM, claim, "ExceededQuota", &format!("{cause}; delete some, or ask an operator for more"))
+                .await;
+            return Ok(Next::After(QUOTA_RETRY_INTERVAL));
         }
         let default = self.storage_classes().into_iter().next().unwrap_or_default();
         let class = claim.field("spec.storageClassName").as_str().unwrap_or(&default);

@@ -57,9 +57,11 @@ use crate::host_namespace::HostNamespace;
 use crate::names::{Source, VirtualCluster};
 use crate::policy::Policy;
 use crate::replica::{self, VirtualClusters};
-use crate::settings::Settings;
+use crate::settings::{Settings, quantity};
 use crate::translate::mirror::new_event;
+use crate::translate::mirror::{is_permitted, is_selected};
 use crate::translate::namespace::Wiring;
+use allotment_workloads::Fields as _;
 use host_names::HostNames;
 use state::ClusterState;
 pub(crate) use watches::{OWNED_KINDS, SHARED_KINDS, optional_kinds};
@@ -176,6 +178,17 @@ impl Syncer {
         self.clusters.lock().ignore_poison().by_tenant.values().any(|state| !state.memory().without_room.is_empty())
     }
 
+    /// Sums what the nodes for virtual clusters can allocate.
+    pub(crate) fn capacity(&self) -> BTreeMap<String, String> {
+        let (mut nodes, settings) = (self.cache.list(Kind::Node, "", usize::MAX), &self.connection.settings);
+        nodes.retain(|node| is_selected(node, settings) && is_permitted(node, settings));
+        let sum = |resource: &str| {
+            let amounts = nodes.iter().filter_map(|node| quantity(node.entry("status.allocatable", resource)?));
+            Some((resource.to_owned(), amounts.reduce(|sum, amount| sum.plus(&amount))?.to_string()))
+        };
+        ["pods", "cpu", "memory"].into_iter().filter_map(sum).collect()
+    }
+
     fn state(&self, namespace: &str) -> Option<Arc<ClusterState>> {
         self.clusters.lock().ignore_poison().by_namespace.get(namespace).cloned()
     }
@@ -216,11 +229,12 @@ impl Syncer {
             turn.keep_parsed(copy.as_bytes()).await.map_err(ReconcileError::other)?;
         }
         let api = self.connection.api.limited(turn, &self.requests);
+        let settings = self.leader.replica.settings_of(&cluster.key, &self.connection.settings);
         let scope = Scope {
             syncer: self,
             state,
             cluster,
-            settings: &self.connection.settings,
+            settings: &settings,
             host: HostNamespace { api: &api, cache: Some(&self.cache), cluster },
             tenant: Api::new(tenants.admin(cluster.tenant.as_str())),
             turn,

@@ -50,6 +50,8 @@ pub(super) struct Memory {
     pub(super) has_manual_endpoints: bool,
     /// The ClusterRequest for which the work that depends on it was last enqueued.
     pub(super) request: Option<ObjectKey>,
+    /// The quota for which the namespace was last enqueued.
+    pub(super) quota: Option<allotment_machinery::json::Map>,
     /// The settings of the host with which more of each object would be public.
     pub(super) needs: BTreeMap<Source, Vec<Need>>,
     /// The Services with an annotation that may protect the routes to them.

@@ -72,6 +72,10 @@ impl Scope<'_> {
 
     /// Enqueues the work that depends on the cluster's request, if that has changed.
     pub(super) fn follow_request(&self) {
+        if self.state.memory().quota.replace(self.settings.quota.clone()).is_some_and(|old| old != self.settings.quota)
+        {
+            self.enqueue(&Work::Namespace);
+        }
         let request = self.request();
         if std::mem::replace(&mut self.state.memory().request, request.clone()) != request {
             [Work::Certificates, Work::Routes, Work::SharedServices, Work::NetworkPolicies]

@@ -41,11 +41,11 @@ pub(super) fn pods(clusters: &[ClusterSummary], options: &Options) -> Table {
         (std::cmp::Reverse((options.sort != SortBy::Name).then(|| usage.pods())), cluster.name.clone())
     });
     let rows = sorted.into_iter().map(|(cluster, usage)| Row {
-        cells: [cluster.name.clone(), cluster.profile.clone()]
+        cells: [cluster.display_name(), cluster.profile.clone()]
             .into_iter()
             .chain(RESOURCES.map(|it| usage.ratio(it)))
             .collect(),
-        value: json!({"cluster": cluster.name, "host": cluster.profile, "hard": usage.hard, "used": usage.used}),
+        value: json!({"cluster": cluster.name, "request": cluster.request.as_ref().map(|_| cluster.display_name()), "host": cluster.profile, "hard": usage.hard, "used": usage.used}),
     });
     let pods: usize = all.iter().map(|(_, usage)| usage.pods()).sum();
     Table {

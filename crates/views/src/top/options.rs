@@ -19,6 +19,8 @@ pub enum Section {
     Providers,
     Hosts,
     Pods,
+    /// The command prints this section itself.
+    Teams,
     Storage,
     Shares,
 }

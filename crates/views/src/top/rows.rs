@@ -335,6 +335,7 @@ mod tests {
             idle_since: (tenants == 0).then(|| at(-90)),
             host_usage: None,
             urls: Box::default(),
+            request: None,
         }
     }
 

@@ -4,30 +4,30 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use allotment_api::names::access_secret;
+use allotment_api::names::CREATED_BY;
 use allotment_api::requests::{ExtendedClusterRequest, RequestExtensions};
 use allotment_client::connection::{self, Target};
 use allotment_client::creation::{check_prefix, ensure_request, is_unfinished, wait_until_ready};
 use allotment_client::kubeconfig_file::{self, is_stdout};
+use allotment_client::login::{Login, whoami};
 use allotment_client::merge;
+use allotment_client::own_access::{Entrance, OwnAccess};
 use allotment_client::role_access::{Granted, RoleAccess};
 use allotment_client::roles::Role;
 use allotment_client::scope::Scope;
-use allotment_client::{access, kind_provider, local_nodes, request_status, simulated_rollouts};
+use allotment_client::{kind_provider, local_nodes, request_status, simulated_rollouts};
 use allotment_controllers::providers::host_name;
 use allotment_core::lifetime;
-use allotment_pki::KubeconfigUser;
 use allotment_system::duration;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::shell::quote_path;
 use allotment_views::lifetime::{deadline, describe};
 use allotment_views::{host_features, request};
-use anyhow::bail;
+use anyhow::anyhow;
 use jiff::Timestamp;
 use kube::ResourceExt;
 use serde_json::json;
 use tokio::time::Instant;
-use zeroize::Zeroizing;
 
 use crate::cli::{ClusterFlags, CreateCluster};
 use crate::commands::hosts::local_host;
@@ -51,24 +51,26 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
         merge::check(&scope.context_name(name))?;
     }
     let is_submitted = submit(&scope, name, flags, arguments.lifetime, &[]).await?;
-    let request = match wait_until_ready(&scope, name, is_submitted).await {
-        Err(denial) if denial.code == Code::Denied => {
-            scope = Box::pin(local_host::offer(&scope, name, flags.yes, flags.timeout)).await?.ok_or(denial)?;
-            wait_until_ready(&scope, name, is_submitted).await?
-        }
-        result => result?,
-    };
+    let wait = async |scope: &Scope| wait_until_ready(scope, name, is_submitted).await;
+    let request = wait_or_offer(&mut scope, name, flags, wait).await?;
     let is_new = is_submitted || is_unfinished(&scope, &request).await?;
     let (access, stored) =
         tokio::join!(ensure_access(&scope, &request, flags), scope.get::<ExtendedClusterRequest>(name));
     let (granted, notes) = access?;
-    let path = write_kubeconfig(&scope, &arguments, &granted)?;
+    let entrance = Entrance::of(&scope, name, &granted).await?;
+    let path = write_kubeconfig(&scope, &arguments, &entrance.kubeconfig(flags.static_token))?;
 
     let details = granted.describe();
     note(&match is_new {
         true => format!("Created cluster {name} in {} ({details}).", duration::human(started.elapsed())),
         false => format!("Cluster {name} already exists and is ready ({details})."),
     });
+    if !is_new && let Some(creator) = other_creator(&scope, &request).await {
+        let shared = Login::of(&scope.platform)
+            .is_none()
+            .then_some(" You share this access and its role with all who have not run `allot login`.");
+        note(&format!("It was created by {creator}.{}", shared.unwrap_or_default()));
+    }
     if !is_new && granted.replaced().is_some() {
         note(
             "warning: your earlier access had ended. In a logical cluster, so have the tokens and webhooks that it \
@@ -100,14 +102,14 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
     let traits = request::granted(&request).map_or(&[][..], |granted| &granted.traits);
     let url = host_features::default_url(&host_name::of_request(&scope.namespace, name), traits);
     url.iter().for_each(|url| note(&format!("An Ingress without a host name gets {url}")));
-    let release = install(&scope, installation, &request, &granted).await?;
+    let release = install(&scope, installation, &request, &granted, &entrance).await?;
     suggest_next(path.as_deref(), &scope.context_name(name), &granted);
     if arguments.output.is_none() {
         return Ok(());
     }
     let mut result = json!({
         "name": name, "namespace": scope.namespace, "role": granted.role(), "prefix": granted.grant.spec.prefix,
-        "server": access::text(&granted.secret, access_secret::HOST)?, "context": scope.context_name(name),
+        "server": entrance.server(), "context": scope.context_name(name),
         "kubeconfig": path.as_deref().map(Path::to_string_lossy),
     });
     if let Some(url) = url {
@@ -120,6 +122,28 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
         result["expiresAt"] = json!(deadline);
     }
     output::object(&result, arguments.output, name, || format!("{}/{name}: {details}", scope.namespace))
+}
+
+/// Waits for a request. If it is denied for lack of a host, offers to set up the local one, and waits again.
+pub(super) async fn wait_or_offer(
+    scope: &mut Scope,
+    name: &str,
+    flags: &ClusterFlags,
+    wait: impl AsyncFn(&Scope) -> Result<ExtendedClusterRequest, Failure>,
+) -> Result<ExtendedClusterRequest, Failure> {
+    match wait(scope).await {
+        Err(denial) if denial.code == Code::Denied => {
+            *scope = Box::pin(local_host::offer(scope, name, flags.yes, flags.timeout)).await?.ok_or(denial)?;
+            wait(scope).await
+        }
+        result => result,
+    }
+}
+
+/// Returns the creator of a cluster, if that is another user.
+pub(super) async fn other_creator(scope: &Scope, request: &ExtendedClusterRequest) -> Option<String> {
+    let creator = request.annotations().get(CREATED_BY)?;
+    (whoami(&scope.platform).await.ok()?.username? != *creator).then(|| creator.clone())
 }
 
 /// Checks the flags, loads the payload and connects to the platform, which it starts if necessary.
@@ -173,9 +197,9 @@ pub(super) async fn ensure_access(
     if flags.nodes.is_some() {
         local_nodes::wait(scope, request).await?;
     }
-    let name = request.name_any();
-    let desired =
-        RoleAccess { name: &name, request, role: flags.role, default_role: Role::ClusterAdmin, ttl: flags.ttl };
+    let OwnAccess { name, subject } = &OwnAccess::of(scope, request, flags.static_token);
+    let (role, ttl, subject) = (flags.role, flags.ttl, subject.as_ref());
+    let desired = RoleAccess { name, request, role, default_role: Role::ClusterAdmin, ttl, subject };
     let (granted, mut notes) =
         tokio::join!(desired.ensure_in(scope, &flags.add_namespaces), request_status::notes(&scope.platform, request));
     let granted = granted?;
@@ -192,9 +216,13 @@ pub(super) async fn install(
     installation: Option<Installation>,
     request: &ExtendedClusterRequest,
     granted: &Granted,
+    entrance: &Entrance,
 ) -> Result<Option<serde_json::Value>, Failure> {
     let Some(mut installation) = installation else { return Ok(None) };
-    let client = connect(scope, granted)?;
+    if granted.namespace().is_some() {
+        return Err(anyhow!("cannot apply --payload, because the cluster is shared; request a dedicated one").into());
+    }
+    let client = connection::from_text(&entrance.kubeconfig(true))?;
     if installation.waits_for_workloads() && simulated_rollouts::lacks_rollouts(scope, request, &client).await {
         installation.skip_waiting();
     }
@@ -202,32 +230,9 @@ pub(super) async fn install(
     Ok(Some(json!(report)))
 }
 
-/// Connects to the new cluster with the user's access, to apply a release.
-fn connect(scope: &Scope, granted: &Granted) -> anyhow::Result<kube::Client> {
-    if granted.namespace().is_some() {
-        bail!("cannot apply --payload, because the cluster is shared; request a dedicated one");
-    }
-    let user = KubeconfigUser::Token(access::text(&granted.secret, access_secret::TOKEN)?.into());
-    connection::from_text(&granted.kubeconfig(scope, user)?.to_yaml())
-}
-
-pub(super) fn render_kubeconfig(
-    scope: &Scope,
-    name: &str,
-    flags: &ClusterFlags,
-    granted: &Granted,
-) -> anyhow::Result<Zeroizing<String>> {
-    let user = match flags.static_token {
-        true => KubeconfigUser::Token(access::text(&granted.secret, access_secret::TOKEN)?.into()),
-        false => access::plugin(&scope.platform, &scope.namespace, name)?,
-    };
-    Ok(granted.kubeconfig(scope, user)?.to_yaml())
-}
-
 /// Writes or merges the kubeconfig. Returns the file, unless it was only merged.
-fn write_kubeconfig(scope: &Scope, arguments: &CreateCluster, granted: &Granted) -> Result<Option<PathBuf>, Failure> {
+fn write_kubeconfig(scope: &Scope, arguments: &CreateCluster, text: &str) -> Result<Option<PathBuf>, Failure> {
     let name = arguments.object.name.as_str();
-    let text = render_kubeconfig(scope, name, &arguments.flags, granted)?;
     let path = match &arguments.write_kubeconfig {
         Some(path) if is_stdout(path) => Some(path.clone()),
         Some(path) => Some(std::path::absolute(path)?),
@@ -235,11 +240,11 @@ fn write_kubeconfig(scope: &Scope, arguments: &CreateCluster, granted: &Granted)
         None => Some(kubeconfig_file::default_path(scope, name)?),
     };
     if let Some(path) = &path {
-        kubeconfig_file::write(path, &text)?;
+        kubeconfig_file::write(path, text)?;
     }
     if arguments.merge {
         let platform = &kubeconfig_file::platform_id(&scope.platform);
-        merge::apply(&merge::Entry { name: &scope.context_name(name), platform, kubeconfig: &text }, true)?;
+        merge::apply(&merge::Entry { name: &scope.context_name(name), platform, kubeconfig: text }, true)?;
     }
     Ok(path)
 }

@@ -19,6 +19,15 @@ pub(crate) async fn run(target: &Target, arguments: DeleteCluster) -> Outcome {
     for name in &arguments.names {
         match scope.get::<ExtendedClusterRequest>(name).await? {
             Some(request) => {
+                if !arguments.yes
+                    && merge::can_prompt()
+                    && let Some(creator) = super::create::other_creator(&scope, &request).await
+                    && !merge::confirm(&[format!(
+                        "{creator} has created cluster {name}. Deleting it destroys its data."
+                    )])?
+                {
+                    return Err(anyhow::anyhow!("cluster {name} was not deleted").into());
+                }
                 if arguments.force {
                     force(&scope, &request).await?;
                 }

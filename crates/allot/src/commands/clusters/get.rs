@@ -22,6 +22,13 @@ pub(crate) async fn run(target: &Target, arguments: GetClusters) -> Outcome {
         &rows,
         |row| &row.name,
         &if_empty,
-        |is_wide| output::data(&table(&rows, arguments.all_namespaces, is_wide, Timestamp::now())),
+        |is_wide| {
+            output::data(&table(
+                &rows,
+                rows.iter().any(|row| Some(&*row.namespace) != namespace),
+                is_wide,
+                Timestamp::now(),
+            ))
+        },
     )
 }

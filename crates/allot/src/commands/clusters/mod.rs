@@ -10,3 +10,4 @@ pub(crate) mod nodes;
 pub(crate) mod run;
 pub(crate) mod selection;
 pub(crate) mod share;
+mod share_personal;

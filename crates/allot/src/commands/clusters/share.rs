@@ -31,11 +31,14 @@ use crate::output::note;
 pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
     let platform = connection::discover_strictly(target).await?.connect().await?;
     let scope = Scope::new(platform, arguments.object.namespace.as_deref(), arguments.timeout);
-    let (cluster, person) = (&arguments.object.name, &arguments.person);
+    let (cluster, person) = (&arguments.object.name, arguments.person.as_deref().unwrap_or_default());
     let selector = scope.arguments(cluster);
     let Some(request) = scope.get::<ExtendedClusterRequest>(cluster).await? else {
         return Err(anyhow!(scope.describe_missing(cluster).await).into());
     };
+    if let Some(subject) = super::share_personal::subject(&scope, &request, &arguments).await {
+        return Box::pin(super::share_personal::run(&scope, &request, &subject, &arguments)).await;
+    }
     let name = format!("{cluster}.{}", person::encode(person));
     let revoke_command = format!("allot share cluster {selector} --with {} --revoke", quote(person));
     if arguments.revoke {
@@ -62,10 +65,11 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
         role: arguments.role,
         default_role: Role::View,
         ttl: arguments.ttl,
+        subject: None,
     };
     let granted = desired.ensure(&scope).await?;
     let (text, validity) = if arguments.static_token {
-        let user = KubeconfigUser::Token(access::text(&granted.secret, access_secret::TOKEN)?.into());
+        let user = KubeconfigUser::Token(access::text(granted.secret()?, access_secret::TOKEN)?.into());
         (granted.kubeconfig(&scope, user)?.to_yaml(), "When its token expires, run this command again.")
     } else {
         let token = ensure_account(&scope, &granted).await?;
@@ -124,7 +128,7 @@ async fn check_can_renew(scope: &Scope, name: &str) -> anyhow::Result<()> {
     }
 }
 
-fn warn_of_remaining(person: &str, remaining: &[&str]) {
+pub(super) fn warn_of_remaining(person: &str, remaining: &[&str]) {
     if !remaining.is_empty() {
         note(&format!("warning: {person} may still have:"));
         remaining.iter().for_each(|line| note(&format!("  - {line}")));

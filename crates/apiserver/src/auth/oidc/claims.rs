@@ -3,27 +3,35 @@
 use allotment_machinery::json::Value;
 
 use super::OidcConfig;
+use super::structured::Extras;
 use crate::auth::{GROUP_AUTHENTICATED, UserInfo};
 
 /// How far the issuer's clock may be ahead for the `nbf` claim, as in kube-apiserver. `exp` has no leeway.
 const NOT_BEFORE_LEEWAY_SECS: i64 = 60;
-/// The prefixes of the users and groups to which Kubernetes and kubeadm give privileges.
-const RESERVED_PREFIXES: [&str; 2] = ["system:", "kubeadm:"];
+/// The prefixes of the users and groups to which Kubernetes and kubeadm give privileges, and that of invited users.
+const RESERVED_PREFIXES: [&str; 3] = ["system:", "kubeadm:", "invited:"];
 
 /// Returns the user of a token whose issuer and signature have been verified. Errors quote no claim's value.
-pub(super) fn user(config: &OidcConfig, claims: &Value, now: i64) -> Result<UserInfo, String> {
-    validate(config, claims, now)?;
+pub(super) fn user(config: &OidcConfig, extras: &Extras, claims: &Value, now: i64) -> Result<UserInfo, String> {
+    validate(config, extras, claims, now)?;
     let claim = config.username_claim.as_str();
-    let value = claims.get(claim).and_then(Value::as_str).filter(|value| !value.is_empty());
-    let name =
-        config.username(value.ok_or_else(|| format!("the user name claim {claim:?} is missing or not a string"))?);
+    let name = if let Some(expression) = &extras.username {
+        let (value, prefix) = (expression.evaluate(claims).unwrap_or_default(), config.username(""));
+        let name = value.as_str().filter(|name| name.len() > prefix.len() && name.starts_with(&prefix));
+        name.ok_or("the expression yields no user name with the issuer's prefix")?.to_owned()
+    } else {
+        let value = claims.get(claim).and_then(Value::as_str).filter(|value| !value.is_empty());
+        config.username(value.ok_or_else(|| format!("the user name claim {claim:?} is missing or not a string"))?)
+    };
     if claim == "email" && claims.get("email_verified").is_some_and(|verified| verified.as_bool() != Some(true)) {
         return Err("email not verified".to_owned());
     }
     if is_reserved(&name) {
         return Err("the user name has a reserved prefix".to_owned());
     }
-    let mut user = UserInfo { name, groups: groups(config, claims)?, ..UserInfo::default() };
+    let uid = claims.get(&extras.uid_claim).and_then(Value::as_str).unwrap_or_default().to_owned();
+    let mut user = UserInfo { name, uid, groups: groups(config, extras, claims)?, ..UserInfo::default() };
+    extras.user_rules.iter().try_for_each(|rule| rule.check(&Value::Object(user.to_object())))?;
     user.add_group(GROUP_AUTHENTICATED);
     Ok(user)
 }
@@ -40,8 +48,9 @@ pub(super) fn seconds(value: &Value) -> Option<i64> {
     }
 }
 
-fn validate(config: &OidcConfig, claims: &Value, now: i64) -> Result<(), String> {
-    if !claims.get("aud").and_then(strings).is_some_and(|audiences| audiences.contains(&config.client_id.as_str())) {
+fn validate(config: &OidcConfig, extras: &Extras, claims: &Value, now: i64) -> Result<(), String> {
+    let audiences = claims.get("aud").and_then(strings).unwrap_or_default();
+    if !extras.audiences.iter().chain([&config.client_id]).any(|accepted| audiences.contains(&accepted.as_str())) {
         return Err(format!("the token is not for the audience {:?}", config.client_id));
     }
     if claims.get("exp").and_then(seconds).is_none_or(|expiry| expiry <= now) {
@@ -55,11 +64,16 @@ fn validate(config: &OidcConfig, claims: &Value, now: i64) -> Result<(), String>
             return Err(format!("the required claim {claim:?} is missing or has another value"));
         }
     }
-    Ok(())
+    extras.claim_rules.iter().try_for_each(|rule| rule.check(claims))
 }
 
 /// Returns the prefixed groups. Reserved ones are dropped, so adding a user to such a group cannot lock them out.
-fn groups(config: &OidcConfig, claims: &Value) -> Result<Vec<String>, String> {
+fn groups(config: &OidcConfig, extras: &Extras, claims: &Value) -> Result<Vec<String>, String> {
+    if let Some(expression) = &extras.groups {
+        let value = expression.evaluate(claims).ok_or("the expression for the groups fails")?;
+        let names = strings(&value).into_iter().flatten().filter(|name| !name.is_empty() && !is_reserved(name));
+        return Ok(names.filter(|name| name.starts_with(&config.groups_prefix)).map(str::to_owned).collect());
+    }
     let claim = config.groups_claim.as_str();
     let Some(value) = claims.get(claim).filter(|value| !claim.is_empty() && !value.is_null()) else {
         return Ok(Vec::new());

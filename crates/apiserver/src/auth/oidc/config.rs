@@ -55,7 +55,7 @@ impl OidcConfig {
     }
 
     pub(super) fn validate(&self) -> Result<(), OidcConfigError> {
-        const RESERVED: &str = "must not start with system: or kubeadm:, which are reserved";
+        const RESERVED: &str = "must not start with system: or kubeadm: or invited:, which are reserved";
         let is_https = self.issuer_url.parse::<Uri>().is_ok_and(|uri| {
             uri.scheme_str() == Some("https") && uri.authority().is_some_and(|host| !host.as_str().contains('@'))
         });

@@ -33,11 +33,12 @@ pub(super) enum FetchError {
 #[derive(Debug)]
 pub(super) struct IssuerClient {
     issuer_url: String,
+    discovery_url: String,
     http: Client,
 }
 
 impl IssuerClient {
-    pub(super) fn new(config: &OidcConfig) -> Result<Self, OidcConfigError> {
+    pub(super) fn new(config: &OidcConfig, discovery_url: Option<String>) -> Result<Self, OidcConfigError> {
         let (tls, cause) = match &config.ca_pem {
             // A blank bundle would select the host's CAs.
             Some(pem) if pem.trim_ascii().is_empty() => (None, "the file is empty"),
@@ -45,13 +46,14 @@ impl IssuerClient {
             None => (webhook::client_config(&[]).ok(), "is required, because this host has no root certificates"),
         };
         let tls = tls.ok_or_else(|| OidcConfigError { flag: "ca-file", cause: cause.to_owned() })?;
-        Ok(IssuerClient { issuer_url: config.issuer_url.clone(), http: Client::direct(tls) })
+        let base = config.issuer_url.trim_end_matches('/');
+        let discovery_url = discovery_url.unwrap_or_else(|| format!("{base}/.well-known/openid-configuration"));
+        Ok(IssuerClient { issuer_url: config.issuer_url.clone(), discovery_url, http: Client::direct(tls) })
     }
 
     /// Returns the JSON Web Key Set. Discovery runs every time, so the issuer can move its keys.
     pub(super) async fn fetch_keys(&self) -> Result<Value, FetchError> {
-        let base = self.issuer_url.trim_end_matches('/');
-        let discovery = self.get(&format!("{base}/.well-known/openid-configuration")).await?;
+        let discovery = self.get(&self.discovery_url).await?;
         let field = |name: &str| discovery.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
         match (field("issuer"), field("jwks_uri")) {
             (issuer, _) if issuer != self.issuer_url => Err(FetchError::OtherIssuer(issuer)),

@@ -1,4 +1,5 @@
-//! Authenticates OpenID Connect ID tokens, as kube-apiserver does with its `--oidc-*` flags.
+//! Authenticates OpenID Connect ID tokens, as kube-apiserver does with its `--oidc-*` flags or its
+//! AuthenticationConfiguration.
 //!
 //! # Guarantees
 //! - Only the platform accepts ID tokens. A logical cluster never does.
@@ -9,6 +10,7 @@ mod claims;
 mod config;
 mod fetch;
 mod keys;
+mod structured;
 
 use std::sync::Arc;
 
@@ -29,10 +31,16 @@ use crate::server::{ApiServer, TenantState};
 /// Maximum length of a token, in bytes. It leaves room for about a thousand groups.
 const MAX_TOKEN_BYTES: usize = 64 * 1024;
 
-/// The authenticator for the ID tokens of one issuer.
+/// The authenticator for the ID tokens of one or more issuers.
 #[derive(Debug)]
 pub struct OidcAuthenticator {
+    issuers: Vec<Issuer>,
+}
+
+#[derive(Debug)]
+struct Issuer {
     config: OidcConfig,
+    extras: structured::Extras,
     algorithms: Vec<Algorithm>,
     keys: KeySet,
 }
@@ -43,13 +51,32 @@ impl OidcAuthenticator {
     /// # Errors
     /// Fails if a setting is invalid.
     pub fn new(config: OidcConfig) -> Result<Self, OidcConfigError> {
-        config.validate()?;
-        let algorithms = config.algorithms()?;
-        let keys = KeySet::new(IssuerClient::new(&config)?);
-        Ok(OidcAuthenticator { config, algorithms, keys })
+        if structured::is_public(&config) && config.required_claims.is_empty() {
+            tracing::warn!("anybody can get a token from the OIDC issuer; restrict logins with --oidc-required-claim");
+        }
+        Ok(OidcAuthenticator { issuers: vec![Issuer::new(config, structured::Extras::default())?] })
     }
 
-    /// Keeps the issuer's keys current until the server stops.
+    /// Creates an authenticator for the issuers of an AuthenticationConfiguration, given as YAML or JSON.
+    ///
+    /// # Errors
+    /// Names the field that is invalid or not supported.
+    #[doc(hidden)]
+    pub fn from_configuration(text: &str) -> Result<Self, String> {
+        let issuers = structured::parse(text)?.into_iter().enumerate().map(|(index, (config, extras))| {
+            Issuer::new(config, extras)
+                .map_err(|it| format!("jwt[{index}]: the {} {}", it.flag.replace('-', " "), it.cause))
+        });
+        Ok(OidcAuthenticator { issuers: issuers.collect::<Result<_, _>>()? })
+    }
+
+    /// Returns the settings of the first issuer, at which people sign in.
+    #[doc(hidden)]
+    pub fn first_issuer(&self) -> Option<&OidcConfig> {
+        self.issuers.first().map(|issuer| &issuer.config)
+    }
+
+    /// Keeps the issuers' keys current until the server stops.
     pub(crate) async fn run(self: Arc<Self>, server: ApiServer) {
         // A watch must end if the key of its token was withdrawn.
         let on_change = || {
@@ -57,12 +84,22 @@ impl OidcAuthenticator {
                 platform.access.watchers.notify_all();
             }
         };
-        server.stopping().run_until_cancelled(self.keys.run(server.clock().as_ref(), on_change)).await;
+        let refreshes = self.issuers.iter().map(|issuer| issuer.keys.run(server.clock().as_ref(), on_change));
+        server.stopping().run_until_cancelled(futures::future::join_all(refreshes)).await;
     }
 
-    /// Returns whether the latest attempt to fetch the issuer's keys succeeded.
+    /// Returns whether the latest attempt to fetch each issuer's keys succeeded.
     pub(crate) fn is_issuer_reachable(&self) -> bool {
-        self.keys.is_current()
+        self.issuers.iter().all(|issuer| issuer.keys.is_current())
+    }
+}
+
+impl Issuer {
+    fn new(config: OidcConfig, mut extras: structured::Extras) -> Result<Self, OidcConfigError> {
+        config.validate()?;
+        let algorithms = config.algorithms()?;
+        let keys = KeySet::new(IssuerClient::new(&config, extras.discovery_url.take())?);
+        Ok(Issuer { config, extras, algorithms, keys })
     }
 
     async fn verify(&self, server: &ApiServer, token: &Jwt<'_>) -> Result<UserInfo, String> {
@@ -82,7 +119,7 @@ impl OidcAuthenticator {
                 });
             }
         }
-        claims::user(&self.config, &token.claims, server.clock().now().as_second())
+        claims::user(&self.config, &self.extras, &token.claims, server.clock().now().as_second())
     }
 }
 
@@ -93,13 +130,13 @@ pub(super) async fn authenticate(
     token: &str,
     audiences: &[String],
 ) -> Result<AuthenticatedToken, TokenRejection> {
-    let (authenticator, token) = claimed_by(server, tenant, token).ok_or(TokenRejection::Unknown)?;
+    let (issuer, token) = claimed_by(server, tenant, token).ok_or(TokenRejection::Unknown)?;
     let own = tenant.access.service_account_issuer().map(|issuer| issuer.api_audiences()).unwrap_or_default();
     let matching: Vec<String> = audiences.iter().filter(|audience| own.contains(audience)).cloned().collect();
     if matching.is_empty() && !audiences.is_empty() {
         return Err(TokenRejection::Unknown);
     }
-    let user = authenticator.verify(server, &token).await;
+    let user = issuer.verify(server, &token).await;
     let user = user.map_err(|cause| TokenRejection::Invalid(format!("oidc: {cause}")))?;
     Ok(AuthenticatedToken { user, audiences: matching })
 }
@@ -109,15 +146,12 @@ pub(super) fn expiry(server: &ApiServer, tenant: &TenantState, token: &str) -> O
     claims::seconds(claimed_by(server, tenant, token)?.1.claims.get("exp")?)
 }
 
-/// Returns the authenticator and the parsed token if the tenant trusts the issuer that the token names.
-fn claimed_by<'a>(
-    server: &'a ApiServer,
-    tenant: &TenantState,
-    token: &'a str,
-) -> Option<(&'a OidcAuthenticator, Jwt<'a>)> {
+/// Returns the issuer and the parsed token if the tenant trusts the issuer that the token names.
+fn claimed_by<'a>(server: &'a ApiServer, tenant: &TenantState, token: &'a str) -> Option<(&'a Issuer, Jwt<'a>)> {
     let authenticator = server.oidc_authenticator().filter(|_| tenant.tenant.is_platform())?;
     let token = Jwt::parse(token)?;
-    (token.claims.get("iss")?.as_str()? == authenticator.config.issuer_url).then_some((authenticator, token))
+    let url = token.claims.get("iss")?.as_str()?;
+    Some((authenticator.issuers.iter().find(|issuer| issuer.config.issuer_url == url)?, token))
 }
 
 /// A JSON Web Token whose signature has not been verified.

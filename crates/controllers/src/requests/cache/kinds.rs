@@ -8,7 +8,7 @@ use allotment_api::names;
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ExistingConfig,
-    KindConfig, ProviderConfig, Purpose, TraitEquivalence,
+    Extensions as _, KindConfig, ProviderConfig, Purpose, RequestExtensions, TraitEquivalence,
 };
 use allotment_core::decisions::{access_decision, request_decision};
 use allotment_core::dependents::Item;
@@ -46,8 +46,15 @@ impl Cached<State> for ClusterRequest {
         if [&change.before, &change.after].into_iter().flatten().any(|request| lifetime::is_tracked(request)) {
             queues.expiry.add(change.key.clone());
         }
-        let with_nodes = change.after.as_ref().filter(|request| state.snapshot.nodes_of(request).is_some());
-        if let Some(cluster) = with_nodes.and_then(|it| ObjectKey::parse(it.annotations().get(names::CLUSTER_NAME)?)) {
+        let quota = |side: &Option<Arc<Self>>| RequestExtensions::of(side.as_deref()?).quota;
+        let is_resized =
+            |it: &&Arc<Self>| state.snapshot.nodes_of(it).is_some() || quota(&change.before) != quota(&change.after);
+        if let Some(cluster) = change
+            .after
+            .as_ref()
+            .filter(is_resized)
+            .and_then(|it| ObjectKey::parse(it.annotations().get(names::CLUSTER_NAME)?))
+        {
             queues.provisioning.add(cluster);
         }
         let asks = |side: &Option<Arc<Self>>| side.as_deref().is_some_and(asks_to_delete_released);

@@ -199,6 +199,8 @@ impl Snapshot {
     pub(super) fn set_access(&mut self, key: ObjectKey, access: Option<Arc<AccessRequest>>) {
         let old = self.access.remove(&key);
         self.extensions.access.update(old.as_deref(), access.as_deref());
+        let subject = access.as_deref().and_then(|access| self.extensions.access.of(access).subject.clone());
+        put(&mut self.teams.personal, key.clone(), subject);
         if let Some(provider) = old.as_ref().and_then(|old| released_by(old, access.as_deref())) {
             // The provider has finished its cleanup, so a leftover entry may need pruning.
             let listed = |key: &&ObjectKey| self.clusters.get(*key).is_some_and(|cluster| has_leftovers(cluster));

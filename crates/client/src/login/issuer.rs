@@ -1,4 +1,4 @@
-//! The client of the OpenID Connect issuer: discovery, the authorization code flow and renewals.
+//! The client of the OpenID Connect issuer: discovery, the flows with a browser or a device code, and renewals.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -7,7 +7,6 @@ use std::time::Duration;
 use allotment_pki::input::read_text;
 use allotment_pki::tls::{ServerVerifier, client_builder};
 use anyhow::{Context as _, anyhow, ensure};
-use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use oauth2::basic::{
@@ -15,9 +14,10 @@ use oauth2::basic::{
     BasicTokenType,
 };
 use oauth2::{
-    AuthType, AuthUrl, AuthorizationCode, ClientId, ClientSecret, CsrfToken, EndpointNotSet, EndpointSet,
-    ExtraTokenFields, HttpRequest, HttpResponse, PkceCodeVerifier, RedirectUrl, RefreshToken, RequestTokenError, Scope,
-    StandardRevocableToken, StandardTokenResponse, TokenResponse as _, TokenUrl,
+    AuthType, AuthUrl, AuthorizationCode, ClientId, ClientSecret, CsrfToken, DeviceAuthorizationUrl, EndpointNotSet,
+    EndpointSet, ExtraTokenFields, HttpRequest, HttpResponse, PkceCodeVerifier, RedirectUrl, RefreshToken,
+    RequestTokenError, RevocationUrl, Scope, StandardDeviceAuthorizationResponse, StandardRevocableToken,
+    StandardTokenResponse, TokenResponse as _, TokenUrl,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -25,7 +25,6 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::id_token::{Expected, IdToken};
-use super::login::Login;
 
 /// Maximum time for one request, from name resolution to the last byte.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -49,7 +48,7 @@ type Client<Endpoints> = oauth2::Client<
     Endpoints,
 >;
 
-/// The issuer, and the console's registration with it.
+/// The issuer, and the client's registration with it.
 pub struct IssuerOptions {
     pub url: String,
     pub client_id: String,
@@ -60,15 +59,23 @@ pub struct IssuerOptions {
     pub scopes: Vec<String>,
 }
 
+/// The secrets that tie the issuer's response to one login.
+pub struct Challenge {
+    pub state: String,
+    pub nonce: String,
+    /// The PKCE verifier.
+    pub verifier: String,
+}
+
 /// The result of a login or renewal.
-pub(super) struct Tokens {
-    pub(super) id: IdToken,
-    pub(super) refresh: Option<RefreshToken>,
+pub struct Tokens {
+    pub id: IdToken,
+    pub refresh: Option<RefreshToken>,
 }
 
 /// A failure to obtain tokens. The messages contain no token and no code.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum IssuerError {
+pub enum IssuerError {
     /// The code or refresh token is invalid, so a retry cannot succeed.
     #[error("the issuer rejected the grant, which has expired or was revoked or already used")]
     Rejected,
@@ -76,15 +83,16 @@ pub(super) enum IssuerError {
     Failed(anyhow::Error),
 }
 
-pub(super) struct Issuer {
+pub struct Issuer {
     options: IssuerOptions,
     client: Client<EndpointSet>,
     keys_url: String,
+    document: Value,
     http: allotment_http::Client,
     logins: Semaphore,
 }
 
-#[derive(Debug, Deserialize, Serialize)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 struct OidcFields {
     id_token: Option<String>,
 }
@@ -93,7 +101,7 @@ impl ExtraTokenFields for OidcFields {}
 
 impl Issuer {
     /// Reads the files in `options` and the issuer's discovery document.
-    pub(super) async fn discover(options: IssuerOptions, redirect_url: String) -> anyhow::Result<Self> {
+    pub async fn discover(options: IssuerOptions, redirect_url: String) -> anyhow::Result<Self> {
         ensure!(options.url.starts_with("https://"), "--oidc-issuer-url must start with https://");
         let http = http_client(options.ca_file.as_deref())?;
         let url = format!("{}/.well-known/openid-configuration", options.url.trim_end_matches('/'));
@@ -115,46 +123,117 @@ impl Issuer {
             client = client.set_client_secret(ClientSecret::new(read_flag_file("--oidc-client-secret-file", path)?));
         }
         let keys_url = endpoint("jwks_uri")?;
-        Ok(Issuer { options, client, keys_url, http, logins: Semaphore::new(MAX_CONCURRENT_LOGINS) })
+        Ok(Issuer { options, client, keys_url, document, http, logins: Semaphore::new(MAX_CONCURRENT_LOGINS) })
     }
 
-    /// Returns the URL at which the user signs in. `must_prompt` keeps the issuer from reusing its own session.
-    pub(super) fn authorization_url(&self, login: &Login, must_prompt: bool) -> String {
-        let scopes = self.options.scopes.iter().filter(|scope| !matches!(scope.as_str(), "" | "openid"));
-        // The library would compute the challenge with a second crypto provider.
-        let challenge = URL_SAFE_NO_PAD.encode(digest(&SHA256, login.verifier.as_bytes()));
+    /// Requests the usual scopes that the issuer lists. Most issuers reject a scope that they do not know.
+    pub(super) fn with_supported_scopes(mut self) -> Self {
+        let supported = self.document["scopes_supported"].as_array();
+        let is_supported = |scope: &&str| supported.map_or(*scope == "email", |all| all.iter().any(|it| it == scope));
+        self.options.scopes = ["email", "profile", "groups", "offline_access"]
+            .into_iter()
+            .filter(is_supported)
+            .map(str::to_owned)
+            .collect();
+        self
+    }
+
+    /// Returns the URL at which the user signs in. The prompt `login` keeps the issuer from reusing its own session.
+    pub fn authorization_url(&self, login: &Challenge, prompt: Option<&str>) -> String {
         let mut request = self
             .client
             .authorize_url(|| CsrfToken::new(login.state.clone()))
-            .add_scope(Scope::new("openid".to_owned()))
-            .add_scopes(scopes.cloned().map(Scope::new))
+            .add_scopes(self.scopes())
             .add_extra_param("nonce", login.nonce.as_str())
-            .add_extra_param("code_challenge", challenge)
-            .add_extra_param("code_challenge_method", "S256");
-        if must_prompt {
-            request = request.add_extra_param("prompt", "login");
+            .add_extra_param("code_challenge", login.code_challenge())
+            .add_extra_param("code_challenge_method", "S256")
+            // Google returns a refresh token only with this. Other issuers ignore it.
+            .add_extra_param("access_type", "offline");
+        if let Some(prompt) = prompt {
+            request = request.add_extra_param("prompt", prompt);
         }
         request.url().0.into()
     }
 
+    /// Passes an address and a code to `show`, and waits until the user has entered the code there.
+    pub(super) async fn redeem_device_code(
+        &self,
+        login: &Challenge,
+        show: impl Fn(&str, &str),
+    ) -> anyhow::Result<Tokens> {
+        let url = self
+            .endpoint("device_authorization_endpoint")
+            .context("the issuer has no device codes; omit --device-code")?;
+        let client = self.client.clone().set_device_authorization_url(DeviceAuthorizationUrl::new(url)?);
+        let request = client.exchange_device_code().add_scopes(self.scopes());
+        let request = request
+            .add_extra_param("code_challenge", login.code_challenge())
+            .add_extra_param("code_challenge_method", "S256");
+        let codes: StandardDeviceAuthorizationResponse = request
+            .request_async(&|request: HttpRequest| send(&self.http, request))
+            .await
+            .map_err(IssuerError::from)?;
+        show(codes.verification_uri(), codes.user_code().secret());
+        let request =
+            client.exchange_device_access_token(&codes).add_extra_param("code_verifier", login.verifier.as_str());
+        let send = |request: HttpRequest| self.request_tokens(request);
+        let response = request.request_async(&send, tokio::time::sleep, None).await.map_err(|error| match error {
+            RequestTokenError::ServerResponse(response) => {
+                anyhow!("the issuer responded with {}; run this command again", response.error())
+            }
+            _ => anyhow!("the issuer's response is missing or malformed"),
+        })?;
+        let id = self.id_token(&response, ("iss", &self.options.url)).await?;
+        Ok(Tokens { id, refresh: response.refresh_token().cloned() })
+    }
+
+    /// Makes a refresh token invalid, if the issuer can.
+    pub async fn revoke(&self, refresh: RefreshToken) -> anyhow::Result<()> {
+        let Some(url) = self.endpoint("revocation_endpoint") else { return Ok(()) };
+        let client = self.client.clone().set_revocation_url(RevocationUrl::new(url)?);
+        let revoked =
+            client.revoke_token(refresh.into())?.request_async(&|request: HttpRequest| send(&self.http, request)).await;
+        revoked.map_err(|_| anyhow!("the issuer did not revoke the refresh token"))
+    }
+
     /// Exchanges an authorization code for tokens.
-    pub(super) async fn redeem(&self, code: &str, login: &Login) -> Result<Tokens, IssuerError> {
+    pub async fn redeem(&self, code: &str, login: &Challenge) -> Result<Tokens, IssuerError> {
         let _permit = self.logins.acquire().await;
         let request = self.client.exchange_code(AuthorizationCode::new(code.to_owned()));
         let request = request.set_pkce_verifier(PkceCodeVerifier::new(login.verifier.clone()));
-        let response = request.request_async(&|request: HttpRequest| send(&self.http, request)).await?;
+        let response = request.request_async(&|request: HttpRequest| self.request_tokens(request)).await?;
         let id = self.id_token(&response, ("nonce", &login.nonce)).await.map_err(IssuerError::Failed)?;
         Ok(Tokens { id, refresh: response.refresh_token().cloned() })
     }
 
     /// Returns a new ID token for `subject`. Replaces `refresh` if the issuer rotates it, even if a later step fails.
-    pub(super) async fn renew(&self, refresh: &mut RefreshToken, subject: &str) -> Result<IdToken, IssuerError> {
+    pub async fn renew(&self, refresh: &mut RefreshToken, subject: &str) -> Result<IdToken, IssuerError> {
         let request = self.client.exchange_refresh_token(refresh);
-        let response = request.request_async(&|request: HttpRequest| send(&self.http, request)).await?;
+        let response = request.request_async(&|request: HttpRequest| self.request_tokens(request)).await?;
         if let Some(rotated) = response.refresh_token() {
             *refresh = rotated.clone();
         }
         self.id_token(&response, ("sub", subject)).await.map_err(IssuerError::Failed)
+    }
+
+    fn scopes(&self) -> impl Iterator<Item = Scope> {
+        let others = self.options.scopes.iter().filter(|scope| !matches!(scope.as_str(), "" | "openid"));
+        ["openid".to_owned()].into_iter().chain(others.cloned()).map(Scope::new)
+    }
+
+    fn endpoint(&self, field: &str) -> Option<String> {
+        self.document[field].as_str().filter(|url| url.starts_with("https://")).map(str::to_owned)
+    }
+
+    /// Drops `expires_in`, which some issuers send as a string. The ID token has its own expiry.
+    async fn request_tokens(&self, request: HttpRequest) -> Result<HttpResponse, allotment_http::Error> {
+        Ok(send(&self.http, request).await?.map(|body| match serde_json::from_slice(&body) {
+            Ok(Value::Object(mut fields)) => {
+                fields.remove("expires_in");
+                Value::Object(fields).to_string().into_bytes()
+            }
+            _ => body,
+        }))
     }
 
     async fn id_token(&self, response: &TokenResponse, claim: (&str, &str)) -> anyhow::Result<IdToken> {
@@ -166,12 +245,27 @@ impl Issuer {
     }
 }
 
+impl Challenge {
+    pub(super) fn random() -> anyhow::Result<Self> {
+        let random = || allotment_pki::login::new_secret("allot").map(|secret| secret.to_string());
+        Ok(Challenge { state: random()?, nonce: random()?, verifier: random()? })
+    }
+
+    /// The library would compute this with a second crypto provider.
+    fn code_challenge(&self) -> String {
+        URL_SAFE_NO_PAD.encode(allotment_pki::token_digest(self.verifier.as_bytes()))
+    }
+}
+
 impl From<RequestTokenError<allotment_http::Error, BasicErrorResponse>> for IssuerError {
     fn from(error: RequestTokenError<allotment_http::Error, BasicErrorResponse>) -> Self {
         // A description or a parser's message can quote a token.
         IssuerError::Failed(match error {
             RequestTokenError::ServerResponse(response) => match response.error() {
-                BasicErrorResponseType::InvalidGrant => return IssuerError::Rejected,
+                // Dex rejects a revoked refresh token as an invalid request.
+                BasicErrorResponseType::InvalidGrant | BasicErrorResponseType::InvalidRequest => {
+                    return IssuerError::Rejected;
+                }
                 code => anyhow!("the issuer responded with {code}; check the client's ID, secret and grant types"),
             },
             RequestTokenError::Request(error) => anyhow!("cannot reach the issuer: {error}"),

@@ -8,10 +8,10 @@ use jsonwebtoken::errors::ErrorKind;
 use serde_json::Value;
 
 /// A valid ID token.
-pub(super) struct IdToken {
-    pub(super) text: String,
-    pub(super) subject: String,
-    pub(super) expires: Timestamp,
+pub struct IdToken {
+    pub text: String,
+    pub subject: String,
+    pub expires: Timestamp,
 }
 
 /// The values that a token must have.

@@ -1,0 +1,25 @@
+//! Validation of an AccessRequest's `spec.subject`.
+
+use allotment_api::names::ACCESS_NAMESPACE;
+use allotment_machinery::field::FieldError;
+use serde_json::Value;
+
+use super::report::{Report, spec};
+
+/// A cluster gives permissions to users and groups with these names, or they stand for everybody.
+const RESERVED_PREFIXES: [&str; 3] = ["system", "kubeadm", ACCESS_NAMESPACE];
+
+pub(super) fn check(object: &Value, old: &Value, report: &mut Report) {
+    let (new, path) = (&object["spec"], spec().child("subject"));
+    if !old.is_null() && new["subject"] != old["spec"]["subject"] {
+        report.errors.push(FieldError::forbidden(&path, "field is immutable; create a new AccessRequest instead"));
+    }
+    let Some(name) = new["subject"]["name"].as_str() else { return };
+    if name.split_once(':').is_some_and(|(prefix, _)| RESERVED_PREFIXES.contains(&prefix)) {
+        let detail = "has a reserved prefix; name a person or a group, or omit spec.subject to get a token in a Secret";
+        report.errors.push(FieldError::invalid(&path.child("name"), name, detail));
+    }
+    if new["type"] == "OIDC" || !new["secretFormat"].is_null() {
+        report.errors.push(FieldError::forbidden(&path, "may not be set together with secretFormat or the type OIDC"));
+    }
+}

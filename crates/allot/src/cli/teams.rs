@@ -1,0 +1,237 @@
+//! Arguments of the commands for logins, teams and quotas.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use allotment_api::catalog::Amount;
+use allotment_api::requests::{AccessSubject, SubjectKind};
+use allotment_system::duration;
+use clap::{Args, Subcommand};
+
+use super::{Format, ObjectArgs, namespace, object_name, url};
+
+const ROLES: [&str; 4] = ["owner", "admin", "viewer", "uam"];
+
+/// Arguments of `allot login`.
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot login https://allot.example.com:7443
+  allot login https://allot.example.com:7443 --device-code
+  allot login https://allot.example.com:7443 --token-file token.jwt
+
+`allot invite` and `allot team add` print the whole command. Afterwards, commands use this platform unless \
+--kubeconfig, --context or $KUBECONFIG selects another.")]
+pub(crate) struct Login {
+    /// Address of the platform [default: that of the current login]
+    #[arg(value_name = "URL", value_parser = url)]
+    pub(crate) url: Option<String>,
+    /// Trust the server if its CA has this hash
+    #[arg(long, value_name = "HASH")]
+    pub(crate) ca_hash: Option<String>,
+    /// Trust the server if these CAs verify it [default: the system's CAs]
+    #[arg(long, value_name = "FILE", conflicts_with = "ca_hash")]
+    pub(crate) certificate_authority: Option<PathBuf>,
+    /// Code of an invitation
+    #[arg(long, value_name = "CODE", group = "method")]
+    pub(crate) invitation: Option<String>,
+    /// Sign in at the OIDC issuer with a browser on another device
+    #[arg(long, group = "method")]
+    pub(crate) device_code: bool,
+    /// Use the OIDC token of a CI job from this file, which is read again when the token expires
+    #[arg(long, value_name = "FILE", group = "method")]
+    pub(crate) token_file: Option<PathBuf>,
+    /// Like --token-file, with a shell command that prints the token
+    #[arg(long, value_name = "COMMAND", group = "method")]
+    pub(crate) token_command: Option<String>,
+    /// Default namespace of commands [default: that of your team]
+    #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace)]
+    pub(crate) namespace: Option<String>,
+}
+
+/// Arguments of `allot logout`.
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "Examples:\n  allot logout")]
+pub(crate) struct Logout {
+    /// Address of the platform [default: that of the current login]
+    #[arg(value_name = "URL", value_parser = url)]
+    pub(crate) url: Option<String>,
+    /// Do not ask before ending an invited user's login
+    #[arg(short, long)]
+    pub(crate) yes: bool,
+}
+
+/// Arguments of `allot whoami`.
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "Examples:\n  allot whoami -o json")]
+pub(crate) struct Whoami {
+    /// Output format
+    #[arg(short, long, value_name = "FORMAT", value_enum)]
+    pub(crate) output: Option<Format>,
+}
+
+/// Arguments of `allot create team`.
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "Examples:\n  allot create team shop --cpu 20 --memory 64Gi")]
+pub(crate) struct CreateTeam {
+    /// Name of the team. Its namespace is garden-NAME
+    #[arg(value_parser = namespace)]
+    pub(crate) name: String,
+    /// User who owns the team [default: you]
+    #[arg(long, value_name = "USER")]
+    pub(crate) owner: Option<String>,
+    #[command(flatten)]
+    pub(crate) quota: TeamLimits,
+    /// Maximum time to wait
+    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration::parse, allow_hyphen_values = true)]
+    pub(crate) timeout: Duration,
+}
+
+/// Arguments of `allot invite`.
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot invite jane --team shop
+
+It prints a command that works once. Send it privately. The user's name is invited:TEAM:USER.")]
+pub(crate) struct Invite {
+    /// Name or email address of the person
+    pub(crate) user: String,
+    /// Team that the person joins
+    #[arg(long, value_name = "TEAM", value_parser = namespace)]
+    pub(crate) team: String,
+    /// Role in the team
+    #[arg(long, default_value = "admin", value_parser = ROLES)]
+    pub(crate) role: String,
+    /// Time for which the invitation can be used, at most 30d
+    #[arg(long, value_name = "DURATION", default_value = "3d", value_parser = duration::parse, allow_hyphen_values = true)]
+    pub(crate) ttl: Duration,
+}
+
+#[derive(Clone, Debug, Subcommand)]
+pub(crate) enum TeamCommand {
+    /// Add a user or a group that can log in, or change its role
+    #[command(
+        after_help = "Examples:\n  allot team add shop --group oidc:shop\n  allot team add shop --user jane --role owner"
+    )]
+    Add {
+        #[command(flatten)]
+        member: MemberArgs,
+        /// Role in the team. Owners and `uam` manage members, owners and admins manage clusters, and viewers read
+        #[arg(long, default_value = "admin", value_parser = ROLES)]
+        role: String,
+    },
+    /// Remove a member, end their personal access, and list the credentials to replace
+    #[command(after_help = "Examples:\n  allot team remove shop --user jane")]
+    Remove(MemberArgs),
+    /// List the members of a team
+    #[command(after_help = "Examples:\n  allot team members shop")]
+    Members {
+        /// Name of the team
+        #[arg(value_parser = object_name)]
+        team: String,
+        /// Output format
+        #[arg(short, long, value_name = "FORMAT", value_enum)]
+        output: Option<Format>,
+    },
+}
+
+#[derive(Clone, Debug, Args)]
+#[command(group = clap::ArgGroup::new("member").required(true).args(["user", "group"]))]
+pub(crate) struct MemberArgs {
+    /// Name of the team
+    #[arg(value_parser = object_name)]
+    pub(crate) team: String,
+    #[command(flatten)]
+    pub(crate) subject: SubjectArgs,
+}
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct SubjectArgs {
+    /// A user, as `allot whoami` shows it. For a member of the team, the part after the last colon is enough
+    #[arg(long, value_name = "USER")]
+    user: Option<String>,
+    /// A group, as `allot whoami` shows it
+    #[arg(long, value_name = "GROUP", conflicts_with = "user")]
+    group: Option<String>,
+}
+
+#[derive(Clone, Debug, Subcommand)]
+pub(crate) enum QuotaCommand {
+    /// Show or change the quota of a team, which covers all its clusters
+    #[command(after_help = "Examples:\n  allot quota team shop --cpu 40 --clusters none")]
+    Team {
+        /// Name of the team
+        #[arg(value_parser = object_name)]
+        name: String,
+        #[command(flatten)]
+        limits: TeamLimits,
+    },
+    /// Show or change the quota of a virtual cluster, which replaces that of its host
+    #[command(after_help = "Examples:\n  allot quota cluster dev -n garden-shop --pods 90")]
+    Cluster {
+        #[command(flatten)]
+        object: ObjectArgs,
+        #[command(flatten)]
+        limits: Limits,
+    },
+}
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct TeamLimits {
+    /// Maximum number of clusters, or `none`
+    #[arg(long, value_name = "COUNT", value_parser = limit)]
+    clusters: Option<Limit>,
+    #[command(flatten)]
+    limits: Limits,
+}
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct Limits {
+    /// Maximum number of Pods, or `none`
+    #[arg(long, value_name = "COUNT", value_parser = limit)]
+    pods: Option<Limit>,
+    /// Maximum CPU that Pods request, such as 20 or 500m, or `none`
+    #[arg(long, value_name = "CORES", value_parser = limit)]
+    cpu: Option<Limit>,
+    /// Maximum memory that Pods request, such as 64Gi, or `none`
+    #[arg(long, value_name = "SIZE", value_parser = limit)]
+    memory: Option<Limit>,
+    /// Maximum storage that claims request, such as 500Gi, or `none`
+    #[arg(long, value_name = "SIZE", value_parser = limit)]
+    storage: Option<Limit>,
+}
+
+#[derive(Clone, Debug)]
+struct Limit(Option<Amount>);
+
+impl SubjectArgs {
+    pub(crate) fn subject(&self) -> Option<AccessSubject> {
+        let named = |kind, name: &Option<String>| Some(AccessSubject::new(kind, name.as_ref()?));
+        named(SubjectKind::User, &self.user).or_else(|| named(SubjectKind::Group, &self.group))
+    }
+}
+
+impl Limits {
+    /// Returns a merge patch of `spec.quota`.
+    pub(crate) fn patch(&self) -> serde_json::Map<String, serde_json::Value> {
+        let all = [("pods", &self.pods), ("cpu", &self.cpu), ("memory", &self.memory), ("storage", &self.storage)];
+        all.into_iter().filter_map(entry).collect()
+    }
+}
+
+impl TeamLimits {
+    pub(crate) fn patch(&self) -> serde_json::Map<String, serde_json::Value> {
+        self.limits.patch().into_iter().chain(entry(("clusters", &self.clusters))).collect()
+    }
+}
+
+fn entry((name, limit): (&str, &Option<Limit>)) -> Option<(String, serde_json::Value)> {
+    Some((name.to_owned(), serde_json::json!(limit.as_ref()?.0)))
+}
+
+fn limit(text: &str) -> Result<Limit, &'static str> {
+    let amount = (text != "none").then(|| Amount::new(text));
+    let is_valid = amount.as_ref().is_none_or(|amount| amount.quantity().is_some());
+    is_valid.then_some(Limit(amount)).ok_or("expected a quantity, such as 20, 500m or 64Gi, or none")
+}

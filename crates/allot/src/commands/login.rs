@@ -1,0 +1,79 @@
+//! `allot login`, `allot logout` and `allot whoami`.
+
+use allotment_api::tenancy::ExtendedProject;
+use allotment_client::connection::{self, Target};
+use allotment_client::login::{self, Login, Method, SignIn};
+use allotment_client::{errors, merge, teams};
+use allotment_system::exit::{Code, Failure, Outcome};
+use allotment_system::shell::quote_path;
+use anyhow::{Context as _, anyhow};
+use serde_json::json;
+
+use crate::cli;
+use crate::output::{self, note};
+
+pub(super) async fn login(arguments: cli::Login) -> Outcome {
+    let url = arguments.url.or_else(|| Some(Login::current()?.server().url.clone()));
+    let url = url
+        .ok_or_else(|| Failure::new(Code::Usage, "pass the URL of the platform; your team's owner has the command"))?;
+    let read = |path: &std::path::PathBuf| {
+        std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
+    };
+    let method = (arguments.invitation.map(Method::Invitation))
+        .or(arguments.token_file.map(Method::TokenFile))
+        .or(arguments.token_command.map(Method::TokenCommand))
+        .unwrap_or(if arguments.device_code { Method::DeviceCode } else { Method::Default });
+    let (ca, ca_hash) = (arguments.certificate_authority.as_ref().map(read).transpose()?, arguments.ca_hash);
+    let (login, namespace) = SignIn { url, ca, ca_hash, namespace: arguments.namespace, method }.run().await?;
+    note(&format!("Logged in to {} as {}. Commands use the namespace {namespace}.", login.server().url, login.user()));
+    if namespace == "default" {
+        note("If you need a team, send the output of `allot whoami` to its owner, and then run `allot login` again.");
+    }
+    if connection::has_kubeconfig_variable() {
+        note("warning: $KUBECONFIG takes precedence over the login; run `unset KUBECONFIG`");
+    }
+    note("\n  allot create cluster dev");
+    Ok(())
+}
+
+pub(super) async fn logout(arguments: cli::Logout) -> Outcome {
+    let Some(login) = arguments.url.map_or_else(Login::current, |url| Login::to(&url)) else {
+        note("You are not logged in.");
+        return Ok(());
+    };
+    let question = [format!("Only an operator can invite {} again.", login.user())];
+    if login.is_invited() && !arguments.yes && merge::can_prompt() && !merge::confirm(&question)? {
+        return Err(anyhow!("you are still logged in").into());
+    }
+    if let Err(error) = login.revoke().await {
+        let cause = errors::describe(&error);
+        note(&format!("warning: cannot revoke the login, so a copy of its files would still work: {cause}"));
+    }
+    let url = login.server().url.clone();
+    login.forget()?;
+    note(&format!("Logged out of {url}."));
+    Ok(())
+}
+
+pub(super) async fn whoami(target: &Target, arguments: cli::Whoami) -> Outcome {
+    let platform = connection::discover(target).await?.connect().await?;
+    let user = login::whoami(&platform).await?;
+    let (name, groups) = (user.username.unwrap_or_default(), user.groups.unwrap_or_default());
+    let teams: Vec<_> =
+        teams::list_own::<ExtendedProject>(&platform).await?.into_iter().map(|team| team.name).collect();
+    let result = json!({
+        "user": name, "groups": groups, "teams": teams, "platform": platform.server, "namespace": platform.namespace,
+        "kubeconfig": platform.kubeconfig,
+    });
+    output::object(&result, arguments.output, &name, || {
+        let list = |names: &[String]| if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+        format!(
+            "User:        {name}\nGroups:      {}\nTeams:       {}\nPlatform:    {}\nNamespace:   {}\nKubeconfig:  {}",
+            list(&groups),
+            list(&teams),
+            platform.server,
+            platform.namespace,
+            quote_path(&platform.kubeconfig)
+        )
+    })
+}

@@ -1,0 +1,106 @@
+//! `allot create team`, `allot invite` and `allot team`.
+
+use std::time::Duration;
+
+use allotment_api::requests::SubjectKind;
+use allotment_api::tenancy::TeamQuota;
+use allotment_api::tenancy::login::LoginInfo;
+use allotment_api::tenancy::names::team_of_invited;
+use allotment_client::connection::{self, Target};
+use allotment_client::login::{login_command, login_info};
+use allotment_client::members::{Team, shared_credentials};
+use allotment_client::scope::Scope;
+use allotment_system::exit::Outcome;
+use allotment_system::net::is_loopback;
+use allotment_views::team;
+use anyhow::Context as _;
+use jiff::Timestamp;
+
+use super::local;
+use crate::cli::{CreateTeam, Invite, TeamCommand};
+use crate::output::{self, note};
+
+pub(super) async fn create_team(target: &Target, arguments: CreateTeam) -> Outcome {
+    let (platform, name) = (&local::connect_or_start(target).await?, arguments.name.as_str());
+    let quota: TeamQuota = serde_json::from_value(arguments.quota.patch().into()).context("the quota is invalid")?;
+    let quota = Some(quota).filter(|quota| *quota != TeamQuota::default());
+    let namespace = Team { platform, name }.create(arguments.owner.as_deref(), quota, arguments.timeout).await?;
+    note(&format!("Created team {name} with the namespace {namespace}."));
+    note(&match login_info(platform).await.ok().and_then(|info| info.issuer) {
+        Some(_) => format!("\n  allot team add {name} --group GROUP"),
+        None => format!("\n  allot invite USER --team {name}"),
+    });
+    Ok(())
+}
+
+pub(super) async fn invite(target: &Target, arguments: Invite) -> Outcome {
+    let platform = &connection::discover_strictly(target).await?.connect().await?;
+    let (info, Invite { user, team, role, ttl }) = (login_info(platform).await?, arguments);
+    let now = Timestamp::from_second(Timestamp::now().as_second() + 1).context("the clock is wrong")?;
+    let expiry = now.checked_add(Duration::from_secs(ttl.as_secs())).context("--ttl is too long")?;
+    let (user, code) = Team { platform, name: &team }.invite(&user, &role, expiry).await?;
+    note(&format!("Invited {user} as {role}. Send this command privately. It works once, until {expiry}."));
+    warn_of_loopback(&info);
+    output::data(&format!("{} --invitation {}", login_command(&info), *code))
+}
+
+pub(super) async fn run(target: &Target, command: TeamCommand) -> Outcome {
+    let platform = &connection::discover_strictly(target).await?.connect().await?;
+    match command {
+        TeamCommand::Add { member, role } => {
+            let subject = member.subject.subject().context("pass --user or --group")?;
+            let subject = Team { platform, name: &member.team }.add(&subject, &role).await?;
+            note(&format!("Added {subject} to team {} as {role}.", member.team));
+            match login_info(platform).await {
+                Ok(info) if info.issuer.is_some() => {
+                    note("Members sign in with this command:");
+                    warn_of_loopback(&info);
+                    output::data(&login_command(&info))?;
+                }
+                _ if subject.kind == SubjectKind::User && team_of_invited(&subject.name).is_none() => {
+                    note(&format!(
+                        "If that user has no login, run `allot invite USER --team {}` instead.",
+                        member.team
+                    ));
+                }
+                _ => {}
+            }
+            Ok(())
+        }
+        TeamCommand::Remove(member) => {
+            let subject = member.subject.subject().context("pass --user or --group")?;
+            let (subject, namespace) = Team { platform, name: &member.team }.remove(&subject).await?;
+            note(&format!(
+                "Removed {subject} from team {}. Their personal access has ended, unless a group gives it.",
+                member.team
+            ));
+            match shared_credentials(&Scope::new(platform.clone(), Some(&namespace), Duration::ZERO), &subject).await {
+                Ok(lines) if lines.is_empty() => {}
+                Ok(lines) => {
+                    note("They may still have these shared credentials. Replace each one:");
+                    output::data(&lines.join("\n"))?;
+                }
+                Err(_) => note(&format!(
+                    "warning: ask an admin of the team to replace the credentials in namespace {namespace}"
+                )),
+            }
+            note(
+                "In the clusters, also replace the Secrets that they could read, and review the role bindings and Pods.",
+            );
+            Ok(())
+        }
+        TeamCommand::Members { team, output } => {
+            let members = team::members(&Team { platform, name: &team }.get().await?, Timestamp::now());
+            let print = |_| output::data(&team::member_table(&members));
+            output::list(output, &members, |member| &member.name, "The team has no members.", print)
+        }
+    }
+}
+
+fn warn_of_loopback(info: &LoginInfo) {
+    for url in info.platform.iter().chain([&info.server]).map(|endpoint| &endpoint.url) {
+        if url.parse().is_ok_and(|url| is_loopback(&url)) {
+            note(&format!("warning: only this machine can reach {url}; see `allot help teams`"));
+        }
+    }
+}

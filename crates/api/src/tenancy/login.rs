@@ -1,0 +1,93 @@
+//! The routes and messages with which `allot login` signs in (docs/adr/access.md#logins). They are internal.
+
+use k8s_openapi::jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+/// `GET` returns the [`LoginInfo`].
+pub const INFO_PATH: &str = "/login";
+/// `POST` takes the [`Code`] of an invitation, and returns [`Accepted`].
+pub const ACCEPT_PATH: &str = "/login/accept";
+/// `POST` takes the secret of a login as a [`Code`], and returns a [`Token`] of the platform API.
+pub const RENEW_PATH: &str = "/login/renew";
+/// `POST` takes the secret of a login as a [`Code`], and ends the login.
+pub const REVOKE_PATH: &str = "/login/revoke";
+/// With a token of the platform API, `GET` lists the user's [`PersonalAccess`], and `POST` exchanges an [`AccessName`]
+/// for a [`ClusterToken`].
+pub const ACCESS_PATH: &str = "/login/access";
+/// In external mode, this ConfigMap in `allot-system` has the [`LoginInfo`] under [`INFO_KEY`]. All users can read it.
+pub const INFO_CONFIG_MAP: &str = "allot-login";
+pub const INFO_KEY: &str = "info.json";
+
+/// What a client needs to sign in.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LoginInfo {
+    /// The server of these routes and of the logical clusters.
+    pub server: Endpoint,
+    /// The platform API, if another server has it.
+    pub platform: Option<Endpoint>,
+    pub issuer: Option<LoginIssuer>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Endpoint {
+    pub url: String,
+    /// The CAs as PEM. If unset, the system's CAs apply.
+    pub ca: Option<String>,
+}
+
+/// The OIDC issuer at which people sign in.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LoginIssuer {
+    #[serde(flatten)]
+    pub endpoint: Endpoint,
+    pub client_id: String,
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct Code {
+    pub code: String,
+}
+
+/// The login of an invited user.
+#[derive(Serialize, Deserialize)]
+pub struct Accepted {
+    /// The user whom the login's tokens can impersonate.
+    pub user: String,
+    pub secret: String,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Token {
+    pub token: String,
+    pub expires_at: Timestamp,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct AccessName {
+    pub namespace: String,
+    pub name: String,
+}
+
+/// A granted AccessRequest that names the user, or one of the user's groups.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PersonalAccess {
+    pub access: AccessName,
+    /// The ClusterRequest.
+    pub cluster: AccessName,
+    pub shared_by: String,
+    /// The tenant's prefix, if the cluster is shared.
+    pub prefix: String,
+    pub permissions: Vec<crate::requests::Permission>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ClusterToken {
+    /// The path of the cluster on the login's server.
+    pub path: String,
+    pub token: Token,
+}

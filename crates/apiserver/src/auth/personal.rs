@@ -1,0 +1,49 @@
+//! Personal tokens: the tokens of a managed account that authenticate as a person (docs/adr/access.md#personal-access).
+//!
+//! Such a token has all claims of its account's tokens, so it ends with the account, and so does what it creates.
+
+use allotment_machinery::json::Value;
+
+use super::user::{GROUP_AUTHENTICATED, UserInfo};
+
+/// The claim with the person's name and groups.
+pub(super) const PERSON: &str = "allotment.dev/person";
+/// The extra key with the user name of a personal token's account.
+const EXTRA_ACCOUNT: &str = "allotment.dev/service-account";
+
+/// The user of a personal token.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Person {
+    pub(super) name: String,
+    pub(super) groups: Vec<String>,
+}
+
+impl Person {
+    pub fn new(name: String, groups: Vec<String>) -> Self {
+        Person { name, groups }
+    }
+
+    pub(super) fn of_token(payload: &Value) -> Option<Self> {
+        let groups = payload.at(&[PERSON, "groups"])?.as_array()?.iter().filter_map(Value::as_str).map(str::to_owned);
+        Some(Person { name: payload.at(&[PERSON, "name"])?.as_str()?.to_owned(), groups: groups.collect() })
+    }
+
+    /// Replaces the identity of the token's account.
+    pub(super) fn assume(self, account: UserInfo) -> UserInfo {
+        let mut user = UserInfo { name: self.name, uid: String::new(), groups: self.groups, extra: account.extra };
+        user.add_group(GROUP_AUTHENTICATED);
+        user.extra.insert(EXTRA_ACCOUNT.to_owned(), vec![account.name]);
+        user
+    }
+}
+
+impl UserInfo {
+    /// Returns the user name that decides the tenant and the share: that of a personal token's account, or else the
+    /// user's own.
+    #[doc(hidden)]
+    pub fn account(&self) -> &str {
+        self.extra.get(EXTRA_ACCOUNT).and_then(|names| names.first()).unwrap_or(&self.name)
+    }
+}

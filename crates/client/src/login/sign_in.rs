@@ -1,0 +1,184 @@
+//! Creates a login, and makes its platform the default.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use allotment_api::tenancy::login::{ACCEPT_PATH, Accepted, Endpoint, INFO_PATH, LoginInfo, Token};
+use allotment_api::tenancy::{ExtendedProject, names};
+use allotment_system::files::{create_private_dir, write_private};
+use anyhow::{Context as _, anyhow, bail};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use k8s_openapi::api::authentication::v1::{SelfSubjectReview, UserInfo};
+use kube::Api;
+use kube::api::PostParams;
+use serde_json::json;
+
+use super::server::{call, pinned_ca};
+use super::tokens::Cached;
+use super::{CURRENT, Login, Source, State, directory_of, write};
+use crate::connection::PlatformClient;
+use crate::{errors, teams};
+
+/// The name of the kubeconfig's entries.
+const CONTEXT: &str = "allot-login";
+/// An API server needs a moment to see the roles of a new login.
+const ATTEMPTS: usize = 40;
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The arguments of `allot login`.
+pub struct SignIn {
+    pub url: String,
+    pub ca: Option<String>,
+    pub ca_hash: Option<String>,
+    pub namespace: Option<String>,
+    pub method: Method,
+}
+
+pub enum Method {
+    /// The stored login if it is an invited user's or a job's, and otherwise a browser.
+    Default,
+    DeviceCode,
+    Invitation(String),
+    TokenFile(PathBuf),
+    TokenCommand(String),
+}
+
+impl SignIn {
+    /// Signs in, and returns the login and its namespace.
+    pub async fn run(self) -> anyhow::Result<(Login, String)> {
+        let (stored, url) = (Login::to(&self.url), self.url);
+        let ca = match &self.ca_hash {
+            Some(hash) => Some(pinned_ca(&url, hash).await?),
+            None => self.ca.or_else(|| stored.as_ref()?.state.server.ca.clone()),
+        };
+        let server = Endpoint { url, ca };
+        let info: LoginInfo = call(&server, INFO_PATH, None, None).await.map_err(|error| match server.ca {
+            None => anyhow!(
+                "{}\nhint: for a platform with its own CA, pass the --ca-hash that an operator gave you",
+                errors::describe(&error)
+            ),
+            Some(_) => error,
+        })?;
+        let platform = info.platform.clone().unwrap_or_else(|| server.clone());
+        let mut login = match (self.method, stored) {
+            (Method::Default, Some(stored)) if !matches!(stored.state.source, Source::Issuer { .. }) => stored,
+            (method, mut stored) => {
+                if let Some(stored) = stored.as_mut().filter(|it| it.is_invited())
+                    && stored.diagnose().await.is_none()
+                {
+                    bail!(
+                        "you are logged in as {}, and another login would end that; run `allot logout` first",
+                        stored.user()
+                    );
+                }
+                Login::create(server, &info, method, stored).await?
+            }
+        };
+        // Store the login first, because an invitation works only once.
+        login.save()?;
+        login.write_kubeconfig(&platform, "default")?;
+        login.platform_token().await?;
+        let client = PlatformClient::connect(&login.target()).await?;
+        let user = wait_for_user(&client).await;
+        if user.is_err() && !login.is_invited() {
+            let cause = login.diagnose().await;
+            login.forget()?;
+            return Err(cause.or(user.err()).unwrap_or_else(|| anyhow!("the platform rejects the login")));
+        }
+        let lock = login.lock()?;
+        login.state.user = user?.username.unwrap_or_default();
+        login.save()?;
+        drop(lock);
+        let own = teams::list_own::<ExtendedProject>(&client).await.unwrap_or_default();
+        let inviting = own.iter().find(|team| names::team_of_invited(login.user()) == Some(&team.name));
+        let team = inviting.or(own.first()).map(|team| team.namespace.clone());
+        let namespace = self.namespace.or(team).unwrap_or_else(|| "default".to_owned());
+        login.write_kubeconfig(&platform, &namespace)?;
+        write_private(
+            &login.dir.with_file_name(CURRENT),
+            login.dir.file_name().unwrap_or_default().as_encoded_bytes(),
+        )?;
+        Ok((login, namespace))
+    }
+}
+
+impl Login {
+    async fn create(
+        server: Endpoint,
+        info: &LoginInfo,
+        method: Method,
+        stored: Option<Login>,
+    ) -> anyhow::Result<Login> {
+        let dir = directory_of(&server.url)?;
+        create_private_dir(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
+        let state = State { server, user: String::new(), source: Source::Command(String::new()), token: None };
+        let mut login = Login { dir, state };
+        match method {
+            Method::TokenFile(path) => login.state.source = Source::File(std::path::absolute(path)?),
+            Method::TokenCommand(script) => login.state.source = Source::Command(script),
+            Method::Invitation(code) => {
+                let Accepted { user, secret } =
+                    call(&login.state.server, ACCEPT_PATH, None, Some(json!({"code": code}))).await?;
+                (login.state.user, login.state.source) = (user, Source::Invitation { secret });
+            }
+            Method::Default | Method::DeviceCode => {
+                let issuer = info.issuer.clone().context(
+                    "this platform has no OIDC issuer; ask your team's owner to run `allot invite`, which prints your command",
+                )?;
+                let tokens = match method {
+                    Method::DeviceCode => login.sign_in_with_code(&issuer).await?,
+                    _ => login.sign_in_with_browser(&issuer).await?,
+                };
+                let (id, refresh) = (tokens.id, tokens.refresh.map(oauth2::RefreshToken::into_secret));
+                login.state.token = Some(Cached::new(Token { token: id.text, expires_at: id.expires }, 66));
+                login.state.source = Source::Issuer { issuer, subject: id.subject, refresh };
+            }
+        }
+        if matches!(login.state.source, Source::File(_) | Source::Command(_)) {
+            login.state.token = Some(Cached::new(login.renew().await?, 66));
+        }
+        // The cached tokens can be another user's.
+        stored.map(Login::forget).transpose()?;
+        Ok(login)
+    }
+
+    fn write_kubeconfig(&self, platform: &Endpoint, namespace: &str) -> anyhow::Result<()> {
+        let (path, program) = (self.kubeconfig(), std::env::current_exe().context("cannot find the allot executable")?);
+        let exec = json!({
+            "apiVersion": "client.authentication.k8s.io/v1", "interactiveMode": "Never",
+            "command": program, "args": ["credential", "--login", "--kubeconfig", path],
+        });
+        let mut user = json!({"exec": exec});
+        if self.is_invited() {
+            user["as"] = json!(self.user());
+        }
+        let cluster = json!({"server": platform.url, "certificate-authority-data": platform.ca.as_ref().map(|ca| STANDARD.encode(ca))});
+        let kubeconfig = json!({
+            "apiVersion": "v1", "kind": "Config", "current-context": CONTEXT,
+            "clusters": [{"name": CONTEXT, "cluster": cluster}],
+            "users": [{"name": CONTEXT, "user": user}],
+            "contexts": [{"name": CONTEXT, "context": {"cluster": CONTEXT, "user": CONTEXT, "namespace": namespace}}],
+        });
+        write(&path, &kubeconfig)
+    }
+}
+
+/// Asks the platform API who the user is.
+pub async fn whoami(platform: &PlatformClient) -> anyhow::Result<UserInfo> {
+    let review = Api::all(platform.client.clone()).create(&PostParams::default(), &SelfSubjectReview::default()).await;
+    let review = review.map_err(|error| errors::about("cannot determine your user name", &error))?;
+    Ok(review.status.and_then(|status| status.user_info).unwrap_or_default())
+}
+
+async fn wait_for_user(platform: &PlatformClient) -> anyhow::Result<UserInfo> {
+    for _ in 1..ATTEMPTS {
+        match whoami(platform).await {
+            Err(_) if Login::of(platform).is_some_and(|login| login.is_invited()) => {
+                tokio::time::sleep(RETRY_INTERVAL).await
+            }
+            result => return result,
+        }
+    }
+    whoami(platform).await
+}

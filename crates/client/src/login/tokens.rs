@@ -1,0 +1,205 @@
+//! Renews and caches the tokens of a login: that of the platform API, and the personal ones of clusters.
+
+use std::process::{Command, Stdio};
+
+use allotment_api::tenancy::login::{
+    ACCESS_PATH, AccessName, ClusterToken, LoginIssuer, PersonalAccess, RENEW_PATH, REVOKE_PATH, Token,
+};
+use allotment_system::files::write_private;
+use anyhow::{Context as _, ensure};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use jiff::{SignedDuration, Timestamp};
+use oauth2::RefreshToken;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::server::{Refused, call};
+use super::{Issuer, IssuerError, IssuerOptions, Login, Source, read, write};
+
+/// The delay after a renewal that failed while the token was valid, so that an outage slows down few commands.
+const RETRY_DELAY: SignedDuration = SignedDuration::from_secs(30);
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Cached {
+    token: Token,
+    renew_after: Timestamp,
+}
+
+impl Cached {
+    /// A token is used for `percent` of its remaining lifetime.
+    pub(super) fn new(token: Token, percent: i32) -> Self {
+        let now = Timestamp::now();
+        Cached {
+            renew_after: now + token.expires_at.duration_since(now).max(SignedDuration::ZERO) / 100 * percent,
+            token,
+        }
+    }
+
+    fn fresh(&self) -> Option<Token> {
+        (Timestamp::now() < self.renew_after).then(|| self.token.clone())
+    }
+
+    /// Returns the result of a renewal, or the old token if that is valid and the error may pass.
+    fn or_old(result: anyhow::Result<Cached>, old: Option<Cached>, survives_refusal: bool) -> anyhow::Result<Cached> {
+        result.or_else(|error| {
+            let now = Timestamp::now();
+            let old = old.filter(|old| now < old.token.expires_at && (survives_refusal || !error.is::<Refused>()));
+            old.map(|old| Cached { renew_after: old.token.expires_at.min(now + RETRY_DELAY), ..old }).ok_or(error)
+        })
+    }
+}
+
+impl Login {
+    /// Returns a token of the platform API. Concurrent processes renew it once.
+    pub async fn platform_token(&mut self) -> anyhow::Result<Token> {
+        if let Some(token) = self.state.token.as_ref().and_then(Cached::fresh) {
+            return Ok(token);
+        }
+        let _lock = self.lock()?;
+        self.locked_platform_token().await
+    }
+
+    /// Returns the personal token of an AccessRequest.
+    pub async fn cluster_token(&mut self, access: &AccessName) -> anyhow::Result<Token> {
+        let path = self.token_path(access);
+        if let Some(token) = read::<Cached>(&path).and_then(|cached| cached.fresh()) {
+            return Ok(token);
+        }
+        let _lock = self.lock()?;
+        let old = read::<Cached>(&path);
+        if let Some(token) = old.as_ref().and_then(Cached::fresh) {
+            return Ok(token);
+        }
+        let (result, is_refused) = match self.locked_platform_token().await {
+            Ok(token) => (self.request_cluster_token(&token, access).await.map(|it| Cached::new(it.token, 15)), true),
+            Err(error) => (Err(error), self.is_invited()),
+        };
+        let cached = Cached::or_old(result, old, !is_refused)?;
+        write(&path, &cached)?;
+        Ok(cached.token)
+    }
+
+    /// Gets and caches a new personal token, because the AccessRequest may be a new one.
+    pub async fn exchange(&mut self, access: &AccessName) -> anyhow::Result<ClusterToken> {
+        let platform = self.platform_token().await?;
+        let exchanged = self.request_cluster_token(&platform, access).await?;
+        // Streams end with their token, so a command gets one that has most of its lifetime left.
+        write(&self.token_path(access), &Cached::new(exchanged.token.clone(), 15))?;
+        Ok(exchanged)
+    }
+
+    /// Lists the AccessRequests of all namespaces that name the user, or one of the user's groups.
+    pub async fn personal_access(&mut self) -> anyhow::Result<Vec<PersonalAccess>> {
+        let token = self.platform_token().await?;
+        call(&self.state.server, ACCESS_PATH, Some(&token.token), None).await
+    }
+
+    /// Returns why the platform rejects the login, if it does.
+    pub async fn diagnose(&mut self) -> Option<anyhow::Error> {
+        match &self.state.source {
+            Source::Invitation { secret } => {
+                call::<Token>(&self.state.server, RENEW_PATH, None, Some(json!({"code": secret}))).await.err()
+            }
+            _ => self.personal_access().await.err(),
+        }
+    }
+
+    /// Ends the login at the platform or at the issuer.
+    pub async fn revoke(&self) -> anyhow::Result<()> {
+        match &self.state.source {
+            Source::Invitation { secret } => {
+                let revoked = call(&self.state.server, REVOKE_PATH, None, Some(json!({"code": secret}))).await;
+                revoked.or_else(|error| if error.is::<Refused>() { Ok(()) } else { Err(error) })
+            }
+            Source::Issuer { issuer, refresh: Some(refresh), .. } => {
+                self.issuer(issuer, 0).await?.revoke(RefreshToken::new(refresh.clone())).await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Connects to the issuer. A browser returns to `port`.
+    pub(super) async fn issuer(&self, issuer: &LoginIssuer, port: u16) -> anyhow::Result<Issuer> {
+        let (url, ca_file) = (issuer.endpoint.url.clone(), self.dir.join("issuer-ca.crt"));
+        issuer.endpoint.ca.iter().try_for_each(|ca| write_private(&ca_file, ca.as_bytes()))?;
+        let ca_file = issuer.endpoint.ca.is_some().then_some(ca_file);
+        let options = IssuerOptions {
+            url,
+            client_id: issuer.client_id.clone(),
+            client_secret_file: None,
+            ca_file,
+            scopes: Vec::new(),
+        };
+        let discovered = Issuer::discover(options, format!("http://localhost:{port}")).await;
+        let cause = |error: anyhow::Error| {
+            anyhow::anyhow!("cannot use the issuer {}: {}", issuer.endpoint.url, error.root_cause())
+        };
+        Ok(discovered.map_err(cause)?.with_supported_scopes())
+    }
+
+    async fn locked_platform_token(&mut self) -> anyhow::Result<Token> {
+        if let Some(token) = self.state.token.as_ref().and_then(Cached::fresh) {
+            return Ok(token);
+        }
+        let renewed = self.renew().await.map(|token| Cached::new(token, 66));
+        // The platform accepts an ID token until it expires, whatever the issuer says.
+        let cached = Cached::or_old(renewed, self.state.token.take(), !self.is_invited());
+        self.state.token = cached.as_ref().ok().cloned();
+        // The issuer may have replaced the refresh token, even if a later step has failed.
+        self.save()?;
+        Ok(cached?.token)
+    }
+
+    pub(super) async fn renew(&mut self) -> anyhow::Result<Token> {
+        let expired = format!("your login has expired; run `allot login {}`", self.state.server.url);
+        match self.state.source.clone() {
+            Source::Invitation { secret } => {
+                call(&self.state.server, RENEW_PATH, None, Some(json!({"code": secret}))).await
+            }
+            Source::Issuer { refresh: None, .. } => Err(Refused(expired).into()),
+            Source::Issuer { issuer, subject, refresh: Some(refresh) } => {
+                let mut refresh = RefreshToken::new(refresh);
+                let renewed = self.issuer(&issuer, 0).await?.renew(&mut refresh, &subject).await;
+                let refresh = (!matches!(renewed, Err(IssuerError::Rejected))).then(|| refresh.into_secret());
+                self.state.source = Source::Issuer { issuer, subject, refresh };
+                match renewed {
+                    Ok(id) => Ok(Token { token: id.text, expires_at: id.expires }),
+                    Err(IssuerError::Rejected) => Err(Refused(expired).into()),
+                    Err(IssuerError::Failed(error)) => Err(error),
+                }
+            }
+            Source::File(path) => {
+                let source = format!("--token-file {}", path.display());
+                job_token(&std::fs::read(&path).with_context(|| format!("cannot read {source}"))?, &source)
+            }
+            Source::Command(script) => {
+                let output =
+                    Command::new("sh").args(["-c", &script]).stdin(Stdio::null()).stderr(Stdio::inherit()).output()?;
+                ensure!(output.status.success(), "--token-command failed with {}", output.status);
+                job_token(&output.stdout, "--token-command")
+            }
+        }
+    }
+
+    async fn request_cluster_token(&self, platform: &Token, access: &AccessName) -> anyhow::Result<ClusterToken> {
+        call(&self.state.server, ACCESS_PATH, Some(&platform.token), Some(json!(access))).await
+    }
+
+    fn token_path(&self, AccessName { namespace, name }: &AccessName) -> std::path::PathBuf {
+        self.dir.join("tokens").join(allotment_pki::login::digest(&format!("{namespace}/{name}")))
+    }
+}
+
+/// Reads the expiry of a CI job's token. The platform verifies it.
+fn job_token(bytes: &[u8], source: &str) -> anyhow::Result<Token> {
+    let token = String::from_utf8_lossy(bytes).trim().to_owned();
+    let claims = token
+        .split('.')
+        .nth(1)
+        .and_then(|part| serde_json::from_slice::<Value>(&URL_SAFE_NO_PAD.decode(part).ok()?).ok());
+    let expiry = claims.and_then(|claims| Timestamp::from_second(claims["exp"].as_f64()? as i64).ok());
+    let expires_at = expiry.with_context(|| format!("{source} must yield only a JSON Web Token with an expiry"))?;
+    ensure!(Timestamp::now() < expires_at, "the token from {source} expired at {expires_at}; get a new one");
+    Ok(Token { token, expires_at })
+}

@@ -1,0 +1,198 @@
+//! Creates teams, and changes their members and invitations. A team is a Project.
+
+use std::time::Duration;
+
+use allotment_api::names::GROUP;
+use allotment_api::requests::{AccessSubject, ExtendedAccessRequest, SubjectKind};
+use allotment_api::tenancy::names::INVITED_PREFIX;
+use allotment_api::tenancy::{
+    ExtendedProject, ExtendedProjectSpec, Invitation, Member, ProjectSpec, Subject, TeamQuota,
+};
+use allotment_pki::login::{digest, new_secret};
+use allotment_system::exit::Failure;
+use anyhow::{Context as _, anyhow, bail, ensure};
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::{Secret, ServiceAccount};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::api::{ListParams, Patch, PatchParams};
+use kube::{Api, ResourceExt as _};
+use serde_json::{Value, json};
+use zeroize::Zeroizing;
+
+use crate::connection::PlatformClient;
+use crate::errors;
+use crate::scope::{Scope, post_params};
+use crate::wait::{self, WaitStatus};
+
+const MAX_ATTEMPTS: usize = 20;
+
+/// One team of a platform.
+pub struct Team<'a> {
+    pub platform: &'a PlatformClient,
+    pub name: &'a str,
+}
+
+impl Team<'_> {
+    /// Creates the Project, and returns its namespace once that is ready.
+    pub async fn create(
+        &self,
+        owner: Option<&str>,
+        quota: Option<TeamQuota>,
+        timeout: Duration,
+    ) -> Result<String, Failure> {
+        let owner = owner.map(|name| subject_of(&AccessSubject::new(SubjectKind::User, name)));
+        let mut spec = ExtendedProjectSpec::from_base(ProjectSpec { owner, ..ProjectSpec::default() });
+        spec.extensions.quota = quota;
+        let created = self.api().create(&post_params(), &ExtendedProject::new(self.name, spec.clone())).await;
+        let created = created.map_err(|error| match allotment_controllers::framework::is_conflict(&error) {
+            true => anyhow!("team {0} already exists; to change its quota, run `allot quota team {0}`", self.name),
+            false => self.error(&error),
+        })?;
+        if created.spec.extensions.quota != spec.extensions.quota {
+            return Err(anyhow!("team {} has no quota, because this platform knows none; upgrade it", self.name).into());
+        }
+        let is_ready = |project: &ExtendedProject| match project.status.as_ref().map(|status| &status.base) {
+            Some(status) if status.phase.as_deref() == Some("Ready") => WaitStatus::Done,
+            status => WaitStatus::Pending(
+                status.and_then(|it| Some(it.conditions.first()?.message.clone())).unwrap_or_default(),
+            ),
+        };
+        Ok(wait::until(self.api(), self.name, timeout, is_ready).await?.fold().namespace_name())
+    }
+
+    pub async fn get(&self) -> anyhow::Result<ExtendedProject> {
+        self.api().get(self.name).await.map_err(|error| match &error {
+            kube::Error::Api(status) if matches!(status.code, 403 | 404) => {
+                anyhow!("team {} does not exist, or you are not a member; run `allot get teams`", self.name)
+            }
+            _ => self.error(&error),
+        })
+    }
+
+    /// Gives a user or group a role, instead of its earlier ones. Returns its full name.
+    pub async fn add(&self, subject: &AccessSubject, role: &str) -> anyhow::Result<AccessSubject> {
+        let subject = resolve(&self.get().await?, subject);
+        self.update(|spec| Ok(json!({"members": with_member(spec, &subject, role)}))).await?;
+        Ok(subject)
+    }
+
+    /// Adds an invited member. Returns the user's name, and the invitation's code.
+    pub async fn invite(
+        &self,
+        name: &str,
+        role: &str,
+        expiry: Timestamp,
+    ) -> anyhow::Result<(String, Zeroizing<String>)> {
+        let prefix = format!("{INVITED_PREFIX}{}:", self.name);
+        let user = format!("{prefix}{}", name.strip_prefix(&prefix).unwrap_or(name).to_lowercase());
+        let (code, subject) = (new_secret(self.name)?, AccessSubject::new(SubjectKind::User, &user));
+        let invitation = Invitation::new(user.clone(), digest(&code), Some(Time(expiry)));
+        self.update(|spec| Ok(json!({"members": with_member(spec, &subject, role), "invitations": [&invitation]})))
+            .await?;
+        Ok((user, code))
+    }
+
+    /// Removes a member. Returns its full name, and the team's namespace.
+    pub async fn remove(&self, subject: &AccessSubject) -> anyhow::Result<(AccessSubject, String)> {
+        let project = self.get().await?;
+        let (subject, team) = (resolve(&project, subject), self.name);
+        let change = |spec: &ProjectSpec| {
+            let members: Vec<_> = spec.members.iter().filter(|member| !is(&member.subject, &subject)).collect();
+            if !spec.owner.as_ref().is_some_and(|owner| is(owner, &subject)) {
+                ensure!(
+                    members.len() < spec.members.len(),
+                    "{subject} is not in team {team}; run `allot team members {team}`"
+                );
+                return Ok(json!({"members": members}));
+            }
+            let next = members.iter().find(|member| member.has(allotment_api::tenancy::Role::Owner));
+            let next = next.with_context(|| {
+                format!("{subject} is the only owner; first run `allot team add {team} --user NAME --role owner`")
+            })?;
+            Ok(json!({"members": members, "owner": next.subject}))
+        };
+        self.update(change).await?;
+        Ok((subject, project.fold().namespace_name()))
+    }
+
+    /// Merges a patch into the Project's spec.
+    pub async fn update(
+        &self,
+        change: impl Fn(&ProjectSpec) -> anyhow::Result<Value>,
+    ) -> anyhow::Result<ExtendedProject> {
+        for _ in 0..MAX_ATTEMPTS {
+            let project = self.get().await?;
+            let patch = json!({"metadata": {"resourceVersion": project.resource_version()}, "spec": change(&project.spec.base)?});
+            match self.api().patch(self.name, &PatchParams::default(), &Patch::Merge(patch)).await {
+                Err(kube::Error::Api(status)) if status.code == 409 => {}
+                result => return result.map_err(|error| self.error(&error)),
+            }
+        }
+        bail!("team {} keeps changing; retry", self.name)
+    }
+
+    fn api(&self) -> Api<ExtendedProject> {
+        Api::all(self.platform.client.clone())
+    }
+
+    fn error(&self, error: &kube::Error) -> anyhow::Error {
+        errors::about(&format!("team {}", self.name), error)
+    }
+}
+
+/// Completes a name to that of the only member whose name ends with it, such as `jane` to `invited:shop:jane`.
+pub fn resolve(project: &ExtendedProject, subject: &AccessSubject) -> AccessSubject {
+    find_member(project, subject).unwrap_or_else(|| subject.clone())
+}
+
+/// Like [`resolve`], but returns nothing for a stranger.
+pub fn find_member(project: &ExtendedProject, subject: &AccessSubject) -> Option<AccessSubject> {
+    let all = project.spec.base.members.iter().map(|member| &member.subject).chain(&project.spec.base.owner);
+    let names: std::collections::BTreeSet<_> =
+        all.filter(|it| it.kind == subject.kind.as_str()).map(|it| &it.name).collect();
+    let ending: Vec<_> = names.iter().filter(|name| name.ends_with(&format!(":{}", subject.name))).collect();
+    let found = names.get(&subject.name).or(ending.first().copied().filter(|_| ending.len() == 1));
+    found.map(|name| AccessSubject::new(subject.kind, *name))
+}
+
+/// Describes what a removed member may still use: the credentials in the team's namespace, and the access that it gave.
+pub async fn shared_credentials(scope: &Scope, removed: &AccessSubject) -> kube::Result<Vec<String>> {
+    let (all, namespace, mut lines) = (ListParams::default(), &scope.namespace, Vec::new());
+    for access in scope.api::<ExtendedAccessRequest>().list(&all).await? {
+        let author = access.spec.base.requested_by.clone().unwrap_or_default();
+        let what = match &access.spec.extensions.subject {
+            None => "the token in its Secret".to_owned(),
+            Some(subject) if subject.name != author.username && removed.includes(&author.username, &author.groups) => {
+                format!("the access that they gave to {subject}")
+            }
+            Some(_) => continue,
+        };
+        lines.push(format!("allot delete access {} -n {namespace}   # {what}", access.name_any()));
+    }
+    let is_of_platform = |owners: &[k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference]| {
+        owners.iter().any(|owner| owner.api_version.starts_with(GROUP))
+    };
+    let accounts = scope.api::<ServiceAccount>().list_metadata(&all).await?;
+    let accounts = accounts.iter().filter(|it| it.name_any() != "default" && !is_of_platform(it.owner_references()));
+    lines.extend(
+        accounts.map(|it| format!("kubectl delete serviceaccount {} -n {namespace}   # its tokens", it.name_any())),
+    );
+    let secrets = scope.api::<Secret>().list_metadata(&all).await?;
+    let secrets = secrets.iter().filter(|it| !is_of_platform(it.owner_references()));
+    lines.extend(secrets.map(|it| format!("kubectl edit secret {} -n {namespace}   # its values", it.name_any())));
+    Ok(lines)
+}
+
+fn with_member(spec: &ProjectSpec, subject: &AccessSubject, role: &str) -> Vec<Member> {
+    let others = spec.members.iter().filter(|member| !is(&member.subject, subject)).cloned();
+    others.chain([Member { subject: subject_of(subject), role: Some(role.to_owned()), roles: Vec::new() }]).collect()
+}
+
+fn subject_of(subject: &AccessSubject) -> Subject {
+    let api_group = Some("rbac.authorization.k8s.io".to_owned());
+    Subject { api_group, kind: subject.kind.as_str().to_owned(), name: subject.name.clone(), namespace: None }
+}
+
+fn is(member: &Subject, subject: &AccessSubject) -> bool {
+    member.kind == subject.kind.as_str() && member.name == subject.name
+}

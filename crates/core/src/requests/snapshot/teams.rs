@@ -1,0 +1,102 @@
+//! The members and quotas of Projects, and the AccessRequests that depend on them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use allotment_api::hosts::FINALIZER as VIRTUAL_FINALIZER;
+use allotment_api::requests::{AccessRequest, AccessSubject, Cluster, Extensions as _};
+use allotment_api::tenancy::names::team_of_invited;
+use allotment_api::tenancy::{Project, ProjectExtensions, Quota};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use super::Snapshot;
+use crate::metadata::has_finalizer;
+use crate::write::ObjectKey;
+
+/// A folded Project and its later fields.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct TeamEntry {
+    pub project: Arc<Project>,
+    pub extensions: ProjectExtensions,
+    /// Whether admission has checked the Project.
+    pub is_admitted: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Teams {
+    by_name: BTreeMap<String, TeamEntry>,
+    /// The namespace, the creation time and the name. The oldest Project has the namespace.
+    by_namespace: BTreeSet<(String, Option<Time>, String)>,
+    /// The AccessRequests that name a person or a group.
+    pub(super) personal: BTreeMap<ObjectKey, AccessSubject>,
+}
+
+#[doc(hidden)]
+impl Snapshot {
+    /// Stores a folded Project, or removes it.
+    pub fn set_team(&mut self, name: &str, project: Option<Arc<Project>>, is_admitted: bool) {
+        let new =
+            project.map(|project| TeamEntry { extensions: ProjectExtensions::of(&project), project, is_admitted });
+        let old = self.teams.by_name.remove(name);
+        let claim = |it: &TeamEntry| {
+            (it.project.namespace_name(), it.project.metadata.creation_timestamp.clone(), name.to_owned())
+        };
+        old.iter().for_each(|old| _ = self.teams.by_namespace.remove(&claim(old)));
+        self.teams.by_namespace.extend(new.iter().map(claim));
+        if old.as_ref().map(people) != new.as_ref().map(people) {
+            let namespace = new.as_ref().or(old.as_ref()).map(|it| it.project.namespace_name());
+            let is_affected = |(key, subject): &(&ObjectKey, &AccessSubject)| {
+                Some(&key.namespace) == namespace.as_ref() || team_of_invited(&subject.name) == Some(name)
+            };
+            self.dirty_access.extend(self.teams.personal.iter().filter(is_affected).map(|(key, _)| key.clone()));
+        }
+        self.teams.by_name.extend(new.map(|entry| (name.to_owned(), entry)));
+    }
+
+    pub fn team(&self, name: &str) -> Option<&TeamEntry> {
+        self.teams.by_name.get(name)
+    }
+
+    /// Returns the team that has a namespace.
+    pub fn team_in(&self, namespace: &str) -> Option<&TeamEntry> {
+        let (claimed, _, name) = self.teams.by_namespace.range((namespace.to_owned(), None, String::new())..).next()?;
+        self.team(name).filter(|_| claimed == namespace)
+    }
+
+    pub fn teams(&self) -> impl Iterator<Item = &TeamEntry> {
+        self.teams.by_name.values()
+    }
+
+    /// Returns the AccessRequests that name a person or a group.
+    pub fn personal_access(&self) -> impl Iterator<Item = (&Arc<AccessRequest>, &AccessSubject)> {
+        self.teams.personal.iter().filter_map(|(key, subject)| Some((self.access.get(key)?, subject)))
+    }
+
+    /// Returns the virtual Clusters, each with the namespace whose request has it, or had it last.
+    pub fn virtual_clusters(&self) -> impl Iterator<Item = (&ObjectKey, &Cluster, &str)> {
+        self.by_provider.values().flatten().filter_map(|key| {
+            let cluster = self.cluster(key).filter(|cluster| has_finalizer(&cluster.metadata, VIRTUAL_FINALIZER))?;
+            Some((key, cluster, cluster.spec.tenants.last()?.namespace.as_str()))
+        })
+    }
+
+    /// Returns the quota that the request of a dedicated Cluster sets.
+    pub fn cluster_quota(&self, cluster: &ObjectKey) -> Option<Quota> {
+        let tenant = self.cluster(cluster)?.spec.tenants.last()?;
+        let request = self.request(&ObjectKey::new(&tenant.namespace, &tenant.name))?;
+        let is_tenant = request.metadata.uid.as_ref() == Some(&tenant.request_uid);
+        self.extensions.request.of(request).quota.clone().filter(|_| is_tenant)
+    }
+
+    /// Returns the number of a namespace's ClusterRequests that are not being deleted.
+    pub fn count_requests(&self, namespace: &str) -> usize {
+        let keys = self.request_keys.range(ObjectKey::new(namespace, "")..).take_while(|it| it.namespace == namespace);
+        keys.filter(|key| self.request(key).is_some_and(|it| it.metadata.deletion_timestamp.is_none())).count()
+    }
+}
+
+fn people(team: &TeamEntry) -> impl PartialEq {
+    (&team.project.spec.members, &team.project.spec.owner, &team.extensions.invitations, team.is_admitted)
+}

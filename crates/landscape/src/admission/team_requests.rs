@@ -1,0 +1,143 @@
+//! The admission plugin that records who creates a ClusterRequest, and applies the rules of quotas to it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use allotment_admission::Denial;
+use allotment_api::names::{CREATED_BY, GROUP};
+use allotment_api::requests::ClusterRequest;
+use allotment_api::tenancy::names::{MODIFY_QUOTA, PROJECT_NAMESPACE_PREFIX};
+use allotment_api::traits;
+use allotment_apiserver::server::{AdmissionGuard, AdmissionOperation, AdmissionRequest, InProcessAdmission};
+use allotment_apiserver::status::{ApiError, Cause};
+use allotment_controllers::MOVED_FROM;
+use allotment_core::requests::Snapshot;
+use allotment_machinery::json;
+use allotment_machinery::json::Value;
+use allotment_machinery::patch::merge;
+use allotment_macros::async_impl;
+use allotment_store::LockMode;
+use kube::api::ListParams;
+use kube::{Api, ResourceExt as _};
+
+use super::Context;
+use super::claims::{Claims, Limit};
+use super::context::{caller, denial_error};
+use super::lookup::{LookupError, failed, with_timeout};
+use super::request_limits::{has_cluster_wide, name_of, writes_object};
+
+#[derive(Debug)]
+pub(crate) struct TeamRequests {
+    context: Arc<Context>,
+    claims: Claims,
+}
+
+#[async_impl]
+impl InProcessAdmission for TeamRequests {
+    fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
+        (group, resource) == (GROUP, "clusterrequests")
+    }
+
+    /// Claims are local to a replica, so those that share a store also take turns.
+    async fn turn(&self, request: &AdmissionRequest<'_>) -> Result<Option<AdmissionGuard>, ApiError> {
+        let Some(store) = self.context.shared_store.as_ref().filter(|_| self.limit(request).is_some()) else {
+            return Ok(None);
+        };
+        let lock = store.lock(&format!("clusters/{}", request.namespace), LockMode::Exclusive).await;
+        Ok(Some(Box::new(lock.map_err(|error| ApiError::unavailable(error.to_string()))?)))
+    }
+
+    async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        let creator = match request.operation {
+            _ if !writes_object(request) || self.is_move(request) => return Ok(Vec::new()),
+            AdmissionOperation::Create => Some(request.user.name.as_str()),
+            _ => annotation(request.old, CREATED_BY),
+        };
+        if annotation(request.object, CREATED_BY) != creator {
+            let patch =
+                json!({"metadata": {"annotations": {(CREATED_BY): (creator.map_or(Value::Null, Value::from))}}});
+            *request.object = merge::apply(std::mem::take(request.object), patch);
+        }
+        Ok(Vec::new())
+    }
+
+    async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        if request.operation == AdmissionOperation::Delete && !request.dry_run {
+            self.claims.release(request.namespace, name_of(request.old));
+        }
+        let warnings = self.check_cluster_quota(request).await?;
+        let Some((team, max)) = self.limit(request) else { return Ok(warnings) };
+        let limit = Limit { name: team.clone(), max, stored: with_timeout(self.stored(request.namespace)).await? };
+        if self.claims.claim(request.namespace, name_of(request.object), &[limit], request.dry_run).is_ok() {
+            return Ok(warnings);
+        }
+        let fix = format!("delete one, or ask an operator to run `allot quota team {team} --clusters N`");
+        Err(no_room(format!("exceeded quota: team {team} can have clusters={max}; {fix}"), request))
+    }
+}
+
+impl TeamRequests {
+    pub(crate) fn new(context: Arc<Context>) -> Self {
+        TeamRequests { context, claims: Claims::default() }
+    }
+
+    /// Returns whether an administrator copies the request from another API server.
+    fn is_move(&self, request: &AdmissionRequest<'_>) -> bool {
+        annotation(request.object, MOVED_FROM).is_some() && request.old.is_null()
+    }
+
+    /// Returns the team and its limit, if the request is new and one applies.
+    fn limit(&self, request: &AdmissionRequest<'_>) -> Option<(String, usize)> {
+        let is_new = request.operation == AdmissionOperation::Create && !self.is_move(request);
+        if !is_new || !request.namespace.starts_with(PROJECT_NAMESPACE_PREFIX) {
+            return None;
+        }
+        self.read(|snapshot| {
+            let team = snapshot.team_in(request.namespace)?;
+            let max = team.extensions.quota.as_ref()?.clusters.as_ref()?.quantity()?.units();
+            Some((team.project.name_any(), usize::try_from(max).unwrap_or_default()))
+        })
+    }
+
+    fn read<T>(&self, read: impl FnOnce(&Snapshot) -> Option<T>) -> Option<T> {
+        self.context.controllers.get()?.try_with_snapshot(read)?
+    }
+
+    async fn stored(&self, namespace: &str) -> Result<BTreeSet<String>, LookupError> {
+        let api =
+            Api::<ClusterRequest>::namespaced(self.context.client().ok_or(LookupError::NoClient)?.clone(), namespace);
+        let stored = api.list_metadata(&ListParams::default()).await.map_err(failed("ClusterRequests"))?;
+        Ok(stored.iter().filter(|it| it.metadata.deletion_timestamp.is_none()).map(|it| it.name_any()).collect())
+    }
+
+    async fn check_cluster_quota(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        let [new, old] = [&*request.object, request.old].map(|it| it.at(&["spec", "quota"]));
+        if !writes_object(request) || new == old {
+            return Ok(Vec::new());
+        }
+        if !self.context.config.is_platform(&caller(request.user))
+            && !has_cluster_wide(&self.context, request, MODIFY_QUOTA, GROUP, request.resource).await?
+        {
+            let message =
+                format!("changing spec.quota requires the verb {MODIFY_QUOTA} in all namespaces; ask an operator");
+            return Err(denial_error(Denial::Forbidden(message), request));
+        }
+        let granted = request.old.at(&["status", "granted", "traits"]).and_then(Value::as_array);
+        let is_virtual = granted.is_some_and(|all| all.iter().any(|it| it.as_str() == Some(traits::VIRTUAL)));
+        let warning = "spec.quota has an effect only on a virtual cluster";
+        Ok(Vec::from_iter((new.is_some() && !is_virtual).then(|| warning.to_owned())))
+    }
+}
+
+/// Returns the denial of a request that can succeed once another one is deleted. Clients recognize its cause.
+pub(super) fn no_room(message: String, request: &AdmissionRequest<'_>) -> ApiError {
+    let cause =
+        Cause { reason: allotment_api::names::NO_ROOM.to_owned(), message: message.clone(), field: String::new() };
+    let mut error = denial_error(Denial::Forbidden(message), request);
+    error.details.get_or_insert_default().causes.push(cause);
+    error
+}
+
+fn annotation<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
+    object.at(&["metadata", "annotations", key])?.as_str()
+}

@@ -1,0 +1,112 @@
+//! Exchanges a token of the platform API for a personal token of one cluster.
+
+use allotment_api::names::{ACCESS_NAMESPACE, GROUP};
+use allotment_api::requests::{AccessRequest, ExtendedAccessRequest};
+use allotment_api::tenancy::login::{AccessName, ClusterToken, PersonalAccess, Token};
+use allotment_api::tenancy::names::login_of_user;
+use allotment_apiserver::auth::{GROUP_AUTHENTICATED, Person, TokenSpec, UserInfo, mint_personal_token};
+use allotment_apiserver::server::ApiServer;
+use allotment_apiserver::service::RouteRequest;
+use allotment_apiserver::status::ApiError;
+use allotment_controllers::cluster_id;
+use allotment_core::access::personal_grant;
+use allotment_machinery::names::dns1123_subdomain;
+use allotment_syncer::Directory as _;
+use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec};
+use kube::api::PostParams;
+use kube::{Api, ResourceExt as _};
+
+use super::{Logins, failed, starting, unauthorized};
+use crate::admission::lookup::{Permission, is_allowed};
+
+/// Maximum length of the list of one user's access.
+const MAX_LISTED: usize = 1000;
+/// A cluster gives permissions to users with these names, so its tokens must not have them.
+const RESERVED_PREFIXES: [&str; 2] = ["system:", "kubeadm:"];
+
+impl Logins {
+    /// Asks the platform API who the caller is.
+    pub(super) async fn authenticate(&self, request: &RouteRequest<'_>) -> Result<UserInfo, ApiError> {
+        let token = request.bearer_token.ok_or_else(|| unauthorized("the request has no token; run `allot login`"))?;
+        let spec = TokenReviewSpec { token: token.to_owned(), audiences: None };
+        let reviews = Api::all(self.client()?.clone());
+        let review = reviews.create(&PostParams::default(), &TokenReview { spec, ..TokenReview::default() }).await;
+        let status = review.map_err(failed)?.status.unwrap_or_default();
+        let Some(user) = status.user.filter(|_| status.authenticated == Some(true)) else {
+            let cause = status.error.unwrap_or_else(|| "invalid bearer token".to_owned());
+            return Err(unauthorized(format!("the platform rejects your token: {cause}; run `allot login` again")));
+        };
+        let name = user.username.unwrap_or_default();
+        if let Some((team, account)) = login_of_user(&name) {
+            let (name, groups) = (self.invited_user(team, account).await?, vec![GROUP_AUTHENTICATED.to_owned()]);
+            return Ok(UserInfo { name, groups, ..UserInfo::default() });
+        }
+        let (uid, groups) = (user.uid.unwrap_or_default(), user.groups.unwrap_or_default());
+        Ok(UserInfo { name, uid, groups, extra: user.extra.unwrap_or_default() })
+    }
+
+    pub(super) fn list_access(&self, user: &UserInfo) -> Result<Vec<PersonalAccess>, ApiError> {
+        self.with_snapshot(|snapshot| {
+            let named = snapshot.personal_access().filter(|(_, subject)| subject.includes(&user.name, &user.groups));
+            let granted = named.filter_map(|(access, subject)| {
+                describe(access, personal_grant(snapshot, access, subject, self.env.now()).ok()?.prefix)
+            });
+            granted.take(MAX_LISTED).collect()
+        })
+    }
+
+    pub(super) async fn exchange(
+        &self,
+        server: &ApiServer,
+        user: &UserInfo,
+        AccessName { namespace, name }: &AccessName,
+    ) -> Result<ClusterToken, ApiError> {
+        let denied = |cause: &str| {
+            let message = format!("AccessRequest {namespace}/{name} gives user {:?} no access: {cause}", user.name);
+            ApiError::new(403, "Forbidden", message)
+        };
+        // The message must not reveal whether another user's request exists.
+        let not_named =
+            || denied("it was deleted, or names somebody else; see your clusters with `allot get clusters`");
+        if RESERVED_PREFIXES.iter().any(|prefix| user.name.starts_with(prefix)) {
+            return Err(denied("a cluster reserves such names; use an AccessRequest without spec.subject"));
+        }
+        if [namespace, name].iter().any(|text| !dns1123_subdomain(text).is_empty()) {
+            return Err(not_named());
+        }
+        let requests = Api::<ExtendedAccessRequest>::namespaced(self.client()?.clone(), namespace);
+        let access = requests.get_opt(name).await.map_err(failed)?.ok_or_else(not_named)?;
+        let subject = access.spec.extensions.subject.clone().filter(|it| it.includes(&user.name, &user.groups));
+        let (subject, access, now) = (subject.ok_or_else(not_named)?, access.fold(), self.env.now());
+        let (grant, id) = self.with_snapshot(|snapshot| {
+            let grant = personal_grant(snapshot, &access, &subject, now).map_err(|cause| denied(&cause))?;
+            let id = snapshot.cluster(&grant.cluster.key).map(cluster_id);
+            Ok::<_, ApiError>((grant, id))
+        })??;
+        let create = Permission { verb: "create", group: GROUP, resource: "accessrequests", namespace, name: "" };
+        if grant.is_own && !is_allowed(self.client()?, user, create).await? {
+            return Err(denied("you can no longer request access in that namespace; ask the team's owner"));
+        }
+        let tenant = id.and_then(|id| self.directory.tenant(&grant.cluster.key, &id)).ok_or_else(starting)?;
+        let remaining = grant.not_after.map_or(i64::MAX, |end| end.as_second() - now.as_second());
+        let lifetime_secs = self.token_lifetime_secs.min(remaining).max(1);
+        let spec = TokenSpec { namespace: ACCESS_NAMESPACE, name: &grant.account, audiences: &[], lifetime_secs };
+        let minted = mint_personal_token(server, &tenant, &spec, Person::new(user.name.clone(), grant.groups)).await?;
+        let token = Token { token: minted.token.to_string(), expires_at: minted.expires };
+        Ok(ClusterToken { path: format!("/clusters/{}", tenant.as_str()), token })
+    }
+}
+
+fn describe(access: &AccessRequest, prefix: String) -> Option<PersonalAccess> {
+    let (namespace, target) = (access.namespace()?, access.spec.request_ref.as_ref()?);
+    Some(PersonalAccess {
+        cluster: AccessName {
+            namespace: target.namespace.clone().unwrap_or(namespace.clone()),
+            name: target.name.clone(),
+        },
+        access: AccessName { namespace, name: access.name_any() },
+        shared_by: access.spec.requested_by.as_ref()?.username.clone(),
+        prefix,
+        permissions: access.spec.permissions.clone(),
+    })
+}
