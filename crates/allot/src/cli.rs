@@ -110,7 +110,7 @@ pub(crate) struct Cli {
 #[derive(Clone, Debug, Args)]
 pub(crate) struct TargetFlags {
     /// Kubeconfig of the platform, or of the cluster that `allot release` or `allot node` works on [default:
-    /// $KUBECONFIG; for a platform, also the one from `allot up`]
+    /// $KUBECONFIG; for a platform, also the one from `allot login` or `allot up`]
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) kubeconfig: Option<PathBuf>,
     /// Name of the kubeconfig context to use

@@ -3,12 +3,12 @@
 use allotment_api::requests::{
     Cluster, ClusterRequestGrant, DeletionPolicy, ExtendedAccessRequest, ExtendedClusterRequest, Tenant,
 };
-use allotment_core::requests::waives_idle_grace;
+use allotment_core::requests::{SKIP_IDLE_GRACE, waives_idle_grace};
 use allotment_views::tree::is_lost;
 use anyhow::Context as _;
 use futures::future::LocalBoxFuture;
 use kube::ResourceExt;
-use kube::api::PatchParams;
+use kube::api::{Patch, PatchParams};
 
 use crate::hosts::force_patch;
 use crate::listing::{self, ListError};
@@ -46,6 +46,17 @@ pub async fn force(scope: &Scope, request: &ExtendedClusterRequest) -> anyhow::R
         annotate(scope, &cluster).await.context("cannot force the deletion; omit --force, or ask an administrator")?;
     }
     annotate(scope, request).await
+}
+
+/// Asks the platform to delete the request's dedicated Cluster as soon as it is released.
+pub async fn skip_idle_grace(
+    scope: &Scope,
+    request: &ExtendedClusterRequest,
+) -> anyhow::Result<ExtendedClusterRequest> {
+    let name = request.name_any();
+    let patch = serde_json::json!({"metadata": {"uid": request.uid(), "annotations": {SKIP_IDLE_GRACE: "true"}}});
+    let patched = scope.api().patch(&name, &PatchParams::default(), &Patch::Merge(patch)).await;
+    patched.map_err(|error| scope.error::<ExtendedClusterRequest>(&name, &error))
 }
 
 /// Only the Cluster can confirm that it belongs to a request.

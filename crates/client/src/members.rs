@@ -125,6 +125,12 @@ impl Team<'_> {
             let patch = json!({"metadata": {"resourceVersion": project.resource_version()}, "spec": change(&project.spec.base)?});
             match self.api().patch(self.name, &PatchParams::default(), &Patch::Merge(patch)).await {
                 Err(kube::Error::Api(status)) if status.code == 409 => {}
+                Err(kube::Error::Api(status)) if status.code == 403 && status.message.contains("cannot patch") => {
+                    bail!(
+                        "your role does not allow changes to team {0}; ask an owner from `allot team members {0}`",
+                        self.name
+                    )
+                }
                 result => return result.map_err(|error| self.error(&error)),
             }
         }

@@ -36,6 +36,7 @@ const ENTRIES: [&str; 4] = ["pods", "requests.cpu", "requests.memory", "requests
 pub(crate) const FREE_DNS_PODS: usize = 2;
 /// What such a Pod can request, in nanos of each entry.
 const MAX_DNS_USAGE: [i128; 4] = [1_000_000_000, 100_000_000, 1_000_000_000 << 28, 0];
+const RELEASED_HINT: &str = ". A deleted cluster counts until its idle grace ends, unless you delete it with --now";
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 
 type Amounts = [Quantity; 4];
@@ -54,6 +55,8 @@ struct Usage {
 /// The quotas that apply to one cluster.
 struct Limits {
     namespace: String,
+    /// Whether the namespace has deleted a cluster that still exists.
+    has_released: bool,
     /// The subject for messages, its quota, and its clusters.
     all: Vec<(String, Quota, Vec<Tenant>)>,
 }
@@ -93,7 +96,8 @@ impl VirtualClusters {
                 };
                 let message = format!(
                     "exceeded quota: {subject}, requested: {name}={added}, used: {name}={used}, limited: {name}={hard}; \
-                     see `allot top teams`, and delete some or ask an operator to run `allot quota`"
+                     see `allot top teams`, and delete some or ask an operator to run `allot quota`{}",
+                    if limits.has_released { RELEASED_HINT } else { "" }
                 );
                 let (group, resource, name) = (request.group, request.resource, request.object.text("metadata.name"));
                 return Err(ApiError::forbidden(ErrorSubject { group, resource, name }, &message));
@@ -184,7 +188,15 @@ impl VirtualClusters {
                 Some((format!("team {}", team.project.name_any()), quota, tenants.collect()))
             });
             let all: Vec<_> = own.into_iter().chain(team).filter(|(_, quota, _)| *quota != Quota::default()).collect();
-            (!all.is_empty()).then(|| Limits { namespace: request.namespace.clone(), all })
+            let is_released = |(_, cluster, namespace): (_, &Cluster, &str)| {
+                namespace == request.namespace && cluster.spec.tenants.iter().all(|tenant| tenant.released)
+            };
+            let has_released = || snapshot.virtual_clusters().any(is_released);
+            (!all.is_empty()).then(|| Limits {
+                namespace: request.namespace.clone(),
+                has_released: has_released(),
+                all,
+            })
         })
     }
 

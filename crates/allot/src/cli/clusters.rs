@@ -232,6 +232,9 @@ pub(crate) struct DeleteCluster {
     /// As an administrator, destroy the data of the clusters that run on it, and do not wait for an unavailable host
     #[arg(long)]
     pub(crate) force: bool,
+    /// Delete a dedicated cluster without its idle grace, so that it frees its quota at once
+    #[arg(long)]
+    pub(crate) now: bool,
     /// Do not ask before deleting a cluster that somebody else has created
     #[arg(short, long)]
     pub(crate) yes: bool,

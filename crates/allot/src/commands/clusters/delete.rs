@@ -2,7 +2,7 @@
 
 use allotment_api::requests::ExtendedClusterRequest;
 use allotment_client::connection::{self, Target};
-use allotment_client::deletion::{delete, force};
+use allotment_client::deletion::{delete, force, skip_idle_grace};
 use allotment_client::errors;
 use allotment_client::kubeconfig_file;
 use allotment_client::merge;
@@ -18,7 +18,7 @@ pub(crate) async fn run(target: &Target, arguments: DeleteCluster) -> Outcome {
     let scope = Scope::new(platform, arguments.namespace.as_deref(), arguments.timeout);
     for name in &arguments.names {
         match scope.get::<ExtendedClusterRequest>(name).await? {
-            Some(request) => {
+            Some(mut request) => {
                 if !arguments.yes
                     && merge::can_prompt()
                     && let Some(creator) = super::create::other_creator(&scope, &request).await
@@ -27,6 +27,9 @@ pub(crate) async fn run(target: &Target, arguments: DeleteCluster) -> Outcome {
                     )])?
                 {
                     return Err(anyhow::anyhow!("cluster {name} was not deleted").into());
+                }
+                if arguments.now {
+                    request = skip_idle_grace(&scope, &request).await?;
                 }
                 if arguments.force {
                     force(&scope, &request).await?;
