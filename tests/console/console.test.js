@@ -179,6 +179,9 @@ test("a tenant starts on My clusters, and gets a cluster with Pods from one form
   await see(page.locator("main .facts"), "in 30d");
   await see(page.locator("[data-key=Pods]"), "default/web");
   await inspect(page, "tenant-cluster");
+  await page.getByRole("link", { name: "default/web" }).click();
+  await page.getByRole("heading", { name: "Events" }).waitFor();
+  await inspect(page, "tenant-pod");
 
   await page.goto("/requests/payments/ledger");
   await page.getByRole("heading", { name: "You do not have access" }).waitFor();

@@ -54,6 +54,10 @@ export async function populate(platform) {
   const shoot = await readFile(path.join(ROOT, "examples/projects/shoot.yaml"), "utf8");
   const pending = `${shoot.replace("name: app", "name: archive")}  seedSelector: {matchLabels: {tier: cold}}`;
   await platform.run("KUBECTL", ["apply", "-n", "garden-records", "-f", "-"], pending);
+  await platform.run("ALLOT", ["create", "team", "shop", "--clusters", "4", "--cpu", "20", "--memory", "64Gi"]);
+  await platform.run("ALLOT", ["invite", "reviewer", "--team", "shop", "--role", "viewer"]);
+  await platform.run("ALLOT", ["team", "add", "shop", "--group", "oidc:shop"]);
+  await platform.run("ALLOT", ["create", "cluster", "staging", "-n", "garden-shop"]);
   await addInfrastructure(platform);
 }
 
@@ -110,6 +114,8 @@ export async function views(platform) {
     cluster: `/clusters/${cluster}`,
     snapshots: "/snapshots",
     snapshot: "/snapshots/payments/golden",
+    teams: "/teams",
+    team: "/teams/shop",
     providers: "/providers",
     provider: "/providers/local",
     hosts: "/hosts",

@@ -38,17 +38,26 @@ export class Site {
     return path.join(this.platform.dir, name);
   }
 
-  async start() {
+  /**
+   * Starts the proxy, the issuer and a platform that trusts this client. Returns the flags that name the issuer.
+   * @param {string} client
+   */
+  async startPlatform(client) {
     await this.startProxy();
     const script = path.join(ROOT, "tests/oidc/issuer.js");
     this.issuer = spawn(process.execPath, [script, this.file("tls.crt"), this.file("tls.key"), this.url]);
     const trust = [
       `--oidc-issuer-url=${await this.printedUrl(this.issuer)}`,
       `--oidc-ca-file=${this.file("tls.crt")}`,
-      "--oidc-client-id=console",
+      `--oidc-client-id=${client}`,
     ];
     const claims = ["--oidc-username-claim=email", "--oidc-groups-claim=groups", "--oidc-groups-prefix=oidc:"];
     await this.platform.start([...trust, ...claims]);
+    return trust;
+  }
+
+  async start() {
+    const trust = await this.startPlatform("console");
     await writeFile(this.file("client-secret"), "console-secret\n");
     this.consoleFlags = [
       ...trust,

@@ -26,7 +26,12 @@ const url = `https://127.0.0.1:${port}`;
 const provider = new Provider(url, {
   jwks: { keys: [generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey.export({ format: "jwk" })] },
   clients: [
-    { client_id: "allot", token_endpoint_auth_method: "none", redirect_uris: ["http://localhost:8000"] },
+    {
+      client_id: "allot",
+      token_endpoint_auth_method: "none",
+      grant_types: ["authorization_code", "refresh_token", "urn:ietf:params:oauth:grant-type:device_code"],
+      redirect_uris: ["http://localhost:8000", "http://localhost:18000"],
+    },
     {
       client_id: "console",
       client_secret: "console-secret",
@@ -34,6 +39,7 @@ const provider = new Provider(url, {
       redirect_uris: [`${consoleUrl}/auth/callback`],
     },
   ],
+  features: { deviceFlow: { enabled: true }, revocation: { enabled: true } },
   pkce: { required: () => true },
   ttl: { IdToken: ({ oidc }) => (oidc.account?.accountId.startsWith("short") ? SHORT_LIFETIME_SECONDS : 3600) },
   issueRefreshToken: (_, __, { accountId }) => accountId?.endsWith("renewable") ?? false,

@@ -1,5 +1,7 @@
-// A credential plugin that stands in for kubelogin and a browser. It runs the authorization code flow with PKCE.
-// Usage: node login.js ISSUER USER
+// Signs in without a browser. Usage: node login.js URL USER
+//
+// With an issuer's URL, it is a credential plugin that runs the authorization code flow with PKCE. With the URL of an
+// authorization request, it stands in for the browser of `allot login`.
 import { createHash, randomBytes } from "node:crypto";
 import process from "node:process";
 
@@ -34,9 +36,14 @@ const query = new URLSearchParams({
   code_challenge: createHash("sha256").update(code_verifier).digest("base64url"),
   code_challenge_method: "S256",
 });
-let page = await visit(`${issuer}/auth?${query.toString()}`);
+const isBrowser = issuer.includes("?");
+let page = await visit(isBrowser ? issuer : `${issuer}/auth?${query.toString()}`);
 for (const prompt of ["login", "consent"]) {
   page = await visit(await visit(page, { prompt, login }));
+}
+if (isBrowser) {
+  await fetch(page.replace("localhost", "127.0.0.1"));
+  process.exit();
 }
 const code = new URL(page).searchParams.get("code") ?? "";
 const body = new URLSearchParams({ ...client, grant_type: "authorization_code", code, code_verifier });

@@ -79,13 +79,15 @@ pub(crate) struct TestEnv {
     kubernetes: OnceCell<Kubernetes>,
     dir: TempDir,
     port: u16,
+    /// Further flags of kube-apiserver.
+    pub(crate) kubernetes_flags: Vec<String>,
 }
 
 impl TestEnv {
     pub(crate) fn new() -> Self {
         let dir = TempDir::with_prefix("allot-test-").expect("a temporary directory");
         let [port] = ports::unused().expect("a port");
-        TestEnv { kubernetes: OnceCell::new(), dir, port }
+        TestEnv { kubernetes: OnceCell::new(), dir, port, kubernetes_flags: Vec::new() }
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -115,7 +117,7 @@ impl TestEnv {
                 controllers: true,
                 quotas: false,
                 durable: false,
-                flags: Vec::new(),
+                flags: self.kubernetes_flags.clone(),
             };
             let kubernetes = Kubernetes::start(&options).await.expect("Kubernetes starts");
             std::fs::copy(kubernetes.kubeconfig(), self.kubeconfig()).expect("a kubeconfig");

@@ -38,14 +38,14 @@ fn script(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/oidc").join(name)
 }
 
-struct Issuer {
+pub(crate) struct Issuer {
     process: Child,
-    url: String,
-    certificate: PathBuf,
+    pub(crate) url: String,
+    pub(crate) certificate: PathBuf,
 }
 
 impl Issuer {
-    fn start(env: &TestEnv) -> Self {
+    pub(crate) fn start(env: &TestEnv) -> Self {
         let (certificate, key) = write_certificate(env);
         let mut command = Command::new("node");
         command.args([&script("issuer.js"), &certificate, &key]).stdin(Stdio::piped()).stdout(Stdio::piped());
@@ -55,8 +55,17 @@ impl Issuer {
         issuer
     }
 
+    /// Writes a program for `$BROWSER` that signs in as `user`.
+    pub(crate) fn browser(&self, user: &str) -> PathBuf {
+        let (path, ca) = (self.certificate.with_file_name("browser"), self.certificate.display());
+        let command = format!("NODE_EXTRA_CA_CERTS='{ca}' exec node '{}' \"$1\" {user}", script("login.js").display());
+        std::fs::write(&path, format!("#!/bin/sh\n{command}\n")).expect("a file");
+        std::fs::set_permissions(&path, Permissions::from_mode(0o700)).expect("a mode");
+        path
+    }
+
     /// Logs in, and returns the ID token.
-    fn token(&self, user: &str) -> String {
+    pub(crate) fn token(&self, user: &str) -> String {
         let mut command = Command::new("node");
         command.arg(script("login.js")).args([&self.url, user]).env("NODE_EXTRA_CA_CERTS", &self.certificate);
         let credential: Value = serde_json::from_str(&stdout(&mut command)).expect("an ExecCredential");
@@ -83,16 +92,10 @@ fn commands_of_the_guide_work() {
     embedded_only!("an external API server authenticates its own users");
     let env = TestEnv::new();
     let (issuer, [port]) = (Issuer::start(&env), ports::unused().expect("a port"));
-    // kubectl runs this plugin for `kubectl oidc-login`.
-    let kubelogin = env.path().join("kubectl-oidc_login");
-    let text = format!("#!/bin/sh\nexec node '{}' \"$ISSUER\" jane\n", script("login.js").display());
-    std::fs::write(&kubelogin, text).expect("a file");
-    std::fs::set_permissions(&kubelogin, Permissions::from_mode(0o700)).expect("a mode");
-
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut command = Command::new("python3");
     command.arg(root.join("tests/clients/documents.py")).arg(root).arg("login").current_dir(env.path());
-    command.env("PATH", format!("{}:{}", env.path().display(), std::env::var("PATH").expect("PATH is set")));
+    command.env("BROWSER", issuer.browser("jane"));
     command.env("ALLOT", env!("CARGO_BIN_EXE_allot")).env("KUBECONFIG", env.kubeconfig());
     command.env("SSL_CERT_FILE", &issuer.certificate).env("NODE_EXTRA_CA_CERTS", &issuer.certificate);
     command.env("ISSUER", &issuer.url).env("ADDRESS", format!("127.0.0.1:{port}"));

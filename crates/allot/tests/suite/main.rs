@@ -76,6 +76,7 @@ mod simulated_node;
 mod snapshots;
 mod steady_state;
 mod strict_defaults;
+mod teams;
 mod tenancy;
 mod tenant_limits;
 mod traffic;

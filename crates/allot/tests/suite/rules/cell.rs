@@ -9,7 +9,7 @@ use kube::Api;
 use kube::api::ListParams;
 use serde_json::{Value, json};
 
-use super::platform::{LEDGER, ON_VAULT, Platform, object};
+use super::platform::{LEDGER, MEMBER, ON_VAULT, Platform, object};
 use super::{Rule, Way};
 use crate::agent::fixture::secret_text;
 use crate::garden::Verb::{Create, Get, List, Merge};
@@ -170,10 +170,17 @@ impl Cell<'_> {
         } else {
             spec["requestRef"] = json!({"name": request["metadata"]["name"]});
         }
+        if self.way == Way::Personal {
+            spec["subject"] = json!({"kind": "User", "name": MEMBER});
+        }
         let access = self.submit(attempt, &object("AccessRequest", &self.key(attempt), spec), is_granted).await?;
-        let secrets = Api::<Secret>::namespaced(self.admin().0.clone(), &format!("garden-{}", attempt.team));
-        let name = access["status"]["access"]["secretRef"]["name"].as_str().expect("a Secret");
-        let kubeconfig = secret_text(&secrets.get(name).await.expect("the Secret exists"), "kubeconfig");
+        let kubeconfig = if self.way == Way::Personal {
+            self.platform.check_as_member(&format!("get kubeconfig {}-{}", self.name(), attempt.name), "")
+        } else {
+            let secrets = Api::<Secret>::namespaced(self.admin().0.clone(), &format!("garden-{}", attempt.team));
+            let name = access["status"]["access"]["secretRef"]["name"].as_str().expect("a Secret");
+            secret_text(&secrets.get(name).await.expect("the Secret exists"), "kubeconfig")
+        };
         let (config_maps, all) = (Api::namespaced(client_from(&kubeconfig).await, &namespace), ListParams::default());
         if attempt.refusal.is_none() {
             retry_forbidden(|| config_maps.list(&all)).await;

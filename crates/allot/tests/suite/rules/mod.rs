@@ -31,6 +31,8 @@ enum Rule {
     RequestLimit,
     /// The Purpose allows one Cluster with one tenant.
     ClusterLimit,
+    /// The quota of the project `blog` allows no cluster.
+    TeamQuota,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -55,12 +57,14 @@ enum Way {
     OwnShoot,
     /// An AccessRequest that names the Cluster instead of a request.
     ClusterRef,
+    /// An AccessRequest that names a person, who gets a token with their login.
+    Personal,
     /// A request that comes back from a backup.
     Restore,
 }
 
 /// All ways but [`Way::Restore`], which stops the platform.
-const CONCURRENT_WAYS: [Way; 10] = [
+const CONCURRENT_WAYS: [Way; 11] = [
     Way::Request,
     Way::Spare,
     Way::Sharing,
@@ -71,6 +75,7 @@ const CONCURRENT_WAYS: [Way; 10] = [
     Way::SharedShoot,
     Way::OwnShoot,
     Way::ClusterRef,
+    Way::Personal,
 ];
 
 /// Returns why a rule does not apply to a way.
@@ -78,7 +83,11 @@ fn exemption(rule: Rule, way: Way) -> Option<&'static str> {
     match (rule, way) {
         (Rule::LocalNodes, Way::Copy) => Some("only clusters without nodes of their own have snapshots"),
         (Rule::LocalNodes, Way::Host) => Some("the Pods of a virtual cluster cannot be privileged"),
-        (Rule::RequestLimit | Rule::ClusterLimit, Way::ClusterRef) => Some("access adds no request and no Cluster"),
+        (Rule::LocalNodes, Way::Personal) => Some("only logical and virtual clusters have personal access"),
+        (Rule::RequestLimit | Rule::ClusterLimit | Rule::TeamQuota, Way::ClusterRef) => {
+            Some("access adds no request and no Cluster")
+        }
+        (Rule::TeamQuota, Way::OwnShoot) => Some("the quota counts requests, and a ResourceQuota limits Shoots"),
         (Rule::Lifetime | Rule::Ceiling | Rule::RequestLimit | Rule::ClusterLimit, Way::OwnShoot) => {
             Some("the rule is a setting of a Purpose, and such a Shoot has none")
         }
@@ -90,7 +99,7 @@ impl Rule {
     /// Returns the rule's patch for a Purpose.
     fn purpose(self) -> Value {
         match self {
-            Rule::Reservation | Rule::Lock | Rule::LocalNodes => json!({}),
+            Rule::Reservation | Rule::Lock | Rule::LocalNodes | Rule::TeamQuota => json!({}),
             Rule::Lifetime => json!({"spec": {"maxLifetime": "1h", "idleGrace": "1s"}}),
             Rule::Ceiling => {
                 let rule = json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list"],
@@ -117,6 +126,7 @@ impl Rule {
             (Rule::Ceiling, _) => Attempt { resource: "secrets", ..by(LEDGER, "ceiling") },
             (Rule::RequestLimit, _) => by(LEDGER, "limit of 1 request"),
             (Rule::ClusterLimit, _) => by(BLOG, "maxClusters"),
+            (Rule::TeamQuota, _) => by(BLOG, "can have clusters=0"),
         }
     }
 }
@@ -171,4 +181,10 @@ async fn request_limit_holds_on_every_way() {
 async fn cluster_limit_holds_on_every_way() {
     external_in_soak!();
     check_row(Rule::ClusterLimit).await;
+}
+
+#[tokio::test]
+async fn team_quota_holds_on_every_way() {
+    external_in_soak!();
+    check_row(Rule::TeamQuota).await;
 }

@@ -17,6 +17,8 @@ use crate::simulated_node::SimulatedNode;
 /// The projects. Each has an administrator with the same name.
 pub(super) const LEDGER: &str = "ledger";
 pub(super) const BLOG: &str = "blog";
+/// An invited administrator of `ledger`.
+pub(super) const MEMBER: &str = "invited:ledger:member";
 /// The label that selects the Seed `vault`, or places a profile on it.
 pub(super) const ON_VAULT: &str = "name.seed.gardener.cloud/vault";
 
@@ -51,6 +53,8 @@ impl Platform {
             platform.garden.admin.can(Merge(members), &manifest("Project", team, json!({}))).await;
             platform.bind(team, "allotment:snapshots-use").await;
         }
+        let login = platform.check("invite member --team ledger", "Invited");
+        platform.check_as_member(login.trim().trim_start_matches("allot "), "Logged in");
         platform.check("create cluster source", "Created");
         platform.check("create snapshot golden --cluster source", "Created");
         platform.establish(rule).await;
@@ -84,6 +88,7 @@ impl Platform {
                 let traits = Merge(json!({"spec": {"traits": [LOCAL_NODES]}}));
                 admin.can(traits, &provider_config("gardener", "ledger", json!({}))).await;
             }
+            Rule::TeamQuota => drop(self.check("quota team blog --clusters 0", "clusters=0")),
             Rule::Lifetime | Rule::Ceiling | Rule::RequestLimit | Rule::ClusterLimit => {}
         }
     }
@@ -117,6 +122,11 @@ impl Platform {
             "metadata": {"name": format!("{user}:{role}")}, "subjects": [{"kind": "User", "name": user}],
             "roleRef": {"kind": "ClusterRole", "name": role}});
         self.garden.admin.can(Create, &binding).await;
+    }
+
+    /// Runs a command with the login of [`MEMBER`].
+    pub(super) fn check_as_member(&self, line: &str, expect: &str) -> String {
+        check_command(allot(&self.env).env("HOME", self.env.path().join("member")), line, 0, expect)
     }
 
     fn check(&self, line: &str, expect: &str) -> String {

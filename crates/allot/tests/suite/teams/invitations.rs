@@ -1,0 +1,96 @@
+//! Logins without an issuer.
+
+use k8s_openapi::api::authentication::v1::TokenRequest;
+use k8s_openapi::api::core::v1::ServiceAccount;
+use kube::api::{ListParams, PostParams};
+use kube::{Api, ResourceExt as _};
+use serde_json::{Value, json};
+
+use super::{Fixture, arguments_of, name_in, read, wait_for_rejection};
+use crate::create_cluster::check_command;
+use crate::harness::{Server, client, client_from, code, external_in_soak};
+
+#[tokio::test]
+async fn invited_member_logs_in_and_creates_a_cluster() {
+    let mut fixture = Fixture::new().await;
+    let jane = fixture.member("jane", "--team shop");
+    jane.can("whoami", "User:        invited:shop:jane\nGroups:      system:authenticated\nTeams:       shop");
+    assert_eq!(name_in(&jane.cluster("dev").await).await, "invited:shop:jane");
+    assert!(!jane.home.join(".local/share/allot").exists(), "no local platform has started");
+    jane.can("get clusters", "invited:shop:jane");
+    fixture.operate("team members shop", "invited:shop:jane");
+    check_command(jane.command().env("KUBECONFIG", fixture.env.kubeconfig()), "get clusters", 0, "No clusters");
+
+    let kubeconfig = jane.kubeconfig();
+    let first = jane.renew_concurrently(&kubeconfig);
+    let home = jane.home;
+    fixture.server.interrupt().await;
+    super::Person { env: &fixture.env, home }.cannot("create cluster other", "cannot reach");
+    fixture.server = Server::start(&fixture.env).await;
+    let jane = fixture.person("jane");
+    jane.sees("get clusters", "dev").await;
+    assert_ne!(jane.renew_concurrently(&kubeconfig), first);
+
+    let copy = std::fs::read(kubeconfig.with_file_name("login.json")).expect("a login");
+    let platform = client(&kubeconfig).await;
+    jane.can("logout", "Logged out");
+    wait_for_rejection(&platform).await;
+    std::fs::create_dir_all(kubeconfig.with_file_name("")).expect("a directory");
+    let mut copy: Value = serde_json::from_slice(&copy).expect("JSON");
+    copy["token"] = Value::Null;
+    std::fs::write(kubeconfig.with_file_name("login.json"), copy.to_string()).expect("a file");
+    jane.cannot(&format!("credential --login --kubeconfig {}", kubeconfig.display()), "the login has ended");
+}
+
+#[tokio::test]
+async fn expired_used_and_foreign_invitations_get_nothing() {
+    external_in_soak!();
+    let fixture = Fixture::new().await;
+    let invite = |flags: &str| fixture.operate(&format!("invite {flags} --team shop"), "Invited");
+    let (expired, used, replaced) = (invite("late --ttl 1s"), invite("jane"), invite("omar"));
+    let (valid, stranger) = (invite("omar"), fixture.person("stranger"));
+    fixture.person("jane").can(arguments_of(&used), "Logged in");
+    stranger.cannot(arguments_of(&used), "the invitation was already used");
+    stranger.cannot(arguments_of(&replaced), "it was replaced or withdrawn");
+    stranger.cannot(&arguments_of(&valid).replace("sha256:", "sha256:0"), "does not match --ca-hash");
+    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    stranger.cannot(arguments_of(&expired), "the invitation expired at");
+
+    let guess = format!("{}0", arguments_of(&valid));
+    (0..20).for_each(|_| stranger.cannot(&guess, "does not know the invitation"));
+    stranger.cannot(&guess, "too many failed attempts");
+    fixture.person("omar").can(arguments_of(&valid), "as invited:shop:omar");
+    let secret = valid.trim().rsplit(' ').next().expect("a code");
+    assert!(!fixture.server.log().contains(secret) && !fixture.operate("get teams -o json", "shop").contains(secret));
+}
+
+#[tokio::test]
+async fn member_gains_no_other_identity_or_right() {
+    let fixture = Fixture::new().await;
+    fixture.operate("create team blog", "Created");
+    let [owner, manager, admin] =
+        ["owner", "uam", "admin"].map(|it| fixture.member(it, &format!("--team shop --role {it}")));
+    admin.cannot("invite friend --team shop", "owner");
+    admin.cannot("team add shop --user admin --role owner", "owner");
+    manager.cannot("invite friend --team shop --role owner", "owner");
+    manager.can("invite friend --team shop --role viewer", "Invited invited:shop:friend");
+    owner.cannot("invite admin --team shop", "has logged in before");
+    owner.cannot("invite friend --team blog", "you are not a member");
+    owner.cannot("invite invited:blog:friend --team shop", "must be invited:shop:NAME");
+    owner.cannot("quota team shop --cpu 100", "modify-spec-quota");
+    owner.cannot("create team own", "");
+
+    let operator = client(&fixture.env.kubeconfig()).await;
+    let accounts = Api::<ServiceAccount>::namespaced(operator, "allot-logins").list(&ListParams::default()).await;
+    let as_owner = Api::<ServiceAccount>::namespaced(client(&owner.kubeconfig()).await, "allot-logins");
+    for name in accounts.expect("a list").iter().map(ServiceAccount::name_any) {
+        let minted = as_owner.create_token_request(&name, &PostParams::default(), &TokenRequest::default()).await;
+        assert_eq!(code(minted), 403);
+    }
+    let own: Value = serde_json::from_slice(&std::fs::read(admin.kubeconfig()).expect("a file")).expect("JSON");
+    for (field, value) in [("as", json!("invited:shop:owner")), ("as-groups", json!(["system:masters"]))] {
+        let mut changed = own.clone();
+        changed["users"][0]["user"][field] = value;
+        assert_eq!(read(&client_from(&changed.to_string()).await).await, 403, "{field}");
+    }
+}

@@ -1,0 +1,69 @@
+//! Logins of people and CI jobs at real issuers. Both modes read the same AuthenticationConfiguration.
+
+use serde_json::{Value, json};
+
+use super::{Fixture, arguments_of, name_in, read, wait_for_rejection};
+use crate::create_cluster::check_command;
+use crate::harness::{TestEnv, client_from, is_external};
+use crate::login::Issuer;
+
+fn entry(issuer: &Issuer, prefix: &str) -> Value {
+    let ca = std::fs::read_to_string(&issuer.certificate).expect("a certificate");
+    json!({"issuer": {"url": issuer.url, "audiences": ["allot"], "certificateAuthority": ca},
+        "claimMappings": {"username": {"claim": "sub", "prefix": prefix}, "groups": {"claim": "groups", "prefix": prefix}}})
+}
+
+#[tokio::test]
+#[ignore = "needs Node.js"]
+async fn people_and_jobs_log_in_at_their_issuers() {
+    let (mut env, elsewhere) = (TestEnv::new(), TestEnv::new());
+    let (people, jobs) = (Issuer::start(&env), Issuer::start(&elsewhere));
+    let mut of_jobs = entry(&jobs, "ci:");
+    of_jobs["claimValidationRules"] =
+        json!([{"expression": "claims.sub.startsWith('shop')", "message": "foreign job"}]);
+    let config = json!({"apiVersion": "apiserver.config.k8s.io/v1beta1", "kind": "AuthenticationConfiguration",
+        "jwt": [entry(&people, "oidc:"), of_jobs]});
+    let path = env.path().join("authentication.json");
+    std::fs::write(&path, config.to_string()).expect("a file");
+    let mut flags = vec![format!("--authentication-config={}", path.display())];
+    if is_external() {
+        let ca = format!("--oidc-ca-file={}", people.certificate.display());
+        let own = vec![format!("--oidc-issuer-url={}", people.url), "--oidc-client-id=allot".to_owned(), ca];
+        env.kubernetes_flags = std::mem::replace(&mut flags, own);
+    }
+    let fixture = Fixture::start(env, &flags.iter().map(String::as_str).collect::<Vec<_>>()).await;
+    let printed = fixture.operate("team add shop --group oidc:team-a", "Members sign in with this command");
+    fixture.operate("team add shop --user ci:shop-main", "Added");
+    let login = arguments_of(&printed);
+
+    let job = fixture.person("job");
+    std::fs::write(job.home.join("own"), jobs.token("shop-main")).expect("a file");
+    std::fs::write(job.home.join("foreign"), jobs.token("blog-main")).expect("a file");
+    // kube-apiserver fetches the keys ten seconds after its start.
+    job.sees(&format!("{login} --token-file own"), "as ci:shop-main. Commands use the namespace garden-shop").await;
+    assert_eq!(name_in(&job.cluster("test").await).await, "ci:shop-main");
+    let foreign = format!("{login} --token-file {}", job.home.join("foreign").display());
+    fixture.person("stranger").cannot(&foreign, "foreign job");
+
+    let jane = fixture.person("jane");
+    let mut command = jane.command();
+    command.env("BROWSER", people.browser("renewable"));
+    check_command(&mut command, login, 0, "as oidc:renewable. Commands use the namespace garden-shop");
+    let own = jane.cluster("dev").await;
+    job.can("share cluster test --group oidc:team-a", "Shared");
+    assert_eq!(name_in(&client_from(&jane.can("get kubeconfig test", "")).await).await, "oidc:renewable");
+
+    // The issuer ends a login whose refresh token is used twice.
+    let kubeconfig = jane.kubeconfig();
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    let first = jane.renew_concurrently(&kubeconfig);
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    let second = jane.renew_concurrently(&kubeconfig);
+    assert_ne!(first, second);
+    drop(people);
+    assert_eq!(jane.renew_concurrently(&kubeconfig), second, "an outage ends no valid token");
+    assert_eq!(read(&jane.cluster("during-outage").await).await, 200);
+
+    fixture.operate("team remove shop --group oidc:team-a", "Removed");
+    wait_for_rejection(&own).await;
+}

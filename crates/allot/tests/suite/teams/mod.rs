@@ -1,0 +1,168 @@
+//! Teams whose members log in: invitations, issuers, personal access and quotas.
+
+mod invitations;
+mod issuers;
+mod personal;
+mod quotas;
+mod runs;
+
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+
+use k8s_openapi::api::authentication::v1::SelfSubjectReview;
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::api::{ListParams, PostParams};
+use kube::{Api, Client};
+use serde_json::{Value, json};
+
+use crate::create_cluster::check_command;
+use crate::harness::{Server, TestEnv, allot, client, client_from, code, eventually};
+use crate::simulated_node::SimulatedNode;
+
+/// A platform with the team `shop`.
+struct Fixture {
+    server: Server,
+    env: TestEnv,
+}
+
+/// A user with a home directory of their own.
+struct Person<'a> {
+    env: &'a TestEnv,
+    home: PathBuf,
+}
+
+impl Fixture {
+    async fn new() -> Self {
+        Fixture::start(TestEnv::new(), &[]).await
+    }
+
+    async fn start(env: TestEnv, flags: &[&str]) -> Self {
+        let fixture = Fixture { server: Server::start_with(&env, flags).await, env };
+        fixture.operate("create team shop", "Created team shop with the namespace garden-shop");
+        fixture
+    }
+
+    /// Runs a command of the operator.
+    #[track_caller]
+    fn operate(&self, line: &str, expected: &str) -> String {
+        let mut command = allot(&self.env);
+        check_command(command.current_dir(self.env.path()).env("KUBECONFIG", self.env.kubeconfig()), line, 0, expected)
+    }
+
+    fn person(&self, name: &str) -> Person<'_> {
+        let home = self.env.path().join(name);
+        std::fs::create_dir_all(&home).expect("a directory");
+        Person { env: &self.env, home }
+    }
+
+    /// Invites a person with these flags, and logs them in.
+    #[track_caller]
+    fn member(&self, name: &str, flags: &str) -> Person<'_> {
+        let person = self.person(name);
+        person.can(arguments_of(&self.operate(&format!("invite {name} {flags}"), "Invited")), "Logged in");
+        person
+    }
+
+    /// Adds the host `lab`, which runs no Pod.
+    async fn add_host(&self) -> SimulatedNode {
+        self.operate("create cluster host --static --write-kubeconfig host", "Created");
+        let node = SimulatedNode::start(client(&self.env.path().join("host")).await).await;
+        let ports = allotment_testkit::ports::unused::<1>().expect("a port");
+        // An EndpointSlice cannot have a loopback address. Nothing connects to this one.
+        let spec = json!({"providerRef": "virtual", "host": {"kubeconfigRef": {"name": "none"}},
+            "platformAddress": format!("192.0.2.1:{}", ports[0])});
+        let hosts = Api::<allotment_api::hosts::HostConfig>::all(client(&self.env.kubeconfig()).await);
+        crate::harness::create(&hosts, json!({"metadata": {"name": "lab"}, "spec": spec})).await;
+        self.operate("host add lab --host-kubeconfig host", "is ready");
+        node
+    }
+}
+
+impl Person<'_> {
+    fn command(&self) -> Command {
+        let mut command = allot(self.env);
+        command.env("HOME", &self.home).current_dir(&self.home);
+        command
+    }
+
+    #[track_caller]
+    fn can(&self, line: &str, expected: &str) -> String {
+        check_command(&mut self.command(), line, 0, expected)
+    }
+
+    #[track_caller]
+    fn cannot(&self, line: &str, expected: &str) {
+        check_command(&mut self.command(), line, 1, expected);
+    }
+
+    /// Repeats a command until its output has the text.
+    async fn sees(&self, line: &str, expected: &str) {
+        eventually(async || {
+            let output = self.command().args(line.split(' ')).output().expect("the command runs");
+            let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+            if text.contains(expected) { Ok(()) } else { Err(text) }
+        })
+        .await;
+    }
+
+    /// Returns the path of the login's kubeconfig.
+    fn kubeconfig(&self) -> PathBuf {
+        let whoami: Value = serde_json::from_str(&self.can("whoami -o json", "")).expect("JSON");
+        whoami["kubeconfig"].as_str().expect("a path").into()
+    }
+
+    /// Creates a cluster or gets access to it, and returns a client that uses the credential plugin.
+    async fn cluster(&self, arguments: &str) -> Client {
+        client_from(&self.can(&format!("create cluster {arguments} --write-kubeconfig -"), "")).await
+    }
+
+    /// Makes the platform's token due for renewal, and runs the credential plugin in 20 processes at once. Returns the
+    /// token that all of them print.
+    fn renew_concurrently(&self, kubeconfig: &std::path::Path) -> String {
+        let path = kubeconfig.with_file_name("login.json");
+        let mut state: Value = serde_json::from_slice(&std::fs::read(&path).expect("a login")).expect("JSON");
+        state["token"]["renew_after"] = json!("2000-01-01T00:00:00Z");
+        std::fs::write(&path, state.to_string()).expect("a file");
+        let spawn = |_| {
+            let mut command = self.command();
+            command.args(["credential", "--login", "--kubeconfig"]).arg(kubeconfig).stdout(Stdio::piped());
+            command.spawn().expect("the plugin starts")
+        };
+        let plugins: Vec<_> = (0..20).map(spawn).collect();
+        let mut tokens: Vec<_> = plugins
+            .into_iter()
+            .map(|plugin| {
+                let output = plugin.wait_with_output().expect("the plugin ends");
+                let credential: Value = serde_json::from_slice(&output.stdout).expect("an ExecCredential");
+                credential["status"]["token"].as_str().expect("a token").to_owned()
+            })
+            .collect();
+        tokens.dedup();
+        assert_eq!(tokens.len(), 1, "the login was renewed more than once");
+        tokens.remove(0)
+    }
+}
+
+/// Returns the arguments of a command that `allot` has printed.
+fn arguments_of(printed: &str) -> &str {
+    printed.trim().strip_prefix("allot ").expect("a command")
+}
+
+async fn name_in(cluster: &Client) -> String {
+    let review = Api::all(cluster.clone()).create(&PostParams::default(), &SelfSubjectReview::default()).await;
+    review.expect("a review").status.and_then(|status| status.user_info?.username).expect("a name")
+}
+
+/// Returns the status code of a read.
+async fn read(cluster: &Client) -> u16 {
+    code(Api::<ConfigMap>::default_namespaced(cluster.clone()).list(&ListParams::default()).await)
+}
+
+/// Waits until a client's token is rejected.
+async fn wait_for_rejection(cluster: &Client) {
+    eventually(async || match read(cluster).await {
+        401 => Ok(()),
+        code => Err(code),
+    })
+    .await;
+}
