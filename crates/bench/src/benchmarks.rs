@@ -9,8 +9,8 @@ use crate::components::{decisions, empty_tenants, renders, store};
 use crate::end_to_end::virtual_clusters::{idle, network_policies, pod_memory, rollout};
 use crate::end_to_end::{
     api, apply, backup, catalog, console, create, envtest, failover, files, fleet, grants, groups, large_platforms,
-    logical, memory, neighbor, nodes, operators, payload, placement, pods, process, request, shares, sizing, snapshots,
-    spare, startup, steady, versions,
+    logical, logins, memory, neighbor, nodes, operators, payload, placement, pods, process, request, shares, sizing,
+    snapshots, spare, startup, steady, versions,
 };
 
 pub(crate) const BENCHMARKS: &[Benchmark] = &[
@@ -33,6 +33,7 @@ pub(crate) const BENCHMARKS: &[Benchmark] = &[
     Benchmark::new("backup", "backup", backup::run),
     Benchmark::new("console", "console", console::run),
     Benchmark::new("create", "control-planes", create::run),
+    Benchmark::new("logins", "control-planes", logins::run),
     Benchmark::new("process", "control-planes", process::run).needs(Need::Programs),
     Benchmark::new("pods", "control-planes", pods::run).needs(Need::Node),
     Benchmark::new("spare", "control-planes", spare::run).needs(Need::Programs),

@@ -1,0 +1,68 @@
+//! What a personal token costs: the time of the credential plugin, and the throughput relative to a ServiceAccount's token.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Instant;
+
+use anyhow::{Context as _, Result, ensure};
+use kube::config::Kubeconfig;
+use tempfile::tempdir;
+
+use super::baseline::in_turns;
+use super::load::{CONFIG_MAPS_PATH, concurrently, create_config_map, fetch};
+use super::platform::start_platform;
+use super::server::client;
+use crate::figure::{Figure, millis, p50};
+use crate::row::{Ratio, Row};
+use crate::scale::scaled;
+
+const ROUNDS: usize = 7;
+const COUNT: usize = 10_000;
+const PLUGIN_RUNS: usize = 200;
+
+#[tokio::main(flavor = "current_thread")]
+pub(crate) async fn run(binary: &Path) -> Result<()> {
+    let dir = tempdir()?;
+    let (server, _) = start_platform(binary, dir.path()).await?;
+    let allot = |line: &str| {
+        let mut command = Command::new(binary);
+        command.env("HOME", dir.path()).env_remove("KUBECONFIG").env_remove("XDG_DATA_HOME");
+        let output = command.args(line.split_whitespace()).output()?;
+        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        Ok(String::from_utf8(output.stdout)?)
+    };
+    let operator = format!("--kubeconfig {}", server.kubeconfig.display());
+    allot(&format!("create team shop {operator}"))?;
+    allot(allot(&format!("invite member --team shop {operator}"))?.trim_start_matches("allot"))?;
+
+    let kubeconfig = Kubeconfig::from_yaml(&allot("create cluster plugin --write-kubeconfig=-")?)?;
+    let plugin = kubeconfig.auth_infos.into_iter().find_map(|user| user.auth_info?.exec?.args);
+    let plugin = plugin.context("the kubeconfig has no plugin")?.join(" ");
+    let time = |_| {
+        let started = Instant::now();
+        allot(&plugin).map(|_| started.elapsed())
+    };
+    let times = (0..scaled(PLUGIN_RUNS)).map(time).collect::<Result<Vec<_>>>()?;
+    Row::new(format!("The credential plugin with a cached token, p50 of {}", times.len()), p50(&times))
+        .under(millis(10))
+        .report()?;
+
+    let sides = in_turns(&["", "--static"], ROUNDS, async |flag| {
+        let kubeconfig = allot(&format!("create cluster test --write-kubeconfig=- {flag}"))?;
+        let figures = measure(Kubeconfig::from_yaml(&kubeconfig)?).await?;
+        allot(&format!("delete cluster test -n garden-shop {operator}")).map(|_| figures)
+    })
+    .await?;
+    for (index, name) in ["Creates", "GETs"].into_iter().enumerate() {
+        Row::new(format!("{name} with a personal token"), sides[0][index])
+            .versus("a token from a Secret", sides[1][index], Ratio::AtLeast(0.95))
+            .report()?;
+    }
+    Ok(())
+}
+
+async fn measure(kubeconfig: Kubeconfig) -> Result<Vec<Figure>> {
+    let (client, path) = (client(kubeconfig).await?, format!("{CONFIG_MAPS_PATH}/kube-root-ca.crt"));
+    let creates = concurrently(0..scaled(COUNT), async |number| create_config_map(&client, number).await).await?;
+    Ok(vec![creates, concurrently(0..scaled(COUNT), async |_| fetch(&client, &path).await).await?])
+}
