@@ -30,6 +30,7 @@ after(() => Promise.all([browser.close(), site.destroy()]));
  */
 async function startLogin(user, ...flags) {
   const child = spawn(program("ALLOT"), [...login, ...flags], { env: { HOME: site.file(user), BROWSER: "/bin/true" } });
+  platform.consoles.push(child);
   const closed = once(child, "close");
   let output = "";
   const lines = createInterface(child.stderr).on("line", (line) => (output += `${line}\n`));
@@ -40,7 +41,7 @@ async function startLogin(user, ...flags) {
   await context.route(isRemote, (route) => route.abort());
   const page = await context.newPage();
   await page.goto(/https:\S+/.exec(output)?.[0] ?? "");
-  return { page, result: async () => `${(await closed)[0]} ${output}` };
+  return { page, code: /code (\S+)/.exec(output)?.[1] ?? "", result: async () => `${(await closed)[0]} ${output}` };
 }
 
 /**
@@ -62,7 +63,10 @@ test("a member signs in with a browser", async () => {
 });
 
 test("a member signs in with a device code", async () => {
-  const { page, result } = await startLogin("omar", "--device-code");
+  const { page, code, result } = await startLogin("omar", "--device-code");
+  await page.fill("[name=user_code]", code);
+  await page.getByRole("button", { name: "Continue" }).click();
+  await page.getByText("Confirm Device").waitFor();
   await page.getByRole("button", { name: "Continue" }).click();
   await signIn(page, "omar");
   assert.match(await result(), /^0 .*as omar@example\.com/s);

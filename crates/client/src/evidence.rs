@@ -30,8 +30,10 @@ pub async fn export(client: &Client, namespaces: &[String], dir: &Path) -> anyho
         client.list_api_groups().await.map_err(|error| errors::about("cannot read the cluster", &error))?.groups;
     let versions = groups.into_iter().filter_map(|group| Some(group.preferred_version?.group_version));
     let (mut resources, mut omissions) = (Vec::new(), Vec::new());
-    // The core group has the same Events.
-    for version in ["v1".to_owned()].into_iter().chain(versions.filter(|it| !it.starts_with("events.k8s.io/"))) {
+    // The core group has the same Events, and metrics are no objects.
+    let is_exported =
+        |version: &String| !["events.k8s.io/", "metrics.k8s.io/"].iter().any(|it| version.starts_with(it));
+    for version in ["v1".to_owned()].into_iter().chain(versions.filter(is_exported)) {
         let list = if version == "v1" {
             client.list_core_api_resources("v1").await
         } else {

@@ -21,6 +21,7 @@ use zeroize::Zeroizing;
 
 use crate::connection::PlatformClient;
 use crate::errors;
+use crate::login::Login;
 use crate::scope::{Scope, post_params};
 use crate::wait::{self, WaitStatus};
 
@@ -69,31 +70,36 @@ impl Team<'_> {
         })
     }
 
-    /// Gives a user or group a role, instead of its earlier ones. Returns its full name.
-    pub async fn add(&self, subject: &AccessSubject, role: &str) -> anyhow::Result<AccessSubject> {
-        let subject = resolve(&self.get().await?, subject);
+    /// Gives a user or group a role, instead of its earlier ones. Returns its full name, and the earlier Project.
+    pub async fn add(&self, subject: &AccessSubject, role: &str) -> anyhow::Result<(AccessSubject, ExtendedProject)> {
+        let project = self.get().await?;
+        let subject = resolve(&project, subject);
         self.update(|spec| Ok(json!({"members": with_member(spec, &subject, role)}))).await?;
-        Ok(subject)
+        Ok((subject, project))
     }
 
-    /// Adds an invited member. Returns the user's name, and the invitation's code.
+    /// Adds an invited member. Without a role, a member keeps theirs. Returns the user's name, their roles, and the
+    /// invitation's code.
     pub async fn invite(
         &self,
         name: &str,
-        role: &str,
+        role: Option<&str>,
         expiry: Timestamp,
-    ) -> anyhow::Result<(String, Zeroizing<String>)> {
+    ) -> anyhow::Result<(String, String, Zeroizing<String>)> {
         let prefix = format!("{INVITED_PREFIX}{}:", self.name);
         let user = format!("{prefix}{}", name.strip_prefix(&prefix).unwrap_or(name).to_lowercase());
         let (code, subject) = (new_secret(self.name)?, AccessSubject::new(SubjectKind::User, &user));
         let invitation = Invitation::new(user.clone(), digest(&code), Some(Time(expiry)));
-        self.update(|spec| Ok(json!({"members": with_member(spec, &subject, role), "invitations": [&invitation]})))
-            .await?;
-        Ok((user, code))
+        let members = |spec: &ProjectSpec| match role.or(roles_of(spec, &subject).is_empty().then_some("admin")) {
+            Some(role) => with_member(spec, &subject, role),
+            None => spec.members.clone(),
+        };
+        let project = self.update(|spec| Ok(json!({"members": members(spec), "invitations": [&invitation]}))).await?;
+        Ok((user, roles_of(&project.spec.base, &subject).join(","), code))
     }
 
-    /// Removes a member. Returns its full name, and the team's namespace.
-    pub async fn remove(&self, subject: &AccessSubject) -> anyhow::Result<(AccessSubject, String)> {
+    /// Removes a member. Returns its full name, and the earlier Project.
+    pub async fn remove(&self, subject: &AccessSubject) -> anyhow::Result<(AccessSubject, ExtendedProject)> {
         let project = self.get().await?;
         let (subject, team) = (resolve(&project, subject), self.name);
         let change = |spec: &ProjectSpec| {
@@ -112,7 +118,7 @@ impl Team<'_> {
             Ok(json!({"members": members, "owner": next.subject}))
         };
         self.update(change).await?;
-        Ok((subject, project.fold().namespace_name()))
+        Ok((subject, project))
     }
 
     /// Merges a patch into the Project's spec.
@@ -123,13 +129,15 @@ impl Team<'_> {
         for _ in 0..MAX_ATTEMPTS {
             let project = self.get().await?;
             let patch = json!({"metadata": {"resourceVersion": project.resource_version()}, "spec": change(&project.spec.base)?});
-            match self.api().patch(self.name, &PatchParams::default(), &Patch::Merge(patch)).await {
+            match self.api().patch(self.name, &PatchParams::default(), &Patch::Merge(&patch)).await {
                 Err(kube::Error::Api(status)) if status.code == 409 => {}
                 Err(kube::Error::Api(status)) if status.code == 403 && status.message.contains("cannot patch") => {
-                    bail!(
-                        "your role does not allow changes to team {0}; ask an owner from `allot team members {0}`",
-                        self.name
-                    )
+                    let helper = match patch["spec"].get("quota") {
+                        Some(_) => "an operator".to_owned(),
+                        None => format!("an owner from `allot team members {}`", self.name),
+                    };
+                    let user = Login::of(self.platform).map(|it| format!(" as {}", it.user())).unwrap_or_default();
+                    bail!("your role{user} does not allow this change to team {}; ask {helper}", self.name)
                 }
                 result => return result.map_err(|error| self.error(&error)),
             }
@@ -156,7 +164,8 @@ pub fn find_member(project: &ExtendedProject, subject: &AccessSubject) -> Option
     let all = project.spec.base.members.iter().map(|member| &member.subject).chain(&project.spec.base.owner);
     let names: std::collections::BTreeSet<_> =
         all.filter(|it| it.kind == subject.kind.as_str()).map(|it| &it.name).collect();
-    let ending: Vec<_> = names.iter().filter(|name| name.ends_with(&format!(":{}", subject.name))).collect();
+    let suffix = format!(":{}", subject.name.to_lowercase());
+    let ending: Vec<_> = names.iter().filter(|name| name.to_lowercase().ends_with(&suffix)).collect();
     let found = names.get(&subject.name).or(ending.first().copied().filter(|_| ending.len() == 1));
     found.map(|name| AccessSubject::new(subject.kind, *name))
 }
@@ -170,6 +179,9 @@ pub async fn shared_credentials(scope: &Scope, removed: &AccessSubject) -> kube:
             None => "the token in its Secret".to_owned(),
             Some(subject) if subject.name != author.username && removed.includes(&author.username, &author.groups) => {
                 format!("the access that they gave to {subject}")
+            }
+            Some(subject) if subject.name != author.username && access.metadata.generation > Some(1) => {
+                format!("the access of {subject}, which they may have changed")
             }
             Some(_) => continue,
         };
@@ -187,6 +199,13 @@ pub async fn shared_credentials(scope: &Scope, removed: &AccessSubject) -> kube:
     let secrets = secrets.iter().filter(|it| !is_of_platform(it.owner_references()));
     lines.extend(secrets.map(|it| format!("kubectl edit secret {} -n {namespace}   # its values", it.name_any())));
     Ok(lines)
+}
+
+/// Returns the roles that a Project gives to exactly this user or group.
+pub fn roles_of<'a>(spec: &'a ProjectSpec, subject: &AccessSubject) -> Vec<&'a str> {
+    let listed = spec.members.iter().filter(|member| is(&member.subject, subject)).flat_map(Member::role_names);
+    let owner = spec.owner.iter().filter(|owner| is(owner, subject)).map(|_| "owner");
+    listed.chain(owner).collect::<std::collections::BTreeSet<_>>().into_iter().collect()
 }
 
 fn with_member(spec: &ProjectSpec, subject: &AccessSubject, role: &str) -> Vec<Member> {

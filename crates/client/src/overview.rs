@@ -91,7 +91,10 @@ impl Lister<'_> {
         }
         match listing::list_with::<K, T, R>(self.platform, Some(fallback), &mut row, |_| {}).await {
             Ok(rows) => {
-                self.omissions.push(format!("{cause}; showing only namespace {fallback}; select another with -n"));
+                let ending = format!("; showing only namespace {fallback}; select another with -n");
+                if !self.omissions.iter().any(|omission| omission.ends_with(&ending)) {
+                    self.omissions.push(cause + &ending);
+                }
                 Ok(Some((rows, Coverage::Fallback)))
             }
             Err(ListError::Failed(error)) => Err(error),

@@ -76,7 +76,7 @@ pub fn download_name(platform: &PlatformClient, user: Option<&str>, cluster: &st
 }
 
 /// Returns the name of a user's AccessRequest for a token in a Secret.
-pub(crate) fn token_name(cluster: &str, user: &str) -> String {
+pub fn token_name(cluster: &str, user: &str) -> String {
     personal_name(cluster, &AccessSubject::new(SubjectKind::User, user)) + "-token"
 }
 
@@ -151,15 +151,18 @@ impl Entrance {
     }
 }
 
+/// Returns whether a URL names another machine.
+pub fn is_remote(url: &str) -> bool {
+    let Ok(url) = url.parse::<http::Uri>() else { return false };
+    let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
+    // Only an address of this machine can be bound.
+    (host, 0).to_socket_addrs().is_ok_and(|mut addresses| addresses.all(|it| UdpSocket::bind(it).is_err()))
+}
+
 /// Fails if a cluster listens only on the loopback of a platform on another machine.
 pub fn check_reachable(platform: &str, cluster: &str) -> anyhow::Result<()> {
-    let is_remote = |url: http::Uri| {
-        let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
-        // Only an address of this machine can be bound.
-        (host, 0).to_socket_addrs().is_ok_and(|mut addresses| addresses.all(|it| UdpSocket::bind(it).is_err()))
-    };
     ensure!(
-        !cluster.parse().is_ok_and(|url| is_loopback(&url)) || !platform.parse().is_ok_and(is_remote),
+        !cluster.parse().is_ok_and(|url| is_loopback(&url)) || !is_remote(platform),
         "the cluster listens at {cluster} on the platform's machine, which you cannot reach; delete it and request \
          another type, or ask an operator to publish it"
     );

@@ -248,7 +248,10 @@ fn zero() -> Amounts {
 }
 
 fn add(total: &mut Amounts, amounts: &Amounts) {
-    total.iter_mut().zip(amounts).for_each(|(total, amount)| *total = total.plus(amount));
+    for (total, amount) in total.iter_mut().zip(amounts) {
+        // The sum has the format of the first amount.
+        *total = if total.nanos() == 0 { *amount } else { total.plus(amount) };
+    }
 }
 
 fn unavailable(error: StoreError) -> ApiError {

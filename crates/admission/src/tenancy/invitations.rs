@@ -28,11 +28,22 @@ pub(super) struct Invitations<'a> {
 
 impl Invitations<'_> {
     /// Returns the stored entries and the added ones, and ends those of removed members.
-    pub(super) fn mutate(&self, review: &Review<'_>, team: &Team<'_>) -> Result<Vec<Invitation>, Stop> {
+    pub(super) fn mutate(
+        &self,
+        review: &Review<'_>,
+        team: &Team<'_>,
+        old: Option<&Team<'_>>,
+    ) -> Result<Vec<Invitation>, Stop> {
         let mut all = self.old.to_vec();
+        // An inviter knows the code, and so could come back under the invited name.
+        let has_left = |inviter: &str| old.is_some_and(|old| can_invite(old, inviter)) && !can_invite(team, inviter);
+        let caller = &review.write.caller.username;
+        let exempt = (has_left(caller) && is_operator(review)?).then_some(caller);
         all.retain(|it| {
-            let is_replaced =
-                self.added().any(|added| added.user == it.user && added.state == InvitationState::Pending);
+            it.state != InvitationState::Pending || !has_left(&it.invited_by) || Some(&it.invited_by) == exempt
+        });
+        all.retain(|it| {
+            let is_replaced = self.added().any(|added| added.user == it.user);
             it.state != InvitationState::Pending || (is_member(team, &it.user) && !is_replaced)
         });
         all.iter_mut().filter(|it| !is_member(team, &it.user)).for_each(Invitation::end);
@@ -42,11 +53,6 @@ impl Invitations<'_> {
         all.retain(|it| it.state != InvitationState::Ended || ended.insert(it.user.clone()));
         all.reverse();
         for added in self.added() {
-            // An operator can copy a Project with its logins.
-            if added.state != InvitationState::Pending && is_operator(review)? {
-                all.push(added.clone());
-                continue;
-            }
             let default = Timestamp::from_second((review.write.now + DEFAULT_LIFETIME).as_second()).ok().map(Time);
             let expires_at = added.expires_at.clone().or(default);
             let mut invitation = Invitation::new(added.user.clone(), added.code_digest.clone(), expires_at);
@@ -57,7 +63,7 @@ impl Invitations<'_> {
     }
 
     pub(super) fn validate(&self, review: &Review<'_>, new: &Team<'_>, old: Option<&Team<'_>>) -> Result<(), Stop> {
-        require_mutated(self.new == self.mutate(review, new)?, "spec.invitations")?;
+        require_mutated(self.new == self.mutate(review, new, old)?, "spec.invitations")?;
         for (index, added) in self.new.iter().enumerate().filter(|(_, it)| self.is_added(it)) {
             let (path, user) = (Path::new("spec").child("invitations").index(index), added.user.as_str());
             let invalid = |field: &str, value: &str, detail: String| {
@@ -71,7 +77,7 @@ impl Invitations<'_> {
                     format!("must be {form}, where NAME has only lowercase letters, digits and .@+_-"),
                 );
             }
-            if added.state != InvitationState::Ended && !is_member(new, user) {
+            if !is_member(new, user) {
                 return invalid("user", user, "must be a member of the kind User; add it to spec.members".to_owned());
             }
             if self.new.iter().filter(|it| it.account("") == added.account("")).count() > 1 {
@@ -97,6 +103,12 @@ impl Invitations<'_> {
         Ok(())
     }
 
+    /// Returns the submitted entries without those that come from an old manifest. Their code may have been used or
+    /// withdrawn since. Only a stored entry has an inviter.
+    pub(super) fn without_copies(&self) -> Vec<Invitation> {
+        self.new.iter().filter(|it| !self.is_added(it) || it.invited_by.is_empty()).cloned().collect()
+    }
+
     fn added(&self) -> impl Iterator<Item = &Invitation> {
         self.new.iter().filter(|it| self.is_added(it))
     }
@@ -108,6 +120,10 @@ impl Invitations<'_> {
 
 fn is_operator(review: &Review<'_>) -> Result<bool, Stop> {
     review.is_allowed(Permission::on("delete", TeamKind::Project, ""))
+}
+
+fn can_invite(team: &Team<'_>, user: &str) -> bool {
+    team.subjects(&[Role::Owner, Role::UserAccessManager]).iter().any(|it| it.kind == "User" && it.name == user)
 }
 
 fn is_member(team: &Team<'_>, user: &str) -> bool {

@@ -18,9 +18,16 @@ pub(super) fn mutate(
     change: &Change<ExtendedProject>,
     warnings: &mut Vec<String>,
 ) -> Result<ExtendedProject, Stop> {
-    let base = mutate_base(review, &base(change), warnings)?;
+    let (bases, submitted) = (base(change), invitations(change));
+    let base = mutate_base(review, &bases, warnings)?;
     let mut project = change.new.clone();
-    project.spec.extensions.invitations = invitations(change).mutate(review, &Team::from(&base))?;
+    let new = submitted.without_copies();
+    if new.len() < submitted.new.len() {
+        warnings
+            .push("spec.invitations: entries from an earlier state are ignored; run `allot invite` again".to_owned());
+    }
+    let (team, old) = (Team::from(&base), bases.old.as_ref().map(Team::from));
+    project.spec.extensions.invitations = Invitations { new: &new, ..submitted }.mutate(review, &team, old.as_ref())?;
     (project.metadata, project.spec.base) = (base.metadata, base.spec);
     Ok(project)
 }

@@ -210,6 +210,9 @@ pub(crate) struct GetKubeconfig {
     /// Embed the current token, for clients that cannot run allot. The kubeconfig expires with that token
     #[arg(long = "static")]
     pub(crate) static_token: bool,
+    /// Add the context to kubectl's kubeconfig instead of printing it
+    #[arg(long)]
+    pub(crate) merge: bool,
 }
 
 /// `allot delete cluster`

@@ -100,9 +100,9 @@ pub(crate) struct Invite {
     /// Team that the person joins
     #[arg(long, value_name = "TEAM", value_parser = namespace)]
     pub(crate) team: String,
-    /// Role in the team
-    #[arg(long, default_value = "admin", value_parser = ROLES)]
-    pub(crate) role: String,
+    /// Role in the team [default: admin, or the role that the member has]
+    #[arg(long, value_parser = ROLES)]
+    pub(crate) role: Option<String>,
     /// Time for which the invitation can be used, at most 30d
     #[arg(long, value_name = "DURATION", default_value = "3d", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) ttl: Duration,

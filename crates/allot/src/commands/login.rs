@@ -52,6 +52,9 @@ pub(super) async fn logout(arguments: cli::Logout) -> Outcome {
     let url = login.server().url.clone();
     login.forget()?;
     note(&format!("Logged out of {url}."));
+    for other in Login::all().iter().filter(|_| Login::current().is_none()).map(|login| &login.server().url) {
+        note(&format!("To use your login to {other}, run `allot login {other}`."));
+    }
     Ok(())
 }
 

@@ -2,19 +2,20 @@
 
 use std::time::Duration;
 
-use allotment_api::requests::SubjectKind;
-use allotment_api::tenancy::TeamQuota;
+use allotment_api::requests::{AccessSubject, SubjectKind};
 use allotment_api::tenancy::login::LoginInfo;
 use allotment_api::tenancy::names::team_of_invited;
-use allotment_client::connection::{self, Target};
+use allotment_api::tenancy::{ExtendedProject, InvitationState, TeamQuota};
+use allotment_client::connection::{self, PlatformClient, Target};
 use allotment_client::login::{login_command, login_info};
-use allotment_client::members::{Team, shared_credentials};
+use allotment_client::members::{Team, roles_of, shared_credentials};
 use allotment_client::scope::Scope;
 use allotment_system::exit::Outcome;
 use allotment_system::net::is_loopback;
 use allotment_views::team;
 use anyhow::Context as _;
 use jiff::Timestamp;
+use kube::ResourceExt as _;
 
 use super::local;
 use crate::cli::{CreateTeam, Invite, TeamCommand};
@@ -38,7 +39,7 @@ pub(super) async fn invite(target: &Target, arguments: Invite) -> Outcome {
     let (info, Invite { user, team, role, ttl }) = (login_info(platform).await?, arguments);
     let now = Timestamp::from_second(Timestamp::now().as_second() + 1).context("the clock is wrong")?;
     let expiry = now.checked_add(Duration::from_secs(ttl.as_secs())).context("--ttl is too long")?;
-    let (user, code) = Team { platform, name: &team }.invite(&user, &role, expiry).await?;
+    let (user, role, code) = Team { platform, name: &team }.invite(&user, role.as_deref(), expiry).await?;
     note(&format!("Invited {user} as {role}. Send this command privately. It works once, until {expiry}."));
     warn_of_loopback(&info);
     output::data(&format!("{} --invitation {}", login_command(&info), *code))
@@ -49,7 +50,18 @@ pub(super) async fn run(target: &Target, command: TeamCommand) -> Outcome {
     match command {
         TeamCommand::Add { member, role } => {
             let subject = member.subject.subject().context("pass --user or --group")?;
-            let subject = Team { platform, name: &member.team }.add(&subject, &role).await?;
+            let (subject, earlier) = Team { platform, name: &member.team }.add(&subject, &role).await?;
+            let old = roles_of(&earlier.spec.base, &subject);
+            if !old.is_empty() && old != [&role] {
+                note(&format!(
+                    "Changed the role of {subject} in team {} from {} to {role}.",
+                    member.team,
+                    old.join(",")
+                ));
+                let is_admin = |role: &str| matches!(role, "owner" | "admin");
+                let is_demoted = old.iter().any(|role| is_admin(role)) && !is_admin(&role);
+                return if is_demoted { list_remaining(platform, earlier, &subject).await } else { Ok(()) };
+            }
             note(&format!("Added {subject} to team {} as {role}.", member.team));
             match login_info(platform).await {
                 Ok(info) if info.issuer.is_some() => {
@@ -69,25 +81,12 @@ pub(super) async fn run(target: &Target, command: TeamCommand) -> Outcome {
         }
         TeamCommand::Remove(member) => {
             let subject = member.subject.subject().context("pass --user or --group")?;
-            let (subject, namespace) = Team { platform, name: &member.team }.remove(&subject).await?;
+            let (subject, earlier) = Team { platform, name: &member.team }.remove(&subject).await?;
             note(&format!(
                 "Removed {subject} from team {}. Their personal access has ended, unless a group gives it.",
                 member.team
             ));
-            match shared_credentials(&Scope::new(platform.clone(), Some(&namespace), Duration::ZERO), &subject).await {
-                Ok(lines) if lines.is_empty() => {}
-                Ok(lines) => {
-                    note("They may still have these shared credentials. Replace each one:");
-                    output::data(&lines.join("\n"))?;
-                }
-                Err(_) => note(&format!(
-                    "warning: ask an admin of the team to replace the credentials in namespace {namespace}"
-                )),
-            }
-            note(
-                "In the clusters, also replace the Secrets that they could read, and review the role bindings and Pods.",
-            );
-            Ok(())
+            list_remaining(platform, earlier, &subject).await
         }
         TeamCommand::Members { team, output } => {
             let members = team::members(&Team { platform, name: &team }.get().await?, Timestamp::now());
@@ -95,6 +94,29 @@ pub(super) async fn run(target: &Target, command: TeamCommand) -> Outcome {
             output::list(output, &members, |member| &member.name, "The team has no members.", print)
         }
     }
+}
+
+/// Prints what a former admin or member of a team may still use.
+async fn list_remaining(platform: &PlatformClient, project: ExtendedProject, subject: &AccessSubject) -> Outcome {
+    let invitations = project.spec.extensions.invitations.iter();
+    let invited = invitations.filter(|it| it.invited_by == subject.name && it.state == InvitationState::Accepted);
+    let remove = |user| {
+        format!("allot team remove {} --user {user}   # if they used this invitation themselves", project.name_any())
+    };
+    let mut lines: Vec<_> = invited.map(|it| remove(&it.user)).collect();
+    let namespace = project.fold().namespace_name();
+    match shared_credentials(&Scope::new(platform.clone(), Some(&namespace), Duration::ZERO), subject).await {
+        Ok(credentials) => lines.extend(credentials),
+        Err(_) => {
+            note(&format!("warning: ask an admin of the team to replace the credentials in namespace {namespace}"))
+        }
+    }
+    if !lines.is_empty() {
+        note("They may still have these shared credentials. Replace each one:");
+        output::data(&lines.join("\n"))?;
+    }
+    note("In the clusters, also replace the Secrets that they could read, and review the role bindings and Pods.");
+    Ok(())
 }
 
 fn warn_of_loopback(info: &LoginInfo) {

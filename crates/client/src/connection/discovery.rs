@@ -129,12 +129,13 @@ async fn connect_login(mut login: Login) -> anyhow::Result<Discovered> {
         anyhow::anyhow!("cannot use your login to {url}: {}\n{hint}", crate::errors::describe(&error))
     };
     login.platform_token().await.map_err(failed)?;
-    match probe(&login.target(), SELECTED_TIMEOUT).await {
-        Ok(platform) => Ok(Discovered::Configured(Box::new(
-            platform.ok_or_else(|| failed(anyhow::anyhow!("it has no Allotment API")))?,
-        ))),
-        Err(error) => Err(failed(login.diagnose().await.unwrap_or(error))),
+    let mut probed = probe(&login.target(), SELECTED_TIMEOUT).await;
+    if probed.is_err() {
+        login.diagnose().await.map_or(Ok(()), |cause| Err(failed(cause)))?;
+        probed = probe(&login.target(), SELECTED_TIMEOUT).await;
     }
+    let platform = probed.and_then(|platform| platform.ok_or_else(|| anyhow::anyhow!("it has no Allotment API")));
+    Ok(Discovered::Configured(Box::new(platform.map_err(failed)?)))
 }
 
 /// Returns the platform on this machine that the user's kubeconfig belongs to, if any.

@@ -7,6 +7,7 @@ use std::{env, fs, slice};
 
 use allotment_api::names::access_secret;
 use allotment_api::requests::{ExtendedAccessRequest, ExtendedClusterRequest};
+use allotment_api::tenancy::login::AccessName;
 use allotment_controllers::client::{Context, Kubeconfig, Section};
 use allotment_machinery::names;
 use allotment_machinery::printable::counted;
@@ -15,6 +16,7 @@ use allotment_system::shell::quote_path;
 use allotment_views::doctor::{Finding, Status};
 
 use crate::connection::{CONTEXT_PREFIX, PlatformClient, granting_platform};
+use crate::login::Login;
 use crate::role_access::has_old_address;
 use crate::scope::Scope;
 use crate::wait::STARTUP_TIMEOUT;
@@ -114,7 +116,18 @@ impl<'a> Issued<'a> {
 
     async fn verify(&self) -> anyhow::Result<()> {
         let Issued { scope, cluster, context } = self;
-        let Some(request) = scope.get::<ExtendedAccessRequest>(cluster).await? else {
+        let arguments = context.user.value("exec")["args"].as_array().cloned().unwrap_or_default();
+        let name = arguments.get(1).and_then(|name| name.as_str()).unwrap_or(cluster);
+        if let Some(mut login) =
+            Login::of(&scope.platform).filter(|_| arguments.iter().any(|it| it.as_str() == Some("--login")))
+        {
+            let access = AccessName { namespace: scope.namespace.clone(), name: name.to_owned() };
+            let path = login.exchange(&access).await?.path;
+            let is_current = context.cluster.text("server")? == Some(&format!("{}{path}", login.server().url));
+            anyhow::ensure!(is_current, "its cluster was replaced, or has a new address");
+            return Ok(());
+        }
+        let Some(request) = scope.get::<ExtendedAccessRequest>(name).await? else {
             anyhow::bail!("its access was deleted")
         };
         let secret = access::fetch_secret(&scope.platform, &request, &scope.namespace).await?;

@@ -16,7 +16,7 @@ use serde_json::json;
 
 use super::server::{call, pinned_ca};
 use super::tokens::Cached;
-use super::{CURRENT, Login, Source, State, directory_of, write};
+use super::{CURRENT, Login, Source, State, directory_of, read, write};
 use crate::connection::PlatformClient;
 use crate::{errors, teams};
 
@@ -62,7 +62,10 @@ impl SignIn {
         })?;
         let platform = info.platform.clone().unwrap_or_else(|| server.clone());
         let mut login = match (self.method, stored) {
-            (Method::Default, Some(stored)) if !matches!(stored.state.source, Source::Issuer { .. }) => stored,
+            (Method::Default, Some(mut stored)) if !matches!(stored.state.source, Source::Issuer { .. }) => {
+                stored.state.token = Some(Cached::new(stored.renew().await?, 66));
+                stored
+            }
             (method, mut stored) => {
                 if let Some(stored) = stored.as_mut().filter(|it| it.is_invited())
                     && stored.diagnose().await.is_none()
@@ -77,7 +80,11 @@ impl SignIn {
         };
         // Store the login first, because an invitation works only once.
         login.save()?;
-        login.write_kubeconfig(&platform, "default")?;
+        let earlier: serde_json::Value = read(&login.kubeconfig()).unwrap_or_default();
+        login.write_kubeconfig(
+            &platform,
+            earlier["contexts"][0]["context"]["namespace"].as_str().unwrap_or("default"),
+        )?;
         login.platform_token().await?;
         let client = PlatformClient::connect(&login.target()).await?;
         let user = wait_for_user(&client).await;

@@ -95,11 +95,16 @@ impl Login {
         call(&self.state.server, ACCESS_PATH, Some(&token.token), None).await
     }
 
-    /// Returns why the platform rejects the login, if it does.
+    /// Returns why the platform rejects the login, if it does. An invited user gets a new token, in case that is why.
     pub async fn diagnose(&mut self) -> Option<anyhow::Error> {
         match &self.state.source {
-            Source::Invitation { secret } => {
-                call::<Token>(&self.state.server, RENEW_PATH, None, Some(json!({"code": secret}))).await.err()
+            Source::Invitation { .. } => {
+                let renew = async {
+                    let _lock = self.lock()?;
+                    self.state.token = Some(Cached::new(self.renew().await?, 66));
+                    self.save()
+                };
+                renew.await.err()
             }
             _ => self.personal_access().await.err(),
         }

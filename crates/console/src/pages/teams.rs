@@ -19,7 +19,8 @@ pub(crate) async fn list(cx: &Context) -> View {
     count_clusters(cx, &mut teams).await;
     let row = |team: &TeamSummary| {
         let [clusters, pods, cpu, memory, _] = team.amounts().map(|amounts| usage::bar(&amounts));
-        cells![links::object(&["teams"], "", &team.name), team.members.len(), clusters, pods, cpu, memory]
+        let members = team.members.iter().chain(&team.owner).collect::<std::collections::BTreeSet<_>>().len();
+        cells![links::object(&["teams"], "", &team.name), members, clusters, pods, cpu, memory]
     };
     let empty = ui::empty("No teams", ui::sentence("An operator creates one with `allot create team NAME`."));
     let table =

@@ -83,7 +83,9 @@ impl TeamRequests {
 
     /// Returns whether an administrator copies the request from another API server.
     fn is_move(&self, request: &AdmissionRequest<'_>) -> bool {
-        annotation(request.object, MOVED_FROM).is_some() && request.old.is_null()
+        annotation(request.object, MOVED_FROM).is_some()
+            && request.old.is_null()
+            && self.context.config.is_platform(&caller(request.user))
     }
 
     /// Returns the team and its limit, if the request is new and one applies.

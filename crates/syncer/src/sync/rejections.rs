@@ -59,7 +59,10 @@ impl Scope<'_> {
                 Some(status.message.clone())
             }
             ReconcileError::Api(cause) => rejection(cause).map(|message| {
-                format!("the host rejected the request: {}", self.cluster.restore_names(message, namespace, sources))
+                let message = self.cluster.restore_names(message, namespace, sources);
+                let is_full = message.contains("exceeded quota: allot,");
+                let fix = if is_full { "; an operator can raise this limit with `allot quota cluster`" } else { "" };
+                format!("the host rejected the request: {message}{fix}")
             }),
             _ => None,
         }

@@ -11,11 +11,11 @@ use allotment_client::creation::{check_prefix, ensure_request, is_unfinished, wa
 use allotment_client::kubeconfig_file::{self, is_stdout};
 use allotment_client::login::{Login, whoami};
 use allotment_client::merge;
-use allotment_client::own_access::{Entrance, OwnAccess};
+use allotment_client::own_access::{Entrance, OwnAccess, is_remote};
 use allotment_client::role_access::{Granted, RoleAccess};
 use allotment_client::roles::Role;
 use allotment_client::scope::Scope;
-use allotment_client::{kind_provider, local_nodes, request_status, simulated_rollouts};
+use allotment_client::{errors, kind_provider, local_nodes, request_status, simulated_rollouts};
 use allotment_controllers::providers::host_name;
 use allotment_core::lifetime;
 use allotment_system::duration;
@@ -101,7 +101,12 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
     }
     let traits = request::granted(&request).map_or(&[][..], |granted| &granted.traits);
     let url = host_features::default_url(&host_name::of_request(&scope.namespace, name), traits);
-    url.iter().for_each(|url| note(&format!("An Ingress without a host name gets {url}")));
+    if let Some(url) = &url {
+        note(&format!("An Ingress without a host name gets {url}"));
+        if url.contains(".localhost") && is_remote(&scope.platform.server) {
+            note("Only the platform's machine reaches that URL. From here, use `kubectl port-forward`.");
+        }
+    }
     let release = install(&scope, installation, &request, &granted, &entrance).await?;
     suggest_next(path.as_deref(), &scope.context_name(name), &granted);
     if arguments.output.is_none() {
@@ -202,7 +207,13 @@ pub(super) async fn ensure_access(
     let desired = RoleAccess { name, request, role, default_role: Role::ClusterAdmin, ttl, subject };
     let (granted, mut notes) =
         tokio::join!(desired.ensure_in(scope, &flags.add_namespaces), request_status::notes(&scope.platform, request));
-    let granted = granted?;
+    let granted = granted.map_err(|failure| match (Login::of(&scope.platform), errors::describe(&failure.error)) {
+        (Some(login), cause) if cause.contains("cannot create resource") || cause.contains("cannot patch resource") => {
+            let fix = super::kubeconfig::ask_to_share(scope, &request.name_any(), &login);
+            anyhow!("your role cannot request access; {fix}, and then run `allot get kubeconfig`").into()
+        }
+        _ => failure,
+    })?;
     if granted.namespace().is_none() && !flags.add_namespaces.is_empty() {
         let cause = "the cluster is dedicated. Use `kubectl create namespace`.";
         notes.push(format!("warning: --add-namespace has no effect, because {cause}"));

@@ -1,13 +1,13 @@
 //! `allot get kubeconfig`: prints the kubeconfig that `allot create cluster` wrote, without changing the access.
 
 use allotment_api::requests::{ExtendedAccessRequest, ExtendedClusterRequest};
-use allotment_client::access;
 use allotment_client::connection::{self, Target};
 use allotment_client::login::Login;
 use allotment_client::own_access::{self, Entrance, OwnAccess};
 use allotment_client::role_access::{Granted, refers_to};
 use allotment_client::scope::Scope;
 use allotment_client::wait::STARTUP_TIMEOUT;
+use allotment_client::{access, kubeconfig_file, merge};
 use allotment_system::exit::Outcome;
 use anyhow::{Context as _, anyhow};
 
@@ -31,7 +31,11 @@ pub(crate) async fn run(target: &Target, arguments: GetKubeconfig) -> Outcome {
             let entrance =
                 Entrance::personal(&scope.with_namespace(&found.cluster.namespace), name, &found.access, namespace)
                     .await?;
-            return output::data(&entrance.kubeconfig(arguments.static_token));
+            return deliver(
+                &scope.with_namespace(&found.cluster.namespace),
+                &arguments,
+                &entrance.kubeconfig(arguments.static_token),
+            );
         }
     }
     let Some(request) = scope.get::<ExtendedClusterRequest>(name).await? else {
@@ -43,12 +47,40 @@ pub(crate) async fn run(target: &Target, arguments: GetKubeconfig) -> Outcome {
         .await?
         .filter(|access| refers_to(access, &request));
     let access = access.with_context(|| {
-        format!("cluster {name} has no access yet; run `allot create cluster {}`", scope.arguments(name))
+        let share =
+            Login::of(&scope.platform).map(|login| format!(", or as a viewer {}", ask_to_share(&scope, name, &login)));
+        format!(
+            "cluster {name} has no access yet; run `allot create cluster {}`{}",
+            scope.arguments(name),
+            share.unwrap_or_default()
+        )
     })?;
     let secret = access::fetch_secret(&scope.platform, &access, &scope.namespace).await?;
     if access::is_oidc(&secret) {
+        if arguments.merge {
+            return Err(anyhow!("this access uses OIDC; run `allot access {} --merge`", scope.arguments(name)).into());
+        }
         return output::data(&access::issued_kubeconfig(&secret)?);
     }
     let granted = Granted { access, grant, secret: Some(secret), previous: None };
-    output::data(&Entrance::of(&scope, name, &granted).await?.kubeconfig(arguments.static_token))
+    deliver(&scope, &arguments, &Entrance::of(&scope, name, &granted).await?.kubeconfig(arguments.static_token))
+}
+
+fn deliver(scope: &Scope, arguments: &GetKubeconfig, kubeconfig: &str) -> Outcome {
+    if !arguments.merge {
+        return output::data(kubeconfig);
+    }
+    let (name, platform) =
+        (&scope.context_name(&arguments.object.name), &kubeconfig_file::platform_id(&scope.platform));
+    merge::apply(&merge::Entry { name, platform, kubeconfig }, true)?;
+    Ok(())
+}
+
+/// Says how a member who cannot request access gets it.
+pub(super) fn ask_to_share(scope: &Scope, cluster: &str, login: &Login) -> String {
+    format!(
+        "ask an admin of the team to run `allot share cluster {} --user {}`",
+        scope.arguments(cluster),
+        login.user()
+    )
 }

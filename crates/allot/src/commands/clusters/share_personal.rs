@@ -1,10 +1,11 @@
 //! `allot share cluster` with a user or a group that can log in. It needs no file.
 
+use allotment_api::reasons::Verdict;
 use allotment_api::requests::{AccessSubject, ExtendedAccessRequest, ExtendedClusterRequest, SubjectKind};
 use allotment_api::tenancy::ExtendedProject;
 use allotment_client::login::Login;
-use allotment_client::members::{Team, find_member, resolve};
-use allotment_client::own_access::{is_logical, personal_name};
+use allotment_client::members::{Team, find_member, resolve, roles_of};
+use allotment_client::own_access::{is_logical, personal_name, token_name};
 use allotment_client::role_access::RoleAccess;
 use allotment_client::roles::Role;
 use allotment_client::scope::Scope;
@@ -12,7 +13,7 @@ use allotment_client::sharing::remaining_access;
 use allotment_client::teams;
 use allotment_system::exit::Outcome;
 use allotment_system::shell::quote;
-use anyhow::Context as _;
+use anyhow::{Context as _, anyhow};
 use kube::ResourceExt as _;
 
 use super::share::warn_of_remaining;
@@ -48,18 +49,46 @@ pub(super) async fn run(
     let (cluster, namespace) = (request.name_any(), &scope.namespace);
     let (name, selector) = (personal_name(&cluster, subject), scope.arguments(&cluster));
     let existing = scope.get::<ExtendedAccessRequest>(&name).await?;
+    let team = project(scope).await;
+    let roles = team.as_ref().map(|team| roles_of(&team.spec.base, subject)).unwrap_or_default();
     if arguments.revoke {
-        let access = existing.with_context(|| {
+        let token = scope.get::<ExtendedAccessRequest>(&token_name(&cluster, &subject.name)).await?;
+        let all: Vec<_> = existing.into_iter().chain(token.filter(|_| subject.kind == SubjectKind::User)).collect();
+        let access = all.last().with_context(|| {
             format!("cluster {cluster} is not shared with {subject}; run `allot get clusters {selector} -o wide` for the names")
         })?;
-        scope.delete(&access).await?;
+        for access in &all {
+            scope.delete(access).await?;
+        }
         note(&format!("Revoked the access of {subject} to cluster {cluster}."));
-        warn_of_remaining(&subject.name, &remaining_access(scope, request, &access).await);
+        if roles.iter().any(|role| matches!(*role, "owner" | "admin")) {
+            note(
+                "warning: as an admin of the team, they can get access again; to prevent that, run `allot team remove`",
+            );
+        }
+        warn_of_remaining(&subject.name, &remaining_access(scope, request, access).await);
         return Ok(());
+    }
+    let is_own = |access: &&ExtendedAccessRequest| {
+        access.spec.base.requested_by.as_ref().is_some_and(|author| author.username == subject.name)
+    };
+    if let Some(own) = existing.as_ref().filter(is_own) {
+        if own.status.as_ref().is_some_and(|status| status.status == Some(Verdict::Granted)) {
+            let fix = format!("they can change it with `allot create cluster {selector} --role ROLE`");
+            return Err(anyhow!("{subject} already has their own access to cluster {cluster}; {fix}").into());
+        }
+        scope.delete(own).await?;
     }
     let (role, ttl) = (arguments.role, arguments.ttl);
     let desired = RoleAccess { name: &name, request, role, default_role: Role::View, ttl, subject: Some(subject) };
-    note(&format!("Shared cluster {cluster} with {subject} ({}).", desired.ensure(scope).await?.describe()));
+    let granted = desired.ensure(scope).await?;
+    note(&format!("Shared cluster {cluster} with {subject} ({}).", granted.describe()));
+    if granted.is_lowered() {
+        note("warning: their role was higher, so the tokens and webhooks that they created with it have ended");
+    }
+    if let Some(team) = team.as_ref().filter(|_| roles.is_empty()) {
+        note(&format!("warning: {subject} is not a member of team {}; check the name", team.name_any()));
+    }
     note(&format!(
         "After `allot login`, they see it in `allot get clusters`, and run `allot get kubeconfig {cluster} -n {namespace}`."
     ));

@@ -76,7 +76,8 @@ fn describe_tokens(are_invalidated: bool, is_external: bool) -> &'static str {
     match (are_invalidated, is_external) {
         (true, false) => {
             "With --invalidate-access, earlier ServiceAccount tokens and shared kubeconfigs no longer work. \
-             AccessRequests get new tokens, so delete those that were revoked."
+             AccessRequests get new tokens, so delete those that were revoked. Invitations and their logins have ended, \
+             so invite the members again who should stay, and remove the others."
         }
         // Shared kubeconfigs authenticate with ServiceAccounts of the external API server.
         (true, true) => {

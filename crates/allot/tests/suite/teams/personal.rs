@@ -81,3 +81,23 @@ async fn cluster_is_shared_with_another_team_without_a_file() {
     jane.sees("whoami", "the login has ended").await;
     guest.can("whoami", "invited:blog:guest");
 }
+
+#[tokio::test]
+async fn sharing_neither_lowers_an_admin_nor_leaves_a_token() {
+    external_in_soak!();
+    let fixture = Fixture::new().await;
+    let [jane, omar] = ["jane", "omar"].map(|name| fixture.member(name, "--team shop"));
+    let (viewer, own) = (fixture.member("viewer", "--team shop --role viewer"), jane.cluster("dev").await);
+    omar.cannot("share cluster dev --user jane", "already has their own access");
+    assert_eq!(write(&own, "of-jane").await, 200);
+    omar.can("share cluster dev --user jnae", "is not a member of team shop");
+    viewer.cannot("create cluster dev", "allot share cluster dev --user invited:shop:viewer");
+    jane.can("share cluster dev --user Viewer", "with user invited:shop:viewer");
+    viewer.can("get kubeconfig dev --merge", "allot:garden-shop/dev");
+    omar.can("share cluster dev --user viewer --role edit", "Shared");
+
+    let token = omar.cluster("dev --static").await;
+    jane.can("share cluster dev --user omar --revoke", "they can get access again");
+    wait_for_rejection(&token).await;
+    fixture.operate("team add shop --user omar --role viewer", "invited:shop:viewer, which they may have changed");
+}

@@ -45,6 +45,7 @@ async fn team_quota_covers_all_clusters_under_concurrent_creates() {
     let refused: kube::Result<PersistentVolumeClaim> = claims.create(&PostParams::default(), &claim).await;
     assert!(refused.expect_err("the quota is full").to_string().contains("limited: storage=3Gi"));
 
+    jane.sees("top teams", "2Gi/3Gi").await;
     fixture.operate("quota team shop --cpu 500m", "cpu=500m");
     jane.sees("top teams", "1/500m").await;
     let spec = json!({"replicas": 3, "selector": {"matchLabels": {"app": "a"}}, "template": pod("500m")});
