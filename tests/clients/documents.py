@@ -52,7 +52,7 @@ GROUPS = {
     "replicas": {"docs/operations/high-availability.md": 11},
     "offline": {"docs/concepts/release-profiles.md": 6, "docs/tasks/test-an-operator.md": 3},
     # The end-to-end suite runs this page, because it needs an OIDC issuer.
-    "login": {"docs/operations/authentication.md": 11},
+    "login": {"docs/operations/authentication.md": 8},
     # The tests of the node run these pages, because they need a host.
     "pods": {"README.md": 12, "docs/tasks/run-pods.md": 12},
     "bootstrap": {"docs/tasks/bootstrap-a-landscape.md": 3},

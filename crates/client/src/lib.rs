@@ -52,6 +52,7 @@ pub mod sharing;
 pub mod shoot;
 pub mod shoot_files;
 pub mod shoot_kubeconfig;
+pub mod sign_in;
 pub mod simulated_rollouts;
 pub mod snapshots;
 pub mod teams;

@@ -2,10 +2,10 @@
 //! kubeconfig for the platform API, and the cached tokens of its clusters.
 
 mod browser;
+mod creation;
 mod id_token;
 mod issuer;
 mod server;
-mod sign_in;
 mod tokens;
 
 use std::fs::{self, File};
@@ -18,12 +18,11 @@ use anyhow::Context as _;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+pub use self::creation::{Method, SignIn};
 pub use self::id_token::IdToken;
 pub use self::issuer::{Challenge, Issuer, IssuerError, IssuerOptions, Tokens};
-pub(crate) use self::server::exchange_once;
-pub use self::server::{login_command, login_info};
-pub use self::sign_in::{Method, SignIn, whoami};
-use crate::connection::{PlatformClient, Target};
+pub(crate) use self::server::call;
+pub use self::server::login_command;
 
 const STATE: &str = "login.json";
 const KUBECONFIG: &str = "kubeconfig";
@@ -63,11 +62,6 @@ impl Login {
         Login::open(&root.join(fs::read_to_string(root.join(CURRENT)).ok()?.trim()))
     }
 
-    /// Returns the login through which a client connects.
-    pub fn of(platform: &PlatformClient) -> Option<Login> {
-        Login::of_kubeconfig(&platform.kubeconfig)
-    }
-
     /// Returns the login whose kubeconfig this is.
     pub fn of_kubeconfig(path: &Path) -> Option<Login> {
         Login::open(path.parent().filter(|_| path.ends_with(KUBECONFIG))?)
@@ -99,10 +93,6 @@ impl Login {
 
     pub fn kubeconfig(&self) -> PathBuf {
         self.dir.join(KUBECONFIG)
-    }
-
-    pub fn target(&self) -> Target {
-        Target { kubeconfig: Some(self.kubeconfig()), context: None }
     }
 
     /// Deletes the login's files, without telling the platform.

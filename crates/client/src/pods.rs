@@ -16,7 +16,7 @@ use kube::core::ObjectList;
 use serde_json::Value;
 
 use crate::connection::PlatformClient;
-use crate::{access, connection, errors, login};
+use crate::{access, connection, errors, sign_in};
 
 /// Maximum number of Pods to read, which is one page of the console.
 const MAX_PODS: usize = 50;
@@ -63,7 +63,7 @@ impl Pods {
         platform: &PlatformClient,
         access: &AccessName,
     ) -> anyhow::Result<Option<Self>> {
-        let exchanged = login::exchange_once(platform, trusted_urls, access).await?;
+        let exchanged = sign_in::exchange_once(platform, trusted_urls, access).await?;
         exchanged.map(|(server, token)| Pods::new(server, token)).transpose()
     }
 

@@ -16,6 +16,7 @@ use crate::connections::has_passed;
 use crate::names::Source;
 use crate::policy::{Findings, Policy, network_policy, template_path};
 use crate::replica::{HOST_UNAVAILABLE, VirtualClusters, is_virtual};
+use crate::settings::FREE_DNS_PODS;
 use crate::settings::Settings;
 use crate::translate::dns;
 use crate::translate::mirror::is_host_class;
@@ -230,7 +231,7 @@ fn has_claims(kind: Kind, object: &Value) -> bool {
 /// Returns the number of objects by which a new one may exceed the count of its kind. The host's quota still applies.
 fn extra_count(kind: Kind, namespace: &str, object: &Value) -> usize {
     let is_dns = kind == Kind::Pod && dns::is_pod(namespace, object.text("metadata.generateName"));
-    if is_dns { crate::quotas::FREE_DNS_PODS } else { 0 }
+    if is_dns { FREE_DNS_PODS } else { 0 }
 }
 
 /// Returns whether the Service is `default/kubernetes`, which the API server maintains.
@@ -263,7 +264,7 @@ mod tests {
     #[test]
     fn only_pods_of_coredns_can_exceed_their_count() {
         for (kind, namespace, prefix, expected) in [
-            (Kind::Pod, "kube-system", "coredns-5d78c9869d-", crate::quotas::FREE_DNS_PODS),
+            (Kind::Pod, "kube-system", "coredns-5d78c9869d-", FREE_DNS_PODS),
             (Kind::Pod, "default", "coredns-5d78c9869d-", 0),
             (Kind::Pod, "kube-system", "coredns2-", 0),
             (Kind::Service, "kube-system", "coredns-", 0),

@@ -23,6 +23,7 @@ mod settings;
 mod strict;
 mod sync;
 mod translate;
+mod usage;
 mod webhook_pods;
 
 pub use host::PodListeners;

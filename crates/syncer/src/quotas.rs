@@ -5,52 +5,31 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_api::catalog::Amount;
 use allotment_api::requests::{Cluster, Extensions as _};
 use allotment_api::tenancy::{ExtendedProject, ProjectStatusExtensions, Quota, TeamQuota};
-use allotment_apiserver::quota_usage;
 use allotment_apiserver::server::{AdmissionGuard, AdmissionRequest};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
 use allotment_controllers::cluster_id;
 use allotment_controllers::framework::ObjectKey;
 use allotment_core::requests::Snapshot;
-use allotment_machinery::json::{self, Value};
-use allotment_machinery::quantity::Quantity;
+use allotment_machinery::json;
 use allotment_machinery::sync::IgnorePoison as _;
-use allotment_store::{LockMode, Revision, StoreError, Tenant};
+use allotment_store::{LockMode, StoreError, Tenant};
 use allotment_workloads::{Fields as _, Kind};
 use kube::api::{Patch, PatchParams};
 use kube::{Client, ResourceExt as _};
 use tracing::debug;
 
 use crate::replica::VirtualClusters;
-use crate::settings::Settings;
-use crate::translate::dns;
+use crate::settings::{FREE_DNS_PODS, Settings};
+use crate::usage::{Amounts, Ledger, add, usage_of, zero};
 
-/// The entries of a ResourceQuota, in the order of [`Quota::entries`].
-const ENTRIES: [&str; 4] = ["pods", "requests.cpu", "requests.memory", "requests.storage"];
-/// The Pods of CoreDNS that count against no quota: one that is terminating, and its replacement.
-pub(crate) const FREE_DNS_PODS: usize = 2;
-/// What such a Pod can request, in nanos of each entry.
-const MAX_DNS_USAGE: [i128; 4] = [1_000_000_000, 100_000_000, 1_000_000_000 << 28, 0];
 const RELEASED_HINT: &str = ". A deleted cluster counts until its idle grace ends, unless you delete it with --now";
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
-
-type Amounts = [Quantity; 4];
-/// The usage of one cluster's objects by namespace, name and revision, so that each version is parsed once.
-type Ledger = BTreeMap<(Arc<str>, Arc<str>, Revision), Usage>;
-
-#[derive(Default)]
-pub(crate) struct Ledgers(Mutex<BTreeMap<(Tenant, Kind), Ledger>>);
-
-#[derive(Clone, Copy)]
-struct Usage {
-    amounts: Amounts,
-    is_dns: bool,
-}
 
 /// The quotas that apply to one cluster.
 struct Limits {
@@ -232,25 +211,6 @@ impl VirtualClusters {
         }
         ledgers.extend((!ledger.is_empty()).then_some((key, ledger)));
         Ok((total, dns_pods))
-    }
-}
-
-fn usage_of(kind: Kind, namespace: &str, object: &Value) -> Usage {
-    let usage = object.as_object().map(|object| quota_usage(kind.plural(), object)).unwrap_or_default();
-    let amounts = ENTRIES.map(|entry| usage.get(entry).copied().unwrap_or(Quantity::from_units(0)));
-    let is_small = amounts.iter().zip(MAX_DNS_USAGE).all(|(amount, max)| amount.nanos() <= max);
-    let is_named = dns::is_pod(namespace, object.text("metadata.generateName"));
-    Usage { amounts, is_dns: is_named && is_small && amounts[0].nanos() > 0 }
-}
-
-fn zero() -> Amounts {
-    [Quantity::from_units(0); 4]
-}
-
-fn add(total: &mut Amounts, amounts: &Amounts) {
-    for (total, amount) in total.iter_mut().zip(amounts) {
-        // The sum has the format of the first amount.
-        *total = if total.nanos() == 0 { *amount } else { total.plus(amount) };
     }
 }
 

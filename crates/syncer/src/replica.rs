@@ -31,6 +31,7 @@ use crate::names::{SOURCE_UID, Source, VirtualCluster, digest};
 use crate::relay::HostPod;
 use crate::translate::mirror::is_host_class;
 use crate::translate::traffic;
+use crate::usage::Ledgers;
 
 /// The message that a tenant gets for any failure of its host. The ProviderConfig's conditions have the cause.
 pub(crate) const HOST_UNAVAILABLE: &str =
@@ -60,7 +61,7 @@ pub struct VirtualClusters {
     pub(crate) directory: Arc<dyn Directory>,
     pub(crate) connections: Connections,
     pub(crate) sources: Sources,
-    pub(crate) ledgers: crate::quotas::Ledgers,
+    pub(crate) ledgers: Ledgers,
     metrics: Metrics,
     server: OnceLock<WeakApiServer>,
     /// The addresses that this replica's syncers have seen.

@@ -19,6 +19,8 @@ use allotment_machinery::names::{dns1123_label, dns1123_subdomain, label_value, 
 use allotment_machinery::quantity::Quantity;
 use ipnet::IpNet;
 
+/// The Pods of CoreDNS that count against no quota: one that is terminating, and its replacement.
+pub(crate) const FREE_DNS_PODS: usize = 2;
 const DNS_IMAGE: &str = "registry.k8s.io/coredns/coredns:v1.13.1";
 /// Long enough for a database member to start elsewhere, and short enough for a maintenance window.
 const DEFAULT_DRAIN_DELAY: Duration = Duration::from_secs(3600);
@@ -134,7 +136,7 @@ impl Settings {
             settings.quota.insert(entry, amount.to_string());
         };
         let [pods, cpu, memory, storage] = own.entries().map(|(_, amount)| amount.and_then(Amount::quantity));
-        let pods = pods.map(|pods| pods.plus(&Quantity::from_units(crate::quotas::FREE_DNS_PODS as i64)));
+        let pods = pods.map(|pods| pods.plus(&Quantity::from_units(FREE_DNS_PODS as i64)));
         let count = pods.or(read(&self.quota, "pods")).map_or(0, |pods| i128::from(pods.units()));
         let with_defaults =
             |amount: Quantity, name: &str| Some(amount.plus(&times(read(&self.default_requests, name)?, count)?));

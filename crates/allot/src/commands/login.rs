@@ -2,7 +2,8 @@
 
 use allotment_api::tenancy::ExtendedProject;
 use allotment_client::connection::{self, Target};
-use allotment_client::login::{self, Login, Method, SignIn};
+use allotment_client::login::{Login, Method, SignIn};
+use allotment_client::sign_in;
 use allotment_client::{errors, merge, teams};
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::shell::quote_path;
@@ -24,7 +25,7 @@ pub(super) async fn login(arguments: cli::Login) -> Outcome {
         .or(arguments.token_command.map(Method::TokenCommand))
         .unwrap_or(if arguments.device_code { Method::DeviceCode } else { Method::Default });
     let (ca, ca_hash) = (arguments.certificate_authority.as_ref().map(read).transpose()?, arguments.ca_hash);
-    let (login, namespace) = SignIn { url, ca, ca_hash, namespace: arguments.namespace, method }.run().await?;
+    let (login, namespace) = sign_in::run(SignIn { url, ca, ca_hash, method }, arguments.namespace).await?;
     note(&format!("Logged in to {} as {}. Commands use the namespace {namespace}.", login.server().url, login.user()));
     if namespace == "default" {
         note("If you need a team, send the output of `allot whoami` to its owner, and then run `allot login` again.");
@@ -60,7 +61,7 @@ pub(super) async fn logout(arguments: cli::Logout) -> Outcome {
 
 pub(super) async fn whoami(target: &Target, arguments: cli::Whoami) -> Outcome {
     let platform = connection::discover(target).await?.connect().await?;
-    let user = login::whoami(&platform).await?;
+    let user = sign_in::whoami(&platform).await?;
     let (name, groups) = (user.username.unwrap_or_default(), user.groups.unwrap_or_default());
     let teams: Vec<_> =
         teams::list_own::<ExtendedProject>(&platform).await?.into_iter().map(|team| team.name).collect();

@@ -119,6 +119,17 @@ async fn find(target: &Target, is_strict: bool) -> anyhow::Result<Discovered> {
     fallback().await
 }
 
+impl Login {
+    /// Returns the login through which a client connects.
+    pub fn of(platform: &PlatformClient) -> Option<Login> {
+        Login::of_kubeconfig(&platform.kubeconfig)
+    }
+
+    pub fn target(&self) -> Target {
+        Target { kubeconfig: Some(self.kubeconfig()), context: None }
+    }
+}
+
 /// Connects to the platform of a login. It never falls back to another one.
 async fn connect_login(mut login: Login) -> anyhow::Result<Discovered> {
     let (url, hint) = (

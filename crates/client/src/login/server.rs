@@ -3,19 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use allotment_api::names::SYSTEM_NAMESPACE;
-use allotment_api::tenancy::login::{
-    ACCESS_PATH, AccessName, ClusterToken, Endpoint, INFO_CONFIG_MAP, INFO_KEY, INFO_PATH, LoginInfo,
-};
+use allotment_api::tenancy::login::{Endpoint, INFO_PATH, LoginInfo};
 use allotment_pki::login::digest;
 use allotment_pki::tls::{ServerVerifier, client_builder};
 use anyhow::{Context as _, anyhow, ensure};
-use k8s_openapi::api::core::v1::ConfigMap;
-use kube::Api;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-
-use crate::connection::PlatformClient;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
@@ -26,42 +19,10 @@ const HASH_PREFIX: &str = "sha256:";
 #[error("{0}")]
 pub(super) struct Refused(pub(super) String);
 
-/// Returns what the platform's users need to sign in.
-pub async fn login_info(platform: &PlatformClient) -> anyhow::Result<LoginInfo> {
-    if let Ok(info) = platform.client.request(http::Request::get(INFO_PATH).body(Vec::new())?).await {
-        return Ok(info);
-    }
-    let published = Api::<ConfigMap>::namespaced(platform.client.clone(), SYSTEM_NAMESPACE).get(INFO_CONFIG_MAP).await;
-    let info = published.ok().and_then(|it| serde_json::from_str(it.data?.get(INFO_KEY)?).ok());
-    info.context("this platform has no logins; upgrade it, and check that its controllers run")
-}
-
 /// Returns the command with which a user signs in.
 pub fn login_command(info: &LoginInfo) -> String {
     let hash = info.server.ca.as_ref().map(|ca| format!(" --ca-hash {HASH_PREFIX}{}", digest(ca)));
     format!("allot login {}{}", info.server.url, hash.unwrap_or_default())
-}
-
-/// Returns the address of a cluster and a personal token, without caching it. A forwarded token goes only to a trusted
-/// URL.
-pub(crate) async fn exchange_once(
-    platform: &PlatformClient,
-    trusted_urls: &[&str],
-    access: &AccessName,
-) -> anyhow::Result<Option<(Endpoint, String)>> {
-    let (server, token) = if let Some(mut login) = super::Login::of(platform) {
-        (login.server().clone(), login.platform_token().await?.token)
-    } else {
-        let LoginInfo { mut server, platform: other, .. } = login_info(platform).await?;
-        if other.is_none() {
-            server.url.clone_from(&platform.server);
-        }
-        let is_trusted = trusted_urls.iter().any(|url| url.trim_end_matches('/') == server.url);
-        let Some(token) = platform.forwarded_token().filter(|_| is_trusted) else { return Ok(None) };
-        (server, token)
-    };
-    let exchanged: ClusterToken = call(&server, ACCESS_PATH, Some(&token), Some(serde_json::json!(access))).await?;
-    Ok(Some((Endpoint { url: server.url + &exchanged.path, ca: server.ca }, exchanged.token.token)))
 }
 
 /// Returns the server's CA if it has this hash. The request carries no secret, so it need not verify the server.
@@ -77,7 +38,7 @@ pub(super) async fn pinned_ca(url: &str, hash: &str) -> anyhow::Result<String> {
 }
 
 /// Sends a POST with `body`, or else a GET.
-pub(super) async fn call<T: DeserializeOwned>(
+pub(crate) async fn call<T: DeserializeOwned>(
     server: &Endpoint,
     path: &str,
     token: Option<&str>,

@@ -1,37 +1,27 @@
 //! Creates a login, and makes its platform the default.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use allotment_api::tenancy::login::{ACCEPT_PATH, Accepted, Endpoint, INFO_PATH, LoginInfo, Token};
-use allotment_api::tenancy::{ExtendedProject, names};
 use allotment_system::files::{create_private_dir, write_private};
 use anyhow::{Context as _, anyhow, bail};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use k8s_openapi::api::authentication::v1::{SelfSubjectReview, UserInfo};
-use kube::Api;
-use kube::api::PostParams;
 use serde_json::json;
 
 use super::server::{call, pinned_ca};
 use super::tokens::Cached;
 use super::{CURRENT, Login, Source, State, directory_of, read, write};
-use crate::connection::PlatformClient;
-use crate::{errors, teams};
+use crate::errors;
 
 /// The name of the kubeconfig's entries.
 const CONTEXT: &str = "allot-login";
-/// An API server needs a moment to see the roles of a new login.
-const ATTEMPTS: usize = 40;
-const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The arguments of `allot login`.
 pub struct SignIn {
     pub url: String,
     pub ca: Option<String>,
     pub ca_hash: Option<String>,
-    pub namespace: Option<String>,
     pub method: Method,
 }
 
@@ -45,8 +35,8 @@ pub enum Method {
 }
 
 impl SignIn {
-    /// Signs in, and returns the login and its namespace.
-    pub async fn run(self) -> anyhow::Result<(Login, String)> {
+    /// Stores the login. Also returns the address of the platform API.
+    pub(crate) async fn store(self) -> anyhow::Result<(Login, Endpoint)> {
         let (stored, url) = (Login::to(&self.url), self.url);
         let ca = match &self.ca_hash {
             Some(hash) => Some(pinned_ca(&url, hash).await?),
@@ -86,31 +76,23 @@ impl SignIn {
             earlier["contexts"][0]["context"]["namespace"].as_str().unwrap_or("default"),
         )?;
         login.platform_token().await?;
-        let client = PlatformClient::connect(&login.target()).await?;
-        let user = wait_for_user(&client).await;
-        if user.is_err() && !login.is_invited() {
-            let cause = login.diagnose().await;
-            login.forget()?;
-            return Err(cause.or(user.err()).unwrap_or_else(|| anyhow!("the platform rejects the login")));
-        }
-        let lock = login.lock()?;
-        login.state.user = user?.username.unwrap_or_default();
-        login.save()?;
-        drop(lock);
-        let own = teams::list_own::<ExtendedProject>(&client).await.unwrap_or_default();
-        let inviting = own.iter().find(|team| names::team_of_invited(login.user()) == Some(&team.name));
-        let team = inviting.or(own.first()).map(|team| team.namespace.clone());
-        let namespace = self.namespace.or(team).unwrap_or_else(|| "default".to_owned());
-        login.write_kubeconfig(&platform, &namespace)?;
-        write_private(
-            &login.dir.with_file_name(CURRENT),
-            login.dir.file_name().unwrap_or_default().as_encoded_bytes(),
-        )?;
-        Ok((login, namespace))
+        Ok((login, platform))
     }
 }
 
 impl Login {
+    /// Records the user and their namespace, and makes the platform the default.
+    pub(crate) fn select(&mut self, platform: &Endpoint, user: String, namespace: &str) -> anyhow::Result<()> {
+        let _lock = self.lock()?;
+        self.state.user = user;
+        self.save()?;
+        self.write_kubeconfig(platform, namespace)?;
+        Ok(write_private(
+            &self.dir.with_file_name(CURRENT),
+            self.dir.file_name().unwrap_or_default().as_encoded_bytes(),
+        )?)
+    }
+
     async fn create(
         server: Endpoint,
         info: &LoginInfo,
@@ -169,23 +151,4 @@ impl Login {
         });
         write(&path, &kubeconfig)
     }
-}
-
-/// Asks the platform API who the user is.
-pub async fn whoami(platform: &PlatformClient) -> anyhow::Result<UserInfo> {
-    let review = Api::all(platform.client.clone()).create(&PostParams::default(), &SelfSubjectReview::default()).await;
-    let review = review.map_err(|error| errors::about("cannot determine your user name", &error))?;
-    Ok(review.status.and_then(|status| status.user_info).unwrap_or_default())
-}
-
-async fn wait_for_user(platform: &PlatformClient) -> anyhow::Result<UserInfo> {
-    for _ in 1..ATTEMPTS {
-        match whoami(platform).await {
-            Err(_) if Login::of(platform).is_some_and(|login| login.is_invited()) => {
-                tokio::time::sleep(RETRY_INTERVAL).await
-            }
-            result => return result,
-        }
-    }
-    whoami(platform).await
 }

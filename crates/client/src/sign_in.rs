@@ -1,0 +1,93 @@
+//! The parts of a login that need the platform API: finding the login server, signing in, and asking who the user is.
+
+use std::time::Duration;
+
+use allotment_api::names::SYSTEM_NAMESPACE;
+use allotment_api::tenancy::login::{
+    ACCESS_PATH, AccessName, ClusterToken, Endpoint, INFO_CONFIG_MAP, INFO_KEY, INFO_PATH, LoginInfo,
+};
+use allotment_api::tenancy::{ExtendedProject, names};
+use anyhow::Context as _;
+use k8s_openapi::api::authentication::v1::{SelfSubjectReview, UserInfo};
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::Api;
+use kube::api::PostParams;
+
+use crate::connection::PlatformClient;
+use crate::login::{Login, SignIn, call};
+use crate::{errors, teams};
+
+/// An API server needs a moment to see the roles of a new login.
+const ATTEMPTS: usize = 40;
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Signs in, and returns the login and its namespace, which defaults to that of the user's team.
+pub async fn run(sign_in: SignIn, namespace: Option<String>) -> anyhow::Result<(Login, String)> {
+    let (mut login, platform) = sign_in.store().await?;
+    let client = PlatformClient::connect(&login.target()).await?;
+    let user = match wait_for_user(&client).await {
+        Err(error) if !login.is_invited() => {
+            let cause = login.diagnose().await.unwrap_or(error);
+            login.forget()?;
+            return Err(cause);
+        }
+        user => user?.username.unwrap_or_default(),
+    };
+    let own = teams::list_own::<ExtendedProject>(&client).await.unwrap_or_default();
+    let inviting = own.iter().find(|team| names::team_of_invited(&user) == Some(&team.name));
+    let team = inviting.or(own.first()).map(|team| team.namespace.clone());
+    let namespace = namespace.or(team).unwrap_or_else(|| "default".to_owned());
+    login.select(&platform, user, &namespace)?;
+    Ok((login, namespace))
+}
+
+/// Returns what the platform's users need to sign in.
+pub async fn login_info(platform: &PlatformClient) -> anyhow::Result<LoginInfo> {
+    if let Ok(info) = platform.client.request(http::Request::get(INFO_PATH).body(Vec::new())?).await {
+        return Ok(info);
+    }
+    let published = Api::<ConfigMap>::namespaced(platform.client.clone(), SYSTEM_NAMESPACE).get(INFO_CONFIG_MAP).await;
+    let info = published.ok().and_then(|it| serde_json::from_str(it.data?.get(INFO_KEY)?).ok());
+    info.context("this platform has no logins; upgrade it, and check that its controllers run")
+}
+
+/// Returns the address of a cluster and a personal token, without caching it. A forwarded token goes only to a trusted
+/// URL.
+pub(crate) async fn exchange_once(
+    platform: &PlatformClient,
+    trusted_urls: &[&str],
+    access: &AccessName,
+) -> anyhow::Result<Option<(Endpoint, String)>> {
+    let (server, token) = if let Some(mut login) = Login::of(platform) {
+        (login.server().clone(), login.platform_token().await?.token)
+    } else {
+        let LoginInfo { mut server, platform: other, .. } = login_info(platform).await?;
+        if other.is_none() {
+            server.url.clone_from(&platform.server);
+        }
+        let is_trusted = trusted_urls.iter().any(|url| url.trim_end_matches('/') == server.url);
+        let Some(token) = platform.forwarded_token().filter(|_| is_trusted) else { return Ok(None) };
+        (server, token)
+    };
+    let exchanged: ClusterToken = call(&server, ACCESS_PATH, Some(&token), Some(serde_json::json!(access))).await?;
+    Ok(Some((Endpoint { url: server.url + &exchanged.path, ca: server.ca }, exchanged.token.token)))
+}
+
+/// Asks the platform API who the user is.
+pub async fn whoami(platform: &PlatformClient) -> anyhow::Result<UserInfo> {
+    let review = Api::all(platform.client.clone()).create(&PostParams::default(), &SelfSubjectReview::default()).await;
+    let review = review.map_err(|error| errors::about("cannot determine your user name", &error))?;
+    Ok(review.status.and_then(|status| status.user_info).unwrap_or_default())
+}
+
+async fn wait_for_user(platform: &PlatformClient) -> anyhow::Result<UserInfo> {
+    for _ in 1..ATTEMPTS {
+        match whoami(platform).await {
+            Err(_) if Login::of(platform).is_some_and(|login| login.is_invited()) => {
+                tokio::time::sleep(RETRY_INTERVAL).await
+            }
+            result => return result,
+        }
+    }
+    whoami(platform).await
+}
