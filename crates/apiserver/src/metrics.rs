@@ -37,7 +37,8 @@ pub(crate) struct Metrics {
     rejections: [Counter; REJECTIONS.len()],
     in_flight: Gauge,
     panics: Counter,
-    sources: Mutex<Vec<Source>>,
+    /// Each source, and whether its series name namespaces or users.
+    sources: Mutex<Vec<(Source, bool)>>,
 }
 
 /// The requests of one tenant. Every idle cluster has these counters, so they have no labels and no histogram.
@@ -125,7 +126,13 @@ impl Metrics {
 impl ApiServer {
     /// Adds the output of `render` to the server's metrics. It must be in the Prometheus text format.
     pub fn add_metrics(&self, render: impl Fn() -> String + Send + Sync + 'static) {
-        self.metrics().sources.lock().ignore_poison().push(Box::new(render));
+        self.metrics().sources.lock().ignore_poison().push((Box::new(render), false));
+    }
+
+    /// Like [`ApiServer::add_metrics`], for series that name namespaces or users. They need authentication.
+    #[doc(hidden)]
+    pub fn add_owner_metrics(&self, render: impl Fn() -> String + Send + Sync + 'static) {
+        self.metrics().sources.lock().ignore_poison().push((Box::new(render), true));
     }
 
     /// Renders the metrics in the Prometheus text format. They cover all tenants, so no tenant may see them.
@@ -150,7 +157,7 @@ impl ApiServer {
         }
         let mut text = [&self.metrics().registry, &current].map(encode).concat();
         let sources = self.metrics().sources.lock().ignore_poison();
-        text.extend(sources.iter().map(|render| render()));
+        text.extend(sources.iter().filter(|(_, has_owners)| with_owners || !has_owners).map(|(render, _)| render()));
         text
     }
 

@@ -125,7 +125,7 @@ fn completion_starts_no_platform_and_gives_up_on_a_silent_one() {
     let env = TestEnv::new();
     assert_eq!(complete(allot(&env), "create cluster dev --purpose "), "");
     check_command(&mut allot(&env), "doctor", 0, "no platform is configured");
-    check_command(&mut allot(&env), "help teams", 0, "kubectl create rolebinding");
+    check_command(&mut allot(&env), "help teams", 0, "allot invite");
 
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let server = format!("https://{}", listener.local_addr().expect("an address"));

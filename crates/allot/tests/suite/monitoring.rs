@@ -19,6 +19,8 @@ const DASHBOARD: &str = include_str!("../../../../deploy/monitoring/dashboard.js
 const RULES: &str = include_str!("../../../../deploy/monitoring/alerts.yaml");
 const GUIDE: &str = include_str!("../../../../docs/operations/logs.md");
 const ONLY_EMBEDDED: &[&str] = &["apiserver_oidc_issuer_up"];
+/// These need a team with a quota, and are served only with authentication. The tests of quotas read them.
+const OF_TEAMS: &[&str] = &["allot_team_quota", "allot_team_usage"];
 const ONLY_EXTERNAL: &[&str] =
     &["allot_controllers_serves_clusters", "allot_reviews_total", "allot_review_panics_total"];
 
@@ -109,7 +111,11 @@ fn check(metrics: &str, absent: &[&str]) {
     let names: Vec<&str> = words.filter(|word| word.starts_with("allot_") || word.starts_with("apiserver_")).collect();
     assert!(names.len() > 50, "{names:?}");
     for name in names {
-        assert_eq!(metrics.split(is_separator).any(|word| word == name), !absent.contains(&name), "{name}");
+        assert_eq!(
+            metrics.split(is_separator).any(|word| word == name),
+            !absent.contains(&name) && !OF_TEAMS.contains(&name),
+            "{name}"
+        );
     }
 }
 

@@ -93,7 +93,7 @@ async fn team_copies_a_snapshot_that_outlives_its_source() {
     run("explain request first", 0, "ClusterSnapshot team/golden does not exist");
     run("create snapshot golden --cluster typo", 1, "ClusterRequest team/typo does not exist");
     run("create snapshot golden --cluster base", 0, "contains 2 Secrets,");
-    run("create snapshot golden --cluster base", 1, "never changes");
+    run("create snapshot golden --cluster base", 1, "pass --replace");
     base.can(Create, &later).await;
     let first = create("first --from golden", "a copy of snapshot team/golden");
     check_copy(&first).await;

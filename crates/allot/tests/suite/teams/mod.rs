@@ -11,8 +11,8 @@ use std::process::{Command, Stdio};
 
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::api::{ListParams, PostParams};
-use kube::{Api, Client};
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams, PostParams};
+use kube::{Api, Client, ResourceExt as _};
 use serde_json::{Value, json};
 
 use crate::create_cluster::check_command;
@@ -61,6 +61,16 @@ impl Fixture {
         let person = self.person(name);
         person.can(arguments_of(&self.operate(&format!("invite {name} {flags}"), "Invited")), "Logged in");
         person
+    }
+
+    /// Erases the status of all objects of a kind in the team's namespace.
+    async fn wipe_status(&self, kind: &str) {
+        let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(allotment_api::names::GROUP, "v1alpha1", kind));
+        let api = Api::<DynamicObject>::namespaced_with(client(&self.env.kubeconfig()).await, "garden-shop", &resource);
+        for object in api.list(&ListParams::default()).await.expect("a list") {
+            let wipe = Patch::Merge(json!({"status": null}));
+            api.patch_status(&object.name_any(), &PatchParams::default(), &wipe).await.expect("a write");
+        }
     }
 
     /// Adds the host `lab`, which runs no Pod.

@@ -73,6 +73,10 @@ async fn cluster_is_shared_with_another_team_without_a_file() {
     assert_eq!([read(&shared).await, write(&shared, "of-guest").await], [200, 403]);
     guest.cannot("delete cluster dev -n garden-shop", "");
 
+    fixture.wipe_status("AccessRequest").await;
+    guest.sees("get kubeconfig dev -n garden-shop", "--login").await;
+    assert_eq!(read(&shared).await, 200, "a lost status ends no token");
+
     jane.can("share cluster dev --user invited:blog:guest --revoke", "Revoked");
     wait_for_rejection(&shared).await;
     assert_eq!(read(&own).await, 200);

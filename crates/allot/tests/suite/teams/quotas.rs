@@ -8,7 +8,7 @@ use kube::{Api, Client};
 use serde_json::{Value, json};
 
 use super::Fixture;
-use crate::harness::{create, eventually, external_in_soak};
+use crate::harness::{client, create, eventually, external_in_soak, is_external};
 
 fn pod(cpu: &str) -> Value {
     let container = json!({"name": "main", "image": "app", "resources": {"requests": {"cpu": cpu}}});
@@ -46,6 +46,13 @@ async fn team_quota_covers_all_clusters_under_concurrent_creates() {
     assert!(refused.expect_err("the quota is full").to_string().contains("limited: storage=3Gi"));
 
     jane.sees("top teams", "2Gi/3Gi").await;
+    if !is_external() {
+        let request = http::Request::get("/metrics").body(Vec::new()).expect("a request");
+        let metrics = client(&fixture.env.kubeconfig()).await.request_text(request).await.expect("the metrics");
+        for name in ["allot_team_quota", "allot_team_usage"] {
+            assert!(metrics.contains(&format!(r#"{name}{{team="shop",resource="cpu"}} 1"#)), "{metrics}");
+        }
+    }
     fixture.operate("quota team shop --cpu 500m", "cpu=500m");
     jane.sees("top teams", "1/500m").await;
     let spec = json!({"replicas": 3, "selector": {"matchLabels": {"app": "a"}}, "template": pod("500m")});

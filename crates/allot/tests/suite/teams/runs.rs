@@ -45,6 +45,8 @@ async fn snapshot_is_replaced_in_one_step() {
     let old = Api::<ConfigMap>::default_namespaced(ci.cluster("old --from golden").await);
     create(&source, json!({"metadata": {"name": "added"}})).await;
     ci.can("create snapshot golden --cluster source --replace", "");
+    fixture.wipe_status("ClusterSnapshot").await;
+    ci.sees("get snapshots", "Ready").await;
     let new = Api::<ConfigMap>::default_namespaced(ci.cluster("new --from golden").await);
     assert!(new.get_opt("added").await.expect("a response").is_some());
     assert!(old.get_opt("added").await.expect("a response").is_none());

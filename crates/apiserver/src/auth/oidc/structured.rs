@@ -250,7 +250,7 @@ mod tests {
         let issuers = parse_issuers(&format!(
             r#"{PEOPLE}, {{{CI}, claimValidationRules: [{{expression: "claims.ref == 'main'", message: only main}}],
             claimMappings: {{username: {{expression: "true ? 'ci:' + claims.sub : claims.sub"}},
-                groups: {{expression: "['ci:jobs', claims.sub]"}}}},
+                groups: {{expression: "['ci:jobs', string(claims.sub)]"}}}},
             userValidationRules: [{{expression: "user.username != 'ci:root'"}}]}}"#
         ));
         let (config, extras) = &issuers.unwrap()[1];
