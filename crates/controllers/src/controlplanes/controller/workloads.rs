@@ -1,5 +1,6 @@
 //! Renders the components' workloads and hands them to the runtime in start order.
 
+use allotment_api::controlplanes::names;
 use allotment_api::controlplanes::{Component, ComponentKind, ComponentSpec, RuntimeKind};
 use allotment_api::reasons::ControlPlaneReason as Reason;
 use allotment_core::controlplanes::joinable::adapt_to_nodes;
@@ -12,6 +13,7 @@ use allotment_core::controlplanes::update::{
 use allotment_core::controlplanes::{
     Problem, Readiness, RenderInput, Role, SecretId, SecretKind, Workload, WorkloadState, render_as,
 };
+use allotment_core::metadata::annotation;
 
 use super::secrets::{LoadedRevisions, Revisions};
 use super::{Pass, bounded};
@@ -148,10 +150,12 @@ impl Pass<'_> {
         let mut component = Component { spec, ..self.report.components[index].component.clone() };
         // Whatever puts a control plane to sleep knows only the components that it refers to.
         let sleeps = workload.role() == Role::Scheduler && self.is_apiserver_asleep();
-        // A client that has to restart anyway stays stopped until the API server is back.
+        // A client that has to restart anyway stays stopped until the API server is back. So does any during a rotation,
+        // whose next step can begin while the controller manager is ready but still connecting.
         let waits = component.kind == ComponentKind::ControllerManager
             && self.report.get(ComponentKind::ApiServer).is_some_and(|apiserver| is_restarting(&apiserver.state))
-            && self.observe(index).await?.secrets_revision.as_deref() != Some(revision);
+            && (annotation(&self.ncp.metadata, names::ROTATE).is_some()
+                || self.observe(index).await?.secrets_revision.as_deref() != Some(revision));
         if sleeps || waits {
             component.spec.replicas = Some(0);
             workload.stateful_set.spec.get_or_insert_default().replicas = Some(0);

@@ -91,7 +91,9 @@ async fn keys_rotate_under_load_and_across_a_crash() {
     .await;
     writer.assert_nothing_lost().await;
     let manager = plane.component(ControllerManager, |status| status.is_ready()).await;
-    assert_eq!(manager.common.members[0].last_exit, None, "the controller manager waits for the API server");
+    let log = std::fs::read_to_string(plane.dir.join("controller-manager-0.log")).unwrap();
+    let errors: Vec<_> = log.lines().filter(|line| line.starts_with(['E', 'F'])).collect();
+    assert_eq!(manager.common.members[0].last_exit, None, "the controller manager must wait: {errors:#?}");
     assert!(client_from(&old).await.apiserver_version().await.is_err(), "the old CA still signs");
     assert_eq!(code(client_from(&interim).await.list_core_api_versions().await), 401);
 
