@@ -100,6 +100,13 @@ impl Replica {
         let record = || async {
             self.elector.save_data_dir_record(client).await.context("cannot record the data directory")?;
             restored::publish(server.clusters.server().store().as_ref(), client).await?;
+            match allotment_landscape::publish_login_info(client, &server.login).await {
+                // The role of an earlier release lacks the permission, and everything else works without it.
+                Err(kube::Error::Api(status)) if (400..429).contains(&status.code) => {
+                    warn!(%status, "failed to publish the address for logins, which `allot invite` needs; restart to retry");
+                }
+                result => result.context("cannot publish the address for logins")?,
+            }
             bootstrap::protect_platform_cluster(client).await
         };
         while let Err(error) = record().await {
@@ -107,9 +114,6 @@ impl Replica {
                 warn!(error = %error_chain(error.as_ref()), "failed to prepare for the controllers, retrying");
             }
             tokio::time::sleep(RECORD_RETRY_INTERVAL).await;
-        }
-        if let Err(error) = allotment_landscape::publish_login_info(client, &server.login).await {
-            warn!(%error, "failed to publish the address for logins, which `allot invite` needs; restart to retry");
         }
     }
 
