@@ -199,7 +199,7 @@ spec:
                         nullable: true
                         type: boolean
                       kubernetes:
-                        description: The requested Kubernetes version.
+                        description: The requested Kubernetes version. Raising it upgrades a dedicated cluster, by at most one minor version.
                         nullable: true
                         properties:
                           version:
@@ -454,7 +454,7 @@ spec:
                         nullable: true
                         type: boolean
                       kubernetes:
-                        description: The requested Kubernetes version.
+                        description: The requested Kubernetes version. Raising it upgrades a dedicated cluster, by at most one minor version.
                         nullable: true
                         properties:
                           version:

@@ -53,7 +53,7 @@ spec:
                 nullable: true
                 type: boolean
               kubernetes:
-                description: The requested Kubernetes version.
+                description: The requested Kubernetes version. Raising it upgrades a dedicated cluster, by at most one minor version.
                 nullable: true
                 properties:
                   version:
@@ -113,6 +113,24 @@ spec:
                     maxLength: 64
                     nullable: true
                     x-kubernetes-int-or-string: true
+                type: object
+              sleep:
+                description: When the Pods of a virtual cluster stop. Its API, objects and volumes stay.
+                nullable: true
+                properties:
+                  afterIdle:
+                    description: Time without activity after which the cluster sleeps, as a Go duration such as `30m`, or `never`. It replaces the Purposes' `sleepAfterIdle`, and also applies to a cluster with published routes or CronJobs.
+                    maxLength: 64
+                    nullable: true
+                    type: string
+                  requested:
+                    description: If true, the cluster sleeps until this field is unset.
+                    type: boolean
+                  wokenAt:
+                    description: A change of this time counts as activity, so it ends an idle sleep.
+                    format: date-time
+                    nullable: true
+                    type: string
                 type: object
               snapshotRef:
                 description: The ClusterSnapshot whose objects the cluster starts with. The cluster is dedicated, and has the kind and version of the source. It needs the verb `use` on the snapshot.
@@ -185,7 +203,7 @@ spec:
                 - name
                 type: object
               conditions:
-                description: 'Conditions: `Ready` once granted, and `PrefixHonored`, `VersionDeprecated` and `TraitsOverridden` if applicable.'
+                description: 'Conditions: `Ready` once granted, and others such as `PrefixHonored`, `VersionApplied` and `Sleeping` if applicable.'
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:

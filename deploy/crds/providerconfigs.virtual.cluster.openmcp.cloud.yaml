@@ -47,6 +47,9 @@ spec:
                 minLength: 1
                 nullable: true
                 type: string
+              cordoned:
+                description: If true, the host gets no new clusters.
+                type: boolean
               defaultLimits:
                 additionalProperties:
                   maxLength: 64
@@ -65,6 +68,23 @@ spec:
                 minLength: 1
                 nullable: true
                 type: string
+              drain:
+                description: Moves the host's clusters to other hosts. It implies `cordoned`.
+                nullable: true
+                properties:
+                  acceptEmptyVolumes:
+                    description: If true, clusters with volumes move too, and get empty ones. This host keeps the old volumes for seven days.
+                    type: boolean
+                  hostIsLost:
+                    description: If true, a move does not wait for this host to stop the Pods. If they still run, they run on both hosts.
+                    type: boolean
+                  to:
+                    description: The host that takes the clusters. By default, the scheduler selects one for each.
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
               egress:
                 description: CIDRs that Pods can reach, in addition to their own cluster, the platform and public addresses.
                 items:
@@ -400,6 +420,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              free:
+                additionalProperties:
+                  type: string
+                description: The part of `capacity` that no Pod requests.
+                type: object
               listenAddress:
                 description: '`IP:PORT` on which the platform listens for the host''s Pods.'
                 nullable: true

@@ -181,6 +181,11 @@ spec:
                   type: string
                 maxItems: 64
                 type: array
+              sleepAfterIdle:
+                description: Time without activity after which a virtual cluster sleeps, as a Go duration. It skips clusters with published routes or active CronJobs. If a request has several Purposes, the lowest value applies.
+                maxLength: 64
+                nullable: true
+                type: string
               snapshotRef:
                 description: The ClusterSnapshot whose objects each new cluster starts with. The namespace is required. The Purpose's author needs the verb `use` on the snapshot, and its requesters do not.
                 nullable: true

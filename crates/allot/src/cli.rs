@@ -18,6 +18,7 @@ mod etcd;
 mod hosts;
 mod ignored;
 mod inspect;
+mod lifecycle;
 mod lifetimes;
 mod limits;
 mod line;
@@ -70,8 +71,9 @@ pub(crate) use discovery::{ExplainPurpose, GetPurposes, GetTeams};
 pub(crate) use encryption::{EncryptionFlags, read_key_file};
 pub(crate) use envtest::{Apiserver, Envtest};
 pub(crate) use etcd::EtcdFlags;
-pub(crate) use hosts::{Host, HostAdd, HostList, HostName, HostRemove, TrafficFlags};
+pub(crate) use hosts::{Host, HostAdd, HostCordon, HostDrain, HostList, HostName, HostRemove, TrafficFlags};
 pub(crate) use inspect::{Simulate, Top, TopFormat, Tree};
+pub(crate) use lifecycle::{ChangedCluster, Sleep, SleepCluster, Upgrade, UpgradeCluster, Wake};
 pub(crate) use lifetimes::{Extend, ExtendCluster, Run};
 pub(crate) use line::Line;
 pub(crate) use load::{Load, LoadImage};
@@ -161,6 +163,15 @@ pub(crate) enum Command {
     /// Postpone the deletion of a cluster
     #[command(subcommand)]
     Extend(Extend),
+    /// Raise the Kubernetes version of a cluster
+    #[command(subcommand)]
+    Upgrade(Upgrade),
+    /// Stop the Pods of a cluster, and keep its API and its data
+    #[command(subcommand)]
+    Sleep(Sleep),
+    /// Start the Pods of a sleeping cluster
+    #[command(subcommand)]
+    Wake(Wake),
     /// Run a command with a temporary cluster
     Run(Box<Run>),
     /// Sign in to a platform, and make it the default

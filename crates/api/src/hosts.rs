@@ -85,6 +85,12 @@ pub struct HostConfigSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub max_clusters: Option<i32>,
+    /// If true, the host gets no new clusters.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cordoned: bool,
+    /// Moves the host's clusters to other hosts. It implies `cordoned`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drain: Option<HostDrain>,
     /// Traits in addition to `kubernetes.io/apis/compute` and `infrastructure/vendor/virtual`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(min = 1, max = 253)))]
@@ -160,7 +166,29 @@ pub struct HostConfigSpec {
     pub busybox_image: Option<String>,
 }
 
+/// The move of a host's clusters. They keep their names, objects and kubeconfigs, but their Services get new addresses.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct HostDrain {
+    /// The host that takes the clusters. By default, the scheduler selects one for each.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63))]
+    pub to: Option<String>,
+    /// If true, clusters with volumes move too, and get empty ones. This host keeps the old volumes for seven days.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accept_empty_volumes: bool,
+    /// If true, a move does not wait for this host to stop the Pods. If they still run, they run on both hosts.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub host_is_lost: bool,
+}
+
 impl HostConfigSpec {
+    /// Returns whether the host gets no new clusters.
+    pub fn is_cordoned(&self) -> bool {
+        self.cordoned || self.drain.is_some()
+    }
+
     /// Returns whether the spec raises an entry of the quota whose default is zero.
     pub fn has_quota(&self, entry: &str) -> bool {
         self.quota.get(entry).is_some_and(|amount| amount.to_string().contains(|c| matches!(c, '1'..='9')))
@@ -301,6 +329,9 @@ pub struct HostStatus {
     /// The `pods`, `cpu` and `memory` that the nodes for virtual clusters can allocate, also to other Pods.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub capacity: BTreeMap<String, String>,
+    /// The part of `capacity` that no Pod requests.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub free: BTreeMap<String, String>,
     /// The host's Kubernetes version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,

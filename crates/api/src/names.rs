@@ -107,6 +107,15 @@ pub const AWAITS_RELEASE: &str = "cluster.openmcp.cloud/awaits-release";
 pub const SKIP_ROLLOUT: &str = "release.allotment.dev/skip";
 /// Annotation on a virtual Cluster: the JSON status of its ResourceQuota on the host, with `hard` and `used`.
 pub const HOST_USAGE: &str = "cluster.openmcp.cloud/host-usage";
+/// Annotation on a virtual Cluster: the JSON record of its sleep.
+pub const SLEEP: &str = "cluster.openmcp.cloud/sleep";
+/// Annotation on a virtual Cluster that has an idle time: the last recorded activity (RFC 3339).
+pub const ACTIVE_AT: &str = "cluster.openmcp.cloud/active-at";
+/// Annotation on a virtual Cluster: the JSON record of its move to another host.
+pub const MOVE: &str = "cluster.openmcp.cloud/move";
+/// ClusterRequest annotation in which admission repeats a changed `spec.kubernetes.version`. A version that an earlier
+/// release accepted without effect lacks it, and causes no upgrade.
+pub const UPGRADE_TO: &str = "allotment.dev/upgrade-to";
 /// Label on an object in a logical cluster whose status is simulated.
 pub const SIMULATED: &str = "allotment.dev/simulated";
 

@@ -145,6 +145,8 @@ pub const NESTED: &str = "infrastructure/vendor/nested";
 pub const LOCAL_NODES: &str = "allotment.dev/local-nodes";
 /// The trait of profiles that serve only administrators.
 pub const ADMINISTRATORS_ONLY: &str = "allotment.dev/administrators-only";
+/// The trait with which an external provider declares that it applies a change of a Cluster's version.
+pub const UPGRADES: &str = "allotment.dev/upgrades";
 /// The start of the traits that name what a host offers, such as `ingress`.
 pub const FEATURE_PREFIX: &str = "virtual.allotment.dev/feature/";
 /// The start of the trait that names the domain of a host's clusters.
@@ -165,6 +167,7 @@ pub const KNOWN_TRAITS: &[KnownTrait] = &[
         name: LOCAL_NODES,
         meaning: "The nodes run on the platform's machine. Only users with the verb `use-local-nodes` get the cluster.",
     },
+    KnownTrait { name: UPGRADES, meaning: "The cluster's external provider can upgrade it." },
     KnownTrait {
         name: "virtual.allotment.dev/feature/<x>",
         meaning: "The cluster's host offers `volumes`, `ingress`, `routes`, `load-balancers`, `node-ports`, \

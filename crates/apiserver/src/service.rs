@@ -42,6 +42,7 @@ use crate::listener::ConnectionState;
 use crate::negotiation::{self, Accept, ContentKind, Media};
 use crate::nonresource;
 use crate::proxy::Route;
+use crate::proxy::activity;
 use crate::query::Query;
 use crate::registry::Warnings;
 use crate::request::RequestInfo;
@@ -296,7 +297,13 @@ async fn serve_tenant(
     }
     let user_agent = text(&parts.headers, &header::USER_AGENT).unwrap_or_default();
     cx.manager = endpoints::manager_name(query.text("fieldManager"), user_agent);
-    let mut response = if let Some(route) = Route::of(&cx, &parts.method) {
+    let route = Route::of(&cx, &parts.method);
+    if activity::is_followed(&cx)
+        && let Err(error) = Box::pin(activity::record(&cx, route.as_ref(), query)).await
+    {
+        return status_response(&error, errors_accept(parts));
+    }
+    let mut response = if let Some(route) = route {
         let served = Box::pin(serve_proxied(&cx, route, parts, query, body)).await;
         served.unwrap_or_else(|error| status_response(&error, errors_accept(parts)))
     } else if cx.info.is_resource {

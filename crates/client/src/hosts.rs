@@ -1,6 +1,7 @@
 //! Lists, adds and removes the hosts of virtual clusters.
 
 mod add;
+mod drain;
 mod in_cluster;
 mod survey;
 mod target;
@@ -29,6 +30,7 @@ use crate::reader::Reader;
 use crate::scope::Scope;
 
 pub use add::{Added, Addition, Settings, Source};
+pub use drain::{drain, set_cordoned};
 pub use host_role::MANIFESTS;
 pub use in_cluster::ensure_in_cluster;
 pub use target::HostTarget;
@@ -147,6 +149,8 @@ pub fn remove<'a>(scope: &'a Scope, name: &'a str, force: bool) -> LocalBoxFutur
                     .map_err(|error| failed(name, &error))?;
             } else if let Some(clusters) = describe_clusters(&scope.platform, &host).await? {
                 bail!("cannot remove host {name}, because it has {clusters}");
+            } else if let Some(kept) = HostSummary::new(&host).kept_volumes {
+                bail!("cannot remove host {name}, because {}; wait, or pass --force to leave them there", kept.message);
             }
             api.delete(name, &DeleteParams::default()).await.map_err(|error| failed(name, &error))?;
             // The provider may still need the Secret to clean up.
@@ -205,8 +209,9 @@ async fn describe_clusters(platform: &PlatformClient, host: &HostConfig) -> anyh
         lines.push(format!("\n  and {} more", count - MAX_LISTED_CLUSTERS));
     }
     lines.push(format!(
-        "\nIf the host is lost, run `allot host remove {name} --force` instead, and add its replacement under the same \
-         name. The clusters keep their objects, but not the data in their volumes."
+        "\nTo move them to another host instead, run `allot host drain {name}`. If the host is lost, pass --lost, or run \
+         `allot host remove {name} --force` and add its replacement under the same name. The clusters keep their \
+         objects, but not the data in their volumes."
     ));
     Ok((count > 0).then(|| format!("Clusters; delete them first:{}", lines.concat())))
 }

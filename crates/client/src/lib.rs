@@ -21,6 +21,7 @@ mod field_tests;
 pub mod hosts;
 pub mod kind_provider;
 pub mod kubeconfig_file;
+pub mod lifecycle;
 pub mod lifetime;
 pub mod listing;
 pub mod local_nodes;

@@ -93,9 +93,11 @@ pub fn conflict(namespace: &str, name: &str, stored: &ClusterRequestSpec, desire
     let (stored, desired) = (serde_json::json!(stored), serde_json::json!(desired));
     let mut fields = [&desired, &stored].into_iter().filter_map(|spec| spec.as_object()).flat_map(|spec| spec.keys());
     let field = fields.find(|field| stored[field.as_str()] != desired[field.as_str()]);
-    let field = field.map(|field| format!(".{field}")).unwrap_or_default();
+    let version = desired["kubernetes"]["version"].as_str().filter(|_| field.is_some_and(|it| it == "kubernetes"));
+    let upgrade = version.map(|it| format!("run `allot upgrade cluster {name} -n {namespace} --version {it}`, "));
+    let (field, upgrade) = (field.map(|field| format!(".{field}")).unwrap_or_default(), upgrade.unwrap_or_default());
     format!(
-        "ClusterRequest {namespace}/{name} already exists with a different spec{field}; choose another name, or \
+        "ClusterRequest {namespace}/{name} already exists with a different spec{field}; {upgrade}choose another name, or \
          delete it with `allot delete cluster {name} -n {namespace}`"
     )
 }

@@ -8,6 +8,7 @@ mod requests;
 use std::time::Duration;
 
 use allotment_api::requests::{ClusterSnapshot, ExtendedAccessRequest};
+use allotment_client::lifecycle::Change;
 use allotment_client::scope::Scope;
 use allotment_client::{deletion, sharing};
 use kube::ResourceExt as _;
@@ -30,6 +31,9 @@ pub(crate) async fn perform(console: &Console, action: &str, form: &Form) -> Res
         "request" if form.get("role").is_empty() => requests::request(&cx, &scope, form).await,
         "request" => requests::create_cluster(&cx, &scope, form).await,
         "extend" => requests::extend(&scope, &form.object(&cx).await?, form).await,
+        "upgrade" => requests::change(&scope, &form.object(&cx).await?, Change::Upgrade(form.get("version"))).await,
+        "sleep" => requests::change(&scope, &form.object(&cx).await?, Change::Sleep).await,
+        "wake" => requests::change(&scope, &form.object(&cx).await?, Change::Wake).await,
         "copy" => requests::copy(&scope, &form.object(&cx).await?, form).await,
         "preview-access" => {
             let render = |words: Vec<String>| ui::command(&cx, &words.iter().map(String::as_str).collect::<Vec<_>>());

@@ -25,7 +25,7 @@ pub(crate) struct Action(&'static str, &'static str, &'static str);
 impl Action {
     pub(crate) const REQUEST: Action = Action("create", GROUP, "clusterrequests");
     pub(crate) const EDIT: Action = Action("update", GROUP, "clusterrequests");
-    pub(crate) const EXTEND: Action = Action("patch", GROUP, "clusterrequests");
+    pub(crate) const PATCH: Action = Action("patch", GROUP, "clusterrequests");
     pub(crate) const DELETE: Action = Action("delete", GROUP, "clusterrequests");
     pub(crate) const ACCESS: Action = Action("create", GROUP, "accessrequests");
     pub(crate) const REVOKE: Action = Action("delete", GROUP, "accessrequests");
@@ -36,7 +36,7 @@ impl Action {
     const ALL: [Action; 9] = [
         Self::REQUEST,
         Self::EDIT,
-        Self::EXTEND,
+        Self::PATCH,
         Self::DELETE,
         Self::ACCESS,
         Self::REVOKE,

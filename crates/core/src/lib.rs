@@ -37,6 +37,8 @@ pub mod releases;
 pub mod requests;
 mod selectors;
 #[doc(hidden)]
+pub mod sleep;
+#[doc(hidden)]
 pub mod snapshot_signatures;
 pub mod spelling;
 pub mod tenancy;

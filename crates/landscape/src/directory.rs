@@ -1,7 +1,9 @@
 //! Tells the syncer which Cluster a virtual cluster belongs to.
 
+use std::sync::Weak;
 use std::sync::{Arc, OnceLock};
 
+use allotment_apiserver::server::{ApiServer, WeakApiServer};
 use allotment_controllers::framework::ObjectKey;
 use allotment_controllers::providers::ClusterContext;
 use allotment_store::Tenant;
@@ -15,6 +17,16 @@ pub(crate) struct ClusterDirectory {
     index: Arc<ClusterIndex>,
     pub(crate) controllers: CurrentControllers,
     pub(crate) platform: OnceLock<Client>,
+}
+
+/// The logical clusters of this replica, for the admission of the platform's own objects.
+#[derive(Clone)]
+pub(crate) struct ServedClusters(pub(crate) WeakApiServer, pub(crate) Weak<ClusterDirectory>);
+
+impl ServedClusters {
+    pub(crate) fn find(&self, cluster: &ObjectKey, uid: &str) -> Option<(ApiServer, Tenant)> {
+        self.0.upgrade().zip(self.1.upgrade()?.tenant(cluster, uid))
+    }
 }
 
 impl ClusterDirectory {

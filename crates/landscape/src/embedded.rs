@@ -117,7 +117,7 @@ impl Landscape {
         let user = UserInfo::in_process(CONTROLLERS, &[GROUP_MASTERS]);
         // The server owns admission, so a strong reference would form a cycle.
         let weak_client = weak_client_of(clusters.server().downgrade(), user.clone());
-        clusters.set_platform_client(&weak_client);
+        clusters.connect(&weak_client, &admission);
         admission.set_client(weak_client);
         let client = client_of(clusters.server(), &Tenant::platform(), user);
         let optional = OptionalAreas::default();

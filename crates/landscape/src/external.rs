@@ -368,7 +368,7 @@ impl ExternalLandscape {
 
     /// Gives admission's caches to `clusters`. A standby that serves a shared store calls it after [`Self::stand_by`].
     pub fn share_caches(&self, clusters: &LogicalClusters) {
-        clusters.set_platform_client(&self.client);
+        clusters.connect(&self.client, &self.admission);
         if let Some(controllers) = self.admission.controllers.get() {
             clusters.set_controllers(&controllers);
         }
@@ -415,7 +415,7 @@ impl ExternalLandscape {
     ///
     /// On a shared store, pass them to [`LogicalClusters::set_controllers`] once they have synced.
     pub fn run_controllers(&self, tasks: &Tasks, client: &Client, clusters: &LogicalClusters) -> Arc<Controllers> {
-        clusters.set_platform_client(&self.client);
+        clusters.connect(&self.client, &self.admission);
         let images = Deployments::new(client.clone(), self.environment.clone());
         let providers = clusters.providers(client.clone()).with_runner(Arc::new(images));
         let providers = providers.with_admission_check(self.authenticator());

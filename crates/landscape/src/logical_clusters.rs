@@ -24,6 +24,7 @@ use allotment_controllers::{Controllers, ControllersBuilder, FleetOptions, Setti
 use allotment_core::access::OBJECT_PREFIX;
 use allotment_core::placement::Strategy;
 use allotment_core::quota::TenantLimits;
+use allotment_machinery::sync::IgnorePoison as _;
 use allotment_pki::KeySource;
 use allotment_store::{Store, Template};
 use allotment_syncer::{PodListeners, ProviderOptions, VirtualClusters, VirtualProvider};
@@ -31,7 +32,7 @@ use kube::Client;
 
 use crate::access_drift::AccessDrift;
 use crate::cluster_index::ClusterIndex;
-use crate::directory::ClusterDirectory;
+use crate::directory::{ClusterDirectory, ServedClusters};
 use crate::logins::Logins;
 use crate::metrics::ControllerMetrics;
 use crate::owners::Owners;
@@ -246,8 +247,10 @@ impl LogicalClusters {
         }
     }
 
-    /// Sets the client with which admission in logical clusters reads the platform API.
-    pub(crate) fn set_platform_client(&self, client: &Client) {
+    /// Lets admission in logical clusters read the platform API, and the platform's `admission` read those clusters.
+    pub(crate) fn connect(&self, client: &Client, admission: &crate::admission::Context) {
+        let served = ServedClusters(self.server.downgrade(), Arc::downgrade(&self.directory));
+        *admission.logical_clusters.lock().ignore_poison() = Some(served);
         self.prefixes.platform.get_or_init(|| client.clone());
         self.instance.set_client(client);
         self.directory.platform.get_or_init(|| client.clone());

@@ -21,6 +21,7 @@ use crate::settings::Settings;
 use crate::translate::dns;
 use crate::translate::mirror::is_host_class;
 use crate::translate::namespace::API_SERVICE;
+use crate::translate::reset::stop_reason;
 
 /// The kinds of which a tenant sees copies, and can create none.
 const MIRRORED: [Kind; 2] = [Kind::Node, Kind::PersistentVolume];
@@ -70,6 +71,13 @@ impl InProcessAdmission for VirtualClusters {
         }
         if request.operation == AdmissionOperation::Delete {
             return Ok(Vec::new());
+        }
+        // A sleeping Pod uses no quota, so only the syncer may decide that it starts.
+        if kind == Kind::Pod && !is_platform && stop_reason(request.object) != stop_reason(request.old) {
+            return Err(ApiError::forbidden(
+                subject(request),
+                "status.reason: only the platform stops and resumes Pods",
+            ));
         }
         if kind == Kind::Namespace {
             let error = network_policy::check_mode(request.object, request.old);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use allotment_api::hosts::{FINALIZER, Feature, HostConfig, ID_PREFIX, NETWORK_POLICIES, PACKAGE};
 use allotment_api::names::FORCE_DELETE;
 use allotment_api::reasons::{ClusterConditionReason, HostCondition, HostReason, NetworkPolicyMode};
-use allotment_api::requests::{NameRef, Profile, SupportedTrait, SupportedVersion};
+use allotment_api::requests::{Cluster, NameRef, Profile, SupportedTrait, SupportedVersion};
 use allotment_api::traits::{ADMINISTRATORS_ONLY, COMPUTE, VIRTUAL};
 use allotment_controllers::Controllers;
 use allotment_controllers::framework::{Env, ObjectKey, Tasks};
@@ -30,11 +30,11 @@ use crate::api::Api;
 use crate::connections::{Problem, has_passed, within_timeout};
 use crate::host::{Hosts, PodListeners};
 use crate::host_namespace::HostNamespace;
+use crate::lifecycle::Lifecycle;
 use crate::names::{Source, VirtualCluster};
 use crate::policy::network_policy::MODE_NAMESPACE;
-use crate::replica::VirtualClusters;
+use crate::replica::{VirtualClusters, webhook_pods};
 use crate::sync::Leader;
-use crate::webhook_pods;
 
 /// The delay before a ClusterProvider is reconciled again if the ProviderConfigs are not listed yet.
 const LIST_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -54,6 +54,7 @@ pub struct ProviderOptions {
 pub struct VirtualProvider {
     /// Manages the control planes.
     logical: Local,
+    runtime: Arc<LogicalRuntime>,
     hosts: Arc<Hosts>,
 }
 
@@ -69,8 +70,10 @@ impl VirtualProvider {
         let runtime =
             LogicalRuntime::new(platform.clone(), tenants.clone(), keys, env.clone()).with_id_prefix(ID_PREFIX);
         let leader = Arc::new(Leader { replica, platform, tenants, env, controllers: OnceLock::new() });
+        let runtime = Arc::new(runtime);
         VirtualProvider {
-            logical: Local::new(Arc::new(runtime)),
+            logical: Local::new(runtime.clone()),
+            runtime,
             hosts: Arc::new(Hosts::new(leader, tasks, listeners)),
         }
     }
@@ -99,7 +102,7 @@ impl VirtualProvider {
                 .map(|it| SupportedVersion { version: it.version, deprecated: it.deprecated })
                 .collect(),
             supported_traits: traits.map(|name| SupportedTrait { trait_: Some(name.to_owned()), name: None }).collect(),
-            max_clusters: config.spec.max_clusters,
+            max_clusters: if config.spec.is_cordoned() { Some(0) } else { config.spec.max_clusters },
             ..Profile::default()
         }
     }
@@ -141,6 +144,21 @@ impl VirtualProvider {
         let patch = json!({"metadata": {"labels": {NETWORK_POLICIES: (NetworkPolicyMode::Enforced.as_str())}}});
         let (api, path) = (Api::new(leader.tenants.admin(tenant.as_str())), Kind::Namespace.path("", MODE_NAMESPACE));
         Ok(api.send(Method::PATCH, &path, Some(patch)).await.map(drop)?)
+    }
+
+    /// Takes the steps of a sleep or a move, and hands the cluster to the syncer of its host.
+    async fn follow(&self, context: &ClusterContext, cluster: VirtualCluster) -> Result<(), ProviderError> {
+        let (hosts, runtime) = (&*self.hosts, &*self.runtime);
+        let stopped = || ProviderError::Unreachable("the controllers are not running".to_owned());
+        let controllers = hosts.leader.controllers().ok_or_else(stopped)?;
+        // The newer version of the Cluster causes another reconcile.
+        let is_current = |it: &Arc<Cluster>| it.spec.cluster_provider_ref.profile == cluster.host;
+        let Some(object) = controllers.cluster(&cluster.key).filter(is_current) else { return Ok(()) };
+        let lifecycle = Lifecycle { hosts, runtime, controllers, context, cluster: &cluster, object };
+        if Box::pin(lifecycle.reconcile()).await? {
+            hosts.add_cluster(cluster);
+        }
+        Ok(())
     }
 
     /// Returns whether the Cluster may end by a decision from before the platform's last restore or takeover.
@@ -213,7 +231,7 @@ impl Provider for VirtualProvider {
                 replica.directory.tenant(&ObjectKey::new(&context.namespace, &context.name), &context.uid)
         {
             self.enforce_network_policies(context, &tenant).await?;
-            self.hosts.add_cluster(VirtualCluster::new(&replica.platform, tenant.clone(), context));
+            self.follow(context, VirtualCluster::new(&replica.platform, tenant.clone(), context)).await?;
             if self.is_new_copy(context) && self.hosts.outage(&context.profile).is_none() {
                 let unready = webhook_pods::find_unready(&replica.sources, &tenant).await;
                 if let Some(message) = unready.map_err(|error| ProviderError::Runtime(Box::new(error)))? {

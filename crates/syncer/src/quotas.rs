@@ -34,8 +34,6 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 /// The quotas that apply to one cluster.
 struct Limits {
     namespace: String,
-    /// Whether the namespace has deleted a cluster that still exists.
-    has_released: bool,
     /// The subject for messages, its quota, and its clusters.
     all: Vec<(String, Quota, Vec<Tenant>)>,
 }
@@ -56,33 +54,50 @@ impl VirtualClusters {
 
     /// Rejects a write that would take an amount beyond a quota. The caller holds the lock.
     pub(crate) async fn check_quotas(&self, kind: Kind, request: &AdmissionRequest<'_>) -> Result<(), ApiError> {
-        let Some(limits) = self.limits(request.tenant) else { return Ok(()) };
-        let [new, old] = [&*request.object, request.old].map(|object| usage_of(kind, request.namespace, object));
-        if new.is_dns
-            && request.old.is_null()
-            && self.measure(request.tenant, kind).await.map_err(unavailable)?.1 < FREE_DNS_PODS
-        {
-            return Ok(());
+        let exceeded =
+            self.exceeded_quota(request.tenant, kind, request.namespace, [request.object, request.old]).await;
+        let Some(message) = exceeded.map_err(unavailable)? else { return Ok(()) };
+        let (group, resource, name) = (request.group, request.resource, request.object.text("metadata.name"));
+        Err(ApiError::forbidden(ErrorSubject { group, resource, name }, &message))
+    }
+
+    /// Describes the quota that the new version of an object would exceed in place of the old one.
+    pub(crate) async fn exceeded_quota(
+        &self,
+        tenant: &Tenant,
+        kind: Kind,
+        namespace: &str,
+        new_and_old: [&json::Value; 2],
+    ) -> Result<Option<String>, StoreError> {
+        let Some(limits) = self.limits(tenant) else { return Ok(None) };
+        let [new, old] = new_and_old.map(|object| usage_of(kind, namespace, object));
+        if new.is_dns && old.amounts[0].nanos() == 0 && self.measure(tenant, kind).await?.1 < FREE_DNS_PODS {
+            return Ok(None);
         }
         let added: Amounts = std::array::from_fn(|index| new.amounts[index].minus(&old.amounts[index]));
         for (subject, quota, tenants) in &limits.all {
-            let used = self.sum(tenants, &[kind]).await.map_err(unavailable)?;
+            let used = self.sum(tenants, &[kind]).await?;
             for (((name, hard), added), used) in quota.entries().into_iter().zip(added).zip(used) {
                 let Some(hard) =
                     hard.and_then(Amount::quantity).filter(|hard| added.nanos() > 0 && used.plus(&added) > *hard)
                 else {
                     continue;
                 };
-                let message = format!(
+                return Ok(Some(format!(
                     "exceeded quota: {subject}, requested: {name}={added}, used: {name}={used}, limited: {name}={hard}; \
                      see `allot top teams`, and delete some or ask an operator to run `allot quota`{}",
-                    if limits.has_released { RELEASED_HINT } else { "" }
-                );
-                let (group, resource, name) = (request.group, request.resource, request.object.text("metadata.name"));
-                return Err(ApiError::forbidden(ErrorSubject { group, resource, name }, &message));
+                    if self.has_released(&limits.namespace) { RELEASED_HINT } else { "" }
+                )));
             }
         }
-        Ok(())
+        Ok(None)
+    }
+
+    /// Returns whether a namespace has deleted a cluster that still exists.
+    fn has_released(&self, namespace: &str) -> bool {
+        let is_released = |cluster: &Cluster| cluster.spec.tenants.iter().all(|tenant| tenant.released);
+        self.read(|it| Some(it.virtual_clusters().any(|(_, cluster, last)| last == namespace && is_released(cluster))))
+            == Some(true)
     }
 
     /// Returns the subject of a quota that the stored claims exceed. The claims of a copy have not passed admission.
@@ -167,15 +182,7 @@ impl VirtualClusters {
                 Some((format!("team {}", team.project.name_any()), quota, tenants.collect()))
             });
             let all: Vec<_> = own.into_iter().chain(team).filter(|(_, quota, _)| *quota != Quota::default()).collect();
-            let is_released = |(_, cluster, namespace): (_, &Cluster, &str)| {
-                namespace == request.namespace && cluster.spec.tenants.iter().all(|tenant| tenant.released)
-            };
-            let has_released = || snapshot.virtual_clusters().any(is_released);
-            (!all.is_empty()).then(|| Limits {
-                namespace: request.namespace.clone(),
-                has_released: has_released(),
-                all,
-            })
+            (!all.is_empty()).then(|| Limits { namespace: request.namespace.clone(), all })
         })
     }
 

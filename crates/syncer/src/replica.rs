@@ -1,5 +1,8 @@
 //! The state that every replica has for virtual clusters, and its implementation of [`PodHost`].
 
+mod activity;
+pub(crate) mod webhook_pods;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -7,6 +10,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use allotment_api::hosts::ID_PREFIX;
 use allotment_api::requests::Cluster;
+use allotment_apiserver::server::NeededPods;
 use allotment_apiserver::server::{
     ApiServer, ApiServiceAddresses, PodError, PodHost, PodId, PodSamples, PodStream, RelayBody, RelayRequest,
     WeakApiServer,
@@ -15,15 +19,20 @@ use allotment_apiserver::shares::HostShare;
 use allotment_controllers::framework::{Env, ObjectKey};
 use allotment_controllers::instance::CurrentInstance;
 use allotment_controllers::providers::ClusterContext;
+use allotment_core::sleep::Record;
 use allotment_machinery::json;
+use allotment_machinery::json::Value;
+use allotment_machinery::object::Encoded;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_macros::async_impl;
 use allotment_store::{Entry, Key, ListQuery, Resource, Scope, Store, StoreError, Tenant};
+use allotment_store::{Expect, Write};
 use allotment_workloads::{Kind, Object};
 use http::Response;
 use kube::Client;
 use tracing::debug;
 
+use self::activity::{Reports, is_followed};
 use crate::connections::{Connection, Connections, within_timeout};
 use crate::host_namespace::HostNamespace;
 use crate::metrics::Metrics;
@@ -62,6 +71,7 @@ pub struct VirtualClusters {
     pub(crate) connections: Connections,
     pub(crate) sources: Sources,
     pub(crate) ledgers: Ledgers,
+    reports: Reports,
     metrics: Metrics,
     server: OnceLock<WeakApiServer>,
     /// The addresses that this replica's syncers have seen.
@@ -93,6 +103,7 @@ impl VirtualClusters {
             connections: Connections::default(),
             sources: Sources(store),
             ledgers: Default::default(),
+            reports: Reports::default(),
             metrics: Metrics::default(),
             server: OnceLock::new(),
             api_services: Mutex::default(),
@@ -187,6 +198,22 @@ impl PodHost for VirtualClusters {
         let (cluster, connection) = self.locate(tenant).await.ok_or(HOST_UNAVAILABLE)?;
         self.metrics.samples(cluster, &connection).await
     }
+
+    fn is_asleep(&self, tenant: &Tenant) -> bool {
+        self.cluster_of(tenant).is_some_and(|cluster| Record::of(&cluster).is_asleep())
+    }
+
+    fn follows_activity(&self, tenant: &Tenant) -> bool {
+        self.cluster_of(tenant).is_some_and(|cluster| is_followed(&cluster))
+    }
+
+    async fn record_activity(&self, tenant: &Tenant, needs: NeededPods<'_>) -> Result<bool, String> {
+        self.wake(tenant, needs).await
+    }
+
+    async fn keep_active(&self, tenant: &Tenant) {
+        self.report_continuously(tenant).await;
+    }
 }
 
 /// Reads the objects of virtual clusters from the store. A read reflects every earlier write, and needs no cache.
@@ -198,9 +225,49 @@ impl Sources {
     }
 
     pub(crate) async fn entry(&self, tenant: &Tenant, source: &Source) -> Result<Option<Arc<Entry>>, StoreError> {
-        let (namespace, name) = (source.namespace.as_str().into(), source.name.as_str().into());
-        let key = Key { tenant: tenant.clone(), resource: resource(source.kind), namespace, name };
-        self.0.get(&key).await
+        self.0.get(&key(tenant, source)).await
+    }
+
+    /// Edits an object in the store, or deletes it if `edit` returns false. This skips admission and validation, so it
+    /// can clear the fields that a host has assigned.
+    pub(crate) async fn rewrite(
+        &self,
+        tenant: &Tenant,
+        source: &Source,
+        edit: &(dyn Fn(&mut Value) -> bool + Sync),
+    ) -> Result<(), StoreError> {
+        while let Some(entry) = self.entry(tenant, source).await? {
+            let stored = json::parse(&entry.body()).unwrap_or_default();
+            let (mut object, key) = (stored.clone(), key(tenant, source));
+            let write = match (edit(&mut object), object.as_object().and_then(Encoded::of)) {
+                (false, _) => Write::Delete { key, expect: entry.revision, last: None },
+                (true, Some(body)) if object != stored => {
+                    Write::Put { key, expect: Expect::Revision(entry.revision), body }
+                }
+                (true, _) => break,
+            };
+            match self.0.commit(write).await {
+                Err(StoreError::Conflict { .. }) => {}
+                result => return result.map(drop),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the first result of `find` for the objects of a kind. It parses one at a time.
+    pub(crate) async fn find_map<T>(
+        &self,
+        tenant: &Tenant,
+        kind: Kind,
+        find: impl Fn(&Object) -> Option<T>,
+    ) -> Result<Option<T>, StoreError> {
+        for entry in self.entries(tenant, kind, None).await? {
+            if let Some(found) = parse(&entry.body()).as_ref().and_then(&find) {
+                return Ok(Some(found));
+            }
+            tokio::task::yield_now().await;
+        }
+        Ok(None)
     }
 
     /// Returns whether the tenant has created an object. The copy of a host's class does not count.
@@ -260,6 +327,11 @@ impl Sources {
         let scope = Scope { tenant: tenant.clone(), resource, namespace: namespace.map(Arc::from) };
         self.0.list(ListQuery { scope, at, after: None, limit: 0 }).await
     }
+}
+
+fn key(tenant: &Tenant, source: &Source) -> Key {
+    let (namespace, name) = (source.namespace.as_str().into(), source.name.as_str().into());
+    Key { tenant: tenant.clone(), resource: resource(source.kind), namespace, name }
 }
 
 pub(crate) fn resource(kind: Kind) -> Resource {

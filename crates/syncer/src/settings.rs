@@ -219,6 +219,9 @@ pub fn validate_config(name: &str, spec: &HostConfigSpec) -> Vec<FieldError> {
             "Pods cannot use a loopback or IPv6 address; set spec.platformAddress to the address that forwards to it";
         check(root.child("listenAddress"), address, unless(!is_local || spec.platform_address.is_some(), fault));
     }
+    if let Some(to) = spec.drain.as_ref().and_then(|drain| drain.to.as_deref()) {
+        check(root.child("drain").child("to"), to, unless(to != name, "must be another host"));
+    }
     if let Some(delay) = &spec.max_drain_delay {
         check(
             root.child("maxDrainDelay"),

@@ -10,9 +10,10 @@ use allotment_store::{Revision, Tenant};
 use allotment_workloads::{Fields as _, Kind};
 
 use crate::translate::dns;
+use crate::translate::reset::{SLEEPING, stop_reason};
 
 /// The entries of a ResourceQuota, in the order of [`Quota::entries`].
-const ENTRIES: [&str; 4] = ["pods", "requests.cpu", "requests.memory", "requests.storage"];
+pub(crate) const ENTRIES: [&str; 4] = ["pods", "requests.cpu", "requests.memory", "requests.storage"];
 /// What a free Pod of CoreDNS can request, in nanos of each entry.
 const MAX_DNS_USAGE: [i128; 4] = [1_000_000_000, 100_000_000, 1_000_000_000 << 28, 0];
 
@@ -30,7 +31,8 @@ pub(crate) struct Usage {
 }
 
 pub(crate) fn usage_of(kind: Kind, namespace: &str, object: &Value) -> Usage {
-    let usage = object.as_object().map(|object| quota_usage(kind.plural(), object)).unwrap_or_default();
+    let counted = object.as_object().filter(|_| stop_reason(object) != Some(SLEEPING));
+    let usage = counted.map(|object| quota_usage(kind.plural(), object)).unwrap_or_default();
     let amounts = ENTRIES.map(|entry| usage.get(entry).copied().unwrap_or(Quantity::from_units(0)));
     let is_small = amounts.iter().zip(MAX_DNS_USAGE).all(|(amount, max)| amount.nanos() <= max);
     let is_named = dns::is_pod(namespace, object.text("metadata.generateName"));

@@ -45,6 +45,15 @@ pub struct HostSummary {
     /// The condition `AddOns`, if it is false.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub degraded: Option<Check>,
+    /// The condition `VolumesKept`, if it is true.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kept_volumes: Option<Check>,
+    /// `Cordoned` or `Draining`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub maintenance: Option<&'static str>,
+    /// The `pods`, `cpu` and `memory` that no Pod requests.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub free: BTreeMap<String, String>,
     pub allow_unisolated: bool,
     pub version: Option<String>,
     /// The number of Clusters, if the user can list them all.
@@ -106,6 +115,13 @@ impl HostSummary {
             unschedulable: failed(HostCondition::Schedulable),
             unshareable: failed(HostCondition::Shareable),
             degraded: failed(HostCondition::AddOns),
+            kept_volumes: Some(Check::new(host, HostCondition::VolumesKept)).filter(|it| it.passed == Some(true)),
+            maintenance: host.spec.is_cordoned().then_some(if host.spec.drain.is_some() {
+                "Draining"
+            } else {
+                "Cordoned"
+            }),
+            free: host.status.as_ref().map(|status| status.free.clone()).unwrap_or_default(),
             allow_unisolated: host.spec.allow_unisolated,
             version: host.status.as_ref().and_then(|status| status.version.clone()),
             clusters: None,
@@ -135,10 +151,11 @@ impl HostSummary {
         self.unshareable.as_ref().or(self.failed_isolation()).filter(|_| !self.allow_unisolated)
     }
 
-    /// Returns `Ready`, `AdministratorsOnly`, `Checking` or the reason why the host fails or cannot schedule Pods.
+    /// Returns `Ready`, `AdministratorsOnly`, `Cordoned`, `Draining`, `Checking` or the reason why the host fails or cannot schedule Pods.
     pub fn state(&self) -> &str {
         match (self.failure().or(self.unschedulable.as_ref()), self.ready.passed) {
             (Some(failure), _) => &failure.reason,
+            (None, _) if self.maintenance.is_some() => self.maintenance.unwrap_or_default(),
             (None, Some(true)) if self.restriction().is_some() => "AdministratorsOnly",
             (None, Some(true)) => "Ready",
             (None, _) => HostReason::Checking.as_str(),
@@ -160,6 +177,9 @@ impl HostSummary {
         }
         match (self.failure(), self.restriction()) {
             (Some(failure), _) => Some(format!("Host {name} is not ready ({}): {}", failure.reason, failure.message)),
+            (None, _) if self.maintenance.is_some() => {
+                Some(format!("Host {name} gets no new clusters until an operator runs `allot host uncordon {name}`."))
+            }
             (None, _) if self.ready.passed != Some(true) => Some(format!("Host {name} has not finished its checks.")),
             (None, Some(check)) => Some(format!("Host {name} serves only administrators: {}", check.message)),
             (None, None) => None,
@@ -192,13 +212,19 @@ pub fn cells(host: &HostSummary) -> Vec<String> {
     cells
 }
 
-/// Renders hosts as a table. The wide form adds their source and age.
+/// Renders hosts as a table. The wide form adds their source, age and free capacity.
 pub fn table(hosts: &[HostSummary], is_wide: bool, now: Timestamp) -> String {
-    let columns = HEADING.len() + if is_wide { 2 } else { 0 };
+    let columns = HEADING.len() + if is_wide { 3 } else { 0 };
     let row = |host: &HostSummary| {
-        cells(host).into_iter().chain([host.source.clone(), format::age(host.created, now)]).take(columns).collect()
+        let free: Vec<_> = host.free.iter().map(|(resource, amount)| format!("{resource}={amount}")).collect();
+        let free = if free.is_empty() { "-".to_owned() } else { free.join(",") };
+        cells(host)
+            .into_iter()
+            .chain([host.source.clone(), format::age(host.created, now), free])
+            .take(columns)
+            .collect()
     };
-    let heading = [&HEADING[..], &["SOURCE", "AGE"]].concat();
+    let heading = [&HEADING[..], &["SOURCE", "AGE", "FREE"]].concat();
     format::table(&heading[..columns], &hosts.iter().map(row).collect::<Vec<_>>())
 }
 

@@ -374,6 +374,7 @@ pub fn request_state(request: &ExtendedClusterRequest) -> &str {
     let status = request.status.as_ref().map(|status| &status.base);
     match status.and_then(|status| conditions::find(&status.conditions, ConditionType::Ready)) {
         _ if request.metadata.deletion_timestamp.is_some() => "Deleting",
+        Some(ready) if ready.status == "True" => crate::request::lifecycle_state(request).map_or("Ready", |it| it.0),
         Some(ready) => ready.reason.trim_start_matches("Cluster"),
         None => status.and_then(|status| status.status).unwrap_or(Verdict::Pending).as_str(),
     }

@@ -1,5 +1,6 @@
 //! The explanation of a ClusterRequest: its decision, its cluster and the rejected candidates.
 
+use allotment_api::reasons::{LifecycleCondition, LifecycleReason};
 use allotment_api::requests::{ClusterRequestGrant, ExtendedClusterRequest, GrantedCluster};
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -39,6 +40,32 @@ impl GrantLookup {
 /// Returns a request's `status.granted`.
 pub fn granted(request: &ExtendedClusterRequest) -> Option<&GrantedCluster> {
     request.status.as_ref()?.extensions.granted.as_ref()
+}
+
+/// Returns the reason and the message of a condition about an upgrade, a sleep or a move.
+pub fn lifecycle_condition(
+    request: &ExtendedClusterRequest,
+    type_: LifecycleCondition,
+) -> Option<(LifecycleReason, &str)> {
+    let found = request.status.as_ref()?.base.conditions.iter().find(|it| it.type_ == type_.as_str())?;
+    Some((LifecycleReason::from_text(&found.reason)?, &found.message))
+}
+
+/// Returns the state of a cluster whose API is ready, if its Pods are stopped or its version changes.
+pub fn lifecycle_state(request: &ExtendedClusterRequest) -> Option<(&'static str, &str)> {
+    [LifecycleCondition::Moving, LifecycleCondition::Sleeping, LifecycleCondition::VersionApplied].into_iter().find_map(
+        |type_| {
+            let (reason, message) = lifecycle_condition(request, type_)?;
+            let state = match reason {
+                LifecycleReason::HostDrained => "Moving",
+                LifecycleReason::StoppingPods | LifecycleReason::SleepRequested | LifecycleReason::Idle => "Sleeping",
+                LifecycleReason::Waking => "Waking",
+                LifecycleReason::Upgrading => "Upgrading",
+                _ => return None,
+            };
+            Some((state, message))
+        },
+    )
 }
 
 pub fn as_value(request: &ExtendedClusterRequest, grant: &GrantLookup) -> serde_json::Value {

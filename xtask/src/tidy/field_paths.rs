@@ -15,7 +15,17 @@ const CHECKED: [&str; 2] = ["crates/syncer/src/", "crates/workloads/src/"];
 /// Prefixes of the files whose paths belong to other types: a ProviderConfig, and the Gateway API.
 const UNCHECKED: &[&str] = &["crates/syncer/src/settings", "crates/syncer/src/translate/traffic/route"];
 /// Strings that look like built-in fields: a resource's name, a field of `/version`, the keys of resource lists, and the fields of PodMetrics.
-const OTHER_NAMES: &[&str] = &["nodes", "gitVersion", "cpu", "memory", "timestamp", "usage", "window"];
+const OTHER_NAMES: &[&str] = &[
+    "nodes",
+    "gitVersion",
+    "cpu",
+    "memory",
+    "timestamp",
+    "usage",
+    "window",
+    "clusterProviderRef",
+    "fieldsV1.f:spec.f:nodeName",
+];
 
 /// The methods whose only argument is a path.
 const READERS: &[&str] =

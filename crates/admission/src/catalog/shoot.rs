@@ -3,7 +3,9 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use allotment_api::catalog::{CloudProfileSpec, ShootSpec};
+use allotment_api::catalog::{AUTOMATIC_UPGRADES, CloudProfileSpec, ShootSpec};
+use allotment_core::agent::version_fault;
+use allotment_core::catalog::maintenance::Window;
 use allotment_core::catalog::{
     ProfileKind, Reference, TerminatingProfile, check_switch, check_switch_usage, check_usage, node_limit_warnings,
     reference, render, used_profile,
@@ -49,6 +51,7 @@ struct Target<'a> {
     spec: Cow<'a, CloudProfileSpec>,
     /// Set if the profile or its parent is terminating.
     terminating: Option<TerminatingProfile>,
+    upgrades_automatically: bool,
 }
 
 /// Resolves and renders the referenced profile. The error is a message for the user.
@@ -64,7 +67,8 @@ fn target<'a>(
         ProfileKind::CloudProfile => {
             let profile = results.profile(&reference.name).ok_or("there is no CloudProfile of that name")?;
             let terminating = TerminatingProfile::of(reference, None, profile);
-            Ok(Target { spec: Cow::Borrowed(profile.parent.spec()), terminating })
+            let upgrades_automatically = profile.is_annotation_true(AUTOMATIC_UPGRADES);
+            Ok(Target { spec: Cow::Borrowed(profile.parent.spec()), terminating, upgrades_automatically })
         }
         ProfileKind::PrivateCloudProfile => {
             let namespace = request.write.namespace;
@@ -78,7 +82,12 @@ fn target<'a>(
             let profile =
                 results.profile(parent).ok_or_else(|| format!("its parent CloudProfile {parent:?} does not exist"))?;
             let terminating = TerminatingProfile::of(reference, Some(&private.metadata), profile);
-            Ok(Target { spec: Cow::Owned(render(&profile.parent, &private.spec).spec), terminating })
+            let upgrades_automatically = profile.is_annotation_true(AUTOMATIC_UPGRADES);
+            Ok(Target {
+                spec: Cow::Owned(render(&profile.parent, &private.spec).spec),
+                terminating,
+                upgrades_automatically,
+            })
         }
     }
 }
@@ -91,19 +100,42 @@ pub(super) fn validate(
     let desired = reference(&specs.new, specs.old.as_ref()).map_err(|error| Denial::Invalid(vec![error]))?;
     let previous = previous(specs);
     let target = target(request, &desired, results);
-    let errors = if previous.as_ref() == Some(&desired) {
+    let mut errors = if previous.as_ref() == Some(&desired) {
         check_same_profile(request, specs, &desired, target.as_ref())
     } else {
         check_new_profile(request, specs, previous.as_ref(), &desired, target.as_ref(), results)
     };
+    errors.extend(check_upgrade(request, specs));
+    let has_new_maintenance =
+        maintenance(&specs.new).is_some_and(|new| Some(new) != specs.old.as_ref().and_then(maintenance));
+    if let Some(error) = Window::of(&specs.new).err().filter(|_| has_new_maintenance) {
+        let path = Path::new("spec").child("maintenance").child("timeWindow");
+        errors.push(FieldError::invalid_omitted(&path, error.to_string()));
+    }
     if !errors.is_empty() {
         return Err(Denial::Invalid(errors));
     }
     let mut warnings = Vec::from_iter(finalizer_warning(request));
+    if has_new_maintenance && target.as_ref().is_ok_and(|target| !target.upgrades_automatically) {
+        let fix = format!("an operator sets the annotation {AUTOMATIC_UPGRADES}=true on the CloudProfile");
+        warnings.push(format!("spec.maintenance: no effect until {fix}"));
+    }
     if let Ok(target) = &target {
         warnings.extend(node_limit_warnings(&specs.new, specs.old.as_ref(), &target.spec, &desired));
     }
     Ok(bounded(warnings, 0, ""))
+}
+
+fn maintenance(spec: &ShootSpec) -> Option<&serde_json::Value> {
+    spec.other.get("maintenance")
+}
+
+/// Rejects a new version that the running control plane cannot get.
+fn check_upgrade(request: &RequestContext<'_>, specs: &Specs<ShootSpec>) -> Option<FieldError> {
+    let version = |spec: &ShootSpec| spec.kubernetes.as_ref()?.version.clone();
+    let new = version(&specs.new).filter(|new| Some(new) != specs.old.as_ref().and_then(version).as_ref())?;
+    let fault = version_fault(request.write.old.at(&["status", "kubernetes", "version"])?.as_str()?, &new)?;
+    Some(FieldError::invalid(&Path::new("spec").child("kubernetes").child("version"), &new, fault))
 }
 
 /// Warns if a new Shoot still has the finalizer of the Gardener that it was exported from.

@@ -46,12 +46,15 @@ impl Ignored {
             "Shoot" => {
                 let spec = decode::<Shoot>(object).ok()?.spec;
                 ignored.shoot("spec", &spec, write.namespace, policy);
-                let running = write.old.at(&["status", "kubernetes", "version"]).and_then(|version| version.as_str());
                 if let Some(version) = spec.kubernetes.as_ref().and_then(|kubernetes| kubernetes.version.as_deref())
-                    && let Some(cause) = version_problem(version, running)
+                    && version.parse::<Version>().is_err()
                     && !managed_candidates(&spec, write.namespace, policy).is_empty()
                 {
-                    ignored.add("spec.kubernetes.version", &json!(version), cause);
+                    ignored.add(
+                        "spec.kubernetes.version",
+                        &json!(version),
+                        "a Seed that the platform manages needs a full version",
+                    );
                 }
             }
             "ClusterConfig" => ignored.patch(&decode(object).ok()?, write.namespace, policy),
@@ -135,7 +138,19 @@ impl Ignored {
         }
         let cause = "each component has one replica on a Seed that the platform manages";
         self.add(format!("{at}.controlPlane.highAvailability"), &json!(plane.high_availability), cause);
-        self.add_unknown(at, &spec.other, &[]);
+        self.add_unknown(at, &spec.other, &["maintenance"]);
+        let maintenance = field(&spec.other, "maintenance");
+        for (parent, fields, used) in [
+            ("maintenance", maintenance, &["autoUpdate", "timeWindow"][..]),
+            ("maintenance.autoUpdate", &maintenance["autoUpdate"], &["kubernetesVersion"]),
+        ] {
+            let unused = fields
+                .as_object()
+                .into_iter()
+                .flatten()
+                .filter(|(name, it)| !used.contains(&name.as_str()) && **it != false);
+            unused.for_each(|(name, value)| self.add(format!("{at}.{parent}.{name}"), value, NOT_IMPLEMENTED));
+        }
         self.add_unknown(&format!("{at}.controlPlane"), &plane.other, &["zones"]);
         if let Some(kubernetes) = &spec.kubernetes {
             self.add_unknown(&format!("{at}.kubernetes"), &kubernetes.other, &[]);
@@ -160,27 +175,6 @@ impl Ignored {
     }
 }
 
-/// Returns the reason why the seed agent will not run the `requested` version.
-fn version_problem(requested: &str, running: Option<&str>) -> Option<&'static str> {
-    let Ok(requested) = requested.parse::<Version>() else {
-        return Some("a Seed that the platform manages needs a full version");
-    };
-    (requested < running?.parse::<Version>().ok()?).then_some("no effect, because the Shoot runs a newer version")
-}
-
 fn field<'a>(fields: &'a Other, name: &str) -> &'a Value {
     fields.get(name).unwrap_or(&Value::Null)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn reports_partial_versions_and_downgrades() {
-        assert!(version_problem("1.35", None).unwrap().contains("full version"));
-        assert!(version_problem("1.35.9", Some("1.35.10")).unwrap().contains("newer version"));
-        assert_eq!(version_problem("1.35.4", Some("1.35.4")), None);
-        assert_eq!(version_problem("1.35.4", None), None);
-    }
 }

@@ -12,7 +12,6 @@ mod review;
 mod selectors;
 mod subjects;
 mod traits;
-mod upgrades;
 mod validate;
 
 pub use providers::is_provider_restricted;

@@ -22,7 +22,7 @@ use serde_json::Value;
 
 use super::report::{Report, name, spec, with_spec};
 use super::request::Request;
-use super::{configs, selectors, traits, upgrades};
+use super::{configs, selectors, traits};
 use crate::Operation;
 
 /// Validates the spec of the mutated object.
@@ -46,7 +46,6 @@ pub(crate) fn check(request: &Request<'_>, object: &Value, snapshot: Option<&Sna
                 report.errors.push(FieldError::forbidden(&path, "field is immutable; create a new Cluster instead"));
             }
             with_spec(object, report, |spec, report| cluster(spec, snapshot, report));
-            report.warnings.extend(upgrades::warning(object, request.old_object, snapshot));
         }
         "Purpose" => {
             let makes_copies = object["spec"]["snapshotRef"].is_object();
@@ -290,12 +289,13 @@ fn cluster_request(
     }
 }
 
-/// Returns whether an update changes only a request's lifetime or the number of its nodes.
+/// Returns whether an update changes only the fields that a granted Cluster follows, such as the version or the lifetime.
 fn applies_after_grant(request: &Request<'_>, requested: &ClusterRequestSpec) -> bool {
     let (new, old) = (&request.object["spec"], &request.old_object["spec"]);
     new["nodes"].is_number() == old["nodes"].is_number()
         && new["snapshotRef"] == old["snapshotRef"]
-        && ClusterRequestSpec::deserialize(old).is_ok_and(|old| old == *requested)
+        && ClusterRequestSpec::deserialize(old)
+            .is_ok_and(|old| ClusterRequestSpec { kubernetes: requested.kubernetes.clone(), ..old } == *requested)
 }
 
 /// Reports the predicted decision as warnings: the outcome, its explanation, then one finding per candidate. `allot

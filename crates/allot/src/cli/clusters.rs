@@ -238,7 +238,7 @@ pub(crate) struct DeleteCluster {
     /// Delete a dedicated cluster without its idle grace, so that it frees its quota at once
     #[arg(long)]
     pub(crate) now: bool,
-    /// Do not ask before deleting a cluster that somebody else has created
+    /// Do not ask before deleting a cluster that another user has created
     #[arg(short, long)]
     pub(crate) yes: bool,
     /// Maximum time to wait

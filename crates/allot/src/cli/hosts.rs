@@ -16,8 +16,51 @@ pub(crate) enum Host {
     Add(Box<HostAdd>),
     /// List the hosts with the results of their checks
     List(HostList),
+    /// Place no new clusters on a host
+    Cordon(HostCordon),
+    /// Place new clusters on a host again, and end its drain
+    Uncordon(HostCordon),
+    /// Cordon a host, and move its clusters to other hosts
+    Drain(HostDrain),
     /// Remove a host that has no clusters
     Remove(HostRemove),
+}
+
+/// `allot host cordon` and `allot host uncordon`
+#[derive(Clone, Debug, Args)]
+pub(crate) struct HostCordon {
+    /// Name of the host
+    #[arg(value_name = "NAME", value_parser = namespace)]
+    pub(crate) name: String,
+}
+
+/// `allot host drain`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot host drain old --to new
+  allot host drain old --lost --accept-empty-volumes
+
+A moved cluster keeps its name, objects and kubeconfigs. Its Pods restart, and its Services get new addresses. The \
+placement rules of its namespace apply.
+
+Exits with 0 when the host has no clusters, and 1 if some cannot move or on timeout.")]
+pub(crate) struct HostDrain {
+    /// Name of the host
+    #[arg(value_name = "NAME", value_parser = namespace)]
+    pub(crate) name: String,
+    /// Host that takes the clusters [default: the best one for each]
+    #[arg(long, value_name = "HOST", value_parser = namespace)]
+    pub(crate) to: Option<String>,
+    /// Also move clusters with volumes. They get empty ones, and this host keeps the old ones for seven days
+    #[arg(long)]
+    pub(crate) accept_empty_volumes: bool,
+    /// Do not wait for this host to stop the Pods. If they still run there, they run on both hosts
+    #[arg(long)]
+    pub(crate) lost: bool,
+    /// Maximum time to wait
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse, allow_hyphen_values = true)]
+    pub(crate) timeout: Duration,
 }
 
 /// `allot host add`

@@ -5,8 +5,9 @@ use clap::{Command, CommandFactory as _};
 use super::Cli;
 
 /// The headings and their commands. The short help describes the first group, and omits the last.
-const GROUPS: [(&str, &str); 8] = [
-    ("Clusters", "create get explain share extend run delete console"),
+const GROUPS: [(&str, &str); 9] = [
+    ("Clusters", "create get explain share run delete console"),
+    ("Lifecycle", "extend upgrade sleep wake"),
     ("Teams", "login logout whoami invite team quota"),
     ("Setup", "demo doctor uninstall completion version help"),
     ("Platform", "up down status logs top tree simulate backup restore"),

@@ -1,4 +1,4 @@
-//! `allot host`: adds, lists and removes the clusters that run the Pods of virtual clusters.
+//! `allot host`: adds, lists, drains and removes the clusters that run the Pods of virtual clusters.
 
 pub(super) mod local_host;
 
@@ -6,6 +6,7 @@ use allotment_client::connection::{self, Target};
 use allotment_client::hosts::{self, Added, Addition, HostTarget, MANIFESTS, Settings, Source, Traffic};
 use allotment_client::locations;
 use allotment_client::scope::Scope;
+use allotment_client::wait::STARTUP_TIMEOUT;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_views::host::{self, ADD_HOST, HostSummary};
 use anyhow::anyhow;
@@ -13,6 +14,7 @@ use jiff::Timestamp;
 
 use super::{local, setup};
 use crate::cli::{HostAdd, HostList, HostRemove, TrafficFlags};
+use crate::cli::{HostCordon, HostDrain};
 use crate::output::{self, note};
 
 /// Adds or updates a host, and prints the results of its checks.
@@ -144,6 +146,28 @@ pub(crate) async fn list(target: &Target, arguments: HostList) -> Outcome {
             Ok(())
         },
     )
+}
+
+/// Cordons or uncordons a host.
+pub(crate) async fn cordon(target: &Target, HostCordon { name }: HostCordon, is_cordoned: bool) -> Outcome {
+    let scope = Scope::new(connection::discover_strictly(target).await?.connect().await?, None, STARTUP_TIMEOUT);
+    hosts::set_cordoned(&scope, &name, is_cordoned).await?;
+    note(&format!("Host {name} gets {}.", if is_cordoned { "no new clusters" } else { "new clusters again" }));
+    Ok(())
+}
+
+/// Moves the clusters of a host.
+pub(crate) async fn drain(target: &Target, arguments: HostDrain) -> Outcome {
+    let HostDrain { name, to, accept_empty_volumes, lost, timeout } = arguments;
+    let scope = Scope::new(connection::discover_strictly(target).await?.connect().await?, None, timeout);
+    let mut drain = allotment_api::hosts::HostDrain::default();
+    (drain.to, drain.accept_empty_volumes, drain.host_is_lost) = (to, accept_empty_volumes, lost);
+    note("The Pods of a moved cluster restart, and its Services get new addresses.");
+    hosts::drain(&scope, &name, &drain, &|line| note(line)).await?;
+    let start = if lost { " from its return" } else { "" };
+    let kept = accept_empty_volumes.then(|| format!(" It keeps the old volumes for seven days{start}."));
+    note(&format!("Host {name} has no clusters.{}", kept.unwrap_or_default()));
+    Ok(())
 }
 
 /// Removes a host from the platform, or prints its role.

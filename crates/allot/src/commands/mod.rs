@@ -59,7 +59,7 @@ use futures::future::LocalBoxFuture;
 
 use crate::cli::{
     AssetsCommand, Catalog, ChannelsCommand, Cli, Command, CpCommand, Create, Delete, Explain, Extend, Get, Host, Line,
-    NodeCommand, Orphan, PlacementCommand, Share, ShootCommand, Store,
+    NodeCommand, Orphan, PlacementCommand, Share, ShootCommand, Sleep, Store, Upgrade, Wake,
 };
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -114,6 +114,9 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
             Box::pin(with_timeout(arguments.timeout, Box::pin(clusters::share::run(target, arguments))))
         }
         Command::Extend(Extend::Cluster(arguments)) => Box::pin(clusters::extend::run(target, arguments)),
+        Command::Upgrade(Upgrade::Cluster(arguments)) => Box::pin(clusters::lifecycle::upgrade(target, arguments)),
+        Command::Sleep(Sleep::Cluster(arguments)) => Box::pin(clusters::lifecycle::sleep(target, arguments)),
+        Command::Wake(Wake::Cluster(arguments)) => Box::pin(clusters::lifecycle::wake(target, arguments)),
         Command::Run(arguments) => Box::pin(clusters::run::run(target, *arguments)),
         Command::Node(command) => Box::pin(clusters::nodes::run(target, command)),
         Command::Get(Get::Nodes(arguments)) => Box::pin(clusters::nodes::run(target, NodeCommand::List(arguments))),
@@ -130,6 +133,11 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         Command::Delete(Delete::Objects(command)) => Box::pin(objects::delete(target, command)),
         Command::Host(Host::Add(arguments)) | Command::Create(Create::Host(arguments)) => {
             Box::pin(with_timeout(arguments.timeout, Box::pin(hosts::add(target, *arguments))))
+        }
+        Command::Host(Host::Cordon(arguments)) => Box::pin(hosts::cordon(target, arguments, true)),
+        Command::Host(Host::Uncordon(arguments)) => Box::pin(hosts::cordon(target, arguments, false)),
+        Command::Host(Host::Drain(arguments)) => {
+            Box::pin(with_timeout(arguments.timeout, Box::pin(hosts::drain(target, arguments))))
         }
         Command::HostName(arguments) => Box::pin(purposes::host_name(target, arguments)),
         Command::Host(Host::List(arguments)) | Command::Get(Get::Hosts(arguments)) => {

@@ -18,7 +18,8 @@ pub(crate) struct SimulatedNode(JoinHandle<()>);
 impl SimulatedNode {
     pub(crate) async fn start(host: Client) -> Self {
         let status = json!({"conditions": [{"type": "Ready", "status": "True"}],
-            "addresses": [{"type": "InternalIP", "address": "127.0.0.1"}]});
+            "addresses": [{"type": "InternalIP", "address": "127.0.0.1"}],
+            "allocatable": {"pods": "100", "cpu": "8", "memory": "16Gi"}});
         let metadata = json!({"name": "simulated", "labels": {"kubernetes.io/os": "linux"}});
         create(&Api::<Node>::all(host.clone()), json!({"metadata": metadata, "status": status})).await;
         SimulatedNode(tokio::spawn(async move {

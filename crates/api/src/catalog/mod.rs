@@ -62,6 +62,8 @@ pub const REMOVED_VERSIONS: &str = "allotment.dev/removed-versions";
 pub const REMOVE_EXPIRED_VERSIONS: &str = "allotment.dev/remove-expired-versions";
 /// CloudProfile annotation. If `"true"`, admission accepts updates that invalidate private profiles.
 pub const ACCEPT_CHILD_ERRORS: &str = "allotment.dev/accept-child-errors";
+/// CloudProfile annotation. If `"true"`, the platform upgrades Shoots according to their `spec.maintenance`.
+pub const AUTOMATIC_UPGRADES: &str = "allotment.dev/automatic-upgrades";
 /// Finalizer that blocks the deletion of a profile while it has dependents. Every profile has it from creation, because
 /// admission rejects new dependents only once deletion has started.
 pub const FINALIZER: &str = "allotment.dev/catalog";

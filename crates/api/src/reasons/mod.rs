@@ -55,6 +55,7 @@ mod common;
 mod controlplanes;
 mod delivery;
 mod hosts;
+mod lifecycle;
 mod lifetimes;
 mod nodes;
 mod placement;
@@ -68,6 +69,7 @@ pub use common::{AdmissionReason, ConditionType, EventReason};
 pub use controlplanes::{ControlPlanePhase, ControlPlaneReason};
 pub use delivery::DeliveryReason;
 pub use hosts::{HostCondition, HostReason, NetworkPolicyMode};
+pub use lifecycle::{LifecycleCondition, LifecycleReason};
 pub use lifetimes::LifetimeReason;
 pub use nodes::{NodeCondition, NodeReason};
 pub use placement::{
@@ -87,6 +89,7 @@ pub(crate) const ENUM_DOCS: &[&[EnumDoc]] = &[
     requests::ENUM_DOCS,
     delivery::ENUM_DOCS,
     lifetimes::ENUM_DOCS,
+    lifecycle::ENUM_DOCS,
     snapshots::ENUM_DOCS,
     catalog::ENUM_DOCS,
     controlplanes::ENUM_DOCS,

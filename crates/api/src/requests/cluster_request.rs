@@ -35,7 +35,7 @@ use crate::traits::TraitEntry;
 )]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterRequestSpec {
-    /// The requested Kubernetes version.
+    /// The requested Kubernetes version. Raising it upgrades a dedicated cluster, by at most one minor version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubernetes: Option<KubernetesVersion>,
     /// Whether the request needs its own Cluster. Defaults to true if any of its Purposes is dedicated.
@@ -82,7 +82,8 @@ pub struct ClusterRequestStatus {
     /// The Cluster that the request is bound to. The ClusterRequestGrant is authoritative.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_ref: Option<ObjectRef>,
-    /// Conditions: `Ready` once granted, and `PrefixHonored`, `VersionDeprecated` and `TraitsOverridden` if applicable.
+    /// Conditions: `Ready` once granted, and others such as `PrefixHonored`, `VersionApplied` and `Sleeping` if
+    /// applicable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "super::conditions_schema")]
     pub conditions: Vec<Condition>,

@@ -35,6 +35,32 @@ pub struct RequestExtensions {
     /// The quota of the namespace's Project still applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota: Option<crate::tenancy::Quota>,
+    /// When the Pods of a virtual cluster stop. Its API, objects and volumes stay.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sleep: Option<SleepSettings>,
+}
+
+/// The sleep of a virtual cluster.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct SleepSettings {
+    /// If true, the cluster sleeps until this field is unset.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub requested: bool,
+    /// Time without activity after which the cluster sleeps, as a Go duration such as `30m`, or `never`. It replaces
+    /// the Purposes' `sleepAfterIdle`, and also applies to a cluster with published routes or CronJobs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub after_idle: Option<String>,
+    /// A change of this time counts as activity, so it ends an idle sleep.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub woken_at: Option<Time>,
+}
+
+impl SleepSettings {
+    /// The value of `afterIdle` that turns idle sleep off.
+    pub const NEVER: &str = "never";
 }
 
 /// The later fields of a ClusterRequest's status.
@@ -109,6 +135,11 @@ pub struct PurposeExtensions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub max_lifetime: Option<String>,
+    /// Time without activity after which a virtual cluster sleeps, as a Go duration. It skips clusters with published
+    /// routes or active CronJobs. If a request has several Purposes, the lowest value applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub sleep_after_idle: Option<String>,
 }
 
 /// The later fields of a Purpose's status.

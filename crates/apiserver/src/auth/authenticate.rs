@@ -22,7 +22,7 @@ use crate::server::{ApiServer, TenantState};
 use crate::status::ApiError;
 
 const EXTRA_CREDENTIAL_ID: &str = "authentication.kubernetes.io/credential-id";
-const EXTRA_POD_NAME: &str = "authentication.kubernetes.io/pod-name";
+pub(crate) const EXTRA_POD_NAME: &str = "authentication.kubernetes.io/pod-name";
 const EXTRA_POD_UID: &str = "authentication.kubernetes.io/pod-uid";
 pub(super) const EXTRA_NODE_NAME: &str = "authentication.kubernetes.io/node-name";
 const EXTRA_NODE_UID: &str = "authentication.kubernetes.io/node-uid";

@@ -28,7 +28,7 @@ pub(crate) use access::{authorize, decide};
 pub(crate) use action::{Action, ActionTarget};
 #[doc(hidden)]
 pub use authenticate::claimed_origin;
-pub(crate) use authenticate::{authenticate, bearer_token, claimed_issuer};
+pub(crate) use authenticate::{EXTRA_POD_NAME, authenticate, bearer_token, claimed_issuer};
 pub(crate) use forbidden::forbidden;
 pub(crate) use impersonate::impersonate;
 pub use oidc::{OidcAuthenticator, OidcConfig, OidcConfigError};

@@ -232,14 +232,17 @@ pub(super) fn resource() -> Resource {
     Resource::new("apiservices", "apiregistration.k8s.io")
 }
 
-/// Returns the server for the request's path, if an APIService names one.
-async fn find(cx: &Context) -> Result<Option<Extension>, ApiError> {
+/// Returns the APIService that names a server for the request's path.
+pub(super) async fn api_service(cx: &Context) -> Result<Option<Object>, ApiError> {
     let Some((group, version)) = group_version(&cx.info.path) else { return Ok(None) };
     let found = backend::find(cx, resource(), "", &format!("{version}.{group}")).await?.map(Object::new);
     // A version with a dot could otherwise name a group other than the one that was authorized.
-    let Some(api_service) = found.filter(|it| it.has("spec.service") && it.text("spec.group") == group) else {
-        return Ok(None);
-    };
+    Ok(found.filter(|it| it.has("spec.service") && it.text("spec.group") == group))
+}
+
+/// Returns the server for the request's path, if an APIService names one.
+async fn find(cx: &Context) -> Result<Option<Extension>, ApiError> {
+    let Some(api_service) = api_service(cx).await? else { return Ok(None) };
     let unavailable =
         |cause: &str| service_unavailable(format!("APIService {} is unavailable: {cause}", api_service.name()));
     if !api_service.is("Available") {

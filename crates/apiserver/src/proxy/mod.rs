@@ -6,6 +6,7 @@
 //! - Neither the host nor a Pod receives the client's credentials.
 //! - A stream holds no flow control seat. It counts against its client's shares, and ends with its access.
 
+pub(crate) mod activity;
 mod backend;
 mod extensions;
 mod forward;

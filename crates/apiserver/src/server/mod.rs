@@ -46,7 +46,7 @@ use flow_control::FlowControl;
 pub(crate) use flow_control::Seat;
 pub(crate) use inherited::Inherited;
 pub use options::{Component, ServerOptions};
-pub use pod_host::{ApiServiceAddresses, PodHost, PodSamples};
+pub use pod_host::{ApiServiceAddresses, NeededPods, PodHost, PodSamples};
 pub use pod_streams::{ByteStream, HostNames, PodError, PodId, PodStream, RelayBody, RelayRequest};
 pub(crate) use quota::QuotaPermit;
 pub use quota::{Quota, QuotaPolicy, QuotaScope};

@@ -41,6 +41,38 @@ pub trait PodHost: Debug + Send + Sync + 'static {
     async fn pod_samples(&self, _tenant: &Tenant) -> Result<Box<dyn PodSamples>, String> {
         Err("the cluster's host measures no Pods".to_owned())
     }
+
+    /// Returns whether the tenant's Pods are stopped on purpose. CronJobs and autoscalers then pause.
+    fn is_asleep(&self, _tenant: &Tenant) -> bool {
+        false
+    }
+
+    /// Returns whether the host wants to hear of people's activity in the tenant. It must be cheap.
+    fn follows_activity(&self, _tenant: &Tenant) -> bool {
+        false
+    }
+
+    /// Records a person's request. If that wakes the tenant, waits a limited time for the Pods that the request needs,
+    /// and returns true. Returns a message for the user if the tenant stays asleep.
+    async fn record_activity(&self, _tenant: &Tenant, _needs: NeededPods<'_>) -> Result<bool, String> {
+        Ok(false)
+    }
+
+    /// Records activity until the future is dropped.
+    async fn keep_active(&self, _tenant: &Tenant) {
+        std::future::pending().await
+    }
+}
+
+/// The Pods without which a request cannot be served.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum NeededPods<'a> {
+    Webhooks,
+    /// The Pod with this namespace and name.
+    One(&'a str, &'a str),
+    All,
 }
 
 /// The resource usage of one tenant's Pods, at one time.
@@ -71,6 +103,10 @@ impl ApiServer {
     #[doc(hidden)]
     pub fn api_service_changed(&self, tenant: &Tenant) {
         self.shared.lifecycle.request_resync(tenant);
+    }
+
+    pub(crate) fn is_asleep(&self, tenant: &Tenant) -> bool {
+        self.pod_host(tenant).is_some_and(|host| host.is_asleep(tenant))
     }
 
     /// Returns whether a kubelet, or a client in its role, removes the tenant's terminating Pods.

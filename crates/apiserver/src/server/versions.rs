@@ -9,11 +9,12 @@ use allotment_machinery::json;
 use allotment_machinery::object::Encoded;
 use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{Key, Resource, TemplateEntry};
+use allotment_store::{ListQuery, Scope, Tenant};
 
 use super::{ApiServer, TenantConfig, TenantState};
 use crate::builtin::Minor;
 use crate::endpoints::api_error;
-use crate::registry::Registry;
+use crate::registry::{Kind, Operation, Registry};
 use crate::status::ApiError;
 
 /// The storage resource of the marker. It is in the core group, where no CRD can serve it.
@@ -60,6 +61,30 @@ impl ApiServer {
         }
     }
 
+    /// Describes the objects that the API of `version` would not serve, or would reject if they were created again.
+    /// Returns `None` if this server does not have the tenant.
+    #[doc(hidden)]
+    pub async fn unserved_after_upgrade(&self, tenant: &Tenant, version: &str) -> Option<Vec<String>> {
+        let current = self.tenant(tenant)?.registry();
+        let target = self.registry_of(Minor::closest(version).max(current.minor()));
+        let mut lines = Vec::new();
+        // A CRD cannot have the name of a later built-in kind, so custom resources are not affected.
+        for kind in current.kinds().filter(|kind| !kind.custom && kind.is_served()) {
+            let later = target.kinds_of(&kind.group, &kind.plural).iter().find(|later| later.is_served());
+            let scope = Scope { tenant: tenant.clone(), resource: kind.resource(), namespace: None };
+            for entry in self.store().list(ListQuery { scope, at: None, after: None, limit: 0 }).await.ok()?.entries {
+                let cause = match later {
+                    Some(later) => find_new_error(kind, later, &entry.body()),
+                    None => Some("its API is removed".to_owned()),
+                };
+                let name = format!("{}/{}", entry.namespace, entry.name);
+                lines.extend(cause.map(|cause| format!("{} {}: {cause}", kind.kind, name.trim_start_matches('/'))));
+                tokio::task::yield_now().await;
+            }
+        }
+        Some(lines)
+    }
+
     fn registry_of(&self, minor: Minor) -> Registry {
         let newest = &self.shared.config.builtin;
         if minor == Minor::NEWEST {
@@ -73,4 +98,20 @@ impl ApiServer {
             .or_insert_with(|| newest.as_of(minor))
             .clone()
     }
+}
+
+/// Returns an error that only the later kind reports for a stored object.
+fn find_new_error(current: &Kind, later: &Kind, body: &[u8]) -> Option<String> {
+    let object = json::parse(body).ok()?;
+    let object = object.as_object()?;
+    let validate = |kind: &Kind| {
+        let schema = &kind.versions.iter().find(|version| version.storage)?.schema;
+        let mut errors = schema.validate(None, object);
+        errors.extend(kind.strategy.validate(Operation::Create, object));
+        schema.drop_gated_errors(None, object, &mut errors);
+        Some(errors.iter().map(ToString::to_string).collect::<Vec<_>>())
+    };
+    let errors = validate(later).filter(|errors| !errors.is_empty())?;
+    let known = validate(current)?;
+    errors.into_iter().find(|error| !known.contains(error))
 }

@@ -41,7 +41,7 @@ impl Login {
         // The user can open the address without it.
         let _ = browser.arg(&url).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
         let code = tokio::time::timeout(LOGIN_TIMEOUT, receive_code(listener, &challenge.state)).await;
-        let code = code.context("nobody signed in within 10 minutes; run this command again")??;
+        let code = code.context("the login did not finish within 10 minutes; run this command again")??;
         Ok(issuer.redeem(&code, &challenge).await?)
     }
 }

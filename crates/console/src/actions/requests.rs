@@ -1,9 +1,10 @@
-//! The actions that create, correct, extend and copy a ClusterRequest.
+//! The actions that create, correct, change and copy a ClusterRequest.
 
 use std::time::Duration;
 
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{ExtendedClusterRequest, ExtendedClusterRequestSpec};
+use allotment_client::lifecycle::Change;
 use allotment_client::lifetime::{self, Extension};
 use allotment_client::scope::{Scope, post_params};
 use allotment_client::{request_spec, request_status, snapshots};
@@ -78,6 +79,16 @@ pub(super) async fn create_cluster(cx: &Context, scope: &Scope, form: &Form) -> 
 pub(super) async fn extend(scope: &Scope, request: &ExtendedClusterRequest, form: &Form) -> Result<Reply, Problem> {
     let length = lifetime::parse(form.get("by")).map_err(|cause| invalid("Extend by", &cause))?;
     Ok(Reply::message(lifetime::extend(scope, &request.name_any(), Extension::By(length)).await?))
+}
+
+/// Starts an upgrade, a sleep or its end. The page shows the progress.
+pub(super) async fn change(
+    scope: &Scope,
+    request: &ExtendedClusterRequest,
+    change: Change<'_>,
+) -> Result<Reply, Problem> {
+    change.submit(scope, request, false).await?;
+    Ok(Reply::message(format!("Submitted the change of cluster {}.", request.name_any())))
 }
 
 /// Takes a snapshot, and opens the form that requests its copy.

@@ -45,7 +45,9 @@ pub(crate) async fn show(cx: &Context, name: &str) -> View {
     let capacity = config.status.as_ref().map(|status| status.capacity.clone()).unwrap_or_default();
     let total = |index: usize, resource| {
         let used = clusters.iter().filter_map(|(_, cluster)| cluster.host_usage.as_ref()?.amounts()[index].used);
-        let used = Some(used.fold(Quantity::from_units(0), |sum, used| sum.plus(&used)));
+        let used = Some(
+            used.filter(|used| used.nanos() > 0).reduce(|sum, used| sum.plus(&used)).unwrap_or(Quantity::from_units(0)),
+        );
         Amounts { resource, used, limit: capacity.get(resource).and_then(|amount| amount.parse().ok()) }
     };
     let totals = [total(0, "pods"), total(1, "cpu"), total(2, "memory"), total(3, "storage")];

@@ -3,10 +3,12 @@
 use allotment_api::reasons::{ConditionType, Verdict};
 use allotment_api::requests::{ClusterRequestGrant, ExtendedClusterRequest};
 use allotment_api::traits::LOCAL_NODES;
+use allotment_api::traits::VIRTUAL;
 use allotment_core::conditions;
 use allotment_core::write::ObjectKey;
 use allotment_views::denial::Denial;
 use allotment_views::rejection::Rejections;
+use allotment_views::request::lifecycle_state;
 use kube::ResourceExt as _;
 use maud::{Markup, html};
 
@@ -51,7 +53,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         if offers_access { "Request access to get a kubeconfig." } else { "Your roles do not let you request access." };
 
     let notices = notices(cx, &request, &row.state).await;
-    let pods = if row.state == "Ready" {
+    let pods = if matches!(row.state.as_str(), "Ready" | "Waking" | "Upgrading") {
         pods::card(cx, row.runs_pods, &rows).await
     } else {
         html! {}
@@ -78,13 +80,17 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         @if !status.base.conditions.is_empty() { (ui::folded("Conditions", ui::conditions(cx, &status.base.conditions))) }
         (ui::command(cx, &["allot", "explain", "cluster", name, "-n", namespace]))
     };
-    let has_local_nodes = status.extensions.granted.iter().flat_map(|it| &it.traits).any(|name| name == LOCAL_NODES);
+    let has_trait = |wanted| status.extensions.granted.iter().flat_map(|it| &it.traits).any(|name| name == wanted);
     let is_dedicated = grant.map(|grant| grant.spec.resolved.dedicated);
     let actions = html! {
-        @if offers_access { (request_actions::share(cx, &key, &row.uid, has_local_nodes)) }
+        @if offers_access { (request_actions::share(cx, &key, &row.uid, has_trait(LOCAL_NODES))) }
         @if !is_granted && may(Action::EDIT) { (request_actions::edit(cx, &key)) }
         @if is_dedicated == Some(true) && may(Action::SNAPSHOT) { (request_actions::copy(cx, &key, &row.uid)) }
-        @if row.deadline.is_some() && may(Action::EXTEND) { (request_actions::extend(cx, &key, &row.uid)) }
+        @if is_dedicated == Some(true) && may(Action::PATCH) { (request_actions::upgrade(cx, &key, &row.uid)) }
+        @if has_trait(VIRTUAL) && may(Action::PATCH) {
+            (request_actions::sleep_or_wake(cx, &key, &row.uid, row.state == "Sleeping"))
+        }
+        @if row.deadline.is_some() && may(Action::PATCH) { (request_actions::extend(cx, &key, &row.uid)) }
         @if may(Action::DELETE) { (request_actions::delete(cx, &key, &row.uid, is_dedicated == Some(false))) }
     };
     Ok(Page::new(name, body)
@@ -128,7 +134,9 @@ async fn notices(cx: &Context, request: &ExtendedClusterRequest, state: &str) ->
         .into_iter()
         .filter_map(|(kind, value)| conditions::find(&status.conditions, kind).filter(|found| found.status == value));
     html! {
-        @if status.status == Some(Verdict::Granted) && !matches!(state, "Ready" | "Deleting") {
+        @if let Some((_, message)) = lifecycle_state(request).filter(|(found, _)| *found == state) {
+            (ui::notice(Tone::Info, state, ui::sentence(message)))
+        } @else if status.status == Some(Verdict::Granted) && !matches!(state, "Ready" | "Deleting") {
             (ui::notice(summaries::tone(state), "The cluster is not ready", ui::sentence(&status.message)))
         }
         @for caveat in caveats { (ui::notice(Tone::Warning, "Warning", ui::explained(&caveat.message, &caveat.reason))) }

@@ -59,6 +59,34 @@ pub(super) fn extend(cx: &Context, key: &ObjectKey, uid: &str) -> Markup {
     ui::dialog(&format!("extend-{uid}"), &button, &format!("Postpone the deletion of {key}"), body)
 }
 
+pub(super) fn upgrade(cx: &Context, key: &ObjectKey, uid: &str) -> Markup {
+    let fields = identify(key, uid);
+    let button = Button { label: "Upgrade", action: "upgrade", fields: &fields, is_destructive: false };
+    let input = html! { input id="version" name="version" required spellcheck="false"; };
+    let body = html! {
+        (ui::field("version", "Kubernetes version", "At most one minor version later. You cannot undo this.", input))
+        p.small.muted { "This command lists the objects that the new version would not serve:" }
+        (ui::command(cx, &["allot", "upgrade", "cluster", &key.name, "-n", &key.namespace, "--version", "VERSION", "--dry-run"]))
+    };
+    ui::dialog("upgrade", &button, &format!("Upgrade cluster {key}"), body)
+}
+
+pub(super) fn sleep_or_wake(cx: &Context, key: &ObjectKey, uid: &str, is_asleep: bool) -> Markup {
+    let (label, action, text) = match is_asleep {
+        true => ("Wake", "wake", "This starts the cluster's Pods again."),
+        false => (
+            "Sleep",
+            "sleep",
+            "This stops the cluster's Pods until you wake it. It keeps its API and its volumes, but not the data in \
+             emptyDir. The Pods of running Jobs fail.",
+        ),
+    };
+    let fields = identify(key, uid);
+    let button = Button { label, action, fields: &fields, is_destructive: false };
+    let body = html! { p { (text) } (ui::command(cx, &["allot", action, "cluster", &key.name, "-n", &key.namespace])) };
+    ui::dialog(action, &button, &format!("{label}: cluster {key}"), body)
+}
+
 pub(super) fn delete(cx: &Context, key: &ObjectKey, uid: &str, is_shared: bool) -> Markup {
     let fields = identify(key, uid);
     let button = Button { label: "Delete", action: "delete", fields: &fields, is_destructive: true };

@@ -31,7 +31,7 @@ pub(crate) async fn list(cx: &Context) -> View {
         let expiry = html! {
             div.row.unbroken {
                 (request.expiry(cx))
-                @if request.deadline.is_some() && cx.may(Action::EXTEND, &key.namespace) {
+                @if request.deadline.is_some() && cx.may(Action::PATCH, &key.namespace) {
                     (request_actions::extend(cx, key, &request.uid))
                 }
             }

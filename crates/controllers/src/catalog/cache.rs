@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use allotment_api::catalog::AUTOMATIC_UPGRADES;
 use allotment_api::catalog::CachedProfile;
 use allotment_core::catalog::{CachedShoot, Catalog, IndexedCloudProfile, ProfileKey};
 use kube::Resource;
@@ -34,6 +35,8 @@ pub(crate) struct Queues {
     pub(super) profiles: Arc<Queue<ObjectKey>>,
     /// Profiles to enqueue when one of their versions expires.
     pub(super) expiry: ExpiryDates,
+    /// Shoots whose version may expire or be upgraded.
+    pub(super) maintenance: Arc<Queue<ObjectKey>>,
     /// Undecodable Shoots that still need an Event.
     pub(super) undecodable_shoots: Arc<Queue<ObjectKey>>,
 }
@@ -176,6 +179,12 @@ impl Cached<State> for Entry<IndexedCloudProfile> {
     fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
         log_decode_error(change);
         let (catalog, queue) = (&state.catalog, &queues.profiles);
+        let maintenance_inputs = |side| {
+            offer(side).map(|it| (it.parent.spec().kubernetes.as_ref(), it.is_annotation_true(AUTOMATIC_UPGRADES)))
+        };
+        if maintenance_inputs(&change.before) != maintenance_inputs(&change.after) {
+            catalog.dependent_shoots(&change.key.name).for_each(|(key, _)| queues.maintenance.add(key.clone()));
+        }
         let inherited_state = |side: &Option<Arc<Self>>| {
             let profile = side.as_ref()?;
             let metadata = profile.meta();
@@ -232,6 +241,9 @@ impl Cached<State> for Entry<CachedProfile> {
         if same_for_parent {
             return;
         }
+        catalog
+            .shoots_on(&ProfileKey::Private(change.key.clone()))
+            .for_each(|(key, _)| queues.maintenance.add(key.clone()));
         for side in [&change.before, &change.after].into_iter().flatten() {
             enqueue_parents(
                 catalog,
@@ -257,6 +269,10 @@ impl Cached<State> for Entry<CachedShoot> {
     fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
         if log_decode_error(change) {
             queues.undecodable_shoots.add(change.key.clone());
+        }
+        let maintenance_inputs = |side| shoot(side).map(|shoot| (&shoot.profile, shoot.maintenance()));
+        if maintenance_inputs(&change.before) != maintenance_inputs(&change.after) {
+            queues.maintenance.add(change.key.clone());
         }
         let (catalog, queue) = (&state.catalog, &queues.profiles);
         if let (Some(before), Some(after)) = (shoot(&change.before), shoot(&change.after))

@@ -4,6 +4,7 @@
 mod cache;
 mod cached;
 mod expiry_timer;
+mod maintenance;
 mod profiles;
 mod refresh;
 mod repeats;

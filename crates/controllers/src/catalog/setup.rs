@@ -12,6 +12,7 @@ use tracing::{debug, warn};
 use super::cache::{CatalogCache, State};
 use super::cached::Entry;
 use super::expiry_timer::run_expiry_timer;
+use super::maintenance::MaintenanceController;
 use super::profiles::ProfileController;
 use super::refresh::refresh_for_admission;
 use super::undecodable::UndecodableShootController;
@@ -35,6 +36,8 @@ pub(crate) fn register(registry: &mut Registry, trust: Trust) {
     registry.task(run_expiry_timer(cache.clone(), env.clone()));
     let profiles = ProfileController::new(registry.client.clone(), cache.clone(), env.clone());
     registry.controller(&cache, &cache.queues.profiles, profiles);
+    let maintenance = MaintenanceController { client: registry.client.clone(), cache: cache.clone(), env: env.clone() };
+    registry.controller(&cache, &cache.queues.maintenance, maintenance);
     let shoots = UndecodableShootController::new(registry.client.clone(), cache.clone(), env);
     registry.controller(&cache, &cache.queues.undecodable_shoots, shoots);
 }

@@ -1,4 +1,4 @@
-//! Emits a Warning Event for each Shoot that fails to decode. The catalog never modifies Shoots.
+//! Emits a Warning Event for each Shoot that fails to decode.
 
 use std::sync::Arc;
 

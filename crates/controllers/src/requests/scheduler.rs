@@ -11,8 +11,7 @@ mod batch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use allotment_api::reasons::ConditionType;
-use allotment_core::conditions;
+use allotment_api::reasons::{ConditionType, LifecycleCondition};
 use allotment_core::requests::{Plan, decide_request, proposals};
 use allotment_macros::async_impl;
 use futures::{StreamExt, stream};
@@ -25,6 +24,7 @@ use crate::framework::{
     with_timeout,
 };
 use batch::Batch;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 const MANAGER: &str = "allot-scheduler";
 /// Maximum steps per reconcile. A request that creates its own Cluster needs seven.
@@ -107,12 +107,18 @@ impl Scheduler {
         Ok(())
     }
 
-    /// Returns the Event for the `OutOfPolicy` condition of the cached request, if it has one.
-    fn violation_event(&self, key: &ObjectKey) -> Option<Box<Event>> {
+    /// Returns an Event for each condition of the cached request whose changes are announced.
+    fn condition_events(&self, key: &ObjectKey) -> Vec<Event> {
         let state = self.cache.read();
-        let request = state.requests.get(key)?;
-        let found = conditions::find(&request.status.as_ref()?.conditions, ConditionType::OutOfPolicy)?;
-        Some(Box::new(new_event(self.env.now(), request.object_ref(&()), "Warning", &found.reason, &found.message)))
+        let Some(request) = state.requests.get(key) else { return Vec::new() };
+        let event = |found: &Condition| {
+            let type_ = match LifecycleCondition::from_text(&found.type_) {
+                Some(_) => "Normal",
+                None => (found.type_ == ConditionType::OutOfPolicy.as_str()).then_some("Warning")?,
+            };
+            Some(new_event(self.env.now(), request.object_ref(&()), type_, &found.reason, &found.message))
+        };
+        request.status.iter().flat_map(|status| &status.conditions).filter_map(event).collect()
     }
 
     async fn step(&self, key: &ObjectKey) -> Result<Step, ReconcileError> {
@@ -127,10 +133,10 @@ impl Scheduler {
                 Step::AWAIT_CHANGE
             }
             (Plan::WriteStatus(write), _) => {
-                let reported = self.violation_event(key).and_then(|event| event.message);
+                let reported: Vec<_> = self.condition_events(key).into_iter().map(|event| event.message).collect();
                 let step = Step::after_write(self.executor.apply(write).await?);
-                if let Some(event) = self.violation_event(key).filter(|event| event.message != reported) {
-                    with_timeout(emit(&self.client, &event)).await?;
+                for event in self.condition_events(key).iter().filter(|event| !reported.contains(&event.message)) {
+                    with_timeout(emit(&self.client, event)).await?;
                 }
                 step
             }

@@ -195,6 +195,18 @@ impl Controllers {
         self.cache::<State>()?.read_consistent()?.clusters.get(key).cloned()
     }
 
+    /// Caches the response to a provider's own write of a Cluster.
+    #[doc(hidden)]
+    pub fn observe_cluster(&self, cluster: Cluster) {
+        self.cache::<State>().inspect(|cache| cache.apply_response(cluster));
+    }
+
+    /// Calls the provider of a Cluster again after `delay`.
+    #[doc(hidden)]
+    pub fn reconcile_cluster(&self, key: &ObjectKey, delay: Duration) {
+        self.cache::<State>().inspect(|cache| cache.queues.provisioning.add_after(key.clone(), delay));
+    }
+
     /// Reconciles a ClusterProvider and the Clusters of one of its profiles, for a provider that watches its own
     /// ProviderConfigs.
     #[doc(hidden)]

@@ -99,7 +99,9 @@ fn follow(plane: &NestedControlPlane, version: &str) -> Plan {
     })
 }
 
-fn version_fault(running: &str, requested: &str) -> Option<String> {
+/// Returns why a control plane that runs one version cannot get the other, with the fix.
+#[doc(hidden)]
+pub fn version_fault(running: &str, requested: &str) -> Option<String> {
     let (old, new): (Version, Version) = (running.parse().ok()?, requested.parse().ok()?);
     let (major, next) = (old.major, old.minor.saturating_add(1));
     if new < old {

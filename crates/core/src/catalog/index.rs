@@ -8,12 +8,15 @@ use std::fmt;
 use std::sync::Arc;
 
 use allotment_api::catalog::{
-    CachedProfile, CachedStatus, CloudProfile, CloudProfileStatus, Shoot, ShootSpec, Stored, Undecodable,
+    AUTOMATIC_UPGRADES, CachedProfile, CachedStatus, CloudProfile, CloudProfileStatus, Shoot, ShootSpec, Stored,
+    Undecodable,
 };
 use allotment_api::reasons::{AdmissionReason, CatalogReason, ConditionType};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::jiff::Timestamp;
 
 use super::image_request::Prefix;
+use super::maintenance::{Maintenance, MaintenancePlan, effective_versions};
 use super::parent::Parent;
 use super::parts::{Part, used_parts};
 use super::reference::{ProfileKind, Reference, used_profile};
@@ -104,6 +107,7 @@ pub struct CachedShoot {
     kubernetes: BTreeSet<String>,
     images: Images,
     parts: BTreeSet<(Part, String)>,
+    maintenance: Option<Maintenance>,
 }
 
 impl CachedShoot {
@@ -114,7 +118,15 @@ impl CachedShoot {
         let profile = used_profile(&shoot.spec).map(|reference| ProfileKey::of(&reference, namespace));
         let (kubernetes, images) = versions_of(&shoot.spec);
         let parts = used_parts(&shoot.spec).map(|(part, name)| (part, name.to_owned())).collect();
-        CachedShoot { metadata, profile, unclear: None, kubernetes, images, parts }
+        CachedShoot {
+            metadata,
+            profile,
+            unclear: None,
+            kubernetes,
+            images,
+            parts,
+            maintenance: Some(Maintenance::of(shoot)),
+        }
     }
 
     /// Extracts the fields that are still available from an undecodable Shoot.
@@ -124,7 +136,13 @@ impl CachedShoot {
         let unclear = Some(DecodeFailure { why: shoot.why.clone(), profile: profile.is_err() });
         let (kubernetes, images) = (BTreeSet::new(), Images::new());
         let profile = profile.unwrap_or_default();
-        CachedShoot { metadata, profile, unclear, kubernetes, images, parts: BTreeSet::new() }
+        CachedShoot { metadata, profile, unclear, kubernetes, images, parts: BTreeSet::new(), maintenance: None }
+    }
+
+    /// Returns the fields that the maintenance reads, unless the Shoot is undecodable.
+    #[doc(hidden)]
+    pub fn maintenance(&self) -> Option<&Maintenance> {
+        self.maintenance.as_ref()
     }
 
     /// Returns whether the Shoot uses or might use `profile`.
@@ -338,6 +356,21 @@ fn regroup<K: Ord>(groups: &mut BTreeMap<K, BTreeSet<ObjectKey>>, from: Option<&
 }
 
 impl Catalog {
+    /// Plans the maintenance of a Shoot. Returns `None` if it is terminating, or its profile cannot be used.
+    #[doc(hidden)]
+    pub fn plan_maintenance(&self, shoot: &CachedShoot, now: Timestamp) -> Option<MaintenancePlan> {
+        let (root, private) = match shoot.profile.as_ref().filter(|_| shoot.metadata.deletion_timestamp.is_none())? {
+            ProfileKey::Cloud(name) => (self.profile(name)?, None),
+            // Dates that bypassed admission must neither postpone nor cause an upgrade.
+            ProfileKey::Private(key) => {
+                let private = self.private(key).filter(|_| !self.unadmitted.contains(key))?;
+                (self.profile(&private.spec.parent.name)?, Some(&private.spec))
+            }
+        };
+        let versions = effective_versions(&root.parent, private);
+        Some(shoot.maintenance()?.decide(&versions, root.is_annotation_true(AUTOMATIC_UPGRADES), now))
+    }
+
     /// Inserts or replaces a CloudProfile. `None` removes it.
     pub fn set_profile(&mut self, name: &str, profile: Option<Arc<IndexedCloudProfile>>) {
         match profile {

@@ -22,6 +22,8 @@ mod internal_refs;
 mod keyed;
 mod lifecycle;
 mod lineage;
+#[doc(hidden)]
+pub mod maintenance;
 mod name_list;
 mod namespaced;
 mod node_limit;

@@ -33,6 +33,8 @@ pub(crate) struct Links {
     hosts: BTreeMap<String, (String, Option<Item>)>,
     /// Each ProviderConfig's Secret, or the namespace of its Shoots.
     configs: BTreeMap<Item, Item>,
+    /// The Clusters that are moving away from each host.
+    pub(crate) leaving: BTreeMap<String, BTreeSet<ObjectKey>>,
     /// The Clusters that store the landscape.
     pub(crate) stores: BTreeSet<ObjectKey>,
     uid_hash: Option<fn(&str) -> String>,
@@ -83,10 +85,14 @@ impl Snapshot {
         found
     }
 
-    /// Returns the Clusters of a host, including terminating ones.
+    /// Returns the Clusters of a host, including terminating ones and those that are moving away.
     pub fn clusters_of_host(&self, name: &str) -> impl Iterator<Item = &ObjectKey> + use<'_> {
         let profile = self.links.hosts.get(name).map(|(provider, _)| (provider.clone(), name.to_owned()));
-        profile.and_then(|profile| self.by_profile.get(&profile)).into_iter().flatten()
+        profile
+            .and_then(|profile| self.by_profile.get(&profile))
+            .into_iter()
+            .chain(self.links.leaving.get(name))
+            .flatten()
     }
 
     /// Replaces a dedicated Cluster with its request, whose name its users know.

@@ -39,7 +39,7 @@ pub enum Plan {
         grant: Box<ClusterRequestGrant>,
     },
     /// Record the bound Cluster on the request. This is the only proof of the binding that outlives the Cluster.
-    /// A missing default lifetime is recorded in the same way.
+    /// A missing default lifetime, and an upgrade of the Cluster, are recorded in the same way.
     RecordBinding(Write),
     /// Delete the Grant of a terminating request.
     DeleteGrant(Write),

@@ -25,6 +25,7 @@ use super::prefixes;
 use super::released::{IDLE_GRACE_WAIVED_BY, waives_idle_grace};
 use super::snapshot::{ProfileEntry, Snapshot, tenant_key};
 use super::status::{Outcome, status_plan};
+use super::upgrades;
 use crate::lifetime::{self, ACCESS_ENDED, EXEMPT_NAMESPACES, Limits};
 use crate::metadata::{MOVED_FROM, annotate, annotation, apply_metadata, has_finalizer, is_forced, remove_finalizer};
 use crate::write::{Body, Kind, ObjectKey, Write, apply_status, preconditions, write_json};
@@ -152,6 +153,9 @@ fn decide_granted(
     }
     if let Some(plan) = record_binding(request, &bound) {
         return plan;
+    }
+    if let Some(write) = upgrades::start(snapshot, request, cluster) {
+        return Plan::RecordBinding(write);
     }
     let requirements = snapshot.resolve(request).ok().map(Box::new);
     let outcome = Outcome::Bound { snapshot, grant, bound, cluster, requirements };

@@ -270,16 +270,33 @@ impl Snapshot {
         }
         let version = matching_version(&shape.version, requirements)?;
         let required = requirements.demands.iter().filter(|demand| !demand.optional);
-        required.clone().all(|demand| demand.expression.holds(&profile.traits)).then(|| Rank {
-            deprecated: version.is_some_and(|version| profile.versions.is_deprecated(&version)),
-            weight: Reverse(weight(&requirements.demands, &profile.traits)),
-            position: position(requirements, &shape.provider, &shape.profile),
-        })
+        let deprecated = version.is_some_and(|version| profile.versions.is_deprecated(&version));
+        let is_eligible = required.clone().all(|demand| demand.expression.holds(&profile.traits));
+        is_eligible.then(|| self.rank_profile(requirements, profile, deprecated).0)
     }
 
-    /// Checks what the indexes leave open: the provisioning deadline, and the SeedBindings of a restricted requester.
+    /// Ranks a profile, and returns the sort key of its tenant count too.
+    pub(super) fn rank_profile(
+        &self,
+        requirements: &Aggregated,
+        profile: &ProfileEntry,
+        deprecated: bool,
+    ) -> (Rank, i64) {
+        let key = (profile.provider.clone(), profile.profile.name.clone());
+        let rank = Rank {
+            deprecated,
+            weight: Reverse(weight(&requirements.demands, &profile.traits)),
+            lacks_capacity: self.lacks_capacity(&key.0, &key.1),
+            position: position(requirements, &key.0, &key.1),
+        };
+        (rank, by_strategy(requirements.strategy, self.tenants_of_profile.get(&key).copied().unwrap_or_default()))
+    }
+
+    /// Checks what the indexes leave open: the provisioning deadline, a cordon, and a restricted requester's SeedBindings.
     fn is_available(&self, cluster: &Cluster, search: &Search<'_>) -> bool {
+        let reference = &cluster.spec.cluster_provider_ref;
         !self.is_overdue(cluster, search.now)
+            && !self.is_cordoned(&reference.name, &reference.profile)
             && (!search.is_restricted || self.cluster_denial(cluster, search.from).is_none())
     }
 
@@ -382,13 +399,7 @@ impl Snapshot {
             {
                 return None;
             }
-            let rank = Rank {
-                deprecated: chosen.deprecated,
-                weight: Reverse(weight(&requirements.demands, &profile.traits)),
-                position: position(requirements, provider, name),
-            };
-            let tenants = self.tenants_of_profile.get(&(provider.clone(), name.clone())).copied().unwrap_or_default();
-            let by_strategy = by_strategy(requirements.strategy, tenants);
+            let (rank, by_strategy) = self.rank_profile(requirements, profile, chosen.deprecated);
             Some(((rank, by_strategy, Reverse(chosen.version.clone())), provider, name, chosen))
         });
         let best = eligible.min_by(|left, right| (&left.0, left.1, left.2).cmp(&(&right.0, right.1, right.2)))?;
@@ -472,9 +483,10 @@ fn quoted(names: &[&str]) -> String {
 
 /// A candidate's sort key; lower is better. Callers break ties by tenant count or version, then by name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Rank {
+pub(super) struct Rank {
     deprecated: bool,
     weight: Reverse<i64>,
+    lacks_capacity: bool,
     position: usize,
 }
 

@@ -10,6 +10,7 @@ mod cluster_classes;
 mod clusters;
 mod extensions;
 mod garden;
+mod hosts;
 mod key_map;
 mod location;
 mod location_rule;
@@ -168,6 +169,7 @@ pub struct Snapshot {
     garden: Garden,
     teams: teams::Teams,
     pub(crate) links: Links,
+    pub(crate) hosts: BTreeMap<String, hosts::HostState>,
     pub(super) copies: CopyInputs,
     /// See [`Snapshot::with_folded_objects`].
     pub(crate) is_folded: bool,
@@ -235,6 +237,7 @@ impl Snapshot {
             garden: Garden::default(),
             teams: teams::Teams::default(),
             links: Links::default(),
+            hosts: BTreeMap::new(),
             copies: CopyInputs::default(),
             is_folded: false,
             restored_at: None,

@@ -13,6 +13,7 @@ use serde::Serialize;
 use super::aggregate::Aggregated;
 use super::copies::{copy_failure, copy_progress};
 use super::findings::Findings;
+use super::lifecycle;
 use super::plan::Plan;
 use super::prefixes;
 use super::request::to_value;
@@ -220,6 +221,9 @@ fn desired_status(request: &ClusterRequest, outcome: &Outcome<'_>, now: Timestam
     let old = request.status.as_ref().map_or(&[][..], |status| &status.conditions);
     status.conditions =
         conditions.iter().map(|condition| condition.to_condition(old, request.metadata.generation, now)).collect();
+    if let Outcome::Bound { snapshot, cluster, .. } = outcome {
+        status.conditions.extend(lifecycle::conditions(snapshot, request, cluster, now));
+    }
     status
 }
 

@@ -38,9 +38,22 @@ impl Version {
         !self.suffix.is_empty()
     }
 
+    /// Returns the partial version of the next minor release.
+    pub(crate) fn next_minor(&self) -> Option<Version> {
+        let [major, minor, ..] = self.components[..] else { return None };
+        Some(Version { components: vec![major, minor.checked_add(1)?], suffix: String::new() })
+    }
+
     /// Returns whether `other` equals this full version or starts with this partial version.
     pub fn matches(&self, other: &Version) -> bool {
         if self.is_full() { self == other } else { other.components.starts_with(&self.components) }
+    }
+}
+
+impl std::fmt::Display for Version {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let numbers: Vec<String> = self.components.iter().map(u64::to_string).collect();
+        write!(formatter, "{}{}", numbers.join("."), self.suffix)
     }
 }
 

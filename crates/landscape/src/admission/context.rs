@@ -1,6 +1,7 @@
 //! The dependencies that all plugins share, and conversions between the API server's types and the rules' types.
 
 use std::fmt;
+use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
@@ -19,6 +20,7 @@ use serde::Serialize;
 use super::signatures::is_signed;
 use crate::admission_key::CurrentKey;
 use crate::controllers::CurrentControllers;
+use crate::directory::ServedClusters;
 
 /// The dependencies of an admission plugin.
 pub(crate) struct Context {
@@ -34,6 +36,7 @@ pub(crate) struct Context {
     pub(crate) is_standby: AtomicBool,
     /// The key that signs objects, in external mode.
     pub(crate) key: CurrentKey,
+    pub(crate) logical_clusters: Mutex<Option<ServedClusters>>,
     client: OnceLock<Client>,
     pub(super) control_planes: OnceLock<ControlPlaneOptions>,
 }
@@ -56,6 +59,7 @@ impl Context {
             shared_store: None,
             is_standby: AtomicBool::new(false),
             key: CurrentKey::default(),
+            logical_clusters: Mutex::default(),
             client: OnceLock::new(),
             control_planes: OnceLock::new(),
         }

@@ -63,7 +63,10 @@ impl DirectClusters {
         provider: &str,
         profile: &str,
     ) -> Result<Vec<String>, ApiError> {
-        let check = |snapshot: &Snapshot| snapshot.check_location(provider, profile, request.namespace);
+        let check = |snapshot: &Snapshot| match snapshot.is_cordoned(provider, profile) {
+            true => Err(format!("host {profile} is cordoned; choose another one")),
+            false => snapshot.check_location(provider, profile, request.namespace),
+        };
         let error = match self.0.controllers.with_complete_snapshot().map(|it| it.with_snapshot(check)) {
             Some(Ok(warning)) => return Ok(Vec::from_iter(warning)),
             Some(Err(cause)) => denial_error(Denial::Forbidden(format!("spec.clusterProviderRef: {cause}")), request),

@@ -18,6 +18,7 @@ mod freeze;
 pub(crate) mod gardener;
 pub(crate) mod hosts;
 pub(crate) mod in_flight;
+pub(crate) mod lifecycle;
 pub(crate) mod lifetimes;
 pub(crate) mod local_nodes;
 mod locks;

@@ -82,6 +82,12 @@ impl RequestsAdmission {
             return Ok(None);
         }
         let too_deep = || ApiError::bad_request(format!("the object is nested more than {MAX_DEPTH} deep"));
+        let object = convert_object(request.object).ok_or_else(too_deep)?;
+        let mut old = convert_object(request.old).ok_or_else(too_deep)?;
+        // The plugin `lifecycle` judges a change of a Cluster's version, because that needs the caller's permissions.
+        if request.kind == "Cluster" && object.is_object() && old["spec"].is_object() {
+            old["spec"]["kubernetes"] = object["spec"]["kubernetes"].clone();
+        }
         let converted = Request {
             operation,
             group: request.group,
@@ -90,8 +96,8 @@ impl RequestsAdmission {
             subresource: request.subresource,
             namespace: request.namespace,
             name: request.name,
-            object: &convert_object(request.object).ok_or_else(too_deep)?,
-            old_object: &convert_object(request.old).ok_or_else(too_deep)?,
+            object: &object,
+            old_object: &old,
             caller: &caller(request.user),
             dry_run: request.dry_run,
             now: self.context.clock.now(),

@@ -14,6 +14,7 @@ use allotment_api::requests::{
     AccessExtensions, AccessRequest, AccessRequestSpec, ClusterRequestSpec, ClusterSpec, Extensions as _, PurposeSpec,
 };
 use allotment_api::tenancy::ProjectExtensions;
+use allotment_api::tenancy::Quota;
 use allotment_api::tenancy::names::PROJECT_UIDS;
 use allotment_api::tenancy::{ProjectGroupSpec, ProjectSpec, SeedBinding};
 use jiff::Timestamp;
@@ -34,7 +35,7 @@ pub(crate) const SIGNED_KINDS: [SignedKind; 5] = [
 ];
 /// The kinds whose objects are signed if they can lead to local nodes. Release 0.3 did not sign them.
 pub(crate) const LOCAL_NODE_KINDS: [SignedKind; 5] = [
-    (API_VERSION, "clusterrequests", "ClusterRequest", "the spec or the permission for local nodes"),
+    (API_VERSION, "clusterrequests", "ClusterRequest", "the spec, the quota or the permission for local nodes"),
     (API_VERSION, "purposes", "Purpose", "the spec or the permission for local nodes"),
     (API_VERSION, "clusters", "Cluster", "the profile or the permission for local nodes"),
     (controlplanes::names::API_VERSION, "nodepools", "NodePool", "the spec"),
@@ -82,8 +83,14 @@ pub(super) fn signed_fields(resource: &str, object: &Value) -> Option<Value> {
             let decoded = PrivateCloudProfileSpec::deserialize(&protected).ok();
             decoded.map_or(protected, |spec| json!([spec.kubernetes, spec.machine_images]))
         }
-        "clusterrequests" if may_use_nodes => {
-            json!([ClusterRequestSpec::deserialize(spec).ok(), spec["nodes"], annotations[REQUESTED_NODES]])
+        "clusterrequests" => {
+            let nodes = may_use_nodes.then(|| {
+                json!([ClusterRequestSpec::deserialize(spec).ok(), spec["nodes"], annotations[REQUESTED_NODES]])
+            });
+            match Quota::deserialize(&spec["quota"]) {
+                Ok(quota) => json!([nodes, quota]),
+                Err(_) => nodes?,
+            }
         }
         "purposes" if may_use_nodes => json!(PurposeSpec::deserialize(spec).ok()),
         "clusters" if may_use_nodes || has_nodes => {
@@ -262,6 +269,7 @@ mod tests {
             (&request, json!({"spec": {"nodes": 2}}), false),
             (&request, json!({"spec": {"purposes": ["q"]}}), false),
             (&request, annotation(REQUESTED_NODES), false),
+            (&request, json!({"spec": {"quota": {"pods": 500}}}), false),
             (&("purposes", json!({"dedicated": true})), json!({"spec": {"warm": 2}}), false),
             (&cluster, json!({"spec": {"idleGrace": "1h"}}), true),
             (&cluster, json!({"spec": {"clusterProviderRef": {"profile": "q"}}}), false),

@@ -69,7 +69,11 @@ impl InProcessAdmission for Signer {
         let needs_review = match (request.operation, request.resource) {
             (AdmissionOperation::Create, ACCESS_REQUESTS) => false,
             // This webhook has already removed the mark if the author of the spec lacks the verb.
-            (_, "clusterrequests" | "purposes") if changes_spec(request) => false,
+            (_, "clusterrequests" | "purposes")
+                if changes_spec(request) && new["spec"]["quota"] == old["spec"]["quota"] =>
+            {
+                false
+            }
             (AdmissionOperation::Create, resource) => {
                 signed_fields(resource, &new) != signed_fields(resource, &serde_json::Value::Null)
             }

@@ -11,6 +11,7 @@ use super::{Area, Defaults, Manifest, Ownership, Roles, write_rule};
 use crate::admission::Chain;
 use crate::admission::direct_clusters::DirectClusters;
 use crate::admission::event_rate::EVENT_GROUPS;
+use crate::admission::lifecycle::Lifecycle;
 use crate::admission::lifetimes::Lifetimes;
 use crate::admission::local_nodes::LocalNodeMarks;
 use crate::admission::offers::Offers;
@@ -50,6 +51,7 @@ pub(crate) const AREA: Area = Area {
         Box::new(Chain::new(vec![
             rules,
             lifetimes,
+            Box::new(Lifecycle(context.clone())),
             formats,
             marks,
             snapshots,

@@ -66,8 +66,7 @@ impl Logins {
             ApiError::new(403, "Forbidden", message)
         };
         // The message must not reveal whether another user's request exists.
-        let not_named =
-            || denied("it was deleted, or names somebody else; see your clusters with `allot get clusters`");
+        let not_named = || denied("it was deleted, or names another user; see your clusters with `allot get clusters`");
         if RESERVED_PREFIXES.iter().any(|prefix| user.name.starts_with(prefix)) {
             return Err(denied("a cluster reserves such names; use an AccessRequest without spec.subject"));
         }

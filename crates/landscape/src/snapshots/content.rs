@@ -9,11 +9,10 @@ use allotment_apiserver::auth::claimed_origin;
 use allotment_machinery::json::{self, Value};
 use allotment_machinery::object::{Encoded, stored_metadata};
 use allotment_store::Entry;
+use allotment_syncer::copy_rule;
 use allotment_workloads::Fields as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-
-use super::workloads;
 
 /// The annotation that ties a webhook to the access with which it was configured
 /// (docs/adr/access.md#origins-of-credentials).
@@ -89,7 +88,7 @@ impl Filter {
 
     /// Returns whether [`Filter::edit`] applies. Other objects, such as large CRDs, are not parsed.
     fn has_rules(&self, resource: &str) -> bool {
-        resource == "secrets" || resource.ends_with(RBAC) || (self.runs_pods && workloads::rule(resource).is_some())
+        resource == "secrets" || resource.ends_with(RBAC) || (self.runs_pods && copy_rule(resource).is_some())
     }
 
     /// Changes an object for a copy. Returns `false` if the copy must not have it.
@@ -102,7 +101,7 @@ impl Filter {
             resource if resource.ends_with(RBAC) => {
                 object.entry("metadata.labels", ACCESS_REQUEST).is_none() && restrict_subjects(object)
             }
-            resource => workloads::rule(resource).filter(|_| self.runs_pods).is_none_or(|reset| reset(object)),
+            resource => copy_rule(resource).filter(|_| self.runs_pods).is_none_or(|reset| reset(object)),
         }
     }
 }

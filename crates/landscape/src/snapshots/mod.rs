@@ -7,7 +7,6 @@ mod content;
 mod marker;
 #[cfg(test)]
 mod tests;
-mod workloads;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock};

@@ -1,5 +1,6 @@
 //! Reconciles the ProviderConfigs of hosts on the leader. Each host gets a listener, a probe and a syncer.
 
+mod capacity;
 mod checks;
 mod credentials;
 mod features;
@@ -54,6 +55,8 @@ pub(crate) struct Hosts {
     listeners: Arc<PodListeners>,
     queue: Arc<Queue<ObjectKey>>,
     state: Mutex<State>,
+    /// Held while a Cluster gets a new host.
+    pub(crate) selecting: tokio::sync::Mutex<()>,
 }
 
 #[derive(Default)]
@@ -74,6 +77,9 @@ struct Host {
     has_updated_role: bool,
     /// Whether the Clusters were last told that the host is down.
     is_down: bool,
+    /// The UID of `kube-system` at the last check.
+    identity: Option<String>,
+    other_pods: capacity::OtherPods,
     plugin: Plugin,
     probe: Option<Probe>,
     syncer: Option<(Inputs, Arc<Syncer>, DropGuard)>,
@@ -118,7 +124,14 @@ struct Inputs {
 
 impl Hosts {
     pub(crate) fn new(leader: Arc<Leader>, tasks: Tasks, listeners: Arc<PodListeners>) -> Self {
-        Hosts { leader, tasks, listeners, queue: Arc::default(), state: Mutex::default() }
+        Hosts {
+            leader,
+            tasks,
+            listeners,
+            queue: Arc::default(),
+            state: Mutex::default(),
+            selecting: Default::default(),
+        }
     }
 
     pub(crate) fn start(self: &Arc<Self>) {
@@ -142,9 +155,15 @@ impl Hosts {
         update(configs);
         let after = configs.clone();
         drop(state);
-        for (name, config) in before.iter().chain(&after).filter(|(name, _)| before.get(*name) != after.get(*name)) {
+        for (name, config) in
+            before.iter().chain(&after).filter(|(name, _)| differ(before.get(*name), after.get(*name)))
+        {
             self.queue.add(ObjectKey::cluster_wide(name));
-            self.leader.controllers().inspect(|it| it.profile_changed(&config.spec.provider_ref, name));
+            let Some(controllers) = self.leader.controllers() else { continue };
+            controllers.profile_changed(&config.spec.provider_ref, name);
+            // The Clusters that are leaving the host already have another profile.
+            let clusters = controllers.try_with_snapshot(|it| it.clusters_of_host(name).cloned().collect::<Vec<_>>());
+            clusters.iter().flatten().for_each(|key| controllers.reconcile_cluster(key, Duration::ZERO));
         }
     }
 
@@ -153,6 +172,25 @@ impl Hosts {
         let state = self.state.lock().ignore_poison();
         let is_active = |it: &&HostConfig| it.spec.provider_ref == provider && it.metadata.deletion_timestamp.is_none();
         Some(state.configs.as_ref()?.values().filter(is_active).cloned().collect())
+    }
+
+    pub(crate) fn config(&self, name: &str) -> Option<HostConfig> {
+        self.state.lock().ignore_poison().configs.as_ref()?.get(name).cloned()
+    }
+
+    pub(crate) fn syncer(&self, name: &str) -> Option<Arc<Syncer>> {
+        Some(self.state.lock().ignore_poison().hosts.get(name)?.syncer.as_ref()?.1.clone())
+    }
+
+    /// Returns the hosts that are known to be the same cluster as this one. A cluster's namespace is the same on all.
+    pub(crate) fn names_of_same_cluster(&self, name: &str) -> Vec<String> {
+        let hosts = &self.state.lock().ignore_poison().hosts;
+        let Some(identity) = hosts.get(name).and_then(|host| host.identity.as_ref()) else { return Vec::new() };
+        hosts
+            .iter()
+            .filter(|(_, host)| host.identity.as_ref() == Some(identity))
+            .map(|(name, _)| name.clone())
+            .collect()
     }
 
     /// Returns why the Clusters of a host cannot run Pods. Users read it, so it leaves out the cause.
@@ -229,9 +267,13 @@ impl Hosts {
             }
         };
         let shared = SharedServices::read(&connection).await?;
-        let lacks_room = self.with_host(&name, |host| host.syncer.as_ref().is_some_and(|(_, it, _)| it.lacks_room()));
-        let syncer = self.with_host(&name, |host| host.syncer.as_ref().map(|(_, it, _)| it.clone()));
-        let capacity = syncer.map(|syncer| syncer.capacity()).unwrap_or_default();
+        let (syncer, mut other_pods) = (self.syncer(&name), self.with_host(&name, |host| host.other_pods));
+        let lacks_room = syncer.as_ref().is_some_and(|syncer| syncer.lacks_room());
+        let capacity = match syncer {
+            Some(syncer) => capacity::measure(&connection, &syncer, &mut other_pods).await,
+            None => None,
+        };
+        self.with_host(&name, |host| (host.identity, host.other_pods) = (Some(identity.clone()), other_pods));
         let (pull_secrets, probe) = (features::pull_secrets(&leader.platform, &connection).await, None);
         let observed = Observed {
             version,
@@ -367,6 +409,24 @@ impl Hosts {
     }
 }
 
+/// Returns whether two versions of a host differ in more than the free capacity, which changes with every Pod.
+fn differ(before: Option<&HostConfig>, after: Option<&HostConfig>) -> bool {
+    let essence = |config: &HostConfig| {
+        let mut config = config.clone();
+        (config.metadata.resource_version, config.metadata.managed_fields) = (None, None);
+        config.status.iter_mut().for_each(|status| status.free.clear());
+        config
+    };
+    before != after && before.map(essence) != after.map(essence)
+}
+
+/// Returns the settings on which a probe and a syncer depend.
+fn without_placement(spec: &HostConfigSpec) -> HostConfigSpec {
+    let mut spec = spec.clone();
+    (spec.cordoned, spec.drain) = (false, None);
+    spec
+}
+
 #[async_impl]
 impl Reconcile for Hosts {
     fn name(&self) -> &'static str {
@@ -374,8 +434,7 @@ impl Reconcile for Hosts {
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
-        let config = self.state.lock().ignore_poison().configs.as_ref().and_then(|it| it.get(&key.name).cloned());
-        let Some(mut config) = config else {
+        let Some(mut config) = self.config(&key.name) else {
             self.stop_host(&key.name);
             return Ok(Next::Change);
         };
@@ -402,7 +461,7 @@ impl Reconcile for Hosts {
             Ok((connection, mut observed)) => {
                 let (connection, platform) = (self.check_features(&connection, &mut status).await, observed.platform);
                 let inputs = |nameservers: &[String]| Inputs {
-                    spec: config.spec.clone(),
+                    spec: without_placement(&config.spec),
                     credentials: connection.credentials.clone(),
                     wiring: connection.wiring_with(platform, nameservers),
                     optional_kinds: optional_kinds(&connection.settings),
@@ -419,8 +478,7 @@ impl Reconcile for Hosts {
                 let mut inputs = inputs(status.nameservers());
                 inputs.wiring = Wiring { searches: status.searches.clone(), shared_services, ..inputs.wiring };
                 self.ensure_syncer(&key.name, connection.clone(), inputs);
-                let syncer = self.with_host(&key.name, |host| host.syncer.as_ref().map(|(_, it, _)| it.clone()));
-                status.set_kept_volumes(&syncer.map(|it| it.kept_volumes()).unwrap_or_default());
+                status.set_kept_volumes(&self.syncer(&key.name).map(|it| it.kept_volumes()).unwrap_or_default());
             }
             Err(problem) => {
                 if problem.reason == HostReason::Taken {
@@ -436,6 +494,8 @@ impl Reconcile for Hosts {
         let recorded = self.write_verdict(&mut config, verdict).await;
         self.write_status(&config, status.finish()).await?;
         recorded?;
-        Ok(Next::After(if is_connected { CHECK_INTERVAL } else { RETRY_INTERVAL }))
+        // A new syncer knows the capacity in a moment.
+        let is_settled = is_connected && self.syncer(&key.name).is_some_and(|syncer| syncer.is_listed());
+        Ok(Next::After(if is_settled { CHECK_INTERVAL } else { RETRY_INTERVAL }))
     }
 }

@@ -44,8 +44,7 @@ pub(super) struct Observed {
     pub(super) best_node: Option<NodeState>,
     /// Whether a Pod of a cluster waits for free resources.
     pub(super) lacks_room: bool,
-    /// It is empty until the syncer has listed the nodes.
-    pub(super) capacity: std::collections::BTreeMap<String, String>,
+    pub(super) capacity: Option<super::capacity::Capacity>,
     pub(super) shared: SharedServices,
     pub(super) pull_secrets: Option<Result<(), Problem>>,
     pub(super) probe: Option<Outcome>,
@@ -92,8 +91,8 @@ impl Builder {
             probe,
         } = observed;
         self.status.version = Some(version);
-        if !capacity.is_empty() {
-            self.status.capacity = capacity;
+        if let Some(capacity) = capacity {
+            (self.status.capacity, self.status.free) = (capacity.total, capacity.free);
         }
         self.status.platform_address = Some(platform.to_string());
         self.status.listen_address = listener.map(|address| address.to_string());
@@ -174,8 +173,11 @@ impl Builder {
         if kept.is_empty() {
             return self.status.conditions.retain(|condition| condition.type_ != type_.as_str());
         }
-        let message =
-            format!("the host keeps volumes whose cluster or claim is gone ({}): {}", kept.len(), kept.join(", "));
+        let message = format!(
+            "the host keeps volumes whose cluster or claim is gone or has moved ({}): {}",
+            kept.len(),
+            kept.join(", ")
+        );
         self.set(type_, "True", HostReason::Retained.as_str(), &message, self.generation);
     }
 

@@ -3,7 +3,8 @@
 //! # Guarantees
 //! - Every reconcile compares one source with its copy, so a crash or an outage at any point is repaired.
 //! - A copy is deleted only if the cluster is served and the store does not have its source.
-//! - A source is deleted, or marked as lost, only after a live read shows that the host does not have its copy.
+//! - A source is deleted, or marked as lost, only after a live read shows that the host does not have its copy. A
+//!   Pod that was stopped for a sleep or a move is never lost.
 //! - A cluster's backlog delays neither other clusters nor its own deletions. An idle cluster has no task and no timer.
 
 mod budgets;
@@ -22,6 +23,7 @@ mod pods;
 mod protection;
 mod rejections;
 mod shared_services;
+mod sleep;
 mod state;
 mod sweep;
 #[cfg(test)]
@@ -32,6 +34,7 @@ mod watches;
 mod work;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
@@ -60,7 +63,9 @@ use crate::replica::{self, VirtualClusters};
 use crate::settings::{Settings, quantity};
 use crate::translate::mirror::new_event;
 use crate::translate::mirror::{is_permitted, is_selected};
-use crate::translate::namespace::Wiring;
+use crate::translate::namespace::{GUARD, Wiring};
+use crate::usage::{self, Amounts};
+use allotment_machinery::quantity::Quantity;
 use allotment_workloads::Fields as _;
 use host_names::HostNames;
 use state::ClusterState;
@@ -105,6 +110,8 @@ pub(crate) struct Syncer {
     host_names: Mutex<HostNames>,
     nodes: Mutex<network_policies::Nodes>,
     requests: Arc<Semaphore>,
+    /// Whether the cache has all of the host's objects.
+    is_listed: AtomicBool,
     /// The ranges of the host's default ServiceCIDR, or null if it reports none.
     service_ranges: OnceCell<Value>,
 }
@@ -113,6 +120,8 @@ pub(crate) struct Syncer {
 struct Clusters {
     by_namespace: BTreeMap<String, Arc<ClusterState>>,
     by_tenant: BTreeMap<Tenant, Arc<ClusterState>>,
+    /// The removed clusters whose last reconciles may still run.
+    leaving: Vec<Weak<ClusterState>>,
 }
 
 /// The context of one reconcile.
@@ -144,6 +153,7 @@ impl Syncer {
             host_names,
             nodes: Mutex::default(),
             requests,
+            is_listed: AtomicBool::new(false),
             service_ranges,
         }
     }
@@ -165,7 +175,9 @@ impl Syncer {
     pub(crate) fn remove(&self, cluster: &VirtualCluster) {
         let mut clusters = self.clusters.lock().ignore_poison();
         clusters.by_namespace.remove(&cluster.namespace);
-        clusters.by_tenant.remove(&cluster.tenant).inspect(|state| state.lanes.close());
+        let removed = clusters.by_tenant.remove(&cluster.tenant).inspect(|state| state.lanes.close());
+        clusters.leaving.retain(|state| state.strong_count() > 0);
+        clusters.leaving.extend(removed.as_ref().map(Arc::downgrade));
         self.cache.forget_all(Kind::Event, &cluster.namespace);
         self.queue.add(Work::Namespace.key(&cluster.namespace));
         drop(clusters);
@@ -178,15 +190,30 @@ impl Syncer {
         self.clusters.lock().ignore_poison().by_tenant.values().any(|state| !state.memory().without_room.is_empty())
     }
 
-    /// Sums what the nodes for virtual clusters can allocate.
-    pub(crate) fn capacity(&self) -> BTreeMap<String, String> {
+    pub(crate) fn is_listed(&self) -> bool {
+        self.is_listed.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether the host is known to have no Pod in a namespace.
+    pub(crate) fn has_no_pods(&self, namespace: &str) -> bool {
+        self.is_listed() && self.cache.texts(Kind::Pod, namespace, 1).is_empty()
+    }
+
+    pub(crate) fn permitted_nodes(&self) -> Vec<Object> {
         let (mut nodes, settings) = (self.cache.list(Kind::Node, "", usize::MAX), &self.connection.settings);
         nodes.retain(|node| is_selected(node, settings) && is_permitted(node, settings));
-        let sum = |resource: &str| {
-            let amounts = nodes.iter().filter_map(|node| quantity(node.entry("status.allocatable", resource)?));
-            Some((resource.to_owned(), amounts.reduce(|sum, amount| sum.plus(&amount))?.to_string()))
-        };
-        ["pods", "cpu", "memory"].into_iter().filter_map(sum).collect()
+        nodes
+    }
+
+    /// Sums the usage in the quotas of all clusters.
+    pub(crate) fn usage(&self) -> Amounts {
+        let namespaces: Vec<String> = self.clusters.lock().ignore_poison().by_namespace.keys().cloned().collect();
+        let mut total = usage::zero();
+        for quota in namespaces.iter().filter_map(|name| self.cache.get(Kind::ResourceQuota, name, GUARD)) {
+            let used = |entry| quota.entry("status.used", entry).and_then(quantity).unwrap_or(Quantity::from_units(0));
+            usage::add(&mut total, &usage::ENTRIES.map(used));
+        }
+        total
     }
 
     fn state(&self, namespace: &str) -> Option<Arc<ClusterState>> {
@@ -258,7 +285,7 @@ impl Syncer {
             }
             Work::Request => {
                 scope.follow_request();
-                Ok(())
+                Box::pin(scope.follow_sleep()).await
             }
             Work::Routes => Box::pin(scope.enqueue_routes()).await,
             Work::Traffic => Box::pin(scope.report_traffic()).await,

@@ -18,6 +18,7 @@ use crate::translate::namespace::GUARD;
 use crate::translate::pod::resources::{self, HostRules};
 use crate::translate::pod::update::{PodUpdate, new_pod};
 use crate::translate::pod::{Inputs, References, host_pod};
+use crate::translate::reset::is_stopped;
 use crate::translate::{dns, scheduling, status};
 
 const EPHEMERAL: &str = "spec.ephemeralContainers";
@@ -30,11 +31,20 @@ impl Scope<'_> {
 
         self.state.memory().waiting.remove(source);
         let mut copy = self.host.cached(Kind::Pod, &name);
-        if copy.is_none() && pod.as_ref().is_some_and(|pod| has_started(pod) || pod.is_terminating()) {
+        if copy.is_none()
+            && pod.as_ref().is_some_and(|pod| (has_started(pod) && !is_stopped(pod)) || pod.is_terminating())
+        {
             copy = self.host.fetch(Kind::Pod, &name).await?;
         }
-        // The copy of an earlier Pod with this name must end first. Its deletion causes the next reconcile.
-        let stale = copy.take_if(|copy| copy.annotation(SOURCE_UID) != pod.as_ref().map(Object::uid));
+        self.report_sleep();
+        let is_own = |copy: &Object| copy.annotation(SOURCE_UID) == pod.as_ref().map(Object::uid);
+        if let Some(pod) = &pod
+            && self.stop_if_asleep(source, pod, copy.as_ref().filter(|copy| is_own(copy))).await?
+        {
+            return Ok(Next::Change);
+        }
+        // The copy of a stopped Pod, or of an earlier one with this name, must end first. That causes the next reconcile.
+        let stale = copy.take_if(|copy| !is_own(copy) || pod.as_deref().is_some_and(is_stopped));
         if let Some(stale) = &stale {
             self.host.delete(Kind::Pod, stale).await?;
         }
@@ -54,12 +64,13 @@ impl Scope<'_> {
             }
             (None, _) => {}
             (Some((pod, references)), Some(copy)) => return self.follow(source, pod.clone(), &references, copy).await,
-            // A finished Pod from a snapshot has no Node, and never had a host Pod.
-            (Some((pod, _)), None) if is_finished(pod) && !pod.has("spec.nodeName") && !pod.is_terminating() => {
+            // A finished Pod has no Node if it comes from a snapshot, or has outlasted a sleep or a move.
+            (Some((pod, _)), None) if is_finished(pod) && is_stopped(pod) && !pod.is_terminating() => {
                 self.delete_tokens(source).await?;
             }
             (Some((pod, _)), None) if has_started(pod) || pod.is_terminating() => self.finish(pod).await?,
             (Some(_), None) if stale.is_some() => {}
+            (Some((pod, _)), None) if is_stopped(pod) => return self.resume(source, pod).await,
             (Some((pod, _)), None) if pod.has("spec.schedulingGates") || is_finished(pod) => {
                 self.delete_tokens(source).await?;
             }

@@ -50,6 +50,8 @@ pub(super) struct Memory {
     pub(super) has_manual_endpoints: bool,
     /// The ClusterRequest for which the work that depends on it was last enqueued.
     pub(super) request: Option<ObjectKey>,
+    /// The phase of the sleep for which the Pods were last enqueued, and the activity before it.
+    pub(super) sleep: (allotment_core::sleep::Phase, Option<Timestamp>),
     /// The quota for which the namespace was last enqueued.
     pub(super) quota: Option<allotment_machinery::json::Map>,
     /// The settings of the host with which more of each object would be public.

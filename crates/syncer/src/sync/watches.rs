@@ -83,6 +83,7 @@ impl Syncer {
         let syncer = self.clone();
         tasks.push(Box::pin(async move {
             futures::future::join_all(lists.iter().map(CancellationToken::cancelled)).await;
+            syncer.is_listed.store(true, std::sync::atomic::Ordering::Relaxed);
             // The dispatcher limits the concurrency.
             run_controller(Arc::new(Dispatcher::new(syncer.clone())), syncer.queue.clone(), usize::MAX).await;
         }));
@@ -182,7 +183,8 @@ impl Syncer {
             _ => object.namespace(),
         };
         let Some(state) = self.state(namespace) else {
-            return if kind == Kind::Namespace {
+            // A host that returns can report a Pod of a cluster that has left it.
+            return if matches!(kind, Kind::Namespace | Kind::Pod) {
                 self.queue.add(Work::Namespace.key(namespace))
             };
         };

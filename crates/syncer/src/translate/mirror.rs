@@ -82,7 +82,7 @@ pub(crate) fn default_storage_class(classes: impl Iterator<Item = Object>) -> Op
 }
 
 /// Returns whether a stored StorageClass or IngressClass is the copy of a host's, and not the tenant's own.
-pub fn is_host_class(class: &Value) -> bool {
+pub(crate) fn is_host_class(class: &Value) -> bool {
     class.list("metadata.managedFields").iter().any(|entry| entry.text("manager") == FIELD_MANAGER)
 }
 

@@ -10,6 +10,7 @@ pub(crate) mod namespace;
 pub(crate) mod network_policy;
 pub(crate) mod objects;
 pub(crate) mod pod;
+pub(crate) mod reset;
 pub(crate) mod scheduling;
 pub(crate) mod services;
 pub(crate) mod status;

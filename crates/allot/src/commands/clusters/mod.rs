@@ -6,6 +6,7 @@ pub(crate) mod delete;
 pub(crate) mod extend;
 pub(crate) mod get;
 pub(crate) mod kubeconfig;
+pub(crate) mod lifecycle;
 pub(crate) mod nodes;
 pub(crate) mod run;
 pub(crate) mod selection;

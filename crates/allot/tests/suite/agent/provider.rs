@@ -4,8 +4,8 @@ use allotment_api::catalog::Shoot;
 use allotment_api::gardener::{GROUP, GardenerConfig};
 use allotment_api::names::FORCE_DELETE;
 use allotment_api::requests::{AccessRequest, Cluster, ClusterProvider};
-use k8s_openapi::api::core::v1::{ConfigMap, Event, Secret};
-use kube::api::{ListParams, Patch, PatchParams};
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use kube::api::{Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
@@ -127,7 +127,9 @@ async fn check_lifecycle(platform: &Client, garden: &Garden, garden_env: &TestEn
     clusters.patch("c", &PatchParams::default(), &update).await.expect("the update is valid");
     wait_for(&clusters, "c", |cluster| json!(cluster.status)["kubernetes"]["version"] == "1.36.3").await;
 
-    check_failed_version_change(platform, &shoots, &name).await;
+    let downgrade = Patch::Merge(json!({"spec": {"kubernetes": {"version": "1.35.4"}}}));
+    let error = shoots.patch(&name, &PatchParams::default(), &downgrade).await.expect_err("a rejection");
+    assert!(error.to_string().contains("downgrade"), "{error}");
 
     garden.add_second_seed().await;
     migrate(garden_env, "ledger", &name, "annex").expect("the migration is admitted");
@@ -135,24 +137,6 @@ async fn check_lifecycle(platform: &Client, garden: &Garden, garden_env: &TestEn
     assert_eq!(eventually(async || maps().await.get("kept").await).await.uid(), kept.uid());
 
     delete_cluster(platform, &shoots, &name).await;
-}
-
-/// Sets a version that the seed agent cannot run, checks that the Cluster reports it, and restores the version.
-async fn check_failed_version_change(platform: &Client, shoots: &Api<Shoot>, name: &str) {
-    let set_version = async |version: &str| {
-        let patch = Patch::Merge(json!({"spec": {"kubernetes": {"version": version}}}));
-        shoots.patch(name, &PatchParams::default(), &patch).await.expect("the update is admitted");
-    };
-    set_version("1.35.4").await;
-    let events = Api::<Event>::default_namespaced(platform.clone());
-    let params = ListParams::default().fields("involvedObject.kind=Cluster,involvedObject.name=c,reason=Failed");
-    eventually(async || {
-        let found = json!(events.list(&params).await.expect("a list").items).to_string();
-        if found.contains(name) && found.contains("would be a downgrade") { Ok(()) } else { Err(found) }
-    })
-    .await;
-    set_version("1.36.3").await;
-    wait_for(shoots, name, |shoot| json!(shoot.status)["lastOperation"]["state"] == "Succeeded").await;
 }
 
 /// Creates the Cluster `c`, first with a ClusterConfig that the garden rejects. Returns the name of its Shoot.

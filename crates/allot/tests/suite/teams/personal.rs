@@ -42,7 +42,7 @@ async fn teammates_have_their_own_names_and_roles_until_they_are_removed() {
     let copied = kubeconfig.replace(&janes, &omar.kubeconfig().display().to_string());
     let copied = kube::config::Kubeconfig::from_yaml(&copied).expect("a kubeconfig");
     let plugin = copied.auth_infos[0].auth_info.as_ref().and_then(|it| it.exec.as_ref()?.args.clone());
-    omar.cannot(&plugin.expect("a plugin").join(" "), "names somebody else");
+    omar.cannot(&plugin.expect("a plugin").join(" "), "names another user");
 
     let shared = omar.cluster("dev --static --role view").await;
     let maps = Api::<ConfigMap>::default_namespaced(as_omar.clone());

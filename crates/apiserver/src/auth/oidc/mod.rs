@@ -52,7 +52,7 @@ impl OidcAuthenticator {
     /// Fails if a setting is invalid.
     pub fn new(config: OidcConfig) -> Result<Self, OidcConfigError> {
         if structured::is_public(&config) && config.required_claims.is_empty() {
-            tracing::warn!("anybody can get a token from the OIDC issuer; restrict logins with --oidc-required-claim");
+            tracing::warn!("anyone can get a token from the OIDC issuer; restrict logins with --oidc-required-claim");
         }
         Ok(OidcAuthenticator { issuers: vec![Issuer::new(config, structured::Extras::default())?] })
     }

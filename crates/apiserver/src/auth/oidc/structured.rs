@@ -10,7 +10,7 @@ const API_VERSIONS: [&str; 3] = ["v1", "v1beta1", "v1alpha1"];
 /// kube-apiserver accepts all of these for an issuer of this file.
 const ALGORITHMS: [&str; 8] = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384"];
 const MAX_ISSUERS: usize = 64;
-/// Issuers from which anybody can get a token for any audience or client.
+/// Issuers from which anyone can get a token for any audience or client.
 const PUBLIC_ISSUERS: [&str; 6] = [
     "https://accounts.google.com",
     "https://agent.buildkite.com",
@@ -46,7 +46,7 @@ pub(super) struct Rule(Expression, String);
 /// An object of the file, with its path for messages.
 struct Node<'a>(&'a Value, String);
 
-/// Returns whether anybody can get a token from the issuer.
+/// Returns whether anyone can get a token from the issuer.
 pub(super) fn is_public(config: &OidcConfig) -> bool {
     PUBLIC_ISSUERS.contains(&config.issuer_url.trim_end_matches('/'))
 }
@@ -126,7 +126,7 @@ fn issuer(entry: Node<'_>, has_several: bool) -> Result<(OidcConfig, Extras), St
     extras.user_rules =
         entry.items("userValidationRules")?.into_iter().map(|it| it.rule("user")).collect::<Result<_, _>>()?;
     if is_public(&config) && config.required_claims.is_empty() && extras.claim_rules.is_empty() {
-        let cause = "anybody can get a token from this issuer; add a rule that names your organization, such as \
+        let cause = "anyone can get a token from this issuer; add a rule that names your organization, such as \
                      {claim: repository_owner, requiredValue: NAME}";
         return Err(entry.error("claimValidationRules", cause));
     }
@@ -226,7 +226,7 @@ mod tests {
         for (second, expected) in [
             (
                 format!("{CI}, claimMappings: {{username: {{claim: sub, prefix: 'ci:'}}}}"),
-                "jwt[1].claimValidationRules: anybody",
+                "jwt[1].claimValidationRules: anyone",
             ),
             (
                 format!("{CI}, {rule}, claimMappings: {{username: {{claim: sub, prefix: 'people:ci:'}}}}"),

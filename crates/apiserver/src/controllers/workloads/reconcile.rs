@@ -33,6 +33,8 @@ const MAX_BACKOFF: Duration = Duration::from_secs(30);
 /// The limits of a requested delay. The upper one bounds the error after the clock was set or the machine slept.
 const MIN_DELAY: Duration = Duration::from_millis(10);
 const MAX_DELAY: Duration = Duration::from_secs(600);
+/// The interval at which a paused CronJob notices that its cluster is awake again.
+const SLEEP_POLL_INTERVAL: Duration = Duration::from_secs(15);
 /// The pause after a reconcile, for each object that it read. In a large namespace, one reconcile then covers many
 /// changes.
 const PAUSE_PER_OBJECT: Duration = Duration::from_micros(20);
@@ -67,6 +69,9 @@ pub(super) async fn run(
                 },
             };
         };
+        if target.controller().kind == Kind::CronJob && server.is_asleep(&item.tenant) {
+            return Ok(Outcome::RequeueAt(Instant::now() + SLEEP_POLL_INTERVAL));
+        }
         let (activity, controller) = (shared.activity(&item.tenant), target.controller());
         let writer =
             Writer { client: &client, activity: &activity, account: controller.name, namespace: &target.namespace };

@@ -1,7 +1,10 @@
 //! The ProviderConfigs of hosts. They are watched only if the provider `virtual` is enabled.
 
+use std::sync::Arc;
+
 use allotment_api::hosts::HostConfig;
 use allotment_api::requests::Cluster;
+use allotment_core::requests::Move;
 
 use super::{Queues, State};
 use crate::framework::{Cached, Change, ObjectCache, ObjectKey, Queue};
@@ -13,6 +16,7 @@ impl Cached<State> for HostConfig {
 
     fn index(state: &mut State, change: &Change<Self>) {
         state.snapshot.set_host_location(&change.key.name, change.after.as_deref());
+        state.snapshot.set_host_state(&change.key.name, change.after.as_deref());
         state.snapshot.link_host(&change.key.name, change.after.as_ref().map(|host| &host.spec));
     }
 
@@ -23,9 +27,12 @@ impl Cached<State> for HostConfig {
 
 /// Enqueues the hosts that have gained or lost a Cluster.
 pub(super) fn enqueue_cluster(state: &State, queues: &Queues, change: &Change<Cluster>) {
-    let sides = [&change.before, &change.after].map(|side| side.as_ref().map(|it| &it.spec.cluster_provider_ref));
+    let hosts = |side: &Option<Arc<Cluster>>| {
+        side.as_ref().map(|it| [Some(it.spec.cluster_provider_ref.profile.clone()), Move::of(it).from])
+    };
+    let sides = [hosts(&change.before), hosts(&change.after)];
     if sides[0] != sides[1] {
-        let keys = sides.into_iter().flatten().map(|reference| ObjectKey::cluster_wide(&reference.profile));
+        let keys = sides.into_iter().flatten().flatten().flatten().map(ObjectKey::cluster_wide);
         keys.filter(|key| state.hosts.get(key).is_some()).for_each(|key| queues.hosts.add(key));
     }
 }

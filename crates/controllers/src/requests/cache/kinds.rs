@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use allotment_api::names;
 use allotment_api::names::PLANES_NAMESPACE;
+use allotment_api::requests::PurposeExtensions;
 use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ExistingConfig,
     Extensions as _, KindConfig, ProviderConfig, Purpose, RequestExtensions, TraitEquivalence,
@@ -46,13 +47,18 @@ impl Cached<State> for ClusterRequest {
         if [&change.before, &change.after].into_iter().flatten().any(|request| lifetime::is_tracked(request)) {
             queues.expiry.add(change.key.clone());
         }
-        let quota = |side: &Option<Arc<Self>>| RequestExtensions::of(side.as_deref()?).quota;
-        let is_resized =
-            |it: &&Arc<Self>| state.snapshot.nodes_of(it).is_some() || quota(&change.before) != quota(&change.after);
+        let settings = |side: &Option<Arc<Self>>| {
+            let RequestExtensions { quota, sleep, .. } = RequestExtensions::of(side.as_deref()?);
+            Some((quota, sleep))
+        };
+        let is_for_provider = |it: &&Arc<Self>| {
+            let [before, after] = [&change.before, &change.after].map(|side| settings(side).unwrap_or_default());
+            state.snapshot.nodes_of(it).is_some() || before != after
+        };
         if let Some(cluster) = change
             .after
             .as_ref()
-            .filter(is_resized)
+            .filter(is_for_provider)
             .and_then(|it| ObjectKey::parse(it.annotations().get(names::CLUSTER_NAME)?))
         {
             queues.provisioning.add(cluster);
@@ -131,6 +137,13 @@ impl Cached<State> for Purpose {
 
     fn index(state: &mut State, change: &Change<Self>) {
         update_snapshot(state, change, ObjectKind::Purpose, Object::Purpose);
+    }
+
+    fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
+        let idle_time = |side: &Option<Arc<Self>>| PurposeExtensions::of(side.as_deref()?).sleep_after_idle;
+        if idle_time(&change.before) != idle_time(&change.after) {
+            state.snapshot.virtual_clusters().for_each(|(key, ..)| queues.provisioning.add(key.clone()));
+        }
     }
 }
 

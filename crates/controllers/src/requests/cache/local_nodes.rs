@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use allotment_api::nodes::names::{HAS_LOCAL_NODES, MAY_USE_LOCAL_NODES};
 use allotment_api::requests::{Cluster, ExtendedClusterRequest};
+use allotment_api::requests::{ClusterRequest, Extensions as _, RequestExtensions};
 use allotment_core::requests::Object;
 use kube::ResourceExt;
 
@@ -16,14 +17,23 @@ impl State {
         cluster.annotations().contains_key(HAS_LOCAL_NODES) && self.trust.admits("clusters", Some(cluster))
     }
 
-    /// Returns an object as decisions must see it. An unsigned request or Purpose has no permission for local nodes.
+    /// Returns an object as decisions must see it. An unsigned request or Purpose has no permission for local nodes,
+    /// and no quota of its own.
     pub(super) fn verified(&self, mut object: Object) -> Object {
         let trust = &self.trust;
         match &mut object {
             _ if trust.0.is_none() => {}
-            Object::Request(request) => unmark_unless(request, |folded| {
-                trust.admits("clusterrequests", Some(&ExtendedClusterRequest::unfold(folded.clone())))
-            }),
+            Object::Request(request) => {
+                let is_signed = |it: &ClusterRequest| {
+                    trust.admits("clusterrequests", Some(&ExtendedClusterRequest::unfold(it.clone())))
+                };
+                let mut extensions = RequestExtensions::of(request);
+                let drops_quota = extensions.quota.take().is_some() && !is_signed(request);
+                unmark_unless(request, is_signed);
+                if drops_quota {
+                    extensions.attach(&mut Arc::make_mut(request).metadata);
+                }
+            }
             Object::Purpose(purpose) => unmark_unless(purpose, |purpose| trust.admits("purposes", Some(purpose))),
             _ => {}
         }

@@ -133,10 +133,29 @@ impl LogicalRuntime {
 
     /// Records `context.version` for an existing control plane, and serves it.
     pub(crate) async fn upgrade(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
-        let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
-        let version = serde_json::json!({"stringData": {record::VERSION: context.version}});
-        self.secrets.patch(&record_name(&context.uid), &params, &Patch::Merge(version)).await?;
+        let secret = self.secrets.get(&record_name(&context.uid)).await?;
+        self.write_version(&secret, record::version_key(&secret), &context.version).await?;
         self.ensure(context).await
+    }
+
+    /// Sets whether release 0.3 rejects the Cluster's record, and therefore leaves the Cluster alone.
+    #[doc(hidden)]
+    pub async fn set_held(&self, context: &ClusterContext, is_held: bool) -> Result<(), ProviderError> {
+        let Some(secret) = get_for_reading(&self.secrets, &record_name(&context.uid)).await? else { return Ok(()) };
+        let (current, desired) =
+            (record::version_key(&secret), if is_held { record::HELD_VERSION } else { record::VERSION });
+        match records::entry(&secret, current).filter(|_| current != desired) {
+            Some(version) => self.write_version(&secret, desired, version).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn write_version(&self, secret: &Secret, key: &str, version: &str) -> Result<(), ProviderError> {
+        let mut data = serde_json::json!({record::VERSION: null, record::HELD_VERSION: null});
+        data[key] = serde_json::json!(k8s_openapi::ByteString(version.into()));
+        let patch = serde_json::json!({"metadata": {"resourceVersion": secret.resource_version()}, "data": data});
+        let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
+        Ok(self.secrets.patch(&secret.name_any(), &params, &Patch::Merge(patch)).await.map(drop)?)
     }
 
     /// Returns the health of the Cluster's control plane.

@@ -1,4 +1,4 @@
-//! The record of a logical control plane: one Secret. Only reattaching it changes its data.
+//! The record of a logical control plane: one Secret.
 
 use std::collections::BTreeMap;
 
@@ -29,6 +29,9 @@ pub(super) const PAGE_SIZE: u32 = 500;
 
 pub(super) const TENANT: &str = "tenant";
 pub(super) const VERSION: &str = "version";
+/// Replaces [`VERSION`] while a virtual cluster sleeps or moves. Release 0.3 then rejects the record, and so does not
+/// take the cluster's stopped Pods for lost.
+pub(super) const HELD_VERSION: &str = "held-version";
 const HOME: &str = "home";
 const CA_CERTIFICATE: &str = "ca.crt";
 const CA_KEY: &str = "ca.key";
@@ -157,6 +160,11 @@ pub(super) fn tenant_id<'a>(secret: &'a Secret, context: &ClusterContext) -> Res
     records::entry(secret, TENANT).ok_or_else(|| records::invalid(secret, "missing key tenant"))
 }
 
+/// Returns the key under which a record has its version.
+pub(super) fn version_key(secret: &Secret) -> &'static str {
+    if records::entry(secret, HELD_VERSION).is_some() { HELD_VERSION } else { VERSION }
+}
+
 /// Decodes a record. Fails if it is incomplete or belongs to another Cluster.
 pub(super) fn from_secret(secret: &Secret, context: &ClusterContext) -> Result<Tenant, ProviderError> {
     let id = tenant_id(secret, context)?.to_owned();
@@ -175,7 +183,7 @@ pub(super) fn from_secret(secret: &Secret, context: &ClusterContext) -> Result<T
         id,
         cluster: ObjectKey::new(&context.namespace, &context.name),
         cluster_uid: context.uid.clone(),
-        version: entry(VERSION, "missing key version")?.to_owned(),
+        version: entry(version_key(secret), "missing key version")?.to_owned(),
         authority,
         service_account_key,
         home: home.unwrap_or_default().into_owned(),

@@ -14,6 +14,7 @@ use crate::fleet;
 use crate::providers::node_pool::node_problem;
 use crate::requests::cluster::stores_landscape;
 use crate::requests::copies::{copy_failure, copy_progress};
+use crate::requests::moves::Move;
 use crate::requests::request::tenant_of;
 use crate::requests::spares::{counted_for, is_spare};
 use crate::write::ObjectKey;
@@ -118,6 +119,9 @@ impl Snapshot {
                 }
                 set_member(&mut self.by_provider, cluster.spec.cluster_provider_ref.name.clone(), key, present);
                 set_member(&mut self.by_profile, profile_key(cluster), key, present);
+                if let Some(host) = Move::of(cluster).from {
+                    set_member(&mut self.links.leaving, host, key, present);
+                }
                 self.dirty_purposes.extend(cluster.spec.purposes.iter().cloned());
             }
             self.count_tenants(profile_key(cluster), tenants.iter().filter(|tenant| !tenant.released).count(), present);

@@ -84,10 +84,7 @@ impl Snapshot {
 
     /// Returns the quota that the request of a dedicated Cluster sets.
     pub fn cluster_quota(&self, cluster: &ObjectKey) -> Option<Quota> {
-        let tenant = self.cluster(cluster)?.spec.tenants.last()?;
-        let request = self.request(&ObjectKey::new(&tenant.namespace, &tenant.name))?;
-        let is_tenant = request.metadata.uid.as_ref() == Some(&tenant.request_uid);
-        self.extensions.request.of(request).quota.clone().filter(|_| is_tenant)
+        self.extensions.request.of(self.request_of(self.cluster(cluster)?)?).quota.clone()
     }
 
     /// Returns the number of a namespace's ClusterRequests that are not being deleted.

@@ -146,7 +146,7 @@ impl Publication {
 }
 
 /// Returns the host names of an Ingress or an HTTPRoute. A rule without one has the empty name.
-pub fn host_names(kind: Kind, object: &Value) -> Vec<&str> {
+pub(crate) fn host_names(kind: Kind, object: &Value) -> Vec<&str> {
     if kind == Kind::HTTPRoute {
         return route::host_names(object);
     }

@@ -35,6 +35,9 @@ pub(super) async fn run(
 ) -> Result<bool, ReconcileError> {
     let tenant = server.tenant(&item.tenant).filter(|_| !server.has_paused_controllers(&item.tenant));
     let tenant = tenant.ok_or(ReconcileError::NotServed)?;
+    if server.is_asleep(&item.tenant) {
+        return Ok(true);
+    }
     let (client, activity) = (Client::new(server.clone(), Arc::clone(&tenant)), shared.activity(&item.tenant));
     let (namespace, name) = item.work.clone();
     let key = ObjectKey { resource: inputs::resource(KIND), namespace, name };

@@ -1,4 +1,4 @@
-//! Finds the webhooks of a new copy whose Pods have not started again. Until then, the writes that they check fail.
+//! Finds the webhooks of a new copy or a waking cluster whose Pods have not started again. Until then, the writes that they check fail.
 //!
 //! A copy has its source's Pods from the start. A webhook without any was not served there either, and is ignored.
 
@@ -59,7 +59,7 @@ pub(crate) async fn find_unready(sources: &Sources, tenant: &Tenant) -> Result<O
 }
 
 /// Returns the Services to check, each with the name of an object that calls it.
-async fn find_services(sources: &Sources, tenant: &Tenant) -> Result<BTreeMap<Source, String>, StoreError> {
+pub(crate) async fn find_services(sources: &Sources, tenant: &Tenant) -> Result<BTreeMap<Source, String>, StoreError> {
     let mut services = BTreeMap::new();
     for (plural, group) in RESOURCES {
         let scope = Scope { tenant: tenant.clone(), resource: Resource::new(plural, group), namespace: None };

@@ -1,0 +1,47 @@
+//! Conditions and reasons of clusters that upgrade, sleep or move.
+
+string_enums! {
+    /// Values of `status.conditions[].type` for upgrades, sleep and moves. Each change also causes an Event.
+    LifecycleCondition [non_exhaustive] {
+        /// ClusterRequest: the cluster runs the requested version. Present only when false.
+        VersionApplied,
+        /// ClusterRequest: the cluster has no Pod on its host. Absent while it is simply awake.
+        Sleeping,
+        /// ClusterRequest: the cluster moves to another host. Present only when true.
+        Moving,
+        /// Shoot: its Kubernetes version has expired. Present from 14 days before that.
+        VersionExpired,
+    }
+
+    /// Reasons for those conditions.
+    LifecycleReason [non_exhaustive] {
+        /// The upgrade is in progress.
+        Upgrading,
+        /// An earlier release accepted the version without effect. To upgrade, run `allot upgrade cluster`.
+        UpgradeNotConfirmed,
+        /// The cluster cannot get the version. The message says why.
+        UpgradeRejected,
+        /// The cluster runs a newer version than its request names. Update the request.
+        NewerVersion,
+        /// The host is stopping the Pods.
+        StoppingPods,
+        /// The cluster sleeps until you run `allot wake cluster`.
+        SleepRequested,
+        /// The cluster sleeps until a person writes to it or connects to a Pod.
+        Idle,
+        /// The Pods are starting again.
+        Waking,
+        /// The cluster is idle, but the object in the message keeps it awake.
+        KeptAwake,
+        /// Only a virtual cluster can sleep. Remove `spec.sleep`.
+        SleepNotSupported,
+        /// An operator drains the cluster's host.
+        HostDrained,
+        /// The version expires soon. Upgrade the Shoot, or extend the version in a private profile.
+        VersionExpiresSoon,
+        /// The version has expired. Upgrade the Shoot.
+        VersionExpired,
+        /// The platform has raised the Shoot's version in its maintenance window.
+        UpgradedAutomatically,
+    }
+}

@@ -1,0 +1,145 @@
+//! Upgrades a cluster, puts it to sleep and wakes it.
+
+use allotment_api::names::UPGRADE_TO;
+use allotment_api::reasons::{ConditionType, LifecycleCondition, LifecycleReason, Verdict};
+use allotment_api::requests::ExtendedClusterRequest;
+use allotment_system::exit::Failure;
+use allotment_views::request::{granted, lifecycle_condition};
+use anyhow::{anyhow, bail, ensure};
+use jiff::Timestamp;
+use kube::ResourceExt as _;
+use kube::api::{Patch, PatchParams, ValidationDirective};
+use serde_json::{Value, json};
+
+use crate::scope::{Scope, post_params};
+use crate::wait::{self, WaitStatus};
+
+/// A change of a granted cluster.
+#[derive(Clone, Copy, Debug)]
+pub enum Change<'a> {
+    Upgrade(&'a str),
+    Sleep,
+    /// Sets the idle time, or `never`.
+    SleepAfter(&'a str),
+    Wake,
+}
+
+/// Returns a request that is granted.
+pub async fn get(scope: &Scope, name: &str) -> anyhow::Result<ExtendedClusterRequest> {
+    let Some(request) = scope.get::<ExtendedClusterRequest>(name).await? else {
+        bail!(scope.describe_missing(name).await)
+    };
+    let is_granted = request.status.as_ref().is_some_and(|status| status.base.status == Some(Verdict::Granted));
+    ensure!(is_granted, "cluster {name} is not granted; run `allot explain cluster {}`", scope.arguments(name));
+    Ok(request)
+}
+
+impl Change<'_> {
+    /// Writes the change into the request, and returns the result.
+    pub async fn submit(
+        self,
+        scope: &Scope,
+        request: &ExtendedClusterRequest,
+        dry_run: bool,
+    ) -> anyhow::Result<ExtendedClusterRequest> {
+        let (name, mut patch) = (request.name_any(), self.patch(request));
+        patch["metadata"]["uid"] = json!(request.uid());
+        let (field_manager, field_validation) = (post_params().field_manager, Some(ValidationDirective::Strict));
+        let params = PatchParams { field_manager, field_validation, dry_run, ..PatchParams::default() };
+        let patched = scope.api::<ExtendedClusterRequest>().patch(&name, &params, &Patch::Merge(patch)).await;
+        patched.map_err(|error| scope.error::<ExtendedClusterRequest>(&name, &error))
+    }
+
+    fn patch(self, request: &ExtendedClusterRequest) -> Value {
+        let sleep = match self {
+            // The request can have the version from an earlier release, so that admission sees no change.
+            Change::Upgrade(version) => {
+                return json!({"metadata": {"annotations": {UPGRADE_TO: version}}, "spec": {"kubernetes": {"version": version}}});
+            }
+            Change::Sleep => json!({"requested": true}),
+            Change::SleepAfter(time) => json!({"afterIdle": time}),
+            Change::Wake
+                if lifecycle_condition(request, LifecycleCondition::Sleeping).is_none()
+                    && request.spec.extensions.sleep.is_none() =>
+            {
+                return json!({});
+            }
+            Change::Wake => {
+                // The field has whole seconds, and must change.
+                let last =
+                    request.spec.extensions.sleep.as_ref().and_then(|it| Some(it.woken_at.as_ref()?.0.as_second()));
+                let now = Timestamp::now().as_second();
+                let time = Timestamp::from_second(now + i64::from(last == Some(now))).unwrap_or_default();
+                json!({"requested": null, "wokenAt": time.to_string()})
+            }
+        };
+        json!({"spec": {"sleep": sleep}})
+    }
+
+    /// Waits until a submitted change has its effect, and returns the request.
+    pub async fn wait(
+        self,
+        scope: &Scope,
+        submitted: &ExtendedClusterRequest,
+    ) -> Result<ExtendedClusterRequest, Failure> {
+        let (name, mut obstacle) = (submitted.name_any(), None);
+        let check = |request: &ExtendedClusterRequest| {
+            let status = request.status.as_ref().map(|status| &status.base);
+            if status.and_then(|status| status.observed_generation) < submitted.metadata.generation {
+                return WaitStatus::Pending("waiting for the platform".to_owned());
+            }
+            self.progress(request).unwrap_or_else(|message| {
+                obstacle = Some(message);
+                WaitStatus::Done
+            })
+        };
+        let request = wait::until(scope.api(), &name, scope.remaining(), check).await?;
+        obstacle.map_or(Ok(request), |message| Err(anyhow!("cluster {name}: {message}").into()))
+    }
+
+    /// Returns an error if waiting cannot help.
+    fn progress(self, request: &ExtendedClusterRequest) -> Result<WaitStatus, String> {
+        let is_upgrade = matches!(self, Change::Upgrade(_));
+        let type_ = if is_upgrade { LifecycleCondition::VersionApplied } else { LifecycleCondition::Sleeping };
+        let (reason, message) =
+            lifecycle_condition(request, type_).map(|(reason, text)| (reason, text.to_owned())).unzip();
+        let status = request.status.clone().unwrap_or_default().base;
+        Ok(match (self, reason) {
+            (Change::Wake, Some(LifecycleReason::SleepNotSupported | LifecycleReason::KeptAwake) | None)
+            | (Change::Sleep, Some(LifecycleReason::SleepRequested)) => WaitStatus::Done,
+            (
+                _,
+                Some(
+                    LifecycleReason::UpgradeRejected
+                    | LifecycleReason::NewerVersion
+                    | LifecycleReason::SleepNotSupported,
+                ),
+            ) => {
+                return Err(message.unwrap_or_default());
+            }
+            (Change::SleepAfter(_), _) => WaitStatus::Done,
+            (Change::Upgrade(_), None) if ConditionType::Ready.is_true(&status.conditions) => WaitStatus::Done,
+            (Change::Upgrade(_), None) => WaitStatus::Pending(status.message),
+            _ => WaitStatus::Pending(message.unwrap_or_else(|| "waiting for the platform".to_owned())),
+        })
+    }
+
+    /// Describes the result of [`Self::wait`].
+    pub fn describe(self, request: &ExtendedClusterRequest) -> String {
+        let name = request.name_any();
+        match self {
+            Change::Upgrade(_) => {
+                format!("Cluster {name} runs Kubernetes {}.", granted(request).map_or("", |granted| &granted.version))
+            }
+            Change::Sleep => {
+                format!("Cluster {name} sleeps. It keeps its API and its volumes, but not the data in emptyDir.")
+            }
+            Change::SleepAfter("never") => format!("Cluster {name} does not sleep when it is idle."),
+            Change::SleepAfter(time) => format!(
+                "Cluster {name} sleeps after {time} without a write or a connection to a Pod, and then loses the data in \
+                 emptyDir. HTTP traffic neither keeps it awake nor wakes it."
+            ),
+            Change::Wake => format!("Cluster {name} is awake."),
+        }
+    }
+}

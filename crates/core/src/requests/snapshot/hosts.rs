@@ -1,0 +1,67 @@
+//! The state of the hosts, and the sleep settings of their Clusters.
+
+use std::collections::BTreeMap;
+
+use allotment_api::hosts::HostConfig;
+use allotment_api::reasons::HostCondition;
+use allotment_api::requests::{Cluster, ClusterRequest};
+use allotment_machinery::quantity::Quantity;
+
+use super::{Snapshot, tenant_key};
+use crate::lifetime::EXEMPT_NAMESPACES;
+use crate::sleep::Policy;
+
+/// A host is full once less than this percentage of a resource is free.
+const MIN_FREE_PERCENT: i128 = 10;
+
+/// What the scheduler knows about a host beyond its profile. It changes too often to be published there.
+#[derive(Clone, Debug)]
+pub(crate) struct HostState {
+    pub(crate) provider: String,
+    pub(crate) is_cordoned: bool,
+    is_full: bool,
+}
+
+#[doc(hidden)]
+impl Snapshot {
+    pub fn set_host_state(&mut self, name: &str, host: Option<&HostConfig>) {
+        let Some(host) = host else { return drop(self.hosts.remove(name)) };
+        let (provider, is_cordoned) = (host.spec.provider_ref.clone(), host.spec.is_cordoned());
+        self.hosts.insert(name.to_owned(), HostState { provider, is_cordoned, is_full: is_full(host) });
+    }
+
+    /// Returns whether a profile is a host that gets no new clusters.
+    pub fn is_cordoned(&self, provider: &str, profile: &str) -> bool {
+        self.hosts.get(profile).is_some_and(|host| host.provider == provider && host.is_cordoned)
+    }
+
+    pub(crate) fn lacks_capacity(&self, provider: &str, profile: &str) -> bool {
+        self.hosts.get(profile).is_some_and(|host| host.provider == provider && host.is_full)
+    }
+
+    /// Returns the request to which a Cluster is dedicated.
+    pub(crate) fn request_of(&self, cluster: &Cluster) -> Option<&ClusterRequest> {
+        let tenant = cluster.spec.tenants.last()?;
+        self.request(&tenant_key(tenant)).filter(|request| request.metadata.uid.as_ref() == Some(&tenant.request_uid))
+    }
+
+    pub fn sleep_policy(&self, cluster: &Cluster) -> Policy {
+        let Some(request) = self.request_of(cluster) else { return Policy::default() };
+        let is_exempt = request.metadata.namespace.as_deref().is_some_and(|it| EXEMPT_NAMESPACES.contains(&it));
+        let purposes = cluster.spec.purposes.iter().filter(|_| !is_exempt).filter_map(|name| self.purposes.get(name));
+        let purposes: Vec<_> = purposes.map(|purpose| self.extensions.purpose.of(purpose)).collect();
+        Policy::new(self.extensions.request.of(request).sleep.as_ref(), purposes.iter().map(|it| &**it))
+    }
+}
+
+fn is_full(host: &HostConfig) -> bool {
+    let Some(status) = &host.status else { return false };
+    let nanos =
+        |amounts: &BTreeMap<String, String>, name: &str| Some(amounts.get(name)?.parse::<Quantity>().ok()?.nanos());
+    let is_scarce = |name: &String| {
+        let amounts = nanos(&status.free, name).zip(nanos(&status.capacity, name));
+        amounts.is_some_and(|(free, capacity)| free < capacity / 100 * MIN_FREE_PERCENT)
+    };
+    status.free.keys().any(is_scarce)
+        || status.conditions.iter().any(|it| it.type_ == HostCondition::Schedulable.as_str() && it.status == "False")
+}

@@ -1,0 +1,115 @@
+//! Upgrades a dedicated Cluster to the version of its request (docs/adr/requests.md#upgrades).
+
+use allotment_api::names::UPGRADE_TO;
+use allotment_api::requests::{Cluster, ClusterRequest};
+use allotment_api::traits::UPGRADES;
+use serde_json::json;
+
+use super::snapshot::{Snapshot, running_version};
+use super::versions::Version;
+use super::virtual_clusters::has_trait;
+use crate::metadata::annotation;
+use crate::providers::PackageRef;
+use crate::write::{Body, Kind, ObjectKey, Write, preconditions};
+
+/// The reason why a Cluster cannot get a version.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum UpgradeError {
+    #[error("the cluster has version {0}, and cannot be downgraded; set {0} or later")]
+    Downgrade(String),
+    #[error("the cluster is shared, so only an operator can upgrade it; ask one, or request a dedicated cluster")]
+    Shared,
+    #[error("the provider {0} cannot upgrade a cluster; create a new cluster")]
+    Unsupported(String),
+    #[error("the cluster's provider offers no version at the moment; retry later, or ask an operator")]
+    NoOffer,
+    #[error("the version is not offered; {}", choices(.0))]
+    NotOffered(Vec<String>),
+    #[error("the cluster runs {running}, and cannot skip a minor version; upgrade to {next} first")]
+    SkipsMinor { running: String, next: String },
+}
+
+fn choices(versions: &[String]) -> String {
+    match versions {
+        [] => "the cluster has the newest version that it can get".to_owned(),
+        versions => format!("choose one of {}", versions.join(", ")),
+    }
+}
+
+#[doc(hidden)]
+impl Snapshot {
+    /// Returns the full version to which `requested` would upgrade a Cluster, or `None` if it has that version.
+    pub fn check_upgrade(&self, cluster: &Cluster, requested: &str) -> Result<Option<String>, UpgradeError> {
+        let (Some(requested), Some(running)) = (Version::parse(requested), Version::parse(running_version(cluster)))
+        else {
+            return Ok(None);
+        };
+        let text = current_version(cluster);
+        let current = Version::parse(text).unwrap_or_else(|| running.clone());
+        if requested.matches(&current) {
+            return Ok(None);
+        } else if requested < current {
+            return Err(UpgradeError::Downgrade(text.to_owned()));
+        }
+        let (name, profile) = (&cluster.spec.cluster_provider_ref.name, self.profile_of(cluster));
+        let (provider, profile) = self.provider(name).zip(profile).ok_or(UpgradeError::NoOffer)?;
+        let is_built_in = matches!(
+            PackageRef::parse(&provider.spec.package),
+            PackageRef::BuiltIn("local" | "virtual" | "nested" | "gardener")
+        );
+        if !is_built_in && !has_trait(&profile.profile, UPGRADES) {
+            return Err(UpgradeError::Unsupported(name.clone()));
+        }
+        let target = profile.versions.choose(Some(&requested));
+        let target = target.map_err(|_| UpgradeError::NotOffered(self.upgrades_of(cluster)))?;
+        match running.next_minor().filter(|next| target.version > *next && !next.matches(&target.version)) {
+            Some(next) => {
+                Err(UpgradeError::SkipsMinor { running: running_version(cluster).to_owned(), next: next.to_string() })
+            }
+            None => Ok(Some(target.text)),
+        }
+    }
+
+    /// Works like [`Self::check_upgrade`], for the request of a tenant.
+    pub fn check_tenant_upgrade(&self, cluster: &Cluster, requested: &str) -> Result<Option<String>, UpgradeError> {
+        match self.check_upgrade(cluster, requested) {
+            result @ (Ok(None) | Err(UpgradeError::Downgrade(_))) => result,
+            _ if cluster.spec.dedicated != Some(true) => Err(UpgradeError::Shared),
+            result => result,
+        }
+    }
+
+    /// Returns the offered versions that a Cluster can get in one step, newest first.
+    fn upgrades_of(&self, cluster: &Cluster) -> Vec<String> {
+        let (current, running) = (Version::parse(current_version(cluster)), Version::parse(running_version(cluster)));
+        let next = running.and_then(|running| running.next_minor());
+        let is_in_reach = |it: &Version| next.as_ref().is_none_or(|next| it < next || next.matches(it));
+        let offered = self.profile_of(cluster).into_iter().flat_map(|profile| profile.versions.current());
+        offered.filter(|(it, _)| Some(*it) > current.as_ref() && is_in_reach(it)).map(|(_, it)| it.to_owned()).collect()
+    }
+}
+
+/// Returns the version that a Cluster runs, or the newer one that it is getting.
+pub(super) fn current_version(cluster: &Cluster) -> &str {
+    let (desired, running) = (cluster.spec.kubernetes.version.as_deref().unwrap_or_default(), running_version(cluster));
+    if desired != running && Version::parse(desired) > Version::parse(running) { desired } else { running }
+}
+
+pub(super) fn requested_version(request: &ClusterRequest) -> Option<&str> {
+    request.spec.kubernetes.as_ref()?.version.as_deref()
+}
+
+/// Returns whether this release has admitted the change to the request's version.
+pub(super) fn is_confirmed(request: &ClusterRequest) -> bool {
+    annotation(&request.metadata, UPGRADE_TO).is_some_and(|version| Some(version) == requested_version(request))
+}
+
+/// Returns the write that starts an upgrade.
+pub(super) fn start(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> Option<Write> {
+    let requested = requested_version(request).filter(|_| is_confirmed(request))?;
+    let version = snapshot.check_tenant_upgrade(cluster, requested).ok()??;
+    let patch = json!({"metadata": preconditions(&cluster.metadata), "spec": {"kubernetes": {"version": version}}});
+    Some(Write::Patch { kind: Kind::Cluster, key: ObjectKey::of(&cluster.metadata), patch: Body::of(&patch) })
+}

@@ -1,0 +1,179 @@
+//! The admission plugin for the upgrade of a cluster, and for the settings of its sleep.
+
+use std::sync::Arc;
+
+use allotment_admission::Denial;
+use allotment_api::names::{CLUSTER_NAME, GROUP, UPGRADE_TO};
+use allotment_api::requests::{Cluster, SleepSettings};
+use allotment_api::traits::VIRTUAL;
+use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
+use allotment_apiserver::status::ApiError;
+use allotment_controllers::cluster_id;
+use allotment_controllers::framework::ObjectKey;
+use allotment_core::requests::{Snapshot, UpgradeError, Version, tenant_of};
+use allotment_core::sleep::parse_idle_time;
+use allotment_machinery::field::{FieldError, Path};
+use allotment_machinery::sync::IgnorePoison as _;
+use allotment_macros::async_impl;
+use allotment_workloads::Fields as _;
+
+use super::Context;
+use super::context::{caller, denial_error};
+use super::request_limits::{is_operator, writes_object};
+
+const VERSION: &str = "spec.kubernetes.version";
+/// The objects that the warnings name. An API server shortens long warnings.
+const MAX_LISTED: usize = 20;
+
+#[derive(Debug)]
+pub(crate) struct Lifecycle(pub(crate) Arc<Context>);
+
+#[async_impl]
+impl InProcessAdmission for Lifecycle {
+    fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
+        group == GROUP && ["clusterrequests", "clusters", "purposes"].contains(&resource)
+    }
+
+    async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        if request.resource == "clusterrequests" && is_update(request) && changes(request, VERSION) {
+            let version = request.object.text(VERSION).to_owned();
+            request.object.set_entry("metadata.annotations", UPGRADE_TO, version);
+        }
+        Ok(Vec::new())
+    }
+
+    async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        match request.resource {
+            _ if !writes_object(request) => Ok(Vec::new()),
+            "purposes" => check_idle_time(request, "spec.sleepAfterIdle", "").map(|()| Vec::new()),
+            "clusters" if is_update(request) && changes(request, VERSION) => self.check_cluster(request).await,
+            "clusters" => Ok(Vec::new()),
+            _ => self.check_request(request).await,
+        }
+    }
+}
+
+impl Lifecycle {
+    async fn check_request(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        let field = "spec.sleep.afterIdle";
+        check_idle_time(request, field, SleepSettings::NEVER)?;
+        let traits = request.old.list("status.granted.traits");
+        let asks = request.object.flag("spec.sleep.requested") || parse_idle_time(request.object.text(field)).is_some();
+        if asks
+            && changes(request, "spec.sleep")
+            && !traits.is_empty()
+            && traits.iter().all(|it| it.text("") != VIRTUAL)
+        {
+            let error =
+                FieldError::forbidden(&path("spec.sleep"), "only a virtual cluster can sleep; remove the field");
+            return Err(denial_error(Denial::Invalid(vec![error]), request));
+        }
+        let [mark, old_mark] = [&*request.object, request.old].map(|it| it.entry("metadata.annotations", UPGRADE_TO));
+        let version = request.object.text(VERSION);
+        if !is_update(request) || !(changes(request, VERSION) || (mark != old_mark && mark == Some(version))) {
+            return Ok(Vec::new());
+        }
+        let checked = self.read(|snapshot| {
+            let cluster =
+                snapshot.cluster(&ObjectKey::parse(request.old.entry("metadata.annotations", CLUSTER_NAME)?)?)?;
+            tenant_of(cluster, request.old.text("metadata.uid"))?;
+            Some((cluster.clone(), snapshot.check_tenant_upgrade(cluster, version)))
+        });
+        // Without the cache, the scheduler reports a rejection in the status.
+        let Some((cluster, result)) = checked else { return Ok(Vec::new()) };
+        Ok(self.describe(request, &cluster, result.map_err(|error| reject(request, &error))?).await)
+    }
+
+    async fn check_cluster(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        let version = request.object.text(VERSION);
+        let is_used = request.old.has("spec.deletionPolicy") || !request.old.list("spec.tenants").is_empty();
+        let is_strict = is_used && !self.0.config.is_platform(&caller(request.user));
+        if is_strict && !is_operator(&self.0, request).await? {
+            let message = "spec.kubernetes of a Cluster that the platform created or placed requests on may only be \
+                           written by the platform or an operator; to upgrade a dedicated Cluster, change its request"
+                .to_owned();
+            return Err(denial_error(Denial::Forbidden(message), request));
+        }
+        if (is_strict || !version.is_empty()) && Version::parse(version).is_none_or(|it| it.components() > 3) {
+            return Err(reject(request, &"must be a version, such as 1.35 or 1.35.2"));
+        }
+        let Ok(cluster) = serde_json::from_slice::<Cluster>(&request.old.to_vec()) else { return Ok(Vec::new()) };
+        let checked = self.read(|snapshot| {
+            let package = snapshot.provider(&cluster.spec.cluster_provider_ref.name)?.spec.package.clone();
+            Some((package, snapshot.check_upgrade(&cluster, version)))
+        });
+        let Some((package, result)) = checked else { return Ok(Vec::new()) };
+        // Those who could always write the field keep whatever has had an effect.
+        let is_ignored = ["builtin:local", "builtin:virtual", "builtin:kind"].contains(&package.as_str())
+            && request.old.has("status.kubernetes.version");
+        match result {
+            Ok(target) => Ok(self.describe(request, &cluster, target).await),
+            Err(UpgradeError::SkipsMinor { .. } | UpgradeError::NoOffer) if !is_strict => Ok(Vec::new()),
+            Err(error) if is_strict || is_ignored => Err(reject(request, &error)),
+            Err(_) => Ok(Vec::new()),
+        }
+    }
+
+    fn read<T>(&self, read: impl FnOnce(&Snapshot) -> Option<T>) -> Option<T> {
+        self.0.controllers.with_complete_snapshot()?.try_with_snapshot(read)?
+    }
+
+    /// In a dry run, returns a warning for each object that a logical cluster would not accept with the `target` version.
+    async fn describe(&self, request: &AdmissionRequest<'_>, cluster: &Cluster, target: Option<String>) -> Vec<String> {
+        let is_logical = |name: &String| {
+            [allotment_api::names::LOCAL_FINALIZER, allotment_api::hosts::FINALIZER].contains(&name.as_str())
+        };
+        let Some(target) =
+            target.filter(|_| request.dry_run && cluster.metadata.finalizers.iter().flatten().any(is_logical))
+        else {
+            return Vec::new();
+        };
+        let served = self.0.logical_clusters.lock().ignore_poison().clone();
+        let found = served.and_then(|served| served.find(&ObjectKey::of(&cluster.metadata), &cluster_id(cluster)));
+        let unserved = match found {
+            Some((server, tenant)) => server.unserved_after_upgrade(&tenant, &target).await,
+            None => None,
+        };
+        let Some(unserved) = unserved else {
+            return vec![format!(
+                "the cluster's objects could not be checked against Kubernetes {target}; retry later"
+            )];
+        };
+        let mut warnings: Vec<_> =
+            unserved.iter().map(|it| format!("Kubernetes {target} does not accept {it}")).collect();
+        if warnings.len() > MAX_LISTED {
+            let omitted = warnings.split_off(MAX_LISTED).len();
+            warnings.push(format!("Kubernetes {target} does not accept {omitted} more objects"));
+        }
+        warnings
+    }
+}
+
+fn is_update(request: &AdmissionRequest<'_>) -> bool {
+    request.operation == AdmissionOperation::Update && request.subresource.is_empty()
+}
+
+fn changes(request: &AdmissionRequest<'_>, field: &str) -> bool {
+    request.object.field(field) != request.old.field(field)
+}
+
+fn path(field: &str) -> Path {
+    field.split('.').fold(Path::root(), |path, name| path.child(name))
+}
+
+fn reject(request: &AdmissionRequest<'_>, cause: &dyn std::fmt::Display) -> ApiError {
+    let error = FieldError::invalid(&path(VERSION), request.object.text(VERSION), cause.to_string());
+    denial_error(Denial::Invalid(vec![error]), request)
+}
+
+/// Rejects a changed idle time that is neither a duration nor the `keyword`.
+fn check_idle_time(request: &AdmissionRequest<'_>, field: &str, keyword: &str) -> Result<(), ApiError> {
+    let Some(text) = request.object.field(field).as_str().filter(|_| changes(request, field)) else { return Ok(()) };
+    if parse_idle_time(text).is_some() || (text == keyword && !keyword.is_empty()) {
+        return Ok(());
+    }
+    let or = if keyword.is_empty() { String::new() } else { format!(", or {keyword}") };
+    let error =
+        FieldError::invalid(&path(field), text, format!("must be a Go duration of at least 1s, such as 30m{or}"));
+    Err(denial_error(Denial::Invalid(vec![error]), request))
+}

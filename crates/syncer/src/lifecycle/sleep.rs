@@ -1,0 +1,124 @@
+//! Records the phases of a sleep on the Cluster. The syncer follows that record, and stops or starts the Pods.
+
+use std::time::Duration;
+
+use allotment_api::hosts::URLS;
+use allotment_api::names::{ACTIVE_AT, SLEEP};
+use allotment_core::sleep::{Phase, Policy, Record, Verdict, active_at, decide};
+use allotment_workloads::{Fields as _, Kind, Object, is_finished};
+use jiff::SignedDuration;
+use kube::ResourceExt as _;
+use serde_json::json;
+
+use super::{Lifecycle, RECHECK_INTERVAL, Result, failed};
+use crate::translate::reset::{SLEEPING, is_stopped, stop_reason};
+
+/// The time after which a cluster is awake, even if some of its Pods do not become ready.
+const READINESS_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
+
+impl Lifecycle<'_> {
+    pub(super) async fn reconcile_sleep(&mut self) -> Result<()> {
+        let Some(policy) = self.controllers.try_with_snapshot(|it| it.sleep_policy(&self.object)) else {
+            return Ok(());
+        };
+        let (env, record, mut active) = (&self.hosts.leader.env, Record::of(&self.object), active_at(&self.object));
+        if policy.idle_time.is_none() && !policy.is_requested && active.is_none() && record == Record::default() {
+            return Ok(());
+        }
+        let now = env.now();
+        let mut next = match decide(&policy, &record, active, now) {
+            Verdict::Asleep(next) => next,
+            Verdict::Idle(next) => match self.find_obstacle(&policy).await? {
+                None => next,
+                obstacle => {
+                    self.requeue(policy.report_interval());
+                    self.awake(&record, obstacle).await?
+                }
+            },
+            Verdict::Awake(due) => {
+                due.inspect(|due| self.requeue(env.until(*due)));
+                active = policy.idle_time.map(|_| active.filter(|_| !record.is_asleep()).unwrap_or(now));
+                self.awake(&record, None).await?
+            }
+            _ => return Ok(()),
+        };
+        if next.is_asleep() && record.is_asleep() && (record.phase == Phase::Asleep || self.has_stopped().await?) {
+            next.phase = Phase::Asleep;
+        }
+        // The syncer reports each change of a Pod. This covers its restart.
+        if matches!(next.phase, Phase::Stopping | Phase::Waking) {
+            self.requeue(if next.phase == record.phase { RECHECK_INTERVAL } else { Duration::ZERO });
+        }
+        let annotations = json!({SLEEP: next.encode(), ACTIVE_AT: active.map(|time| time.to_string())});
+        self.patch(json!({"metadata": {"annotations": annotations}})).await
+    }
+
+    /// Returns the record of a cluster that must be awake.
+    async fn awake(&self, record: &Record, kept_by: Option<String>) -> Result<Record> {
+        let (mut next, now) = (Record::default(), self.hosts.leader.env.now());
+        if record.is_asleep() {
+            (next.phase, next.active_at) = (Phase::Waking, Some(now));
+            return Ok(next);
+        }
+        if record.phase == Phase::Waking {
+            let may_wait = record.active_at.is_some_and(|start| now.duration_since(start) < READINESS_TIMEOUT);
+            let is_awaited = |pod: &Object| {
+                stop_reason(pod).is_some()
+                    || (may_wait && !is_finished(pod) && !pod.is_terminating() && !pod.is("Ready"))
+            };
+            if self.find(Kind::Pod, |pod| is_awaited(pod).then(String::new)).await?.is_some() {
+                let blocked = |pod: &Object| {
+                    let message = pod.condition("PodScheduled").filter(|_| stop_reason(pod) == Some(SLEEPING));
+                    let message = message.filter(|it| it.text("reason") == "Unschedulable")?.text("message");
+                    Some(format!("Pod {}/{} cannot start: {message}", pod.namespace(), pod.name()))
+                };
+                let obstacle = self.hosts.outage(&self.cluster.host).or(self.find(Kind::Pod, blocked).await?);
+                (next.phase, next.active_at, next.obstacle) = (Phase::Waking, record.active_at, obstacle);
+                return Ok(next);
+            }
+        }
+        next.obstacle = kept_by;
+        Ok(next)
+    }
+
+    /// Returns whether the host has no Pod of the cluster, and will get none.
+    async fn has_stopped(&self) -> Result<bool> {
+        let is_active = |pod: &Object| (!is_stopped(pod) && !pod.is_terminating()).then(String::new);
+        let is_empty =
+            || self.hosts.syncer(&self.cluster.host).is_some_and(|it| it.has_no_pods(&self.cluster.namespace));
+        Ok(is_empty() && self.find(Kind::Pod, is_active).await?.is_none() && is_empty())
+    }
+
+    /// Describes an object that keeps an idle cluster awake.
+    async fn find_obstacle(&self, policy: &Policy) -> Result<Option<String>> {
+        const OPT_IN: &str = "to sleep anyway, set spec.sleep.afterIdle";
+        if policy.is_default && self.object.annotations().contains_key(URLS) {
+            return Ok(Some(format!("it has published routes; {OPT_IN}")));
+        }
+        for kind in [Kind::CronJob, Kind::Job, Kind::Pod] {
+            let describe = |object: &Object| {
+                let name = || format!("{} {}/{}", kind.name(), object.namespace(), object.name());
+                match kind {
+                    _ if object.flag("spec.suspend") => None,
+                    Kind::CronJob => policy.is_default.then(|| format!("{} is active; {OPT_IN}", name())),
+                    Kind::Job if object.is("Complete") || object.is("Failed") => None,
+                    Kind::Pod if is_finished(object) || object.text("spec.restartPolicy") == "Always" => None,
+                    _ => Some(format!("{} has not finished", name())),
+                }
+            };
+            if let Some(obstacle) = self.find(kind, describe).await? {
+                return Ok(Some(obstacle));
+            }
+        }
+        Ok(None)
+    }
+
+    pub(super) async fn find(
+        &self,
+        kind: Kind,
+        find: impl Fn(&Object) -> Option<String> + Sync,
+    ) -> Result<Option<String>> {
+        let find: &(dyn Fn(&Object) -> Option<String> + Sync) = &find;
+        self.sources().find_map(&self.cluster.tenant, kind, find).await.map_err(failed)
+    }
+}
