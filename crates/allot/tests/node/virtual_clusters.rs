@@ -19,6 +19,9 @@ use crate::helm;
 use platform::{BUSYBOX, COPIES, HOST_KUBECONFIG, Platform, import_images, node_assets};
 use workloads::{DATABASE, WEB, apply, reach_web, roll_out};
 
+/// Prints why the cluster `dev` sleeps.
+const SLEEP_REASON: &str = r#"get clusterrequest dev -o jsonpath={.status.conditions[?(@.type=="Sleeping")].reason}"#;
+
 #[test]
 #[ignore = "needs a kubelet"]
 fn two_clusters_run_the_same_manifests_apart() {
@@ -120,6 +123,13 @@ fn pods_and_volumes_survive_a_killed_platform_and_edits_on_the_host() {
     cluster.run("-n allot-access delete serviceaccount access-pods --wait=false");
     assert!(with_copy().is_err_and(|error| error.contains("Unauthorized")));
     host.wait_until(&on_host, "", |tokens| tokens != mounted);
+
+    // An idle cluster has no Pod on the host. A command in a Pod waits until that runs again, with its volume.
+    platform.allot("sleep cluster dev --after-idle 1s");
+    platform.admin().wait_for(SLEEP_REASON, "Idle");
+    assert_eq!(host.run(&format!("-n {namespace} get pods -o name")), "");
+    platform.allot("sleep cluster dev --after-idle 1h");
+    assert_eq!(cluster.run("exec db-0 --request-timeout=0 -- busybox cat /volume/kept /config/mode"), "second");
 
     let syncer = "--as=system:serviceaccount:allot-host:syncer";
     let binding = "create rolebinding wide --clusterrole=allot-syncer-namespace --user=any";

@@ -195,7 +195,7 @@ pub(crate) fn allot(env: &TestEnv) -> Command {
     isolated(env, env!("CARGO_BIN_EXE_allot"))
 }
 
-fn isolated(env: &TestEnv, program: &str) -> Command {
+pub(crate) fn isolated(env: &TestEnv, program: &str) -> Command {
     let mut command = Command::new(program);
     command.env("HOME", env.path()).env_remove("KUBECONFIG").env_remove("XDG_DATA_HOME");
     // Fake executables in `bin` take precedence.

@@ -48,6 +48,7 @@ mod identities;
 mod kind;
 mod kube_rs;
 mod kubeconfigs;
+mod lifecycle;
 mod lifetimes;
 mod local_nodes;
 mod local_platform;

@@ -24,5 +24,6 @@ mod store;
 mod tenancy;
 mod transfer;
 mod updater;
+mod upgrades;
 mod virtual_clusters;
 mod what_if;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::platform::{BUSYBOX, Platform};
-use super::workloads::{apply, roll_out};
+use super::workloads::{DATABASE, apply, roll_out};
 use crate::harness::{ALLOT, go_program, import_image, import_image_with, output};
 use crate::helm;
 
@@ -120,6 +120,17 @@ fn cert_manager_issues_a_certificate() {
     let mut verify = Command::new("openssl");
     verify.args(["verify", "-verify_hostname", "web.example.com", "-CAfile"]).arg(ca);
     output(&mut verify, &cluster.run("exec web -- busybox cat /tls/tls.crt")).expect("the certificate is valid");
+
+    // The write that wakes the cluster waits for the fail-closed webhook, and the database keeps its data.
+    apply(&cluster, DATABASE);
+    roll_out(&cluster, "statefulset/db");
+    cluster.run("exec db-0 -- busybox touch /volume/kept");
+    platform.allot("sleep cluster dev --after-idle 1s");
+    platform.admin().wait_for(super::SLEEP_REASON, "Idle");
+    platform.allot("sleep cluster dev --after-idle 1h");
+    let denial = cluster.try_run("create -f - --request-timeout=0", NAMELESS_CERTIFICATE).expect_err("a rejection");
+    assert!(denial.contains(r#"admission webhook "webhook.cert-manager.io" denied the request"#), "{denial}");
+    assert_eq!(cluster.run("exec db-0 --request-timeout=0 -- busybox ls /volume"), "kept");
 
     output(helm().args(["uninstall", "cert-manager", "--wait"]), "").expect("helm uninstalls the release");
     cluster.wait_for("get pods,customresourcedefinitions -n cert-manager -o name", "");

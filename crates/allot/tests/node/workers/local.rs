@@ -148,6 +148,22 @@ fn scaling_and_an_upgrade_keep_a_disruption_budget() {
 }
 
 #[test]
+#[ignore = "soak(node): replaces a node"]
+fn request_upgrades_the_control_plane_and_its_node() {
+    let Some(mut platform) = Platform::start() else { return };
+    let create = "create cluster real --nodes 1 --version 1.33 --static --write-kubeconfig -";
+    let cluster = Kubectl::connect(&platform.allot(create));
+    deploy_web(&platform, &cluster, "real");
+    platform.allot(&format!("upgrade cluster real --version {VERSION} --no-wait"));
+    platform.kill();
+    platform.restart();
+    platform.allot(&format!("upgrade cluster real --version {VERSION}"));
+    assert_eq!(cluster.run("get nodes -o jsonpath={.items[*].status.nodeInfo.kubeletVersion}"), format!("v{VERSION}"));
+    assert!(cluster.run("get --raw /version").contains(VERSION));
+    cluster.wait_until(FETCH, "", |node| !node.is_empty());
+}
+
+#[test]
 #[ignore = "soak(node): restarts the control plane three times"]
 fn nodes_follow_a_ca_rotation() {
     let Some(platform) = Platform::start() else { return };

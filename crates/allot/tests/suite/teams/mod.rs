@@ -20,19 +20,19 @@ use crate::harness::{Server, TestEnv, allot, client, client_from, code, eventual
 use crate::simulated_node::SimulatedNode;
 
 /// A platform with the team `shop`.
-struct Fixture {
-    server: Server,
-    env: TestEnv,
+pub(crate) struct Fixture {
+    pub(crate) server: Server,
+    pub(crate) env: TestEnv,
 }
 
 /// A user with a home directory of their own.
-struct Person<'a> {
+pub(crate) struct Person<'a> {
     env: &'a TestEnv,
     home: PathBuf,
 }
 
 impl Fixture {
-    async fn new() -> Self {
+    pub(crate) async fn new() -> Self {
         Fixture::start(TestEnv::new(), &[]).await
     }
 
@@ -42,14 +42,20 @@ impl Fixture {
         fixture
     }
 
+    /// Kills the platform and starts it again.
+    pub(crate) async fn crash(self) -> Self {
+        self.server.kill();
+        Fixture { server: Server::start(&self.env).await, env: self.env }
+    }
+
     /// Runs a command of the operator.
     #[track_caller]
-    fn operate(&self, line: &str, expected: &str) -> String {
+    pub(crate) fn operate(&self, line: &str, expected: &str) -> String {
         let mut command = allot(&self.env);
         check_command(command.current_dir(self.env.path()).env("KUBECONFIG", self.env.kubeconfig()), line, 0, expected)
     }
 
-    fn person(&self, name: &str) -> Person<'_> {
+    pub(crate) fn person(&self, name: &str) -> Person<'_> {
         let home = self.env.path().join(name);
         std::fs::create_dir_all(&home).expect("a directory");
         Person { env: &self.env, home }
@@ -57,14 +63,14 @@ impl Fixture {
 
     /// Invites a person with these flags, and logs them in.
     #[track_caller]
-    fn member(&self, name: &str, flags: &str) -> Person<'_> {
+    pub(crate) fn member(&self, name: &str, flags: &str) -> Person<'_> {
         let person = self.person(name);
         person.can(arguments_of(&self.operate(&format!("invite {name} {flags}"), "Invited")), "Logged in");
         person
     }
 
     /// Erases the status of all objects of a kind in the team's namespace.
-    async fn wipe_status(&self, kind: &str) {
+    pub(crate) async fn wipe_status(&self, kind: &str) {
         let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(allotment_api::names::GROUP, "v1alpha1", kind));
         let api = Api::<DynamicObject>::namespaced_with(client(&self.env.kubeconfig()).await, "garden-shop", &resource);
         for object in api.list(&ListParams::default()).await.expect("a list") {
@@ -73,17 +79,14 @@ impl Fixture {
         }
     }
 
-    /// Adds the host `lab`, which runs no Pod.
-    async fn add_host(&self) -> SimulatedNode {
-        self.operate("create cluster host --static --write-kubeconfig host", "Created");
-        let node = SimulatedNode::start(client(&self.env.path().join("host")).await).await;
-        let ports = allotment_testkit::ports::unused::<1>().expect("a port");
+    /// Adds a host that runs no Pod. Its kubeconfig is the file with its name.
+    pub(crate) async fn add_host(&self, name: &str) -> SimulatedNode {
+        self.operate(&format!("create cluster {name} --static --write-kubeconfig {name}"), "Created");
+        let node = SimulatedNode::start(client(&self.env.path().join(name)).await).await;
+        let [port] = allotment_testkit::ports::unused().expect("a port");
         // An EndpointSlice cannot have a loopback address. Nothing connects to this one.
-        let spec = json!({"providerRef": "virtual", "host": {"kubeconfigRef": {"name": "none"}},
-            "platformAddress": format!("192.0.2.1:{}", ports[0])});
-        let hosts = Api::<allotment_api::hosts::HostConfig>::all(client(&self.env.kubeconfig()).await);
-        crate::harness::create(&hosts, json!({"metadata": {"name": "lab"}, "spec": spec})).await;
-        self.operate("host add lab --host-kubeconfig host", "is ready");
+        let line = format!("host add {name} --host-kubeconfig {name} --platform-address 192.0.2.1:{port}");
+        self.operate(&line, "is ready");
         node
     }
 }
@@ -96,17 +99,17 @@ impl Person<'_> {
     }
 
     #[track_caller]
-    fn can(&self, line: &str, expected: &str) -> String {
+    pub(crate) fn can(&self, line: &str, expected: &str) -> String {
         check_command(&mut self.command(), line, 0, expected)
     }
 
     #[track_caller]
-    fn cannot(&self, line: &str, expected: &str) {
+    pub(crate) fn cannot(&self, line: &str, expected: &str) {
         check_command(&mut self.command(), line, 1, expected);
     }
 
     /// Repeats a command until its output has the text.
-    async fn sees(&self, line: &str, expected: &str) {
+    pub(crate) async fn sees(&self, line: &str, expected: &str) {
         eventually(async || {
             let output = self.command().args(line.split(' ')).output().expect("the command runs");
             let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
@@ -116,13 +119,13 @@ impl Person<'_> {
     }
 
     /// Returns the path of the login's kubeconfig.
-    fn kubeconfig(&self) -> PathBuf {
+    pub(crate) fn kubeconfig(&self) -> PathBuf {
         let whoami: Value = serde_json::from_str(&self.can("whoami -o json", "")).expect("JSON");
         whoami["kubeconfig"].as_str().expect("a path").into()
     }
 
     /// Creates a cluster or gets access to it, and returns a client that uses the credential plugin.
-    async fn cluster(&self, arguments: &str) -> Client {
+    pub(crate) async fn cluster(&self, arguments: &str) -> Client {
         client_from(&self.can(&format!("create cluster {arguments} --write-kubeconfig -"), "")).await
     }
 

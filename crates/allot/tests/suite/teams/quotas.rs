@@ -27,7 +27,7 @@ async fn count_pods(cluster: &Client) -> usize {
 #[tokio::test(flavor = "multi_thread")]
 async fn team_quota_covers_all_clusters_under_concurrent_creates() {
     let fixture = Fixture::new().await;
-    let _node = fixture.add_host().await;
+    let _node = fixture.add_host("lab").await;
     fixture.operate("quota team shop --cpu 1 --storage 3Gi", "has the quota cpu=1, storage=3Gi");
     let jane = fixture.member("jane", "--team shop");
     let (first, second) = (jane.cluster("first --pods").await, jane.cluster("second --pods").await);
@@ -75,7 +75,7 @@ async fn team_quota_covers_all_clusters_under_concurrent_creates() {
 async fn operator_limits_one_cluster_and_the_number_of_clusters() {
     external_in_soak!();
     let fixture = Fixture::new().await;
-    let _node = fixture.add_host().await;
+    let _node = fixture.add_host("lab").await;
     let jane = fixture.member("jane", "--team shop");
     let dev = jane.cluster("dev --pods").await;
     jane.cannot("quota cluster dev --pods 500", "requires the verb modify-spec-quota");

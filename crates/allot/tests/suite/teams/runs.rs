@@ -52,3 +52,35 @@ async fn snapshot_is_replaced_in_one_step() {
     assert!(old.get_opt("added").await.expect("a response").is_none());
     assert!(old.get_opt("kube-root-ca.crt").await.expect("a response").is_some(), "a copy keeps its content");
 }
+
+/// Kills the platform at growing delays after each command has started.
+#[tokio::test]
+async fn replacement_and_personal_access_finish_after_a_crash() {
+    external_in_soak!();
+    let mut fixture = Fixture::new().await;
+    let source = Api::<ConfigMap>::default_namespaced(fixture.member("ci", "--team shop").cluster("source").await);
+    fixture.person("ci").can("create snapshot golden --cluster source", "");
+    for round in 1..=3 {
+        let (name, guest) = (format!("round-{round}"), format!("guest{round}"));
+        fixture.member(&guest, "--team shop --role viewer");
+        create(&source, json!({"metadata": {"name": name}})).await;
+        let lines = [
+            "create snapshot golden --cluster source --replace".to_owned(),
+            format!("share cluster source --user {guest}"),
+        ];
+        let spawn = |line: &String| fixture.person("ci").command().args(line.split(' ')).stderr(Stdio::null()).spawn();
+        let commands = lines.each_ref().map(|line| spawn(line).expect("the command starts"));
+        tokio::time::sleep(std::time::Duration::from_millis(80 * round)).await;
+        fixture = fixture.crash().await;
+        for mut command in commands {
+            command.wait().expect("the command ends");
+        }
+        let ci = fixture.person("ci");
+        ci.cluster(&format!("before-{round} --from golden")).await;
+        lines.iter().for_each(|line| drop(ci.can(line, "")));
+        let copy = Api::<ConfigMap>::default_namespaced(ci.cluster(&format!("after-{round} --from golden")).await);
+        copy.get(&name).await.expect("the snapshot is the new one");
+        let shared = crate::harness::client_from(&fixture.person(&guest).can("get kubeconfig source", "")).await;
+        assert_eq!(super::read(&shared).await, 200);
+    }
+}

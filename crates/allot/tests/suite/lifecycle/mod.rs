@@ -1,0 +1,83 @@
+//! Clusters that upgrade, sleep and move.
+
+mod host;
+mod maintenance;
+mod moves;
+mod sleep;
+mod upgrades;
+
+use std::fmt::Debug;
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::ListParams;
+use kube::{Api, Client};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::garden::{User, Verb};
+use crate::harness::{client, create, eventually};
+use crate::teams::Fixture;
+
+/// Returns a manifest that identifies a request of the team.
+fn request(name: &str) -> Value {
+    json!({"apiVersion": allotment_api::names::API_VERSION, "kind": "ClusterRequest",
+        "metadata": {"name": name, "namespace": "garden-shop"}})
+}
+
+async fn admin(fixture: &Fixture) -> User {
+    User(client(&fixture.env.kubeconfig()).await)
+}
+
+/// Returns the Cluster of a request of the team.
+async fn cluster_of(admin: &User, name: &str) -> Value {
+    let reference = admin.can(Verb::Get, &request(name)).await["status"]["clusterRef"].take();
+    let cluster = json!({"apiVersion": allotment_api::names::API_VERSION, "kind": "Cluster", "metadata": reference});
+    admin.can(Verb::Get, &cluster).await
+}
+
+/// Returns the spec of a Pod. One with the image `finishes` succeeds at once.
+fn pod_spec(image: &str, restart_policy: &str) -> Value {
+    json!({"restartPolicy": restart_policy, "containers": [{"name": "main", "image": image}]})
+}
+
+/// Creates the StatefulSet `db`, whose Pod has a volume, and waits until that is ready.
+async fn run_database(cluster: &Client) -> Pod {
+    let claim = json!({"metadata": {"name": "data"},
+        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}});
+    let labels = json!({"app": "db"});
+    let spec = json!({"serviceName": "db", "selector": {"matchLabels": labels}, "volumeClaimTemplates": [claim],
+        "template": {"metadata": {"labels": labels}, "spec": pod_spec("db", "Always")}});
+    let sets = Api::<StatefulSet>::default_namespaced(cluster.clone());
+    create(&sets, json!({"metadata": {"name": "db"}, "spec": spec})).await;
+    wait_for_phase(cluster, "db-0", "Running").await
+}
+
+async fn run_pod(cluster: &Client, name: &str, spec: Value, phase: &str) -> Pod {
+    create(&Api::<Pod>::default_namespaced(cluster.clone()), json!({"metadata": {"name": name}, "spec": spec})).await;
+    wait_for_phase(cluster, name, phase).await
+}
+
+async fn wait_for_phase(cluster: &Client, name: &str, phase: &str) -> Pod {
+    let pods = Api::<Pod>::default_namespaced(cluster.clone());
+    eventually(async || {
+        let pod = pods.get(name).await.map_err(|error| error.to_string())?;
+        if json!(pod.status)["phase"] == phase { Ok(pod) } else { Err(format!("{name}: {}", json!(pod.status))) }
+    })
+    .await
+}
+
+/// Returns the values at a JSON pointer in all objects of a kind. It retries while the platform starts.
+async fn values<K>(cluster: &Client, pointer: &str) -> Vec<Value>
+where
+    K: kube::Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwned,
+{
+    let all = eventually(async || Api::<K>::all(cluster.clone()).list(&ListParams::default()).await).await;
+    all.iter().filter_map(|object| json!(object).pointer(pointer).cloned()).collect()
+}
+
+/// Waits until a check holds.
+async fn until(description: &str, check: impl AsyncFn() -> bool) {
+    eventually(async || if check().await { Ok(()) } else { Err(description) }).await;
+}

@@ -1,0 +1,129 @@
+//! Cordoned, drained and lost hosts.
+
+use allotment_api::hosts::HostConfig;
+use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Service, ServiceAccount};
+use kube::api::DeleteParams;
+use kube::{Api, ResourceExt as _};
+use serde_json::{Value, json};
+
+use super::host::{Host, config};
+use super::{admin, cluster_of, pod_spec, request, run_database, run_pod, until, values, wait_for_phase};
+use crate::create_cluster::check_command;
+use crate::garden::Verb;
+use crate::harness::{allot, create, external_in_soak};
+use crate::teams::Fixture;
+
+#[track_caller]
+fn fails(fixture: &Fixture, line: &str, expected: &str) {
+    check_command(allot(&fixture.env).env("KUBECONFIG", fixture.env.kubeconfig()), line, 1, expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn drained_cluster_starts_on_the_new_host_only_after_it_has_stopped() {
+    let mut fixture = Fixture::new().await;
+    let (old, admin) = (Host::add(&fixture, "old").await, admin(&fixture).await);
+    let dev = fixture.member("jane", "--team shop").cluster("dev --pods").await;
+    let database = run_database(&dev).await;
+    run_pod(&dev, "done", pod_spec("finishes", "Never"), "Succeeded").await;
+    let service = json!({"metadata": {"name": "db"}, "spec": {"selector": {"app": "db"}, "ports": [{"port": 80}]}});
+    create(&Api::<Service>::default_namespaced(dev.clone()), service).await;
+    let (new, volumes) = (Host::add(&fixture, "new").await, old.volumes().await);
+
+    fixture.person("jane").cannot("host drain old", "");
+    fails(&fixture, "host drain old --to new", "the volume of claim default/data-db-0 would be empty");
+    let paused = old.pause().await;
+    admin.can(Verb::Merge(json!({"spec": {"drain": {"acceptEmptyVolumes": true}}})), &config("old")).await;
+    admin.wait_for_reason(&request("dev"), "Moving", "HostDrained").await;
+    fixture = fixture.crash().await;
+    fails(&fixture, "host drain old --accept-empty-volumes --timeout 2s", "waiting for its Pods to stop");
+    assert!(new.pods().await.is_empty(), "a Pod runs on both hosts");
+    drop(paused);
+    fixture.operate("host drain old --accept-empty-volumes", "Services");
+
+    assert_eq!(wait_for_phase(&dev, "db-0", "Running").await.uid(), database.uid());
+    wait_for_phase(&dev, "done", "Succeeded").await;
+    assert_eq!([new.count_starts("db").await, new.count_starts("finishes").await, old.pods().await.len()], [1, 0, 0]);
+    let address = async || {
+        Api::<Service>::default_namespaced(dev.clone()).get("db").await.map(|it| json!(it.spec)["clusterIP"].take())
+    };
+    until("the Service has an address of the new host", async || {
+        values::<Service>(&new.client, "/spec/clusterIP").await.contains(&address().await.expect("a Service"))
+    })
+    .await;
+    assert_eq!((old.volumes().await, new.volumes().await.len()), (volumes.clone(), 1));
+    fails(&fixture, "host remove old", "volumes");
+
+    fixture.operate("host uncordon old", "");
+    fixture.operate("host drain new --accept-empty-volumes", "Moved cluster garden-shop/dev to host old");
+    until("the claim has its first volume", async || {
+        values::<PersistentVolumeClaim>(&dev, "/spec/volumeName").await == volumes
+    })
+    .await;
+    assert!(
+        !json!(values::<Namespace>(&old.client, "/metadata/annotations").await).to_string().contains("delete-after")
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lost_host_loses_its_pods_and_keeps_its_volumes_when_it_returns() {
+    external_in_soak!();
+    let fixture = Fixture::new().await;
+    let (old, admin) = (Host::add(&fixture, "old").await, admin(&fixture).await);
+    let jane = fixture.member("jane", "--team shop");
+    let (dev, asleep) = (jane.cluster("dev --pods").await, jane.cluster("asleep --pods").await);
+    run_database(&dev).await;
+    run_pod(&asleep, "web", pod_spec("web", "Always"), "Running").await;
+    jane.can("sleep cluster asleep", "sleeps");
+    let (new, volumes) = (Host::add(&fixture, "new").await, old.volumes().await);
+
+    let accounts = Api::<ServiceAccount>::namespaced(old.client.clone(), "allot-host");
+    accounts.delete("syncer", &DeleteParams::default()).await.expect("a deletion");
+    admin.can(Verb::Merge(json!({"metadata": {"annotations": {"example.com/probe": "again"}}})), &config("old")).await;
+    let is_down = |it: &Value| it["type"] == "Connected" && it["status"] == "False";
+    admin.wait_for(&config("old"), |it| crate::garden::items(&it["status"]["conditions"]).iter().any(is_down)).await;
+    fails(&fixture, "host drain old --accept-empty-volumes", "repair it, or pass --lost");
+    fixture.operate("host drain old --accept-empty-volumes --lost", "Moved cluster garden-shop/asleep to host new");
+    until("the database runs on the new host", async || new.count_starts("db").await == 1).await;
+    assert!(old.pods().await.contains(&json!("db")) && new.count_starts("web").await == 0);
+
+    fixture.operate("host add old --host-kubeconfig old", "");
+    until("the old host has no Pods", async || old.pods().await.is_empty()).await;
+    assert_eq!(old.volumes().await, volumes);
+    wait_for_phase(&dev, "db-0", "Running").await;
+    jane.can("wake cluster asleep", "is awake");
+    assert_eq!(new.count_starts("web").await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scheduler_and_drain_follow_capacity_cordons_and_limits() {
+    external_in_soak!();
+    let fixture = Fixture::new().await;
+    let (hosts, admin) = ([Host::add(&fixture, "a").await, Host::add(&fixture, "b").await], admin(&fixture).await);
+    let jane = fixture.member("jane", "--team shop");
+    let host_of = async |name| cluster_of(&admin, name).await["spec"]["clusterProviderRef"]["profile"].take();
+    fixture.operate("host cordon a", "");
+    jane.can("create cluster first --pods", "Created");
+    assert_eq!(host_of("first").await, "b");
+    fails(&fixture, "host drain b", "host a is cordoned");
+    jane.cannot("create cluster waiting --pods --timeout 3s", "accepts new Clusters");
+    jane.can("delete cluster waiting", "");
+
+    admin.can(Verb::Merge(json!({"spec": {"cordoned": null, "maxClusters": 0}})), &config("a")).await;
+    fails(&fixture, "host drain b", "host a has reached its maxClusters");
+    fixture.operate("host uncordon b", "");
+    admin.can(Verb::Merge(json!({"spec": {"maxClusters": null}})), &config("a")).await;
+
+    // With equal room, the host with fewer clusters would get the next one.
+    let node = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "simulated"}});
+    let small = Verb::MergeStatus(json!({"status": {"allocatable": {"pods": "1"}}}));
+    crate::garden::User(hosts[0].client.clone()).can(small, &node).await;
+    let own = json!({"nodeName": "simulated", "containers": [{"name": "main", "image": "own"}]});
+    run_pod(&hosts[0].client, "own", own, "Pending").await;
+    let fixture = fixture.crash().await;
+    until("the host is full", async || {
+        values::<HostConfig>(&admin.0, "/status/free/pods").await.first() == Some(&json!("0"))
+    })
+    .await;
+    fixture.person("jane").can("create cluster second --pods", "Created");
+    assert_eq!(host_of("second").await, "b");
+}
