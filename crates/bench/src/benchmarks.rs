@@ -6,7 +6,7 @@ use anyhow::Result;
 use serde::Serialize;
 
 use crate::components::{decisions, empty_tenants, renders, store};
-use crate::end_to_end::virtual_clusters::{idle, network_policies, pod_memory, rollout};
+use crate::end_to_end::virtual_clusters::{idle, network_policies, pod_memory, rollout, sleep};
 use crate::end_to_end::{
     api, apply, backup, catalog, console, create, envtest, failover, files, fleet, grants, groups, large_platforms,
     logical, logins, memory, neighbor, nodes, operators, payload, placement, pods, process, request, shares, sizing,
@@ -33,6 +33,7 @@ pub(crate) const BENCHMARKS: &[Benchmark] = &[
     Benchmark::new("backup", "backup", backup::run),
     Benchmark::new("console", "console", console::run),
     Benchmark::new("create", "control-planes", create::run),
+    Benchmark::new("upgrade", "control-planes", versions::upgrade),
     Benchmark::new("logins", "control-planes", logins::run),
     Benchmark::new("process", "control-planes", process::run).needs(Need::Programs),
     Benchmark::new("pods", "control-planes", pods::run).needs(Need::Node),
@@ -40,6 +41,8 @@ pub(crate) const BENCHMARKS: &[Benchmark] = &[
     Benchmark::new("logical", "control-planes", logical::run),
     Benchmark::new("steady", "control-planes", steady::run).needs(Need::Programs),
     Benchmark::new("virtual", "virtual", idle::run).needs(Need::Node),
+    Benchmark::new("wake", "virtual", sleep::wake).needs(Need::Node),
+    Benchmark::new("sleep", "virtual", sleep::many).needs(Need::Kwok),
     Benchmark::new("rollout", "virtual", rollout::run).needs(Need::RateLimitedKwok),
     Benchmark::new("network-policies", "virtual", network_policies::run).needs(Need::Kwok),
     Benchmark::new("pod-memory", "virtual", pod_memory::run).needs(Need::Kwok),

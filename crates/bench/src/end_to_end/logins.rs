@@ -49,7 +49,15 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
 
     let sides = in_turns(&["", "--static"], ROUNDS, async |flag| {
         let kubeconfig = allot(&format!("create cluster test --write-kubeconfig=- {flag}"))?;
-        let figures = measure(Kubeconfig::from_yaml(&kubeconfig)?).await?;
+        let mut kubeconfig = Kubeconfig::from_yaml(&kubeconfig)?;
+        // Both sides send a fixed token, so that the client costs the same.
+        for user in kubeconfig.auth_infos.iter_mut().filter_map(|user| user.auth_info.as_mut()) {
+            if let Some(arguments) = user.exec.take().and_then(|exec| exec.args) {
+                let credential: serde_json::Value = serde_json::from_str(&allot(&arguments.join(" "))?)?;
+                user.token = credential["status"]["token"].as_str().map(Into::into);
+            }
+        }
+        let figures = measure(kubeconfig).await?;
         allot(&format!("delete cluster test -n garden-shop {operator}")).map(|_| figures)
     })
     .await?;

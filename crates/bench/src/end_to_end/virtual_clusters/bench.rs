@@ -46,7 +46,7 @@ impl<'a> Bench<'a> {
         Ok(bench)
     }
 
-    fn allot(&self, arguments: &str) -> Result<Vec<u8>> {
+    pub(super) fn allot(&self, arguments: &str) -> Result<Vec<u8>> {
         let mut command = Command::new(self.binary);
         command.env("HOME", self.dir.path()).env("KUBECONFIG", &self.server.kubeconfig);
         output(command.args(arguments.split(' ')))

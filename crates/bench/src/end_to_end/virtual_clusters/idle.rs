@@ -57,7 +57,7 @@ impl Bench<'_> {
     }
 
     /// Returns the platform's revision, and the host's count of writes to the kinds that the syncer can write.
-    async fn writes(&self) -> Result<[u64; 2]> {
+    pub(super) async fn writes(&self) -> Result<[u64; 2]> {
         let revision = store_revision(&self.platform).await?;
         let is_write = |series: &str| {
             ["POST", "PUT", "PATCH", "APPLY", "DELETE"].iter().any(|verb| series.contains(&format!("verb=\"{verb}\"")))

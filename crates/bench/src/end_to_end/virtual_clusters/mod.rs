@@ -7,3 +7,4 @@ mod kwok;
 pub(crate) mod network_policies;
 pub(crate) mod pod_memory;
 pub(crate) mod rollout;
+pub(crate) mod sleep;

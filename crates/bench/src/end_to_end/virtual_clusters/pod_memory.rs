@@ -71,7 +71,7 @@ async fn create_idle_clusters(bench: &Bench<'_>) -> Result<Vec<Kubeconfig>> {
 }
 
 /// Closes its connection afterwards, so that the result does not include it.
-async fn run_pods(kubeconfig: Kubeconfig, replicas: usize) -> Result<()> {
+pub(super) async fn run_pods(kubeconfig: Kubeconfig, replicas: usize) -> Result<()> {
     let (cluster, interval) = (client(kubeconfig).await?, POLL_INTERVAL * 3);
     run_deployment(&cluster, "web", replicas, interval).await?;
     wait_until("CoreDNS", interval, async || Ok(get(&cluster, DNS).await?["status"]["readyReplicas"] == 1)).await
