@@ -177,6 +177,11 @@ test("a tenant starts on My clusters, and gets a cluster with Pods from one form
   await page.getByLabel("Extend by").selectOption("30 days");
   await page.getByRole("dialog").getByRole("button", { name: "Extend" }).click();
   await see(page.locator("main .facts"), "in 30d");
+  await page.getByRole("button", { name: "Upgrade" }).click();
+  await page.getByLabel("Kubernetes version").fill("1.12");
+  await page.getByRole("dialog").getByRole("button", { name: "Upgrade" }).click();
+  await see(page.getByRole("dialog"), "cannot be downgraded");
+  await page.getByRole("dialog").getByRole("button", { name: "Cancel" }).click();
   await see(page.locator("[data-key=Pods]"), "default/web");
   await inspect(page, "tenant-cluster");
   await page.getByRole("link", { name: "default/web" }).click();
@@ -240,6 +245,21 @@ test("a tenant corrects a denied request, shares and copies the cluster, and cle
   await see(form, "This request would be denied");
   await see(page, "No snapshots");
   assert.doesNotMatch(await platform.kubectl("get", "clusterrequests,clustersnapshots", "-n", "team"), /app/);
+});
+
+test("an operator drains and uncordons a host", async () => {
+  const page = await open();
+  await page.goto("/hosts/edge");
+  const drain = ["get", "providerconfigs.virtual.cluster.openmcp.cloud", "edge", "-o", "jsonpath={.spec.drain}"];
+  await page.getByRole("button", { name: "Drain" }).click();
+  await page.getByLabel("Accept empty volumes").check();
+  await inspect(page, "host-drain");
+  await page.getByRole("dialog").getByRole("button", { name: "Drain" }).click();
+  await page.getByRole("button", { name: "Uncordon" }).click();
+  assert.match(await platform.kubectl(...drain), /"acceptEmptyVolumes":true/);
+  await page.getByRole("dialog").getByRole("button", { name: "Uncordon" }).click();
+  await page.getByRole("button", { name: "Cordon", exact: true }).waitFor();
+  assert.equal(await platform.kubectl(...drain), "");
 });
 
 test("hostile text stays text", async () => {

@@ -7,10 +7,11 @@ mod requests;
 
 use std::time::Duration;
 
+use allotment_api::hosts::HostDrain;
 use allotment_api::requests::{ClusterSnapshot, ExtendedAccessRequest};
 use allotment_client::lifecycle::Change;
 use allotment_client::scope::Scope;
-use allotment_client::{deletion, sharing};
+use allotment_client::{deletion, hosts, sharing};
 use kube::ResourceExt as _;
 
 pub use self::form::Form;
@@ -59,6 +60,18 @@ pub(crate) async fn perform(console: &Console, action: &str, form: &Form) -> Res
         "delete-snapshot" => {
             scope.delete(&form.object::<ClusterSnapshot>(&cx).await?).await?;
             Ok(Reply::message(format!("Deleted snapshot {}.", form.name()?)).open(url(&["snapshots"], &[])))
+        }
+        "cordon" | "uncordon" => {
+            hosts::set_cordoned(&scope, form.name()?, action == "cordon").await?;
+            Ok(Reply::message(format!("Host {} is {action}ed.", form.name()?)))
+        }
+        "drain" => {
+            let mut drain = HostDrain::default();
+            drain.to = Some(form.get("to").to_owned()).filter(|to| !to.is_empty());
+            (drain.accept_empty_volumes, drain.host_is_lost) =
+                (form.get("volumes") == "true", form.get("lost") == "true");
+            hosts::start_drain(&scope, form.name()?, &drain).await?;
+            Ok(Reply::message(format!("Started to drain host {}.", form.name()?)))
         }
         _ => Err(Problem::NotFound(format!("The console has no action {action}."))),
     }

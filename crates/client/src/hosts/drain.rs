@@ -26,8 +26,8 @@ pub async fn set_cordoned(scope: &Scope, name: &str, is_cordoned: bool) -> anyho
     patch(scope, name, spec).await.map(drop)
 }
 
-/// Starts a drain, and waits until the host has no cluster. `report` gets a line for each one that has moved.
-pub async fn drain(scope: &Scope, name: &str, drain: &HostDrain, report: &dyn Fn(&str)) -> anyhow::Result<()> {
+/// Starts a drain.
+pub async fn start_drain(scope: &Scope, name: &str, drain: &HostDrain) -> anyhow::Result<()> {
     if let Some(to) = &drain.to {
         let found = Api::<HostConfig>::all(scope.platform.client.clone()).get_opt(to).await;
         ensure!(
@@ -35,10 +35,15 @@ pub async fn drain(scope: &Scope, name: &str, drain: &HostDrain, report: &dyn Fn
             "host {to} does not exist; see `allot host list`"
         );
     }
-    let (mut waiting, started) = (clusters_on(scope, name).await?, Instant::now());
     let settings =
         json!({"to": drain.to, "acceptEmptyVolumes": drain.accept_empty_volumes, "hostIsLost": drain.host_is_lost});
-    patch(scope, name, json!({"drain": settings})).await?;
+    patch(scope, name, json!({"drain": settings})).await.map(drop)
+}
+
+/// Starts a drain, and waits until the host has no cluster. `report` gets a line for each one that has moved.
+pub async fn drain(scope: &Scope, name: &str, drain: &HostDrain, report: &dyn Fn(&str)) -> anyhow::Result<()> {
+    let (mut waiting, started) = (clusters_on(scope, name).await?, Instant::now());
+    start_drain(scope, name, drain).await?;
     loop {
         let all = listing::all::<Cluster>(&scope.platform, None).await?;
         for moved in all.iter().filter(|it| !is_on(it, name) && waiting.iter().any(|old| old.uid() == it.uid())) {

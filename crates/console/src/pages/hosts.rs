@@ -9,12 +9,13 @@ use allotment_views::team::Amounts;
 use maud::{Markup, html};
 
 use super::lists;
+use super::request_form::checkbox;
 use super::summaries::ClusterRow;
 use super::usage;
 use crate::context::Context;
 use crate::links;
 use crate::problem::Problem;
-use crate::ui::{self, Page, Tone, View, cells};
+use crate::ui::{self, Button, Page, Tone, View, cells};
 
 pub(crate) async fn list(cx: &Context) -> View {
     let hosts = read(cx).await?;
@@ -68,7 +69,35 @@ pub(crate) async fn show(cx: &Context, name: &str) -> View {
         (ui::card_with("Clusters", "Against each cluster's quota", ui::or_problem(&all, |_| table)))
         (ui::card("Conditions", ui::conditions(cx, conditions)))
     };
-    Ok(Page::new(name, body).subtitle("Host").badges(badge(&host)))
+    Ok(Page::new(name, body).subtitle("Host").badges(badge(&host)).actions(actions(
+        cx,
+        name,
+        config.spec.is_cordoned(),
+    )))
+}
+
+fn actions(cx: &Context, name: &str, is_cordoned: bool) -> Markup {
+    let fields = [("name", name)];
+    let dialog = |label, action, body: Markup| {
+        let button = Button { label, action, fields: &fields, is_destructive: action == "drain" };
+        let body = html! { (body) (ui::command(cx, &["allot", "host", action, name])) };
+        ui::dialog(action, &button, &format!("{label} host {name}"), body)
+    };
+    let drain = html! {
+        p { "This moves all clusters to other hosts. Their Pods restart, and their Services get new addresses." }
+        (ui::field("to", "New host", "By default, the best one for each cluster.", html! { input id="to" name="to"; }))
+        (checkbox("volumes", "true", false, "Accept empty volumes", "This host keeps the old ones for seven days."))
+        (checkbox("lost", "true", false, "The host is lost", "If its Pods still run, they run on both hosts."))
+        p.small.muted { "With the same settings as flags, this command also says why a cluster does not move:" }
+    };
+    html! {
+        @if is_cordoned {
+            (dialog("Uncordon", "uncordon", html! { p { "The host gets new clusters again, and its drain ends." } }))
+        } @else {
+            (dialog("Cordon", "cordon", html! { p { "The host keeps its clusters, and gets no new ones." } }))
+        }
+        (dialog("Drain", "drain", drain))
+    }
 }
 
 pub(super) async fn read(cx: &Context) -> Result<Vec<HostSummary>, Problem> {

@@ -88,7 +88,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         @if is_dedicated == Some(true) && may(Action::SNAPSHOT) { (request_actions::copy(cx, &key, &row.uid)) }
         @if is_dedicated == Some(true) && may(Action::PATCH) { (request_actions::upgrade(cx, &key, &row.uid)) }
         @if has_trait(VIRTUAL) && may(Action::PATCH) {
-            (request_actions::sleep_or_wake(cx, &key, &row.uid, row.state == "Sleeping"))
+            (request_actions::sleep_or_wake(cx, &key, &row.uid, matches!(row.state.as_str(), "Stopping" | "Sleeping")))
         }
         @if row.deadline.is_some() && may(Action::PATCH) { (request_actions::extend(cx, &key, &row.uid)) }
         @if may(Action::DELETE) { (request_actions::delete(cx, &key, &row.uid, is_dedicated == Some(false))) }

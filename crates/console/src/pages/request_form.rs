@@ -258,7 +258,7 @@ fn select(name: &str, label: &str, choices: &[(&str, &str)], selected: &str) -> 
     ui::field(name, label, "", html! { select id=(name) name=(name) { (ui::options(choices, selected)) } })
 }
 
-fn checkbox(name: &str, value: &str, is_checked: bool, label: &str, hint: &str) -> Markup {
+pub(super) fn checkbox(name: &str, value: &str, is_checked: bool, label: &str, hint: &str) -> Markup {
     html! {
         label.choice {
             input type="checkbox" name=(name) value=(value) checked[is_checked];

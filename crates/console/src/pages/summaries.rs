@@ -249,7 +249,7 @@ pub(super) fn tone(state: &str) -> Tone {
         "Ready" | "Granted" => Tone::Good,
         "Pending" => Tone::Warning,
         "Denied" | "Unhealthy" | "Lost" | "DeletionBlocked" | "Withdrawn" | "Failed" | "DataLost" => Tone::Bad,
-        "Creating" | "Starting" | "WaitingForRelease" | "Upgrading" | "Waking" | "Moving" => Tone::Info,
+        "Creating" | "Starting" | "WaitingForRelease" | "Upgrading" | "Stopping" | "Waking" | "Moving" => Tone::Info,
         _ => Tone::Neutral,
     }
 }
