@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use allotment_api::names::UPGRADE_TO;
 use allotment_api::reasons::{ConditionType, RequestReadyReason};
 use allotment_api::requests::{
     ClusterRequestSpec, ExtendedAccessRequest, ExtendedClusterRequest, ExtendedClusterRequestSpec, RequestExtensions,
@@ -64,6 +65,14 @@ pub async fn ensure_request(
         Ok(stored) => stored,
         Err(error) => return Err(suggest_namespaces(&scope.platform, Some(&scope.namespace), error).await),
     };
+    // An upgrade adds a version to a request that had none.
+    if let Some(upgraded) = stored.as_ref().filter(|it| it.annotations().contains_key(UPGRADE_TO))
+        && upgraded.metadata.deletion_timestamp.is_none()
+        && !lifetime::has_expired(&upgraded.metadata)
+        && desired.spec.base.kubernetes.is_none()
+    {
+        desired.spec.base.kubernetes.clone_from(&upgraded.spec.base.kubernetes);
+    }
     match stored {
         None => ensure_namespace(scope).await,
         Some(existing)

@@ -202,6 +202,9 @@ async fn check_hosts(platform: &PlatformClient) -> Vec<Finding> {
             (Some(_), _) => {
                 (Status::Failed, format!("correct that and repeat `allot create host {name}` with its flags"))
             }
+            (None, _) if host.maintenance.is_some() => {
+                (Status::Warning, format!("run `allot host uncordon {name}`, or drain and remove the host"))
+            }
             (None, _) if host.unschedulable.is_some() => {
                 (Status::Warning, "add or uncordon a node; running Pods and access are not affected".to_owned())
             }

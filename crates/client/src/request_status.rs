@@ -94,6 +94,8 @@ pub fn conflict(namespace: &str, name: &str, stored: &ClusterRequestSpec, desire
     let mut fields = [&desired, &stored].into_iter().filter_map(|spec| spec.as_object()).flat_map(|spec| spec.keys());
     let field = fields.find(|field| stored[field.as_str()] != desired[field.as_str()]);
     let version = desired["kubernetes"]["version"].as_str().filter(|_| field.is_some_and(|it| it == "kubernetes"));
+    let parse = allotment_core::requests::Version::parse;
+    let version = version.filter(|it| parse(it) > stored["kubernetes"]["version"].as_str().and_then(parse));
     let upgrade = version.map(|it| format!("run `allot upgrade cluster {name} -n {namespace} --version {it}`, "));
     let (field, upgrade) = (field.map(|field| format!(".{field}")).unwrap_or_default(), upgrade.unwrap_or_default());
     format!(

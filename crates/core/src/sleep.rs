@@ -126,7 +126,9 @@ pub fn decide(policy: &Policy, record: &Record, active_at: Option<Timestamp>, no
         let continues = record.active_at == active_at && (is_unchanged || !policy.has_request);
         return if continues { Verdict::Asleep(sleep) } else { Verdict::Awake(None) };
     }
-    let Some(idle_time) = policy.idle_time else { return Verdict::Awake(None) };
+    // The idle time starts once the Pods run, or cannot start.
+    let is_starting = record.phase == Phase::Waking && record.obstacle.is_none();
+    let Some(idle_time) = policy.idle_time.filter(|_| !is_starting) else { return Verdict::Awake(None) };
     let last = active_at.unwrap_or(now).max(woken_at.unwrap_or(Timestamp::MIN));
     match last.checked_add(idle_time + policy.report_interval()).ok() {
         Some(due) if due <= now => Verdict::Idle(sleep),
@@ -152,6 +154,8 @@ mod tests {
         assert_eq!(check(&idle(100), 109), Verdict::Awake(at(110)));
         assert!(matches!(check(&idle(100), 110), Verdict::Idle(_)));
         assert_eq!(check(&Policy { woken_at: at(50), ..idle(100) }, 110), Verdict::Awake(at(160)));
+        let waking = Record { phase: Phase::Waking, ..Record::default() };
+        assert_eq!(decide(&idle(100), &waking, at(0), at(1000).unwrap()), Verdict::Awake(None));
         assert_eq!(check(&Policy { idle_time: None, ..idle(100) }, 1000), Verdict::Awake(None));
     }
 

@@ -28,7 +28,8 @@ use crate::replica::VirtualClusters;
 use crate::settings::{FREE_DNS_PODS, Settings};
 use crate::usage::{Amounts, Ledger, add, usage_of, zero};
 
-const RELEASED_HINT: &str = ". A deleted cluster counts until its idle grace ends, unless you delete it with --now";
+const RELEASED_HINT: &str =
+    ". A cluster that was deleted without --now counts until its idle grace ends, or an operator deletes its Cluster";
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The quotas that apply to one cluster.

@@ -58,7 +58,8 @@ pub fn lifecycle_state(request: &ExtendedClusterRequest) -> Option<(&'static str
             let (reason, message) = lifecycle_condition(request, type_)?;
             let state = match reason {
                 LifecycleReason::HostDrained => "Moving",
-                LifecycleReason::StoppingPods | LifecycleReason::SleepRequested | LifecycleReason::Idle => "Sleeping",
+                LifecycleReason::StoppingPods => "Stopping",
+                LifecycleReason::SleepRequested | LifecycleReason::Idle => "Sleeping",
                 LifecycleReason::Waking => "Waking",
                 LifecycleReason::Upgrading => "Upgrading",
                 _ => return None,

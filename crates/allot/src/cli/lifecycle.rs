@@ -59,7 +59,7 @@ pub(crate) struct UpgradeCluster {
     #[command(flatten)]
     pub(crate) cluster: ChangedCluster,
     /// Version from `allot get purposes`, such as 1.35 or 1.35.2
-    #[arg(long, value_name = "VERSION")]
+    #[arg(long, value_name = "VERSION", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub(crate) version: String,
     /// Only check the upgrade, and list the objects that the new version would not serve
     #[arg(long)]

@@ -162,7 +162,10 @@ pub(crate) async fn drain(target: &Target, arguments: HostDrain) -> Outcome {
     let scope = Scope::new(connection::discover_strictly(target).await?.connect().await?, None, timeout);
     let mut drain = allotment_api::hosts::HostDrain::default();
     (drain.to, drain.accept_empty_volumes, drain.host_is_lost) = (to, accept_empty_volumes, lost);
-    note("The Pods of a moved cluster restart, and its Services get new addresses.");
+    note(
+        "The Pods of a moved cluster restart, and its Services get new addresses. The new host needs its \
+          images, and a --domain to publish its routes.",
+    );
     hosts::drain(&scope, &name, &drain, &|line| note(line)).await?;
     let start = if lost { " from its return" } else { "" };
     let kept = accept_empty_volumes.then(|| format!(" It keeps the old volumes for seven days{start}."));

@@ -75,8 +75,8 @@ async fn select_nodes(platform: &PlatformClient, namespace: Option<String>, clus
     });
     find_local_nodes(platform, &namespace, &cluster).await?.with_context(|| {
         format!(
-            "cluster {namespace}/{cluster} has no local nodes, and neither has its host; push the image to a registry, \
-             or pass another --cluster"
+            "cluster {namespace}/{cluster} has no local nodes, and no host that was added with --cluster has them; push \
+             the image to a registry, or pass the cluster with the nodes as --cluster"
         )
     })
 }

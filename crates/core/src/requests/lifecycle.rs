@@ -65,7 +65,9 @@ fn sleep(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> Op
             (Reason::SleepNotSupported, "only a virtual cluster can sleep; remove spec.sleep".to_owned())
         }
         (Phase::Awake, Some(obstacle)) => (Reason::KeptAwake, format!("the cluster is idle, but {obstacle}")),
-        (Phase::Stopping, _) => (Reason::StoppingPods, "waiting for the host to stop the Pods".to_owned()),
+        (Phase::Stopping, obstacle) => {
+            (Reason::StoppingPods, obstacle.unwrap_or_else(|| "waiting for the host to stop the Pods".to_owned()))
+        }
         (Phase::Asleep, _) if is_requested => {
             (Reason::SleepRequested, format!("the Pods are stopped until you run `{}`", command("wake", request)))
         }

@@ -46,6 +46,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(15);
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// The delay before a probe that failed runs again.
 const PROBE_RETRY_INTERVAL: Duration = Duration::from_secs(60);
+/// The time in which a changed host's profile usually reaches the scheduler.
+const PUBLISH_DELAY: Duration = Duration::from_millis(500);
 const MAX_CONCURRENCY: usize = 16;
 
 /// The hosts and virtual clusters of one leader term.
@@ -164,6 +166,12 @@ impl Hosts {
             // The Clusters that are leaving the host already have another profile.
             let clusters = controllers.try_with_snapshot(|it| it.clusters_of_host(name).cloned().collect::<Vec<_>>());
             clusters.iter().flatten().for_each(|key| controllers.reconcile_cluster(key, Duration::ZERO));
+            // This host may now take the Clusters of a drained one, once its profile is published.
+            for (drained, _) in after.iter().filter(|(_, it)| it.spec.drain.is_some()) {
+                let clusters =
+                    controllers.try_with_snapshot(|it| it.clusters_of_host(drained).cloned().collect::<Vec<_>>());
+                clusters.iter().flatten().for_each(|key| controllers.reconcile_cluster(key, PUBLISH_DELAY));
+            }
         }
     }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use allotment_api::hosts::URLS;
 use allotment_api::names::{ACTIVE_AT, SLEEP};
+use allotment_api::reasons::HostCondition;
 use allotment_core::sleep::{Phase, Policy, Record, Verdict, active_at, decide};
 use allotment_workloads::{Fields as _, Kind, Object, is_finished};
 use jiff::SignedDuration;
@@ -11,6 +12,7 @@ use kube::ResourceExt as _;
 use serde_json::json;
 
 use super::{Lifecycle, RECHECK_INTERVAL, Result, failed};
+use crate::connections::has_passed;
 use crate::translate::reset::{SLEEPING, is_stopped, stop_reason};
 
 /// The time after which a cluster is awake, even if some of its Pods do not become ready.
@@ -37,13 +39,18 @@ impl Lifecycle<'_> {
             },
             Verdict::Awake(due) => {
                 due.inspect(|due| self.requeue(env.until(*due)));
-                active = policy.idle_time.map(|_| active.filter(|_| !record.is_asleep()).unwrap_or(now));
-                self.awake(&record, None).await?
+                let next = self.awake(&record, None).await?;
+                let has_changed = next.phase != record.phase;
+                active = policy.idle_time.map(|_| active.filter(|_| !has_changed).unwrap_or(now));
+                next
             }
             _ => return Ok(()),
         };
         if next.is_asleep() && record.is_asleep() && (record.phase == Phase::Asleep || self.has_stopped().await?) {
             next.phase = Phase::Asleep;
+        }
+        if next.phase == Phase::Stopping {
+            next.obstacle = self.outage();
         }
         // The syncer reports each change of a Pod. This covers its restart.
         if matches!(next.phase, Phase::Stopping | Phase::Waking) {
@@ -63,8 +70,9 @@ impl Lifecycle<'_> {
         if record.phase == Phase::Waking {
             let may_wait = record.active_at.is_some_and(|start| now.duration_since(start) < READINESS_TIMEOUT);
             let is_awaited = |pod: &Object| {
-                stop_reason(pod).is_some()
-                    || (may_wait && !is_finished(pod) && !pod.is_terminating() && !pod.is("Ready"))
+                let is_blocked = pod.condition("PodScheduled").is_some_and(|it| it.text("reason") == "Unschedulable");
+                let may_start = !is_finished(pod) && !pod.is_terminating() && !is_blocked;
+                stop_reason(pod).is_some() || (may_wait && may_start && !pod.is("Ready"))
             };
             if self.find(Kind::Pod, |pod| is_awaited(pod).then(String::new)).await?.is_some() {
                 let blocked = |pod: &Object| {
@@ -72,13 +80,19 @@ impl Lifecycle<'_> {
                     let message = message.filter(|it| it.text("reason") == "Unschedulable")?.text("message");
                     Some(format!("Pod {}/{} cannot start: {message}", pod.namespace(), pod.name()))
                 };
-                let obstacle = self.hosts.outage(&self.cluster.host).or(self.find(Kind::Pod, blocked).await?);
+                let obstacle = self.outage().or(self.find(Kind::Pod, blocked).await?);
                 (next.phase, next.active_at, next.obstacle) = (Phase::Waking, record.active_at, obstacle);
                 return Ok(next);
             }
         }
         next.obstacle = kept_by;
         Ok(next)
+    }
+
+    fn outage(&self) -> Option<String> {
+        let host = &self.cluster.host;
+        let is_down = self.hosts.config(host).is_none_or(|config| !has_passed(&config, HostCondition::Connected));
+        is_down.then(|| format!("host {host} is unavailable; an operator can check `allot host list`"))
     }
 
     /// Returns whether the host has no Pod of the cluster, and will get none.

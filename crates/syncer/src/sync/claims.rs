@@ -183,6 +183,12 @@ impl Scope<'_> {
             if !is_bound(&claim) {
                 let mut bound = claim.to_value();
                 bound.set("spec.volumeName", copy.text("spec.volumeName"));
+                // A move removes the old host's default class.
+                if claim.field("spec.storageClassName").as_str().is_none()
+                    && !copy.text("spec.storageClassName").is_empty()
+                {
+                    bound.set("spec.storageClassName", copy.text("spec.storageClassName"));
+                }
                 bound.set_entry("metadata.annotations", "pv.kubernetes.io/bind-completed", "yes");
                 claim = self.tenant.update(CLAIM, "", bound).await?;
             }

@@ -64,7 +64,10 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
     let details = granted.describe();
     note(&match is_new {
         true => format!("Created cluster {name} in {} ({details}).", duration::human(started.elapsed())),
-        false => format!("Cluster {name} already exists and is ready ({details})."),
+        false => match allotment_views::request::lifecycle_state(&request) {
+            Some((state, message)) => format!("Cluster {name} already exists ({details}). {state}: {message}."),
+            None => format!("Cluster {name} already exists and is ready ({details})."),
+        },
     });
     if !is_new && let Some(creator) = other_creator(&scope, &request).await {
         let shared = Login::of(&scope.platform)

@@ -50,6 +50,8 @@ async fn drained_cluster_starts_on_the_new_host_only_after_it_has_stopped() {
         values::<Service>(&new.client, "/spec/clusterIP").await.contains(&address().await.expect("a Service"))
     })
     .await;
+    let class = async || values::<PersistentVolumeClaim>(&dev, "/spec/storageClassName").await;
+    until("the claim has the new default class", async || class().await == ["new"]).await;
     assert_eq!((old.volumes().await, new.volumes().await.len()), (volumes.clone(), 1));
     fails(&fixture, "host remove old", "volumes");
 
@@ -81,6 +83,9 @@ async fn lost_host_loses_its_pods_and_keeps_its_volumes_when_it_returns() {
     admin.can(Verb::Merge(json!({"metadata": {"annotations": {"example.com/probe": "again"}}})), &config("old")).await;
     let is_down = |it: &Value| it["type"] == "Connected" && it["status"] == "False";
     admin.wait_for(&config("old"), |it| crate::garden::items(&it["status"]["conditions"]).iter().any(is_down)).await;
+    jane.cannot("wake cluster asleep --timeout 1s", "timed out");
+    jane.sees("explain cluster asleep", "host old is unavailable").await;
+    jane.can("sleep cluster asleep --no-wait", "Submitted");
     fails(&fixture, "host drain old --accept-empty-volumes", "repair it, or pass --lost");
     fixture.operate("host drain old --accept-empty-volumes --lost", "Moved cluster garden-shop/asleep to host new");
     until("the database runs on the new host", async || new.count_starts("db").await == 1).await;
@@ -105,6 +110,8 @@ async fn scheduler_and_drain_follow_capacity_cordons_and_limits() {
     jane.can("create cluster first --pods", "Created");
     assert_eq!(host_of("first").await, "b");
     fails(&fixture, "host drain b", "host a is cordoned");
+    let report = allot(&fixture.env).env("KUBECONFIG", fixture.env.kubeconfig()).arg("doctor").output();
+    assert!(String::from_utf8_lossy(&report.expect("a report").stdout).contains("run `allot host uncordon a`, or"));
     jane.cannot("create cluster waiting --pods --timeout 3s", "accepts new Clusters");
     jane.can("delete cluster waiting", "");
 
@@ -115,7 +122,7 @@ async fn scheduler_and_drain_follow_capacity_cordons_and_limits() {
 
     // With equal room, the host with fewer clusters would get the next one.
     let node = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "simulated"}});
-    let small = Verb::MergeStatus(json!({"status": {"allocatable": {"pods": "1"}}}));
+    let small = Verb::MergeStatus(json!({"allocatable": {"pods": "1"}}));
     crate::garden::User(hosts[0].client.clone()).can(small, &node).await;
     let own = json!({"nodeName": "simulated", "containers": [{"name": "main", "image": "own"}]});
     run_pod(&hosts[0].client, "own", own, "Pending").await;

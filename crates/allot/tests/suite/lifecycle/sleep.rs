@@ -122,6 +122,7 @@ async fn sleeping_cluster_frees_its_quota_and_can_be_copied_upgraded_and_deleted
     run_pod(&other, "web", spec, "Running").await;
 
     jane.can("upgrade cluster dev --version 1.36", "runs Kubernetes 1.36");
+    jane.can("create cluster dev --pods", "Sleeping: the Pods are stopped");
     jane.can("create snapshot golden --cluster dev", "");
     jane.can("wake cluster dev --no-wait", "Submitted");
     jane.sees("explain cluster dev", "Pod default/web cannot start: exceeded quota: team shop").await;

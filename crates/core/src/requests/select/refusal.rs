@@ -75,7 +75,7 @@ impl Snapshot {
                     full.filter_map(|(provider, name)| self.profile_named(provider, name)?.profile.max_clusters);
                 let (reason, message) = if let Some(limit) = limits.max() {
                     let cause = if limit == 0 {
-                        "no matching profile accepts new Clusters; ask an operator to check the ClusterProviders"
+                        "no matching profile accepts new Clusters; ask an operator to check the providers and hosts"
                     } else {
                         "every matching profile has reached its maxClusters limit; waiting for a Cluster to be deleted"
                     };
