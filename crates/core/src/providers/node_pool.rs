@@ -42,6 +42,9 @@ pub struct NodesSummary {
     pub enforces_policies: bool,
     /// Why that add-on is turned on but does not work.
     pub policies_problem: Option<String>,
+    /// The oldest kubelet version, if the platform upgrades the nodes after the control plane.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
 }
 
 impl NodesSummary {
@@ -74,6 +77,7 @@ impl NodesSummary {
             sharing_problem: has(NodeCondition::Shareable, "False"),
             enforces_policies: has(NodeCondition::PoliciesEnforced, "True").is_some(),
             policies_problem: has(NodeCondition::PoliciesEnforced, "False"),
+            version: status.version.clone().filter(|_| pool.spec.version.is_none() && template.source.manual.is_none()),
         }
     }
 

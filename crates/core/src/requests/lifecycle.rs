@@ -10,6 +10,7 @@ use super::snapshot::{Snapshot, running_version};
 use super::upgrades::{UpgradeError, current_version, is_confirmed, requested_version};
 use super::versions::Version;
 use crate::conditions::build;
+use crate::providers::node_pool::NodesSummary;
 use crate::sleep::{Phase, Record};
 use crate::write::ObjectKey;
 
@@ -36,8 +37,16 @@ fn command(verb: &str, request: &ClusterRequest) -> String {
 
 fn version(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> Option<Report> {
     let (requested, running) = (requested_version(request)?, running_version(cluster));
-    if Version::parse(requested)?.matches(&Version::parse(running)?) {
-        return None;
+    let current = Version::parse(running)?;
+    if Version::parse(requested)?.matches(&current) {
+        let nodes = NodesSummary::of(cluster)?.version?;
+        let message = format!("upgrading the nodes from {nodes} to {running}");
+        return (Version::parse(&nodes)? < current).then_some((
+            Type::VersionApplied,
+            false,
+            Reason::Upgrading,
+            message,
+        ));
     }
     let (reason, message) = match snapshot.check_tenant_upgrade(cluster, requested) {
         Ok(Some(_)) if !is_confirmed(request) => {

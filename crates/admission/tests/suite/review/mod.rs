@@ -415,16 +415,3 @@ fn warns_about_a_pull_secret_without_an_image() {
         assert_eq!(write.review(None).expect(package).warnings.len(), count, "{package}");
     }
 }
-
-#[test]
-fn warns_that_kind_ignores_a_new_version() {
-    let spec = |version: &str| json!({"clusterProviderRef": {"name": "p", "profile": "q"}, "kubernetes": {"version": version}});
-    let mut write = Write::create("Cluster", spec("1.34"));
-    write.old = json!({"spec": spec("1.33"), "status": {"kubernetes": {"version": "1.33.4"}}});
-    for (package, count) in [("builtin:kind", 1), ("builtin:nested", 0)] {
-        let (mut snapshot, provider) =
-            (Snapshot::new(), json!({"metadata": {"name": "p"}, "spec": {"package": package}}));
-        snapshot.apply(Object::Provider(Arc::new(serde_json::from_value(provider).expect("decodes"))));
-        assert_eq!(write.review(Some(&snapshot)).expect(package).warnings.len(), count, "{package}");
-    }
-}

@@ -158,7 +158,8 @@ fn request_upgrades_the_control_plane_and_its_node() {
     platform.kill();
     platform.restart();
     platform.allot(&format!("upgrade cluster real --version {VERSION}"));
-    assert_eq!(cluster.run("get nodes -o jsonpath={.items[*].status.nodeInfo.kubeletVersion}"), format!("v{VERSION}"));
+    let versions = cluster.run("get nodes -o jsonpath={.items[*].status.nodeInfo.kubeletVersion}");
+    assert!(versions.split(' ').all(|version| version == format!("v{VERSION}")), "{versions}");
     assert!(cluster.run("get --raw /version").contains(VERSION));
     cluster.wait_until(FETCH, "", |node| !node.is_empty());
 }

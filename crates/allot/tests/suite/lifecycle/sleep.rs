@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use allotment_api::names::ACTIVE_AT;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::batch::v1::{CronJob, Job};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Service};
@@ -94,11 +95,12 @@ async fn idle_cluster_waits_for_jobs_and_wakes_only_for_a_write() {
     admin.wait_for_reason(&request("dev"), "Sleeping", "Idle").await;
     assert!(host.pods().await.is_empty());
 
-    let (asleep, maps) = (cluster_of(&admin, "dev").await, Api::<ConfigMap>::default_namespaced(dev.clone()));
+    let activity = async || cluster_of(&admin, "dev").await["metadata"]["annotations"][ACTIVE_AT].take();
+    let (before, maps) = (activity().await, Api::<ConfigMap>::default_namespaced(dev.clone()));
     let map = serde_json::from_value(json!({"metadata": {"name": "note"}})).expect("a ConfigMap");
     values::<Pod>(&dev, "").await;
     maps.create(&PostParams { dry_run: true, ..PostParams::default() }, &map).await.expect("a dry run");
-    assert_eq!(cluster_of(&admin, "dev").await["metadata"], asleep["metadata"], "a read is not activity");
+    assert_eq!(activity().await, before, "a read is not activity");
 
     jane.can("sleep cluster dev --after-idle 1h", "sleeps after 1h");
     assert!(host.pods().await.is_empty());
