@@ -17,8 +17,10 @@ pub(crate) enum Host {
     /// List the hosts with the results of their checks
     List(HostList),
     /// Place no new clusters on a host
+    #[command(after_help = "Examples:\n  allot host cordon old")]
     Cordon(HostCordon),
     /// Place new clusters on a host again, and end its drain
+    #[command(after_help = "Examples:\n  allot host uncordon old")]
     Uncordon(HostCordon),
     /// Cordon a host, and move its clusters to other hosts
     Drain(HostDrain),

@@ -29,7 +29,7 @@ pub(crate) enum Sleep {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Wake {
     /// Start the Pods of a sleeping cluster
-    #[command(alias = "clusters")]
+    #[command(alias = "clusters", after_help = "Examples:\n  allot wake cluster dev")]
     Cluster(ChangedCluster),
 }
 
