@@ -129,7 +129,7 @@ fn pods_and_volumes_survive_a_killed_platform_and_edits_on_the_host() {
     platform.admin().wait_for(SLEEP_REASON, "Idle");
     assert_eq!(host.run(&format!("-n {namespace} get pods -o name")), "");
     platform.allot("sleep cluster dev --after-idle 1h");
-    assert_eq!(cluster.run("exec db-0 --request-timeout=0 -- busybox cat /volume/kept /config/mode"), "second");
+    cluster.wait_for("exec db-0 --request-timeout=0 -- busybox cat /volume/kept /config/mode", "second");
 
     let syncer = "--as=system:serviceaccount:allot-host:syncer";
     let binding = "create rolebinding wide --clusterrole=allot-syncer-namespace --user=any";

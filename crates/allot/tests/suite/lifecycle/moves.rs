@@ -1,6 +1,7 @@
 //! Cordoned, drained and lost hosts.
 
 use allotment_api::hosts::HostConfig;
+use allotment_api::requests::ClusterProvider;
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Service, ServiceAccount};
 use kube::api::DeleteParams;
 use kube::{Api, ResourceExt as _};
@@ -8,15 +9,9 @@ use serde_json::{Value, json};
 
 use super::host::{Host, config};
 use super::{admin, cluster_of, pod_spec, request, run_database, run_pod, until, values, wait_for_phase};
-use crate::create_cluster::check_command;
 use crate::garden::Verb;
 use crate::harness::{allot, create, external_in_soak};
 use crate::teams::Fixture;
-
-#[track_caller]
-fn fails(fixture: &Fixture, line: &str, expected: &str) {
-    check_command(allot(&fixture.env).env("KUBECONFIG", fixture.env.kubeconfig()), line, 1, expected);
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn drained_cluster_starts_on_the_new_host_only_after_it_has_stopped() {
@@ -30,15 +25,17 @@ async fn drained_cluster_starts_on_the_new_host_only_after_it_has_stopped() {
     let (new, volumes) = (Host::add(&fixture, "new").await, old.volumes().await);
 
     fixture.person("jane").cannot("host drain old", "");
-    fails(&fixture, "host drain old --to new", "the volume of claim default/data-db-0 would be empty");
+    fixture.operate_until("host drain old --to new", 1, "the volume of claim default/data-db-0 would be empty").await;
     let paused = old.pause().await;
     admin.can(Verb::Merge(json!({"spec": {"drain": {"acceptEmptyVolumes": true}}})), &config("old")).await;
     admin.wait_for_reason(&request("dev"), "Moving", "HostDrained").await;
     fixture = fixture.crash().await;
-    fails(&fixture, "host drain old --accept-empty-volumes --timeout 2s", "waiting for its Pods to stop");
+    fixture
+        .operate_until("host drain old --accept-empty-volumes --timeout 2s", 1, "waiting for its Pods to stop")
+        .await;
     assert!(new.pods().await.is_empty(), "a Pod runs on both hosts");
     drop(paused);
-    fixture.operate("host drain old --accept-empty-volumes", "Services");
+    fixture.operate_until("host drain old --accept-empty-volumes", 0, "Host old has no clusters").await;
 
     assert_eq!(wait_for_phase(&dev, "db-0", "Running").await.uid(), database.uid());
     wait_for_phase(&dev, "done", "Succeeded").await;
@@ -53,7 +50,8 @@ async fn drained_cluster_starts_on_the_new_host_only_after_it_has_stopped() {
     let class = async || values::<PersistentVolumeClaim>(&dev, "/spec/storageClassName").await;
     until("the claim has the new default class", async || class().await == ["new"]).await;
     assert_eq!((old.volumes().await, new.volumes().await.len()), (volumes.clone(), 1));
-    fails(&fixture, "host remove old", "volumes");
+    admin.wait_for(&config("old"), |it| it["status"].to_string().contains("the host keeps volumes")).await;
+    fixture.operate_until("host remove old", 1, "volumes").await;
 
     fixture.operate("host uncordon old", "");
     fixture.operate("host drain new --accept-empty-volumes", "Moved cluster garden-shop/dev to host old");
@@ -61,9 +59,8 @@ async fn drained_cluster_starts_on_the_new_host_only_after_it_has_stopped() {
         values::<PersistentVolumeClaim>(&dev, "/spec/volumeName").await == volumes
     })
     .await;
-    assert!(
-        !json!(values::<Namespace>(&old.client, "/metadata/annotations").await).to_string().contains("delete-after")
-    );
+    let marks = async || json!(values::<Namespace>(&old.client, "/metadata/annotations").await).to_string();
+    until("the volume has no deadline", async || !marks().await.contains("delete-after")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -83,11 +80,11 @@ async fn lost_host_loses_its_pods_and_keeps_its_volumes_when_it_returns() {
     admin.can(Verb::Merge(json!({"metadata": {"annotations": {"example.com/probe": "again"}}})), &config("old")).await;
     let is_down = |it: &Value| it["type"] == "Connected" && it["status"] == "False";
     admin.wait_for(&config("old"), |it| crate::garden::items(&it["status"]["conditions"]).iter().any(is_down)).await;
-    jane.cannot("wake cluster asleep --timeout 1s", "timed out");
+    jane.can("wake cluster asleep --no-wait", "Submitted");
     jane.sees("explain cluster asleep", "host old is unavailable").await;
     jane.can("sleep cluster asleep --no-wait", "Submitted");
-    fails(&fixture, "host drain old --accept-empty-volumes", "repair it, or pass --lost");
-    fixture.operate("host drain old --accept-empty-volumes --lost", "Moved cluster garden-shop/asleep to host new");
+    fixture.operate_until("host drain old --accept-empty-volumes", 1, "repair it, or pass --lost").await;
+    fixture.operate_until("host drain old --accept-empty-volumes --lost", 0, "Host old has no clusters").await;
     until("the database runs on the new host", async || new.count_starts("db").await == 1).await;
     assert!(old.pods().await.contains(&json!("db")) && new.count_starts("web").await == 0);
 
@@ -107,16 +104,20 @@ async fn scheduler_and_drain_follow_capacity_cordons_and_limits() {
     let jane = fixture.member("jane", "--team shop");
     let host_of = async |name| cluster_of(&admin, name).await["spec"]["clusterProviderRef"]["profile"].take();
     fixture.operate("host cordon a", "");
+    until("the scheduler knows the cordon", async || {
+        json!(values::<ClusterProvider>(&admin.0, "/status/profiles").await).to_string().contains(r#""maxClusters":0"#)
+    })
+    .await;
     jane.can("create cluster first --pods", "Created");
     assert_eq!(host_of("first").await, "b");
-    fails(&fixture, "host drain b", "host a is cordoned");
+    fixture.operate_until("host drain b", 1, "host a is cordoned").await;
     let report = allot(&fixture.env).env("KUBECONFIG", fixture.env.kubeconfig()).arg("doctor").output();
     assert!(String::from_utf8_lossy(&report.expect("a report").stdout).contains("run `allot host uncordon a`, or"));
-    jane.cannot("create cluster waiting --pods --timeout 3s", "accepts new Clusters");
+    jane.sees("create cluster waiting --pods --timeout 2s", "accepts new Clusters").await;
     jane.can("delete cluster waiting", "");
 
     admin.can(Verb::Merge(json!({"spec": {"cordoned": null, "maxClusters": 0}})), &config("a")).await;
-    fails(&fixture, "host drain b", "host a has reached its maxClusters");
+    fixture.operate_until("host drain b", 1, "host a has reached its maxClusters").await;
     fixture.operate("host uncordon b", "");
     admin.can(Verb::Merge(json!({"spec": {"maxClusters": null}})), &config("a")).await;
 

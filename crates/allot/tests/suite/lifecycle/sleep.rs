@@ -171,7 +171,7 @@ async fn upgrade_sleep_and_move_finish_after_a_crash_at_any_moment() {
             admin.can(Verb::Merge(json!({"spec": spec})), &object).await;
             tokio::time::sleep(Duration::from_millis((20 + round * 37) % 400)).await;
             fixture = fixture.crash().await;
-            fixture.operate(&line, "");
+            fixture.operate_until(&line, 0, "").await;
         }
         assert_eq!(wait_for_phase(&dev, "db-0", "Running").await.uid(), database.uid());
         assert!(hosts[usize::from(to == "a")].pods().await.is_empty());

@@ -48,6 +48,17 @@ impl Fixture {
         Fixture { server: Server::start(&self.env).await, env: self.env }
     }
 
+    /// Repeats a command of the operator until it has this exit code and text.
+    pub(crate) async fn operate_until(&self, line: &str, code: i32, expected: &str) {
+        eventually(async || {
+            let output = allot(&self.env).env("KUBECONFIG", self.env.kubeconfig()).args(line.split(' ')).output();
+            let output = output.expect("the command runs");
+            let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+            if output.status.code() == Some(code) && text.contains(expected) { Ok(()) } else { Err(text) }
+        })
+        .await;
+    }
+
     /// Runs a command of the operator.
     #[track_caller]
     pub(crate) fn operate(&self, line: &str, expected: &str) -> String {
