@@ -46,8 +46,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const RESYNC_INTERVAL: Duration = Duration::from_secs(60);
 /// Timeout for the work in one cluster, whose administrator can make every request slow.
 const PASS_TIMEOUT: Duration = Duration::from_secs(120);
-const ROOTLESS: &str = "the nodes run without root, where one tenant's Services can exceed the rules that the kernel \
-    accepts at once. The flag --allow-unisolated of `allot host add` accepts that";
 
 pub(super) struct PoolController {
     pub(super) cache: Arc<Cache<State>>,
@@ -236,7 +234,8 @@ impl Pass<'_> {
         let limits = network.has_cgroups().then_some("the nodes have cgroups");
         let limits = limits.ok_or_else(|| NodeProblem::new(NodeReason::NoCgroups, NO_CGROUPS));
         let shareable = network.rootless.is_none().then_some("the nodes run as root");
-        let shareable = shareable.ok_or_else(|| NodeProblem::new(NodeReason::Rootless, ROOTLESS));
+        let shareable =
+            shareable.ok_or_else(|| NodeProblem::new(NodeReason::Rootless, allotment_core::nodes::ROOTLESS_RISK));
         let kinds = [NodeCondition::OutboundAccess, NodeCondition::LimitsEnforced, NodeCondition::Shareable];
         report.local.extend(kinds.into_iter().zip([outbound, limits, shareable]));
     }

@@ -19,7 +19,7 @@ pub mod validation;
 pub use add_ons::{AddOnInput, AddOnWorkload, AddOns};
 pub use load_balancers::{Forward, LoadBalancer};
 pub use machine::{MAX_LOCAL_NODES, Machine, NO_CGROUPS};
-pub use network::{NodeNetwork, Rootless, TUNNEL_AUDIENCE, TUNNEL_SERVICE_ACCOUNT};
+pub use network::{NodeNetwork, ROOTLESS_LABEL, ROOTLESS_RISK, Rootless, TUNNEL_AUDIENCE, TUNNEL_SERVICE_ACCOUNT};
 pub use node::{Node, items, text};
 pub use pool::{PoolSummary, check_pools, target_version};
 pub use pool_status::{ClusterReport, PoolReport};

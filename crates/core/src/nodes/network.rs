@@ -14,6 +14,11 @@ use crate::metadata::annotation;
 pub const TUNNEL_AUDIENCE: &str = "system:konnectivity-server";
 /// The ServiceAccount of the agents, in `kube-system`.
 pub const TUNNEL_SERVICE_ACCOUNT: &str = "konnectivity-agent";
+/// The label of a node that runs without root.
+pub const ROOTLESS_LABEL: &str = "allotment.dev/rootless";
+/// The reason why such nodes cannot keep tenants apart.
+pub const ROOTLESS_RISK: &str = "the nodes run without root, where one tenant's Services can exceed the rules that the \
+    kernel accepts at once. The flag --allow-unisolated of `allot host add` accepts that";
 
 /// The content of the annotation [`names::NODE_NETWORK`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

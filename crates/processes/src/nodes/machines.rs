@@ -226,7 +226,8 @@ impl NamespaceMachines {
         programs.insert("kubelet".to_owned(), kubelet);
         let cni_plugins = find(&host::CNI_PLUGINS, &["bridge"]);
         let (name, has_cgroups) = (desired.name.to_owned(), desired.network.has_cgroups());
-        Boot { name, slot, ranges: router.ranges, router: router.namespace.clone(), programs, cni_plugins, has_cgroups }
+        let (ranges, is_rootless) = (router.ranges, desired.network.rootless.is_some());
+        Boot { name, slot, ranges, router: router.namespace.clone(), programs, cni_plugins, has_cgroups, is_rootless }
     }
 
     fn observe(&self, plane: &ControlPlane) -> Result<Vec<Machine>> {

@@ -20,7 +20,7 @@ const RESOURCES: [&str; 3] = ["pods", "cpu", "memory"];
 const OTHER_PODS_INTERVAL: Duration = Duration::from_secs(300);
 const PAGE_SIZE: usize = 200;
 
-/// What the host's own Pods requested at the last count.
+/// The requests of the host's own Pods at the last count.
 pub(super) type OtherPods = Option<(Instant, Amounts)>;
 
 pub(super) struct Capacity {

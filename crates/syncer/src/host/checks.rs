@@ -3,6 +3,7 @@
 use std::net::Ipv4Addr;
 
 use allotment_api::reasons::HostReason;
+use allotment_core::nodes::ROOTLESS_LABEL;
 use allotment_machinery::json;
 use allotment_workloads::{Fields as _, Kind, Object};
 use futures::future::try_join_all;
@@ -58,21 +59,31 @@ pub(super) enum NodeState {
     Schedulable,
 }
 
+/// The node of a host that is in the best state.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct BestNode {
+    pub(super) state: NodeState,
+    pub(super) address: Ipv4Addr,
+    pub(super) is_rootless: bool,
+}
+
 /// Returns the state and the address of the best node that matches the node selector.
-pub(super) async fn best_node(host: &Connection) -> Result<Option<(NodeState, Ipv4Addr)>, Problem> {
+pub(super) async fn best_node(host: &Connection) -> Result<Option<BestNode>, Problem> {
     let (mut token, mut best) = (String::new(), None);
     loop {
         let page = get(host, &format!("{}?limit={PAGE_SIZE}&continue={token}", Kind::Node.path("", ""))).await?;
         for node in page.list("items").iter().cloned().map(Object::new).filter(|it| is_selected(it, &host.settings)) {
             let mut internal = node.list("status.addresses").iter().filter(|it| it.text("type") == "InternalIP");
             let Some(address) = internal.find_map(|it| it.text("address").parse().ok()) else { continue };
+            let is_rootless = node.field("metadata.labels").get(ROOTLESS_LABEL).is_some();
+            let found = |state| Some(BestNode { state, address, is_rootless });
             if !node.is("Ready") {
-                best = best.max(Some((NodeState::NotReady, address)));
+                best = best.max(found(NodeState::NotReady));
             } else if node.flag("spec.unschedulable") || node.is("DiskPressure") || !is_permitted(&node, &host.settings)
             {
-                best = best.max(Some((NodeState::Unschedulable, address)));
+                best = best.max(found(NodeState::Unschedulable));
             } else {
-                return Ok(Some((NodeState::Schedulable, address)));
+                return Ok(found(NodeState::Schedulable));
             }
         }
         token = page.text("metadata.continue").to_owned();

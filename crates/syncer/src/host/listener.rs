@@ -100,7 +100,7 @@ impl PodListeners {
         let host = self.replica.connections.refresh(platform, config).await?;
         if self.by_host.lock().ignore_poison().get(&name).is_none_or(|it| it.followed != followed) {
             host.hold().await?;
-            let Some((_, node)) = checks::best_node(&host).await? else { return Ok(()) };
+            let Some(node) = checks::best_node(&host).await?.map(|it| it.address) else { return Ok(()) };
             // The leader resolves a name.
             let named = platform_name(&host.config.spec).map(|(_, port)| SocketAddr::new(published.ip(), port));
             self.listen_on(&host, node, host.settings.platform_address.or(named), Some(published.port()))?;

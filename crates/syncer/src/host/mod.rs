@@ -160,7 +160,7 @@ impl Hosts {
         for (name, config) in
             before.iter().chain(&after).filter(|(name, _)| differ(before.get(*name), after.get(*name)))
         {
-            self.queue.add(ObjectKey::cluster_wide(name));
+            self.recheck(name);
             let Some(controllers) = self.leader.controllers() else { continue };
             controllers.profile_changed(&config.spec.provider_ref, name);
             // The Clusters that are leaving the host already have another profile.
@@ -213,6 +213,11 @@ impl Hosts {
         }
     }
 
+    /// Updates the status of a host without waiting for the next check.
+    pub(crate) fn recheck(&self, name: &str) {
+        self.queue.add(ObjectKey::cluster_wide(name));
+    }
+
     /// Starts syncing a cluster that is served.
     pub(crate) fn add_cluster(&self, cluster: VirtualCluster) {
         let mut state = self.state.lock().ignore_poison();
@@ -259,9 +264,9 @@ impl Hosts {
         }
         connection.hold().await?;
         let identity = checks::identity(&connection).await?;
-        let (best_node, address) = checks::best_node(&connection).await?.unzip();
+        let node = checks::best_node(&connection).await?;
         let previous = Verdict::last(config, &identity).map(|verdict| verdict.platform);
-        let (platform, listener) = match address {
+        let (platform, listener) = match node.map(|it| it.address) {
             // No Pod needs the listener, and the previous address leaves the host's objects as they are.
             None => (previous.ok_or_else(checks::no_nodes)?, None),
             Some(_) if leader.replica.connections.in_process.get().is_some() => {
@@ -288,7 +293,8 @@ impl Hosts {
             identity,
             platform,
             listener,
-            best_node,
+            best_node: node.map(|it| it.state),
+            is_rootless: node.map(|it| it.is_rootless),
             lacks_room,
             capacity,
             shared,
@@ -479,7 +485,10 @@ impl Reconcile for Hosts {
                 if observed.best_node == Some(NodeState::Schedulable) {
                     observed.probe = self.probe(&config, &connection, inputs(&[]));
                 }
-                nodes.into_iter().for_each(|nodes| status.set_nodes(nodes));
+                match nodes {
+                    Some(nodes) => status.set_nodes(nodes),
+                    None => observed.is_rootless.into_iter().for_each(|it| status.set_rootless(it)),
+                }
                 let shared_services = observed.shared.usable.clone();
                 verdict = status.connected(&config, observed);
                 plugin_problem.inspect(|cause| status.set_not_isolated(cause));

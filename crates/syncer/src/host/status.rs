@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use allotment_api::hosts::{HostConfig, HostStatus};
 use allotment_api::reasons::{HostCondition, HostReason};
+use allotment_core::nodes::ROOTLESS_RISK;
 use allotment_core::providers::node_pool::NodesSummary;
 use allotment_machinery::text::truncate;
 use jiff::{SignedDuration, Timestamp};
@@ -42,6 +43,8 @@ pub(super) struct Observed {
     /// The address on which the platform listens for them.
     pub(super) listener: Option<SocketAddr>,
     pub(super) best_node: Option<NodeState>,
+    /// `None` if the host has no nodes.
+    pub(super) is_rootless: Option<bool>,
     /// Whether a Pod of a cluster waits for free resources.
     pub(super) lacks_room: bool,
     pub(super) capacity: Option<super::capacity::Capacity>,
@@ -89,6 +92,7 @@ impl Builder {
             shared,
             pull_secrets,
             probe,
+            ..
         } = observed;
         self.status.version = Some(version);
         if let Some(capacity) = capacity {
@@ -159,6 +163,12 @@ impl Builder {
         self.set_optional(HostCondition::LimitsEnforced, result(nodes.limits_problem.clone()), "");
         self.set_optional(HostCondition::Shareable, result(nodes.sharing_problem.clone()), "");
         self.set_optional(HostCondition::AddOns, result(nodes.degradations().into_iter().next()), "");
+    }
+
+    /// Reports local nodes without root on a host that is known only by its kubeconfig.
+    pub(super) fn set_rootless(&mut self, is_rootless: bool) {
+        let result = is_rootless.then(|| Err(Problem::new(HostReason::NodesDegraded, ROOTLESS_RISK)));
+        self.set_optional(HostCondition::Shareable, result, "");
     }
 
     /// Overrides the probe, because the add-on that enforces NetworkPolicies does not work.
@@ -272,6 +282,7 @@ mod tests {
             platform,
             listener: None,
             best_node,
+            is_rootless: None,
             lacks_room: false,
             capacity: Default::default(),
             shared: SharedServices::default(),

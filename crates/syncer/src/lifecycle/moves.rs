@@ -98,6 +98,8 @@ impl Lifecycle<'_> {
             let obstacle = is_down.then(|| unavailable(&from));
             return self.record_move(&Move::new(Some(from), obstacle)).await.map(|()| false);
         }
+        // `allot host remove` reads the kept volumes from the host's status.
+        self.hosts.recheck(&from);
         self.forget_host().await?;
         self.record_move(&Move::default()).await.map(|()| true)
     }

@@ -2,8 +2,9 @@
 
 use allotment_api::hosts::HostConfig;
 use allotment_api::requests::ClusterProvider;
-use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Service, ServiceAccount};
-use kube::api::DeleteParams;
+use allotment_api::traits::ADMINISTRATORS_ONLY;
+use k8s_openapi::api::core::v1::{Namespace, Node, PersistentVolumeClaim, Service, ServiceAccount};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
 
@@ -134,4 +135,19 @@ async fn scheduler_and_drain_follow_capacity_cordons_and_limits() {
     .await;
     fixture.person("jane").can("create cluster second --pods", "Created");
     assert_eq!(host_of("second").await, "b");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn host_with_rootless_nodes_serves_only_administrators() {
+    external_in_soak!();
+    let fixture = Fixture::new().await;
+    let (host, admin) = (Host::add(&fixture, "laptop").await, admin(&fixture).await);
+    let nodes = Api::<Node>::all(host.client.clone());
+    let name = nodes.list(&ListParams::default()).await.expect("a list").items[0].name_any();
+    let label = Patch::Merge(json!({"metadata": {"labels": {"allotment.dev/rootless": "true"}}}));
+    nodes.patch(&name, &PatchParams::default(), &label).await.expect("the Node");
+    admin.can(Verb::Merge(json!({"metadata": {"annotations": {"example.com/probe": "1"}}})), &config("laptop")).await;
+    admin.wait_for(&config("laptop"), |it| it["status"].to_string().contains("the nodes run without root")).await;
+    let providers = async || json!(values::<ClusterProvider>(&admin.0, "/status").await).to_string();
+    until("the profile is restricted", async || providers().await.contains(ADMINISTRATORS_ONLY)).await;
 }
