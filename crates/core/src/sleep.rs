@@ -47,7 +47,7 @@ pub struct Record {
     pub phase: Phase,
     /// Whether activity leaves the cluster asleep.
     pub is_requested: bool,
-    /// What keeps the cluster awake, or its Pods from starting.
+    /// The reason why the cluster stays awake, or why its Pods cannot start.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<String>,
     /// The last activity before the sleep. While the cluster wakes, the start of that.

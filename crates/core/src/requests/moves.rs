@@ -45,7 +45,7 @@ impl Move {
     }
 }
 
-/// What a Cluster needs from its host.
+/// A Cluster's requirements for its host.
 struct Needs<'a> {
     requirements: Aggregated,
     consumer: Consumer<'a>,

@@ -16,7 +16,7 @@ use crate::translate::reset::{SLEEPING, is_stopped, stop_pod, stop_reason};
 use crate::translate::{dns, status};
 
 const QUOTA_RETRY_INTERVAL: Duration = Duration::from_secs(5);
-/// The time for which changes of Pods are collected before the provider looks at all of them.
+/// The time for which changes of Pods are collected before the provider reconciles all of them.
 const REPORT_DELAY: Duration = Duration::from_millis(50);
 
 impl Scope<'_> {

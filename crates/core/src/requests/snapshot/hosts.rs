@@ -14,7 +14,7 @@ use crate::sleep::Policy;
 /// A host is full once less than this percentage of a resource is free.
 const MIN_FREE_PERCENT: i128 = 10;
 
-/// What the scheduler knows about a host beyond its profile. It changes too often to be published there.
+/// The state of a host that changes too often to be published in its profile.
 #[derive(Clone, Debug)]
 pub(crate) struct HostState {
     pub(crate) provider: String,
