@@ -52,16 +52,16 @@ pub(crate) struct SelectorArgs {
     /// Release profile [default: $CLUSTER_PROFILE, or self-managed-high-availability]
     #[arg(long, value_name = "ID")]
     pub(crate) profile: Option<String>,
-    /// Feature set: Default, TechPreviewNoUpgrade, DevPreviewNoUpgrade, CustomNoUpgrade or OKD
-    #[arg(long, value_name = "NAME", default_value_t)]
-    pub(crate) feature_set: FeatureSet,
-    /// Enabled feature gates, separated by commas. `NAME=true` and `NAME=false` also work
+    /// Feature set: Default, TechPreviewNoUpgrade, DevPreviewNoUpgrade, CustomNoUpgrade or OKD [default: as recorded, or Default]
+    #[arg(long, value_name = "NAME")]
+    pub(crate) feature_set: Option<FeatureSet>,
+    /// Enabled feature gates, separated by commas. `NAME=true` and `NAME=false` also work [default: as recorded]
     #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = feature_gate)]
     pub(crate) feature_gates: Vec<(String, bool)>,
-    /// Enabled capabilities or sets of them, such as `None` or `v4.14,Ingress` [default: all]
+    /// Enabled capabilities or sets of them, such as `None` or `v4.14,Ingress` [default: as recorded, or all]
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub(crate) capabilities: Option<Vec<String>>,
-    /// Exclude the manifests annotated with `exclude.release.openshift.io/ID` [default: $EXCLUDE_MANIFESTS]
+    /// Exclude the manifests annotated with `exclude.release.openshift.io/ID` [default: $EXCLUDE_MANIFESTS, or as recorded]
     #[arg(long, value_name = "ID")]
     pub(crate) exclude_manifests: Option<String>,
 }

@@ -75,7 +75,7 @@ pub use nodes::{NodeCondition, NodeReason};
 pub use placement::{
     AgentReason, LocationReason, OperationState, OperationType, PlacementReason, ShootCertificateReason,
 };
-pub use releases::{FleetReason, UpdaterReason};
+pub use releases::{FleetReason, UpdaterCondition, UpdaterReason, UpdaterWarning};
 pub use requests::{
     AccessReason, ClusterConditionReason, FindingReason, PrefixReason, ProviderReason, RequestReadyReason,
     RequestReason, SparesReason, Verdict,

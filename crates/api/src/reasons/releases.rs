@@ -27,6 +27,24 @@ string_enums! {
         ResourceDeletesInProgress,
     }
 
+    /// Conditions of a ClusterVersion that exist only while they are true. They stop nothing.
+    UpdaterCondition [non_exhaustive] {
+        /// The last update was applied although OpenShift would have rejected it.
+        UpdateUnsupported,
+        /// The spec has fields that have no effect.
+        FieldsIgnored,
+    }
+
+    /// Reasons for the updater's warnings.
+    UpdaterWarning [non_exhaustive] {
+        /// The payload's `previous` does not list the cluster's version. Update through a version that it lists.
+        NotInPrevious,
+        /// A ClusterOperator reports `Upgradeable=False`. Resolve that before an update to another minor version.
+        OperatorNotUpgradeable,
+        /// The updater does not implement a field. Remove it.
+        FieldNotImplemented,
+    }
+
     /// Reasons for the `ReleaseApplied` condition of a Cluster, and for its Events.
     FleetReason {
         /// The Cluster runs the release.

@@ -5,9 +5,10 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use allotment_api::reasons::UpdaterReason;
+use allotment_api::releases::ExtendedClusterVersionStatus;
 use allotment_core::releases::apply::{
     Accepted, ApplyError, ClusterRecord, Inventory, ObjectState, Phase, Plan, Progress, StatusInputs, UpdaterRule,
-    decide_status,
+    Warnings, decide_status,
 };
 use allotment_core::releases::{ObjectId, Payload, ProfileChoice, ProfileOrigin, Selector};
 use kube::Client;
@@ -108,6 +109,13 @@ pub(super) struct Engine<'a> {
     pub(super) is_continuous: bool,
 }
 
+/// The facts that every status of a pass reports.
+#[derive(Clone, Copy)]
+struct Inputs<'a> {
+    status: StatusInputs<'a>,
+    warnings: &'a Warnings,
+}
+
 impl<'a> Engine<'a> {
     /// Returns the engine for a single pass.
     pub(super) fn one_shot(
@@ -170,12 +178,12 @@ impl<'a> Engine<'a> {
         rejection: Option<&ApplyError>,
     ) -> Result<Report, ApplyError> {
         let (accepted, plan, intent) = self.prepare(&recorder.record, payload).await?;
-        if let Some(warning) = recorder.record.downgrade_warning(&accepted.record.version) {
-            warn!("{warning}");
-        }
+        let warnings = recorder.observe_warnings(&payload.info).await;
+        warnings.of_update().for_each(|warning| warn!("{warning}"));
         recorder.save_inventory(&intent).await?;
         let generation = recorder.ensure_cluster_version().await?;
-        let inputs = StatusInputs { accepted: &accepted, inventory: &intent, rejection, generation };
+        let status = StatusInputs { accepted: &accepted, inventory: &intent, rejection, generation };
+        let inputs = Inputs { status, warnings: &warnings };
         let progress = Progress { total: plan.tasks.len(), ..Progress::default() };
         self.report(&mut recorder, inputs, Phase::Running, &progress).await?;
 
@@ -193,7 +201,7 @@ impl<'a> Engine<'a> {
         (self.on_progress)(&state.progress);
         state.inventory.release.complete |= result.is_ok();
         state.inventory.release.installed |= result.is_ok();
-        let inputs = StatusInputs { inventory: &state.inventory, ..inputs };
+        let inputs = Inputs { status: StatusInputs { inventory: &state.inventory, ..status }, ..inputs };
         let recorded = self.record_result(&mut recorder, inputs, &state.progress, &result).await;
         result.and(recorded)?;
         Ok(Report {
@@ -241,7 +249,7 @@ impl<'a> Engine<'a> {
         }
     }
 
-    async fn report_progress(&self, inputs: StatusInputs<'_>, pass: &Pass<'_>) -> Infallible {
+    async fn report_progress(&self, inputs: Inputs<'_>, pass: &Pass<'_>) -> Infallible {
         loop {
             sleep(STATUS_INTERVAL).await;
             let mut recorder = pass.recorder.lock().await;
@@ -254,29 +262,32 @@ impl<'a> Engine<'a> {
     async fn record_result(
         &self,
         recorder: &mut Recorder<'_>,
-        inputs: StatusInputs<'_>,
+        inputs: Inputs<'_>,
         progress: &Progress,
         result: &Result<(), ApplyError>,
     ) -> Result<(), ApplyError> {
-        let continues = self.is_continuous && !inputs.inventory.release.complete;
+        let continues = self.is_continuous && !inputs.status.inventory.release.complete;
         let phase = match result {
             Err(error) if error.reason != UpdaterReason::TimedOut || !continues => Phase::Failed(error),
             _ => Phase::Ended,
         };
-        recorder.save_inventory(inputs.inventory).await?;
+        recorder.save_inventory(inputs.status.inventory).await?;
         self.report(recorder, inputs, phase, progress).await
     }
 
     async fn report(
         &self,
         recorder: &mut Recorder<'_>,
-        inputs: StatusInputs<'_>,
+        inputs: Inputs<'_>,
         phase: Phase<'_>,
         progress: &Progress,
     ) -> Result<(), ApplyError> {
-        recorder
-            .save_status(|status| status.base = decide_status(&status.base, inputs, phase, progress, self.env.now()))
-            .await
+        let decide = |status: &mut ExtendedClusterVersionStatus| {
+            let mut new = decide_status(&status.base, inputs.status, phase, progress, self.env.now());
+            inputs.warnings.report(&mut new, &status.base.conditions, self.env.now());
+            status.base = new;
+        };
+        recorder.save_status(decide).await
     }
 }
 

@@ -1,14 +1,16 @@
-//! Keeps a finished Job until a pass has seen its result.
+//! Replaces a Job whose template has changed, and keeps a finished Job until a pass has seen its result.
 //!
 //! A Job that was cleaned up may have completed or failed, so a pass could neither skip it nor run it again. Jobs are
 //! therefore written without `ttlSecondsAfterFinished`, and get it afterwards. A finalizer would also keep the Job, but
 //! would block the deletion of its Namespace while no pass runs.
 
-use allotment_core::releases::apply::{ApplyError, Readiness, ReadinessCheck, Task};
+use allotment_core::releases::apply::{ApplyError, Readiness, ReadinessCheck, Task, merge_manifest};
+use kube::api::DynamicObject;
+use kube::core::Status;
 use serde_json::{Map, Value, json};
 
 use super::fingerprint;
-use super::objects::optional;
+use super::objects::{Object, optional};
 use super::pass::Pass;
 use crate::framework::Operation;
 
@@ -20,6 +22,27 @@ pub(super) fn take_ttl(job: &mut Map<String, Value>) -> Option<i32> {
     let seconds = i32::try_from(spec.get(TTL)?.as_u64()?).ok()?;
     spec.remove(TTL);
     Some(seconds)
+}
+
+/// Replaces the updater's Job after the server has `rejected` a change of its immutable fields.
+///
+/// A Job with ready Pods stays, because stopping it could leave its work half done.
+pub(super) async fn replace(object: &Object<'_>, body: &Value, rejected: kube::Error) -> kube::Result<DynamicObject> {
+    let text = body.to_string();
+    let live = object.get().await?.filter(|live| fingerprint::is_managed(&live.metadata));
+    let Some(live) = live else { return Err(rejected) };
+    if !object.is_valid(&text).await {
+        return Err(rejected);
+    }
+    if live.data["status"]["ready"].as_i64().is_some_and(|ready| ready > 0) {
+        let message = "it still runs with an earlier template; apply again after it ends, or delete the Job";
+        return Err(kube::Error::Api(Status::failure(message, "Invalid").with_code(422).boxed()));
+    }
+    if object.is_dry_run {
+        return serde_json::from_value(merge_manifest(&json!(live), body)).map_err(kube::Error::SerdeError);
+    }
+    object.delete(&live.metadata).await?;
+    object.write(Operation::Apply(&text)).await
 }
 
 impl Pass<'_> {

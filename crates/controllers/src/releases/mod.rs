@@ -25,6 +25,6 @@ pub(crate) use engine::apply_separately;
 pub use engine::{ApplyOptions, Report, apply};
 pub use exclusive::apply_exclusively;
 pub use preview::{PlannedChange, Preview, preview};
-pub use record::observe_record;
+pub use record::{observe_record, observe_warnings};
 pub use source::{PayloadSource, SourceError};
 pub use updater::Updater;

@@ -11,7 +11,7 @@ use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, Obje
 use kube::core::PartialObjectMeta;
 use kube::{Api, Client, Resource};
 
-use crate::framework::{Operation, error_chain, is_not_found, redacted_error, watch_object, with_timeout};
+use crate::framework::{Operation, error_chain, is_conflict, is_not_found, redacted_error, watch_object, with_timeout};
 
 const MAX_RETRIES: u32 = 5;
 const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
@@ -56,6 +56,13 @@ impl<'a> Object<'a> {
         Ok(DynamicObject { types: None, metadata, data: serde_json::Map::new().into() })
     }
 
+    /// Returns whether the server would create `body` if its name were free.
+    pub(super) async fn is_valid(&self, body: &str) -> bool {
+        let path = self.api::<Metadata>().resource_url().to_owned();
+        let created = Operation::Create(body).dry_run(self.client, FIELD_MANAGER, path, &self.id.name).await;
+        created.err().is_none_or(|error| is_conflict(&error))
+    }
+
     /// Deletes the object that `live` describes, with its dependents. Returns whether it no longer exists.
     pub(super) async fn delete(&self, live: &ObjectMeta) -> Result<bool, kube::Error> {
         let same = Preconditions { uid: live.uid.clone(), resource_version: None };
@@ -91,9 +98,6 @@ impl<'a> Object<'a> {
     pub(super) fn error(&self, verb: &str, error: &kube::Error) -> ApplyError {
         let cause = match self.id.is("", "Secret") {
             true => redacted_error(error) + "; see the details with `kubectl apply --server-side --dry-run=server`",
-            false if self.id.is("batch", "Job") && has_code(error, 422) => {
-                error_chain(error) + "; to change the template of an existing Job, rename or delete the Job"
-            }
             false => error_chain(error),
         };
         ApplyError::failed(format!("cannot {verb} {}: {cause}", self.id))

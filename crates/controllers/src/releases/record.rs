@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use allotment_api::reasons::UpdaterReason;
-use allotment_api::releases::names::{CLUSTER_VERSION, FIELD_MANAGER, INVENTORY, NAMESPACE};
+use allotment_api::releases::names::{CLUSTER_VERSION, FIELD_MANAGER, GROUP, INVENTORY, NAMESPACE};
 use allotment_api::releases::{ExtendedClusterVersion, ExtendedClusterVersionSpec, ExtendedClusterVersionStatus};
-use allotment_core::releases::ObjectId;
-use allotment_core::releases::apply::{AcceptedRelease, ApplyError, ClusterRecord, Entry, Inventory};
+use allotment_core::releases::apply::{AcceptedRelease, ApplyError, ClusterRecord, Entry, Inventory, Warnings};
+use allotment_core::releases::{ObjectId, ReleaseInfo};
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
-use kube::api::{ApiResource, DynamicObject, ObjectMeta};
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, ObjectMeta};
 use kube::{Api, Client, Resource};
 use serde_json::{Value, json};
 
@@ -20,6 +20,7 @@ const WRITER: Writer = Writer::new(FIELD_MANAGER);
 /// The owner of `spec.clusterID`. Under the updater's manager, a payload's ClusterVersion would remove the field.
 const CLUSTER_ID_MANAGER: &str = "allot-cluster-id";
 const SEPARATE_NAMESPACE: &str = "kube-system";
+const OPERATOR_KIND: &str = "ClusterOperator";
 const MAX_CONFLICTS: usize = 5;
 
 /// Reads the record of a cluster's release.
@@ -30,6 +31,17 @@ pub async fn observe_record(client: &Client) -> Result<ClusterRecord, ApplyError
     Ok(Recorder::observe(client).await?.record)
 }
 
+/// Reads the record, and the warnings about a pass with the release `new`.
+///
+/// # Errors
+/// Fails like [`observe_record`].
+#[doc(hidden)]
+pub async fn observe_warnings(client: &Client, new: &ReleaseInfo) -> Result<(ClusterRecord, Warnings), ApplyError> {
+    let recorder = Recorder::observe(client).await?;
+    let warnings = recorder.observe_warnings(new).await;
+    Ok((recorder.record, warnings))
+}
+
 /// A cluster's record, as last read or written. Updates are conditional, and are skipped if nothing changes.
 #[derive(Clone)]
 pub(super) struct Recorder<'a> {
@@ -37,8 +49,8 @@ pub(super) struct Recorder<'a> {
     /// The name of the inventory, for a payload that is not the cluster's release and so has no ClusterVersion.
     separate: Option<&'static str>,
     config_map: Option<ConfigMap>,
-    /// The ClusterVersion's status, including the fields that this build does not know.
-    stored_status: Value,
+    /// The ClusterVersion's spec and status, including the fields that this build does not know.
+    stored: Value,
     pub(super) record: ClusterRecord,
 }
 
@@ -49,7 +61,7 @@ impl<'a> Recorder<'a> {
         let config_map = observe_inventory(client, NAMESPACE, INVENTORY).await?;
         let inventory = config_map.as_ref().map(Inventory::decode).transpose()?;
         let record = ClusterRecord { cluster_version: None, inventory };
-        let mut recorder = Recorder { client, separate: None, config_map, stored_status: Value::Null, record };
+        let mut recorder = Recorder { client, separate: None, config_map, stored: Value::Null, record };
         recorder.set_cluster_version(cluster_version)?;
         Ok(recorder)
     }
@@ -62,7 +74,7 @@ impl<'a> Recorder<'a> {
             client,
             separate: Some(name),
             config_map,
-            stored_status: Value::Null,
+            stored: Value::Null,
             record: ClusterRecord { cluster_version: None, inventory },
         })
     }
@@ -71,11 +83,24 @@ impl<'a> Recorder<'a> {
         self.record.cluster_version.clone().map(ExtendedClusterVersion::unfold)
     }
 
+    /// Checks a pass with the release `new`. A warning stops nothing, so unreadable ClusterOperators count as none.
+    pub(super) async fn observe_warnings(&self, new: &ReleaseInfo) -> Warnings {
+        let mut objects = self.record.inventory.iter().flat_map(|inventory| inventory.objects.keys());
+        let mut operators = Vec::new();
+        if objects.any(|id| id.is(GROUP, OPERATOR_KIND)) {
+            let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(GROUP, "v1", OPERATOR_KIND));
+            let api = Api::<DynamicObject>::all_with(self.client.clone(), &resource);
+            let listed = with_timeout(api.list(&ListParams::default())).await;
+            operators.extend(listed.into_iter().flatten().map(|operator| json!(operator)));
+        }
+        Warnings::new(&self.record, new, &operators, &self.stored["spec"])
+    }
+
     fn set_cluster_version(&mut self, stored: Option<DynamicObject>) -> Result<(), ApplyError> {
         let decoded = serde_json::from_value::<Option<_>>(json!(stored)).map_err(kube::Error::SerdeError);
         self.record.cluster_version =
             decoded.map_err(cannot("read the ClusterVersion"))?.map(ExtendedClusterVersion::fold);
-        self.stored_status = stored.map_or(Value::Null, |object| object.data["status"].clone());
+        self.stored = stored.map_or(Value::Null, |object| object.data);
         Ok(())
     }
 
@@ -179,7 +204,7 @@ impl<'a> Recorder<'a> {
             }
             object.status = Some(new);
             let mut body = json!(object);
-            unknown_fields::restore(&self.stored_status, &json!(old), &mut body["status"]);
+            unknown_fields::restore(&self.stored["status"], &json!(old), &mut body["status"]);
             match write_cluster_version(self.client, FIELD_MANAGER, Operation::ReplaceStatus(&body.to_string())).await {
                 Err(error) if is_conflict(&error) => {}
                 written => {

@@ -8,7 +8,9 @@ use allotment_api::reasons::UpdaterReason;
 use allotment_api::releases::names::{CLUSTER_VERSION, NAMESPACE};
 use allotment_api::releases::{ExtendedClusterVersion, ReleaseRef};
 use allotment_core::releases::Payload;
-use allotment_core::releases::apply::{ApplyError, Progress, UpdaterRule, with_idle_updater, with_rejection};
+use allotment_core::releases::apply::{
+    ApplyError, ClusterRecord, Progress, Setting, UpdaterRule, with_idle_updater, with_rejection,
+};
 use allotment_machinery::backoff::exponential;
 use futures::StreamExt;
 use kube::{Api, Client};
@@ -55,7 +57,21 @@ impl Updater<'_> {
     /// # Errors
     /// Fails before the first write if there is no release to apply, or if the updater's own payload is unusable.
     pub async fn run(&self, identity: String, timing: LeaseTiming, stop: &CancellationToken) -> Result<(), ApplyError> {
-        self.check_startup().await?;
+        self.run_inheriting(&[], identity, timing, stop).await
+    }
+
+    /// Works like [`Self::run`], but each pass takes the `unset` settings of the selector from the cluster's record.
+    ///
+    /// # Errors
+    /// Fails like [`Self::run`].
+    pub async fn run_inheriting(
+        &self,
+        unset: &[Setting],
+        identity: String,
+        timing: LeaseTiming,
+        stop: &CancellationToken,
+    ) -> Result<(), ApplyError> {
+        self.check_startup(unset).await?;
         ensure_namespace(&self.client).await?;
         let elector =
             LeaderElector::new(self.client.clone(), NAMESPACE, CLUSTER_VERSION, identity, self.env.clone(), timing);
@@ -68,34 +84,36 @@ impl Updater<'_> {
                 biased;
                 () = stop.cancelled() => {}
                 cause = term.keep_renewing() => warn!(cause, "lost the Lease"),
-                never = Box::pin(self.lead(&client)) => match never {},
+                never = Box::pin(self.lead(&client, unset)) => match never {},
             }
             term.release().await;
         }
         Ok(())
     }
 
-    async fn check_startup(&self) -> Result<(), ApplyError> {
+    async fn check_startup(&self, unset: &[Setting]) -> Result<(), ApplyError> {
         let record = observe_record(&self.client).await?;
         match &self.payload {
             _ if record.is_fleet() => Ok(()),
-            Some(payload) => match self.engine(&self.client).accept(&record, payload) {
-                // A cluster that has a release still needs it reconciled. The conditions report the rejection.
-                Err(error)
-                    if record.profile().is_none()
-                        || !error.is_rejection()
-                        || error.reason == UpdaterReason::UpdaterNotInPayload =>
-                {
+            Some(payload) => {
+                match self.engine(&self.client, &self.options_for(&record, unset)).accept(&record, payload) {
+                    // A cluster that has a release still needs it reconciled. The conditions report the rejection.
                     Err(error)
+                        if record.profile().is_none()
+                            || !error.is_rejection()
+                            || error.reason == UpdaterReason::UpdaterNotInPayload =>
+                    {
+                        Err(error)
+                    }
+                    _ => Ok(()),
                 }
-                _ => Ok(()),
-            },
+            }
             None if record.cluster_version.is_none() => record.target(None).map(drop),
             None => Ok(()),
         }
     }
 
-    async fn lead(&self, client: &Client) -> Infallible {
+    async fn lead(&self, client: &Client, unset: &[Setting]) -> Infallible {
         let (mut loaded, mut failures, throttle) = (None, 0, LogThrottle::default());
         let mut was_idle = false;
         loop {
@@ -115,7 +133,7 @@ impl Updater<'_> {
                 if is_idle {
                     return self.idle(&recorder).await;
                 }
-                let result = self.sync(&recorder, &mut loaded).await;
+                let result = self.sync(&recorder, &self.options_for(&recorder.record, unset), &mut loaded).await;
                 sleep(self.next_delay(result, &mut failures, &throttle)).await;
             };
             tokio::select! {
@@ -141,9 +159,14 @@ impl Updater<'_> {
     /// Applies the target release. If that is rejected, reconciles the current one instead.
     ///
     /// The pass writes through the recorder that chose the target, so it cannot undo a release recorded since then.
-    async fn sync(&self, recorder: &Recorder<'_>, loaded: &mut Loaded) -> Result<Report, ApplyError> {
+    async fn sync(
+        &self,
+        recorder: &Recorder<'_>,
+        options: &ApplyOptions,
+        loaded: &mut Loaded,
+    ) -> Result<Report, ApplyError> {
         let result = match recorder.record.target(self.payload.as_ref().map(|own| &own.info)) {
-            Ok(target) => self.apply(recorder, &target, None, loaded).await,
+            Ok(target) => self.apply(recorder, options, &target, None, loaded).await,
             Err(error) => Err(error),
         };
         let rejection = match result {
@@ -151,7 +174,7 @@ impl Updater<'_> {
             result => return result,
         };
         let reconciled = match recorder.record.current() {
-            Some(current) => self.apply(recorder, &current, Some(&rejection), loaded).await,
+            Some(current) => self.apply(recorder, options, &current, Some(&rejection), loaded).await,
             None => Err(rejection.clone()),
         };
         if reconciled.is_err_and(|error| error.is_rejection()) {
@@ -166,6 +189,7 @@ impl Updater<'_> {
     async fn apply(
         &self,
         recorder: &Recorder<'_>,
+        options: &ApplyOptions,
         ReleaseRef { version, image }: &ReleaseRef,
         rejection: Option<&ApplyError>,
         loaded: &mut Loaded,
@@ -182,7 +206,7 @@ impl Updater<'_> {
                 "{image} has the version {found:?}, not {version:?}; correct spec.desiredUpdate"
             )));
         }
-        let result = Box::pin(self.engine(recorder.client).apply(recorder.clone(), &payload, rejection)).await;
+        let result = Box::pin(self.engine(recorder.client, options).apply(recorder.clone(), &payload, rejection)).await;
         if !result.as_ref().is_err_and(ApplyError::is_rejection) {
             *loaded = Some((image.clone(), payload));
         }
@@ -214,16 +238,15 @@ impl Updater<'_> {
         }
     }
 
-    fn engine<'e>(&'e self, client: &'e Client) -> Engine<'e> {
+    fn options_for(&self, record: &ClusterRecord, unset: &[Setting]) -> ApplyOptions {
+        let mut options = self.options.clone();
+        record.inherit(&mut options.selector, unset);
+        options
+    }
+
+    fn engine<'e>(&'e self, client: &'e Client, options: &'e ApplyOptions) -> Engine<'e> {
         let rule = if self.is_external { UpdaterRule::External } else { UpdaterRule::Required };
-        Engine {
-            client,
-            env: &self.env,
-            options: &self.options,
-            on_progress: self.on_progress,
-            rule,
-            is_continuous: true,
-        }
+        Engine { client, env: &self.env, options, on_progress: self.on_progress, rule, is_continuous: true }
     }
 }
 

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::body::render_body;
 use super::objects::{Object, backoff, has_code};
-use super::version_crd;
+use super::{jobs, version_crd};
 use crate::framework::{Operation, is_conflict};
 
 /// The field manager of a repair. It owns fields only until the manifest is applied.
@@ -31,6 +31,9 @@ pub(super) async fn send(task: &Task, object: &Object<'_>) -> Result<DynamicObje
     for conflicts in 0..MAX_CONFLICTS {
         match apply_or_repair(object, &mut body).await {
             Err(error) if is_conflict(&error) => tokio::time::sleep(backoff(conflicts)).await,
+            Err(error) if task.is_job() && has_code(&error, 422) => {
+                return Box::pin(jobs::replace(object, &body, error)).await;
+            }
             result => return result,
         }
     }

@@ -9,9 +9,9 @@ use allotment_client::connection::{self, ClusterClient, Target};
 use allotment_client::merge;
 use allotment_client::wait::{STARTUP_TIMEOUT, with_timeout};
 use allotment_controllers::releases::{self, ApplyError, ApplyOptions, Report};
-use allotment_core::releases::apply::{ClusterRecord, ReadinessCheck, release_name};
+use allotment_core::releases::apply::{ClusterRecord, ReadinessCheck, Setting, release_name};
 use allotment_core::releases::graph::Mode;
-use allotment_core::releases::{Payload, ProfileOrigin};
+use allotment_core::releases::{Payload, ProfileOrigin, Selector};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_payload::skipped_directories;
 use allotment_server::env::system_env;
@@ -27,14 +27,14 @@ use crate::output::{self, counted, note};
 
 /// Applies a payload to the selected cluster.
 pub(super) async fn run(target: &Target, arguments: &ReleaseApply) -> Outcome {
-    let (selector, profile) = arguments.selector.resolve()?;
+    let (mut selector, profile) = arguments.selector.resolve()?;
     let (timeout, started) = (arguments.timeout, tokio::time::Instant::now());
     let prepare = async {
         let payload = load(arguments.payload.reference()).await?;
         let ClusterClient { client, server } = clusters::selection::connect(target, &arguments.selection).await?;
         let name = arguments.selection.cluster.as_ref().map(|name| format!("cluster {name} at ")).unwrap_or_default();
         note(&format!("Target: {name}{server}"));
-        let record = check_record(&client, &payload).await?;
+        let record = check_record(&client, &payload, &mut selector, &arguments.selector.unset()).await?;
         Ok((payload, record, connection::is_platform(&client).await, client))
     };
     let (payload, record, is_platform, client) = with_timeout(timeout, Box::pin(prepare)).await?;
@@ -76,6 +76,7 @@ pub(super) async fn run(target: &Target, arguments: &ReleaseApply) -> Outcome {
 pub(crate) struct Installation {
     payload: Arc<Payload>,
     options: ApplyOptions,
+    unset: Vec<Setting>,
     has_workloads: bool,
 }
 
@@ -99,7 +100,7 @@ impl Installation {
             no_wait: arguments.no_wait,
             ..ApplyOptions::default()
         };
-        Ok(Some(Installation { payload, options, has_workloads }))
+        Ok(Some(Installation { payload, options, unset: arguments.selector.unset(), has_workloads }))
     }
 
     pub(crate) fn waits_for_workloads(&self) -> bool {
@@ -116,23 +117,30 @@ impl Installation {
     }
 
     /// Applies the release, and describes the result on stderr.
-    pub(crate) async fn apply(self, client: &Client, timeout: Duration) -> Result<Report, Failure> {
-        check_record(client, &self.payload).await?;
+    pub(crate) async fn apply(mut self, client: &Client, timeout: Duration) -> Result<Report, Failure> {
+        check_record(client, &self.payload, &mut self.options.selector, &self.unset).await?;
         let report = apply(client, &self.payload, &ApplyOptions { timeout: Some(timeout), ..self.options }).await?;
         note(&describe(&report));
         Ok(report)
     }
 }
 
-/// Reads the cluster's record, and warns if the payload is a downgrade.
-async fn check_record(client: &Client, payload: &Payload) -> Result<ClusterRecord, Failure> {
-    let record = releases::observe_record(client).await.map_err(|error| {
+/// Reads the cluster's record, takes the `unset` settings of `selector` from it, and prints the warnings.
+async fn check_record(
+    client: &Client,
+    payload: &Payload,
+    selector: &mut Selector,
+    unset: &[Setting],
+) -> Result<ClusterRecord, Failure> {
+    let (record, warnings) = releases::observe_warnings(client, &payload.info).await.map_err(|error| {
         let hint = "check the target; a release needs administrator access to a dedicated cluster";
         Failure::new(Code::Failed, format!("{error}\nhint: {hint}"))
     })?;
-    if let Some(warning) = record.downgrade_warning(&payload.info.version) {
-        note(&format!("warning: {warning}"));
+    let inherited = record.inherit(selector, unset);
+    if !inherited.is_empty() {
+        note(&format!("Using the recorded {}.", output::sanitize(&inherited.join(" "))));
     }
+    warnings.messages().for_each(|warning| note(&format!("warning: {}", output::sanitize(warning))));
     Ok(record)
 }
 

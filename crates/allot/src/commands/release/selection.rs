@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use allotment_controllers::releases::PayloadSource as _;
+use allotment_core::releases::apply::{ALL_CAPABILITIES, Setting};
 use allotment_core::releases::{
     Payload, ProfileChoice, ProfileOrigin, Selector, expand_capabilities, intended_capability,
 };
@@ -35,19 +36,35 @@ impl SelectorArgs {
         Ok((selector, choice))
     }
 
+    /// Returns the settings that neither a flag nor the environment gives, which a cluster's record can fill.
+    pub(crate) fn unset(&self) -> Vec<Setting> {
+        let has_variable = std::env::var_os(EXCLUDE_VARIABLE).is_some_and(|id| !id.is_empty());
+        let settings = [
+            (Setting::FeatureSet, self.feature_set.is_none()),
+            (Setting::FeatureGates, self.feature_gates.is_empty()),
+            (Setting::Capabilities, self.capabilities.is_none()),
+            (Setting::Exclude, self.exclude_manifests.is_none() && !has_variable),
+        ];
+        settings.into_iter().filter_map(|(setting, is_unset)| is_unset.then_some(setting)).collect()
+    }
+
     fn resolve_with(&self, profile_variable: &str) -> Result<(Selector, ProfileChoice), Failure> {
         let variable = |name: &str| std::env::var_os(name).map(|value| value.to_string_lossy().into_owned());
         let flag = self.profile.as_deref().filter(|flag| !flag.is_empty());
         let choice = ProfileChoice::resolve(None, flag, variable(profile_variable).as_deref()).map_err(|error| {
             Failure::new(Code::Usage, format!("{}: {error}", flag.map_or(profile_variable, |_| "--profile")))
         })?;
-        let gates: BTreeMap<_, _> = self.feature_gates.iter().cloned().collect();
+        let gates: BTreeMap<_, _> = self.feature_gates.iter().filter(|(name, _)| !name.is_empty()).cloned().collect();
         let selector = Selector {
             profile: choice.value.clone(),
-            feature_set: self.feature_set,
+            feature_set: self.feature_set.unwrap_or_default(),
             feature_gates: gates.into_iter().filter_map(|(name, enabled)| enabled.then_some(name)).collect(),
             exclude: self.exclude_manifests.clone().or_else(|| variable(EXCLUDE_VARIABLE)).filter(|id| !id.is_empty()),
-            capabilities: self.capabilities.as_deref().map(expand_capabilities),
+            capabilities: self
+                .capabilities
+                .as_deref()
+                .filter(|names| **names != [ALL_CAPABILITIES])
+                .map(expand_capabilities),
             overrides: Vec::new(),
         };
         for name in selector.capabilities.iter().flatten() {

@@ -19,6 +19,8 @@ struct Status {
     version: Option<String>,
     image: Option<String>,
     profile: ProfileChoice,
+    /// The recorded flags that are not at their defaults.
+    selection: Vec<String>,
     conditions: Vec<Condition>,
     history: Vec<UpdateHistory>,
     included: usize,
@@ -42,6 +44,7 @@ pub(super) async fn run(target: &Target, arguments: &ReleaseStatus) -> Outcome {
         version,
         image,
         profile: record.profile_in_force(requested)?,
+        selection: record.selection(),
         conditions: reported.conditions,
         history: reported.history,
         included: objects(ObjectState::Included).len(),
@@ -62,6 +65,7 @@ fn describe(status: &Status) -> String {
         format!("Profile:   {} ({})", status.profile.value, status.profile.origin),
         format!("Objects:   {}", status.included),
     ];
+    lines.extend((!status.selection.is_empty()).then(|| format!("Selection: {}", status.selection.join(" "))));
     for (state, objects) in
         [("Unmanaged:", &status.unmanaged), ("Deleting:", &status.deleting), ("Orphaned:", &status.orphaned)]
     {

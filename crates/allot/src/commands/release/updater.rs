@@ -58,7 +58,8 @@ pub(super) async fn run(target: &Target, arguments: &ReleaseRun) -> Outcome {
         on_progress: &|progress| metrics.set_progress(progress),
         on_error: &|_| metrics.count_error(),
     };
-    let result = updater.run(identity, LeaseTiming::new(arguments.lease_duration), &stop).await;
+    let timing = LeaseTiming::new(arguments.lease_duration);
+    let result = updater.run_inheriting(&arguments.selector.unset(), identity, timing, &stop).await;
     tasks.stop().await;
     Ok(result?)
 }

@@ -8,3 +8,4 @@ mod objects;
 mod profiles;
 mod repairs;
 mod targets;
+mod updates;

@@ -131,8 +131,10 @@ async fn applies_what_render_and_explain_select(cluster: &Cluster<'_>) {
     let names = |list: Value| -> BTreeSet<String> {
         list["items"].as_array().expect("a list").iter().map(|it| it["metadata"]["name"].to_string()).collect()
     };
+    let defaults = ["--exclude-manifests=", "--feature-set=Default", "--feature-gates=", "--capabilities=all"];
     for bits in 0..1 << flags.len() {
-        let inputs: Vec<&str> = subset(&flags, bits).chain(["--profile=edge", &release]).collect();
+        let given = subset(&flags, bits).chain(subset(&defaults, !bits));
+        let inputs: Vec<&str> = given.chain(["--profile=edge", &release]).collect();
         let run = |command: &[&str]| cluster.run(&[command, &inputs].concat());
         run(&["apply", "--prune", "--force"]);
         let applied = names(cluster.get("/api/v1/configmaps?labelSelector=variant").await);
@@ -141,7 +143,8 @@ async fn applies_what_render_and_explain_select(cluster: &Cluster<'_>) {
         let included = explained["items"].as_array().expect("a list").iter().filter(|it| it["included"] == true);
         assert_eq!(applied, included.map(|it| it["name"].to_string()).collect(), "{inputs:?}");
     }
-    cluster.fails(&["apply", &release, "--prune"], "--feature-gates=Gate");
+    assert_eq!(cluster.run(&["apply", &release, "--prune"])["written"], 0, "all four flags are recorded");
+    cluster.fails(&["apply", &release, "--prune", "--feature-gates="], "--feature-gates=Gate");
     cluster.send("PATCH", VERSION, json!({"spec": {"capabilities": {"baselineCapabilitySet": "v4.14"}}})).await;
     cluster.run(&["apply", &release, "--capabilities=None"]);
     assert!(cluster.get(&config_map_path("variant-16")).await.is_object(), "the spec overrides the flag");

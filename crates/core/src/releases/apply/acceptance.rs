@@ -1,18 +1,17 @@
 //! Decides which profile is in force on a cluster, which release it should have, and whether it accepts a payload.
 
-use std::collections::BTreeMap;
-
 use allotment_api::reasons::UpdaterReason;
 use allotment_api::releases::{
     CapabilitiesStatus, ClusterVersion, ClusterVersionStatus, ReleaseRef, UpdateHistory, UpdateState,
 };
 
+use super::selection::flags_of;
 use super::status::release_name;
 use super::{AcceptedRelease, ApplyError, Inventory};
 use crate::releases::graph::Mode;
 use crate::releases::{
-    ClusterProfile, FeatureSet, ObjectId, Override, Payload, ProfileChoice, ProfileOrigin, Release, ReleaseInfo,
-    Selector, enabled_capabilities,
+    ClusterProfile, ObjectId, Override, Payload, ProfileChoice, ProfileOrigin, Release, ReleaseInfo, Selector,
+    enabled_capabilities,
 };
 
 /// The objects in which a cluster records its release.
@@ -150,7 +149,7 @@ impl ClusterRecord {
         });
         let selector = self.selector(Selector { profile: profile.value.clone(), ..requested.clone() })?;
         let release = payload.select(&selector).map_err(ApplyError::invalid)?;
-        let record = self.record(&release, &selector);
+        let record = self.record(&release, requested);
         let name = release_name(&record.version);
         if let Some(mismatch) = &mismatch
             && profile.origin == ProfileOrigin::Record
@@ -209,7 +208,7 @@ impl ClusterRecord {
         Ok(selector)
     }
 
-    fn record(&self, release: &Release, selector: &Selector) -> AcceptedRelease {
+    fn record(&self, release: &Release, requested: &Selector) -> AcceptedRelease {
         let old = self.inventory.as_ref().map(|inventory| &inventory.release);
         let (version, hash) = (release.info.version.clone(), release.hash());
         let has_completed = self.history().iter().any(|entry| entry.state == UpdateState::Completed);
@@ -219,7 +218,7 @@ impl ClusterRecord {
             has_updater: release.has_updater() || release.unmanaged.contains(&ObjectId::updater()),
             is_fleet: self.is_fleet(),
             is_forced: self.is_fleet(),
-            feature_flags: feature_flags(selector),
+            feature_flags: flags_of(requested),
             unmanaged: release.unmanaged.clone(),
             installed: has_completed || old.is_some_and(|old| old.installed),
             complete: old.is_some_and(|old| old.complete && old.version == version && old.hash == hash),
@@ -245,17 +244,6 @@ impl ClusterRecord {
             UpdaterRule::RequiredIfRecorded | UpdaterRule::External => None,
         }
     }
-}
-
-fn feature_flags(selector: &Selector) -> BTreeMap<String, String> {
-    let mut flags = BTreeMap::new();
-    if selector.feature_set != FeatureSet::Default {
-        flags.insert("--feature-set".to_owned(), selector.feature_set.to_string());
-    }
-    if !selector.feature_gates.is_empty() {
-        flags.insert("--feature-gates".to_owned(), Vec::from_iter(selector.feature_gates.clone()).join(","));
-    }
-    flags
 }
 
 /// Lists only the capabilities that the payload names, because its ClusterVersion CRD can reject any other.

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::plan::is_record;
+use super::selection::adds_manifests;
 use super::status::MAX_HISTORY;
 use super::{Accepted, ApplyError, Kinds, Task};
 use crate::releases::ObjectId;
@@ -49,7 +50,7 @@ pub struct AcceptedRelease {
     /// Whether a user applied this release in place of the fleet's.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_forced: bool,
-    /// The flags that enabled additional manifests, with their values.
+    /// The flags that selected the manifests, with their values.
     pub feature_flags: BTreeMap<String, String>,
     /// The manifests that overrides exclude, including those that were never applied.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -126,7 +127,11 @@ impl Inventory {
             objects.insert(ObjectId { group, kind, namespace, name }, Entry { state, digest, fingerprint });
         }
         let label = map.metadata.labels.as_ref().and_then(|labels| labels.get(PROFILE_LABEL)).cloned();
-        Ok(Inventory { label, release: serde_json::from_str(text("release")).map_err(damaged)?, objects })
+        let mut release: AcceptedRelease = serde_json::from_str(text("release")).map_err(damaged)?;
+        if !text("selection").is_empty() {
+            release.feature_flags.append(&mut serde_json::from_str(text("selection")).map_err(damaged)?);
+        }
+        Ok(Inventory { label, release, objects })
     }
 
     /// Writes the inventory into the stored ConfigMap, or into an empty one.
@@ -139,7 +144,12 @@ impl Inventory {
         }
         map.metadata.name = Some(INVENTORY.to_owned());
         map.metadata.labels.get_or_insert_default().insert(PROFILE_LABEL.to_owned(), self.release.profile.clone());
-        map.data = Some([("release".to_owned(), json!(self.release).to_string()), ("objects".to_owned(), rows)].into());
+        // Earlier releases refuse to prune without every flag in `release`. They drop the key `selection`.
+        let (feature_flags, selection): (_, BTreeMap<_, _>) =
+            self.release.feature_flags.clone().into_iter().partition(|(flag, _)| adds_manifests(flag));
+        let release = json!(AcceptedRelease { feature_flags, ..self.release.clone() });
+        let data = [("release", release.to_string()), ("selection", json!(selection).to_string()), ("objects", rows)];
+        map.data = Some(data.map(|(key, text)| (key.to_owned(), text)).into());
         map
     }
 

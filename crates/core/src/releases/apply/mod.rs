@@ -9,7 +9,9 @@ mod progress;
 mod readiness;
 mod repair;
 mod safeguards;
+mod selection;
 mod status;
+mod warnings;
 
 pub use acceptance::{Accepted, ClusterRecord, UpdaterRule};
 pub use error::ApplyError;
@@ -20,4 +22,7 @@ pub use progress::{Progress, Wait};
 pub use readiness::{Readiness, ReadinessCheck};
 #[doc(hidden)]
 pub use repair::{RejectedFields, merge_manifest};
+pub use selection::{ALL_CAPABILITIES, Setting};
 pub use status::{Phase, StatusInputs, decide_status, release_name, with_idle_updater, with_rejection};
+#[doc(hidden)]
+pub use warnings::Warnings;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use allotment_api::reasons::UpdaterReason;
 use semver::Version;
 
+use super::selection::adds_manifests;
 use super::{AcceptedRelease, ApplyError, ClusterRecord, ObjectState};
 use crate::releases::ObjectId;
 
@@ -40,8 +41,8 @@ impl ClusterRecord {
         let is_repeated = |flag: &str, value: &str| {
             new.feature_flags.get(flag).is_some_and(|values| values.split(',').any(|it| it == value))
         };
-        let mut enabled =
-            old.feature_flags.iter().flat_map(|(flag, values)| values.split(',').map(move |value| (flag, value)));
+        let flags = old.feature_flags.iter().filter(|(flag, _)| adds_manifests(flag));
+        let mut enabled = flags.flat_map(|(flag, values)| values.split(',').map(move |value| (flag, value)));
         match enabled.find(|(flag, value)| prune && !is_repeated(flag, value)) {
             Some((flag, value)) => {
                 stop(&format!("--prune would delete the objects that {flag}={value} added; repeat that value"))

@@ -12,7 +12,7 @@ use crate::metadata::whole_seconds;
 
 /// The number of history entries. The oldest entry, the installation, is always kept.
 pub(super) const MAX_HISTORY: usize = 100;
-const MAX_MESSAGE_BYTES: usize = 4096;
+pub(super) const MAX_MESSAGE_BYTES: usize = 4096;
 
 /// The state of a pass.
 #[derive(Clone, Copy, Debug)]
