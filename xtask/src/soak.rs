@@ -27,7 +27,7 @@ const TEST_PARTS: [&str; 7] = ["slow", "scale", "bootstrap", "bugs", "node", "ve
 pub(crate) enum Part {
     /// The ordinary Rust tests, with more random cases and crashes
     Cases,
-    /// The tests that take minutes, or need Cluster API, Kubernetes 1.35 or Java
+    /// The tests that take minutes, or need Cluster API, Flux, Kubernetes 1.35 or Java
     Slow,
     /// The tests that need the whole machine
     Scale,

@@ -50,7 +50,7 @@ pub(crate) fn verify(options: &Options) -> Result<bool> {
     }
     let tests = build(&[])?;
     if parts.contains(&Part::Slow) && machine.meets(Requirement::Kubernetes) {
-        step("Kubernetes 1.35 and Cluster API", assets::build_for_soak)?;
+        step("Kubernetes 1.35, Cluster API and Flux", assets::build_for_soak)?;
     }
     if parts.contains(&Part::Node) && machine.meets(Requirement::Kubelet) {
         step("cert-manager and Cluster API", assets::build_for_node_soak)?;

@@ -90,10 +90,26 @@ pub(super) fn build(dir: &Path) -> Result<PathBuf> {
     Ok(dir.to_owned())
 }
 
-/// Adds the previous Kubernetes release, and Cluster API, to `dir`.
+/// Adds the previous Kubernetes release, Cluster API and Flux to `dir`.
 pub(super) fn build_for_soak(dir: &Path) -> Result<()> {
     SOAK_MODULES.iter().try_for_each(|module| module.build(dir))?;
-    build_cluster_api(dir)
+    build_cluster_api(dir)?;
+    build_flux(dir)
+}
+
+/// Adds Flux's kustomize-controller to `dir`, with its CRD and those of its sources.
+fn build_flux(dir: &Path) -> Result<()> {
+    const PACKAGE: &str = "github.com/fluxcd/kustomize-controller";
+    let flux = Module { dir: "flux", versioned: PACKAGE, programs: &[("flux/kustomize-controller", PACKAGE)] };
+    flux.build(dir)?;
+    let sum = "h1:nG534/bI6nVpyHra7ONAk6xDB3xPsVT+EOLHZHXPrrc=";
+    let modules = [flux.source()?, download("github.com/fluxcd/source-controller@v1.9.6", sum)?];
+    modules.iter().try_for_each(|module| copy(&module.join("config/crd/bases"), &dir.join("flux/crds")))
+}
+
+/// Copies a file or the content of a directory out of Go's module cache, in which everything is read-only.
+fn copy(from: &Path, to: &Path) -> Result<()> {
+    run(Command::new("cp").args(["--recursive", "--no-preserve=mode", "--no-target-directory"]).args([from, to]))
 }
 
 /// Adds Cluster API's core and kubeadm bootstrap controllers, with their CRDs and webhooks, to `dir`.
@@ -102,9 +118,7 @@ fn build_cluster_api(dir: &Path) -> Result<()> {
     let module = CLUSTER_API.source()?;
     for (controller, target) in [("core", "cluster-api"), ("bootstrap/kubeadm", "cluster-api/bootstrap")] {
         for (from, to) in [("config/crd/bases", "crds"), ("config/webhook/manifests.yaml", "webhooks.yaml")] {
-            let paths = [module.join(controller).join(from), dir.join(target).join(to)];
-            // Everything in Go's module cache is read-only.
-            run(Command::new("cp").args(["--recursive", "--no-preserve=mode", "--no-target-directory"]).args(paths))?;
+            copy(&module.join(controller).join(from), &dir.join(target).join(to))?;
         }
     }
     Ok(())
@@ -147,8 +161,7 @@ pub(super) fn download(module: &str, sum: &str) -> Result<PathBuf> {
 pub(super) fn build_for_node_soak(dir: &Path) -> Result<()> {
     build_cluster_api(dir)?;
     CERT_MANAGER.build(dir)?;
-    let manifests = CERT_MANAGER.source()?.join("deploy");
-    run(Command::new("cp").args(["--recursive", "--no-preserve=mode"]).arg(manifests).arg(dir.join("cert-manager")))
+    copy(&CERT_MANAGER.source()?.join("deploy"), &dir.join("cert-manager/deploy"))
 }
 
 impl Module {

@@ -37,6 +37,7 @@ mod external_providers;
 mod faults;
 mod files;
 mod fleets;
+mod flux;
 mod garden;
 mod gardener_manifests;
 mod harness;

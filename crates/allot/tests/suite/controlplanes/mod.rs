@@ -8,4 +8,4 @@ mod kubernetes;
 mod lifecycle;
 pub(crate) mod logical;
 mod nested;
-mod process;
+pub(crate) mod process;

@@ -2,7 +2,7 @@
 
 mod backup;
 mod certificates;
-pub(super) mod fixture;
+pub(crate) mod fixture;
 pub(super) mod substitutes;
 mod supervision;
 mod updates;
