@@ -36,6 +36,7 @@ GROUPS = {
         "docs/tasks/create-a-cluster.md": 14,
         "docs/tasks/use-the-command-line.md": 7,
         "docs/operations/settings.md": 6,
+        "docs/tasks/provide-clusters-to-openmcp.md": 14,
         "docs/operations/apply-releases.md": 7,
     },
     # These pages start their own platform on the default address, so they take turns, also between runs.

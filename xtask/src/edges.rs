@@ -48,6 +48,11 @@ const RULES: &[Rule] = &[
         forbidden: &[],
     },
     Rule {
+        name: "allotment-openmcp",
+        allowed: &["controllers", "core", "api", "etcd", "http", "machinery", "pki"],
+        forbidden: &[],
+    },
+    Rule {
         name: "allotment-syncer",
         allowed: &[
             "apiserver",
@@ -97,6 +102,7 @@ const RULES: &[Rule] = &[
     Rule {
         name: "allotment-server",
         allowed: &[
+            "openmcp",
             "processes",
             "payload",
             "system",
@@ -163,8 +169,19 @@ const ALWAYS_FORBIDDEN: &[&str] = &["ring", "openssl", "openssl-sys", "native-tl
 const LEAVES: &[&str] = &["allot", "allotment-bench", "allotment-sim", "allotment-testkit", "kubeload", "xtask"];
 
 /// The directories in `crates` whose top-level modules must not import each other in a cycle.
-const ACYCLIC: &[&str] =
-    &["allot", "client", "console", "payload", "processes", "server", "syncer", "system", "views", "workloads"];
+const ACYCLIC: &[&str] = &[
+    "allot",
+    "client",
+    "console",
+    "openmcp",
+    "payload",
+    "processes",
+    "server",
+    "syncer",
+    "system",
+    "views",
+    "workloads",
+];
 
 /// Fails with one line per violation.
 pub(crate) fn check() -> Result<()> {

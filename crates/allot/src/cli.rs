@@ -27,6 +27,7 @@ mod local;
 mod nodes;
 mod objects;
 mod oidc;
+mod openmcp;
 mod orphans;
 mod overview;
 mod placement;

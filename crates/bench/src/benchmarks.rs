@@ -9,14 +9,15 @@ use crate::components::{decisions, empty_tenants, renders, store};
 use crate::end_to_end::virtual_clusters::{idle, network_policies, pod_memory, rollout, sleep};
 use crate::end_to_end::{
     api, apply, backup, catalog, console, create, envtest, failover, files, fleet, grants, groups, large_platforms,
-    logical, logins, memory, neighbor, nodes, operators, payload, placement, pods, process, request, shares, sizing,
-    snapshots, spare, startup, steady, versions,
+    logical, logins, memory, neighbor, nodes, openmcp, operators, payload, placement, pods, process, request, shares,
+    sizing, snapshots, spare, startup, steady, versions,
 };
 
 pub(crate) const BENCHMARKS: &[Benchmark] = &[
     Benchmark::new("ready", "platform", startup::ready),
     Benchmark::new("many", "platform", startup::many),
     Benchmark::new("request", "platform", request::run),
+    Benchmark::new("openmcp", "platform", openmcp::run),
     Benchmark::new("grants", "platform", grants::shared),
     Benchmark::new("dedicated", "platform", grants::dedicated),
     Benchmark::new("arrivals", "platform", grants::arrivals),

@@ -5,7 +5,7 @@ use std::net::{ToSocketAddrs as _, UdpSocket};
 
 use allotment_api::names::access_secret;
 use allotment_api::requests::{AccessSubject, ExtendedClusterRequest, SubjectKind};
-use allotment_api::tenancy::login::{AccessName, PersonalAccess};
+use allotment_api::tenancy::login::{AccessName, PersonalAccess, Token};
 use allotment_api::traits::VIRTUAL;
 use allotment_pki::login::digest;
 use allotment_pki::{Kubeconfig, KubeconfigUser};
@@ -87,6 +87,17 @@ pub async fn personal(login: &mut Login) -> anyhow::Result<Vec<PersonalAccess>> 
     all.sort_by_cached_key(|it| (key(it), std::cmp::Reverse(roles::role_of(&it.permissions, &it.prefix))));
     all.dedup_by_key(|it| key(it));
     Ok(all)
+}
+
+/// Returns the user's personal token for a ClusterRequest of the platform at `url`.
+pub async fn personal_token(url: &str, namespace: &str, cluster: &str) -> anyhow::Result<Token> {
+    let mut login = Login::to(url).with_context(|| format!("you are not logged in; run `allot login {url}`"))?;
+    let all = personal(&mut login).await?;
+    let found = all.iter().find(|it| it.cluster.namespace == namespace && it.cluster.name == cluster);
+    let found = found.with_context(|| {
+        format!("{} has no access to cluster {namespace}/{cluster}; ask its owner for a role", login.user())
+    })?;
+    login.cluster_token(&found.access).await
 }
 
 impl Entrance {

@@ -63,6 +63,9 @@ pub struct Config {
     pub programs: Arc<dyn Programs>,
 }
 
+/// A function that starts further controllers in the leader's tasks, with the leader's client.
+type LeaderTasks = Box<dyn Fn(&Tasks, &Client) + Send + Sync>;
+
 /// A landscape with an embedded API server.
 pub struct Landscape {
     clusters: LogicalClusters,
@@ -71,6 +74,7 @@ pub struct Landscape {
     freeze: Freeze,
     readiness: Arc<ControllersSynced>,
     runner: Option<Arc<dyn Runner>>,
+    leader_tasks: Option<LeaderTasks>,
     optional: OptionalAreas,
 }
 
@@ -121,13 +125,20 @@ impl Landscape {
         admission.set_client(weak_client);
         let client = client_of(clusters.server(), &Tenant::platform(), user);
         let optional = OptionalAreas::default();
-        Ok(Landscape { clusters, client, admission, freeze, readiness, runner: None, optional })
+        Ok(Landscape { clusters, client, admission, freeze, readiness, runner: None, leader_tasks: None, optional })
     }
 
     /// Sets the runner for external providers. Without one, they are not started.
     #[must_use]
     pub fn with_runner(self, runner: Arc<dyn Runner>) -> Self {
         Landscape { runner: Some(runner), ..self }
+    }
+
+    /// Sets a function that runs whenever the controllers start.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_leader_tasks(self, leader_tasks: Option<LeaderTasks>) -> Self {
+        Landscape { leader_tasks, ..self }
     }
 
     /// Enables the controller for nested control planes. The landscape adds the logical runtime to `options`.
@@ -206,6 +217,9 @@ impl Landscape {
         records: &Client,
         settings: &Settings,
     ) -> Arc<Controllers> {
+        if let Some(start) = &self.leader_tasks {
+            start(tasks, client);
+        }
         let providers = self.clusters.providers(records.clone());
         let providers = match &self.runner {
             Some(runner) => providers.with_runner(runner.clone()),

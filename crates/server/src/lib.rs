@@ -15,6 +15,7 @@ mod group_quotas;
 mod listen;
 pub mod memory;
 mod metrics;
+pub mod openmcp;
 pub mod outputs;
 pub mod rejections;
 pub mod replica;

@@ -58,7 +58,7 @@ use crate::metrics::Metrics;
 use crate::storage::{self, Claimed};
 use crate::transfer::restored;
 use crate::webhooks::{Endpoints, Webhooks};
-use crate::{etcd, fatal, rejections, usage, webhooks};
+use crate::{etcd, fatal, openmcp, rejections, usage, webhooks};
 
 /// Time to wait for the Lease before starting as a standby.
 const STANDBY_DELAY: Duration = Duration::from_secs(1);
@@ -101,6 +101,8 @@ pub struct ReplicaOptions {
     pub settings: Settings,
     /// What `allot login` needs. The replica adds its own server.
     pub login: LoginInfo,
+    /// The settings of the cluster provider for OpenMCP, if it runs.
+    pub openmcp: Option<openmcp::Settings>,
 }
 
 /// A replica's role in leader election.
@@ -135,6 +137,7 @@ pub struct Replica {
     audit_log: Option<AuditLog>,
     login: LoginInfo,
     token_lifetime: Duration,
+    openmcp: Option<openmcp::Settings>,
     webhooks: Webhooks,
     metrics: Metrics,
     tasks: Tasks,
@@ -248,6 +251,7 @@ impl Replica {
                 webhook_allowed_addresses: options.webhook_allowed_addresses,
                 is_strict,
                 audit_log: options.audit_log,
+                openmcp: options.openmcp,
                 login: options.login,
                 token_lifetime,
                 webhooks,
@@ -515,6 +519,7 @@ impl Replica {
             tokio::time::sleep(FIRST_RECONCILE_POLL_INTERVAL).await;
         }
         tasks.spawn(crate::group_quotas::run(client.clone()));
+        openmcp::start_external(tasks, client, self.openmcp.as_ref(), &self.login);
         tasks.spawn(usage::publish(client.clone(), clusters.server().clone()));
         server.listen(&self.metrics);
         Ok(())

@@ -125,6 +125,10 @@ pub(crate) struct Credential {
     /// Use the login that --kubeconfig belongs to. Without a name, print its token of the platform API
     #[arg(long)]
     pub(crate) login: bool,
+    /// Use your login to the platform at this URL. The name is then that of a ClusterRequest to which you have personal
+    /// access
+    #[arg(long, value_name = "URL", value_parser = super::url, conflicts_with = "login", requires = "namespace")]
+    pub(crate) platform: Option<String>,
 }
 
 /// `allot explain`

@@ -92,6 +92,8 @@ pub(crate) struct ServerFlags<Login: Args> {
     pub(crate) login: Login,
     #[command(flatten)]
     pub(crate) audit: AuditFlags,
+    #[command(flatten)]
+    pub(crate) openmcp: super::openmcp::OpenMcpFlags,
     /// Make workloads in all logical clusters report ready, although nothing runs
     #[arg(long)]
     pub(crate) simulate_rollouts: bool,

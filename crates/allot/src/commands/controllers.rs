@@ -115,6 +115,7 @@ fn options(
         audit_log,
         tenant_limits: arguments.server.limits.into(),
         share_limits: arguments.server.limits.into(),
+        openmcp: arguments.server.openmcp.settings(),
         simulate_rollouts: arguments.server.simulate_rollouts,
         webhook_allowed_addresses: arguments.server.webhook_allowed_addresses,
         leaf_lifetime: arguments.server.lifetimes.leaf_lifetime,

@@ -7,8 +7,8 @@ use allotment_api::requests::ExtendedAccessRequest;
 use allotment_api::tenancy::login::AccessName;
 use allotment_client::access::{fetch_secret, is_oidc, text};
 use allotment_client::connection::{self, PlatformClient, Target};
-use allotment_client::errors;
 use allotment_client::login::Login;
+use allotment_client::{errors, own_access};
 use allotment_system::exit::Outcome;
 use anyhow::Context as _;
 use anyhow::anyhow;
@@ -28,6 +28,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Prints an ExecCredential with the current token.
 pub(crate) async fn run(target: &Target, arguments: Credential) -> Outcome {
     let name = arguments.name.as_deref().unwrap_or_default();
+    if let (Some(url), Some(namespace)) = (&arguments.platform, &arguments.namespace) {
+        let token = own_access::personal_token(url, namespace, name).await?;
+        return print(&token.token, &token.expires_at.to_string());
+    }
     if arguments.login {
         let mut login = target
             .kubeconfig

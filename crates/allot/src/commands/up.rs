@@ -79,6 +79,7 @@ async fn start(target: &Target, arguments: Up, settings: &Settings) -> Outcome {
         audit_log,
         tenant_limits: arguments.server.limits.into(),
         share_limits: arguments.platform_limits.with(arguments.server.limits),
+        openmcp: arguments.server.openmcp.settings(),
         simulate_rollouts: arguments.server.simulate_rollouts,
         webhook_allowed_addresses: arguments.server.webhook_allowed_addresses,
         leaf_lifetime: arguments.server.lifetimes.leaf_lifetime,

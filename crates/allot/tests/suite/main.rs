@@ -59,6 +59,7 @@ mod merge;
 mod monitoring;
 mod offers;
 mod oidc;
+mod openmcp;
 mod operators;
 mod payloads;
 mod permissions;

@@ -18,6 +18,7 @@ pub(crate) mod logins;
 pub(crate) mod memory;
 pub(crate) mod neighbor;
 pub(crate) mod nodes;
+pub(crate) mod openmcp;
 pub(crate) mod operators;
 pub(crate) mod payload;
 pub(crate) mod placement;

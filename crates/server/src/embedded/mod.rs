@@ -36,7 +36,9 @@ use crate::certificates::{self, Issuer};
 use crate::control_planes::{self, ControlPlaneSettings};
 use crate::env::system_env;
 use crate::storage::{self, Claimed, Storage};
-use crate::{etcd, fatal, fleets, listen, outputs, replica, service, shared_identity, strict_defaults, transfer};
+use crate::{
+    etcd, fatal, fleets, listen, openmcp, outputs, replica, service, shared_identity, strict_defaults, transfer,
+};
 
 /// The options for starting a [`PlatformServer`].
 #[derive(Clone, Debug)]
@@ -72,6 +74,8 @@ pub struct Options {
     pub lease_duration: Duration,
     /// The environment name to pass to providers.
     pub environment: String,
+    /// The settings of the cluster provider for OpenMCP, if it runs.
+    pub openmcp: Option<openmcp::Settings>,
 }
 
 impl Options {
@@ -97,6 +101,7 @@ impl Options {
             etcd: None,
             lease_duration: Duration::from_secs(10),
             environment: "default".to_owned(),
+            openmcp: None,
         }
     }
 
@@ -222,7 +227,8 @@ impl PlatformServer {
             .with_gardener()
             .with_virtual_clusters()
             .with_scheduling_strategy(options.control_planes.scheduling_strategy)
-            .with_tenancy();
+            .with_tenancy()
+            .with_leader_tasks(openmcp::embedded(options.openmcp, options.oidc.as_deref()));
         landscape.clusters().set_tenant_limits(options.tenant_limits);
         server.set_share_limits(crate::memory::with_detected_limit(options.share_limits));
         landscape.clusters().set_simulate_rollouts(options.simulate_rollouts);

@@ -65,6 +65,7 @@ impl TestReplica {
             tenant_limits: Default::default(),
             share_limits: Default::default(),
             login: Default::default(),
+            openmcp: None,
             simulate_rollouts: false,
             webhook_allowed_addresses: Vec::new(),
             leaf_lifetime: Duration::from_secs(3600),

@@ -1,0 +1,1 @@
+../../../examples/openmcp/crds.yaml

@@ -1,0 +1,13 @@
+//! Internal to Allotment: the cluster provider for OpenMCP (docs/adr/providers.md#openmcp).
+//!
+//! It serves the Clusters and AccessRequests of `clusters.openmcp.cloud` through the platform's own requests, which it
+//! writes as a tenant. The modules call the platform's objects *native*, because the kinds have the same names.
+
+mod controller;
+mod settings;
+mod state;
+mod translate;
+mod types;
+
+pub use controller::start;
+pub use settings::{Claims, Issuer, NamespaceMapping, Settings};

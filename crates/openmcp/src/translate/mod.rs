@@ -1,0 +1,29 @@
+//! Pure decisions. Each returns the next write for one OpenMCP object.
+
+mod access;
+mod cluster;
+mod grants;
+mod native;
+mod plan;
+mod profile;
+mod secret;
+mod status;
+#[cfg(test)]
+mod tests;
+
+use allotment_core::write::ObjectKey;
+
+pub(crate) use self::plan::{Action, Input, Plan, Rejection, Write};
+use crate::types::{Kind, OPERATION_ANNOTATION, annotation};
+
+/// Returns the next step for a ClusterProfile, a Cluster or an AccessRequest, which may not exist.
+pub(crate) fn decide(input: &Input<'_>, kind: Kind, key: &ObjectKey) -> Plan {
+    let object = input.state.get(kind, key);
+    let step = match kind {
+        _ if object.is_some_and(|object| annotation(object, OPERATION_ANNOTATION) == Some("ignore")) => Ok(None),
+        Kind::Profile => profile::decide(input, key, object).map(|()| None),
+        Kind::Cluster => cluster::decide(input, key, object).map(|()| None),
+        _ => access::decide(input, key, object),
+    };
+    step.map_or_else(|write| Plan::Write(*write), Plan::Done)
+}
