@@ -145,7 +145,7 @@ spec:
                 nullable: true
                 type: integer
               nodePool:
-                description: The NodePool of each new cluster, with local or manual nodes. It cannot be added or removed later.
+                description: The NodePool of each new cluster. It cannot be added or removed later.
                 nullable: true
                 properties:
                   addOns:
@@ -180,8 +180,8 @@ spec:
                     nullable: true
                     properties:
                       address:
-                        description: The IPv4 address at which nodes reach the control plane. The process runtime listens on it, and needs it unless the nodes are local. The kubernetes runtime defaults to the address of the API server's Service.
-                        maxLength: 64
+                        description: The IPv4 address or DNS name at which nodes reach the control plane. The process runtime needs it unless the nodes are local. The kubernetes runtime defaults to the address of the API server's Service.
+                        maxLength: 253
                         nullable: true
                         type: string
                       ingressPort:
@@ -191,8 +191,13 @@ spec:
                         minimum: 1024.0
                         nullable: true
                         type: integer
+                      listenAddress:
+                        description: The IPv4 address on which the process runtime listens, if `address` is forwarded to it. Defaults to `address`.
+                        maxLength: 64
+                        nullable: true
+                        type: string
                       podCIDR:
-                        description: The IPv4 range of Pods, from which each node gets a /24. It is immutable. Defaults to `10.244.0.0/16`, and for local nodes to a range that the machine does not route.
+                        description: The IPv4 range of Pods, from which each node gets a /24. It is immutable. Defaults to the range of the Cluster API Cluster, or else `10.244.0.0/16`, and for local nodes to a range that the machine does not route.
                         maxLength: 64
                         nullable: true
                         type: string
@@ -216,19 +221,20 @@ spec:
                         nullable: true
                         properties:
                           bootstrapTemplate:
-                            description: Name of a KubeadmConfigTemplate in the pool's namespace. By default, the pool creates a minimal one.
+                            description: Name of a KubeadmConfigTemplate. By default, the pool creates a minimal one.
                             maxLength: 253
                             minLength: 1
                             nullable: true
                             type: string
-                          infrastructureRef:
-                            description: The infrastructure provider's machine template, in the pool's namespace.
+                          clusterTemplate:
+                            description: The template of the infrastructure cluster, if the provider needs one. It requires `templateNamespace`.
+                            nullable: true
                             properties:
                               apiGroup:
                                 description: API group without a version, such as `infrastructure.cluster.x-k8s.io`.
                                 type: string
                               kind:
-                                description: Kind, such as `AWSMachineTemplate`.
+                                description: Kind, such as `AWSMachineTemplate` or `AWSClusterTemplate`.
                                 type: string
                               name:
                                 description: Name of the template.
@@ -238,6 +244,29 @@ spec:
                             - kind
                             - name
                             type: object
+                          infrastructureRef:
+                            description: The infrastructure provider's machine template.
+                            properties:
+                              apiGroup:
+                                description: API group without a version, such as `infrastructure.cluster.x-k8s.io`.
+                                type: string
+                              kind:
+                                description: Kind, such as `AWSMachineTemplate` or `AWSClusterTemplate`.
+                                type: string
+                              name:
+                                description: Name of the template.
+                                type: string
+                            required:
+                            - apiGroup
+                            - kind
+                            - name
+                            type: object
+                          templateNamespace:
+                            description: The namespace of the templates. If set, the platform copies them, and creates and deletes the Cluster API Cluster. Otherwise, you create the templates and that Cluster in the pool's namespace.
+                            maxLength: 63
+                            minLength: 1
+                            nullable: true
+                            type: string
                         required:
                         - infrastructureRef
                         type: object

@@ -143,6 +143,8 @@ pub const VIRTUAL: &str = "infrastructure/vendor/virtual";
 pub const NESTED: &str = "infrastructure/vendor/nested";
 /// The trait of profiles whose clusters can have nodes on the platform's machine.
 pub const LOCAL_NODES: &str = "allotment.dev/local-nodes";
+/// The trait of the profiles of the provider `nested` whose nodes come from Cluster API.
+pub const CLOUD_MACHINES: &str = "allotment.dev/cloud-machines";
 /// The trait of profiles that serve only administrators.
 pub const ADMINISTRATORS_ONLY: &str = "allotment.dev/administrators-only";
 /// The trait with which an external provider declares that it applies a change of a Cluster's version.
@@ -167,6 +169,7 @@ pub const KNOWN_TRAITS: &[KnownTrait] = &[
         name: LOCAL_NODES,
         meaning: "The nodes run on the platform's machine. Only users with the verb `use-local-nodes` get the cluster.",
     },
+    KnownTrait { name: CLOUD_MACHINES, meaning: "The provider `nested` gets the cluster's nodes from Cluster API." },
     KnownTrait { name: UPGRADES, meaning: "The cluster's external provider can upgrade it." },
     KnownTrait {
         name: "virtual.allotment.dev/feature/<x>",

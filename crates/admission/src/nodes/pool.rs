@@ -6,7 +6,9 @@ use allotment_api::nodes::{NodePool, PoolTemplate};
 use allotment_core::controlplanes::SERVICE_CIDR;
 use allotment_core::metadata::annotation;
 use allotment_core::nodes::NodeNetwork;
-use allotment_core::nodes::validation::{is_local, pod_cidr, ranges_overlap, validate_pool, validate_siblings};
+use allotment_core::nodes::validation::{
+    immutable_part, is_local, pod_cidr, ranges_overlap, validate_pool, validate_siblings,
+};
 use allotment_core::requests::Version;
 use allotment_machinery::field::{FieldError, Path};
 
@@ -51,7 +53,7 @@ fn validate_update(pool: &NodePool, old: &NodePool) -> Vec<FieldError> {
     let (after, before) = (&pool.spec.template, &old.spec.template);
     let fields = [
         ("controlPlane", pool.spec.control_plane != old.spec.control_plane),
-        ("source", after.source.kind() != before.source.kind() || after.source.local != before.source.local),
+        ("source", immutable_part(&after.source) != immutable_part(&before.source)),
         ("network.podCIDR", pod_cidr(after) != pod_cidr(before)),
     ];
     let changed = fields.into_iter().filter(|(_, is_changed)| *is_changed);
@@ -86,6 +88,19 @@ fn warnings(pool: &NodePool, around: &Surroundings) -> Vec<String> {
     if pod_cidr(template).is_some_and(|pods| ranges_overlap(pods, &services)) {
         warnings.push(format!("spec.network.podCIDR overlaps the Service range {services}; choose another range"));
     }
+    let own = template.network.clone().unwrap_or_default();
+    if let Some((new, old)) = own.address.zip(plane.and_then(NodeNetwork::recorded).map(|network| network.host()))
+        && new != old
+    {
+        warnings.push(format!(
+            "spec.network.address: existing nodes use {old}, and will lose their connection; join each manual node \
+             again, and delete each Cluster API Machine"
+        ));
+    }
+    let runtime: Option<RuntimeKind> = plane.and_then(|plane| annotation(&plane.metadata, RUNTIME)?.parse().ok());
+    if own.listen_address.is_some() && runtime == Some(RuntimeKind::Kubernetes) {
+        warnings.push("spec.network.listenAddress is ignored on the kubernetes runtime".to_owned());
+    }
     let has_tunnel = !is_local(template) && template.network.as_ref().and_then(|network| network.tunnel) != Some(false);
     if !has_tunnel && template.add_ons.as_ref().is_some_and(|add_ons| add_ons.images.contains_key("konnectivity-agent"))
     {
@@ -110,6 +125,18 @@ mod tests {
         let mut spec = json!({"controlPlane": "c", "source": {"local": {}}});
         merge_apply(&mut spec, patch);
         NodePool::new("p", from_value(spec).unwrap())
+    }
+
+    #[test]
+    fn warns_that_a_new_address_disconnects_the_nodes() {
+        let network = json!({"apiServer": "192.0.2.1:6443", "podCidr": "10.244.0.0/16", "serviceCidr": "10.96.0.0/16",
+            "dns": "10.96.0.10", "isLocal": false});
+        let annotations = json!({allotment_api::nodes::names::NODE_NETWORK: network.to_string()});
+        let control_plane = from_value(json!({"metadata": {"annotations": annotations}, "spec": {}})).unwrap();
+        let around = Surroundings { control_plane, siblings: Vec::new() };
+        let at = |address| pool(&json!({"source": {"local": null, "manual": {}}, "network": {"address": address}}));
+        let count = |address| review_pool(&at(address), Some(&at("192.0.2.1")), &around).unwrap().len();
+        assert_eq!(["192.0.2.1", "192.0.2.2", "api.example"].map(count), [0, 1, 1]);
     }
 
     #[test]

@@ -23,7 +23,10 @@ pub fn validate_request(nodes: i64, dedicated: Option<bool>) -> Vec<FieldError> 
 /// Validates the pool of a ProviderConfig.
 pub fn validate_config(config: &ExtendedNestedConfigSpec, old: Option<&ExtendedNestedConfigSpec>) -> Vec<FieldError> {
     let at = Path::new("spec").child("nodePool");
-    let source = |config: &ExtendedNestedConfigSpec| config.node_pool.as_ref().map(|template| template.source.clone());
+    // Other Cluster API templates affect only new Clusters.
+    let source = |config: &ExtendedNestedConfigSpec| {
+        config.node_pool.as_ref().map(|template| (template.source.kind(), template.source.local.clone()))
+    };
     if old.is_some_and(|old| source(old) != source(config)) {
         let detail =
             "field is immutable, because it decides the traits of existing Clusters; create another ProviderConfig";
@@ -31,9 +34,9 @@ pub fn validate_config(config: &ExtendedNestedConfigSpec, old: Option<&ExtendedN
     }
     let Some(template) = &config.node_pool else { return Vec::new() };
     let mut errors = validate_template(&at, template);
-    if template.source.cluster_api.is_some() {
-        let detail = "no Cluster API Cluster owns this provider's control planes; use local or manual";
-        errors.push(FieldError::forbidden(&at.child("source").child("clusterAPI"), detail));
+    if template.source.cluster_api.as_ref().is_some_and(|source| source.template_namespace.is_none()) {
+        let detail = "name the namespace of the templates, which the platform copies for each cluster";
+        errors.push(FieldError::required(&at.child("source").child("clusterAPI").child("templateNamespace"), detail));
     }
     let obstacle = config.base.runtime.and_then(|runtime| runtime_obstacle(runtime, template));
     errors.extend(obstacle.map(|obstacle| FieldError::forbidden(&Path::new("spec").child("runtime"), obstacle)));

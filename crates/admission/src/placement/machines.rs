@@ -8,7 +8,7 @@ use allotment_api::placement::{MACHINES_LABEL, Seed};
 use allotment_core::agent::workers::{
     NODES_CANNOT_MOVE, machines_for, pool_spec, reports_pools, selected_source, selects_local_nodes, workers,
 };
-use allotment_core::nodes::validation::validate_template;
+use allotment_core::nodes::validation::{immutable_part, validate_template};
 use allotment_core::placement::{Policy, selects};
 use allotment_core::providers::gardener::machines::template_spec;
 use allotment_machinery::field::{FieldError, Path};
@@ -41,11 +41,14 @@ pub fn local_nodes_field(write: &Write<'_>) -> Option<&'static str> {
 pub fn validate_seed(write: &Write<'_>, results: &LookupResults) -> Result<Vec<String>, Halt> {
     let (Ok(new), old) = (decode::<Seed>(write.object), decode::<Seed>(write.old).ok()) else { return Ok(Vec::new()) };
     let path = Path::new("spec").child("machines");
-    let fixed = |seed: &Seed| seed.spec.machines().map(|it| (it.source, it.network.and_then(|it| it.pod_cidr)));
+    let fixed = |seed: &Seed| {
+        seed.spec.machines().map(|it| (immutable_part(&it.source), it.network.and_then(|it| it.pod_cidr)))
+    };
     if old.as_ref().and_then(fixed).is_some_and(|old| Some(old) != fixed(&new))
         && results.answer(Lookup::HostsShoots(write.name.to_owned()))?
     {
-        let detail = "the source and podCIDR are immutable while the Seed hosts Shoots; create another Seed";
+        let detail = "podCIDR and the source, except for its machine and bootstrap templates, are immutable while the \
+                      Seed hosts Shoots; create another Seed";
         return Err(Denial::Invalid(vec![FieldError::forbidden(&path, detail)]).into());
     }
     let Some(machines) = new.spec.machines().filter(|_| old.is_none_or(|old| old.spec != new.spec)) else {
@@ -69,9 +72,10 @@ pub fn validate_seed(write: &Write<'_>, results: &LookupResults) -> Result<Vec<S
         _ => Some("set spec.settings.controlPlaneRuntime to process or kubernetes, which nodes can join"),
     };
     deny_if_any(Vec::from_iter(fault.map(|detail| FieldError::forbidden(&path, detail))))?;
-    let warning = "spec.machines.source.clusterAPI: create the templates, and a Cluster API Cluster that owns the control \
-                   plane, in each Shoot's namespace on the Seed; the platform creates neither";
-    Ok(Vec::from_iter(machines.source.cluster_api.map(|_| warning.to_owned())))
+    let warning = "spec.machines.source.clusterAPI: set templateNamespace, or else create the templates and a Cluster API \
+                   Cluster in each Shoot's namespace on the Seed";
+    let is_manual = machines.source.cluster_api.is_some_and(|source| source.template_namespace.is_none());
+    Ok(Vec::from_iter(is_manual.then(|| warning.to_owned())))
 }
 
 /// Validates a Shoot's worker pools against the Seeds that can host it, and returns warnings.

@@ -17,7 +17,7 @@ pub struct ExtendedNestedConfigSpec {
     /// The fields of the released type.
     #[serde(flatten)]
     pub base: NestedConfigSpec,
-    /// The NodePool of each new cluster, with local or manual nodes. It cannot be added or removed later.
+    /// The NodePool of each new cluster. It cannot be added or removed later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_pool: Option<PoolTemplate>,
 }

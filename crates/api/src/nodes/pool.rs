@@ -82,16 +82,20 @@ pub struct NodeTaint {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct PoolNetwork {
-    /// The IPv4 range of Pods, from which each node gets a /24. It is immutable. Defaults to `10.244.0.0/16`, and for
-    /// local nodes to a range that the machine does not route.
+    /// The IPv4 range of Pods, from which each node gets a /24. It is immutable. Defaults to the range of the Cluster
+    /// API Cluster, or else `10.244.0.0/16`, and for local nodes to a range that the machine does not route.
     #[serde(default, rename = "podCIDR", skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub pod_cidr: Option<String>,
-    /// The IPv4 address at which nodes reach the control plane. The process runtime listens on it, and needs it unless
-    /// the nodes are local. The kubernetes runtime defaults to the address of the API server's Service.
+    /// The IPv4 address or DNS name at which nodes reach the control plane. The process runtime needs it unless the
+    /// nodes are local. The kubernetes runtime defaults to the address of the API server's Service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 64))]
+    #[schemars(length(max = 253))]
     pub address: Option<String>,
+    /// The IPv4 address on which the process runtime listens, if `address` is forwarded to it. Defaults to `address`.
+    #[serde(default, rename = "listenAddress", skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub listen_address: Option<String>,
     /// Whether the API server reaches kubelets and webhooks through konnectivity. Defaults to true, unless the nodes
     /// are local.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -38,22 +38,30 @@ pub struct LocalSource {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct ClusterApiSource {
-    /// The infrastructure provider's machine template, in the pool's namespace.
+    /// The infrastructure provider's machine template.
     pub infrastructure_ref: InfrastructureRef,
-    /// Name of a KubeadmConfigTemplate in the pool's namespace. By default, the pool creates a minimal one.
+    /// Name of a KubeadmConfigTemplate. By default, the pool creates a minimal one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub bootstrap_template: Option<String>,
+    /// The namespace of the templates. If set, the platform copies them, and creates and deletes the Cluster API
+    /// Cluster. Otherwise, you create the templates and that Cluster in the pool's namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63))]
+    pub template_namespace: Option<String>,
+    /// The template of the infrastructure cluster, if the provider needs one. It requires `templateNamespace`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_template: Option<InfrastructureRef>,
 }
 
-/// A reference to a machine template.
+/// A reference to a template of an infrastructure provider.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct InfrastructureRef {
     /// API group without a version, such as `infrastructure.cluster.x-k8s.io`.
     pub api_group: String,
-    /// Kind, such as `AWSMachineTemplate`.
+    /// Kind, such as `AWSMachineTemplate` or `AWSClusterTemplate`.
     pub kind: String,
     /// Name of the template.
     pub name: String,

@@ -26,7 +26,8 @@ pub struct ExtendedSeedSpec {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct SeedMachines {
-    /// Where the machines come from. Set exactly one field. It is immutable while the Seed hosts Shoots.
+    /// Where the machines come from. Set exactly one field. While the Seed hosts Shoots, only the machine and
+    /// bootstrap templates can change.
     pub source: MachineSource,
     /// The network of each Shoot.
     #[serde(default, skip_serializing_if = "Option::is_none")]

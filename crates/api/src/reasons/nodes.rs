@@ -23,6 +23,8 @@ string_enums! {
         LimitsEnforced,
         /// Local nodes run as root, so they can keep tenants apart.
         Shareable,
+        /// NestedControlPlane: the cluster has the `spec.clusterNetwork` of its Cluster API Cluster.
+        ClusterNetworkApplied,
     }
 
     /// Reasons for the conditions and Events of worker nodes.
@@ -41,7 +43,7 @@ string_enums! {
         LocalNodesUnavailable,
         /// A program that the nodes need is not installed.
         ProgramNotFound,
-        /// Cluster API is not installed, or no Cluster owns the control plane.
+        /// Cluster API is not installed or rejects a request, or no Cluster owns the control plane.
         ClusterApiUnavailable,
         /// The Shoot's Seed has no source of machines.
         NoMachineSource,
@@ -75,5 +77,9 @@ string_enums! {
         NoCgroups,
         /// The platform does not run as root.
         Rootless,
+        /// A Cluster API template, or its infrastructure provider, is missing.
+        TemplateMissing,
+        /// The cluster's network differs from the `spec.clusterNetwork` of its Cluster API Cluster.
+        NetworkConflict,
     }
 }

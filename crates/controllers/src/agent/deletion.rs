@@ -21,7 +21,8 @@ impl ShootController {
             if is_forced(&shoot.metadata) && self.host(site).is_err() {
                 self.report_leftover(key, &stored.record, site).await?;
             } else if !self.remove(key, &stored.record, site).await? {
-                let message = format!("removing the control plane from Seed {}", site.seed);
+                let machines = if self.uses_cluster_api(site) { " and the Cluster API machines" } else { "" };
+                let message = format!("removing the control plane{machines} from Seed {}", site.seed);
                 return Ok(Some(Outcome::Waiting { progress: 50, message }));
             }
         }
@@ -43,7 +44,11 @@ impl ShootController {
             self.report_leftover(key, record, site).await?;
             return Ok(true);
         }
-        Ok(self.host(site)?.remove(record).await?)
+        Ok(self.host(site)?.remove(record, self.uses_cluster_api(site)).await?)
+    }
+
+    fn uses_cluster_api(&self, site: &Site) -> bool {
+        self.cache.read().machines(&site.seed).is_some_and(|machines| machines.source.cluster_api.is_some())
     }
 
     async fn report_leftover(&self, shoot: &ObjectKey, record: &Record, site: &Site) -> kube::Result<()> {

@@ -134,13 +134,18 @@ impl Host {
     }
 
     /// Deletes a control plane with its data, and then its namespace. Returns whether the control plane is gone.
-    pub(super) async fn remove(&self, record: &Record) -> kube::Result<bool> {
+    pub(super) async fn remove(&self, record: &Record, uses_cluster_api: bool) -> kube::Result<bool> {
         if !self.objects(record).delete().await? {
             return Ok(false);
         }
         // A control plane deletes its pools, but they are created first.
-        for pool in self.pools(record).await? {
+        let pools = self.pools(record).await?;
+        for pool in &pools {
             self.delete_pool(record, &pool.name_any()).await?;
+        }
+        // An infrastructure provider needs the objects in the namespace until it has deleted the machines.
+        if uses_cluster_api && !(self.objects(record).delete_cluster().await? && pools.is_empty()) {
+            return Ok(false);
         }
         // The namespace can predate the Shoot, or hold the control plane of another one.
         let namespaces = Api::<Namespace>::all(self.client.clone());

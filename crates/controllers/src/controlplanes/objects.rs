@@ -8,9 +8,10 @@ use allotment_api::controlplanes::{
     ComponentKind, ComponentSpec, NestedAPIServer, NestedControlPlane, NestedControllerManager, NestedEtcd,
     RuntimeKind, names,
 };
+use allotment_core::nodes::templates::GENERATED_LABEL;
 use futures::future::try_join_all;
-use kube::api::{ApiResource, DeleteParams, DynamicObject, ObjectMeta};
-use kube::{Api, Client};
+use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ObjectMeta};
+use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
 
 use crate::framework::{ObjectKey, Operation, is_conflict, is_not_found, with_timeout};
@@ -69,24 +70,42 @@ impl PlaneObjects<'_> {
     ///
     /// The control plane deletes its components. They remain only if it never adopted them.
     pub(crate) async fn delete(&self) -> kube::Result<bool> {
-        let ObjectKey { namespace, name } = &self.key;
         for resource in [
             ApiResource::erase::<NestedControlPlane>(&()),
             ApiResource::erase::<NestedControllerManager>(&()),
             ApiResource::erase::<NestedAPIServer>(&()),
             ApiResource::erase::<NestedEtcd>(&()),
         ] {
-            let api = Api::<DynamicObject>::namespaced_with(self.client.clone(), namespace, &resource);
-            let Some(object) = with_timeout(api.get_opt(name)).await? else { continue };
-            if object.metadata.deletion_timestamp.is_none()
-                && let Err(error) = with_timeout(api.delete(name, &DeleteParams::default())).await
-                && !is_not_found(&error)
-            {
-                return Err(error);
+            if !self.delete_object(&resource, |_| true).await? {
+                return Ok(false);
             }
-            return Ok(false);
         }
         Ok(true)
+    }
+
+    /// Deletes the Cluster API Cluster that a pool has created. Returns whether it is gone, with its machines.
+    ///
+    /// Call it once the control plane is gone, so that no pool creates the Cluster again.
+    pub(crate) async fn delete_cluster(&self) -> kube::Result<bool> {
+        let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(names::CLUSTER_API_GROUP, "v1beta2", "Cluster"));
+        self.delete_object(&resource, |cluster| cluster.labels().contains_key(GENERATED_LABEL)).await
+    }
+
+    async fn delete_object(&self, resource: &ApiResource, is_own: fn(&DynamicObject) -> bool) -> kube::Result<bool> {
+        let ObjectKey { namespace, name } = &self.key;
+        let api = Api::<DynamicObject>::namespaced_with(self.client.clone(), namespace, resource);
+        let object = match with_timeout(api.get(name)).await {
+            Ok(object) if is_own(&object) => object,
+            Err(error) if !is_not_found(&error) => return Err(error),
+            _ => return Ok(true),
+        };
+        if object.metadata.deletion_timestamp.is_none()
+            && let Err(error) = with_timeout(api.delete(name, &DeleteParams::default())).await
+            && !is_not_found(&error)
+        {
+            return Err(error);
+        }
+        Ok(false)
     }
 
     async fn write_component(&self, kind: ComponentKind, write: &Operation<'_>) -> kube::Result<()> {

@@ -121,6 +121,11 @@ pub trait NodeRuntime: Send + Sync {
         Ok(())
     }
 
+    /// Returns the DNS name at which nodes reach the control plane, if the runtime has no address for them.
+    async fn host_name(&self, _plane: &ControlPlane) -> Option<String> {
+        None
+    }
+
     /// Returns where nodes will reach the control plane. It follows [`Runtime::prepare`].
     async fn addresses(&self, plane: &ControlPlane, plan: &NetworkPlan) -> Result<Addresses, NodeProblem>;
 

@@ -11,6 +11,7 @@ use allotment_core::nodes::cluster_api::{
     replaces_machines,
 };
 use allotment_core::nodes::rollout::ObservedPool;
+use allotment_core::nodes::templates::{Templates, check_cluster};
 use allotment_core::nodes::{NodeProblem, items, text};
 use kube::ResourceExt as _;
 use kube::api::ListParams;
@@ -30,23 +31,31 @@ impl Pass<'_> {
     ) -> Result<(), NodeProblem> {
         let (controller, pool, network) = (self.controller, observed.pool, &target.settings.network);
         let Some(source) = &pool.spec.template.source.cluster_api else { return Ok(()) };
-        let Some(cluster) = owning_cluster(self.ncp) else {
-            let message =
-                format!("no Cluster API Cluster owns {}; name it in a Cluster's spec.controlPlaneRef", self.plane.name);
+        let owner = owning_cluster(self.ncp).map(|owner| owner.name.clone());
+        let Some(name) = owner.or_else(|| source.template_namespace.as_ref().map(|_| self.plane.cluster_name.clone()))
+        else {
+            let message = format!(
+                "no Cluster API Cluster owns {}; name it in a Cluster's spec.controlPlaneRef, or recreate the pool with \
+                 spec.source.clusterAPI.templateNamespace",
+                self.plane.name
+            );
             return Err(NodeProblem::new(NodeReason::ClusterApiUnavailable, message));
         };
-        if source.bootstrap_template.is_none() {
-            let api = controller.collection(pool, BOOTSTRAP_API, "kubeadmconfigtemplates");
-            apply(&api, &get_owned(&api, pool).await?, &render_bootstrap_template(pool, &cluster.name, network))
-                .await?;
-        }
+        let cluster = controller.collection(pool, CORE_API, "clusters").get(&name).await.map_err(failed)?;
+        cluster.as_ref().map_or(Ok(()), |cluster| check_cluster(cluster, &self.plane))?;
         let api = controller.collection(pool, CORE_API, "machinedeployments");
         let live = get_owned(&api, pool).await?;
         let current = live["spec"]["template"]["spec"]["version"].as_str().map(str::to_owned);
         let Some(version) = observed.version.map(|version| format!("v{version}")).or(current) else { return Ok(()) };
+        let templates = Templates { plane: &self.plane, cluster: &name, version: &version, network };
+        let source = &controller.instantiate(&templates, source, cluster.as_ref()).await?;
+        if source.bootstrap_template.is_none() {
+            let api = controller.collection(pool, BOOTSTRAP_API, "kubeadmconfigtemplates");
+            apply(&api, &get_owned(&api, pool).await?, &render_bootstrap_template(pool, &name, network)).await?;
+        }
         let (machines, wanted) =
             (self.remove_machines(observed).await?, pool.spec.template.replicas().unsigned_abs().into());
-        let mut desired = render_machine_deployment(pool, source, &cluster.name, &version);
+        let mut desired = render_machine_deployment(pool, source, &name, &version);
         if replaces_machines(&live, &desired) {
             let kept = observe_kept_nodes(&target.client, &controller.options.instance, pool, &observed.nodes).await;
             kept.into_iter().next().map_or(Ok(()), |(_, problem)| Err(problem))?;
@@ -121,11 +130,13 @@ fn is_owned(object: &Value, pool: &NodePool) -> bool {
         .any(|owner| owner["uid"].as_str() == pool.metadata.uid.as_deref())
 }
 
-fn failed(error: kube::Error) -> NodeProblem {
+pub(super) fn failed(error: kube::Error) -> NodeProblem {
     let message = if is_not_found(&error) {
         format!(
             "{CORE_API} or {BOOTSTRAP_API} is not served; install Cluster API 1.11 or later with its kubeadm bootstrap provider"
         )
+    } else if matches!(&error, kube::Error::Api(status) if status.code == 403) {
+        format!("{}; check that the platform has the permissions in deploy/cluster-api/rbac.yaml", error_chain(&error))
     } else {
         format!("a request to Cluster API failed: {}", error_chain(&error))
     };

@@ -10,6 +10,7 @@ mod machines;
 mod pools;
 mod rest;
 mod rollout;
+mod templates;
 
 pub(crate) use controller::register;
 pub use machines::{DesiredMachine, Listening, LocalMachines, LocalNetwork, NodeOptions};

@@ -6,9 +6,7 @@ metadata:
   namespace: default
   labels: {kubernetes.io/service-name: kubernetes}
 addressType: IPv4
-endpoints:
-- addresses: ["${API_ADDRESS}"]
-  conditions: {ready: true}
+endpoints: ${API_ENDPOINTS}
 ports:
 - name: https
   port: ${API_PORT}
@@ -20,7 +18,7 @@ metadata:
   namespace: default
   labels: {endpointslice.kubernetes.io/skip-mirror: "true"}
 subsets:
-- addresses: [{ip: "${API_ADDRESS}"}]
+- addresses: ${API_SUBSET}
   ports:
   - name: https
     port: ${API_PORT}

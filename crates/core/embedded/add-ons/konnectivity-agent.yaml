@@ -21,7 +21,7 @@ spec:
       - name: agent
         image: ${IMAGE}
         args:
-        - --proxy-server-host=${TUNNEL_ADDRESS}
+        - --proxy-server-host=${API_ADDRESS}
         - --proxy-server-port=${TUNNEL_PORT}
         - --ca-cert=/var/run/secrets/kubernetes.io/serviceaccount/ca.crt
         - --service-account-token-path=/var/run/secrets/tunnel/token

@@ -1,6 +1,7 @@
 //! Renders the release payload of a cluster with nodes: the add-ons, and the objects that nodes need to join.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 
 use allotment_api::nodes::{NodePool, PoolAddOns};
 use allotment_machinery::version::Version;
@@ -149,10 +150,13 @@ fn variables(input: &AddOnInput<'_>) -> BTreeMap<&'static str, String> {
         network.rootless.map(|_| "readinessProbe: {httpGet: {path: /livez, port: 10256}, periodSeconds: 2}");
     let summary =
         |pool: &&NodePool| Some((pool.metadata.name.clone()?, json!(PoolSummary::of(pool, input)?).to_string()));
+    let each_address =
+        |render: fn(&Ipv4Addr) -> Value| Value::from_iter(network.addresses().iter().map(render)).to_string();
     BTreeMap::from([
-        ("API_ADDRESS", network.api_server.ip().to_string()),
+        ("API_ADDRESS", network.host()),
+        ("API_ENDPOINTS", each_address(|ip| json!({"addresses": [ip], "conditions": {"ready": true}}))),
+        ("API_SUBSET", each_address(|ip| json!({"ip": ip}))),
         ("API_PORT", network.api_server.port().to_string()),
-        ("TUNNEL_ADDRESS", tunnel.ip().to_string()),
         ("TUNNEL_PORT", tunnel.port().to_string()),
         ("DNS_ADDRESS", network.dns.to_string()),
         ("POD_CIDR", network.pod_cidr.clone()),

@@ -55,7 +55,7 @@ pub fn decide_replicas(desired: u64, current: Option<u64>, machines: u64) -> u64
 pub fn render_bootstrap_template(pool: &NodePool, cluster: &str, network: &NodeNetwork) -> Value {
     let join = json!({
         "nodeRegistration": {"taints": pool.spec.template.taints},
-        "discovery": {"bootstrapToken": {"apiServerEndpoint": network.api_server}},
+        "discovery": {"bootstrapToken": {"apiServerEndpoint": network.endpoint()}},
     });
     json!({
         "apiVersion": BOOTSTRAP_API,

@@ -12,6 +12,7 @@ mod pool;
 mod pool_status;
 mod problem;
 pub mod rollout;
+pub mod templates;
 #[cfg(test)]
 mod tests;
 pub mod validation;
@@ -19,7 +20,10 @@ pub mod validation;
 pub use add_ons::{AddOnInput, AddOnWorkload, AddOns};
 pub use load_balancers::{Forward, LoadBalancer};
 pub use machine::{MAX_LOCAL_NODES, Machine, NO_CGROUPS};
-pub use network::{NodeNetwork, ROOTLESS_LABEL, ROOTLESS_RISK, Rootless, TUNNEL_AUDIENCE, TUNNEL_SERVICE_ACCOUNT};
+pub use network::{
+    Advertised, NodeNetwork, ROOTLESS_LABEL, ROOTLESS_RISK, Rootless, SERVICE_DOMAIN, TUNNEL_AUDIENCE,
+    TUNNEL_SERVICE_ACCOUNT,
+};
 pub use node::{Node, items, text};
 pub use pool::{PoolSummary, check_pools, target_version};
 pub use pool_status::{ClusterReport, PoolReport};

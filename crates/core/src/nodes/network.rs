@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::NodeProblem;
 use crate::metadata::annotation;
 
+/// The DNS domain of Services.
+pub const SERVICE_DOMAIN: &str = "cluster.local";
 /// The audience of the agents' tokens, and the user name of the konnectivity server.
 pub const TUNNEL_AUDIENCE: &str = "system:konnectivity-server";
 /// The ServiceAccount of the agents, in `kube-system`.
@@ -24,8 +26,10 @@ pub const ROOTLESS_RISK: &str = "the nodes run without root, where one tenant's 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeNetwork {
-    /// Where nodes and Pods reach the API server.
+    /// Where nodes and Pods reach the API server, unless another host is `advertised`.
     pub api_server: SocketAddrV4,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub advertised: Option<Advertised>,
     /// Where agents reach the konnectivity server, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tunnel: Option<SocketAddrV4>,
@@ -42,6 +46,14 @@ pub struct NodeNetwork {
     pub rootless: Option<Rootless>,
 }
 
+/// A DNS name or a forwarded address, which nodes use for the API server and the tunnel.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Advertised {
+    pub host: String,
+    /// The host's current addresses, for the Service `kubernetes`.
+    pub addresses: Vec<Ipv4Addr>,
+}
+
 /// The settings of local nodes in a user namespace, to which the platform's machine has no route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -52,6 +64,21 @@ pub struct Rootless {
 }
 
 impl NodeNetwork {
+    /// Returns the name or address that nodes connect to, and that the certificates contain.
+    pub fn host(&self) -> String {
+        self.advertised.as_ref().map_or_else(|| self.api_server.ip().to_string(), |it| it.host.clone())
+    }
+
+    /// Returns the host and port at which nodes reach the API server.
+    pub fn endpoint(&self) -> String {
+        format!("{}:{}", self.host(), self.api_server.port())
+    }
+
+    /// Returns the addresses of [`Self::host`].
+    pub fn addresses(&self) -> &[Ipv4Addr] {
+        self.advertised.as_ref().map_or(std::slice::from_ref(self.api_server.ip()), |it| &it.addresses)
+    }
+
     /// Returns whether the nodes can limit and measure Pods.
     pub fn has_cgroups(&self) -> bool {
         self.rootless.is_none_or(|rootless| rootless.has_cgroups)

@@ -1,7 +1,5 @@
 //! The rules that relate a pool to its control plane.
 
-use std::net::SocketAddrV4;
-
 use allotment_api::nodes::{NodePool, SourceKind};
 use allotment_api::reasons::NodeReason;
 use allotment_machinery::version::Version;
@@ -19,7 +17,8 @@ const MAX_MINOR_SKEW: u64 = 3;
 pub struct PoolSummary {
     pub source: SourceKind,
     pub version: String,
-    pub api_server: SocketAddrV4,
+    /// The host and port.
+    pub api_server: String,
     /// The CA bundle, as PEM.
     pub ca: String,
     /// The extra group of the pool's bootstrap tokens.
@@ -31,7 +30,7 @@ impl PoolSummary {
         Some(PoolSummary {
             source: pool.spec.template.source.kind()?,
             version: target_version(pool, input.version).as_ref().unwrap_or(input.version).to_string(),
-            api_server: input.network.api_server,
+            api_server: input.network.endpoint(),
             ca: input.ca.to_owned(),
             token_group: token_group(pool),
         })
@@ -86,8 +85,8 @@ fn check_pool(pool: &NodePool, older: &[&NodePool], network: &NodeNetwork) -> Re
         "spec.source: a cluster cannot have both local and other nodes; delete this pool".to_owned()
     } else if own.pod_cidr.is_some_and(|range| range != network.pod_cidr) {
         format!("spec.network.podCIDR: the cluster already has {}; recreate the pool without it", network.pod_cidr)
-    } else if own.address.is_some_and(|address| address != network.api_server.ip().to_string()) {
-        format!("spec.network.address: the cluster uses {}; set it in only one pool", network.api_server.ip())
+    } else if own.address.is_some_and(|address| address != network.host()) {
+        format!("spec.network.address: the cluster uses {}; set it in only one pool", network.host())
     } else if own.tunnel.is_some_and(|tunnel| tunnel != network.tunnel.is_some()) {
         "spec.network.tunnel: the cluster has the opposite setting; set it in only one pool".to_owned()
     } else if own.ingress_port.is_some_and(|port| Some(port) != network.ingress_port.map(i32::from))

@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
-use allotment_api::nodes::{ClusterApiSource, NodePool, PoolAddOns, PoolNetwork, PoolTemplate, SourceKind, names};
+use allotment_api::nodes::{
+    ClusterApiSource, InfrastructureRef, MachineSource, NodePool, PoolAddOns, PoolNetwork, PoolTemplate, SourceKind,
+    names,
+};
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names::{dns1035_label, dns1123_label, dns1123_subdomain, label_value, qualified_name};
 use ipnet::Ipv4Net;
@@ -78,8 +81,10 @@ pub fn validate_siblings(pool: &NodePool, others: &[&NodePool]) -> Vec<FieldErro
         let [ours, theirs] = [own, other].map(|template| template.network.clone().unwrap_or_default());
         let fields = [
             ("source.local", differ(own.source.local.as_ref(), other.source.local.as_ref())),
+            ("source.clusterAPI.clusterTemplate", differ(cluster_template(own), cluster_template(other))),
             ("network.podCIDR", differ(ours.pod_cidr, theirs.pod_cidr)),
             ("network.address", differ(ours.address, theirs.address)),
+            ("network.listenAddress", differ(ours.listen_address, theirs.listen_address)),
             ("network.tunnel", differ(ours.tunnel, theirs.tunnel)),
             ("addOns", differ(own.add_ons.as_ref(), other.add_ons.as_ref())),
         ];
@@ -105,6 +110,33 @@ pub fn pod_cidr(template: &PoolTemplate) -> Option<&str> {
 pub fn ranges_overlap(first: &str, second: &str) -> bool {
     let ranges = first.parse::<Ipv4Net>().ok().zip(second.parse::<Ipv4Net>().ok());
     ranges.is_some_and(|(first, second)| first.contains(&second) || second.contains(&first))
+}
+
+/// Returns the part of a source that its machines depend on. Other templates only make Cluster API replace them.
+pub fn immutable_part(source: &MachineSource) -> MachineSource {
+    let mut source = source.clone();
+    if let Some(source) = &mut source.cluster_api {
+        (source.infrastructure_ref, source.bootstrap_template) = Default::default();
+    }
+    source
+}
+
+/// Returns whether an EndpointSlice can hold the address.
+pub fn is_routable(address: Ipv4Addr) -> bool {
+    let is_special =
+        address.is_loopback() || address.is_link_local() || address.is_multicast() || address.is_broadcast();
+    !is_special && address.octets()[0] != 0
+}
+
+/// Returns whether other machines could resolve `text`. A mistyped IPv4 address is not a name.
+pub fn is_host_name(text: &str) -> bool {
+    let last = text.rsplit('.').next().unwrap_or_default();
+    dns1123_subdomain(text).is_empty() && last != "localhost" && !last.chars().all(|c| c.is_ascii_digit())
+}
+
+/// Returns `clusterTemplate` if the pool would create the Cluster API Cluster.
+fn cluster_template(template: &PoolTemplate) -> Option<&Option<InfrastructureRef>> {
+    template.source.cluster_api.as_ref().filter(|it| it.template_namespace.is_some()).map(|it| &it.cluster_template)
 }
 
 fn differ<T: PartialEq>(first: Option<T>, second: Option<T>) -> bool {
@@ -167,18 +199,34 @@ fn validate_labels_and_taints(at: &Path, template: &PoolTemplate) -> Vec<FieldEr
 }
 
 fn validate_cluster_api(at: &Path, source: &ClusterApiSource) -> Vec<FieldError> {
-    let (reference, field) = (&source.infrastructure_ref, |name: &str| at.child("infrastructureRef").child(name));
+    let machine = "a machine template, such as AWSMachineTemplate";
+    let mut errors =
+        validate_reference(&at.child("infrastructureRef"), &source.infrastructure_ref, "Template", machine);
+    if let Some(name) = &source.bootstrap_template {
+        errors.extend(invalid(&at.child("bootstrapTemplate"), name, dns1123_subdomain));
+    }
+    if let Some(namespace) = &source.template_namespace {
+        errors.extend(invalid(&at.child("templateNamespace"), namespace, dns1123_label));
+    }
+    if let Some(reference) = &source.cluster_template {
+        let (at, cluster) = (at.child("clusterTemplate"), "a cluster template, such as AWSClusterTemplate");
+        errors.extend(validate_reference(&at, reference, "ClusterTemplate", cluster));
+        if source.template_namespace.is_none() {
+            errors.push(FieldError::forbidden(&at, "set templateNamespace, so that the platform creates the Cluster"));
+        }
+    }
+    errors
+}
+
+fn validate_reference(at: &Path, reference: &InfrastructureRef, suffix: &str, expected: &str) -> Vec<FieldError> {
+    let field = |name: &str| at.child(name);
     let mut errors = invalid(&field("name"), &reference.name, dns1123_subdomain);
     if !dns1123_subdomain(&reference.api_group).is_empty() {
         let detail = "must be an API group without a version, such as infrastructure.cluster.x-k8s.io";
         errors.push(FieldError::invalid(&field("apiGroup"), &reference.api_group, detail));
     }
-    if !reference.kind.ends_with("Template") || !dns1035_label(&reference.kind.to_ascii_lowercase()).is_empty() {
-        let detail = "must be the kind of a machine template, such as AWSMachineTemplate";
-        errors.push(FieldError::invalid(&field("kind"), &reference.kind, detail));
-    }
-    if let Some(name) = &source.bootstrap_template {
-        errors.extend(invalid(&at.child("bootstrapTemplate"), name, dns1123_subdomain));
+    if !reference.kind.ends_with(suffix) || !dns1035_label(&reference.kind.to_ascii_lowercase()).is_empty() {
+        errors.push(FieldError::invalid(&field("kind"), &reference.kind, format!("must be the kind of {expected}")));
     }
     errors
 }
@@ -191,10 +239,21 @@ fn validate_network(at: &Path, network: &PoolNetwork, is_local: bool) -> Vec<Fie
     if let Some(text) = &network.address {
         let detail = match text.parse().ok().filter(|address| is_routable(*address)) {
             _ if is_local => Some("the platform chooses the address for local nodes; remove this field"),
-            None => Some("must be an IPv4 address that other machines can reach, without a port, such as 192.168.1.10"),
+            None if is_host_name(text) => None,
+            None => Some(
+                "must be an IPv4 address or a lowercase DNS name that other machines can reach, without a port, such \
+                 as 192.168.1.10",
+            ),
             Some(address) => range.filter(|range| range.contains(&address)).map(|_| "must be outside of podCIDR"),
         };
         errors.extend(detail.map(|detail| FieldError::invalid(&at.child("address"), text, detail)));
+    }
+    if let Some(text) = &network.listen_address {
+        let detail = match text.parse().is_ok_and(is_routable) {
+            true => network.address.is_none().then_some("also set address, which nodes connect to"),
+            false => Some("must be one IPv4 address of the platform's machine, such as 192.168.1.10"),
+        };
+        errors.extend(detail.map(|detail| FieldError::invalid(&at.child("listenAddress"), text, detail)));
     }
     if !is_local && network.ingress_port.is_some() {
         errors.push(FieldError::forbidden(&at.child("ingressPort"), "only local nodes have one; remove this field"));
@@ -216,12 +275,6 @@ fn parse_pod_cidr(text: &str) -> Result<Ipv4Net, String> {
             "must be a routable IPv4 range from /{MIN_POD_PREFIX} to /{NODE_PREFIX}, such as 10.244.0.0/16"
         )),
     }
-}
-
-fn is_routable(address: Ipv4Addr) -> bool {
-    let is_special =
-        address.is_loopback() || address.is_link_local() || address.is_multicast() || address.is_broadcast();
-    !is_special && address.octets()[0] != 0
 }
 
 fn validate_add_ons(at: &Path, add_ons: &PoolAddOns, is_local: bool) -> Vec<FieldError> {
@@ -278,6 +331,13 @@ mod tests {
         patch
     }
 
+    fn cloud(namespace: Option<&str>, cluster_kind: &str) -> Value {
+        let reference = |kind| json!({"apiGroup": "example.com", "kind": kind, "name": "a"});
+        let source = json!({"templateNamespace": namespace, "clusterTemplate": reference(cluster_kind),
+            "infrastructureRef": reference("AWSMachineTemplate")});
+        json!({"source": {"manual": null, "clusterAPI": source}})
+    }
+
     fn fields(errors: &[FieldError]) -> String {
         Vec::from_iter(errors.iter().map(|error| error.to_string().split(':').next().unwrap().to_owned())).join(" ")
     }
@@ -302,6 +362,16 @@ mod tests {
             (json!({"network": {"podCIDR": "10.244.0.0/23"}, "replicas": 3}), "spec.replicas"),
             (json!({"network": {"address": "127.0.0.1"}}), "spec.network.address"),
             (json!({"network": {"podCIDR": "10.0.0.0/16", "address": "10.0.0.1"}}), "spec.network.address"),
+            (json!({"network": {"address": "a-1.elb.example.com", "listenAddress": "10.0.0.1"}}), ""),
+            (json!({"network": {"address": "example.com:6443"}}), "spec.network.address"),
+            (json!({"network": {"address": "10.0.0.300"}}), "spec.network.address"),
+            (json!({"network": {"address": "localhost"}}), "spec.network.address"),
+            (json!({"network": {"listenAddress": "10.0.0.1"}}), "spec.network.listenAddress"),
+            (json!({"network": {"address": "10.0.0.1", "listenAddress": "0.0.0.0"}}), "spec.network.listenAddress"),
+            (cloud(Some("templates"), "AWSClusterTemplate"), ""),
+            (cloud(Some("a.b"), "AWSClusterTemplate"), "spec.source.clusterAPI.templateNamespace"),
+            (cloud(Some("templates"), "AWSCluster"), "spec.source.clusterAPI.clusterTemplate.kind"),
+            (cloud(None, "AWSClusterTemplate"), "spec.source.clusterAPI.clusterTemplate"),
             (json!({"labels": {"a": "b c"}}), "spec.labels[a]"),
             (json!({"labels": {"kubernetes.io/os": "linux"}}), "spec.labels[kubernetes.io/os]"),
             (json!({"taints": [{"key": "a", "effect": "Never"}]}), "spec.taints[0].effect"),
@@ -330,6 +400,11 @@ mod tests {
             (json!({"network": {"tunnel": true}}), json!({"network": {"tunnel": false}}), "spec.network.tunnel"),
             (json!({}), json!({"network": {"podCIDR": "10.0.0.0/24"}}), "spec.replicas"),
             (json!({}), local(json!({})), "spec.source"),
+            (
+                cloud(Some("a"), "AWSClusterTemplate"),
+                cloud(Some("a"), "GCPClusterTemplate"),
+                "spec.source.clusterAPI.clusterTemplate",
+            ),
             (local(json!({"replicas": 8})), local(json!({"replicas": 8})), ""),
             (local(json!({"replicas": 9})), local(json!({"replicas": 8})), "spec.replicas"),
         ] {

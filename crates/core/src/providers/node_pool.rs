@@ -4,7 +4,7 @@ use allotment_api::nodes::names::{POOL_PROVISIONED, REQUESTED_NODES};
 use allotment_api::nodes::{NodePool, NodePoolSpec, PoolTemplate};
 use allotment_api::reasons::{ClusterConditionReason, NodeCondition, NodeReason};
 use allotment_api::requests::{Cluster, Profile, SupportedTrait};
-use allotment_api::traits::{COMPUTE, LOCAL_NODES};
+use allotment_api::traits::{CLOUD_MACHINES, COMPUTE, LOCAL_NODES};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 
@@ -106,10 +106,17 @@ pub fn profile_with_pool(
     check: impl Fn(&str) -> Option<NodeProblem>,
 ) -> Option<Profile> {
     profile.supported_traits.retain(|supported| supported.key() != Some(WORKERLESS_TRAIT));
-    for (name, applies) in [(LOCAL_NODES, is_local(template)), (COMPUTE, runs_pods_unaided(template))] {
+    let is_cloud = template.source.cluster_api.is_some();
+    for (name, applies) in
+        [(LOCAL_NODES, is_local(template)), (CLOUD_MACHINES, is_cloud), (COMPUTE, runs_pods_unaided(template))]
+    {
         if applies && !has_trait(&profile, name) {
             profile.supported_traits.push(SupportedTrait { trait_: Some(name.to_owned()), name: None });
         }
+    }
+    if is_cloud {
+        // Machines cost money, so a request for any nested cluster must not get them.
+        profile.opt_in_trait = profile.opt_in_trait.map(|_| CLOUD_MACHINES.to_owned());
     }
     if !is_local(template) {
         return Some(profile);
@@ -202,6 +209,7 @@ mod tests {
     fn publishes_compute_only_where_pods_run() {
         let base = json!({"name": "p", "supportedTraits": [{"trait": WORKERLESS_TRAIT}],
             "supportedVersions": [{"version": "1.36.3"}]});
+        let machine = json!({"apiGroup": "example.com", "kind": "TestMachineTemplate", "name": "small"});
         let (unavailable, missing) = (NodeReason::LocalNodesUnavailable, NodeReason::ProgramNotFound);
         for (source, problem, expected) in [
             (json!({"local": {}}), None, Some((vec![LOCAL_NODES, COMPUTE], 1))),
@@ -209,6 +217,7 @@ mod tests {
             (json!({"local": {}}), Some(unavailable), None),
             (json!({"local": {"disablePodNetwork": true}}), None, Some((vec![LOCAL_NODES], 1))),
             (json!({"manual": {}}), Some(unavailable), Some((vec![], 1))),
+            (json!({"clusterAPI": {"infrastructureRef": machine}}), None, Some((vec![CLOUD_MACHINES], 1))),
         ] {
             let check = |_: &str| problem.map(|reason| NodeProblem::new(reason, ""));
             let profile = profile_with_pool(from_value(base.clone()).unwrap(), &pool(&source, "").spec.template, check);

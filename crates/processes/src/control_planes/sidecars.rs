@@ -54,7 +54,13 @@ impl NodeRuntime for ProcessRuntime {
         let ip = plan.address.ok_or_else(|| no_address("the control plane listens only on the loopback address"))?;
         // The gateway of nodes in a user namespace listens there, in place of the relay.
         if plan.rootless.is_none() {
-            UdpSocket::bind((ip, 0)).map_err(|error| no_address(&format!("cannot listen on {ip}: {error}")))?;
+            UdpSocket::bind((ip, 0)).map_err(|error| {
+                let mut problem = no_address(&format!("cannot listen on {ip}: {error}"));
+                problem
+                    .message
+                    .push_str(", or set spec.network.listenAddress if the address is forwarded to the machine");
+                problem
+            })?;
         }
         let ports = self.supervised(plane).await.and_then(|it| ports_of(&it.members)).map_err(node_problem)?;
         Ok(Addresses {

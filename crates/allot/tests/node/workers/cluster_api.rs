@@ -1,9 +1,12 @@
 //! A pool whose machines come from Cluster API's real core and kubeadm bootstrap controllers.
 
 mod infrastructure;
+mod templates;
 
 use std::fs::{self, File};
+use std::path::Path;
 use std::process::Command;
+use std::sync::mpsc::Sender;
 
 use allotment_api::nodes::names::POOL_LABEL;
 use allotment_machinery::yaml;
@@ -12,17 +15,17 @@ use serde_json::{Value, json};
 
 use self::infrastructure::GROUP;
 use super::fixture::{ADDRESS, BUSYBOX, Platform, VERSION};
-use crate::harness::{Process, go_program, output};
+use crate::harness::{Kubectl, Process, go_program, output};
 
 const CLUSTER: &str = "clusters.cluster.x-k8s.io web";
+const FLAGS: &str = "--allow-webhook-address=127.0.0.1/32";
 
 #[test]
 #[ignore = "soak(node): needs Cluster API and a kubelet"]
 fn machines_join_scale_and_leave_with_their_pool() {
-    let Some(platform) = Platform::start_with("--allow-webhook-address=127.0.0.1/32") else { return };
+    let Some(platform) = Platform::start_with(FLAGS) else { return };
     let admin = platform.admin();
-    let _provider = infrastructure::start(&platform);
-    let _controllers = ["cluster-api", "cluster-api/bootstrap"].map(|dir| start_controller(&platform, dir));
+    let _cluster_api = start_cluster_api(&platform, &platform.kubeconfig());
     // The webhooks reject the Cluster until their controller listens.
     admin.wait_until("apply -f -", &manifests(), |_| true);
     admin.run("apply -f examples/control-planes/demo.yaml");
@@ -40,6 +43,9 @@ fn machines_join_scale_and_leave_with_their_pool() {
     let machine = admin.run("get machines -o jsonpath={.items[*].status.nodeRef.name}");
     cluster.wait_for(&format!("get nodes -l {POOL_LABEL}=workers,tier=web -o name"), &format!("node/{machine}"));
     assert_eq!(admin.run("get machinedeployment workers -o jsonpath={.metadata.generation}"), "1");
+    assert_eq!(cluster.run("get nodes -o jsonpath={..podCIDR}"), "10.200.0.0/24");
+    let conflict = r#"get ncp demo -o jsonpath={.status.conditions[?(@.reason=="NetworkConflict")].message}"#;
+    admin.wait_until(conflict, "", |message| message.contains("serviceDomain is example.com"));
     // Logs need the tunnel and the kubelet's serving certificate.
     cluster.run(&format!("run hello --image={BUSYBOX} --restart=Never -- echo hello"));
     cluster.wait_for("logs hello", "hello");
@@ -52,7 +58,7 @@ fn machines_join_scale_and_leave_with_their_pool() {
 
     admin.run("delete nodepool workers --wait=false");
     admin.wait_for("get nodepools -o name", "");
-    assert_eq!(admin.run("get machinedeployments,machines,testmachines -o name"), "");
+    assert_eq!(admin.run("get machinedeployments,machines,examplemachines -o name"), "");
     admin.wait_for("get kubeadmconfigtemplates -o name", "");
     cluster.wait_for("get nodes -o name", "");
 
@@ -60,7 +66,7 @@ fn machines_join_scale_and_leave_with_their_pool() {
     platform.apply(&manifests());
     wait_for_nodes(1);
     admin.run(&format!("delete {CLUSTER} --wait=false"));
-    admin.wait_for("get clusters.cluster.x-k8s.io,capn,machinedeployments,testmachines -o name", "");
+    admin.wait_for("get clusters.cluster.x-k8s.io,capn,machinedeployments,examplemachines -o name", "");
 }
 
 fn manifests() -> String {
@@ -70,10 +76,11 @@ apiVersion: cluster.x-k8s.io/v1beta2
 kind: Cluster
 metadata: {{name: web}}
 spec:
+  clusterNetwork: {{pods: {{cidrBlocks: [10.200.0.0/16]}}, serviceDomain: example.com}}
   controlPlaneRef: {{apiGroup: controlplane.cluster.x-k8s.io, kind: NestedControlPlane, name: demo}}
 ---
 apiVersion: {GROUP}/v1
-kind: TestMachineTemplate
+kind: ExampleMachineTemplate
 metadata: {{name: small}}
 spec: {{template: {{spec: {{}}}}}}
 ---
@@ -86,14 +93,21 @@ spec:
   network: {{address: {ADDRESS}}}
   source:
     clusterAPI:
-      infrastructureRef: {{apiGroup: {GROUP}, kind: TestMachineTemplate, name: small}}
+      infrastructureRef: {{apiGroup: {GROUP}, kind: ExampleMachineTemplate, name: small}}
 "
     )
 }
 
+/// Runs Cluster API and the infrastructure provider against a cluster, until the result is dropped.
+fn start_cluster_api(platform: &Platform, kubeconfig: &Path) -> (Sender<()>, [Process; 2]) {
+    let admin = || Kubectl::with_file(kubeconfig.to_owned());
+    let provider = infrastructure::start(admin());
+    (provider, ["cluster-api", "cluster-api/bootstrap"].map(|dir| start_controller(platform, &admin(), dir)))
+}
+
 /// Installs a controller's CRDs and admission webhooks, and starts it.
-fn start_controller(platform: &Platform, dir: &str) -> Process {
-    let (admin, name, dir) = (platform.admin(), dir.replace('/', "-"), go_program(dir));
+fn start_controller(platform: &Platform, admin: &Kubectl, dir: &str) -> Process {
+    let (name, dir) = (dir.replace('/', "-"), go_program(dir));
     let crds = format!("-f {}", dir.join("crds").display());
     admin.run(&format!("create --validate=false {crds}"));
     admin.run(&format!("label {crds} cluster.x-k8s.io/v1beta2=v1beta2"));
@@ -113,7 +127,7 @@ fn start_controller(platform: &Platform, dir: &str) -> Process {
             let url = format!("https://127.0.0.1:{port}{path}");
             webhook["clientConfig"] = json!({"url": url, "caBundle": BASE64_STANDARD.encode(&certificate)});
         }
-        platform.apply(&configuration.to_string());
+        admin.try_run("apply -f -", &configuration.to_string()).expect("valid webhooks");
     }
 
     let mut command = admin.configure(Command::new(dir.join("manager")));

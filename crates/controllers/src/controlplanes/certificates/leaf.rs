@@ -6,7 +6,7 @@ use std::error::Error;
 use allotment_api::controlplanes::RuntimeKind;
 use allotment_core::controlplanes::SecretId::{self, Base};
 use allotment_core::controlplanes::SecretKind;
-use allotment_core::nodes::TUNNEL_AUDIENCE;
+use allotment_core::nodes::{NodeNetwork, TUNNEL_AUDIENCE};
 use allotment_pki::{
     CaBundle, CertificateAuthority, CertificatePair, ChainError, Kubeconfig, KubeconfigUser, Leaf, LeafUsage,
     SubjectName,
@@ -131,7 +131,7 @@ impl<'a> DesiredLeaf<'a> {
             None if pair.certificate().is_valid_at(now) => {}
             None => return Err(ChainError::OutsideValidity.into()),
         }
-        let node_host = self.input.nodes.map(|nodes| nodes.api_server.ip().to_string());
+        let node_host = self.input.nodes.map(NodeNetwork::host);
         if self.kind == Base(SecretKind::ApiServer)
             && !self.input.plane.owns(&secret.metadata)
             && let Some(host) =
@@ -190,7 +190,7 @@ fn server_names(
     kind: SecretId,
 ) -> BTreeSet<SubjectName> {
     if kind == SecretId::Tunnel {
-        return nodes.iter().map(|nodes| SubjectName::Ip((*nodes.api_server.ip()).into())).collect();
+        return nodes.iter().map(|nodes| nodes.host().as_str().into()).collect();
     }
     let service = |name: &str, namespace: &str| {
         let qualified = ["", ".svc", ".svc.cluster.local"].map(|suffix| format!("{name}.{namespace}{suffix}"));

@@ -254,7 +254,7 @@ impl<'a> Planner<'a> {
         parts.extend(credentials.and_then(|id| entry(self.input.secrets.get(&id)?, secret::KUBECONFIG)));
         // With these, the loaded revision also tells whether a component runs with the settings for nodes.
         let settings = self.input.nodes.and_then(|nodes| match component {
-            Role::ApiServer => Some(format!("{} {}", nodes.api_server.ip(), nodes.tunnel.is_some())),
+            Role::ApiServer => Some(format!("{} {}", nodes.host(), nodes.tunnel.is_some())),
             Role::ControllerManager => Some(nodes.pod_cidr.clone()),
             _ => None,
         });

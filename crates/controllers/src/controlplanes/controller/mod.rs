@@ -20,11 +20,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_api::controlplanes::{Component, NestedControlPlane, RuntimeKind, names};
+use allotment_api::nodes::NodePool;
 use allotment_api::reasons::ControlPlaneReason as Reason;
 use allotment_core::controlplanes::ownership::{is_external, is_paused};
 use allotment_core::controlplanes::status::{ComponentReport, Report};
 use allotment_core::controlplanes::{ControlPlane, Problem};
 use allotment_core::instance::NotHolder;
+use allotment_core::nodes::NodeNetwork;
 use allotment_macros::async_impl;
 use allotment_pki::KeySource;
 use kube::{Client, ResourceExt};
@@ -81,7 +83,10 @@ impl Reconcile for ControlPlaneController {
         // A failure is returned last, so that it does not hold up a new control plane with the same name.
         let orphans = self.reconcile_orphans(key).await;
         let Some(ncp) = ncp else { return orphans.map(|()| Next::Change) };
-        let cluster = find_cluster(&self.client, &ncp).await?;
+        let is_remote = |pool: &Arc<NodePool>| pool.spec.template.source.local.is_none();
+        let needs_range =
+            self.cache.read().pools_of(key).iter().any(is_remote) && NodeNetwork::recorded(&ncp).is_none();
+        let cluster = find_cluster(&self.client, &ncp, needs_range).await?;
         let mut pass = Pass::new(self, Arc::unwrap_or_clone(ncp), cluster);
         pass.run().await?;
         orphans.map(|()| pass.requeue.map_or(Next::Change, Next::After))
@@ -147,7 +152,7 @@ impl<'a> Pass<'a> {
         self.plan_nodes().await;
         let mut network = self.ensure_network().await?;
         self.ensure_node_network().await?;
-        network.extra_sans.extend(self.nodes.network.as_ref().map(|nodes| nodes.api_server.ip().to_string()));
+        network.extra_sans.extend(self.nodes.network.as_ref().map(NodeNetwork::host));
         self.ensure_scheduler().await?;
         self.sync_node_secrets().await?;
         let certificates = self.ensure_certificates(&network, &self.unknown_revisions()).await?;

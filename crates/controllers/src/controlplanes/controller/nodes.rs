@@ -3,7 +3,9 @@
 //! Workloads and certificates follow only the recorded [`NodeNetwork`]. A problem leaves the record as it is, so it
 //! changes the condition `Joinable` and restarts nothing.
 
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
+use std::time::Duration;
 
 use allotment_api::controlplanes::names::RUNTIME;
 use allotment_api::controlplanes::{NestedControlPlane, RuntimeKind};
@@ -19,6 +21,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use serde_json::json;
+use tokio::net::lookup_host;
 
 use super::deletion::REMOVAL_POLL_INTERVAL;
 use super::secrets::Revisions;
@@ -26,6 +29,11 @@ use super::{POLL_INTERVAL, Pass, RUNTIME_TIMEOUT};
 use crate::contract::records::entry;
 use crate::controlplanes::{NodeRuntime, Progress};
 use crate::framework::with_timeout;
+
+/// Interval for resolving the control plane's name. The records of AWS's load balancers are valid for a minute.
+const RESOLVE_INTERVAL: Duration = Duration::from_secs(30);
+/// Timeout for one lookup, which delays the rest of the reconcile.
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What one pass knows about the control plane's nodes.
 pub(super) struct Nodes {
@@ -79,7 +87,11 @@ impl<'a> Pass<'a> {
     /// Records the planned network, or removes the record once the last pool is gone.
     pub(super) async fn ensure_node_network(&mut self) -> Result<(), kube::Error> {
         let network = if let Some(plan) = self.nodes.plan.clone() {
-            bounded(self.complete_plan(plan)).await.map(Some)
+            let network = bounded(self.complete_plan(plan)).await;
+            if network.as_ref().is_ok_and(|network| network.advertised.is_some()) {
+                self.requeue_after(RESOLVE_INTERVAL);
+            }
+            network.map(Some)
         } else if self.has_lost_pools().await? {
             self.withdraw().await.map(|()| None)
         } else {
@@ -95,6 +107,11 @@ impl<'a> Pass<'a> {
         self.controller.writes.edit(&mut self.ncp, record).await?;
         self.nodes.network = network;
         Ok(())
+    }
+
+    /// Returns the condition `ClusterNetworkApplied`, if the cluster has nodes and its Cluster names a network.
+    pub(super) fn cluster_network_condition(&self, now: Timestamp) -> Option<Condition> {
+        Some(self.cluster.as_ref()?.network.as_ref()?.condition(&self.ncp, self.nodes.network.as_ref()?, now))
     }
 
     /// Creates or deletes the default scheduler. The next pass acts on the change.
@@ -151,7 +168,10 @@ impl<'a> Pass<'a> {
         else {
             return Err(waiting("the control plane has no usable NestedAPIServer; see `allot explain controlplane`"));
         };
-        let plan = NetworkPlan::decide(&self.nodes.pools, self.nodes.network.as_ref(), apiserver, manager)?;
+        let mut plan = NetworkPlan::decide(&self.nodes.pools, self.nodes.network.as_ref(), apiserver, manager)?;
+        if let Some(network) = self.cluster.as_ref().and_then(|cluster| cluster.network.as_ref()) {
+            plan.default_to(network);
+        }
         if plan.is_local && self.plane.runtime != RuntimeKind::Process {
             return unsupported("local nodes need the process runtime; use manual nodes or Cluster API");
         }
@@ -160,15 +180,24 @@ impl<'a> Pass<'a> {
     }
 
     async fn complete_plan(&self, mut plan: NetworkPlan) -> Result<NodeNetwork, NodeProblem> {
+        let (runtime, recorded) = (self.node_runtime()?, self.nodes.network.as_ref());
+        let has_address = plan.address.is_some() || plan.host.is_some();
         if let Some(options) = self.controller.options.nodes.as_ref().filter(|_| plan.is_local) {
             let local = options.local()?.ensure_network(&self.plane, plan.pod_cidr.as_deref()).await?;
             (plan.address, plan.pod_cidr) = (Some(local.address), Some(local.pod_cidr));
             (plan.ingress_port, plan.rootless) = (plan.ingress_port.or(Some(local.ingress_port)), local.rootless);
-        } else if self.plane.runtime == RuntimeKind::Process {
+        } else if !has_address && self.plane.runtime == RuntimeKind::Process {
             // The pool that named the address may be gone, and this runtime has no default.
-            plan.address = plan.address.or(self.nodes.network.as_ref().map(|network| *network.api_server.ip()));
+            plan.address = recorded.map(|network| *network.api_server.ip());
+            plan.host = recorded.and_then(|network| Some(network.advertised.clone()?.host));
+        } else if !has_address {
+            plan.host = runtime.host_name(&self.plane).await;
         }
-        plan.complete(self.node_runtime()?.addresses(&self.plane, &plan).await?)
+        if let Some(host) = plan.host.clone() {
+            let addresses = resolve(&host).await;
+            plan.advertise(host, addresses, recorded)?;
+        }
+        plan.complete(runtime.addresses(&self.plane, &plan).await?)
     }
 
     /// Asks the API server, because the cache can see a restored or moved control plane before its pools.
@@ -200,6 +229,12 @@ impl<'a> Pass<'a> {
         }
         result.ok()
     }
+}
+
+/// Returns the IPv4 addresses of a name, or none if the lookup fails.
+async fn resolve(host: &str) -> Vec<Ipv4Addr> {
+    let Ok(Ok(found)) = tokio::time::timeout(RESOLVE_TIMEOUT, lookup_host((host, 0))).await else { return Vec::new() };
+    found.filter_map(|address| if let IpAddr::V4(ip) = address.ip() { Some(ip) } else { None }).collect()
 }
 
 async fn bounded<T>(call: impl Future<Output = Result<T, NodeProblem>>) -> Result<T, NodeProblem> {

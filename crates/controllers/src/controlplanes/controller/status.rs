@@ -25,6 +25,7 @@ impl Pass<'_> {
         self.write_components().await?;
         let (old, mut new) = (self.ncp.status.clone().unwrap_or_default(), self.report.status(&self.ncp, now));
         new.common.conditions.extend(self.nodes.condition(&self.ncp, now));
+        new.common.conditions.extend(self.cluster_network_condition(now));
         self.write_status(&new).await?;
         for (reason, message) in transitions(&old.common.conditions, &new.common.conditions) {
             self.emit(reason, message).await;

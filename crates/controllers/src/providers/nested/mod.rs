@@ -10,6 +10,7 @@ use std::time::Duration;
 use allotment_api::controlplanes::{NestedControlPlane, RuntimeKind};
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::nodes::{ExtendedNestedConfig, ExtendedNestedConfigSpec, NodePool};
+use allotment_api::reasons::ClusterConditionReason;
 use allotment_api::requests::{Cluster, Profile};
 use allotment_core::controlplanes::SecretKind;
 use allotment_core::nodes::validation::is_local;
@@ -183,7 +184,16 @@ impl Provider for Nested {
 
     async fn remove(&self, context: &ClusterContext) -> Result<Removal, ProviderError> {
         self.connections().remove(&context.uid);
-        let is_gone = self.objects(context).delete().await? && self.delete_pool(context).await?;
+        let objects = self.objects(context);
+        let is_stopped = objects.delete().await?;
+        let is_gone = is_stopped && self.delete_pool(context).await?;
+        if is_stopped && self.may_use_cluster_api(context) && !objects.delete_cluster().await? && !context.forced {
+            let message = format!(
+                "waiting for Cluster API to delete the machines; an administrator can see the conditions of its Cluster {}",
+                objects.key
+            );
+            return Ok(Removal::Waiting { reason: ClusterConditionReason::Deleting, message });
+        }
         // A forced deletion does not wait. The control plane controller finishes on its own.
         Ok(if is_gone || context.forced { Removal::Gone } else { Removal::Going })
     }

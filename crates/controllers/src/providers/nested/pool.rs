@@ -26,6 +26,13 @@ impl Nested {
         self.cache.read().node_pools.get(&key_of(context)).cloned()
     }
 
+    /// Returns false if the Cluster's ProviderConfig shows that its nodes do not come from Cluster API.
+    pub(super) fn may_use_cluster_api(&self, context: &ClusterContext) -> bool {
+        let state = self.cache.read();
+        let config = state.nested_configs.get(&ObjectKey::cluster_wide(&context.profile));
+        config.is_none_or(|config| config.spec.node_pool.as_ref().is_some_and(|it| it.source.cluster_api.is_some()))
+    }
+
     /// Returns the `spec.nodes` of the request to which a Cluster is dedicated, if its author may use local nodes.
     pub(super) fn requested_nodes(&self, cluster: &Cluster) -> Option<i32> {
         let tenant = cluster.spec.tenants.first().filter(|_| cluster.spec.dedicated == Some(true))?;

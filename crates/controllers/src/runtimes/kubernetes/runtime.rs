@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use allotment_api::controlplanes::{ComponentKind, RuntimeKind};
 use allotment_api::reasons::NodeReason;
-use allotment_core::controlplanes::joinable::{Addresses, NetworkPlan};
+use allotment_core::controlplanes::joinable::{Addresses, NetworkPlan, service_host_name};
 use allotment_core::controlplanes::kubernetes::{
     Exposure, MemberConfig, owned_metadata, render_disruption_budget, render_stateful_set,
 };
@@ -144,13 +144,19 @@ impl Runtime for KubernetesRuntime {
 
 #[async_impl]
 impl NodeRuntime for KubernetesRuntime {
+    async fn host_name(&self, plane: &ControlPlane) -> Option<String> {
+        let service = self.objects(plane).await.get::<Service>(&plane.workload_name_for(Role::ApiServer))?;
+        service_host_name(&service, self.exposure.node_address.as_deref())
+    }
+
     async fn addresses(&self, plane: &ControlPlane, plan: &NetworkPlan) -> Result<Addresses, NodeProblem> {
         let name = plane.workload_name_for(Role::ApiServer);
         let service = self.objects(plane).await.get::<Service>(&name);
         service.and_then(|service| plan.addresses_of(&service, self.exposure.node_address.as_deref())).ok_or_else(
             || {
-                let message =
-                    format!("Service {name} has no IPv4 address for nodes; set spec.network.address in the NodePool");
+                let message = format!(
+                    "Service {name} has no IPv4 address or name for nodes; set spec.network.address in the NodePool"
+                );
                 NodeProblem::new(NodeReason::NoAddress, message)
             },
         )

@@ -1,5 +1,6 @@
 //! Internal: the decisions that make a control plane joinable. The compatibility promises do not cover this module.
 
+mod cluster_network;
 mod condition;
 mod network;
 mod scheduler;
@@ -8,7 +9,8 @@ mod tests;
 pub mod tunnel;
 mod workload;
 
+pub use cluster_network::ClusterNetwork;
 pub use condition::{check_components, joinable_condition};
-pub use network::{Addresses, NetworkPlan, first_service_ips};
+pub use network::{Addresses, NetworkPlan, first_service_ips, service_host_name};
 pub use scheduler::{SchedulerStep, decide_scheduler, select_scheduler};
 pub use workload::adapt_to_nodes;

@@ -8,27 +8,34 @@ use allotment_api::reasons::NodeReason;
 use ipnet::{IpNet, Ipv4Net};
 use k8s_openapi::api::core::v1::{Service, ServicePort};
 
-use super::tunnel;
+use super::{ClusterNetwork, tunnel};
 use crate::controlplanes::Workload;
-use crate::nodes::{NodeNetwork, NodeProblem, Rootless};
+use crate::nodes::validation::{is_host_name, is_routable};
+use crate::nodes::{Advertised, NodeNetwork, NodeProblem, Rootless};
 
 const DEFAULT_POD_CIDR: &str = "10.244.0.0/16";
 /// The range of a kube-apiserver without `--service-cluster-ip-range`.
 const UPSTREAM_SERVICE_CIDR: &str = "10.0.0.0/24";
 /// The DNS Service has the tenth address of the Service range, as with kubeadm.
 const DNS_INDEX: usize = 9;
+/// Maximum number of endpoints of the Service `kubernetes`. A load balancer has about one address in each zone.
+const MAX_ADDRESSES: usize = 16;
 
 /// What the pools ask for. The runtime and the local machines supply the rest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NetworkPlan {
     pub is_local: bool,
     pub has_tunnel: bool,
+    /// The address on which the process runtime listens. Nodes use it unless there is a `host`.
     pub address: Option<Ipv4Addr>,
+    /// A DNS name or a forwarded address, for [`NetworkPlan::advertise`].
+    pub host: Option<String>,
     pub pod_cidr: Option<String>,
     pub ingress_port: Option<u16>,
     /// For local nodes in a user namespace, whether they have cgroups.
     pub rootless: Option<bool>,
     services: Ipv4Net,
+    advertised: Option<Advertised>,
 }
 
 /// Where nodes reach a control plane.
@@ -66,14 +73,67 @@ impl NetworkPlan {
             return Err(invalid("podCIDR", "the controller manager has another --cluster-cidr; remove that flag"));
         }
         let Some(IpNet::V4(services)) = service_ranges(apiserver).next() else { return Err(unusable_services()) };
-        let address = settings().find_map(|network| network.address.as_deref()).map(parse_address).transpose()?;
+        let named = settings().find_map(|network| network.address.as_deref());
+        let (address, host) = match (named, settings().find_map(|network| network.listen_address.as_deref())) {
+            (None, _) => (None, None),
+            (Some(name), listen) if is_host_name(name) => (listen, Some(name.to_owned())),
+            (Some(address), None) => (Some(address), None),
+            (Some(forwarded), listen) => (listen, Some(parse_address(forwarded)?.to_string())),
+        };
+        let address = address.map(parse_address).transpose()?;
         let ingress_port = settings().find_map(|network| network.ingress_port?.try_into().ok());
         let pod_cidr = pod_cidr.map(str::to_owned);
-        let plan = NetworkPlan { is_local, has_tunnel, address, pod_cidr, ingress_port, rootless: None, services };
+        let plan = NetworkPlan {
+            is_local,
+            has_tunnel,
+            address,
+            host,
+            pod_cidr,
+            ingress_port,
+            rootless: None,
+            services,
+            advertised: None,
+        };
         if plan.pod_cidr.is_some() {
             plan.pod_range()?;
         }
         Ok(plan)
+    }
+
+    /// Uses the Pod range of a Cluster API Cluster, unless the plan has one. A condition reports an unusable range.
+    pub fn default_to(&mut self, cluster: &ClusterNetwork) {
+        if self.pod_cidr.is_none() {
+            let is_usable =
+                |range: &&String| NetworkPlan { pod_cidr: Some((*range).clone()), ..self.clone() }.pod_range().is_ok();
+            self.pod_cidr = cluster.pods.iter().find(is_usable).cloned();
+        }
+    }
+
+    /// Sets the addresses to which `host` has resolved. The `recorded` ones stay while it resolves to none.
+    pub fn advertise(
+        &mut self,
+        host: String,
+        mut addresses: Vec<Ipv4Addr>,
+        recorded: Option<&NodeNetwork>,
+    ) -> Result<(), NodeProblem> {
+        addresses.retain(|address| is_routable(*address));
+        if let Some(recorded) = recorded.filter(|recorded| addresses.is_empty() && recorded.host() == host) {
+            addresses = recorded.addresses().to_vec();
+        }
+        // Name servers rotate their records, and each change is a write.
+        addresses.sort_unstable();
+        addresses.dedup();
+        addresses.truncate(MAX_ADDRESSES);
+        let Some(first) = addresses.first() else {
+            let message = format!(
+                "the platform cannot resolve {host} to a routable IPv4 address; wait for its DNS record, or set \
+                 another spec.network.address in the NodePool"
+            );
+            return Err(NodeProblem::new(NodeReason::NoAddress, message));
+        };
+        self.address.get_or_insert(*first);
+        self.advertised = Some(Advertised { host, addresses });
+        Ok(())
     }
 
     /// Returns the addresses of an API server's Service. `node_address` is where its node ports are.
@@ -106,9 +166,11 @@ impl NetworkPlan {
         &self,
         Addresses { api_server, tunnel, spare_port }: Addresses,
     ) -> Result<NodeNetwork, NodeProblem> {
-        let (pods, services, ip) = (self.pod_range()?, self.services, api_server.ip());
+        let (pods, services, advertised) = (self.pod_range()?, self.services, self.advertised.clone());
+        let addresses = advertised.as_ref().map_or(std::slice::from_ref(api_server.ip()), |it| &it.addresses);
+        let overlap = |range: Ipv4Net| Some((range, addresses.iter().find(|ip| range.contains(*ip))?));
         // Nodes would route the address into their own cluster.
-        if let Some(range) = [pods, services].into_iter().find(|range| range.contains(ip)) {
+        if let Some((range, ip)) = overlap(pods).or_else(|| overlap(services)) {
             let message = format!(
                 "the control plane's address {ip} lies in the cluster's own range {range}; \
                  set another spec.network.address in the NodePool, or change the range"
@@ -120,7 +182,17 @@ impl NetworkPlan {
         let rootless =
             spare_port.zip(self.rootless).map(|(platform_port, has_cgroups)| Rootless { platform_port, has_cgroups });
         let (is_local, ingress_port) = (self.is_local, self.ingress_port);
-        Ok(NodeNetwork { api_server, tunnel, pod_cidr, service_cidr, dns, is_local, ingress_port, rootless })
+        Ok(NodeNetwork {
+            api_server,
+            advertised,
+            tunnel,
+            pod_cidr,
+            service_cidr,
+            dns,
+            is_local,
+            ingress_port,
+            rootless,
+        })
     }
 
     fn pod_range(&self) -> Result<Ipv4Net, NodeProblem> {
@@ -137,6 +209,20 @@ impl NetworkPlan {
     }
 }
 
+/// Returns the DNS name of an API server's Service that has no outside IPv4 address, like a load balancer on AWS.
+pub fn service_host_name(service: &Service, node_address: Option<&str>) -> Option<String> {
+    let name = match service.spec.as_ref()?.type_.as_deref()? {
+        "NodePort" => node_address?,
+        "LoadBalancer" => {
+            let ingress = service.status.as_ref()?.load_balancer.as_ref()?.ingress.as_ref()?;
+            let has_address = ingress.iter().filter_map(|entry| entry.ip.as_ref()).any(|ip| parse_address(ip).is_ok());
+            ingress.iter().find_map(|entry| entry.hostname.as_deref()).filter(|_| !has_address)?
+        }
+        _ => return None,
+    };
+    Some(name.to_ascii_lowercase()).filter(|name| is_host_name(name))
+}
+
 /// Returns the first address of each of an API server's Service ranges.
 pub fn first_service_ips(apiserver: &Workload) -> Vec<String> {
     let first = |range: IpNet| range.hosts().find(|ip| *ip != range.network());
@@ -150,11 +236,10 @@ fn service_ranges(apiserver: &Workload) -> impl Iterator<Item = IpNet> {
 
 /// Accepts the addresses that an EndpointSlice can hold.
 fn parse_address(text: &str) -> Result<Ipv4Addr, NodeProblem> {
-    let is_special = |ip: &Ipv4Addr| {
-        ip.is_unspecified() || ip.is_loopback() || ip.is_link_local() || ip.is_multicast() || ip.is_broadcast()
-    };
-    let address = text.parse().ok().filter(|ip| !is_special(ip));
-    address.ok_or_else(|| invalid("address", &format!("nodes cannot reach {text:?}; use a routable IPv4 address")))
+    let address = text.parse().ok().filter(|ip| is_routable(*ip));
+    address.ok_or_else(|| {
+        invalid("address", &format!("nodes cannot reach {text:?}; use a routable IPv4 address or a DNS name"))
+    })
 }
 
 fn invalid(field: &str, problem: &str) -> NodeProblem {

@@ -102,13 +102,69 @@ fn nodes_use_the_outermost_address_of_the_service() {
         ("ClusterIP", json!({}), Some("192.0.2.1:6443 192.0.2.1:8132")),
         ("NodePort", json!({}), Some("192.0.2.2:30001 192.0.2.2:30002")),
         ("LoadBalancer", json!({"ip": "192.0.2.3"}), Some("192.0.2.3:6443 192.0.2.3:8132")),
-        ("LoadBalancer", json!({"hostname": "example.com"}), None),
+        ("LoadBalancer", json!({"ip": "192.0.2.3", "hostname": "a.example"}), Some("192.0.2.3:6443 192.0.2.3:8132")),
+        ("LoadBalancer", json!({"hostname": "a.example"}), Some("a.example:6443 192.0.2.4:8132")),
+        ("LoadBalancer", json!({"hostname": "not a name"}), None),
     ] {
         let spec = json!({"type": kind, "clusterIP": "192.0.2.1", "ports": ports});
         let service = json!({"spec": spec, "status": {"loadBalancer": {"ingress": [ingress]}}});
-        let found = plan.addresses_of(&serde_json::from_value(service).unwrap(), Some("192.0.2.2"));
-        assert_eq!(found.map(|it| format!("{} {}", it.api_server, it.tunnel.unwrap())).as_deref(), expected);
+        let (mut plan, service) = (plan.clone(), serde_json::from_value(service).unwrap());
+        if let Some(name) = service_host_name(&service, Some("192.0.2.2")) {
+            plan.advertise(name, vec![[192, 0, 2, 4].into()], None).unwrap();
+        }
+        let found = plan.addresses_of(&service, Some("192.0.2.2")).map(|it| plan.complete(it).unwrap());
+        assert_eq!(found.map(|it| format!("{} {}", it.endpoint(), it.tunnel.unwrap())).as_deref(), expected);
     }
+}
+
+#[test]
+fn a_name_keeps_its_addresses_while_it_does_not_resolve() {
+    let resolve = |settings: Value, found: &[&str], recorded: Option<&NodeNetwork>| {
+        let mut plan = plan(&[("manual", settings)], recorded, &[])?;
+        plan.advertise(plan.host.clone().unwrap(), found.iter().map(|it| it.parse().unwrap()).collect(), recorded)?;
+        let mut service = object("c", json!({"ports": [{"port": 6443}]}));
+        tunnel::add_port(&mut service);
+        plan.complete(plan.addresses_of(&service, None).unwrap())
+    };
+    let named = |name: &str| json!({"address": name});
+    let first = resolve(named("a.example"), &["192.0.2.9", "127.0.1.1", "192.0.2.3", "192.0.2.9"], None).unwrap();
+    assert_eq!(json!(first.advertised), json!({"host": "a.example", "addresses": ["192.0.2.3", "192.0.2.9"]}));
+    assert_eq!(resolve(named("a.example"), &[], Some(&first)).as_ref(), Ok(&first));
+    assert!(resolve(named("b.example"), &[], Some(&first)).unwrap_err().message.contains("cannot resolve b.example"));
+    assert!(resolve(named("a.example"), &["192.0.2.3", "10.244.0.1"], None).unwrap_err().message.contains("own range"));
+
+    let forwarded =
+        resolve(json!({"address": "192.0.2.7", "listenAddress": "10.0.0.4"}), &["192.0.2.7"], None).unwrap();
+    assert_eq!([forwarded.endpoint(), forwarded.api_server.to_string()], ["192.0.2.7:6443", "10.0.0.4:6443"]);
+}
+
+#[test]
+fn the_cluster_network_is_a_default_and_its_conflicts_name_the_field() {
+    let pods = |ranges: &[&str]| json!({"pods": {"cidrBlocks": ranges}});
+    let same =
+        json!({"services": {"cidrBlocks": ["10.96.0.0/16"]}, "serviceDomain": "cluster.local", "apiServerPort": 6443});
+    for (settings, cluster, range, conflict) in [
+        (json!({}), pods(&["192.168.0.0/16"]), "192.168.0.0/16", ""),
+        (json!({}), same, "10.244.0.0/16", ""),
+        (json!({}), pods(&["fd00::/48", "10.1.0.0/16"]), "10.1.0.0/16", "pods"),
+        (json!({}), pods(&["10.0.0.0/8"]), "10.244.0.0/16", "pods"),
+        (json!({"podCIDR": "10.1.0.0/16"}), pods(&["10.2.0.0/16"]), "10.1.0.0/16", "pods"),
+        (json!({}), json!({"services": {"cidrBlocks": ["10.128.0.0/12"]}}), "10.244.0.0/16", "services"),
+        (json!({}), json!({"serviceDomain": "example.com"}), "10.244.0.0/16", "serviceDomain"),
+        (json!({}), json!({"apiServerPort": 443}), "10.244.0.0/16", "apiServerPort"),
+    ] {
+        let (mut plan, cluster) =
+            (plan(&[("manual", settings)], None, &[]).unwrap(), ClusterNetwork::parse(&cluster).unwrap());
+        plan.default_to(&cluster);
+        let api_server = "192.0.2.1:6443".parse().unwrap();
+        let network = plan.complete(Addresses { api_server, tunnel: None, spare_port: None }).unwrap();
+        assert_eq!(network.pod_cidr, range);
+        match cluster.check(&network) {
+            Ok(()) => assert_eq!(conflict, ""),
+            Err(problem) => assert!(problem.message.contains(&format!("clusterNetwork.{conflict} ")), "{problem}"),
+        }
+    }
+    assert_eq!(ClusterNetwork::parse(&json!({"pods": {}})), None);
 }
 
 #[test]

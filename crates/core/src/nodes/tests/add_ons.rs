@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{network, pool};
 use crate::nodes::images::OPTIONAL_ADD_ONS;
-use crate::nodes::{AddOnInput, AddOns, NodeNetwork, PoolSummary, Rootless, text};
+use crate::nodes::{AddOnInput, AddOns, Advertised, NodeNetwork, PoolSummary, Rootless, text};
 use crate::releases::Selector;
 
 /// Returns the manifests by kind and name.
@@ -93,4 +93,15 @@ fn an_operator_replaces_add_ons_and_the_text_stays_text() {
 fn dns_tolerates_the_taints_of_the_only_pool() {
     let all = render(&network(), "1.36.3", json!({"taints": [{"key": "gpu", "effect": "NoSchedule"}]}));
     assert_eq!(pod(&all["Deployment coredns"])["tolerations"], json!([{"key": "gpu", "operator": "Exists"}]));
+}
+
+#[test]
+fn nodes_use_a_name_and_the_service_uses_its_addresses() {
+    let addresses = vec![[192, 0, 2, 7].into(), [192, 0, 2, 8].into()];
+    let advertised = Some(Advertised { host: "api.example".to_owned(), addresses });
+    let manifests = json!(render(&NodeNetwork { advertised, ..network() }, "1.36.3", json!({}))).to_string();
+    assert!(!manifests.contains("192.0.2.1"), "{manifests}");
+    for expected in ["https://api.example:6443", "host=api.example", r#"["192.0.2.8"]"#, r#"{"ip":"192.0.2.7"}"#] {
+        assert!(manifests.contains(expected), "{expected}");
+    }
 }

@@ -4,6 +4,7 @@ mod add_ons;
 mod certificates;
 mod pools;
 mod rollout;
+mod templates;
 
 use allotment_api::nodes::{NodePool, names};
 use serde_json::{Value, json};

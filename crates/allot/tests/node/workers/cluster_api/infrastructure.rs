@@ -1,4 +1,6 @@
-//! A Cluster API infrastructure provider. Each TestMachine is a [`Machine`] that runs its bootstrap data.
+//! A Cluster API infrastructure provider. Each ExampleMachine is a [`Machine`] that runs its bootstrap data.
+//!
+//! Its `spec.image`, such as `node-v1.33.4`, selects the version of the kubelet. An ExampleCluster only has a finalizer.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -9,21 +11,21 @@ use serde_json::{Value, json};
 
 use super::parse_yaml;
 use crate::harness::Kubectl;
-use crate::workers::fixture::{Machine, Platform};
+use crate::workers::fixture::{Machine, VERSION};
 
 pub(super) const GROUP: &str = "infrastructure.cluster.x-k8s.io";
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Installs the CRDs, and runs the provider until the result is dropped.
-pub(super) fn start(platform: &Platform) -> Sender<()> {
-    for kind in ["TestMachine", "TestMachineTemplate"] {
-        platform.apply(&render_crd(kind).to_string());
+pub(super) fn start(api: Kubectl) -> Sender<()> {
+    for kind in ["ExampleMachine", "ExampleMachineTemplate", "ExampleCluster", "ExampleClusterTemplate"] {
+        api.try_run("apply -f -", &render_crd(kind).to_string()).expect("a valid CRD");
     }
     let (running, stopped) = mpsc::channel();
-    let mut provider = Provider { api: platform.admin(), machines: BTreeMap::new() };
+    let mut provider = Provider { api, machines: BTreeMap::new() };
     std::thread::spawn(move || {
         while stopped.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-            let list = provider.get("testmachines").unwrap_or_default();
+            let list = provider.get("exampleclusters,examplemachines --all-namespaces").unwrap_or_default();
             for object in list["items"].as_array().into_iter().flatten() {
                 provider.reconcile(object);
             }
@@ -38,35 +40,43 @@ struct Provider {
 }
 
 impl Provider {
-    /// Returns `None` if the TestMachine must wait for Cluster API, or if a request failed.
+    /// Returns `None` if the ExampleMachine must wait for Cluster API, or if a request failed.
     fn reconcile(&mut self, object: &Value) -> Option<()> {
         let name = object["metadata"]["name"].as_str()?;
+        let finalizer = json!({"metadata": {"finalizers": [format!("{GROUP}/example")]}});
         if object["metadata"]["deletionTimestamp"].is_string() {
             self.machines.remove(name);
-            return self.patch(name, &json!({"metadata": {"finalizers": null}}));
+            return self.patch(object, &json!({"metadata": {"finalizers": null}}));
         }
         if object["status"]["initialization"]["provisioned"] == true {
             return Some(());
         }
+        if object["kind"] == "ExampleCluster" {
+            object["metadata"]["ownerReferences"].as_array()?.iter().find(|it| it["kind"] == "Cluster")?;
+            self.patch(object, &finalizer)?;
+            return self.patch(object, &json!({"status": {"initialization": {"provisioned": true}}}));
+        }
         let id = format!("test://{name}");
         if !self.machines.contains_key(name) {
             let data = self.bootstrap_data(object)?;
-            self.patch(name, &json!({"metadata": {"finalizers": [format!("{GROUP}/machine")]}}))?;
+            self.patch(object, &finalizer)?;
             let machine = Machine::start(name);
             machine.run(&format!("echo KUBELET_EXTRA_ARGS=--provider-id={id} > /etc/default/kubelet"));
-            machine.run(&render_script(&data));
+            let version = object["spec"]["image"].as_str().map_or(VERSION, |image| image.trim_start_matches("node-v"));
+            machine.run(&format!("PATH=$NODE_PROGRAMS/{version}:$PATH\n{}", render_script(&data)));
             self.machines.insert(name.to_owned(), machine);
         }
         let addresses = json!([{"type": "InternalIP", "address": self.machines[name].address}]);
         let status = json!({"initialization": {"provisioned": true}, "addresses": addresses});
-        self.patch(name, &json!({"spec": {"providerID": id}, "status": status}))
+        self.patch(object, &json!({"spec": {"providerID": id}, "status": status}))
     }
 
     fn bootstrap_data(&self, object: &Value) -> Option<Value> {
         let owner = object["metadata"]["ownerReferences"].as_array()?.iter().find(|it| it["kind"] == "Machine")?;
-        let owner = self.get(&format!("machines.cluster.x-k8s.io {}", owner["name"].as_str()?))?;
+        let namespace = object["metadata"]["namespace"].as_str()?;
+        let owner = self.get(&format!("machines.cluster.x-k8s.io {} -n {namespace}", owner["name"].as_str()?))?;
         let secret = owner["spec"]["bootstrap"]["dataSecretName"].as_str()?;
-        let get = format!("get secret {secret} -o go-template={{{{.data.value|base64decode}}}}");
+        let get = format!("get secret {secret} -n {namespace} -o go-template={{{{.data.value|base64decode}}}}");
         parse_yaml(&self.api.try_run(&get, "").ok()?).pop()
     }
 
@@ -74,8 +84,10 @@ impl Provider {
         serde_json::from_str(&self.api.try_run(&format!("get {what} -o json"), "").ok()?).ok()
     }
 
-    fn patch(&self, name: &str, patch: &Value) -> Option<()> {
-        self.api.try_run(&format!("patch testmachine {name} --type=merge -p {patch}"), "").ok().map(drop)
+    fn patch(&self, object: &Value, patch: &Value) -> Option<()> {
+        let (kind, metadata) = (object["kind"].as_str()?, &object["metadata"]);
+        let (namespace, name) = (metadata["namespace"].as_str()?, metadata["name"].as_str()?);
+        self.api.try_run(&format!("patch {kind} {name} -n {namespace} --type=merge -p {patch}"), "").ok().map(drop)
     }
 }
 
