@@ -118,6 +118,15 @@ async fn local_pools_need_the_verb_and_are_limited() {
     owner.cannot(Merge(json!({"spec": {"nodePool": null}})), &config, &["immutable"]).await;
     owner.cannot(Merge(json!({"spec": {"runtime": "logical"}})), &config, &["cannot have nodes"]).await;
 
+    let template = json!({"apiGroup": "example.com", "kind": "ExampleMachineTemplate", "name": "small"});
+    let pool = json!({"source": {"clusterAPI": {"infrastructureRef": template}}});
+    let mut cloud = object("ProviderConfig", "cloud", json!({"providerRef": "nested", "nodePool": pool}));
+    colleague.cannot(Create, &cloud, &["spec.nodePool.source.clusterAPI.templateNamespace"]).await;
+    cloud["spec"]["nodePool"]["source"]["clusterAPI"]["templateNamespace"] = json!("templates");
+    colleague.can(Create, &cloud).await;
+    let source = json!({"clusterAPI": {"infrastructureRef": {"name": "large"}}});
+    colleague.can(Merge(json!({"spec": {"nodePool": {"source": source}}})), &cloud).await;
+
     let pool = |name, plane: &str, source: &str| {
         object("NodePool", name, json!({"controlPlane": plane, "source": {source: {}}}))
     };

@@ -123,7 +123,8 @@ fn tenant_of(platform: &Platform) -> impl Fn(&str) {
     move |arguments| {
         assert!(GUIDE.contains(&format!("allot {arguments}\n")), "the guide lacks {arguments}");
         let mut command = platform.command();
-        command.env("KUBECONFIG", &kubeconfig).current_dir(&platform.home).args(arguments.split(' '));
+        let in_home = arguments.replace("web.kubeconfig", &platform.home.join("web.kubeconfig").to_string_lossy());
+        command.env("KUBECONFIG", &kubeconfig).args(in_home.split(' '));
         output(&mut command, "").expect(arguments);
     }
 }
