@@ -97,6 +97,11 @@ pub fn node_problem(cluster: &Cluster) -> Option<&str> {
     cluster.status.as_ref()?.provider_status.as_ref()?.get(SUMMARY_KEY)?["problem"].as_str()
 }
 
+/// Returns [`NodesSummary::version`].
+pub fn node_version(cluster: &Cluster) -> Option<&str> {
+    cluster.status.as_ref()?.provider_status.as_ref()?.get(SUMMARY_KEY)?["version"].as_str()
+}
+
 /// Adapts a workerless profile to clusters with this pool. Returns `None` if the platform cannot have such nodes.
 ///
 /// `check` returns why local nodes of a version cannot start.

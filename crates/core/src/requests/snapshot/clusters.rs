@@ -11,7 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use super::{MAX_DELETED_CLUSTERS, Snapshot, provisioning_start, set_member, tenant_key};
 use crate::conditions::find;
 use crate::fleet;
-use crate::providers::node_pool::node_problem;
+use crate::providers::node_pool::{node_problem, node_version};
 use crate::requests::cluster::stores_landscape;
 use crate::requests::copies::{copy_failure, copy_progress};
 use crate::requests::moves::Move;
@@ -309,6 +309,7 @@ fn equal_except_tenants(old: &Cluster, new: &Cluster) -> bool {
         && fleet::lacks_payload(old) == fleet::lacks_payload(new)
         && provisioning_start(old) == provisioning_start(new)
         && node_problem(old) == node_problem(new)
+        && node_version(old) == node_version(new)
         && copy_failure(old) == copy_failure(new)
         && copy_progress(old) == copy_progress(new)
 }
