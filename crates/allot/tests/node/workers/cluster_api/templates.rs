@@ -50,7 +50,7 @@ fn request_gets_upgrades_and_deletes_its_machines() {
     platform.allot("create cluster lost --trait allotment.dev/cloud-machines --write-kubeconfig -");
     admin.wait_for("get nodepools -A -o jsonpath={..readyReplicas}", "1");
     let annotation = "cluster.openmcp.cloud/force-delete=true";
-    admin.run(&format!("annotate clusters.cluster.openmcp.cloud --all -A {annotation}"));
+    admin.run(&format!("annotate clusters.cluster.openmcp.cloud --all {annotation}"));
     platform.allot("delete cluster lost --now");
     admin.wait_for(INSTANCES, "");
     admin.wait_for(TEMPLATES, "small worker");
