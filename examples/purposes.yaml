@@ -14,6 +14,9 @@ spec:
   traits:
   - trait: kubernetes.io/apis/compute
     optional: true
+  # Tenants can own API groups and install their CRDs.
+  tenantAPIGroups:
+  - group: "*"
   permissionCeiling:
   # Tenants have full access in their own namespaces, and can manage namespaces within their prefix.
   - apiGroups: ["*"]
@@ -47,6 +50,10 @@ spec:
   traits:
   - trait: cluster.openmcp.cloud/workerless
     optional: true
+  # Tenants can own API groups, and reconcile the objects that other tenants create in them.
+  tenantAPIGroups:
+  - group: "*"
+    allNamespaces: true
   permissionCeiling:
   # Tenants have full access in their own namespaces, and can manage namespaces within their prefix.
   - apiGroups: ["*"]

@@ -48,6 +48,12 @@ spec:
           spec:
             description: Requirements for the cluster.
             properties:
+              apiGroups:
+                description: API groups to own on a shared Cluster, so that the tenant can install their CRDs. The Purposes must permit them. You can add groups later. An owned group stays with the tenant until the request is deleted.
+                items:
+                  type: string
+                maxItems: 8
+                type: array
               dedicated:
                 description: Whether the request needs its own Cluster. Defaults to true if any of its Purposes is dedicated.
                 nullable: true

@@ -210,6 +210,24 @@ spec:
                 - Pack
                 nullable: true
                 type: string
+              tenantAPIGroups:
+                description: API groups that the tenants of a shared Cluster may own. An owner can request access to its CRDs and their objects beyond `permissionCeiling`. All Purposes of a Cluster must permit a group. If unset, tenants own none.
+                items:
+                  description: API groups that tenants may own.
+                  properties:
+                    allNamespaces:
+                      description: Whether the owner may reach the group's objects in all namespaces, and configure conversion webhooks.
+                      type: boolean
+                    group:
+                      description: A group, `*.DOMAIN` for all groups below a domain, or `*`. The groups of Kubernetes and the platform never match.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                  required:
+                  - group
+                  type: object
+                maxItems: 64
+                type: array
               tenantMaxBytes:
                 description: Maximum total size of the objects in a dedicated `local` Cluster, or for each tenant of a shared one, such as `1Gi`. Defaults to `--tenant-max-bytes`. If a Cluster has several Purposes, the lowest value applies.
                 maxLength: 64

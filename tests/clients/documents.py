@@ -49,7 +49,8 @@ GROUPS = {
                  "docs/tasks/use-manifests.md": 12, "docs/tasks/request-a-cluster.md": 20,
                  "docs/tasks/use-private-profiles.md": 25, "docs/tasks/restrict-to-a-region.md": 14,
                  "docs/tasks/reserve-a-seed.md": 15, "docs/tasks/copy-a-cluster.md": 11,
-                 "docs/tasks/set-up-a-team.md": 11, "docs/tasks/upgrade-a-cluster.md": 7},
+                 "docs/tasks/set-up-a-team.md": 11, "docs/tasks/upgrade-a-cluster.md": 7,
+                 "docs/tasks/install-crds-on-a-shared-cluster.md": 20},
     "replicas": {"docs/operations/high-availability.md": 11},
     "offline": {"docs/concepts/release-profiles.md": 6, "docs/tasks/test-an-operator.md": 3},
     # The end-to-end suite runs this page, because it needs an OIDC issuer.

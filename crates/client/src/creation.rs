@@ -99,6 +99,13 @@ pub async fn ensure_request(
                 if has_flags { &desired.spec.base } else { &existing.spec.base }
             ))
         }
+        Some(existing) if extensions.api_groups.iter().any(|it| !existing.spec.extensions.api_groups.contains(it)) => {
+            bail!(
+                "ClusterRequest {namespace}/{name} already exists with other API groups; choose another name, or add \
+                 them to spec.apiGroups with `kubectl edit clusterrequest {name} -n {namespace}`",
+                namespace = scope.namespace
+            )
+        }
         Some(existing) => {
             if let Some(nodes) = nodes.filter(|_| nodes != existing.spec.extensions.nodes) {
                 requests::scale(scope, &existing, nodes).await?;

@@ -142,9 +142,12 @@ impl RoleAccess<'_> {
 
     async fn desired(&self, scope: &Scope, grant: &ClusterRequestGrant) -> ExtendedAccessRequest {
         let role = self.role.unwrap_or(self.default_role);
+        let mut permissions = roles::permissions(role, &grant.spec.prefix, !has_ceiling(scope, grant).await);
+        let has_groups = !grant.spec.prefix.is_empty() && !self.request.spec.extensions.api_groups.is_empty();
+        permissions.extend((has_groups && role == Role::ClusterAdmin).then(roles::crd_permission));
         let spec = AccessRequestSpec {
             request_ref: Some(ObjectRef { name: self.request.name_any(), namespace: None }),
-            permissions: roles::permissions(role, &grant.spec.prefix, !has_ceiling(scope, grant).await),
+            permissions,
             ttl: match self.ttl {
                 Some(Ttl::After(ttl)) => Some(go_duration(ttl)),
                 Some(Ttl::Never) | None => None,

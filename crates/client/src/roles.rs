@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use allotment_api::requests::Permission;
+use allotment_core::api_groups::{CRD_GROUP, CRD_RESOURCE};
 use allotment_core::requests::owns;
 use k8s_openapi::api::rbac::v1::PolicyRule;
 
@@ -21,6 +22,17 @@ pub(crate) fn permissions(role: Role, prefix: &str, with_urls: bool) -> Vec<Perm
         rules.push(PolicyRule { non_resource_urls: Some(all()), verbs: all(), ..PolicyRule::default() });
     }
     vec![Permission { namespace, rules }]
+}
+
+/// Returns the permission that `cluster-admin` also has for a tenant with API groups. The prefix policy confines it to them.
+pub(crate) fn crd_permission() -> Permission {
+    let rule = PolicyRule {
+        api_groups: Some(vec![CRD_GROUP.to_owned()]),
+        resources: Some(vec![CRD_RESOURCE.to_owned()]),
+        verbs: ["get", "list", "watch", "create", "update", "patch", "delete"].map(str::to_owned).into(),
+        ..PolicyRule::default()
+    };
+    Permission { namespace: None, rules: vec![rule] }
 }
 
 /// Gives a tenant's role in further namespaces. A name without the tenant's prefix gets it.
@@ -48,7 +60,10 @@ pub fn name_of(granted: &[Permission], prefix: &str) -> &'static str {
 pub(crate) fn role_of(granted: &[Permission], prefix: &str) -> Option<Role> {
     let (first, others) = granted.split_at_checked(1)?;
     let is_own = |other: &Permission| other.namespace.as_ref().is_some_and(|name| owns(prefix, name));
-    if !others.iter().all(|other| is_own(other) && other.rules == first[0].rules) {
+    let installs_crds = |other: &Permission| {
+        !prefix.is_empty() && *other == crd_permission() && first[0].rules == resource_rules(Role::ClusterAdmin)
+    };
+    if !others.iter().all(|other| (is_own(other) && other.rules == first[0].rules) || installs_crds(other)) {
         return None;
     }
     let matches = |role: &Role| [true, false].into_iter().any(|urls| permissions(*role, prefix, urls) == first);

@@ -8,6 +8,8 @@
 pub mod access;
 pub mod agent;
 #[doc(hidden)]
+pub mod api_groups;
+#[doc(hidden)]
 pub mod bypass;
 pub mod catalog;
 #[doc(hidden)]

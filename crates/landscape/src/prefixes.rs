@@ -2,6 +2,8 @@
 //!
 //! It also keeps tenants from configuring webhooks and admission policies, and keeps those from blocking revocation.
 
+mod owned_crds;
+
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -13,6 +15,7 @@ use allotment_apiserver::status::{ApiError, ErrorSubject};
 use allotment_controllers::{Controllers, has_cluster_id};
 use allotment_core::access::prefix_policy::POLICY_NAME;
 use allotment_core::access::{ClusterScopedWrite, NamesAllowed, is_access_object, names_allowed};
+use allotment_core::api_groups::{CRD_RESOURCE, GroupOwners, TenantWrite};
 use allotment_core::requests::owns;
 use allotment_core::write::ObjectKey;
 use allotment_machinery::json::Value;
@@ -76,15 +79,15 @@ impl PrefixPolicy {
     }
 
     /// Like [`PrefixPolicy::allowed`], but does not trust a cache that may lack a tenant which another replica added.
-    async fn allowed_on_any_replica(&self, id: &str, username: &str) -> NamesAllowed {
+    async fn allowed_on_any_replica(&self, id: &str, username: &str, resource: &str) -> NamesAllowed {
         let cached = self.allowed(id, username);
         if !self.store.is_shared() || !username.starts_with("system:serviceaccount:") {
             return cached;
         }
         let Some((cluster, _)) = self.index.get(id) else { return cached };
-        // An identity keeps its prefix, and a dedicated Cluster never becomes shared.
+        // An identity keeps its prefix, and a dedicated Cluster never becomes shared. The owners of API groups change.
         let is_final = match cached {
-            NamesAllowed::Prefix { .. } => true,
+            NamesAllowed::Prefix { .. } => resource != CRD_RESOURCE,
             NamesAllowed::Any => self.read_cluster(&cluster, |cluster| cluster.spec.dedicated) == Some(true),
             NamesAllowed::Unknown => false,
         };
@@ -112,6 +115,49 @@ impl PrefixPolicy {
 
     fn read_cluster<T>(&self, key: &ObjectKey, read: impl FnOnce(&Cluster) -> Option<T>) -> Option<T> {
         self.controllers.get()?.try_with_snapshot(|snapshot| read(snapshot.cluster(key)?))?
+    }
+
+    fn group_owners(&self, id: &str) -> Option<GroupOwners> {
+        let (key, _) = self.index.get(id)?;
+        self.controllers
+            .get()?
+            .try_with_snapshot(|snapshot| Some(GroupOwners::of(snapshot, snapshot.cluster(&key)?)))?
+    }
+
+    /// Returns the denial message for a write of the tenant with this prefix and ClusterRequest.
+    async fn tenant_refusal(
+        &self,
+        request: &AdmissionRequest<'_>,
+        write: ClusterScopedWrite<'_>,
+        prefix: &str,
+        tenant: &ObjectKey,
+    ) -> Result<Option<String>, ApiError> {
+        let ClusterScopedWrite { group, resource, object, .. } = write;
+        let named = TenantWrite { prefix, group, resource, name: name(request), object, old: request.old };
+        let has_prefix = owns(prefix, named.name);
+        let unknown =
+            || ApiError::unavailable("the owners of API groups are unknown while the controllers restart; retry");
+        let owners = match has_prefix && !named.is_crd() {
+            true => GroupOwners::default(),
+            false => self.group_owners(request.tenant.as_str()).ok_or_else(unknown)?,
+        };
+        if let Some(message) = owners.refusal(&named) {
+            return Ok(Some(message.to_owned()));
+        }
+        if !has_prefix && !owners.allows_name(&named) {
+            let hint = if named.is_crd() { "; for other CRD names, own the group with spec.apiGroups" } else { "" };
+            // The ValidatingAdmissionPolicy on other target clusters uses the same wording.
+            return Ok(Some(format!(
+                "this cluster is shared: names of objects outside namespaces have to begin with \"{prefix}\", the \
+                 prefix of ClusterRequest {tenant}{hint}"
+            )));
+        }
+        match write.refusal(prefix).or_else(|| write.crd_name_refusal(prefix, request.old)) {
+            None if owners.is_own_crd(&named) => {
+                Box::pin(owned_crds::refusal(self.store.as_ref(), request.tenant, &owners, &named)).await
+            }
+            refusal => Ok(refusal.or_else(|| write.interception_refusal())),
+        }
     }
 
     /// Returns the denial message for a write to a nested cluster that is shared. The platform's
@@ -160,19 +206,10 @@ impl InProcessAdmission for PrefixPolicy {
         let verdict = |refusal: Option<String>| {
             refusal.map_or(Ok(Vec::new()), |message| Err(ApiError::forbidden(about, &message)))
         };
-        match self.allowed_on_any_replica(request.tenant.as_str(), request.user.account()).await {
+        match self.allowed_on_any_replica(request.tenant.as_str(), request.user.account(), resource).await {
             NamesAllowed::Any => verdict(self.nested_refusal(request, write).await?),
-            NamesAllowed::Prefix { prefix, .. } if owns(&prefix, name(request)) => {
-                let refusal = write.refusal(&prefix).or_else(|| write.crd_name_refusal(&prefix, request.old));
-                verdict(refusal.or_else(|| write.interception_refusal()))
-            }
-            NamesAllowed::Prefix { prefix, request } => {
-                // The ValidatingAdmissionPolicy on other target clusters uses the same wording.
-                let message = format!(
-                    "this cluster is shared: names of objects outside namespaces have to begin with \"{prefix}\", the \
-                     prefix of ClusterRequest {request}"
-                );
-                Err(ApiError::forbidden(about, &message))
+            NamesAllowed::Prefix { prefix, request: tenant } => {
+                verdict(self.tenant_refusal(request, write, &prefix, &tenant).await?)
             }
             NamesAllowed::Unknown => {
                 let message = "this cluster may be shared, and the name prefix of this identity is not known yet; retry the \

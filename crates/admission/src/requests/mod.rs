@@ -1,5 +1,6 @@
 //! Admission rules for requests, access, Clusters and providers.
 
+mod api_groups;
 mod configs;
 mod ownership;
 mod provider_crds;

@@ -22,7 +22,7 @@ use serde_json::Value;
 
 use super::report::{Report, name, spec, with_spec};
 use super::request::Request;
-use super::{configs, selectors, traits};
+use super::{api_groups, configs, selectors, traits};
 use crate::Operation;
 
 /// Validates the spec of the mutated object.
@@ -48,10 +48,12 @@ pub(crate) fn check(request: &Request<'_>, object: &Value, snapshot: Option<&Sna
             with_spec(object, report, |spec, report| cluster(spec, snapshot, report));
         }
         "Purpose" => {
+            api_groups::check_purpose(object, report);
             let makes_copies = object["spec"]["snapshotRef"].is_object();
             with_spec(object, report, |spec, report| purpose(spec, makes_copies, snapshot, report));
         }
         "ClusterRequest" => {
+            api_groups::check_request(object, request.old_object, report);
             let quota = allotment_api::tenancy::Quota::deserialize(&object["spec"]["quota"]).unwrap_or_default();
             report.errors.extend(crate::quotas::errors(&quota.entries()));
             with_spec(object, report, |spec, report| cluster_request(request, object, spec, snapshot, report))

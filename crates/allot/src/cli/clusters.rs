@@ -159,6 +159,9 @@ pub(crate) struct ClusterFlags {
     /// On a shared cluster, create this namespace under your prefix and apply your role there too (repeatable)
     #[arg(long = "add-namespace", value_name = "NAME", value_parser = namespace)]
     pub(crate) add_namespaces: Vec<String>,
+    /// On a shared cluster, own this API group, so that the role cluster-admin can install its CRDs (repeatable)
+    #[arg(long = "api-group", value_name = "GROUP")]
+    pub(crate) api_groups: Vec<String>,
     /// Revoke the access after this time. The cluster is kept [default: never]
     #[arg(long, value_name = "DURATION", value_parser = parse_ttl, allow_hyphen_values = true)]
     pub(crate) ttl: Option<Ttl>,

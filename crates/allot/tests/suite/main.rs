@@ -8,6 +8,7 @@
 mod access;
 mod admission;
 mod agent;
+mod api_groups;
 mod applications;
 mod audit;
 mod backup;

@@ -50,6 +50,7 @@ macro_rules! string_enums {
     };
 }
 
+mod api_groups;
 mod catalog;
 mod common;
 mod controlplanes;
@@ -64,6 +65,7 @@ mod requests;
 mod snapshots;
 mod tenancy;
 
+pub use api_groups::{ApiGroupCondition, ApiGroupReason};
 pub use catalog::CatalogReason;
 pub use common::{AdmissionReason, ConditionType, EventReason};
 pub use controlplanes::{ControlPlanePhase, ControlPlaneReason};
@@ -87,6 +89,7 @@ pub use tenancy::{MembershipState, ProjectPhase, TenancyReason};
 pub(crate) const ENUM_DOCS: &[&[EnumDoc]] = &[
     common::ENUM_DOCS,
     requests::ENUM_DOCS,
+    api_groups::ENUM_DOCS,
     delivery::ENUM_DOCS,
     lifetimes::ENUM_DOCS,
     lifecycle::ENUM_DOCS,

@@ -38,6 +38,11 @@ pub struct RequestExtensions {
     /// When the Pods of a virtual cluster stop. Its API, objects and volumes stay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sleep: Option<SleepSettings>,
+    /// API groups to own on a shared Cluster, so that the tenant can install their CRDs. The Purposes must permit them.
+    /// You can add groups later. An owned group stays with the tenant until the request is deleted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8))]
+    pub api_groups: Vec<String>,
 }
 
 /// The sleep of a virtual cluster.
@@ -140,6 +145,24 @@ pub struct PurposeExtensions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub sleep_after_idle: Option<String>,
+    /// API groups that the tenants of a shared Cluster may own. An owner can request access to its CRDs and their
+    /// objects beyond `permissionCeiling`. All Purposes of a Cluster must permit a group. If unset, tenants own none.
+    #[serde(default, rename = "tenantAPIGroups", skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub tenant_api_groups: Vec<TenantApiGroup>,
+}
+
+/// API groups that tenants may own.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct TenantApiGroup {
+    /// A group, `*.DOMAIN` for all groups below a domain, or `*`. The groups of Kubernetes and the platform never match.
+    #[schemars(length(min = 1, max = 253))]
+    pub group: String,
+    /// Whether the owner may reach the group's objects in all namespaces, and configure conversion webhooks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub all_namespaces: bool,
 }
 
 /// The later fields of a Purpose's status.

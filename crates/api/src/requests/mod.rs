@@ -45,7 +45,7 @@ pub use extensions::{
     AccessExtensions, AccessSubject, ExtendedAccessRequest, ExtendedAccessRequestSpec, ExtendedClusterRequest,
     ExtendedClusterRequestSpec, ExtendedClusterRequestStatus, ExtendedPurpose, ExtendedPurposeSpec,
     ExtendedPurposeStatus, PurposeExtensions, PurposeStatusExtensions, RequestExtensions, RequestStatusExtensions,
-    SecretFormat, SleepSettings, SubjectKind,
+    SecretFormat, SleepSettings, SubjectKind, TenantApiGroup,
 };
 pub use fleet::{ClusterReleaseStatus, FleetRelease};
 pub use grant::{

@@ -1,6 +1,8 @@
 //! The cleanup controller for target clusters. It removes identities that outlived their AccessRequests or tenants,
 //! deletes released data on request, ends the quarantine of unused prefixes, and keeps the name prefix policy in place.
 
+mod api_groups;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -11,6 +13,7 @@ use allotment_core::access::released::{
     decide_dedicated_revocation, decide_revocation, mark_tenant_revoked, released_prefixes,
 };
 use allotment_core::access::{active_uids, is_accessed_by_provider, owner_uids, prune_leftovers, removal_of_leftovers};
+use allotment_core::api_groups::Claims;
 use allotment_core::requests::{end_quarantine, is_provisioned, quarantined};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
@@ -68,6 +71,8 @@ struct History {
     scans: BTreeMap<String, (BTreeSet<String>, Timestamp)>,
     /// The prefixes for which the last pass found nothing more to delete.
     deleted: BTreeMap<String, BTreeSet<String>>,
+    /// The inputs of the last review of API groups, and the time of the next.
+    reviews: BTreeMap<String, (api_groups::Inputs, Timestamp)>,
 }
 
 /// Marks AccessRequests for a drift check when it is dropped, which includes a sweep that fails or times out.
@@ -128,16 +133,22 @@ impl CleanupController {
         history.revoked.remove(uid);
         history.scans.remove(uid);
         history.deleted.remove(uid);
+        history.reviews.remove(uid);
         drop(history);
         self.prefix_policies.forget(uid);
     }
 
-    fn pending_work(&self, key: &ObjectKey, cluster: &Cluster, uid: &str) -> Work {
+    fn prefixes_to_delete(&self, key: &ObjectKey, cluster: &Cluster) -> BTreeSet<String> {
         let mut to_delete = self.cache.read().snapshot.prefixes_to_delete(cluster);
         // The platform did not create such a cluster, and does not store its data.
         if !to_delete.is_empty() && self.providers.may_be_proxied(&self.cache, key) {
             to_delete.clear();
         }
+        to_delete
+    }
+
+    fn pending_work(&self, key: &ObjectKey, cluster: &Cluster, uid: &str) -> Work {
+        let to_delete = self.prefixes_to_delete(key, cluster);
         let has_leftovers = cluster.status.as_ref().is_some_and(|status| !status.leftovers.is_empty());
         // A reattached logical cluster is older than its Cluster.
         let older = cluster.meta().creation_timestamp.as_ref().is_some_and(|created| created.0 < self.started)
@@ -269,7 +280,7 @@ impl CleanupController {
             return Ok(true);
         }
         let is_logical = self.providers.keeps_prefixes(&self.cache, cluster);
-        let objects = released_data::find(&admin.client, prefixes, is_logical).await?;
+        let objects = released_data::find(&admin.client, prefixes, cluster, is_logical).await?;
         if !self.are_released(key, cluster, prefixes).await? {
             return Ok(false);
         }
@@ -321,7 +332,8 @@ impl CleanupController {
         let is_local = self.providers.keeps_prefixes(&self.cache, cluster);
         let revoked = self.history().revoked.get(uid).filter(|_| !is_local).cloned().unwrap_or_default();
         let writable = writable_prefixes(cluster, &revoked, self.env.now());
-        let free = &prefix_scan::unused_prefixes(&admin.client, prefixes.clone()).await? - &writable;
+        let held = &writable | &Claims::of(cluster).owner_prefixes();
+        let free = &prefix_scan::unused_prefixes(&admin.client, prefixes.clone()).await? - &held;
         let current = self.cache.read().clusters.get(key).cloned();
         let current = current.filter(|current| current.uid().as_deref() == Some(uid));
         if let Some(write) = current.and_then(|current| end_quarantine(&current, &free)) {
@@ -368,7 +380,7 @@ impl Reconcile for CleanupController {
             false => self.ensure_policy(key, &cluster, &uid).await,
         };
         let swept = self.clean_up(key, &cluster, &uid).await?;
-        Ok(earliest(next, swept))
+        Ok(earliest(earliest(next, swept), self.review_api_groups(key, &cluster, &uid).await))
     }
 }
 

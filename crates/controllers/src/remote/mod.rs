@@ -1,5 +1,6 @@
 //! Operations on target clusters, shared by the access controller, the Cluster controllers and the providers.
 
+pub(crate) mod owned_crds;
 mod policy_watch;
 pub(crate) mod prefix_policy;
 pub(crate) mod prefix_scan;

@@ -195,7 +195,7 @@ struct ApiServiceSpec {
 }
 
 /// Returns the `group/version` of each aggregated API.
-async fn aggregated_apis(cluster: &Client) -> Result<BTreeSet<String>, kube::Error> {
+pub(crate) async fn aggregated_apis(cluster: &Client) -> Result<BTreeSet<String>, kube::Error> {
     #[derive(Deserialize)]
     struct ApiServiceList {
         items: Vec<ApiService>,

@@ -7,6 +7,9 @@
 use std::collections::BTreeSet;
 use std::pin::pin;
 
+use allotment_api::names::TENANT;
+use allotment_api::requests::Cluster;
+use allotment_core::api_groups::{CRD_GROUP, CRD_RESOURCE, Claims, group_of_crd};
 use allotment_core::requests::owns;
 use futures::{StreamExt as _, TryStreamExt as _};
 use k8s_openapi::api::core::v1::Namespace;
@@ -35,18 +38,25 @@ pub(crate) struct ReleasedObject {
     is_terminating: bool,
 }
 
-/// Finds the next objects with these prefixes that need a write.
+/// Finds the next objects with these prefixes that need a write. It skips the live CRDs of owned API groups, whose
+/// deletion depends on the objects of other tenants, and those that are labeled for a successor.
 pub(crate) async fn find(
     cluster: &Client,
     prefixes: &BTreeSet<String>,
+    record: &Cluster,
     is_logical: bool,
 ) -> Result<Vec<ReleasedObject>, kube::Error> {
-    let mut found = Vec::new();
+    let (mut found, claims) = (Vec::new(), Claims::of(record));
+    let is_released = |uid: &String| record.spec.tenants.iter().any(|it| it.released && it.request_uid == *uid);
     scan(cluster, |scanned| {
         let (resource, object) = (scanned.resource, scanned.object);
         let is_terminating = object.metadata.deletion_timestamp.is_some();
-        let is_container = is_namespace(resource)
-            || (resource.group == "apiextensions.k8s.io" && resource.plural == "customresourcedefinitions");
+        let is_crd = resource.group == CRD_GROUP && resource.plural == CRD_RESOURCE;
+        let is_handed_over = object.labels().get(TENANT).is_some_and(|uid| !is_released(uid));
+        if is_crd && !is_terminating && (is_handed_over || claims.owner(group_of_crd(scanned.name)).is_some()) {
+            return true;
+        }
+        let is_container = is_crd || is_namespace(resource);
         if prefixes.iter().any(|prefix| owns(prefix, scanned.name)) && (is_logical || (is_container && !is_terminating))
         {
             let (name, finalizers) = (scanned.name.to_owned(), object.finalizers().to_vec());

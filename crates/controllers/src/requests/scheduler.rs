@@ -11,7 +11,7 @@ mod batch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use allotment_api::reasons::{ConditionType, LifecycleCondition};
+use allotment_api::reasons::{ApiGroupCondition, ApiGroupReason, ConditionType, LifecycleCondition};
 use allotment_core::requests::{Plan, decide_request, proposals};
 use allotment_macros::async_impl;
 use futures::{StreamExt, stream};
@@ -114,6 +114,9 @@ impl Scheduler {
         let event = |found: &Condition| {
             let type_ = match LifecycleCondition::from_text(&found.type_) {
                 Some(_) => "Normal",
+                None if ApiGroupCondition::from_text(&found.type_).is_some() => (found.status == "False"
+                    && found.reason != ApiGroupReason::Verifying.as_str())
+                .then_some("Warning")?,
                 None => (found.type_ == ConditionType::OutOfPolicy.as_str()).then_some("Warning")?,
             };
             Some(new_event(self.env.now(), request.object_ref(&()), type_, &found.reason, &found.message))

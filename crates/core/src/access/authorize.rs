@@ -14,6 +14,7 @@ use super::method::{AccessMethod, select_method};
 use super::plan::TargetCluster;
 use super::reserved_rules::{creator_groups, is_open_to};
 use super::status::is_approved;
+use crate::api_groups::{CRD_RESOURCE, Holdings};
 use crate::fleet;
 use crate::lifetime::{ACCESS_ENDED, has_access_ended};
 use crate::requests::{
@@ -256,8 +257,10 @@ fn check_ceilings(
     prefix: &str,
 ) -> Result<(), Refused> {
     let dedicated = cluster.spec.dedicated == Some(true);
+    let holdings = Holdings::of_prefix(snapshot, cluster, prefix);
     for ClusterCeiling { purpose, mut rules } in ceilings_of(snapshot, cluster) {
         rules.retain(|rule| is_open_to(rule, creator_groups(&request.spec)));
+        rules.extend(holdings.ceiling_rules());
         for permission in &request.spec.permissions {
             let prefixed = match &permission.namespace {
                 _ if dedicated => true,
@@ -270,16 +273,22 @@ fn check_ceilings(
             };
             let permitted: Vec<PolicyRule> = rules.iter().filter(applies).map(ceiling_rule).collect();
             if let Some(missing) = first_uncovered(&permitted, permission) {
+                if let Some((reason, message)) = holdings.explain(&missing) {
+                    return Err(Refused::new(reason, message));
+                }
                 let scope = match &permission.namespace {
                     Some(namespace) => format!("in namespace {namespace:?}"),
                     None => "cluster-wide".to_owned(),
                 };
                 let allowed = describe_ceiling(&rules, dedicated, prefix);
-                let message = format!(
+                let mut message = format!(
                     "the permission ceiling of Purpose {purpose:?} does not include {missing} {scope}; it allows \
                  {allowed}; request fewer permissions, or ask an operator to raise the Purpose's \
                  spec.permissionCeiling"
                 );
+                if !prefix.is_empty() && missing.resources.iter().any(|resource| resource == CRD_RESOURCE) {
+                    message += "; to install CRDs, list their groups in spec.apiGroups of the ClusterRequest";
+                }
                 return Err(Refused::new(AccessReason::ExceedsCeiling, message));
             }
         }

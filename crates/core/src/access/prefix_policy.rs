@@ -14,6 +14,7 @@
 //!   identities. A replica with no policy enforces nothing, so the controller waits briefly after it creates the
 //!   policy. It cannot confirm that every replica has loaded it.
 //! - A tenant cannot grant cluster-wide permissions to identities outside its prefix (see `rbac_isolation`).
+//! - The owner of an API group has exceptions and further rules for its CRDs (see `api_groups`).
 //! - The policy checks each object's actual name, including generated names and the items of a deleted collection.
 //!
 //! # Caveats
@@ -34,6 +35,7 @@ pub use super::deprecated::in_prefix_policy::*;
 use super::prefix_table::ANY;
 pub use super::prefix_table::{CapacityError, Isolation, MAX_IDENTITIES_PER_TENANT, Table, table};
 use super::{crd_names, node_ports, rbac_isolation};
+use crate::api_groups;
 
 /// The name of the policy, its binding and the dry-run Namespace of the [`probe`].
 pub const POLICY_NAME: &str = "allotment-prefixes";
@@ -72,7 +74,8 @@ impl Policy<'_> {
         let rule = |groups: &[&str], operations: &[&str], scope: &str| json!({"apiGroups": groups, "apiVersions": ["*"], "operations": operations, "resources": ["*/*"], "scope": scope});
         let mut rules = vec![rule(&["*"], &["CREATE", "UPDATE", "DELETE"], "Cluster")];
         let mut condition = format!("({IS_SERVICE_ACCOUNT}) || ({})", is_probe());
-        let (mut variables, mut validations) = (self.variables(), validations(self.stamp));
+        let (mut variables, mut validations) =
+            (self.variables(), validations(self.stamp, !self.table.groups.is_empty()));
         if self.table.denies_node_ports() {
             let is_service = node_ports::IS_SERVICE;
             rules.push(node_ports::resource_rule());
@@ -101,8 +104,12 @@ impl Policy<'_> {
     }
 
     fn variables(&self) -> Vec<Value> {
-        let Table { tenants, accounts, .. } = self.table;
-        let (tenants, accounts) = (maps(tenants), maps(accounts));
+        let Table { tenants, accounts, groups, .. } = self.table;
+        let (tenants, accounts, groups) = (maps(tenants), maps(accounts), maps(groups));
+        let of_groups = match groups.len() {
+            0 => Vec::new(),
+            count => api_groups::policy_variables(&|key| look_up("groups", count, key)),
+        };
         let account_prefix = look_up("accounts", accounts.len(), "variables.account[3]");
         let namespace_tenant = look_up("tenants", tenants.len(), "variables.begin");
         let request = look_up("tenants", tenants.len(), "variables.prefix");
@@ -138,7 +145,9 @@ impl Policy<'_> {
         named(first.into())
             .chain(parts("tenants", tenants))
             .chain(parts("accounts", accounts))
+            .chain(parts("groups", groups))
             .chain(named(last.into()))
+            .chain(named(of_groups))
             .map(|(name, expression)| json!({"name": name, "expression": expression}))
             .collect()
     }
@@ -219,18 +228,23 @@ fn quoted(text: &str) -> String {
     quoted
 }
 
-fn validations(stamp: &str) -> Vec<Value> {
+fn validations(stamp: &str, has_groups: bool) -> Vec<Value> {
     let unknown = "this cluster is shared, and no prefix is known of this identity; try again";
     let requirement = "this cluster is shared: names of objects outside namespaces have to begin with";
     let exempt = format!("variables.prefix in ['', '{ANY}']");
+    let is_own = if has_groups { format!(" || {}", api_groups::IS_OWN_NAME) } else { String::new() };
     let mut validations = vec![
         json!({"expression": "!variables.probed", "reason": "Forbidden", "message": format!("{STAMP_MARKER}{stamp};")}),
         json!({"expression": "variables.prefix != ''", "reason": "Forbidden", "message": unknown}),
-        json!({"expression": format!("{exempt} || variables.name.startsWith(variables.prefix)"),
+        json!({"expression": format!("{exempt} || variables.name.startsWith(variables.prefix){is_own}"),
          "reason": "Forbidden", "message": format!("{requirement} the tenant's prefix"),
          "messageExpression": format!(
             "'{requirement} \"' + variables.prefix + '\", the prefix of ClusterRequest ' + variables.request")}),
     ];
+    if has_groups {
+        // The first failure is reported, and these explain more than the rule for names.
+        validations.splice(2..2, api_groups::policy_validations(&exempt));
+    }
     validations.extend(rbac_isolation::expressions(&exempt).into_iter().chain([crd_names::expression(&exempt)]).map(
         |(expression, message, message_expression)| {
             let mut validation = json!({"expression": expression, "reason": "Forbidden", "message": message});

@@ -16,6 +16,7 @@ use super::names::{NamesAllowed, is_enforced, names_for_access_request};
 use super::node_ports;
 use super::prefix_policy::{MAX_TABLE_BYTES, entry, maps};
 use super::remote_objects::object_name;
+use crate::api_groups::GroupOwners;
 use crate::requests::Snapshot;
 use crate::write::ObjectKey;
 
@@ -55,6 +56,8 @@ pub struct Table {
     pub(super) tenants: BTreeMap<String, String>,
     /// The prefix, or [`ANY`], of each AccessRequest's ServiceAccount.
     pub(super) accounts: BTreeMap<String, String>,
+    /// The owners of API groups; see [`GroupOwners::entries`].
+    pub(super) groups: BTreeMap<String, String>,
     /// Whether the Purposes keep tenants from taking node ports, if they say so.
     denies_node_ports: Option<bool>,
     has_strict_defaults: bool,
@@ -92,7 +95,7 @@ impl Table {
 
     /// Returns the size of the table as CEL expressions. See [`MAX_TABLE_BYTES`].
     pub fn bytes(&self) -> usize {
-        [&self.tenants, &self.accounts].into_iter().flat_map(maps).map(|map| map.len()).sum()
+        [&self.tenants, &self.accounts, &self.groups].into_iter().flat_map(maps).map(|map| map.len()).sum()
     }
 
     /// Returns whether the policy depends on [`Table::set_strict_defaults`].
@@ -115,6 +118,7 @@ impl Table {
     pub fn has_same_entries(&self, other: &Table) -> bool {
         self.tenants == other.tenants
             && self.accounts == other.accounts
+            && self.groups == other.groups
             && self.denies_node_ports == other.denies_node_ports
     }
 
@@ -179,7 +183,8 @@ fn shared_table(snapshot: &Snapshot, cluster: &Cluster, cluster_uid: &str) -> Ta
     let tenants = cluster.spec.tenants.iter().filter(|tenant| is_enforced(tenant));
     let tenants = tenants.map(|tenant| (tenant.prefix.clone(), format!("{}/{}", tenant.namespace, tenant.name)));
     let denies_node_ports = node_ports::are_denied(snapshot, cluster);
-    let mut table = Table { tenants: tenants.collect(), denies_node_ports, ..Table::default() };
+    let groups = GroupOwners::of(snapshot, cluster).entries();
+    let mut table = Table { tenants: tenants.collect(), groups, denies_node_ports, ..Table::default() };
     let active: BTreeSet<_> = snapshot.live_access.get(cluster_uid).into_iter().flatten().collect();
     let active = active.into_iter().filter_map(|key| snapshot.access.get(key));
     let identities = active.filter_map(|access| identity(snapshot, cluster, access));

@@ -1,8 +1,9 @@
-//! Keeps a release out of the names that the tenants of a shared Cluster own.
+//! Keeps a release out of the names and API groups that the tenants of a shared Cluster own.
 
 use allotment_api::releases::names::NAMESPACE;
 use allotment_api::requests::Cluster;
 
+use crate::api_groups::{CRD_GROUP, Claims, group_of_crd};
 use crate::releases::ObjectId;
 use crate::requests::owns;
 
@@ -14,10 +15,12 @@ use crate::requests::owns;
 /// Returns a message that names the first such object.
 pub fn check_prefixes(cluster: &Cluster, objects: &[ObjectId]) -> Result<(), String> {
     let inventory_namespace = ObjectId::new("", "Namespace", "", NAMESPACE);
+    let claims = Claims::of(cluster);
     for id in objects.iter().chain([&inventory_namespace]) {
         let name = if id.namespace.is_empty() { &id.name } else { &id.namespace };
-        if let Some(tenant) = cluster.spec.tenants.iter().find(|tenant| !tenant.unseen && owns(&tenant.prefix, name)) {
-            let prefix = &tenant.prefix;
+        let tenant = cluster.spec.tenants.iter().find(|tenant| !tenant.unseen && owns(&tenant.prefix, name));
+        let owner = claims.owner(if id.group == CRD_GROUP { group_of_crd(&id.name) } else { &id.group });
+        if let Some(prefix) = tenant.map(|tenant| tenant.prefix.as_str()).or(owner) {
             return Err(format!(
                 "{id} would belong to the tenant with the prefix {prefix:?}; rename it or remove the tenant"
             ));

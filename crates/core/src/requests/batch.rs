@@ -199,6 +199,8 @@ fn classify(
             .clusters
             .get(cluster)
             .filter(|chosen| !requirements.dedicated && is_shared_already(chosen))
+            // The write also claims the API groups, on which later requests depend.
+            .filter(|_| snapshot.extensions.request.of(request).api_groups.is_empty())
             .and_then(|chosen| {
                 prefix_for(requirements, request, snapshot.profile_of(chosen), &chosen.spec.tenants, proposals)
             })

@@ -19,6 +19,7 @@ use super::request::{mark_lost, patch_tenants, release_write, tenant_of, to_valu
 use super::snapshot::{Snapshot, is_provisioned, tenant_key};
 use super::{retention, spares};
 use crate::access::{provider_leftovers, prune_leftovers};
+use crate::api_groups::Claims;
 use crate::conditions::{DesiredCondition, find, is_true, set};
 use crate::dependents::{Item, blocked_message, describe};
 use crate::fleet;
@@ -96,8 +97,9 @@ fn decide_status(
 /// Returns a write that drops released tenants whose prefixes are no longer in use.
 ///
 /// `free` holds the prefixes that no object in the target cluster uses. A dedicated Cluster keeps its tenant record
-/// permanently.
+/// permanently, and the owner of an API group keeps it until that claim ends.
 pub fn end_quarantine(cluster: &Cluster, free: &BTreeSet<String>) -> Option<Write> {
+    let free = free - &Claims::of(cluster).owner_prefixes();
     let kept: Vec<_> = cluster
         .spec
         .tenants

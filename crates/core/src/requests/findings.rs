@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use allotment_api::reasons::{CopyReason, FindingReason};
+use allotment_api::reasons::{ApiGroupReason, CopyReason, FindingReason};
 use allotment_api::requests::Finding;
 use allotment_machinery::json::write_string;
 
@@ -254,6 +254,8 @@ pub struct Findings {
     omitted: usize,
     /// Set if the request's snapshot rules out all candidates.
     pub(super) copy_reason: Option<CopyReason>,
+    /// Set if one of the request's API groups is the obstacle.
+    pub(super) group_reason: Option<ApiGroupReason>,
 }
 
 /// A borrowed finding.

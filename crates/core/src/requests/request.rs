@@ -26,6 +26,7 @@ use super::released::{IDLE_GRACE_WAIVED_BY, waives_idle_grace};
 use super::snapshot::{ProfileEntry, Snapshot, tenant_key};
 use super::status::{Outcome, status_plan};
 use super::upgrades;
+use crate::api_groups::{CLAIMS, claim_requested, initial_claims};
 use crate::lifetime::{self, ACCESS_ENDED, EXEMPT_NAMESPACES, Limits};
 use crate::metadata::{MOVED_FROM, annotate, annotation, apply_metadata, has_finalizer, is_forced, remove_finalizer};
 use crate::write::{Body, Kind, ObjectKey, Write, apply_status, preconditions, write_json};
@@ -154,7 +155,9 @@ fn decide_granted(
     if let Some(plan) = record_binding(request, &bound) {
         return plan;
     }
-    if let Some(write) = upgrades::start(snapshot, request, cluster) {
+    if let Some(write) =
+        upgrades::start(snapshot, request, cluster).or_else(|| claim_requested(snapshot, request, cluster))
+    {
         return Plan::RecordBinding(write);
     }
     let requirements = snapshot.resolve(request).ok().map(Box::new);
@@ -185,7 +188,11 @@ pub(super) fn decide_placed(
             }
             let Some(chosen) = snapshot.clusters.get(&cluster) else { return Plan::Done { again: None } };
             match prefix_for(&requirements, request, snapshot.profile_of(chosen), &chosen.spec.tenants, proposals) {
-                Some(prefix) => reserve_capacity(cluster, chosen, tenant(key, uid, prefix)),
+                Some(prefix) => {
+                    let tenant = tenant(key, uid, prefix);
+                    let claims = initial_claims(snapshot, request, chosen, &tenant);
+                    reserve_capacity(cluster, chosen, tenant, claims)
+                }
                 None => Plan::Done { again: None },
             }
         }
@@ -210,6 +217,10 @@ pub(super) fn decide_placed(
                 new_cluster(snapshot, purposes, &requirements, &name, profile, version, vec![tenant(key, uid, prefix)]);
             if let Ok(Some(source)) = snapshot.source_of_request(request) {
                 source.mark(&mut cluster);
+            }
+            let claims = cluster.spec.tenants.first().and_then(|it| initial_claims(snapshot, request, &cluster, it));
+            if let Some(claims) = claims {
+                cluster.metadata.annotations.get_or_insert_default().insert(CLAIMS.to_owned(), claims);
             }
             Plan::CreateCluster { write: create(Kind::Cluster, name, &cluster), cluster: Box::new(cluster) }
         }
@@ -242,13 +253,14 @@ pub(super) fn prefix_for(
     prefixes::choose(proposed, tenants, proposals)
 }
 
-fn reserve_capacity(key: ObjectKey, cluster: &Cluster, tenant: Tenant) -> Plan {
+fn reserve_capacity(key: ObjectKey, cluster: &Cluster, tenant: Tenant, claims: Option<String>) -> Plan {
     let tenants: Vec<&Tenant> = cluster.spec.tenants.iter().chain([&tenant]).collect();
     let marks = [names::IDLE_SINCE, names::SPARE].into_iter();
-    let removed: BTreeMap<&str, Option<String>> =
+    let mut changed: BTreeMap<&str, Option<String>> =
         marks.filter(|mark| annotation(&cluster.metadata, mark).is_some()).map(|mark| (mark, None)).collect();
-    let removed = (!removed.is_empty()).then(|| json!(removed));
-    Plan::TakeRoom { write: patch_tenants(&cluster.metadata, &tenants, removed), cluster: key }
+    changed.extend(claims.map(|claims| (CLAIMS, Some(claims))));
+    let changed = (!changed.is_empty()).then(|| json!(changed));
+    Plan::TakeRoom { write: patch_tenants(&cluster.metadata, &tenants, changed), cluster: key }
 }
 
 /// Returns a conditional patch that replaces the Cluster's tenants and merges the annotations.

@@ -24,6 +24,7 @@ use super::local_nodes::{effective_spec, has_local_nodes, may_use_local_nodes};
 use super::snapshot::{ProfileEntry, Shape, Snapshot, is_provisioned, provisioning_start, running_version};
 use super::versions::{ChosenVersion, Version};
 use super::virtual_clusters::{Author, has_trait};
+use crate::api_groups::{permission, placement_obstacle};
 use crate::conditions::is_true;
 use crate::fleet;
 use crate::metadata::annotation;
@@ -62,6 +63,8 @@ pub(crate) struct Search<'a> {
     pub(crate) is_restricted: bool,
     /// The UID of the ClusterSnapshot that the Cluster must start from.
     pub(crate) copy_of: Option<&'a str>,
+    /// The API groups that the request must be able to claim on a shared Cluster.
+    pub(crate) api_groups: &'a [String],
     pub(crate) now: Timestamp,
 }
 
@@ -147,6 +150,12 @@ impl Snapshot {
         if let Some(source) = self.source_of_request(request)? {
             self.require_copy(&mut requirements, &source)?;
         }
+        let extensions = self.extensions.request.of(request);
+        for group in extensions.api_groups.iter().filter(|_| !requirements.dedicated) {
+            if let Err((code, message)) = permission(self, &request.spec.purposes, group) {
+                return Err(Refusal::plain(RequestReason::NamespaceNotAllowed, message).with_code(code));
+            }
+        }
         Ok(requirements)
     }
 
@@ -191,7 +200,9 @@ impl Snapshot {
         let purposes: BTreeSet<String> = request.spec.purposes.iter().cloned().collect();
         let from = request.metadata.namespace.as_deref().unwrap_or_default();
         let (is_restricted, copy_of) = (self.is_restricted(from), self.snapshot_uid_of(request));
-        run(&Search { purposes: &purposes, requirements, from, is_restricted, copy_of, now })
+        let extensions = self.extensions.request.of(request);
+        let api_groups = &extensions.api_groups;
+        run(&Search { purposes: &purposes, requirements, from, is_restricted, copy_of, api_groups, now })
     }
 
     fn choose(&self, request: &ClusterRequest, search: &Search<'_>) -> Result<Placement, Obstacle> {
@@ -292,12 +303,13 @@ impl Snapshot {
         (rank, by_strategy(requirements.strategy, self.tenants_of_profile.get(&key).copied().unwrap_or_default()))
     }
 
-    /// Checks what the indexes leave open: the provisioning deadline, a cordon, and a restricted requester's SeedBindings.
+    /// Checks what the indexes leave open: the provisioning deadline, a cordon, SeedBindings and claimed API groups.
     fn is_available(&self, cluster: &Cluster, search: &Search<'_>) -> bool {
         let reference = &cluster.spec.cluster_provider_ref;
         !self.is_overdue(cluster, search.now)
             && !self.is_cordoned(&reference.name, &reference.profile)
             && (!search.is_restricted || self.cluster_denial(cluster, search.from).is_none())
+            && placement_obstacle(self, cluster, search.api_groups).is_none()
     }
 
     /// Returns the first available Cluster, by strategy and then by name.

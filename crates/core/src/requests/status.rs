@@ -223,6 +223,7 @@ fn desired_status(request: &ClusterRequest, outcome: &Outcome<'_>, now: Timestam
         conditions.iter().map(|condition| condition.to_condition(old, request.metadata.generation, now)).collect();
     if let Outcome::Bound { snapshot, cluster, .. } = outcome {
         status.conditions.extend(lifecycle::conditions(snapshot, request, cluster, now));
+        status.conditions.extend(crate::api_groups::condition(snapshot, request, cluster, now));
     }
     status
 }

@@ -1,5 +1,6 @@
 //! Tests for authorizing, granting and revoking access.
 
+mod api_groups;
 mod default_ceiling;
 mod delegated;
 mod epochs;

@@ -415,3 +415,22 @@ fn warns_about_a_pull_secret_without_an_image() {
         assert_eq!(write.review(None).expect(package).warnings.len(), count, "{package}");
     }
 }
+
+#[test]
+fn malformed_and_reserved_api_groups_are_invalid() {
+    let request = |groups: Value| json!({"purposes": ["p"], "apiGroups": groups});
+    let reserved = "is reserved for Kubernetes or the platform; use a group in your own domain";
+    let malformed = "must be a lowercase domain name with at least one dot, such as widgets.example.com";
+    for (group, detail) in [("apps", malformed), ("*.a.io", malformed), ("cluster.openmcp.cloud", reserved)] {
+        invalid(
+            "ClusterRequest",
+            request(json!([group])),
+            &[&format!("spec.apiGroups[0]: Invalid value: {group:?}: {detail}")],
+        );
+    }
+    invalid("ClusterRequest", request(json!(["a.io", "a.io"])), &[r#"spec.apiGroups[1]: Duplicate value: "a.io""#]);
+    for (pattern, is_valid) in [("*", true), ("*.io", true), ("a.io", true), ("a*.io", false), ("node.k8s.io", false)] {
+        let purpose = Write::create("Purpose", json!({"tenantAPIGroups": [{"group": pattern}]}));
+        assert_eq!(purpose.review(None).is_ok(), is_valid, "{pattern}");
+    }
+}

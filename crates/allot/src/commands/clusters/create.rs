@@ -193,6 +193,7 @@ pub(super) async fn submit(
     let mut extensions = RequestExtensions::default();
     extensions.nodes = flags.nodes;
     extensions.snapshot_ref.clone_from(&flags.from);
+    extensions.api_groups.clone_from(&flags.api_groups);
     extensions.lifetime = lifetime.map(lifetime::format);
     Ok(ensure_request(scope, name, spec, &extensions, annotations).await?)
 }

@@ -154,7 +154,8 @@ impl Cell<'_> {
 
     async fn request(&self, attempt: Attempt) -> Option<Value> {
         let snapshot = (self.way == Way::Copy).then(|| json!({"namespace": "default", "name": "golden"}));
-        let spec = json!({"purposes": [self.name()], "lifetime": attempt.lifetime, "snapshotRef": snapshot});
+        let spec = json!({"purposes": [self.name()], "lifetime": attempt.lifetime, "snapshotRef": snapshot,
+            "apiGroups": self.rule.api_group(attempt).map(|group| [group])});
         self.submit(attempt, &object("ClusterRequest", &self.key(attempt), spec), is_granted).await
     }
 
@@ -165,6 +166,11 @@ impl Cell<'_> {
         let grant = self.admin().can(Get, &grant).await;
         let namespace = format!("{}default", grant["spec"]["prefix"].as_str().unwrap_or_default());
         let mut spec = json!({"permissions": permissions(&namespace, attempt)});
+        if self.rule.api_group(attempt).is_some() {
+            // The ceiling has this only for the owner of a group.
+            let rule = json!({"apiGroups": ["apiextensions.k8s.io"], "resources": ["customresourcedefinitions"], "verbs": ["create"]});
+            spec["permissions"] = json!([spec["permissions"][0], {"rules": [rule]}]);
+        }
         if self.way == Way::ClusterRef {
             spec["clusterRef"] = request["status"]["clusterRef"].clone();
         } else {

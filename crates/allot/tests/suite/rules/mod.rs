@@ -33,6 +33,10 @@ enum Rule {
     ClusterLimit,
     /// The quota of the project `blog` allows no cluster.
     TeamQuota,
+    /// The Purpose lets tenants own only the API groups below `example.com`.
+    PermittedGroup,
+    /// The Purpose has one Cluster, on which `ledger` owns an API group.
+    OwnedGroup,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -91,11 +95,24 @@ fn exemption(rule: Rule, way: Way) -> Option<&'static str> {
         (Rule::Lifetime | Rule::Ceiling | Rule::RequestLimit | Rule::ClusterLimit, Way::OwnShoot) => {
             Some("the rule is a setting of a Purpose, and such a Shoot has none")
         }
+        (Rule::PermittedGroup | Rule::OwnedGroup, Way::Sharing | Way::SharedShoot | Way::Personal | Way::Restore) => {
+            None
+        }
+        (Rule::PermittedGroup | Rule::OwnedGroup, _) => Some("only the tenants of a shared Cluster own API groups"),
         _ => None,
     }
 }
 
 impl Rule {
+    /// Returns the API group that an attempt asks for.
+    fn api_group(self, attempt: Attempt) -> Option<&'static str> {
+        match self {
+            Rule::PermittedGroup if attempt.refusal.is_some() => Some("ledger.example.org"),
+            Rule::PermittedGroup | Rule::OwnedGroup => Some("ledger.example.com"),
+            _ => None,
+        }
+    }
+
     /// Returns the rule's patch for a Purpose.
     fn purpose(self) -> Value {
         match self {
@@ -110,6 +127,9 @@ impl Rule {
                 json!({"metadata": {"annotations": {"allotment.dev/max-requests-per-namespace": "1"}}})
             }
             Rule::ClusterLimit => json!({"spec": {"maxClusters": 1, "maxTenants": 1}}),
+            Rule::PermittedGroup | Rule::OwnedGroup => {
+                json!({"spec": {"dedicated": false, "maxClusters": 1, "tenantAPIGroups": [{"group": "*.example.com"}]}})
+            }
         }
     }
 
@@ -127,6 +147,8 @@ impl Rule {
             (Rule::RequestLimit, _) => by(LEDGER, "limit of 1 request"),
             (Rule::ClusterLimit, _) => by(BLOG, "maxClusters"),
             (Rule::TeamQuota, _) => by(BLOG, "can have clusters=0"),
+            (Rule::PermittedGroup, _) => by(BLOG, "does not let tenants own"),
+            (Rule::OwnedGroup, _) => by(BLOG, "has claimed API group"),
         }
     }
 }
@@ -187,4 +209,16 @@ async fn cluster_limit_holds_on_every_way() {
 async fn team_quota_holds_on_every_way() {
     external_in_soak!();
     check_row(Rule::TeamQuota).await;
+}
+
+#[tokio::test]
+async fn permission_for_api_groups_holds_on_every_way() {
+    external_in_soak!();
+    check_row(Rule::PermittedGroup).await;
+}
+
+#[tokio::test]
+async fn ownership_of_an_api_group_holds_on_every_way() {
+    external_in_soak!();
+    check_row(Rule::OwnedGroup).await;
 }

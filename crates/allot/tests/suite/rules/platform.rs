@@ -90,6 +90,7 @@ impl Platform {
             }
             Rule::TeamQuota => drop(self.check("quota team blog --clusters 0", "clusters=0")),
             Rule::Lifetime | Rule::Ceiling | Rule::RequestLimit | Rule::ClusterLimit => {}
+            Rule::PermittedGroup | Rule::OwnedGroup => {}
         }
     }
 

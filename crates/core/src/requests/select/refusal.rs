@@ -1,8 +1,9 @@
 //! The reason, message and findings of a request that gets no Cluster.
 
-use allotment_api::reasons::{CopyReason, FindingReason, RequestReason};
+use allotment_api::reasons::{ApiGroupReason, CopyReason, FindingReason, RequestReason};
 
 use super::Search;
+use crate::api_groups::placement_obstacle;
 use crate::requests::findings::{Audience, Findings};
 use crate::requests::snapshot::Snapshot;
 
@@ -18,9 +19,15 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    /// Returns the value of `status.reason`. For a copy of a snapshot, it can be more specific than [`Self::reason`].
+    /// Returns the value of `status.reason`. For a snapshot or an API group, it can be more specific than [`Self::reason`].
     pub fn reason_code(&self) -> &'static str {
-        self.findings.copy_reason.map_or(self.reason.as_str(), CopyReason::as_str)
+        let Findings { copy_reason, group_reason, .. } = &self.findings;
+        copy_reason.map(CopyReason::as_str).or(group_reason.map(ApiGroupReason::as_str)).unwrap_or(self.reason.as_str())
+    }
+
+    pub(super) fn with_code(mut self, code: ApiGroupReason) -> Self {
+        self.findings.group_reason = Some(code);
+        self
     }
 
     pub(super) fn plain(reason: RequestReason, message: String) -> Self {
@@ -47,7 +54,22 @@ pub(super) enum Obstacle {
 }
 
 impl Snapshot {
+    /// Explains why the request's API groups keep it from the Cluster that it would otherwise join.
+    fn api_group_refusal(&self, search: &Search<'_>) -> Option<Refusal> {
+        search.api_groups.first()?;
+        let cluster = self.cluster(&self.best_existing(&Search { api_groups: &[], ..*search })?)?;
+        let (code, message) = placement_obstacle(self, cluster, search.api_groups)?;
+        let message = format!("no other Cluster is available, and {message}");
+        // A finding without a candidate tells commands that waiting does not help.
+        let refusal =
+            Refusal::of_purposes(FindingReason::NotOpened, RequestReason::Scheduling, message, &["spec.apiGroups"]);
+        Some(refusal.with_code(code))
+    }
+
     pub(super) fn refusal(&self, obstacle: Obstacle, search: &Search<'_>, audience: Audience<'_>) -> Refusal {
+        if let Some(refusal) = self.api_group_refusal(search) {
+            return refusal;
+        }
         let Search { requirements, from, .. } = *search;
         match obstacle {
             Obstacle::NeedsOperator { purpose } => {

@@ -80,6 +80,15 @@ impl Snapshot {
             && self.purposes.get(&name).map(PurposeExtensions::encoded)
                 == purpose.as_ref().map(PurposeExtensions::encoded)
             && self.purposes.get(&name).map(is_operator_created) == purpose.as_ref().map(is_operator_created);
+        let groups = |purpose: Option<&Purpose>| {
+            purpose.map(|purpose| self.extensions.purpose.of(purpose).tenant_api_groups.clone()).unwrap_or_default()
+        };
+        if !unchanged && groups(self.purposes.get(&name)) != groups(purpose.as_ref()) {
+            // The owners of API groups gain or lose permissions, although their Clusters do not change.
+            let clusters = self.by_purpose.get(&name).into_iter().flatten().filter_map(|key| self.clusters.get(key));
+            let requests = clusters.flat_map(|cluster| &cluster.spec.tenants).map(tenant_key);
+            self.dirty_access.extend(requests.filter_map(|key| self.access_to_request.get(&key)).flatten().cloned());
+        }
         self.extensions.purpose.update(self.purposes.get(&name), purpose.as_ref());
         self.extensions.purpose_status.update(self.purposes.get(&name), purpose.as_ref());
         put(&mut self.purposes, name.clone(), purpose);

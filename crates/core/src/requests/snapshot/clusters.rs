@@ -9,8 +9,10 @@ use allotment_api::requests::{Cluster, ClusterSpec, ClusterStatus, Tenant};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::{MAX_DELETED_CLUSTERS, Snapshot, provisioning_start, set_member, tenant_key};
+use crate::api_groups::CLAIMS;
 use crate::conditions::find;
 use crate::fleet;
+use crate::metadata::annotation;
 use crate::providers::node_pool::{node_problem, node_version};
 use crate::requests::cluster::stores_landscape;
 use crate::requests::copies::{copy_failure, copy_progress};
@@ -188,7 +190,10 @@ impl Snapshot {
 
     /// Returns whether the change affects which requests the Cluster accepts.
     fn eligibility_changed(&self, change: &Change<'_>) -> bool {
-        let eligibility = |cluster: &Cluster| (self.unschedulable_reason(cluster), cluster.spec.purposes.clone());
+        let eligibility = |cluster: &Cluster| {
+            let claims = annotation(&cluster.metadata, CLAIMS).map(str::to_owned);
+            (self.unschedulable_reason(cluster), cluster.spec.purposes.clone(), claims)
+        };
         change.old.map(eligibility) != change.new.map(eligibility) || change.postpones_deadline()
     }
 

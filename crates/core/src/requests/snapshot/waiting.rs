@@ -10,7 +10,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use allotment_api::names;
-use allotment_api::reasons::RequestReason;
+use allotment_api::reasons::{ApiGroupReason, RequestReason};
 use allotment_api::requests::{ClusterRequest, KubernetesVersion, RequestExtensions};
 use allotment_api::traits::TraitEntry;
 use serde::Serialize;
@@ -88,7 +88,9 @@ impl Waiting {
                     self.by_purpose.entry(purpose.clone()).or_default().insert(position.group.clone());
                 }
                 let reason = request.status.as_ref().map(|status| status.reason.as_str());
-                if reason == Some(RequestReason::MaxClustersReached.as_str()) {
+                // A request that a claimed API group keeps from a Cluster needs room for another one.
+                let limits = [RequestReason::MaxClustersReached.as_str(), ApiGroupReason::APIGroupTaken.as_str()];
+                if reason.is_some_and(|reason| limits.contains(&reason)) {
                     self.at_limit.insert(position.group.clone());
                 }
                 let group = Group { purposes: request.spec.purposes.clone(), members: BTreeSet::new() };
@@ -216,6 +218,7 @@ fn group_of(key: &ObjectKey, request: &ClusterRequest, extensions: &RequestExten
         may_use_local_nodes: bool,
         has_nodes: bool,
         snapshot: Option<String>,
+        api_groups: &'a [String],
         observed: bool,
         reason: &'a str,
         message: &'a str,
@@ -236,6 +239,7 @@ fn group_of(key: &ObjectKey, request: &ClusterRequest, extensions: &RequestExten
         may_use_local_nodes: may_use_local_nodes(&request.metadata),
         has_nodes: node_count(request, extensions).is_some(),
         snapshot: snapshot_key(request, extensions).map(|key| key.to_string()),
+        api_groups: &extensions.api_groups,
         observed: status.observed_generation == request.metadata.generation,
         reason: &status.reason,
         message: &status.message,

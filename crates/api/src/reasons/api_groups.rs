@@ -1,0 +1,29 @@
+//! The condition and the reasons of ClusterRequests that ask for API groups.
+
+string_enums! {
+    /// The condition of a ClusterRequest with `spec.apiGroups`.
+    ApiGroupCondition [non_exhaustive] {
+        /// The tenant owns all API groups that it asks for, and can install their CRDs.
+        APIGroupsOwned,
+    }
+
+    /// Reasons for the `APIGroupsOwned` condition. A request that is not granted can have one in `status.reason`.
+    ApiGroupReason [non_exhaustive] {
+        /// The tenant owns the groups. The message says in which namespaces it can reach their objects.
+        Owned,
+        /// The Cluster is dedicated, so its tenant needs to own no groups.
+        Dedicated,
+        /// The platform has yet to check that the cluster has no CRDs of the group.
+        Verifying,
+        /// The group is reserved, or a Purpose does not list it. Ask an operator to add it to `spec.tenantAPIGroups`.
+        APIGroupNotPermitted,
+        /// Another tenant of the Cluster has the group, or a former tenant's CRDs remain. Choose another group.
+        APIGroupTaken,
+        /// The cluster already serves the group. Choose another group, or ask an operator to hand over its CRDs.
+        APIGroupInUse,
+        /// The tenant or the Cluster has reached its limit of API groups.
+        TooManyAPIGroups,
+        /// The Cluster's provider manages access, so the platform cannot enforce ownership. Request a dedicated cluster.
+        APIGroupsNotSupported,
+    }
+}

@@ -1,0 +1,115 @@
+//! Confirms and ends the claims on a shared Cluster's API groups, and deletes the CRDs that their owners give up.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use allotment_api::requests::Cluster;
+use allotment_core::api_groups::{Claims, crds_to_delete, review_claims};
+use futures::StreamExt as _;
+use jiff::Timestamp;
+use kube::{Client, ResourceExt};
+use tracing::{debug, info};
+
+use super::{CLUSTER_TIMEOUT, CleanupController, RETRY_INTERVAL, writable_prefixes};
+use crate::framework::{Next, ObjectKey, ReconcileError, error_chain};
+use crate::remote::{owned_crds, prefix_scan};
+
+/// Interval between the lists of a cluster's CRDs, which no watch covers. An owner waits this long for a deletion.
+const CRD_POLL_INTERVAL: Duration = Duration::from_secs(10);
+/// Maximum number of CRDs whose objects are listed at the same time.
+const MAX_CONCURRENCY: usize = 16;
+
+/// The inputs of a review. A change makes the next one due at once.
+#[derive(PartialEq)]
+pub(super) struct Inputs {
+    claims: Claims,
+    are_settled: bool,
+    /// The prefixes of the former tenants that can no longer write.
+    revoked: BTreeSet<String>,
+    /// The prefixes of the former tenants whose team has asked to delete their data.
+    to_delete: BTreeSet<String>,
+}
+
+impl CleanupController {
+    /// Reviews the Cluster's claims, if that is due. A failure is only logged, and leaves the claims as they are.
+    pub(super) async fn review_api_groups(&self, key: &ObjectKey, cluster: &Cluster, uid: &str) -> Next {
+        let claims = Claims::of(cluster);
+        if claims.is_empty() {
+            self.history().reviews.remove(uid);
+            return Next::Change;
+        }
+        let revoked = self.revoked_prefixes(cluster, uid);
+        let to_delete = &self.prefixes_to_delete(key, cluster) & &revoked;
+        let inputs = Inputs { are_settled: claims.are_settled(cluster), claims, revoked, to_delete };
+        let due = self.history().reviews.get(uid).filter(|(last, _)| *last == inputs).map(|(_, due)| *due);
+        if let Some(due) = due.filter(|due| self.env.now() < *due) {
+            return Next::After(self.env.until(due));
+        }
+        let review = Box::pin(self.review(key, cluster, uid, &inputs));
+        let interval = match tokio::time::timeout(CLUSTER_TIMEOUT, review).await {
+            Ok(Ok(())) => CRD_POLL_INTERVAL,
+            // The claims or the Cluster may only have changed meanwhile, and that event must not wait.
+            Ok(Err(error)) => {
+                debug!(cluster = %key, error = %error_chain(&error), "failed to review the claims on API groups");
+                return Next::After(RETRY_INTERVAL);
+            }
+            Err(_) => RETRY_INTERVAL,
+        };
+        let due = self.env.now().saturating_add(interval).unwrap_or(Timestamp::MAX);
+        self.history().reviews.insert(uid.to_owned(), (inputs, due));
+        Next::After(interval)
+    }
+
+    fn revoked_prefixes(&self, cluster: &Cluster, uid: &str) -> BTreeSet<String> {
+        let revoked = self.history().revoked.get(uid).cloned().unwrap_or_default();
+        let former = cluster.spec.tenants.iter().filter(|tenant| revoked.contains_key(&tenant.request_uid));
+        let prefixes: BTreeSet<String> = former.map(|tenant| tenant.prefix.clone()).collect();
+        match self.providers.keeps_prefixes(&self.cache, cluster) {
+            true => prefixes,
+            false => &prefixes - &writable_prefixes(cluster, &revoked, self.env.now()),
+        }
+    }
+
+    async fn review(
+        &self,
+        key: &ObjectKey,
+        cluster: &Cluster,
+        uid: &str,
+        inputs: &Inputs,
+    ) -> Result<(), ReconcileError> {
+        let admin = self.providers.admin_access(&self.cache, cluster).await?;
+        let crds = owned_crds::list(&admin.client, inputs.are_settled).await?;
+        if !inputs.are_settled {
+            let apis = prefix_scan::aggregated_apis(&admin.client).await?;
+            let aggregated = apis.iter().filter_map(|api| Some(api.split_once('/')?.0.to_owned())).collect();
+            let reviewed = review_claims(cluster, &crds, &aggregated, &inputs.revoked);
+            if reviewed != inputs.claims {
+                // Other tenants can join meanwhile, without affecting the result.
+                let current = self.cache.read().clusters.get(key).cloned();
+                let current = current.filter(|it| it.uid().as_deref() == Some(uid) && Claims::of(it) == inputs.claims);
+                if let Some(current) = current {
+                    self.executor.apply(&reviewed.write(&current)).await?;
+                    // The end of a claim can end its prefix's quarantine.
+                    self.history().scans.remove(uid);
+                }
+                return Ok(());
+            }
+        }
+        let doomed = crds_to_delete(cluster, &crds, &inputs.to_delete);
+        if doomed.is_empty() || !self.are_released(key, cluster, &inputs.to_delete).await? {
+            return Ok(());
+        }
+        // Concurrently, so that one owner's conversion webhook cannot hold up the others.
+        let deletions: Vec<_> = doomed.iter().map(|(crd, prefix)| delete(key, &admin.client, crd, prefix)).collect();
+        futures::stream::iter(deletions).buffer_unordered(MAX_CONCURRENCY).collect::<()>().await;
+        Ok(())
+    }
+}
+
+async fn delete(key: &ObjectKey, cluster: &Client, crd: &str, prefix: &str) {
+    match owned_crds::delete_unless_used(cluster, crd, prefix).await {
+        Ok(true) => info!(cluster = %key, crd, "deleting a CRD, as its owner has asked"),
+        Ok(false) => {}
+        Err(error) => debug!(cluster = %key, crd, error = %error_chain(&error), "failed to delete a CRD"),
+    }
+}

@@ -1,0 +1,244 @@
+//! Tests for API groups that tenants own: claims, scheduling, ceilings and the end of a claim.
+
+use std::collections::BTreeSet;
+
+use allotment_api::requests::Cluster;
+use allotment_core::api_groups::{CLAIMS, Claims, ObservedCrd, crds_to_delete, review_claims};
+use allotment_core::fleet::check_prefixes;
+use allotment_core::releases::ObjectId;
+use allotment_core::requests::end_quarantine;
+use allotment_core::write::ObjectKey;
+use serde_json::{Value, json};
+
+use super::fixture::{Fixture, access, cluster_of, fixture};
+use crate::store::request;
+
+const GROUP: &str = "a.example.com";
+
+/// Returns a fixture in which `team/owner`, with the prefix `own-`, has claimed [`GROUP`] beside `team/shared`.
+fn claimed() -> Fixture {
+    let mut fixture = fixture();
+    let ceiling = json!([{"apiGroups": [""], "resources": ["pods"], "verbs": ["*"], "scope": "PrefixedNamespaces"}]);
+    edit_purpose(&mut fixture, json!({"tenantAPIGroups": [{"group": "*.example.com"}], "permissionCeiling": ceiling}));
+    create(&mut fixture, "owner", json!({"prefix": "own-", "apiGroups": [GROUP]}));
+    fixture
+}
+
+fn edit_purpose(fixture: &mut Fixture, spec: Value) {
+    fixture.store.edit("Purpose", "", "workload", &json!({"spec": spec}));
+    fixture.converge_requests();
+}
+
+fn create(fixture: &mut Fixture, name: &str, mut spec: Value) {
+    spec["purposes"] = json!(["workload"]);
+    fixture.store.put(request("team", name, spec));
+    fixture.converge_requests();
+}
+
+fn cluster(fixture: &Fixture) -> Cluster {
+    let name = cluster_of(fixture, "shared")["name"].take();
+    let stored = fixture.store.get("Cluster", "allot-clusters", name.as_str().expect("a name"));
+    serde_json::from_value(stored.expect("the Cluster").clone()).expect("a Cluster")
+}
+
+fn set(items: &[&str]) -> BTreeSet<String> {
+    items.iter().map(|item| (*item).to_owned()).collect()
+}
+
+fn crd(name: &str, tenant: Option<&str>) -> ObservedCrd {
+    ObservedCrd { name: name.to_owned(), tenant: tenant.map(str::to_owned), asks_for_deletion: false }
+}
+
+fn review(fixture: &mut Fixture, crds: &[ObservedCrd], aggregated: &[&str], revoked: &[&str]) {
+    let cluster = cluster(fixture);
+    let write = review_claims(&cluster, crds, &set(aggregated), &set(revoked)).write(&cluster);
+    fixture.store.apply(&write).expect("no concurrent writes");
+    fixture.converge_requests();
+}
+
+/// Returns the reason of the request's condition, or of its status if it has none.
+fn reason(fixture: &Fixture, name: &str) -> Value {
+    let status = &fixture.store.get("ClusterRequest", "team", name).expect("the request")["status"];
+    let mut conditions = status["conditions"].as_array().into_iter().flatten();
+    conditions.find(|it| it["type"] == "APIGroupsOwned").unwrap_or(status)["reason"].clone()
+}
+
+fn uid(fixture: &Fixture, name: &str) -> String {
+    let request = fixture.store.get("ClusterRequest", "team", name).expect("the request");
+    request["metadata"]["uid"].as_str().expect("a UID").to_owned()
+}
+
+fn release(fixture: &mut Fixture) {
+    fixture.store.delete(&("ClusterRequest".to_owned(), ObjectKey::new("team", "owner")));
+    fixture.converge_requests();
+}
+
+#[test]
+fn request_gets_only_permitted_groups() {
+    let mut fixture = claimed();
+    edit_purpose(&mut fixture, json!({"tenantAPIGroups": [{"group": "*.io"}]}));
+    for (name, spec, expected) in [
+        ("unlisted", json!({"apiGroups": ["example.org"]}), "APIGroupNotPermitted"),
+        ("reserved", json!({"apiGroups": ["rbac.authorization.k8s.io"]}), "APIGroupNotPermitted"),
+        ("listed", json!({"apiGroups": ["example.io"]}), "Verifying"),
+        ("dedicated", json!({"apiGroups": ["example.org"], "dedicated": true}), "Dedicated"),
+    ] {
+        create(&mut fixture, name, spec);
+        assert_eq!(reason(&fixture, name), expected, "{name}");
+    }
+}
+
+#[test]
+fn scheduler_avoids_a_cluster_on_which_the_group_is_claimed() {
+    let mut fixture = claimed();
+    create(&mut fixture, "second", json!({"apiGroups": [GROUP]}));
+    assert_eq!(cluster_of(&fixture, "owner"), cluster_of(&fixture, "shared"));
+    assert_ne!(cluster_of(&fixture, "second"), cluster_of(&fixture, "owner"));
+    edit_purpose(&mut fixture, json!({"maxClusters": 2}));
+    create(&mut fixture, "third", json!({"apiGroups": [GROUP]}));
+    assert_eq!(reason(&fixture, "third"), "APIGroupTaken");
+}
+
+#[test]
+fn batch_gives_a_group_to_one_request() {
+    let mut fixture = claimed();
+    edit_purpose(&mut fixture, json!({"maxClusters": 1}));
+    for name in ["x", "y"] {
+        fixture.store.put(request("team", name, json!({"purposes": ["workload"], "apiGroups": ["b.example.com"]})));
+    }
+    let keys = ["x", "y"].map(|name| ObjectKey::new("team", name));
+    for _ in 0..4 {
+        fixture.scheduler.observe(&fixture.store, usize::MAX);
+        let snapshot = &mut fixture.scheduler.snapshot;
+        let now = fixture.store.time();
+        for step in allotment_core::requests::schedule_batch(snapshot, keys.clone(), now, &mut fixture.names) {
+            fixture.store.apply(step.write()).expect("no concurrent writes");
+        }
+    }
+    assert_eq!(cluster(&fixture).spec.tenants.len(), 3);
+    fixture.converge_requests();
+    assert_eq!([reason(&fixture, "x"), reason(&fixture, "y")], ["Verifying", "APIGroupTaken"]);
+}
+
+#[test]
+fn claim_is_confirmed_only_for_a_group_that_the_cluster_does_not_serve() {
+    let own = uid(&claimed(), "owner");
+    for (crds, aggregated, expected) in [
+        (vec![crd("things.b.a.example.com", None)], vec!["example.com"], "Owned"),
+        (vec![crd("things.a.example.com", Some(&own))], vec![], "Owned"),
+        (vec![crd("things.a.example.com", Some(&own)), crd("own-xs.a.example.com", None)], vec![], "APIGroupInUse"),
+        (vec![crd("things.a.example.com", Some("another"))], vec![], "APIGroupInUse"),
+        (vec![], vec![GROUP], "APIGroupInUse"),
+    ] {
+        let mut fixture = claimed();
+        review(&mut fixture, &crds, &aggregated, &[]);
+        assert_eq!(reason(&fixture, "owner"), expected, "{crds:?} {aggregated:?}");
+        let in_release = [ObjectId::new("apiextensions.k8s.io", "CustomResourceDefinition", "", "xs.a.example.com")];
+        assert_eq!(check_prefixes(&cluster(&fixture), &in_release).is_err(), expected == "Owned");
+    }
+}
+
+#[test]
+fn granted_request_can_add_groups_up_to_the_limit() {
+    let mut fixture = claimed();
+    let ask = |fixture: &mut Fixture, name: &str, groups: Value| {
+        fixture.store.edit("ClusterRequest", "team", name, &json!({"spec": {"apiGroups": groups}}));
+        fixture.converge_requests();
+        review(fixture, &[], &[], &[]);
+        reason(fixture, name)
+    };
+    assert_eq!(ask(&mut fixture, "shared", json!([GROUP])), "APIGroupTaken");
+    assert_eq!(ask(&mut fixture, "shared", json!(["example.org"])), "APIGroupNotPermitted");
+    assert_eq!(ask(&mut fixture, "owner", json!(["b.example.com"])), "Owned");
+    assert_eq!(Claims::of(&cluster(&fixture)).owner(GROUP), Some("own-"), "a removed group stays");
+    let many: Vec<String> = (0..7).map(|index| format!("g{index}.example.com")).collect();
+    assert_eq!(ask(&mut fixture, "owner", json!(many)), "TooManyAPIGroups");
+}
+
+#[test]
+fn ownership_extends_the_ceiling_only_as_far_as_the_purpose_permits() {
+    let mut fixture = claimed();
+    let all = |group: &str| json!([{"apiGroups": [group], "resources": ["*"], "verbs": ["*"]}]);
+    let crds = json!([{"apiGroups": ["apiextensions.k8s.io"], "resources": ["customresourcedefinitions"], "verbs": ["create"]}]);
+    for (name, tenant, permission) in [
+        ("crds", "owner", json!({"rules": crds})),
+        ("home", "owner", json!({"namespace": "own-a", "rules": all(GROUP)})),
+        ("everywhere", "owner", json!({"rules": all(GROUP)})),
+        ("neighbor", "owner", json!({"namespace": "foo-a", "rules": all(GROUP)})),
+        ("unowned", "owner", json!({"rules": all("b.example.com")})),
+        ("stranger", "shared", json!({"rules": all(GROUP)})),
+        ("stranger-crds", "shared", json!({"rules": crds})),
+    ] {
+        fixture.store.put(access("team", name, json!({"requestRef": {"name": tenant}, "permissions": [permission]})));
+    }
+    let check = |fixture: &mut Fixture, expected: (&str, &str), names: &[&str]| {
+        names.iter().for_each(|name| drop(fixture.expect("team", name, expected)));
+    };
+    let (granted, denied) = (("Granted", "Success"), ("Denied", "ExceedsCeiling"));
+    check(&mut fixture, ("Pending", "ClusterNotReady"), &["crds", "home"]);
+    review(&mut fixture, &[], &[], &[]);
+    check(&mut fixture, granted, &["crds", "home"]);
+    check(&mut fixture, denied, &["everywhere", "neighbor"]);
+    edit_purpose(&mut fixture, json!({"tenantAPIGroups": [{"group": "*", "allNamespaces": true}]}));
+    check(&mut fixture, granted, &["everywhere"]);
+    check(&mut fixture, denied, &["unowned", "stranger", "stranger-crds"]);
+
+    // Every Purpose of the Cluster must agree.
+    let name = cluster(&fixture).metadata.name.expect("a name");
+    fixture.store.edit("Cluster", "allot-clusters", &name, &json!({"spec": {"purposes": ["workload", "platform"]}}));
+    check(&mut fixture, denied, &["crds", "home", "everywhere"]);
+}
+
+#[test]
+fn claim_outlasts_its_owner_until_the_crds_are_deleted_or_handed_over() {
+    let name = "things.a.example.com";
+    let former = uid(&claimed(), "owner");
+    for (crds, revoked, is_kept) in [
+        (vec![crd(name, None)], vec!["own-"], true),
+        (vec![crd(name, Some(&former))], vec!["own-"], true),
+        (vec![], vec![], true),
+        (vec![], vec!["own-"], false),
+        (vec![crd(name, Some("successor"))], vec!["own-"], false),
+    ] {
+        let mut fixture = claimed();
+        edit_purpose(&mut fixture, json!({"maxClusters": 1}));
+        fixture.store.put(access("team", "a", json!({"requestRef": {"name": "owner"}, "permissions": []})));
+        fixture.expect("team", "a", ("Granted", "Success"));
+        review(&mut fixture, &[], &[], &[]);
+        fixture.store.delete(&("AccessRequest".to_owned(), ObjectKey::new("team", "a")));
+        fixture.run("team", "a");
+        release(&mut fixture);
+        create(&mut fixture, "next", json!({"apiGroups": [GROUP]}));
+        review(&mut fixture, &crds, &[], &revoked);
+        assert_eq!(
+            reason(&fixture, "next"),
+            if is_kept { "APIGroupTaken" } else { "Verifying" },
+            "{crds:?} {revoked:?}"
+        );
+        assert_eq!(end_quarantine(&cluster(&fixture), &set(&["own-"])).is_none(), is_kept);
+    }
+}
+
+#[test]
+fn platform_deletes_only_crds_that_their_owner_gives_up() {
+    let mut fixture = claimed();
+    let labeled = |name: &str| ObservedCrd { asks_for_deletion: true, ..crd(name, None) };
+    let crds = [
+        labeled("as.a.example.com"),
+        labeled("foo-bs.a.example.com"),
+        labeled("cs.other.example.com"),
+        crd("ds.a.example.com", None),
+        crd("es.a.example.com", Some("successor")),
+    ];
+    let selected = |cluster: &Cluster, released: &[&str]| {
+        Vec::from_iter(crds_to_delete(cluster, &crds, &set(released)).into_iter().map(|(name, _)| name.to_owned()))
+    };
+    assert!(selected(&cluster(&fixture), &[]).is_empty(), "the claim is not confirmed");
+    review(&mut fixture, &[], &[], &[]);
+    assert_eq!(selected(&cluster(&fixture), &[]), ["as.a.example.com"]);
+    release(&mut fixture);
+    let mut cluster = cluster(&fixture);
+    assert_eq!(selected(&cluster, &["own-"]), ["as.a.example.com", "ds.a.example.com"]);
+    cluster.metadata.annotations.get_or_insert_default().remove(CLAIMS);
+    assert!(selected(&cluster, &["own-"]).is_empty());
+}
