@@ -53,7 +53,7 @@ clusters:
 
 # Turning a feature off removes its permissions, and the controllers start without it.
 features:
-  # CloudProfiles, PrivateCloudProfiles and Shoots. Turn it off on a cluster where Gardener serves them.
+  # CloudProfiles, private profiles and Shoots. Turn it off on a cluster where Gardener serves them.
   catalog: true
   # Projects, groups, Seeds and Shoot placement. They need the catalog.
   projects: true

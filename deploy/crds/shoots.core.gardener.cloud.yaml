@@ -29,7 +29,7 @@ spec:
     name: v1beta1
     schema:
       openAPIV3Schema:
-        description: A Shoot describes a cluster that uses the versions and infrastructure of a CloudProfile or PrivateCloudProfile.
+        description: A Shoot describes a cluster that uses the versions and infrastructure of a CloudProfile or a private profile.
         properties:
           spec:
             description: Desired state of the Shoot.
@@ -52,7 +52,7 @@ spec:
                 nullable: true
                 properties:
                   kind:
-                    description: '`CloudProfile` (the default) or `PrivateCloudProfile`.'
+                    description: '`CloudProfile` (the default), `PrivateCloudProfile` or `NamespacedCloudProfile`.'
                     maxLength: 253
                     nullable: true
                     type: string

@@ -24,3 +24,11 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: privatecloudprofile-modify-special-fields}
 subjects:
 - {apiGroup: rbac.authorization.k8s.io, kind: User, name: otto}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: example-catalog-special-namespaced
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: namespacedcloudprofile-modify-special-fields}
+subjects:
+- {apiGroup: rbac.authorization.k8s.io, kind: User, name: otto}

@@ -47,7 +47,7 @@ GROUPS = {
     "platform": {"docs/tasks/let-clusters-expire.md": 10, "docs/tasks/run-tests-in-a-cluster.md": 3,
                  "docs/tasks/connect-argo-cd-or-flux.md": 7,
                  "docs/tasks/use-manifests.md": 12, "docs/tasks/request-a-cluster.md": 20,
-                 "docs/tasks/use-private-profiles.md": 25, "docs/tasks/restrict-to-a-region.md": 14,
+                 "docs/tasks/use-private-profiles.md": 33, "docs/tasks/restrict-to-a-region.md": 14,
                  "docs/tasks/reserve-a-seed.md": 15, "docs/tasks/copy-a-cluster.md": 11,
                  "docs/tasks/set-up-a-team.md": 11, "docs/tasks/upgrade-a-cluster.md": 7,
                  "docs/tasks/install-crds-on-a-shared-cluster.md": 20},
@@ -59,7 +59,7 @@ GROUPS = {
     "pods": {"README.md": 12, "docs/tasks/run-pods.md": 12},
     "bootstrap": {"docs/tasks/bootstrap-a-landscape.md": 3},
     # These pages share one kube-apiserver and one directory, and each builds on those before it.
-    "beside": {"docs/operations/run-on-kubernetes.md": 15, "docs/tasks/use-private-profiles.md": 25,
+    "beside": {"docs/operations/run-on-kubernetes.md": 15, "docs/tasks/use-private-profiles.md": 33,
                "docs/tasks/restrict-to-a-region.md": 14, "docs/tasks/reserve-a-seed.md": 15},
 }
 # What has to run already where a document of the group `beside` begins.

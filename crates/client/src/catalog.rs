@@ -2,8 +2,8 @@
 
 use std::fmt::Debug;
 
-use allotment_api::catalog::{CachedProfile, CloudProfile, Parts, Stored};
-use allotment_core::catalog::{IndexedCloudProfile, Parent};
+use allotment_api::catalog::{CachedNamespacedProfile, CachedProfile, CloudProfile, Parts, Stored};
+use allotment_core::catalog::{IndexedCloudProfile, Parent, PrivateKind};
 use allotment_machinery::names::dns1123_subdomain;
 use allotment_views::catalog::{CatalogView, decode_error};
 use anyhow::anyhow;
@@ -12,7 +12,8 @@ use kube::Api;
 
 use crate::connection::PlatformClient;
 use crate::errors;
-use crate::listing::ListError;
+use crate::listing::{ListError, NotServed};
+use crate::nouns::Noun;
 use crate::reader::{Object, Reader};
 
 /// Private profiles per page. Each status can be several hundred kilobytes.
@@ -20,15 +21,51 @@ const PRIVATE_PAGE_SIZE: u32 = 100;
 /// CloudProfiles per page. They are few but large.
 const PROFILE_PAGE_SIZE: u32 = 50;
 
-/// Fetches a private profile and its parent.
+/// The error for an object that does not exist.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct NotFound(String);
+
+/// Fetches a private profile.
+pub fn private_profile<'a>(
+    platform: &'a PlatformClient,
+    kind: PrivateKind,
+    namespace: &'a str,
+    name: &'a str,
+) -> LocalBoxFuture<'a, anyhow::Result<CachedProfile>> {
+    Box::pin(async move {
+        let (client, label) = (platform.client.clone(), format!("{namespace}/{name}"));
+        if kind == PrivateKind::Private {
+            return get(&Api::<Stored<CachedProfile>>::namespaced(client, namespace), kind.as_str(), &label, name)
+                .await;
+        }
+        let api = Api::<Stored<CachedNamespacedProfile>>::namespaced(client, namespace);
+        Ok(get(&api, kind.as_str(), &label, name).await?.into())
+    })
+}
+
+/// Fetches a private profile and its parent. `name` can start with a resource, as in `nsprofile/own`. Without one, it
+/// names a PrivateCloudProfile or, if there is none, a NamespacedCloudProfile.
 pub fn private_with_parent<'a>(
     platform: &'a PlatformClient,
     namespace: &'a str,
     name: &'a str,
 ) -> LocalBoxFuture<'a, anyhow::Result<(CachedProfile, Parent)>> {
     Box::pin(async move {
-        let api = Api::<Stored<CachedProfile>>::namespaced(platform.client.clone(), namespace);
-        let private = get(&api, "PrivateCloudProfile", &format!("{namespace}/{name}"), name).await?;
+        let typed = name.split_once('/').and_then(|(noun, name)| {
+            // kubectl's `-o name` appends the API group to the resource.
+            Some((PrivateKind::parse(&Noun::find(noun.split('.').next()?)?.kind())?, name))
+        });
+        let private = match typed {
+            Some((kind, name)) => private_profile(platform, kind, namespace, name).await?,
+            None => match private_profile(platform, PrivateKind::Private, namespace, name).await {
+                Err(error) if error.is::<NotFound>() => {
+                    let other = private_profile(platform, PrivateKind::Namespaced, namespace, name).await;
+                    other.map_err(|_| error)?
+                }
+                found => found?,
+            },
+        };
         let parent = cloud_profile(platform, &private.spec.parent.name).await?;
         Ok((private, parent.parent))
     })
@@ -76,7 +113,11 @@ where
         Ok(Stored::Unread(object)) => {
             Err(anyhow!("cannot decode {kind} {label}: {}; fix its spec, or delete it", object.why))
         }
-        Err(error) => Err(anyhow!("{kind} {label}: {}", errors::explain(&error))),
+        Err(error) => {
+            let message = format!("{kind} {label}: {}", errors::explain(&error));
+            let is_absent = matches!(error, kube::Error::Api(status) if status.code == 404);
+            Err(if is_absent { NotFound(message).into() } else { anyhow!(message) })
+        }
     }
 }
 
@@ -161,10 +202,23 @@ pub(crate) async fn read_private_profiles(
 ) -> anyhow::Result<()> {
     let private = allow_forbidden(view, reader.list::<Stored<CachedProfile>>(namespace, PRIVATE_PAGE_SIZE).await)?;
     view.private_listed = private.is_some();
-    for private in private.into_iter().flatten() {
-        match private {
-            Stored::Read(private) => view.add_private(private),
-            Stored::Unread(private) => view.add_undecodable_private(*private),
+    let namespaced = match reader.list::<Stored<CachedNamespacedProfile>>(namespace, PRIVATE_PAGE_SIZE).await {
+        // Earlier releases do not serve the kind.
+        Err(ListError::Failed(error)) if error.is::<NotServed>() => Some(Vec::new()),
+        // One omission is enough for a user who can list neither kind.
+        Err(ListError::Forbidden(_)) if !view.private_listed => None,
+        listed => allow_forbidden(view, listed)?,
+    };
+    view.namespaced_listed = namespaced.is_some();
+    let private = private.into_iter().flatten().map(|profile| (PrivateKind::Private, profile));
+    let namespaced = namespaced
+        .into_iter()
+        .flatten()
+        .map(|profile| (PrivateKind::Namespaced, Stored::<CachedProfile>::from(profile)));
+    for (kind, profile) in private.chain(namespaced) {
+        match profile {
+            Stored::Read(profile) => view.add_private(profile),
+            Stored::Unread(profile) => view.add_undecodable_private(kind, *profile),
         }
     }
     Ok(())

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use allotment_api::catalog::{CloudProfile, PrivateCloudProfile, Shoot};
+use allotment_api::catalog::{CloudProfile, NamespacedCloudProfile, PrivateCloudProfile, Shoot};
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::hosts::HostConfig;
 use allotment_api::nodes::NodePool;
@@ -34,7 +34,7 @@ pub struct Noun {
     url_path: fn(&(), Option<&str>) -> String,
 }
 
-static NOUNS: [Noun; 16] = [
+static NOUNS: [Noun; 17] = [
     Noun::CLUSTER,
     Noun::SNAPSHOT,
     Noun::namespaced::<ExtendedAccessRequest>("access", "access").or(&["accessrequest", "accessrequests"]),
@@ -43,6 +43,8 @@ static NOUNS: [Noun; 16] = [
     Noun::namespaced::<Shoot>("shoot", "shoots"),
     Noun::namespaced::<SeedBinding>("seedbinding", "seedbindings"),
     Noun::namespaced::<PrivateCloudProfile>("privatecloudprofile", "privatecloudprofiles").or(&["pcp"]),
+    Noun::namespaced::<NamespacedCloudProfile>("namespacedcloudprofile", "namespacedcloudprofiles")
+        .or(&["nsprofile", "nscpfl"]),
     Noun::cluster_scoped::<CloudProfile>("cloudprofile", "cloudprofiles"),
     Noun::cluster_scoped::<Seed>("seed", "seeds"),
     Noun { aliases: &["team"], ..Noun::cluster_scoped::<Project>("project", "projects") },

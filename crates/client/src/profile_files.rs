@@ -3,9 +3,10 @@
 use std::path::PathBuf;
 
 use allotment_api::catalog::{GROUP, Shoot, ShootSpec};
-use allotment_core::catalog::correct;
+use allotment_core::catalog::{correct, parent_form_error};
 use allotment_core::kind_schema::KindSchema;
 use allotment_machinery::field::{FieldError, FieldErrorKind};
+use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::schema::normalise_numbers;
 use anyhow::anyhow;
@@ -58,7 +59,7 @@ impl Kind {
     }
 
     fn schema(self) -> Option<&'static KindSchema> {
-        KindSchema::find(GROUP, if self == Kind::Namespaced { Kind::Private } else { self }.as_str())
+        KindSchema::find(GROUP, self.as_str())
     }
 }
 
@@ -134,14 +135,23 @@ impl Document {
                 "metadata.namespace: Forbidden: a CloudProfile is cluster-scoped: remove the namespace".to_owned(),
             );
         }
+        if let Some(error) = parent_form_error(&manifest.value).filter(|_| kind == Kind::Namespaced) {
+            corrections.push(error.to_string());
+            let name = manifest.text(&["spec", "parent"]).to_owned();
+            manifest
+                .value
+                .get_mut("spec")?
+                .as_object_mut()?
+                .insert("parent", json!({"kind": "CloudProfile", "name": name}));
+        }
         let schema = kind.schema()?;
         let mistakes = schema.mistakes(&manifest.value);
         let mut warnings = mistakes.misspelled;
-        let errors = if kind == Kind::Namespaced {
-            Vec::new()
-        } else {
-            [manifest.header_errors(schema), mistakes.unknown].concat()
-        };
+        let mut errors = [manifest.header_errors(schema), mistakes.unknown].concat();
+        // Earlier releases rendered such a file, so only `lint` fails.
+        if kind == Kind::Namespaced {
+            corrections.append(&mut errors);
+        }
         let spec = manifest.value.get_mut("spec").and_then(Value::as_object_mut);
         if kind == Kind::Namespaced && spec.is_some_and(|spec| spec.remove("providerConfig").is_some()) {
             warnings.push("spec.providerConfig: is ignored: providerConfig is inherited from the parent".to_owned());
@@ -190,40 +200,19 @@ impl Document {
         }
     }
 
-    /// Decodes a Shoot, which may be unnamed. A NamespacedCloudProfile reference becomes a PrivateCloudProfile
-    /// reference.
+    /// Decodes a Shoot, which may be unnamed.
     pub fn shoot(&self) -> Result<Shoot, String> {
-        let (metadata, mut spec) = (self.metadata()?, self.unnamed_spec::<ShootSpec>()?);
-        if let Some(profile) = spec.cloud_profile.as_mut().filter(|profile| profile.kind.as_deref() == Some(NAMESPACED))
-        {
-            profile.kind = Some(Kind::Private.as_str().to_owned());
-        }
-        Ok(Shoot { metadata, spec, status: None })
-    }
-
-    /// Prints the corrections and ignored fields to stderr.
-    pub fn print_warnings(&self) {
-        self.corrections.iter().chain(&self.warnings).for_each(|text| manifests::warn(&self.describe(text)));
+        Ok(Shoot { metadata: self.metadata()?, spec: self.unnamed_spec::<ShootSpec>()?, status: None })
     }
 
     /// Prints [`Document::all_warnings`] to stderr.
-    pub fn print_all_warnings(&self) {
+    pub fn print_warnings(&self) {
         self.all_warnings().iter().for_each(|text| manifests::warn(text));
     }
 
-    /// Returns the corrections, the ignored fields, and anything else that must change before the file can be applied.
+    /// Returns the corrections and the ignored fields.
     pub fn all_warnings(&self) -> Vec<String> {
-        let uses = || self.manifest.value.at(&["spec", "cloudProfile", "kind"]).and_then(Value::as_str);
-        let private = Kind::Private.as_str();
-        let other = match self.kind {
-            Kind::Namespaced => Some(format!("is read as a {private}: change the kind before applying")),
-            Kind::Shoot if uses() == Some(NAMESPACED) => Some(format!(
-                "spec.cloudProfile.kind: {NAMESPACED} is read as {private}: change the kind before applying"
-            )),
-            Kind::Public | Kind::Private | Kind::Shoot => None,
-        };
-        let all = self.corrections.iter().chain(&self.warnings).chain(&other);
-        all.map(|text| self.describe(text)).collect()
+        self.corrections.iter().chain(&self.warnings).map(|text| self.describe(text)).collect()
     }
 
     /// Decodes the spec. The error names the invalid field if possible.

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 
 use allotment_api::catalog::{CloudProfileSpec, PrivateCloudProfileSpec, RenderedProfile};
 use allotment_core::catalog::{
-    NoParent, Parent, PrivateWrite, Rendered, ValidationResult, missing_parent_error, render, validate_cloud_profile,
-    validate_private_profile, without_expired,
+    NoParent, Parent, PastEntries, PrivateKind, PrivateWrite, Rendered, ValidationResult, missing_parent_error, render,
+    validate_cloud_profile, validate_private_profile, without_expired,
 };
 use allotment_machinery::json::{self, Value};
 use allotment_machinery::names::dns1123_subdomain;
@@ -75,6 +75,7 @@ pub struct Validation {
 /// A private profile merged with its parent.
 #[derive(Debug)]
 pub struct MergedProfile {
+    pub kind: PrivateKind,
     pub namespace: String,
     pub name: String,
     /// The parent's name.
@@ -177,7 +178,7 @@ impl Validation {
         let mut seen = BTreeSet::new();
         for document in &private {
             validation.add_parse_findings(document);
-            if !seen.insert(document.id()) {
+            if !seen.insert((document.kind == Kind::Namespaced, document.id())) {
                 validation.error(document, "is defined more than once: remove the duplicate");
                 continue;
             }
@@ -268,11 +269,15 @@ impl Validation {
             }
         };
         let write = PrivateWrite { parent, old: None, removed: &[], in_use: &|_, _| false, now };
+        let past = PastEntries::find(&spec, None, now);
+        past.warnings(&[]).into_iter().for_each(|text| self.add(document, Level::Warning, text));
+        let spec = past.remaining();
         let spec = without_expired(&spec, &write).unwrap_or(spec);
         if !self.add_findings(document, validate_private_profile(&spec, &write)) {
             return;
         }
         self.rendered.push(MergedProfile {
+            kind: PrivateKind::of(&spec),
             namespace: document.namespace.clone(),
             name: document.name.clone(),
             parent: parent.name().to_owned(),

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use allotment_api::catalog::{CachedProfile, CloudProfile, Shoot};
+use allotment_api::catalog::{CachedNamespacedProfile, CachedProfile, CloudProfile, Shoot};
 use allotment_core::catalog::{
-    IndexedCloudProfile, ProfileKind, Reference, ResolvedProfile, TerminatingProfile, candidates, explain_usage,
-    reference, render,
+    IndexedCloudProfile, PrivateKind, ProfileKind, Reference, ResolvedProfile, TerminatingProfile, candidates,
+    explain_usage, reference, render,
 };
 use allotment_system::env;
 use allotment_views::catalog::CatalogView;
@@ -19,7 +19,7 @@ use crate::{catalog, placement};
 pub struct Overrides {
     /// CloudProfiles by name.
     pub cloud: BTreeMap<String, IndexedCloudProfile>,
-    /// The private profiles in the Shoot's namespace, by name.
+    /// The private profiles in the Shoot's namespace, by qualified name.
     pub private: BTreeMap<String, CachedProfile>,
 }
 
@@ -77,9 +77,16 @@ async fn load_profile(
         (ProfileKind::CloudProfile, _) => None,
         (ProfileKind::PrivateCloudProfile, Some(private)) => Some(private.clone()),
         (ProfileKind::PrivateCloudProfile, None) => {
-            let label = format!("PrivateCloudProfile {}/{}", report.namespace, profile.name);
-            catalog::get_optional::<CachedProfile>(&mut view, reader, Some(&report.namespace), &profile.name, &label)
-                .await?
+            let ((kind, name), namespace) = (PrivateKind::split(&profile.name), report.namespace.as_str());
+            let label = format!("{} {namespace}/{name}", kind.as_str());
+            match kind {
+                PrivateKind::Private => {
+                    catalog::get_optional::<CachedProfile>(&mut view, reader, Some(namespace), name, &label).await?
+                }
+                _ => catalog::get_optional::<CachedNamespacedProfile>(&mut view, reader, Some(namespace), name, &label)
+                    .await?
+                    .map(CachedProfile::from),
+            }
         }
     };
     let root = match (profile.kind, &private) {

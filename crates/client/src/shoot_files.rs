@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use allotment_api::catalog::{CachedProfile, CloudProfile, PrivateCloudProfileSpec, Shoot};
-use allotment_core::catalog::IndexedCloudProfile;
+use allotment_core::catalog::{IndexedCloudProfile, PrivateKind};
 use anyhow::{anyhow, bail};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
@@ -23,7 +23,7 @@ impl Files {
     /// Reads the files and prints their warnings. They must contain exactly one Shoot.
     pub fn read(paths: &[PathBuf], recursive: bool) -> anyhow::Result<Files> {
         let documents = profile_files::read_any(paths, recursive, &Kind::ALL)?;
-        documents.iter().for_each(Document::print_all_warnings);
+        documents.iter().for_each(Document::print_warnings);
         Files::from_documents(&documents, &profile_files::display_names(paths))
     }
 
@@ -74,9 +74,9 @@ impl Files {
             if current != namespace {
                 continue;
             }
-            let name = private.name_any();
-            if overrides.private.insert(name.clone(), private).is_some() {
-                bail!("PrivateCloudProfile {namespace}/{name} is defined more than once: remove the duplicate");
+            let (kind, name) = (PrivateKind::of(&private.spec), private.name_any());
+            if overrides.private.insert(kind.qualify(&name), private).is_some() {
+                bail!("{} {namespace}/{name} is defined more than once: remove the duplicate", kind.as_str());
             }
         }
         Ok((self.shoot, overrides))
@@ -116,15 +116,13 @@ spec: {cloudProfile: {kind: NamespacedCloudProfile, name: own}, kubernetes: {ver
 ";
 
     #[test]
-    fn corrects_formatting_and_converts_namespaced_profiles() {
+    fn corrects_formatting_and_reads_namespaced_profiles() {
         let documents = profile_files::parse_file("all.yaml", FILE, &Kind::ALL).expect("YAML");
         let warnings: Vec<String> = documents.iter().flat_map(Document::all_warnings).collect();
         let expect = [
             "all.yaml: CloudProfile central: spec.kubernetes.versions[1.30.2].expirationDate: \"2025-06-1T00:00:00Z\": must be an RFC 3339 timestamp",
             "all.yaml: CloudProfile central: spec.machineImages[linux].versions[15.10].version: 15.10: must be a string",
             "all.yaml: NamespacedCloudProfile team/own: spec.providerConfig: is ignored",
-            "all.yaml: NamespacedCloudProfile team/own: is read as a PrivateCloudProfile",
-            "all.yaml: Shoot team/: spec.cloudProfile.kind: NamespacedCloudProfile is read as PrivateCloudProfile",
         ];
         assert!(
             warnings.len() == expect.len()
@@ -134,8 +132,9 @@ spec: {cloudProfile: {kind: NamespacedCloudProfile, name: own}, kubernetes: {ver
 
         let (shoot, overrides) =
             Files::from_documents(&documents, "all.yaml").and_then(|files| files.within("team")).expect("a Shoot");
-        assert_eq!(reference(&shoot.spec, None), Ok(Reference::private("own")));
-        assert_eq!(overrides.private["own"].metadata.uid, None);
+        let name = PrivateKind::Namespaced.qualify("own");
+        assert_eq!(reference(&shoot.spec, None), Ok(Reference::private(&name)));
+        assert_eq!(overrides.private[&name].metadata.uid, None);
         let parent: &Parent = &overrides.cloud["central"].parent;
         let date = parent.spec().kubernetes.as_ref().and_then(|current| current.versions[1].expiration_date.clone());
         assert_eq!(date.map(|date| date.to_string()).as_deref(), Some("2025-06-01T00:00:00Z"));

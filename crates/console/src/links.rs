@@ -1,5 +1,6 @@
 //! Links to the pages of objects.
 
+use allotment_core::catalog::PrivateKind;
 use maud::{Markup, html};
 
 use crate::location::url;
@@ -24,9 +25,16 @@ pub(crate) fn shoot(namespace: &str, name: &str) -> Markup {
     object(&["placement", "shoots"], namespace, name)
 }
 
-/// Links to a PrivateCloudProfile, or to a CloudProfile if `namespace` is empty.
+/// Links to a private profile by its qualified name, or to a CloudProfile if `namespace` is empty.
 pub(crate) fn profile(namespace: &str, name: &str) -> Markup {
-    object(&["profiles"], namespace, name)
+    let (kind, name) = PrivateKind::split(name);
+    profile_of_kind(kind.as_str(), namespace, name)
+}
+
+/// Links to a profile by the kind and the name of the object.
+pub(crate) fn profile_of_kind(kind: &str, namespace: &str, name: &str) -> Markup {
+    let is_namespaced = kind == PrivateKind::Namespaced.as_str();
+    object(if is_namespaced { &["profiles", "namespaced"] } else { &["profiles"] }, namespace, name)
 }
 
 /// Links to `/SECTION/NAMESPACE/NAME`. The namespace of a cluster-scoped object is empty.

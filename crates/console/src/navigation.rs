@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use allotment_api::catalog::{PrivateCloudProfile, Shoot};
+use allotment_api::catalog::{NamespacedCloudProfile, PrivateCloudProfile, Shoot};
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::hosts::HostConfig;
 use allotment_api::nodes::NodePool;
@@ -161,7 +161,11 @@ static SECTIONS: [Section; 13] = [
         group: "Shoots",
         key: 'f',
         icon: "M12 4l9 4-9 4-9-4zM3 12l9 4 9-4M3 16l9 4 9-4",
-        audience: Audience::Owners(&[ApiResource::erase::<Shoot>, ApiResource::erase::<PrivateCloudProfile>]),
+        audience: Audience::Owners(&[
+            ApiResource::erase::<Shoot>,
+            ApiResource::erase::<PrivateCloudProfile>,
+            ApiResource::erase::<NamespacedCloudProfile>,
+        ]),
     },
 ];
 

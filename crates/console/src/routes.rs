@@ -1,12 +1,13 @@
 //! The route table of the views.
 
-use allotment_api::catalog::{CloudProfile, PrivateCloudProfile, Shoot};
+use allotment_api::catalog::{CloudProfile, NamespacedCloudProfile, PrivateCloudProfile, Shoot};
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::hosts::HostConfig;
 use allotment_api::nodes::NodePool;
 use allotment_api::placement::Seed;
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterSnapshot, ExtendedClusterRequest};
 use allotment_api::tenancy::ExtendedProject;
+use allotment_core::catalog::PrivateKind;
 use futures::future::LocalBoxFuture;
 use kube::Resource;
 use kube::api::ApiResource;
@@ -61,7 +62,12 @@ fn route(cx: &Context) -> LocalBoxFuture<'_, View> {
         ["placement", "shoots", ns, name] => tabs::<Shoot>(cx, ns, name, shoot::show(cx, ns, name)),
         ["profiles"] => Box::pin(profiles::list(cx)),
         ["profiles", name] => tabs::<CloudProfile>(cx, "", name, profile::cloud(cx, name)),
-        ["profiles", ns, name] => tabs::<PrivateCloudProfile>(cx, ns, name, profile::private(cx, ns, name)),
+        ["profiles", ns, name] => {
+            tabs::<PrivateCloudProfile>(cx, ns, name, profile::private(cx, PrivateKind::Private, ns, name))
+        }
+        ["profiles", "namespaced", ns, name] => {
+            tabs::<NamespacedCloudProfile>(cx, ns, name, profile::private(cx, PrivateKind::Namespaced, ns, name))
+        }
         ["releases"] => Box::pin(releases::list(cx)),
         ["releases", provider, config] => Box::pin(releases::show(cx, provider, config)),
         ["search"] => Box::pin(search::show(cx)),

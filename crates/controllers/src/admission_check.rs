@@ -8,6 +8,7 @@ use allotment_api::nodes::NodePool;
 use allotment_api::reasons::NodeReason;
 use allotment_api::requests::AccessRequest;
 use allotment_core::bypass::bypass_message;
+use allotment_core::catalog::PrivateKind;
 use allotment_core::nodes::NodeProblem;
 use allotment_core::placement::ShootEntry;
 use allotment_core::snapshot_signatures::SigningKey;
@@ -58,7 +59,9 @@ impl Trust {
 
     pub(crate) fn admits_profile(&self, profile: &CachedProfile) -> bool {
         let object = || json!({"metadata": profile.metadata, "spec": profile.spec});
-        self.0.as_ref().is_none_or(|check| check.was_object_admitted("privatecloudprofiles", &object()))
+        self.0
+            .as_ref()
+            .is_none_or(|check| check.was_object_admitted(PrivateKind::of(&profile.spec).resource(), &object()))
     }
 
     /// Converts a Shoot for placement. The platform never acts on an undecodable one, so that needs no check.

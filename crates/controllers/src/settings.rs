@@ -9,6 +9,6 @@ pub struct Settings {
     pub access_token_lifetime: Duration,
     /// How long a Cluster can take to provision before its requests are scheduled elsewhere.
     pub provisioning_deadline: Duration,
-    /// Whether to ignore CloudProfiles, PrivateCloudProfiles and Shoots.
+    /// Whether to ignore CloudProfiles, private profiles and Shoots.
     pub without_catalog: bool,
 }

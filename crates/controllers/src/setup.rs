@@ -72,7 +72,7 @@ impl ControllersBuilder {
         self
     }
 
-    /// Adds CloudProfiles, PrivateCloudProfiles and Shoots.
+    /// Adds CloudProfiles, private profiles and Shoots.
     pub fn catalog(mut self) -> Self {
         catalog::register(&mut self.registry, self.trust.clone());
         self

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use allotment_api::catalog::{CachedProfile, Date, Undecodable as UnreadObject};
 use allotment_core::catalog::{
-    self, CachedShoot, Catalog, Expiring, IndexedCloudProfile, ProfileKey, UndecodableProfile,
+    self, CachedShoot, Catalog, Expiring, IndexedCloudProfile, PrivateKind, ProfileKey, UndecodableProfile,
 };
 use allotment_core::write::ObjectKey;
 use allotment_machinery::printable;
@@ -33,8 +33,10 @@ pub struct CatalogView {
     /// The keys of the private profiles.
     pub private: Vec<ObjectKey>,
     shoots: Vec<(ObjectKey, Option<ProfileKey>)>,
-    /// Whether listing private profiles succeeded.
+    /// Whether listing PrivateCloudProfiles succeeded.
     pub private_listed: bool,
+    /// Whether listing NamespacedCloudProfiles succeeded.
+    pub namespaced_listed: bool,
     /// Whether listing Shoots succeeded.
     pub shoots_listed: bool,
 }
@@ -49,7 +51,7 @@ impl CatalogView {
     }
 
     pub fn add_private(&mut self, private: CachedProfile) {
-        let key = ObjectKey::of(&private.metadata);
+        let key = PrivateKind::key_of(&private);
         self.catalog.set_private(&key, Some(Arc::new(private)));
         self.private.push(key);
     }
@@ -60,9 +62,9 @@ impl CatalogView {
         self.catalog.set_undecodable_profile(&name, Arc::new(UndecodableProfile::read(profile)));
     }
 
-    pub fn add_undecodable_private(&mut self, profile: UnreadObject) {
-        let key = ObjectKey::of(&profile.metadata);
-        self.decode_errors.push(decode_error(&format!("PrivateCloudProfile {key}"), &profile.why));
+    pub fn add_undecodable_private(&mut self, kind: PrivateKind, profile: UnreadObject) {
+        let key = kind.key(&ObjectKey::of(&profile.metadata));
+        self.decode_errors.push(decode_error(&ProfileKey::Private(key.clone()).to_string(), &profile.why));
         self.catalog.set_undecodable_private(&key, Arc::new(UndecodableProfile::read(profile)));
     }
 
@@ -77,8 +79,13 @@ impl CatalogView {
 
     /// Marks the set of private profiles as complete.
     pub fn with_all_private_profiles(mut self) -> Self {
-        self.private_listed = true;
+        (self.private_listed, self.namespaced_listed) = (true, true);
         self
+    }
+
+    /// Returns whether listing the private profiles of a kind succeeded.
+    fn is_listed(&self, kind: PrivateKind) -> bool {
+        if kind == PrivateKind::Private { self.private_listed } else { self.namespaced_listed }
     }
 
     /// Passes the omissions and decoding errors to `note`.
@@ -112,7 +119,7 @@ impl CatalogView {
             let parent = self.catalog.private(key)?.spec.parent.name.as_str();
             let named = ProfileKey::Cloud(parent.to_owned());
             let is_missing = self.catalog.profile(parent).is_none() && self.catalog.undecodable(&named).is_none();
-            is_missing.then(|| format!("PrivateCloudProfile {key}: CloudProfile {parent:?} not found"))
+            is_missing.then(|| format!("{}: CloudProfile {parent:?} not found", ProfileKey::Private(key.clone())))
         });
         let shoots = self.shoots.iter().filter_map(|(shoot, profile)| {
             let is_undecodable = profile.as_ref().is_some_and(|profile| self.catalog.undecodable(profile).is_some());
@@ -122,8 +129,10 @@ impl CatalogView {
                 Some(ProfileKey::Cloud(name)) if self.catalog.profile(name).is_none() => {
                     format!("CloudProfile {name:?} not found")
                 }
-                Some(ProfileKey::Private(key)) if self.private_listed && self.catalog.private(key).is_none() => {
-                    format!("PrivateCloudProfile {key} not found")
+                Some(profile @ ProfileKey::Private(key))
+                    if self.is_listed(PrivateKind::split(&key.name).0) && self.catalog.private(key).is_none() =>
+                {
+                    format!("{profile} not found")
                 }
                 Some(_) => return None,
             };

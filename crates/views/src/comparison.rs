@@ -1,13 +1,14 @@
 //! The differences between a private profile and its parent.
 
 use allotment_api::catalog::CachedProfile;
-use allotment_core::catalog::{self, Change, Difference, Parent, Rendered};
+use allotment_core::catalog::{self, Change, Difference, Parent, PrivateKind, Rendered};
 use allotment_machinery::printable;
 use kube::ResourceExt;
 use serde_json::Value;
 
 /// The differences between a private profile and its parent.
 pub struct Comparison {
+    pub kind: PrivateKind,
     /// Namespace and name.
     pub key: (String, String),
     pub parent: String,
@@ -20,6 +21,7 @@ impl Comparison {
     pub fn new(private: &CachedProfile, parent: &Parent) -> Self {
         let rendered = catalog::render(parent, &private.spec);
         Comparison {
+            kind: PrivateKind::of(&private.spec),
             key: (private.namespace().unwrap_or_default(), private.name_any()),
             parent: parent.name().to_owned(),
             differences: catalog::diff(parent.spec(), &rendered.spec),
@@ -34,7 +36,7 @@ impl Comparison {
     pub fn title(&self) -> String {
         let (namespace, name) = &self.key;
         let slash = if namespace.is_empty() { "" } else { "/" };
-        format!("PrivateCloudProfile {namespace}{slash}{name}")
+        format!("{} {namespace}{slash}{name}", self.kind.as_str())
     }
 
     pub fn lines(&self) -> Vec<String> {

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use allotment_api::catalog::CachedProfile;
 use allotment_core::catalog::{
-    CachedShoot, Catalog, Expiring, IndexedCloudProfile, ProfileKey, Rendered, expire_private_profile, expiring,
-    render, used_versions,
+    CachedShoot, Catalog, Expiring, IndexedCloudProfile, PrivateKind, ProfileKey, ProfileName, Rendered,
+    expire_private_profile, expiring, render, used_versions,
 };
 use allotment_core::write::ObjectKey;
 use allotment_machinery::{printable, time};
@@ -62,8 +62,12 @@ fn listed(names: &[String], noun: &str, is_visible: bool) -> String {
     }
 }
 
-fn key_strings<'a>(keys: impl Iterator<Item = &'a ObjectKey>) -> Vec<String> {
-    keys.map(ToString::to_string).collect()
+/// Returns the namespaces and names of a CloudProfile's private profiles of one kind, marking undecodable ones.
+fn children(catalog: &Catalog, parent: &str, kind: PrivateKind) -> Vec<String> {
+    let decoded = catalog.children(parent).map(|(key, _)| (key, ""));
+    let all = decoded.chain(catalog.undecodable_children(parent).map(|(key, _)| (key, " (cannot be read)")));
+    let groups = PrivateKind::group(all).into_iter().filter(|(found, _)| *found == kind);
+    groups.flat_map(|(_, profiles)| profiles).map(|(key, note)| format!("{key}{note}")).collect()
 }
 
 /// Formats a Shoot's namespace and name, marking undecodable Shoots.
@@ -79,8 +83,9 @@ fn shoots_on(catalog: &Catalog, profile: &ProfileKey) -> Vec<String> {
 /// Reduces version rows to one private profile and its Shoots.
 fn own_versions(mut rows: Vec<Expiring>, profile: &ObjectKey, shoots: &[String]) -> Vec<Expiring> {
     let shoots: BTreeSet<&String> = shoots.iter().collect();
+    let profile = ProfileName::from(ProfileKey::Private(profile.clone()));
     rows.retain_mut(|row| {
-        row.profiles.retain(|name| name.namespace == profile.namespace && name.name == profile.name);
+        row.profiles.retain(|name| *name == profile);
         row.shoots.retain(|shoot| shoots.contains(shoot));
         !row.profiles.is_empty()
     });
@@ -94,7 +99,10 @@ pub struct CloudProfileReport<'a> {
     /// The namespace that the report is limited to.
     pub namespace: Option<&'a str>,
     now: Timestamp,
+    /// Its PrivateCloudProfiles.
     pub children: Vec<String>,
+    /// Its NamespacedCloudProfiles.
+    pub namespaced: Vec<String>,
     /// Shoots that use the CloudProfile directly.
     pub shoots: Vec<String>,
     /// Shoots that use one of its private profiles.
@@ -112,16 +120,13 @@ impl<'a> CloudProfileReport<'a> {
         let name = indexed.parent.name();
         let catalog = &view.catalog;
         let profile_key = ProfileKey::Cloud(name.to_owned());
-        let unread = || catalog.undecodable_children(name).map(|(key, _)| key);
         CloudProfileReport {
             indexed,
             view,
             namespace,
             now,
-            children: key_strings(catalog.children(name).map(|(key, _)| key))
-                .into_iter()
-                .chain(unread().map(|key| format!("{key} (cannot be read)")))
-                .collect(),
+            children: children(catalog, name, PrivateKind::Private),
+            namespaced: children(catalog, name, PrivateKind::Namespaced),
             // Shoots with an unknown profile are listed once, under the CloudProfile itself.
             shoots_of_children: catalog
                 .dependent_shoots(name)
@@ -139,11 +144,18 @@ impl<'a> CloudProfileReport<'a> {
     }
 
     fn is_complete(&self) -> bool {
-        self.view.private_listed && self.view.shoots_listed && self.namespace.is_none()
+        self.view.private_listed && self.view.namespaced_listed && self.view.shoots_listed && self.namespace.is_none()
     }
 
     fn blockers(&self) -> Vec<String> {
-        [counted(&self.children, "private profile"), counted(&self.shoots, "Shoot")].into_iter().flatten().collect()
+        [
+            counted(&self.children, "private profile"),
+            counted(&self.namespaced, "NamespacedCloudProfile"),
+            counted(&self.shoots, "Shoot"),
+        ]
+        .into_iter()
+        .flatten()
+        .collect()
     }
 
     pub fn as_value(&self) -> Value {
@@ -151,6 +163,7 @@ impl<'a> CloudProfileReport<'a> {
             "name": self.indexed.parent.name(),
             "conditions": self.indexed.status.conditions,
             "privateCloudProfiles": self.view.private_listed.then_some(&self.children),
+            "namespacedCloudProfiles": self.view.namespaced_listed.then_some(&self.namespaced),
             "shoots": self.view.shoots_listed.then_some(&self.shoots),
             "shootsOfPrivateCloudProfiles": self.view.shoots_listed.then_some(&self.shoots_of_children),
             "versionsInUse": self.versions,
@@ -167,7 +180,12 @@ impl<'a> CloudProfileReport<'a> {
         lines.push(format!("  type       {}", spec.type_));
         lines.extend(conditions(&self.indexed.status.conditions));
         let within = self.namespace.map(|namespace| format!(" in namespace {namespace}")).unwrap_or_default();
-        let children = listed(&self.children, "private profile", self.view.private_listed);
+        let private = || listed(&self.children, "private profile", self.view.private_listed);
+        let children = match counted(&self.namespaced, "NamespacedCloudProfile") {
+            Some(namespaced) if self.children.is_empty() => namespaced,
+            Some(namespaced) => format!("{} and {namespaced}", private()),
+            None => private(),
+        };
         lines.push(format!("  children   {children}{within}"));
         let shoots = listed(&self.shoots, "Shoot", self.view.shoots_listed);
         lines.push(format!("  shoots     {shoots}{within}"));
@@ -183,7 +201,7 @@ impl<'a> CloudProfileReport<'a> {
     }
 }
 
-/// The explanation of a PrivateCloudProfile.
+/// The explanation of a private profile.
 pub struct PrivateProfileReport<'a> {
     pub private: &'a CachedProfile,
     view: &'a CatalogView,
@@ -199,7 +217,7 @@ pub struct PrivateProfileReport<'a> {
 
 impl<'a> PrivateProfileReport<'a> {
     pub fn new(private: &'a CachedProfile, view: &'a CatalogView, now: Timestamp) -> Self {
-        let key = ObjectKey::of(&private.metadata);
+        let key = PrivateKind::key_of(private);
         let profile = ProfileKey::Private(key.clone());
         let indexed = view.catalog.profile(&private.spec.parent.name);
         let shoots = shoots_on(&view.catalog, &profile);
@@ -242,7 +260,7 @@ impl<'a> PrivateProfileReport<'a> {
         let faults = rendered.map(|rendered| rendered.faults.iter().map(ToString::to_string).collect::<Vec<_>>());
         json!({
             "namespace": self.key.namespace,
-            "name": self.key.name,
+            "name": self.private.metadata.name,
             "parent": self.private.spec.parent.name,
             "current": status.observed_generation == self.private.metadata.generation,
             "conditions": status.conditions,
@@ -262,7 +280,7 @@ impl<'a> PrivateProfileReport<'a> {
 
     pub fn as_text(&self) -> String {
         let status = &self.private.status;
-        let mut lines = vec![format!("PrivateCloudProfile {}", self.key)];
+        let mut lines = vec![ProfileKey::Private(self.key.clone()).to_string()];
         lines.push(format!("  parent     CloudProfile {}", self.private.spec.parent.name));
         if status.observed_generation != self.private.metadata.generation {
             lines.push("             the status is outdated; the latest spec has not been reconciled yet".to_owned());

@@ -95,7 +95,7 @@ impl ShootReport {
             "namespace": self.namespace,
             "name": self.shoot.name_any(),
             "stored": self.is_stored,
-            "profile": profile.map(|profile| json!({"kind": profile.kind.as_str(), "name": profile.name})),
+            "profile": profile.map(Reference::kind_and_name).map(|(kind, name)| json!({"kind": kind, "name": name})),
             "profileDeleting": self.terminating.is_some(),
             "cloudProfile": self.root.as_ref().map(|root| root.parent.name()),
             "conflicts": self.conflicts,
@@ -114,7 +114,8 @@ impl ShootReport {
             None => format!("Unnamed Shoot in namespace {}", self.namespace),
         }];
         if let Ok(profile) = &self.profile {
-            lines.push(format!("  profile    {} {}", profile.kind.as_str(), profile.name));
+            let (kind, name) = profile.kind_and_name();
+            lines.push(format!("  profile    {kind} {name}"));
             if let Some(root) = self.root.as_ref().filter(|_| profile.kind == ProfileKind::PrivateCloudProfile) {
                 lines.push(format!("  parent     CloudProfile {}", root.parent.name()));
             }

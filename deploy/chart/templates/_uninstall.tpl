@@ -64,7 +64,7 @@ from controller-gen.
 {{- range list "" "existing." "kind." "local." }}
 {{- $_ := set $groups (print . "cluster.openmcp.cloud") (list "*/*") }}
 {{- end }}
-{{- $catalog := list "cloudprofiles" "privatecloudprofiles" "shoots" }}
+{{- $catalog := list "cloudprofiles" "namespacedcloudprofiles" "privatecloudprofiles" "shoots" }}
 {{- $tenancy := list "projectgroups" "projects" "seedbindings" "seeds" "shootcertificates" }}
 {{- $controlPlanes := list "nestedapiservers" "nestedcontrollermanagers" "nestedcontrolplanes" "nestedetcds" "nestedschedulers" "nodepools" }}
 {{- range list

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use allotment_api::catalog::{CloudProfileReference, FINALIZER, REMOVED_VERSIONS};
-use allotment_core::catalog::VersionKey;
+use allotment_core::catalog::{PrivateKind, VersionKey};
 use allotment_machinery::apply::{Managers, disown_absent, set_managers};
 use allotment_machinery::json::{Map, Value};
 
@@ -21,6 +21,8 @@ pub struct Changes {
     pub(super) kubernetes: BTreeSet<String>,
     /// Image versions to remove, as name and version.
     pub(super) images: BTreeSet<(String, String)>,
+    /// Whether an image that loses all its versions stays if it sets `updateStrategy`.
+    keeps_strategies: bool,
     /// New values of `spec.cloudProfile` and `spec.cloudProfileName`.
     pub(super) reference: Option<(CloudProfileReference, Option<String>)>,
     /// New value of `metadata.managedFields`.
@@ -35,7 +37,8 @@ impl Changes {
         *self == Changes::default()
     }
 
-    pub(super) fn remove_versions(&mut self, versions: &BTreeSet<VersionKey<'_>>) {
+    pub(super) fn remove_versions(&mut self, versions: &BTreeSet<VersionKey<'_>>, kind: PrivateKind) {
+        self.keeps_strategies |= kind == PrivateKind::Namespaced && !versions.is_empty();
         for key in versions {
             match *key {
                 VersionKey::Kubernetes(version) => _ = self.kubernetes.insert(version.to_owned()),
@@ -115,7 +118,8 @@ impl Changes {
             let keep = |entry: &Value| {
                 !text(entry, "version").is_some_and(|version| self.images.contains(&(name.clone(), version.to_owned())))
             };
-            if image.as_object_mut().is_some_and(|image| retain(image, "versions", keep)) {
+            let stays = self.keeps_strategies && text(image, "updateStrategy").is_some();
+            if image.as_object_mut().is_some_and(|image| retain(image, "versions", keep)) && !stays {
                 emptied.insert(index);
             }
         }

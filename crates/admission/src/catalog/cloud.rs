@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::catalog::{ACCEPT_CHILD_ERRORS, CachedProfile, CloudProfileSpec};
 use allotment_core::catalog::{
-    CachedShoot, Effect, Parent, Part, ProfileKey, VersionKey, dropped_in_use, dropped_versions, effects,
+    CachedShoot, Effect, Parent, Part, PrivateKind, ProfileKey, VersionKey, dropped_in_use, dropped_versions, effects,
     errors_from_parent_change, is_self_contained, render, size_limit_error, validate_cloud_profile, version_matches,
     withdraws, withdraws_runnable_image,
 };
@@ -15,7 +15,7 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::context::{RequestContext, Specs};
 use super::lookups::{Dependents, Lookup, LookupResults};
-use super::messages::{list, list_undecodable, removed_in_use};
+use super::messages::{UNDECODABLE, list, list_private, list_undecodable, removed_in_use};
 use crate::Denial;
 use crate::warnings::bounded;
 
@@ -69,13 +69,13 @@ fn check_type_change(old: &CloudProfileSpec, new: &CloudProfileSpec, dependents:
         return None;
     }
     let children = dependents.children.iter().filter(|(_, child)| child.metadata.deletion_timestamp.is_none());
-    let children: Vec<String> = children.map(|(key, _)| key.to_string()).collect();
+    let children: Vec<(&ObjectKey, &str)> = children.map(|(key, _)| (key, "")).collect();
     let shoots: Vec<&ObjectKey> =
         dependents.shoots.iter().filter(|(_, shoot)| shoot.is_live()).map(|(key, _)| key).collect();
     let mut users = Vec::new();
     if !children.is_empty() || !dependents.unread.is_empty() {
-        let unread = dependents.unread.iter().map(|key| format!("{key} (cannot be read)"));
-        users.push(format!("PrivateCloudProfiles {}", list(children.into_iter().chain(unread))));
+        let unread = dependents.unread.iter().map(|key| (key, UNDECODABLE));
+        users.push(list_private(children.into_iter().chain(unread)));
     }
     if !shoots.is_empty() {
         users.push(format!("Shoots {}", list(shoots)));
@@ -124,19 +124,19 @@ fn child_warnings(before: &Parent, after: &Parent, dependents: &Dependents, now:
     let live = dependents.children.iter().filter(|(_, child)| child.metadata.deletion_timestamp.is_none());
     let all = effects(before, after, live.map(|(key, child)| (key, &child.spec)), now);
     let warnings = all.into_iter().take(MAX_ERRORS).map(|((path, effect), children)| {
-        let names = list(children);
+        let names = list_private(children.into_iter().map(|key| (key, "")));
         match effect {
             Effect::Overruled => {
-                format!("{path}: overrides the different value in PrivateCloudProfiles {names}")
+                format!("{path}: overrides the different value in {names}")
             }
             Effect::StandsAlone => format!(
-                "{path}: PrivateCloudProfiles {names} now define this entry themselves and inherit none of its \
+                "{path}: {names} now define this entry themselves and inherit none of its \
                  fields"
             ),
-            Effect::Goes => format!("{path}: will also be removed from PrivateCloudProfiles {names}"),
+            Effect::Goes => format!("{path}: will also be removed from {names}"),
             Effect::GivesLonger => {
                 format!(
-                    "{path}: PrivateCloudProfiles {names} set a later expiration date; their new Shoots can use it \
+                    "{path}: {names} set a later expiration date; their new Shoots can use it \
                  until then"
                 )
             }
@@ -283,14 +283,17 @@ fn invalidated_children(
         size_error(after).filter(|_| grows && size_error(before).is_none())
     };
     let live = dependents.children.iter().filter(|(_, child)| child.metadata.deletion_timestamp.is_none());
-    let invalid: Vec<String> = live
-        .filter_map(|(key, child)| {
-            let errors = errors_from_parent_change(before, after, &child.spec, request.write.now);
-            errors.into_iter().next().or_else(|| exceeds_limit(child)).map(|error| format!("{key} ({error})"))
-        })
-        .collect();
-    let subject = if invalid.len() == 1 { "PrivateCloudProfile" } else { "PrivateCloudProfiles" };
-    (!invalid.is_empty()).then(|| format!("{} {subject} invalid: {}", invalid.len(), list(invalid)))
+    let invalid = live.filter_map(|(key, child)| {
+        let errors = errors_from_parent_change(before, after, &child.spec, request.write.now);
+        Some((key, errors.into_iter().next().or_else(|| exceeds_limit(child))?))
+    });
+    let describe = |(kind, invalid): (PrivateKind, Vec<(ObjectKey, FieldError)>)| {
+        let plural = if invalid.len() == 1 { "" } else { "s" };
+        let errors = list(invalid.iter().map(|(key, error)| format!("{key} ({error})")));
+        format!("{} {}{plural} invalid: {errors}", invalid.len(), kind.as_str())
+    };
+    let groups: Vec<String> = PrivateKind::group(invalid).into_iter().map(describe).collect();
+    (!groups.is_empty()).then(|| groups.join(", and "))
 }
 
 /// Describes the objects that use the CloudProfile, if there are any.
@@ -299,10 +302,10 @@ pub(super) fn describe_dependents(request: &RequestContext<'_>, results: &Lookup
     let itself = ProfileKey::Cloud(name.to_owned());
     let mut users = Vec::new();
     if !dependents.children.is_empty() {
-        users.push(format!("PrivateCloudProfiles {}", list(dependents.children.iter().map(|(key, _)| key))));
+        users.push(list_private(dependents.children.iter().map(|(key, _)| (key, ""))));
     }
     if !dependents.unread.is_empty() {
-        users.push(format!("PrivateCloudProfiles {}", list_undecodable(&dependents.unread)));
+        users.push(list_private(dependents.unread.iter().map(|key| (key, UNDECODABLE))));
     }
     let direct = dependents.shoots.iter().filter(|(_, shoot)| shoot.may_use(&itself));
     let mut shoots = direct.map(|(key, shoot)| format!("{}/{}", key.namespace, shoot.display_name())).peekable();

@@ -1,6 +1,7 @@
 //! The parts of a catalog write that the rules of each kind read.
 
 use allotment_api::catalog::PrivateCloudProfileSpec;
+use allotment_core::catalog::PrivateKind;
 use allotment_machinery::field::{BadValue, FieldError, Path};
 use allotment_machinery::json::Value;
 use serde::de::DeserializeOwned;
@@ -23,6 +24,16 @@ impl<'a> RequestContext<'a> {
             "" => name_of(self.write.old).or_else(|| name_of(self.write.object)).unwrap_or_default(),
             name => name,
         }
+    }
+
+    /// Returns the kind if the object is a private profile.
+    pub(super) fn private_kind(&self) -> Option<PrivateKind> {
+        PrivateKind::parse(self.write.kind)
+    }
+
+    /// Returns the name under which lookups find the object.
+    pub(super) fn qualified_name(&self) -> String {
+        self.private_kind().map_or_else(|| self.name().to_owned(), |kind| kind.qualify(self.name()))
     }
 }
 

@@ -4,7 +4,7 @@
 //! Shoots. Two such writes can each be valid and still conflict. Dependents therefore take shared locks on their
 //! profiles, and a write of a profile takes an exclusive lock.
 
-use allotment_core::catalog::ProfileKey;
+use allotment_core::catalog::{PrivateKind, ProfileKey};
 use allotment_core::write::ObjectKey;
 use allotment_machinery::json::Value;
 
@@ -17,7 +17,7 @@ pub enum RequiredLocks {
     None,
     /// An exclusive lock on this CloudProfile.
     Cloud(String),
-    /// An exclusive lock on this PrivateCloudProfile, and a shared lock on the named parent.
+    /// An exclusive lock on this private profile, and a shared lock on the named parent.
     Private(ObjectKey, String),
     /// Shared locks on the profile that a Shoot uses, and on its parent if it has one.
     Shoot(ProfileKey),
@@ -34,13 +34,13 @@ impl RequiredLocks {
             "" => text(object, &["metadata", "name"]),
             name => name,
         };
+        if let Some(kind) = PrivateKind::parse(write.kind) {
+            let parent = object.at(&["spec", "parent"]).and_then(Value::as_str);
+            let parent = parent.unwrap_or_else(|| text(object, &["spec", "parent", "name"]));
+            return RequiredLocks::Private(ObjectKey::new(write.namespace, kind.qualify(name)), parent.to_owned());
+        }
         match write.kind {
             "CloudProfile" => RequiredLocks::Cloud(name.to_owned()),
-            "PrivateCloudProfile" => {
-                let parent = object.at(&["spec", "parent"]).and_then(Value::as_str);
-                let parent = parent.unwrap_or_else(|| text(object, &["spec", "parent", "name"]));
-                RequiredLocks::Private(ObjectKey::new(write.namespace, name), parent.to_owned())
-            }
             // Only changes to the spec of a Shoot are validated.
             "Shoot" if write.operation != Operation::Delete && object.get("spec") != write.old.get("spec") => {
                 RequiredLocks::used_by(object, write.namespace).map_or(RequiredLocks::None, RequiredLocks::Shoot)
@@ -53,8 +53,10 @@ impl RequiredLocks {
         let reference = ["name", "kind"].map(|field| text(shoot, &["spec", "cloudProfile", field]));
         match reference {
             ["", _] => Some(text(shoot, &["spec", "cloudProfileName"])).filter(|name| !name.is_empty()),
-            [name, "PrivateCloudProfile"] => return Some(ProfileKey::Private(ObjectKey::new(namespace, name))),
-            [name, _] => Some(name),
+            [name, kind] => match PrivateKind::parse(kind) {
+                Some(kind) => return Some(ProfileKey::Private(ObjectKey::new(namespace, kind.qualify(name)))),
+                None => Some(name),
+            },
         }
         .map(|name| ProfileKey::Cloud(name.to_owned()))
     }
@@ -98,6 +100,11 @@ mod tests {
         uses(json!({"cloudProfile": {"name": "c"}}), RequiredLocks::Shoot(cloud("c")));
         let private = json!({"cloudProfile": {"kind": "PrivateCloudProfile", "name": "p"}, "cloudProfileName": "c"});
         uses(private.clone(), RequiredLocks::Shoot(ProfileKey::Private(key("p"))));
+        let namespaced = || key(&PrivateKind::Namespaced.qualify("p"));
+        let expect = RequiredLocks::Private(namespaced(), "c".to_owned());
+        check("NamespacedCloudProfile", Update, "p", json!({"spec": {"parent": {"name": "c"}}}), expect);
+        let reference = json!({"cloudProfile": {"kind": "NamespacedCloudProfile", "name": "p"}});
+        uses(reference, RequiredLocks::Shoot(ProfileKey::Private(namespaced())));
         uses(json!({}), RequiredLocks::None);
         check("Shoot", Delete, "s", json!({"spec": private}), RequiredLocks::None);
     }

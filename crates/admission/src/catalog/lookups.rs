@@ -13,11 +13,11 @@ use crate::lookup::Results;
 pub enum Lookup {
     /// The latest version of the named CloudProfile.
     Profile(String),
-    /// The latest version of the named PrivateCloudProfile in the write's namespace.
+    /// The latest version of the private profile with this qualified name in the write's namespace.
     Private(String),
     /// The dependents of the named CloudProfile.
     Family(String),
-    /// The Shoots that use the named PrivateCloudProfile in the write's namespace.
+    /// The Shoots that use the private profile with this qualified name in the write's namespace.
     Users(String),
     /// Whether the caller has this verb on the PrivateCloudProfile being written.
     Allowed(Verb),

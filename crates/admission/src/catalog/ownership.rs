@@ -26,7 +26,9 @@ pub(super) fn desired_managers(
     let entries = shoot.at(&["metadata", "managedFields"])?;
     let owns_legacy = |entry: &Value| entry.at(&["fieldsV1", "f:spec", "f:cloudProfileName"]).is_some();
     let (source, linked) = match kind? {
-        "PrivateCloudProfile" => (FieldSet::from_dotted_paths([KIND, NAME]), FieldSet::from_dotted_paths([LEGACY])),
+        "PrivateCloudProfile" | "NamespacedCloudProfile" => {
+            (FieldSet::from_dotted_paths([KIND, NAME]), FieldSet::from_dotted_paths([LEGACY]))
+        }
         // Not the name: an apply could remove it and leave another manager's kind, which is an invalid reference.
         "CloudProfile" if entries.as_array()?.iter().any(owns_legacy) => {
             (FieldSet::from_dotted_paths([LEGACY]), FieldSet::from_dotted_paths([KIND]))

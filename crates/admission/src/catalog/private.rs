@@ -1,19 +1,20 @@
-//! Admission rules for PrivateCloudProfiles.
+//! Admission rules for PrivateCloudProfiles and NamespacedCloudProfiles.
 
 use std::cell::LazyCell;
-use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
 use allotment_api::catalog::{PrivateCloudProfileStatus, RemovedVersion};
 use allotment_core::catalog::{
-    CachedShoot, IndexedCloudProfile, NoParent, PrivateView, PrivateWrite, ResolvedImages, ValidationResult, Verb,
-    VersionKey, denial, dropped_in_use, expired_entries, missing_parent_error, private_status, removed_by_write,
-    render, required_verbs, size_limit_error, validate_private_profile, without_expired,
+    CachedShoot, FieldVerb, IndexedCloudProfile, NoParent, PastEntries, PrivateKind, PrivateView, PrivateWrite,
+    ResolvedImages, ValidationResult, Verb, denial, dropped_in_use, expired_entries, missing_parent_error,
+    private_status, removed_by_write, render, required_verbs, size_limit_error, validate_private_profile,
+    without_expired,
 };
 use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
 use allotment_machinery::json::{Map, Value};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 
+use super::changes::Changes;
 use super::context::{PrivateSpecs, RequestContext};
 use super::lookups::{Lookup, LookupResults};
 use super::messages::{list_shoots, removed_in_use};
@@ -23,7 +24,7 @@ use crate::{Denial, Operation, Stage};
 /// Hint appended to a truncated list of warnings.
 const TRUNCATION_HINT: &str = "; see status.conflicts for conflicts with the parent";
 
-/// A parsed write of a PrivateCloudProfile.
+/// A parsed write of a private profile.
 #[derive(Debug)]
 pub(super) struct Private {
     pub(super) specs: PrivateSpecs,
@@ -31,11 +32,20 @@ pub(super) struct Private {
     pub(super) removed: Vec<RemovedVersion>,
     /// The verbs that the caller needs. Computed once, so lookups and validation use the same set.
     verbs: OnceLock<Vec<Verb>>,
+    /// The verbs of a NamespacedCloudProfile that the caller has.
+    pub(super) granted: Vec<FieldVerb>,
 }
 
 impl Private {
-    pub(super) fn new(specs: PrivateSpecs, removed: Vec<RemovedVersion>) -> Self {
-        Private { specs, removed, verbs: OnceLock::new() }
+    pub(super) fn new(kind: &str, mut specs: PrivateSpecs, removed: Vec<RemovedVersion>) -> Self {
+        for spec in specs.old.iter_mut().chain([&mut specs.new]) {
+            spec.overrides_parent = kind == PrivateKind::Namespaced.as_str();
+        }
+        Private { specs, removed, verbs: OnceLock::new(), granted: Vec::new() }
+    }
+
+    fn kind(&self) -> PrivateKind {
+        PrivateKind::of(&self.specs.new)
     }
 
     pub(super) fn required_lookups(
@@ -52,14 +62,18 @@ impl Private {
         let parent = &self.specs.new.parent.name;
         let mut required = Vec::new();
         required.extend((!parent.is_empty()).then(|| Lookup::Profile(parent.clone())));
-        required.extend((!is_new).then(|| Lookup::Users(request.name().to_owned())));
+        required.extend((!is_new).then(|| Lookup::Users(request.qualified_name())));
         let missing = results.missing(required);
         if stage != Stage::Validate || !missing.is_empty() {
             return missing;
         }
         let mut required = Vec::new();
         if !parent.is_empty() && results.profile(parent).is_none() {
-            required.push(Lookup::Private(parent.clone()));
+            required.push(Lookup::Private(self.kind().qualify(parent)));
+        }
+        // A lookup cannot name the verbs of the other kind. See `field_verbs`.
+        if self.kind() != PrivateKind::Private {
+            return results.missing(required);
         }
         for verb in self.verbs(request, results).iter().copied() {
             let lookup = Lookup::Allowed(verb);
@@ -90,7 +104,8 @@ impl Private {
         read: impl FnOnce(&PrivateWrite<'_>, &IndexedCloudProfile) -> T,
     ) -> Option<T> {
         let profile = results.profile(&self.specs.new.parent.name)?;
-        let shoots = || results.users(request.name()).iter().map(|(_, shoot)| &**shoot);
+        let users = results.users(&request.qualified_name());
+        let shoots = || users.iter().map(|(_, shoot)| &**shoot);
         // The controller also resolves against the stored spec, so both keep the same versions.
         let resolved = LazyCell::new(|| ResolvedImages::new(&profile.parent, self.specs.old.as_ref(), shoots()));
         let in_use = |image: &str, version: &str| {
@@ -107,13 +122,14 @@ impl Private {
         Some(read(&write, profile))
     }
 
-    /// Returns the expired versions in the new spec, except those that this write introduces.
-    pub(super) fn expired_versions(
-        &self,
-        request: &RequestContext<'_>,
-        results: &LookupResults,
-    ) -> BTreeSet<VersionKey<'_>> {
-        self.with_write(request, results, |write, _| expired_entries(&self.specs.new, write)).unwrap_or_default()
+    /// Drops the expired versions from the new spec. A PrivateCloudProfile keeps those that this write introduces, so
+    /// that validation rejects them.
+    pub(super) fn drop_expired(&self, request: &RequestContext<'_>, results: &LookupResults, changes: &mut Changes) {
+        let expired = self.with_write(request, results, |write, _| expired_entries(&self.specs.new, write));
+        changes.remove_versions(&expired.unwrap_or_default(), self.kind());
+        let past = PastEntries::find(&self.specs.new, self.specs.old.as_ref(), request.write.now);
+        changes.remove_versions(past.keys(), self.kind());
+        changes.warnings.extend(bounded(past.warnings(&self.removed), 0, ""));
     }
 
     /// Returns the expired versions that this write removes from the stored object.
@@ -144,16 +160,36 @@ impl Private {
         verbs.unwrap_or_else(|| required_verbs(old, new))
     }
 
+    /// Returns the verbs that this change of a NamespacedCloudProfile requires.
+    pub(super) fn field_verbs(&self, request: &RequestContext<'_>, results: &LookupResults) -> Vec<FieldVerb> {
+        if request.platform || self.kind() == PrivateKind::Private {
+            return Vec::new();
+        }
+        let parent = results.profile(&self.specs.new.parent.name).map(|profile| &profile.parent);
+        FieldVerb::for_namespaced(self.verbs(request, results), self.specs.old.as_ref(), &self.specs.new, parent)
+    }
+
+    /// Returns the denial message if the caller lacks a verb.
+    fn missing_verbs_message(&self, request: &RequestContext<'_>, results: &LookupResults) -> Option<String> {
+        let user = &request.write.caller.username;
+        if self.kind() != PrivateKind::Private {
+            let mut missing = self.field_verbs(request, results);
+            missing.retain(|verb| !self.granted.contains(verb));
+            return (!missing.is_empty()).then(|| FieldVerb::denial(user, self.kind(), &missing));
+        }
+        let needed = self.verbs(request, results).iter().copied();
+        let missing: Vec<Verb> = needed.filter(|verb| !results.allows(&Lookup::Allowed(*verb))).collect();
+        let has_source_rule = missing.iter().any(|verb| results.allows(&Lookup::AllowedBySource(*verb)));
+        (!missing.is_empty()).then(|| denial(user, &missing, has_source_rule))
+    }
+
     pub(super) fn validate(
         &self,
         request: &RequestContext<'_>,
         results: &LookupResults,
     ) -> Result<Vec<String>, Denial> {
-        let needed = self.verbs(request, results).iter().copied();
-        let missing: Vec<Verb> = needed.filter(|verb| !results.allows(&Lookup::Allowed(*verb))).collect();
-        if !missing.is_empty() {
-            let has_source_rule = missing.iter().any(|verb| results.allows(&Lookup::AllowedBySource(*verb)));
-            return Err(Denial::Forbidden(denial(&request.write.caller.username, &missing, has_source_rule)));
+        if let Some(message) = self.missing_verbs_message(request, results) {
+            return Err(Denial::Forbidden(message));
         }
         let report = self.with_write(request, results, |write, profile| {
             let mut report = validate_private_profile(&self.specs.new, write);
@@ -211,7 +247,7 @@ impl Private {
 
     /// Warns about removed entries that Shoots use.
     fn removal_warnings(&self, request: &RequestContext<'_>, results: &LookupResults) -> Vec<String> {
-        let users = results.users(request.name());
+        let users = results.users(&request.qualified_name());
         let profile = results.profile(&self.specs.new.parent.name);
         let (Some(old), Some(profile), false) = (&self.specs.old, profile, users.is_empty()) else { return Vec::new() };
         let (before, after) = (render(&profile.parent, old).spec, render(&profile.parent, &self.specs.new).spec);
@@ -230,7 +266,8 @@ impl Private {
         let conditions = request.write.object.at(&["status", "conditions"]);
         let conditions: Option<Vec<Condition>> =
             conditions.and_then(|conditions| serde_json::from_str(&conditions.to_string()).ok());
-        let shoots: Vec<&CachedShoot> = results.users(request.name()).iter().map(|(_, shoot)| &**shoot).collect();
+        let shoots: Vec<&CachedShoot> =
+            results.users(&request.qualified_name()).iter().map(|(_, shoot)| &**shoot).collect();
         Some(private_status(&PrivateView {
             metadata: &metadata,
             generation: metadata.generation,
@@ -251,9 +288,9 @@ impl Private {
             format!("the CloudProfile exists but cannot be decoded ({error}); ask a platform operator to repair it")
         });
         // A private profile may share its parent's name. The lookup then finds the profile itself.
+        let sibling = self.kind().qualify(&reference.name);
         let is_private = reference.name != request.name()
-            && (results.private(&reference.name).is_some()
-                || decode_error(Lookup::Private(reference.name.clone())).is_some());
+            && (results.private(&sibling).is_some() || decode_error(Lookup::Private(sibling)).is_some());
         let missing = "there is no CloudProfile of that name; create it first or choose another parent";
         let cause = match &decode_detail {
             Some(detail) => NoParent::Missing(detail),
@@ -277,7 +314,7 @@ fn parent() -> Path {
 
 /// Describes the Shoots that use the profile, if there are any.
 pub(super) fn describe_dependents(request: &RequestContext<'_>, results: &LookupResults) -> Option<String> {
-    let (name, users) = (request.name(), results.users(request.name()));
+    let (name, users) = (request.name(), results.users(&request.qualified_name()));
     let shoots = || list_shoots(users);
-    (!users.is_empty()).then(|| format!("PrivateCloudProfile {name:?} is used by Shoots {}", shoots()))
+    (!users.is_empty()).then(|| format!("{} {name:?} is used by Shoots {}", request.write.kind, shoots()))
 }

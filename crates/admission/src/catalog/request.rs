@@ -1,11 +1,11 @@
-//! Parsing of catalog writes, and the rules that the three kinds share.
+//! Parsing of catalog writes, and the rules that all kinds share.
 
 use allotment_api::catalog::{
     CloudProfileSpec, FINALIZER, GROUP, PrivateCloudProfileStatus, REMOVED_VERSIONS, RemovedVersion, ShootSpec,
 };
 use allotment_api::names::CLUSTER_UID;
 use allotment_api::placement::BINDING_SUBRESOURCE;
-use allotment_core::catalog::{reference, reference_fields, removed_versions};
+use allotment_core::catalog::{FieldVerb, reference, reference_fields, removed_versions};
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::Value;
 
@@ -18,6 +18,7 @@ use crate::mistakes::misspelled_fields;
 use crate::{Config, Denial, Operation, Stage, Write};
 
 const PRIVATE: &str = "PrivateCloudProfile";
+const NAMESPACED: &str = "NamespacedCloudProfile";
 /// Denial message for an object that bypassed mutating admission.
 const NOT_MUTATED: &str = "the object was not mutated as required (finalizer allotment.dev/catalog, preserved annotation \
  allotment.dev/removed-versions, normalized profile reference): the platform's mutating webhook did not respond, or \
@@ -25,7 +26,7 @@ const NOT_MUTATED: &str = "the object was not mutated as required (finalizer all
 
 /// Returns whether the catalog rules apply to this kind.
 pub fn handles_kind(group: &str, kind: &str) -> bool {
-    group == GROUP && matches!(kind, "CloudProfile" | PRIVATE | "Shoot")
+    group == GROUP && matches!(kind, "CloudProfile" | PRIVATE | NAMESPACED | "Shoot")
 }
 
 /// A catalog write with its specs decoded.
@@ -57,7 +58,7 @@ impl<'a> ParsedRequest<'a> {
     /// # Errors
     /// Denies writes to a subresource that only the platform may write.
     pub fn parse(config: &Config, write: &'a Write<'a>) -> Result<Option<Self>, Denial> {
-        if config.is_own(write.caller) && write.kind == PRIVATE {
+        if config.is_own(write.caller) && matches!(write.kind, PRIVATE | NAMESPACED) {
             return Ok(ParsedRequest::parse_expiry(write));
         }
         ParsedRequest::parse_with(config, write, Subject::parse)
@@ -70,7 +71,7 @@ impl<'a> ParsedRequest<'a> {
         if !is_update || write.object.at(&path) == write.old.at(&path) {
             return None;
         }
-        let subject = Subject::Expiry(Box::new(Private::new(Specs::parse(write).ok()?, Vec::new())));
+        let subject = Subject::Expiry(Box::new(Private::new(write.kind, Specs::parse(write).ok()?, Vec::new())));
         Some(ParsedRequest { context: RequestContext { write, platform: true }, is_terminating: false, subject })
     }
 
@@ -80,7 +81,7 @@ impl<'a> ParsedRequest<'a> {
     /// See [`ParsedRequest::parse`].
     pub fn parse_for_mutation(config: &Config, write: &'a Write<'a>) -> Result<Option<Self>, Denial> {
         ParsedRequest::parse_with(config, write, |write| match (write.kind, write.operation) {
-            // A new profile has no expired versions to remove. Only the controller removes them from a CloudProfile.
+            // A new PrivateCloudProfile has no versions to remove. Only the controller removes those of a CloudProfile.
             ("CloudProfile", _) | (PRIVATE, Operation::Create) => Subject::Skipped,
             _ => Subject::parse(write),
         })
@@ -122,9 +123,10 @@ impl<'a> ParsedRequest<'a> {
             Operation::Update => write.object.get("spec") != write.old.get("spec"),
             Operation::Delete => false,
         };
-        let is_stored = write.kind == PRIVATE && write.subresource.is_empty();
-        let subject =
-            || Subject::Private(Specs::parse_new(write).map(|specs| Box::new(Private::new(specs, Vec::new()))));
+        let is_stored = matches!(write.kind, PRIVATE | NAMESPACED) && write.subresource.is_empty();
+        let subject = || {
+            Subject::Private(Specs::parse_new(write).map(|specs| Box::new(Private::new(write.kind, specs, Vec::new()))))
+        };
         (changes && is_stored).then(|| ParsedRequest {
             context: RequestContext { write, platform: true },
             is_terminating: false,
@@ -132,7 +134,8 @@ impl<'a> ParsedRequest<'a> {
         })
     }
 
-    /// Returns the status to store with a PrivateCloudProfile in the same write.
+    /// Returns the status to store with a private profile in the same write. That of a NamespacedCloudProfile must
+    /// be converted to its own type.
     pub fn status(&self, results: &LookupResults) -> Option<PrivateCloudProfileStatus> {
         match &self.subject {
             Subject::Private(Ok(private)) => private.status(&self.context, results),
@@ -155,11 +158,26 @@ impl<'a> ParsedRequest<'a> {
         if stage == Stage::Validate && (self.is_deletion() || self.removes_finalizer()) {
             required.extend(results.missing(match self.context.write.kind {
                 "CloudProfile" => Some(Lookup::Family(self.name().to_owned())),
-                PRIVATE => Some(Lookup::Users(self.name().to_owned())),
+                PRIVATE | NAMESPACED => Some(Lookup::Users(self.context.qualified_name())),
                 _ => None,
             }));
         }
         required
+    }
+
+    /// Returns the custom verbs that the caller needs on the NamespacedCloudProfile, given the lookups for validation.
+    pub fn field_verbs(&self, results: &LookupResults) -> Vec<FieldVerb> {
+        match &self.subject {
+            Subject::Private(Ok(private)) => private.field_verbs(&self.context, results),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Records that the caller has one of the [`Self::field_verbs`]. Validation denies a write that needs another.
+    pub fn grant(&mut self, verb: FieldVerb) {
+        if let Subject::Private(Ok(private)) = &mut self.subject {
+            private.granted.push(verb);
+        }
     }
 
     /// Returns whether this is a deletion. Lookups for a deletion only produce warnings.
@@ -181,14 +199,14 @@ impl<'a> ParsedRequest<'a> {
         if self.is_deletion() {
             return changes;
         }
-        if self.context.write.kind == PRIVATE {
+        if self.context.private_kind().is_some() {
             self.record_removals(results, &mut changes);
         }
         if self.context.write.kind == "Shoot" {
             changes.managers = ownership::desired_managers(self.context.write.object, changes.reference.as_ref());
         }
         if let Subject::Private(Ok(private)) = &self.subject {
-            changes.remove_versions(&private.expired_versions(&self.context, results));
+            private.drop_expired(&self.context, results, &mut changes);
         }
         changes
     }
@@ -284,7 +302,7 @@ impl<'a> ParsedRequest<'a> {
     fn describe_dependents(&self, results: &LookupResults) -> Option<String> {
         match self.context.write.kind {
             "CloudProfile" => cloud::describe_dependents(&self.context, results),
-            PRIVATE => private::describe_dependents(&self.context, results),
+            PRIVATE | NAMESPACED => private::describe_dependents(&self.context, results),
             _ => None,
         }
     }
@@ -308,7 +326,8 @@ impl<'a> ParsedRequest<'a> {
         if desired.is_none() {
             changes.warnings.push(format!(
                 "metadata.annotations[{REMOVED_VERSIONS}] may only be set by the platform and was ignored: no \
-                 version was removed from this PrivateCloudProfile"
+                 version was removed from this {}",
+                self.context.write.kind
             ));
         }
         changes.removed = Some(desired);
@@ -319,7 +338,7 @@ impl<'a> ParsedRequest<'a> {
     /// Ignores removal times and dependent Shoots, because both can change between mutation and validation.
     fn is_removal_record_valid(&self, results: &LookupResults) -> bool {
         let (new, old) = (removal_annotation(self.context.write.object), removal_annotation(self.context.write.old));
-        if new == old || self.context.write.kind != PRIVATE {
+        if new == old || self.context.private_kind().is_none() {
             return true;
         }
         let removals = self.removals(results, false);
@@ -346,10 +365,11 @@ impl Subject {
     fn parse(write: &Write<'_>) -> Self {
         match write.kind {
             "CloudProfile" => Subject::Cloud(Specs::parse(write).map(Box::new)),
-            PRIVATE => Subject::Private(
-                Specs::parse(write)
-                    .map(|specs| Box::new(Private::new(specs, parse_removals(removal_annotation(write.old))))),
-            ),
+            PRIVATE | NAMESPACED => {
+                Subject::Private(Specs::parse(write).map(|specs| {
+                    Box::new(Private::new(write.kind, specs, parse_removals(removal_annotation(write.old))))
+                }))
+            }
             _ => Subject::Shoot(Specs::parse(write).map(Box::new)),
         }
     }

@@ -73,8 +73,9 @@ fn target<'a>(
         ProfileKind::PrivateCloudProfile => {
             let namespace = request.write.namespace;
             let private = results.private(&reference.name);
-            let private = private
-                .ok_or_else(|| format!("there is no PrivateCloudProfile of that name in namespace {namespace:?}"))?;
+            let (kind, _) = reference.kind_and_name();
+            let private =
+                private.ok_or_else(|| format!("there is no {kind} of that name in namespace {namespace:?}"))?;
             let parent = &private.spec.parent.name;
             if let Some(reason) = results.decode_error(&Lookup::Profile(parent.clone())) {
                 return Err(format!("its parent CloudProfile {parent:?} cannot be decoded ({reason})"));
@@ -166,7 +167,7 @@ fn check_same_profile(
             let errors = check_usage(&specs.new, old, &CloudProfileSpec::default(), desired, request.write.now);
             let Some(first) = errors.first() else { return Vec::new() };
             let detail = format!("{reason}, so {} cannot be changed", first.path);
-            vec![FieldError::invalid(&path(), &desired.name, detail)]
+            vec![FieldError::invalid(&path(), desired.kind_and_name().1, detail)]
         }
     }
 }
@@ -180,7 +181,7 @@ fn check_new_profile(
     target: Result<&Target<'_>, &String>,
     results: &LookupResults,
 ) -> Vec<FieldError> {
-    let reject = |detail: String| vec![FieldError::invalid(&path(), &desired.name, detail)];
+    let reject = |detail: String| vec![FieldError::invalid(&path(), desired.kind_and_name().1, detail)];
     let target = match target {
         Ok(target) => target,
         Err(reason) => return reject(format!("{reason}; create or repair the profile first, or choose another one")),

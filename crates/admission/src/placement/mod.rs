@@ -18,7 +18,7 @@ use crate::{Denial, Operation, Write};
 pub use crate::mistakes::misspelled_fields;
 pub use lookups::{Found, Halt, Lookup, LookupResults};
 
-/// Denies a new Shoot or PrivateCloudProfile in the namespace of a ProjectGroup. Any user can get such a namespace, and
+/// Denies a new Shoot or private profile in the namespace of a ProjectGroup. Any user can get such a namespace, and
 /// both kinds block the deletion of their CloudProfile.
 pub fn check_namespace(write: &Write<'_>, results: &LookupResults) -> Result<(), Halt> {
     let Write { namespace, kind, operation, .. } = *write;

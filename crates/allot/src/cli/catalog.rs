@@ -35,9 +35,9 @@ Parents can be in any of the files. Use `-` to read stdin. If any profile is inv
 exits with 1.
 
 Unquoted versions and dates with a missing digit are corrected with a warning. A NamespacedCloudProfile is merged by \
-Gardener's rules, without its providerConfig.")]
+Gardener's rules, without its providerConfig and without entries whose date has passed.")]
 pub(crate) struct CatalogRender {
-    /// Files or directories with CloudProfiles and PrivateCloudProfiles
+    /// Files or directories with CloudProfiles and private profiles
     #[arg(required = true, value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
     #[command(flatten)]
@@ -63,7 +63,7 @@ An error is anything that the API server would reject, including the formatting 
 Exits with 0 if there are no errors and 1 if there are. Exits with 2 if the check cannot run: a file is \
 unreadable, there are no profiles, the server is unreachable, or the arguments are invalid.")]
 pub(crate) struct CatalogLint {
-    /// Files or directories with CloudProfiles and PrivateCloudProfiles
+    /// Files or directories with CloudProfiles and private profiles
     #[arg(required = true, value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
     #[command(flatten)]
@@ -85,19 +85,20 @@ pub(crate) struct CatalogLint {
 Examples:
   allot catalog diff central.yaml team.yaml
   allot catalog diff own -n team-a
-  allot catalog diff own -n team-a -o json
+  allot catalog diff namespacedcloudprofile/own -n team-a -o json
 
 Prints one line per difference: `+` is added, `~` is changed, and `!` is a conflicting or invalid entry for which \
 the parent takes precedence.
 
-Reads profiles from the server with -n, and from files otherwise.")]
+Reads profiles from the server with -n, and from files otherwise. A name selects the PrivateCloudProfile or, if there \
+is none, the NamespacedCloudProfile. To choose one, use KIND/NAME.")]
 pub(crate) struct CatalogDiff {
-    /// Files or directories with CloudProfiles and PrivateCloudProfiles or, with -n, names of PrivateCloudProfiles
+    /// Files or directories with CloudProfiles and private profiles or, with -n, names of private profiles
     #[arg(required = true, value_name = "FILE|NAME")]
     pub(crate) inputs: Vec<String>,
     #[command(flatten)]
     pub(crate) read: ReadFlags,
-    /// Read the PrivateCloudProfiles from this namespace on the server
+    /// Read the private profiles from this namespace on the server
     #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace)]
     pub(crate) namespace: Option<String>,
     /// Evaluate the profiles as if they were created at this RFC 3339 time [default: now]
@@ -125,7 +126,7 @@ specifies the version or one of its Shoots uses it.
 Without files, reads from the server. Pass -n if you cannot list all namespaces. Objects that you cannot list are \
 reported on stderr, and in `unseen` with -o json.")]
 pub(crate) struct CatalogExpiring {
-    /// Files or directories with CloudProfiles, PrivateCloudProfiles and Shoots [default: read from the server]
+    /// Files or directories with CloudProfiles, private profiles and Shoots [default: read from the server]
     #[arg(value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
     #[command(flatten)]
@@ -136,7 +137,7 @@ pub(crate) struct CatalogExpiring {
     /// Start of the period, as an RFC 3339 time [default: now]
     #[arg(long, value_name = "TIME", value_parser = timestamp)]
     pub(crate) at: Option<Timestamp>,
-    /// Include only the PrivateCloudProfiles and Shoots in this namespace on the server
+    /// Include only the private profiles and Shoots in this namespace on the server
     #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace, conflicts_with = "files")]
     pub(crate) namespace: Option<String>,
     /// Output format

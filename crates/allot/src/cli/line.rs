@@ -132,7 +132,7 @@ mod tests {
     #[test]
     fn verbs_apply_to_every_noun() {
         let nouns = "cluster snapshot access host controlplane nodepool provider purpose project projectgroup shoot seed \
-                     seedbinding cloudprofile privatecloudprofile";
+                     seedbinding cloudprofile privatecloudprofile namespacedcloudprofile";
         let mut root = Cli::command();
         for noun in nouns.split(' ') {
             for line in [format!("get {noun} -w"), format!("describe {noun} a"), format!("delete {noun} a")] {

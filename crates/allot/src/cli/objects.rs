@@ -39,8 +39,8 @@ pub(crate) struct GetObjects {
 }
 
 impl Verb for GetObjects {
-    const NOUNS: &'static str =
-        "access controlplanes nodepools providers shoots seeds seedbindings cloudprofiles privatecloudprofiles";
+    const NOUNS: &'static str = "access controlplanes nodepools providers shoots seeds seedbindings cloudprofiles privatecloudprofiles \
+         namespacedcloudprofiles";
     const HELP: [&'static str; 2] = ["List the KINDs", "allot get NOUN -o wide"];
 }
 
@@ -68,7 +68,7 @@ pub(crate) struct DeleteObjects {
 
 impl Verb for DeleteObjects {
     const NOUNS: &'static str = "access controlplane nodepool provider purpose project projectgroup shoot seed \
-                                 seedbinding cloudprofile privatecloudprofile";
+                                 seedbinding cloudprofile privatecloudprofile namespacedcloudprofile";
     const HELP: [&'static str; 2] = ["Delete KINDs by name", "allot delete NOUN example"];
 }
 

@@ -153,6 +153,9 @@ pub(crate) enum Explain {
     /// Show a PrivateCloudProfile's conflicts, its Shoots, and what blocks its deletion
     #[command(name = "privatecloudprofile", visible_alias = "pcp")]
     PrivateCloudProfile(ExplainProfile),
+    /// Show a NamespacedCloudProfile's state, its Shoots, and what blocks its deletion
+    #[command(name = "namespacedcloudprofile", visible_alias = "nsprofile", alias = "nscpfl")]
+    NamespacedCloudProfile(ExplainProfile),
     #[command(flatten)]
     Object(super::ByNoun<super::ExplainObject>),
 }
@@ -190,13 +193,14 @@ pub(crate) struct ExplainShoot {
     pub(crate) output: ExplainFormat,
 }
 
-/// `allot explain cloudprofile` and `privatecloudprofile`
+/// `allot explain cloudprofile`, `privatecloudprofile` and `namespacedcloudprofile`
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
 Examples:
   allot explain cloudprofile central
   allot explain cloudprofile central -n team-a
   allot explain privatecloudprofile own -n team-a
+  allot explain namespacedcloudprofile own -n team-a
 
 For a CloudProfile, -n limits the search for dependents to one namespace. Use it if you cannot list all \
 namespaces. Objects that you cannot list are reported on stderr, and in `unseen` with -o json.")]

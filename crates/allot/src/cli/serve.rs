@@ -158,7 +158,7 @@ pub(crate) struct Controllers {
     /// Environment name to pass to providers
     #[arg(long, value_name = "NAME", default_value = "default", value_parser = namespace)]
     pub(crate) environment: String,
-    /// Do not install or manage CloudProfiles, PrivateCloudProfiles and Shoots
+    /// Do not install or manage CloudProfiles, private profiles and Shoots
     #[arg(long)]
     pub(crate) without_catalog: bool,
     /// Create the host `in-cluster` if it is missing, so that virtual clusters run their Pods in this Pod's cluster

@@ -49,6 +49,7 @@ use std::time::Duration;
 use allotment_client::connection::Target;
 use allotment_client::wait::with_timeout;
 use allotment_client::watch::{self, Output};
+use allotment_core::catalog::PrivateKind;
 use allotment_core::tenancy::TeamKind;
 use allotment_processes::control_planes::relay;
 use allotment_processes::providers::guard;
@@ -183,7 +184,10 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
             Box::pin(explain::profile::cloud_profile(target, arguments))
         }
         Command::Explain(Explain::PrivateCloudProfile(arguments)) => {
-            Box::pin(explain::profile::private_profile(target, arguments))
+            Box::pin(explain::profile::private_profile(target, PrivateKind::Private, arguments))
+        }
+        Command::Explain(Explain::NamespacedCloudProfile(arguments)) => {
+            Box::pin(explain::profile::private_profile(target, PrivateKind::Namespaced, arguments))
         }
         Command::Tree(arguments) => Box::pin(tree::run(target, arguments)),
         Command::Top(arguments) => Box::pin(top::run(target, arguments)),

@@ -424,8 +424,9 @@ kubernetes 1.29.1   2027-06-01T00:00:00Z   12d        team/own   team/extended
     // NamespacedCloudProfile is accepted both as a kind and in Shoot references.
     let [namespaced_team, namespaced_shoots] =
         [&team, SHOOTS].map(|text| text.replace("PrivateCloudProfile", "NamespacedCloudProfile"));
+    let namespaced_team = namespaced_team.replace("parent: central", "parent: {kind: CloudProfile, name: central}");
     let namespaced_files = [files[0], ("team.yaml", &namespaced_team), ("shoots.yaml", &namespaced_shoots)];
-    check(&namespaced_files, &at, 0, expect, &[dangling]);
+    check(&namespaced_files, &at, 0, expect, &[&dangling.replace("Private", "Namespaced")]);
     let near: String = expect.lines().take(2).map(|line| format!("{line}\n")).collect();
     check(&files, &[at.as_slice(), &["--within", "11d"]].concat(), 0, &near, &[dangling]);
     let (_env, output) = catalog(&files, &[at.as_slice(), &["-o", "json"]].concat());

@@ -202,7 +202,7 @@ fn uninstall_hooks_cover_the_crds_of_enabled_features() {
         ("features.projects=false", "projectgroups projects seedbindings seeds shootcertificates"),
         (
             "features.catalog=false",
-            "cloudprofiles privatecloudprofiles projectgroups projects seedbindings seeds shootcertificates shoots",
+            "cloudprofiles namespacedcloudprofiles privatecloudprofiles projectgroups projects seedbindings seeds shootcertificates shoots",
         ),
     ] {
         for result in helm(&["template", "--show-only=templates/uninstall.yaml"], values) {

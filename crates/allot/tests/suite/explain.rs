@@ -277,7 +277,7 @@ async fn profiles_in_files_override_the_server() {
         out.contains("CloudProfile: 2098-01-01T00:00:00Z") && err.contains("use \"2098-01-01T00:00:00Z\""),
         "{out}{err}"
     );
-    assert_eq!(err.matches("PrivateCloudProfile: change the kind before applying").count(), 2, "{err}");
+    assert!(out.contains("profile    NamespacedCloudProfile new"), "{out}");
 
     let (code, _, err) = explain(&[&shoot_file, &private_file, &private_file]);
     let twice = "PrivateCloudProfile team-green/own is defined more than once: remove the duplicate";

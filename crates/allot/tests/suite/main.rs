@@ -58,6 +58,7 @@ mod login;
 mod manifests;
 mod merge;
 mod monitoring;
+mod namespaced_profiles;
 mod offers;
 mod oidc;
 mod openmcp;

@@ -76,8 +76,10 @@ impl Scenario<'_> {
             wait_for_seed(user, &first, "shared").await;
         }
         self.ada.cannot(Create, &shoot("gardenprojectgroup-acme/s", "eu"), &["belongs to a ProjectGroup"]).await;
-        let profile = manifest("PrivateCloudProfile", "gardenprojectgroup-acme/p", json!({"parent": "central"}));
-        self.ada.cannot(Create, &profile, &["belongs to a ProjectGroup"]).await;
+        for kind in ["PrivateCloudProfile", "NamespacedCloudProfile"] {
+            let profile = manifest(kind, "gardenprojectgroup-acme/p", json!({"parent": {"name": "central"}}));
+            self.ada.cannot(Create, &profile, &["belongs to a ProjectGroup"]).await;
+        }
     }
 
     async fn new_binding_reports_bound_shoots_without_moving_them(&self) {

@@ -1,8 +1,9 @@
-//! The compact form of a PrivateCloudProfile that controllers cache.
+//! The compact form of a private profile that controllers cache.
 //!
 //! It omits the rendered profile, which is large, nearly identical across thousands of profiles and cheap to recompute.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use kube::Resource;
@@ -11,7 +12,10 @@ use serde::de::{Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::stored::lenient;
-use super::{Conflict, Digest, ExpiredInUse, PrivateCloudProfile, PrivateCloudProfileSpec, RemovedVersion};
+use super::{
+    Conflict, Digest, ExpiredInUse, NamespacedCloudProfile, PrivateCloudProfile, PrivateCloudProfileSpec,
+    RemovedVersion,
+};
 
 /// A PrivateCloudProfile with a digest in place of its rendered profile. Use this type only for reads.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -23,6 +27,29 @@ pub struct CachedProfile {
     /// The status, without the rendered profile.
     #[serde(default, deserialize_with = "status_or_default")]
     pub status: CachedStatus,
+}
+
+/// A NamespacedCloudProfile in the form of a [`CachedProfile`]. Read it as `Stored<CachedNamespacedProfile>`.
+#[derive(Clone, Debug)]
+pub struct CachedNamespacedProfile(Arc<CachedProfile>);
+
+impl CachedNamespacedProfile {
+    /// Marks a profile as a NamespacedCloudProfile.
+    pub fn new(mut profile: CachedProfile) -> Self {
+        profile.spec.overrides_parent = true;
+        CachedNamespacedProfile(Arc::new(profile))
+    }
+
+    /// Returns the profile, whose spec has `overrides_parent` set.
+    pub fn profile(&self) -> &Arc<CachedProfile> {
+        &self.0
+    }
+}
+
+impl From<CachedNamespacedProfile> for CachedProfile {
+    fn from(profile: CachedNamespacedProfile) -> Self {
+        Arc::unwrap_or_clone(profile.0)
+    }
 }
 
 /// Decodes a status. Returns the default if the value is not an object.
@@ -87,6 +114,7 @@ pub struct CachedStatus {
     #[serde(deserialize_with = "lenient")]
     pub observed_generation: Option<i64>,
     /// Digest of the rendered profile.
+    #[serde(alias = "cloudProfileSpec")]
     pub cloud_profile: Option<Digest>,
     /// Conflicts with the parent.
     #[serde(deserialize_with = "lenient")]
@@ -128,5 +156,34 @@ impl Resource for CachedProfile {
 
     fn meta_mut(&mut self) -> &mut ObjectMeta {
         &mut self.metadata
+    }
+}
+
+impl Resource for CachedNamespacedProfile {
+    type DynamicType = ();
+    type Scope = k8s_openapi::NamespaceResourceScope;
+
+    fn kind(_: &()) -> Cow<'_, str> {
+        NamespacedCloudProfile::kind(&())
+    }
+
+    fn group(_: &()) -> Cow<'_, str> {
+        NamespacedCloudProfile::group(&())
+    }
+
+    fn version(_: &()) -> Cow<'_, str> {
+        NamespacedCloudProfile::version(&())
+    }
+
+    fn plural(_: &()) -> Cow<'_, str> {
+        NamespacedCloudProfile::plural(&())
+    }
+
+    fn meta(&self) -> &ObjectMeta {
+        &self.0.metadata
+    }
+
+    fn meta_mut(&mut self) -> &mut ObjectMeta {
+        &mut Arc::make_mut(&mut self.0).metadata
     }
 }

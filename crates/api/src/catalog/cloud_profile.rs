@@ -84,7 +84,7 @@ pub struct CloudProfileSpec {
 }
 
 /// Returns a schema that accepts any value. Templates put a string where an object is expected.
-fn any_value_schema(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn any_value_schema(_: &mut SchemaGenerator) -> Schema {
     schemars::json_schema!({ "x-kubernetes-preserve-unknown-fields": true })
 }
 

@@ -13,6 +13,7 @@ mod date;
 mod digest;
 mod lifecycle;
 pub(crate) mod limits;
+mod namespaced_cloud_profile;
 mod private_cloud_profile;
 mod schemas;
 mod shared;
@@ -27,7 +28,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use crate::crds::{accepting_exported_status, crd, without_defaults};
 
 pub use amount::Amount;
-pub use cached::{CachedProfile, CachedStatus};
+pub use cached::{CachedNamespacedProfile, CachedProfile, CachedStatus};
 pub use capabilities::{AdditionalRuntime, Capabilities, CapabilityDefinition};
 pub use cloud_profile::{
     AccessRestriction, Bastion, BastionImage, CloudProfile, CloudProfileSpec, CloudProfileStatus, ContainerRuntime,
@@ -37,6 +38,9 @@ pub use cloud_profile::{
 pub use date::Date;
 pub use digest::Digest;
 pub use lifecycle::{Lifecycle, LifecycleStage};
+pub use namespaced_cloud_profile::{
+    NamespacedCloudProfile, NamespacedCloudProfileSpec, NamespacedCloudProfileStatus, NamespacedParent,
+};
 pub use private_cloud_profile::{
     Conflict, ExpiredInUse, ParentRef, PrivateCloudProfile, PrivateCloudProfileSpec, PrivateCloudProfileStatus,
     RemovedVersion, RenderedMetadata, RenderedProfile,
@@ -56,7 +60,7 @@ pub const GROUP: &str = "core.gardener.cloud";
 /// `apiVersion` of the catalog kinds.
 pub const API_VERSION: &str = "core.gardener.cloud/v1beta1";
 
-/// PrivateCloudProfile annotation that stores `status.removed` as JSON, so that it survives the loss of the status.
+/// Private profile annotation that stores `status.removed` as JSON, so that it survives the loss of the status.
 pub const REMOVED_VERSIONS: &str = "allotment.dev/removed-versions";
 /// CloudProfile annotation. If `"true"`, the platform removes expired versions.
 pub const REMOVE_EXPIRED_VERSIONS: &str = "allotment.dev/remove-expired-versions";
@@ -70,6 +74,8 @@ pub const FINALIZER: &str = "allotment.dev/catalog";
 /// ClusterRole with the custom verbs required to change `spec.kubernetes` and `spec.machineImages` of a
 /// PrivateCloudProfile.
 pub const SPECIAL_FIELDS_ROLE: &str = "privatecloudprofile-modify-special-fields";
+/// ClusterRole with the custom verbs that protect the fields of a NamespacedCloudProfile.
+pub const NAMESPACED_SPECIAL_FIELDS_ROLE: &str = "namespacedcloudprofile-modify-special-fields";
 
 /// Unknown fields, preserved unchanged.
 pub type Other = BTreeMap<String, serde_json::Value>;
@@ -77,7 +83,7 @@ pub type Other = BTreeMap<String, serde_json::Value>;
 /// Returns the CRDs of this area, in installation order. An external API server may already serve these kinds.
 pub fn crds() -> Vec<CustomResourceDefinition> {
     let [profile, shoot] = [crd::<CloudProfile>(), crd::<Shoot>()].map(accepting_exported_status);
-    [profile, crd::<PrivateCloudProfile>(), shoot].map(without_defaults).into()
+    [profile, crd::<PrivateCloudProfile>(), crd::<NamespacedCloudProfile>(), shoot].map(without_defaults).into()
 }
 
 /// Decodes a list, treating `null` as empty.

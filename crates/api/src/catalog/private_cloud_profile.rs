@@ -62,8 +62,8 @@ pub struct PrivateCloudProfileSpec {
     /// Limits that apply to each Shoot. They can only lower the parent's limits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<Limits>,
-    /// Whether the spec was read from a file of Gardener's kind NamespacedCloudProfile, whose values replace the
-    /// parent's. It is not part of the API, so a stored profile never has it.
+    /// Whether the spec is that of a NamespacedCloudProfile, whose values replace the parent's. It is not part of the
+    /// API: the reader sets it from the object's kind.
     #[serde(skip)]
     pub overrides_parent: bool,
     /// Unknown fields, preserved unchanged.
@@ -179,7 +179,7 @@ pub struct PrivateCloudProfileStatus {
 
 /// Returns an atomic, untyped schema for the rendered CloudProfile. Tracking the owners of its thousands of fields
 /// would make `managedFields` larger than the profile itself.
-fn rendered_profile_schema(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn rendered_profile_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",
         "nullable": true,

@@ -20,7 +20,7 @@ use crate::placement::{ShootControlPlane, ShootStatus, Toleration};
     selectable = ".spec.seedName",
     selectable = ".status.seedName",
     derive = "PartialEq",
-    doc = "A Shoot describes a cluster that uses the versions and infrastructure of a CloudProfile or PrivateCloudProfile.",
+    doc = "A Shoot describes a cluster that uses the versions and infrastructure of a CloudProfile or a private profile.",
     printcolumn(name = "CloudProfile", type_ = "string", json_path = ".spec.cloudProfile.name"),
     printcolumn(name = "Region", type_ = "string", json_path = ".spec.region"),
     printcolumn(name = "Seed", type_ = "string", json_path = ".spec.seedName"),
@@ -78,10 +78,10 @@ pub struct ShootSpec {
     pub other: Other,
 }
 
-/// A reference to a CloudProfile or PrivateCloudProfile.
+/// A reference to a CloudProfile or a private profile.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CloudProfileReference {
-    /// `CloudProfile` (the default) or `PrivateCloudProfile`.
+    /// `CloudProfile` (the default), `PrivateCloudProfile` or `NamespacedCloudProfile`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub kind: Option<String>,

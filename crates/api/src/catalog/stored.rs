@@ -13,8 +13,8 @@ use serde_json::{Map, Value};
 
 use super::cached::StatusOrDefault;
 use super::{
-    CachedProfile, CachedStatus, CloudProfile, CloudProfileSpec, CloudProfileStatus, PrivateCloudProfileSpec, Shoot,
-    ShootSpec,
+    CachedNamespacedProfile, CachedProfile, CachedStatus, CloudProfile, CloudProfileSpec, CloudProfileStatus,
+    PrivateCloudProfileSpec, Shoot, ShootSpec,
 };
 use crate::placement::ShootStatus;
 
@@ -80,6 +80,28 @@ impl Parts for CachedProfile {
 
     fn kept(status: StatusOrDefault) -> CachedStatus {
         status.0
+    }
+}
+
+impl Parts for CachedNamespacedProfile {
+    type Spec = PrivateCloudProfileSpec;
+    type Status = StatusOrDefault;
+
+    fn of(metadata: ObjectMeta, spec: PrivateCloudProfileSpec, status: Option<StatusOrDefault>) -> Self {
+        CachedNamespacedProfile::new(CachedProfile::of(metadata, spec, status))
+    }
+
+    fn kept(status: StatusOrDefault) -> CachedStatus {
+        status.0
+    }
+}
+
+impl From<Stored<CachedNamespacedProfile>> for Stored<CachedProfile> {
+    fn from(stored: Stored<CachedNamespacedProfile>) -> Self {
+        match stored {
+            Stored::Read(profile) => Stored::Read(profile.into()),
+            Stored::Unread(profile) => Stored::Unread(profile),
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Reasons of cloud profiles.
 
 string_enums! {
-    /// Reasons for the conditions of a CloudProfile or PrivateCloudProfile.
+    /// Reasons for the conditions of a CloudProfile, PrivateCloudProfile or NamespacedCloudProfile.
     CatalogReason {
         /// The condition is satisfied.
         AllGood,

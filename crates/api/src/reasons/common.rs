@@ -31,11 +31,11 @@ string_enums! {
         Provided,
         /// Purpose: the number of spare Clusters has reached `spec.warm`.
         SparesReady,
-        /// PrivateCloudProfile: the profile was rendered without omitting any entry.
+        /// PrivateCloudProfile, NamespacedCloudProfile: the profile was rendered without omitting any entry.
         Rendered,
-        /// PrivateCloudProfile: the parent CloudProfile exists.
+        /// PrivateCloudProfile, NamespacedCloudProfile: the parent CloudProfile exists.
         ParentFound,
-        /// CloudProfile, PrivateCloudProfile: a Shoot or a private profile depends on the profile.
+        /// CloudProfile, PrivateCloudProfile, NamespacedCloudProfile: a Shoot or a private profile depends on the profile.
         InUse,
         /// CloudProfile: all of its private profiles can be rendered completely.
         ChildrenValid,

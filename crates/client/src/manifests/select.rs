@@ -9,7 +9,7 @@ use allotment_machinery::json::Value;
 /// The API group of today's OpenMCP, which has kinds with the same names as ours.
 const OPENMCP_GROUP: &str = "clusters.openmcp.cloud";
 /// The kinds that Gardener has in `core.gardener.cloud` and the platform does not.
-const GARDENER_KINDS: [&str; 11] = [
+const GARDENER_KINDS: [&str; 10] = [
     "BackupBucket",
     "BackupEntry",
     "ControllerDeployment",
@@ -17,7 +17,6 @@ const GARDENER_KINDS: [&str; 11] = [
     "ControllerRegistration",
     "ExposureClass",
     "InternalSecret",
-    "NamespacedCloudProfile",
     "Quota",
     "SecretBinding",
     "ShootState",

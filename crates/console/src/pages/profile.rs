@@ -1,8 +1,8 @@
 //! One profile, as `allot explain cloudprofile`, `explain privatecloudprofile` and `catalog diff` describe it.
 
-use allotment_api::catalog::{CachedProfile, CloudProfile, Conflict, Stored};
+use allotment_api::catalog::{CachedNamespacedProfile, CachedProfile, CloudProfile, Conflict, Stored};
 use allotment_client::catalog;
-use allotment_core::catalog::{Change, Difference, Expiring, IndexedCloudProfile, ProfileKey};
+use allotment_core::catalog::{Change, Difference, Expiring, IndexedCloudProfile, PrivateKind, ProfileKey};
 use allotment_core::write::ObjectKey;
 use allotment_views::catalog::{CatalogView, expiring_versions};
 use allotment_views::comparison::{Comparison, format_value};
@@ -38,8 +38,9 @@ pub(crate) async fn cloud(cx: &Context, name: &str) -> View {
         ("Machine types", lists::inline(&spec.machine_types, |entry| html! { (entry.name) })),
         ("Regions", lists::inline(&spec.regions, |entry| html! { (entry.name) })),
     ];
+    let private = [report.children.as_slice(), report.namespaced.as_slice()].concat();
     let dependents = [
-        ("Private profiles", count(&report.children, view.private_listed)),
+        ("Private profiles", count(&private, view.private_listed || view.namespaced_listed)),
         ("Shoots", count(&report.shoots, view.shoots_listed)),
         ("Shoots of private profiles", count(&report.shoots_of_children, view.shoots_listed && view.private_listed)),
     ];
@@ -49,7 +50,7 @@ pub(crate) async fn cloud(cx: &Context, name: &str) -> View {
         (reader.caveats())
         div.columns { (ui::card("Content", ui::facts(offer))) (ui::card(&scope.qualify("Dependents"), dependents)) }
         (versions)
-        @if !report.children.is_empty() { (ui::card(&scope.qualify("Private profiles"), children(cx, &view, name))) }
+        @if !private.is_empty() { (ui::card(&scope.qualify("Private profiles"), children(cx, &view, name))) }
         (shoots)
         (ui::card("Conditions", ui::conditions(cx, &indexed.status.conditions)))
         (scope.command(cx, &["allot", "explain", "cloudprofile", name]))
@@ -60,12 +61,16 @@ pub(crate) async fn cloud(cx: &Context, name: &str) -> View {
         .actions(scope.switcher(cx)))
 }
 
-pub(crate) async fn private(cx: &Context, namespace: &str, name: &str) -> View {
-    let stored = cx.get::<Stored<CachedProfile>>(namespace, name).await?;
-    let (private, reader) = (decoded("PrivateCloudProfile", &stored)?, CacheReader::new(cx));
+pub(crate) async fn private(cx: &Context, kind: PrivateKind, namespace: &str, name: &str) -> View {
+    let private: CachedProfile = match kind {
+        PrivateKind::Private => decoded(kind.as_str(), &*cx.get::<Stored<CachedProfile>>(namespace, name).await?)?,
+        _ => decoded(kind.as_str(), &*cx.get::<Stored<CachedNamespacedProfile>>(namespace, name).await?)?.into(),
+    };
+    let (reader, noun) = (CacheReader::new(cx), kind.as_str().to_lowercase());
+    // `catalog diff` prefers a PrivateCloudProfile of the same name.
+    let argument = if kind == PrivateKind::Private { name.to_owned() } else { format!("{noun}/{name}") };
     let view = catalog::observe_private_profile(&reader, &private).await?;
-    let shoots =
-        shoots_card(cx, Some(namespace), "Shoots", &ProfileKey::Private(ObjectKey::new(namespace, name))).await;
+    let shoots = shoots_card(cx, Some(namespace), "Shoots", &ProfileKey::Private(PrivateKind::key_of(&private))).await;
     let (report, status) = (PrivateProfileReport::new(&private, &view, cx.now), &private.status);
     let parent = &private.spec.parent.name;
     let comparison = view.catalog.profile(parent).map(|indexed| Comparison::new(&private, &indexed.parent));
@@ -82,19 +87,19 @@ pub(crate) async fn private(cx: &Context, namespace: &str, name: &str) -> View {
         (ui::card("Details", html! { (ui::facts(facts)) (deletion(&report.deletion())) }))
         @if let Some(comparison) = &comparison {
             (comparison_cards(cx, comparison))
-            (ui::command(cx, &["allot", "catalog", "diff", name, "-n", namespace]))
+            (ui::command(cx, &["allot", "catalog", "diff", &argument, "-n", namespace]))
             (versions(cx, &view, report.dated_versions(), &report.versions))
         }
         (expired_entries(cx, &private))
         (shoots)
         (ui::card("Conditions", ui::conditions(cx, &status.conditions)))
-        (ui::command(cx, &["allot", "explain", "privatecloudprofile", name, "-n", namespace]))
+        (ui::command(cx, &["allot", "explain", &noun, name, "-n", namespace]))
     };
     let badges = html! {
         @if let Some(comparison) = &comparison { (problem_badges(comparison)) }
         (terminating(&private.metadata))
     };
-    Ok(Page::new(name, body).subtitle(format!("PrivateCloudProfile in namespace {namespace}")).badges(badges))
+    Ok(Page::new(name, body).subtitle(format!("{} in namespace {namespace}", kind.as_str())).badges(badges))
 }
 
 /// Returns a copy of a stored object, unless its spec is undecodable.

@@ -3,7 +3,7 @@
 use allotment_api::catalog::{CloudProfile, Stored};
 use allotment_client::catalog;
 use allotment_client::reader::Reader;
-use allotment_core::catalog::{Expiring, ProfileKey};
+use allotment_core::catalog::{Expiring, PrivateKind, ProfileKey};
 use allotment_core::write::ObjectKey;
 use allotment_machinery::printable::counted;
 use allotment_views::catalog::{CatalogView, expiring_versions};
@@ -78,7 +78,9 @@ fn table(cx: &Context, view: &CatalogView) -> Markup {
             ProfileKey::Cloud(name) => (html! { "CloudProfile" }, offer(view, name)),
             ProfileKey::Private(key) => {
                 let parent = view.catalog.private(key).map(|private| links::profile("", &private.spec.parent.name));
-                (html! { "Private, extends " (lists::optional(parent)) }, additions(view, key))
+                let kind =
+                    if PrivateKind::split(&key.name).0 == PrivateKind::Private { "Private" } else { "Namespaced" };
+                (html! { (kind) ", extends " (lists::optional(parent)) }, additions(view, key))
             }
         };
         cells![profile_link(profile), kind, content, shoot_count(view, profile)]

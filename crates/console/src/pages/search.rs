@@ -1,6 +1,6 @@
 //! The search across all kinds that the console shows.
 
-use allotment_api::catalog::{CloudProfile, PrivateCloudProfile, Shoot};
+use allotment_api::catalog::{CloudProfile, NamespacedCloudProfile, PrivateCloudProfile, Shoot};
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::placement::Seed;
 use allotment_api::requests::ClusterSnapshot;
@@ -30,7 +30,7 @@ pub(crate) async fn show(cx: &Context) -> View {
         let hint = "Type part of a name, a namespace, a Purpose, a reason or a user.";
         return Ok(Page::new("Search", html! { div.card { (ui::empty("What are you looking for?", hint)) } }));
     }
-    let (requests, clusters, access, snapshots, control_planes, shoots, seeds, profiles, private_profiles) = tokio::join!(
+    let (requests, clusters, access, snapshots, control_planes, shoots, seeds, profiles, private_profiles, namespaced) = tokio::join!(
         cx.list::<RequestRow>(),
         cx.list::<ClusterRow>(),
         cx.list::<AccessRow>(),
@@ -40,6 +40,7 @@ pub(crate) async fn show(cx: &Context) -> View {
         cx.list::<PartialObjectMeta<Seed>>(),
         cx.list::<PartialObjectMeta<CloudProfile>>(),
         cx.list::<PartialObjectMeta<PrivateCloudProfile>>(),
+        cx.list::<PartialObjectMeta<NamespacedCloudProfile>>(),
     );
     let mut hits = Vec::new();
     for (key, request) in entries(&requests).filter(|(key, request)| requests::matches(cx, key, request)) {
@@ -59,6 +60,9 @@ pub(crate) async fn show(cx: &Context) -> View {
     hits.extend(by_name(cx, &seeds, "Seed", |_, name| links::object(&["placement", "seeds"], "", name)));
     hits.extend(by_name(cx, &profiles, "Cloud profile", links::profile));
     hits.extend(by_name(cx, &private_profiles, "Private cloud profile", links::profile));
+    hits.extend(by_name(cx, &namespaced, "Namespaced cloud profile", |namespace, name| {
+        links::profile_of_kind("NamespacedCloudProfile", namespace, name)
+    }));
     hits.sort_by_key(|hit| hit.key.name != cx.param("q"));
 
     let (page, pager) = ui::paged(cx, "page", &hits);

@@ -142,8 +142,8 @@ fn settings(cx: &Context, report: &ShootReport) -> Markup {
 }
 
 fn candidate_row(namespace: &str, candidate: &Candidate) -> Vec<Markup> {
-    let is_private = candidate.kind == ProfileKind::PrivateCloudProfile.as_str();
+    let is_private = candidate.kind != ProfileKind::CloudProfile.as_str();
     let allowed = if candidate.allowed { ui::badge(Tone::Good, "Yes") } else { ui::badge(Tone::Bad, "No") };
-    let link = links::profile(if is_private { namespace } else { "" }, &candidate.name);
+    let link = links::profile_of_kind(candidate.kind, if is_private { namespace } else { "" }, &candidate.name);
     cells![link, allowed, candidate_detail(candidate)]
 }

@@ -81,7 +81,7 @@ fn row(cx: &Context, version: &Expiring, span: SignedDuration, are_shoots_visibl
                 }
             }
             td data-label="Profiles" {
-                div { (lists::stacked(&version.profiles, |profile| links::profile(&profile.namespace, &profile.name))) }
+                div { (lists::stacked(&version.profiles, |profile| links::profile_of_kind(profile.kind, &profile.namespace, &profile.name))) }
             }
             td data-label="Shoots" {
                 div { @if are_shoots_visible { (lists::stacked(&version.shoots, shoot_link)) } @else { span.muted { "not visible" } } }

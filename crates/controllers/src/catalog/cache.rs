@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_api::catalog::AUTOMATIC_UPGRADES;
-use allotment_api::catalog::CachedProfile;
-use allotment_core::catalog::{CachedShoot, Catalog, IndexedCloudProfile, ProfileKey};
+use allotment_api::catalog::{CachedNamespacedProfile, CachedProfile};
+use allotment_core::catalog::{CachedShoot, Catalog, IndexedCloudProfile, PrivateKind, ProfileKey};
 use kube::Resource;
 use tracing::{info, warn};
 
@@ -26,12 +26,13 @@ pub(crate) struct State {
     trust: Trust,
     pub(super) profiles: ObjectCache<Entry<IndexedCloudProfile>>,
     pub(super) private: ObjectCache<Entry<CachedProfile>>,
+    pub(super) namespaced: ObjectCache<Entry<CachedNamespacedProfile>>,
     pub(super) shoots: ObjectCache<Entry<CachedShoot>>,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Queues {
-    /// Profiles of both kinds. CloudProfiles have an empty namespace.
+    /// Profiles of all kinds. CloudProfiles have an empty namespace, and private profiles a qualified name.
     pub(super) profiles: Arc<Queue<ObjectKey>>,
     /// Profiles to enqueue when one of their versions expires.
     pub(super) expiry: ExpiryDates,
@@ -230,7 +231,48 @@ impl Cached<State> for Entry<CachedProfile> {
 
     fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
         log_decode_error(change);
-        let (catalog, queue) = (&state.catalog, &queues.profiles);
+        state.enqueue_for_private(queues, change);
+    }
+}
+
+impl Cached<State> for Entry<CachedNamespacedProfile> {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
+        &mut state.namespaced
+    }
+
+    fn index(state: &mut State, change: &Change<Self>) {
+        Entry::<CachedProfile>::index(state, &as_private(change));
+    }
+
+    fn own_queue(queues: &Queues) -> Option<&Queue<ObjectKey>> {
+        Some(&queues.profiles)
+    }
+
+    fn queue_key(key: &ObjectKey) -> ObjectKey {
+        PrivateKind::Namespaced.key(key)
+    }
+
+    fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
+        log_decode_error(change);
+        state.enqueue_for_private(queues, &as_private(change));
+    }
+}
+
+/// Converts the change of a NamespacedCloudProfile to the form and the key under which the catalog indexes it.
+fn as_private(change: &Change<Entry<CachedNamespacedProfile>>) -> Change<Entry<CachedProfile>> {
+    let [before, after] = [&change.before, &change.after].map(|side| {
+        Some(Arc::new(match side.as_deref()? {
+            Entry::Decoded(profile) => Entry::Decoded(profile.profile().clone()),
+            Entry::Undecodable(profile) => Entry::Undecodable(profile.clone()),
+        }))
+    });
+    Change { key: PrivateKind::Namespaced.key(&change.key), before, after }
+}
+
+impl State {
+    /// Enqueues the Shoots and the parent of a private profile that has changed.
+    fn enqueue_for_private(&self, queues: &Queues, change: &Change<Entry<CachedProfile>>) {
+        let (catalog, queue) = (&self.catalog, &queues.profiles);
         let same_for_parent = match (change.before.as_deref(), change.after.as_deref()) {
             (Some(Entry::Decoded(before)), Some(Entry::Decoded(after))) => {
                 before.spec == after.spec && before.status.conditions == after.status.conditions

@@ -5,8 +5,9 @@ use std::borrow::Cow;
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use allotment_api::catalog::{CachedProfile, CloudProfile, Parts, Shoot, Stored, Undecodable};
-use allotment_core::catalog::{CachedShoot, IndexedCloudProfile, UndecodableProfile};
+use allotment_api::catalog::{CachedNamespacedProfile, CachedProfile, CloudProfile, Parts, Shoot, Stored, Undecodable};
+use allotment_core::catalog::{CachedShoot, IndexedCloudProfile, PrivateKind, UndecodableProfile};
+use k8s_openapi::NamespaceResourceScope;
 use kube::Resource;
 use kube::api::ObjectMeta;
 
@@ -39,6 +40,31 @@ pub(crate) trait CachedForm: Clone + Debug + Send + Sync + 'static {
     /// Returns the decode error if this value was built from an undecodable object.
     fn decode_error(&self) -> Option<&str> {
         None
+    }
+}
+
+/// The cached form of one kind of private profile.
+pub(crate) trait PrivateForm:
+    CachedForm<Kind = Self> + Resource<DynamicType = (), Scope = NamespaceResourceScope> + Parts
+{
+    const KIND: PrivateKind;
+    /// Wraps a profile of this kind.
+    fn wrap(profile: CachedProfile) -> Self;
+}
+
+impl PrivateForm for CachedProfile {
+    const KIND: PrivateKind = PrivateKind::Private;
+
+    fn wrap(profile: CachedProfile) -> Self {
+        profile
+    }
+}
+
+impl PrivateForm for CachedNamespacedProfile {
+    const KIND: PrivateKind = PrivateKind::Namespaced;
+
+    fn wrap(profile: CachedProfile) -> Self {
+        CachedNamespacedProfile::new(profile)
     }
 }
 
@@ -79,6 +105,26 @@ impl CachedForm for CachedProfile {
 
     fn metadata_mut(&mut self) -> &mut ObjectMeta {
         &mut self.metadata
+    }
+}
+
+impl CachedForm for CachedNamespacedProfile {
+    type Kind = CachedNamespacedProfile;
+
+    fn entries(state: &State) -> &ObjectCache<Entry<Self>> {
+        &state.namespaced
+    }
+
+    fn from_object(profile: CachedNamespacedProfile) -> Self {
+        profile
+    }
+
+    fn metadata(&self) -> &ObjectMeta {
+        self.meta()
+    }
+
+    fn metadata_mut(&mut self) -> &mut ObjectMeta {
+        self.meta_mut()
     }
 }
 

@@ -1,12 +1,12 @@
-//! The controller for CloudProfiles and PrivateCloudProfiles: finalizers, expired versions, status and deletion.
+//! The controller for CloudProfiles and private profiles: finalizers, expired versions, status and deletion.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use allotment_api::catalog::{CachedProfile, CloudProfile, CloudProfileStatus};
+use allotment_api::catalog::{CachedNamespacedProfile, CachedProfile, CloudProfile, CloudProfileStatus};
 use allotment_api::reasons::EventReason;
 use allotment_core::catalog::{
-    IndexedCloudProfile, PendingEvent, ProfileKey, ProfilePlan, ProfileWrite, StatusBody, StatusWrite,
+    IndexedCloudProfile, PendingEvent, PrivateKind, ProfileKey, ProfilePlan, ProfileWrite, StatusBody, StatusWrite,
     UndecodableProfile, decide_profile,
 };
 use allotment_machinery::sync::IgnorePoison;
@@ -15,7 +15,7 @@ use kube::Client;
 use kube::api::ObjectMeta;
 
 use super::cache::{CatalogCache, State, key_of, profile_of};
-use super::cached::{CachedForm, Entry};
+use super::cached::{CachedForm, Entry, PrivateForm};
 use super::refresh::refresh_for_removal;
 use super::repeats::{MAX_IMMEDIATE_REPEATS, Repeats};
 use crate::framework::{
@@ -86,23 +86,21 @@ impl ProfileController {
     }
 
     async fn emit(&self, profile: &ProfileKey, reason: EventReason, message: &str) -> Result<(), kube::Error> {
-        let undecodable = self.cache.with(|catalog| catalog.undecodable(profile).cloned());
-        match profile {
-            ProfileKey::Cloud(name) => {
-                let offer = self.cache.with(|catalog| catalog.profile(name).cloned());
-                let object =
-                    offer.map(Entry::<IndexedCloudProfile>::Decoded).or_else(|| undecodable.map(Entry::Undecodable));
-                let Some(object) = object else { return Ok(()) };
-                with_timeout(emit_warning(&self.client, &self.env, &object, reason, message)).await
-            }
-            ProfileKey::Private(key) => {
-                let private = self.cache.with(|catalog| catalog.private(key).cloned());
-                let object =
-                    private.map(Entry::<CachedProfile>::Decoded).or_else(|| undecodable.map(Entry::Undecodable));
-                let Some(object) = object else { return Ok(()) };
-                with_timeout(emit_warning(&self.client, &self.env, &object, reason, message)).await
-            }
+        match (profile, PrivateKind::split_key(&key_of(profile))) {
+            (ProfileKey::Cloud(_), (_, key)) => self.emit_for::<IndexedCloudProfile>(&key, reason, message).await,
+            (_, (PrivateKind::Private, key)) => self.emit_for::<CachedProfile>(&key, reason, message).await,
+            (_, (_, key)) => self.emit_for::<CachedNamespacedProfile>(&key, reason, message).await,
         }
+    }
+
+    async fn emit_for<T: CachedForm>(
+        &self,
+        key: &ObjectKey,
+        reason: EventReason,
+        message: &str,
+    ) -> Result<(), kube::Error> {
+        let Some(object) = T::entries(&self.cache.read()).get(key).cloned() else { return Ok(()) };
+        with_timeout(emit_warning(&self.client, &self.env, &*object, reason, message)).await
     }
 
     fn pending_events(&self) -> MutexGuard<'_, HashMap<ObjectKey, Vec<PendingEvent>>> {
@@ -130,7 +128,12 @@ impl ProfileController {
             ProfileKey::Cloud(_) => {
                 self.executor.write_with(&key, &operation, Entry::<IndexedCloudProfile>::new).await?
             }
-            ProfileKey::Private(_) => self.executor.write_with(&key, &operation, Entry::<CachedProfile>::new).await?,
+            ProfileKey::Private(_) => match PrivateKind::split_key(&key) {
+                (PrivateKind::Private, key) => {
+                    self.executor.write_with(&key, &operation, Entry::<CachedProfile>::new).await?
+                }
+                (_, key) => self.executor.write_with(&key, &operation, Entry::<CachedNamespacedProfile>::new).await?,
+            },
         };
         Ok(())
     }
@@ -158,16 +161,33 @@ impl ProfileController {
                 let offer = IndexedCloudProfile { metadata, parent: offer.parent.clone(), status };
                 self.cache.apply_converged(Entry::Decoded(Arc::new(offer)));
             }
-            ProfileKey::Private(key) => {
-                let response = self.executor.write_returning_metadata::<CachedProfile>(key, &operation).await?;
-                let Some(metadata) = response else { return Ok(()) };
-                self.cache_undecodable_status::<CachedProfile>(write, &metadata);
-                let Some(private) = self.cache.with(|catalog| catalog.private(key).cloned()) else { return Ok(()) };
-                if same_generation(&private.metadata, &metadata) {
-                    let (spec, status) = (private.spec.clone(), write.kept.clone());
-                    self.cache.apply_converged(Entry::Decoded(Arc::new(CachedProfile { metadata, spec, status })));
+            ProfileKey::Private(key) => match PrivateKind::split_key(key) {
+                (PrivateKind::Private, key) => {
+                    self.write_private_status::<CachedProfile>(&key, write, &operation).await?
                 }
-            }
+                (_, key) => self.write_private_status::<CachedNamespacedProfile>(&key, write, &operation).await?,
+            },
+        }
+        Ok(())
+    }
+
+    async fn write_private_status<T: PrivateForm>(
+        &self,
+        key: &ObjectKey,
+        write: &StatusWrite,
+        operation: &Operation<'_>,
+    ) -> Result<(), kube::Error>
+    where
+        Entry<T>: Cached<State>,
+    {
+        let Some(metadata) = self.executor.write_returning_metadata::<T>(key, operation).await? else { return Ok(()) };
+        self.cache_undecodable_status::<T>(write, &metadata);
+        let Some(private) = self.cache.with(|catalog| catalog.private(&T::KIND.key(key)).cloned()) else {
+            return Ok(());
+        };
+        if same_generation(&private.metadata, &metadata) {
+            let (spec, status) = (private.spec.clone(), write.kept.clone());
+            self.cache.apply_converged(Entry::Decoded(Arc::new(T::wrap(CachedProfile { metadata, spec, status }))));
         }
         Ok(())
     }

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use allotment_api::catalog::{CachedProfile, CloudProfile, Stored};
-use allotment_core::catalog::{CachedShoot, Catalog, IndexedCloudProfile, ProfileKey};
+use allotment_api::catalog::{CachedNamespacedProfile, CachedProfile, CloudProfile, Stored};
+use allotment_core::catalog::{CachedShoot, Catalog, IndexedCloudProfile, PrivateKind, ProfileKey};
 use allotment_machinery::names::dns1123_subdomain;
 use kube::api::ListParams;
 use kube::{Api, Client, Resource};
 
 use super::cache::{CatalogCache, State};
-use super::cached::{CachedForm, Entry};
+use super::cached::{CachedForm, Entry, PrivateForm};
 use crate::framework::{Cached, ObjectKey};
 
 /// Maximum number of stale objects to fetch individually. With more, the caller waits for the watch to catch up.
@@ -29,7 +29,9 @@ pub(super) async fn refresh_for_removal(
         }
         ProfileKey::Cloud(_) => {
             let shoots = refresh_kind::<CachedShoot>(client, cache, None).await?;
-            Ok(shoots && refresh_kind::<CachedProfile>(client, cache, None).await?)
+            Ok(shoots
+                && refresh_kind::<CachedProfile>(client, cache, None).await?
+                && refresh_kind::<CachedNamespacedProfile>(client, cache, None).await?)
         }
     }
 }
@@ -51,20 +53,30 @@ pub(crate) async fn refresh_for_admission(
     // A Shoot can reach the cache before the profile that it uses.
     let unknown = cache.with(Catalog::missing_private_profiles);
     for key in possibly_stale.union(&unknown) {
-        refresh_private(client, cache, key).await?;
+        match PrivateKind::split_key(key) {
+            (PrivateKind::Private, key) => refresh_private::<CachedProfile>(client, cache, &key).await?,
+            (_, key) => refresh_private::<CachedNamespacedProfile>(client, cache, &key).await?,
+        }
     }
     Ok(refreshed)
 }
 
-async fn refresh_private(client: &Client, cache: &CatalogCache, key: &ObjectKey) -> Result<(), kube::Error> {
+async fn refresh_private<T: PrivateForm>(
+    client: &Client,
+    cache: &CatalogCache,
+    key: &ObjectKey,
+) -> Result<(), kube::Error>
+where
+    Entry<T>: Cached<State>,
+{
     if !dns1123_subdomain(&key.name).is_empty() {
         return Ok(());
     }
-    let before = cache.uid_of::<CachedProfile>(key);
-    let api = Api::<Stored<CachedProfile>>::namespaced(client.clone(), &key.namespace);
+    let before = cache.uid_of::<T>(key);
+    let api = Api::<Stored<T>>::namespaced(client.clone(), &key.namespace);
     match (api.get_opt(&key.name).await?, before) {
-        (Some(private), _) => cache.apply_response(Entry::<CachedProfile>::new(private)),
-        (None, Some(uid)) => cache.evict::<Entry<CachedProfile>>(key, &uid),
+        (Some(private), _) => cache.apply_response(Entry::<T>::new(private)),
+        (None, Some(uid)) => cache.evict::<Entry<T>>(key, &uid),
         (None, None) => {}
     }
     Ok(())

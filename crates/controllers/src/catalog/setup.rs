@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use allotment_api::catalog::CachedProfile;
+use allotment_api::catalog::{CachedNamespacedProfile, CachedProfile};
 use allotment_core::catalog::{CachedShoot, Catalog, IndexedCloudProfile, ProfileKey};
 use kube::Client;
 use tokio::time::{sleep, timeout};
@@ -30,6 +30,11 @@ pub(crate) fn register(registry: &mut Registry, trust: Trust) {
     let cache = registry.add_cache(State::new(trust));
     registry.watch_with(&cache, WatchOptions::default().page_size(PAGE_SIZE), Entry::<IndexedCloudProfile>::new);
     registry.watch_with(&cache, WatchOptions::default().page_size(PRIVATE_PAGE_SIZE), Entry::<CachedProfile>::new);
+    registry.watch_with(
+        &cache,
+        WatchOptions::default().page_size(PRIVATE_PAGE_SIZE),
+        Entry::<CachedNamespacedProfile>::new,
+    );
     registry.watch_with(&cache, WatchOptions::default().page_size(PAGE_SIZE), Entry::<CachedShoot>::new);
 
     let Some(env) = registry.env.clone() else { return };

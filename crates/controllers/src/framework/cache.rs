@@ -36,6 +36,11 @@ pub(crate) trait Cached<S: CacheState>: Resource + Sized + 'static {
         None
     }
 
+    /// Returns an object's key in its own queue. Kinds that share a queue need keys that tell them apart.
+    fn queue_key(key: &ObjectKey) -> ObjectKey {
+        key.clone()
+    }
+
     /// Enqueues any other keys that a change affects. `state` already includes the change.
     fn enqueue(_state: &S, _queues: &S::Queues, _change: &Change<Self>) {}
 }
@@ -104,7 +109,7 @@ impl<S: CacheState> Cache<S> {
         for change in update(K::objects(&mut state)) {
             K::index(&mut state, &change);
             if let Some(queue) = own_queue {
-                queue.add(change.key.clone());
+                queue.add(K::queue_key(&change.key));
             }
             K::enqueue(&state, &self.queues, &change);
         }

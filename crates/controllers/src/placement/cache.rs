@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, RwLockWriteGuard};
 use std::time::Duration;
 
-use allotment_api::catalog::{CachedProfile, CloudProfile, SeedSelector, Shoot, Stored};
+use allotment_api::catalog::{CachedNamespacedProfile, CachedProfile, CloudProfile, SeedSelector, Shoot, Stored};
 use allotment_api::placement::Seed;
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
+use allotment_core::catalog::PrivateKind;
 use allotment_core::placement::{SchedulerConfig, ShootEntry, Snapshot, Strategy};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -51,6 +52,7 @@ pub(super) struct State {
     bindings: ObjectCache<SeedBinding>,
     profiles: ObjectCache<ReducedProfile>,
     private_profiles: ObjectCache<ReducedPrivateProfile>,
+    namespaced_profiles: ObjectCache<ReducedNamespacedProfile>,
     config_maps: ObjectCache<ConfigMap>,
 }
 
@@ -82,6 +84,14 @@ pub(super) struct ReducedProfile {
 #[derive(Debug, Resource)]
 #[resource(inherit = CachedProfile)]
 pub(super) struct ReducedPrivateProfile {
+    metadata: ObjectMeta,
+    /// `None` if the profile is undecodable.
+    parent: Option<String>,
+}
+
+#[derive(Debug, Resource)]
+#[resource(inherit = CachedNamespacedProfile)]
+pub(super) struct ReducedNamespacedProfile {
     metadata: ObjectMeta,
     /// `None` if the profile is undecodable.
     parent: Option<String>,
@@ -265,6 +275,17 @@ impl Cached<State> for ReducedPrivateProfile {
     }
 }
 
+impl Cached<State> for ReducedNamespacedProfile {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
+        &mut state.namespaced_profiles
+    }
+
+    fn index(state: &mut State, change: &Change<Self>) {
+        let parent = change.after.as_ref().and_then(|profile| profile.parent.clone());
+        state.rule_changed |= state.snapshot.set_parent(&PrivateKind::Namespaced.key(&change.key), parent);
+    }
+}
+
 impl Cached<State> for ConfigMap {
     fn objects(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.config_maps
@@ -317,6 +338,13 @@ impl ReducedPrivateProfile {
             Stored::Unread(_) => None,
         };
         ReducedPrivateProfile { metadata: identity(profile.meta()), parent }
+    }
+}
+
+impl ReducedNamespacedProfile {
+    pub(super) fn new(profile: Stored<CachedNamespacedProfile>) -> Self {
+        let ReducedPrivateProfile { metadata, parent } = ReducedPrivateProfile::new(profile.into());
+        ReducedNamespacedProfile { metadata, parent }
     }
 }
 

@@ -8,13 +8,13 @@ use allotment_api::catalog::{Shoot, Stored};
 use allotment_api::placement::Seed;
 use allotment_api::tenancy::names::{COPIED_FROM, PROJECT_NAMESPACE_PREFIX};
 use allotment_api::tenancy::{ExtendedProject, ProjectGroup, SeedBinding};
-use allotment_core::catalog::ProfileKey;
+use allotment_core::catalog::{PrivateKind, ProfileKey};
 use allotment_core::placement::ShootEntry;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 
 use super::Binder;
-use super::cache::{ReducedPrivateProfile, ReducedProfile, State};
+use super::cache::{ReducedNamespacedProfile, ReducedPrivateProfile, ReducedProfile, State};
 use crate::admission_check::Trust;
 use crate::framework::{ObjectKey, Refresher, with_timeout};
 
@@ -65,10 +65,13 @@ impl Binder<'_> {
             self.refresher().refresh_kind(None, ExtendedProject::fold).await?;
         }
         for shoot in shoots {
-            if let Some(ProfileKey::Private(key)) = &shoot.profile
-                && self.refresher().cached_uid::<ReducedPrivateProfile>(key).is_none()
-            {
-                self.refresher().refresh_object(key, ReducedPrivateProfile::new).await?;
+            let Some(ProfileKey::Private(key)) = &shoot.profile else { continue };
+            let (refresher, (kind, key)) = (self.refresher(), PrivateKind::split_key(key));
+            if kind == PrivateKind::Private && refresher.cached_uid::<ReducedPrivateProfile>(&key).is_none() {
+                refresher.refresh_object(&key, ReducedPrivateProfile::new).await?;
+            }
+            if kind == PrivateKind::Namespaced && refresher.cached_uid::<ReducedNamespacedProfile>(&key).is_none() {
+                refresher.refresh_object(&key, ReducedNamespacedProfile::new).await?;
             }
         }
         Ok(())

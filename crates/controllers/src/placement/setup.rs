@@ -10,7 +10,7 @@ use allotment_machinery::env::Clock;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Client;
 
-use super::cache::{ReducedPrivateProfile, ReducedProfile, ReducedShoot, State};
+use super::cache::{ReducedNamespacedProfile, ReducedPrivateProfile, ReducedProfile, ReducedShoot, State};
 use super::refresh::originals;
 use super::scheduler::ShootScheduler;
 use super::seeds::SeedController;
@@ -29,9 +29,10 @@ pub(crate) fn register(registry: &mut Registry, strategy: Strategy, trust: Trust
     let bindings = || WatchOptions::<SeedBinding>::default().labels(&originals());
     registry.watch_with(&cache, bindings(), identity);
     registry.watch_with(&cache, WatchOptions::<ConfigMap>::default().namespace(GARDEN_NAMESPACE), identity);
-    // With the catalog's options, these three share its connections.
+    // With the catalog's options, these four share its connections.
     registry.watch_with(&cache, WatchOptions::default().page_size(PAGE_SIZE), ReducedProfile::new);
     registry.watch_with(&cache, WatchOptions::default().page_size(PRIVATE_PAGE_SIZE), ReducedPrivateProfile::new);
+    registry.watch_with(&cache, WatchOptions::default().page_size(PRIVATE_PAGE_SIZE), ReducedNamespacedProfile::new);
     let (shoots, checker) = (|| WatchOptions::<Stored<Shoot>>::default().page_size(PAGE_SIZE), trust.clone());
     registry.watch_with(&cache, shoots(), move |shoot| ReducedShoot::checked(shoot, &checker));
     let requests = watch_placement(registry, bindings(), shoots(), trust);

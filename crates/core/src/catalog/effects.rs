@@ -7,6 +7,7 @@ use allotment_api::catalog::{CloudProfileSpec, Date, PrivateCloudProfileSpec};
 use k8s_openapi::jiff::Timestamp;
 
 use super::dates::has_passed;
+use super::namespaced::removal_date;
 use super::parent::Parent;
 use super::render::{is_self_contained, render};
 use super::versions::{VersionKey, dedup_versions, dropped_versions, versions_with_dates};
@@ -58,13 +59,15 @@ pub fn effects<'a>(
         for (version, date) in dedup_versions(versions_with_dates(child.kubernetes.as_ref(), &child.machine_images)) {
             match version {
                 VersionKey::Image(image, text) if dropped.contains(&version) => {
-                    let is_expired = has_passed(before.effective(&version, date), now);
+                    let is_expired = has_passed(removal_date(before, child, &version, date), now);
                     if !is_expired && !is_self_contained(before, child, image, text, now) {
                         record(version.to_string(), Effect::StandsAlone);
                     }
                 }
-                _ if !expired.contains(&version) || has_passed(before.effective(&version, date), now) => {}
-                _ if has_passed(after.effective(&version, date), now) => record(version.to_string(), Effect::Goes),
+                _ if !expired.contains(&version) || has_passed(removal_date(before, child, &version, date), now) => {}
+                _ if has_passed(removal_date(after, child, &version, date), now) => {
+                    record(version.to_string(), Effect::Goes)
+                }
                 _ => record(version.to_string(), Effect::GivesLonger),
             }
         }

@@ -11,6 +11,7 @@ use super::capabilities::Hardware;
 use super::index::{Catalog, PoolMachine, ProfileKey};
 use super::namespaced::merge_dates;
 use super::parent::Parent;
+use super::private_kind::PrivateKind;
 use super::reference::ProfileKind;
 use super::render::render;
 use super::usage::resolve_version;
@@ -20,7 +21,7 @@ use crate::write::ObjectKey;
 /// A machine-readable reference to a profile.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ProfileName {
-    /// `CloudProfile` or `PrivateCloudProfile`.
+    /// `CloudProfile`, `PrivateCloudProfile` or `NamespacedCloudProfile`.
     pub kind: &'static str,
     /// Namespace of a private profile. Empty for a CloudProfile.
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -32,10 +33,13 @@ pub struct ProfileName {
 impl From<ProfileKey> for ProfileName {
     fn from(key: ProfileKey) -> Self {
         let (kind, namespace, name) = match key {
-            ProfileKey::Cloud(name) => (ProfileKind::CloudProfile, String::new(), name),
-            ProfileKey::Private(key) => (ProfileKind::PrivateCloudProfile, key.namespace, key.name),
+            ProfileKey::Cloud(name) => (ProfileKind::CloudProfile.as_str(), String::new(), name),
+            ProfileKey::Private(key) => {
+                let (kind, key) = PrivateKind::split_key(&key);
+                (kind.as_str(), key.namespace, key.name)
+            }
         };
-        ProfileName { kind: kind.as_str(), namespace, name }
+        ProfileName { kind, namespace, name }
     }
 }
 

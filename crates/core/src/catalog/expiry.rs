@@ -7,8 +7,9 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 use super::dates::{has_passed, later};
 use super::image_request;
+use super::namespaced::removal_date;
 use super::parent::Parent;
-use super::versions::{VersionKey, dedup_versions, versions_with_dates, without_versions};
+use super::versions::{VersionKey, dedup_versions, private_without, versions_with_dates, without_versions};
 
 /// Maximum number of removals recorded per profile.
 const MAX_REMOVED: usize = 1_000;
@@ -50,7 +51,7 @@ pub fn expire_private_profile(
 ) -> Expiry<PrivateCloudProfileSpec> {
     let (mut expired, mut removed, mut in_use, mut next) = (BTreeSet::new(), Vec::new(), Vec::new(), None);
     let entries = versions_with_dates(spec.kubernetes.as_ref(), &spec.machine_images);
-    let effective_dates = entries.map(|(key, date)| (key, parent.effective(&key, date)));
+    let effective_dates = entries.map(|(key, date)| (key, removal_date(parent, spec, &key, date)));
     let own_dates = dedup_versions(versions_with_dates(spec.kubernetes.as_ref(), &spec.machine_images));
     let effective_dates = dedup_versions(effective_dates);
     let is_used = |image: &str, version: &str| !shoots(image, version).is_empty();
@@ -99,10 +100,7 @@ pub fn expire_private_profile(
             });
         }
     }
-    let spec = (!expired.is_empty()).then(|| {
-        let (kubernetes, machine_images) = without_versions(spec.kubernetes.as_ref(), &spec.machine_images, &expired);
-        PrivateCloudProfileSpec { kubernetes, machine_images, ..spec.clone() }
-    });
+    let spec = (!expired.is_empty()).then(|| private_without(spec, &expired));
     Expiry { spec, removed: sorted(removed), in_use, next }
 }
 
@@ -165,7 +163,8 @@ pub fn expire_cloud_profile<'a>(
         }
     }
     let remaining = (!expired.is_empty()).then(|| {
-        let (kubernetes, machine_images) = without_versions(spec.kubernetes.as_ref(), &spec.machine_images, &expired);
+        let (kubernetes, machine_images) =
+            without_versions(spec.kubernetes.as_ref(), &spec.machine_images, &expired, false);
         CloudProfileSpec { kubernetes, machine_images, ..spec.clone() }
     });
     Expiry { spec: remaining, removed: sorted(removed), in_use: Vec::new(), next }

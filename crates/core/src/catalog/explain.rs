@@ -254,7 +254,7 @@ fn unusable_verdict<'a>(matching: impl Iterator<Item = Lifecycle<'a>>, now: Time
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Candidate {
-    /// `CloudProfile`, or `PrivateCloudProfile` in the Shoot's namespace.
+    /// `CloudProfile`, or the kind of a private profile in the Shoot's namespace.
     pub kind: &'static str,
     /// Name of the profile.
     pub name: String,
@@ -293,7 +293,8 @@ pub fn candidates(
         lacks.extend(TerminatingProfile::of(&name, private, indexed).map(|error| error.to_string()));
         lacks.extend(check_switch_usage(shoot, &spec, &name).iter().map(ToString::to_string));
         let refused = check_usage(shoot, None, &spec, &name, now).iter().map(ToString::to_string).collect();
-        Candidate { kind: name.kind.as_str(), name: name.name, allowed: lacks.is_empty(), lacks, refused }
+        let (kind, name) = name.kind_and_name();
+        Candidate { kind, name: name.to_owned(), allowed: lacks.is_empty(), lacks, refused }
     };
     all.map(candidate).collect()
 }

@@ -19,6 +19,7 @@ use super::image_request::Prefix;
 use super::maintenance::{Maintenance, MaintenancePlan, effective_versions};
 use super::parent::Parent;
 use super::parts::{Part, used_parts};
+use super::private_kind::PrivateKind;
 use super::reference::{ProfileKind, Reference, used_profile};
 use super::undecodable::{DecodeFailure, UndecodableProfile, display_name, profile_of};
 use super::usage::{image_of, used_kubernetes, workers};
@@ -61,12 +62,12 @@ pub fn is_annotation_true(metadata: &ObjectMeta, annotation: &str) -> bool {
     metadata.annotations.as_ref().and_then(|all| all.get(annotation)).is_some_and(|value| value == "true")
 }
 
-/// The key of a CloudProfile or PrivateCloudProfile.
+/// The key of a CloudProfile or a private profile.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ProfileKey {
     /// The name of a CloudProfile.
     Cloud(String),
-    /// The namespace and name of a PrivateCloudProfile.
+    /// The namespace and [qualified name](PrivateKind::qualify) of a private profile.
     Private(ObjectKey),
 }
 
@@ -84,7 +85,10 @@ impl fmt::Display for ProfileKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             ProfileKey::Cloud(name) => write!(f, "CloudProfile {name}"),
-            ProfileKey::Private(key) => write!(f, "PrivateCloudProfile {key}"),
+            ProfileKey::Private(key) => {
+                let (kind, key) = PrivateKind::split_key(key);
+                write!(f, "{} {key}", kind.as_str())
+            }
         }
     }
 }

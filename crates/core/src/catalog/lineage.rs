@@ -41,10 +41,7 @@ pub(super) fn validate_parent_ref(parent: &ParentRef, old: Option<&ParentRef>) -
         errors.push(FieldError::invalid(&path.child("kind"), kind, detail));
     }
     if let Some(old) = old.filter(|old| !is_same_parent(old, parent)) {
-        let detail = format!(
-            "is immutable and must remain {:?}: create a new PrivateCloudProfile to use another parent",
-            old.name
-        );
+        let detail = format!("is immutable and must remain {:?}: create a new profile to use another parent", old.name);
         errors.push(FieldError::invalid(&path, &parent.name, detail));
     }
     errors
@@ -56,7 +53,7 @@ pub fn missing_parent_error(parent: &ParentRef, old: Option<&ParentRef>, lookup:
     let invalid = validate_parent_ref(parent, old).into_iter().next();
     invalid.unwrap_or_else(|| match lookup {
         NoParent::Private(namespace) => {
-            let cause = format!("{:?} is a PrivateCloudProfile in namespace {namespace:?}", parent.name);
+            let cause = format!("{:?} is a private profile in namespace {namespace:?}", parent.name);
             FieldError::invalid(&path, &parent.name, format!("{MULTI_LEVEL}: {cause}; specify a CloudProfile"))
         }
         NoParent::Missing(detail) => FieldError::invalid(&path, &parent.name, detail),
@@ -100,7 +97,7 @@ mod tests {
         check(Some("Base"), "central", None, missing, &["spec.parent.kind: Invalid value: \"Base\"", MULTI_LEVEL]);
         check(Some("PrivateCloudProfile"), "base", None, missing, &["spec.parent.kind", MULTI_LEVEL]);
         check(None, "central", Some("second"), private, &["is immutable and must remain \"second\""]);
-        check(None, "base", None, private, &["is a PrivateCloudProfile in namespace \"team\"", MULTI_LEVEL]);
+        check(None, "base", None, private, &["is a private profile in namespace \"team\"", MULTI_LEVEL]);
         for kind in [None, Some(""), Some("CloudProfile")] {
             check(
                 kind,

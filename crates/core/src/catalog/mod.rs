@@ -32,6 +32,7 @@ mod partial_images;
 mod parts;
 mod plan;
 mod private;
+mod private_kind;
 mod profile;
 mod reference;
 mod render;
@@ -54,6 +55,7 @@ pub use explain::{Candidate, Dates, ResolvedProfile, UsedEntry, Verdict, candida
 pub use index::{CachedShoot, Catalog, IndexedCloudProfile, ProfileKey, is_annotation_true};
 pub use lineage::{NoParent, missing_parent_error};
 pub use name_list::join_truncated;
+pub use namespaced::{PastEntries, parent_form_error};
 pub use node_limit::node_limit_warnings;
 pub use parent::Parent;
 pub use partial_images::{ResolvedImages, withdraws_runnable_image};
@@ -62,6 +64,7 @@ pub use plan::{PendingEvent, ProfilePlan, ProfileWrite, StatusBody, StatusWrite,
 pub use private::{
     PrivateWrite, expired_entries, past_date_errors, removed_by_write, validate_private_profile, without_expired,
 };
+pub use private_kind::PrivateKind;
 pub use profile::validate_cloud_profile;
 pub use reference::{
     ProfileKind, Reference, SwitchError, TerminatingProfile, check_switch, reference, reference_fields, used_profile,
@@ -73,5 +76,5 @@ pub use undecodable::{DecodeFailure, UndecodableProfile};
 pub use usage::{
     check_switch_usage, check_usage, last_matching_versions, offers, used_kubernetes, version_matches, withdraws,
 };
-pub use verbs::{Verb, denial, required_verbs};
+pub use verbs::{FieldVerb, Verb, denial, required_verbs};
 pub use versions::{VersionKey, dropped_versions};

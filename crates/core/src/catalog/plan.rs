@@ -21,6 +21,7 @@ use super::expiry::{Expiry, expire_cloud_profile, removed_within};
 use super::index::{CachedShoot, Catalog, DependentCounts, IndexedCloudProfile, ProfileKey};
 use super::internal_refs::bastion_version;
 use super::partial_images::ResolvedImages;
+use super::private_kind::PrivateKind;
 use super::status::{
     CloudView, ParentView, PrivateView, cached_status, cloud_status, held_private_status, private_status,
     recorded_removals, undecodable_private_status,
@@ -56,7 +57,7 @@ pub struct StatusWrite {
 pub enum StatusBody {
     /// A JSON object with the complete status, for a PUT request.
     Whole(String),
-    /// A JSON merge patch that omits `cloudProfile`, which is already current and a hundred times larger than the rest.
+    /// A JSON merge patch that omits the rendered profile, which is already current and a hundred times larger than the rest.
     AllButRendered(String),
 }
 
@@ -186,7 +187,10 @@ fn private_status_write(
     profile: ProfileKey,
     current: &CachedProfile,
 ) -> Option<Box<StatusWrite>> {
-    let rendered = status.cloud_profile.as_ref().and_then(|rendered| serde_json::to_string(rendered).ok());
+    let rendered = status.cloud_profile.as_ref().and_then(|rendered| match PrivateKind::of(&current.spec) {
+        PrivateKind::Private => serde_json::to_string(rendered).ok(),
+        PrivateKind::Namespaced => serde_json::to_string(&rendered.spec).ok(),
+    });
     let cached = cached_status(&status, rendered.as_deref());
     if cached == current.status {
         return None;
@@ -195,7 +199,7 @@ fn private_status_write(
     let is_rendered = cached.cloud_profile.is_some() && cached.cloud_profile == current.status.cloud_profile;
     let body = match is_rendered {
         true => StatusBody::AllButRendered(status_patch(&current.metadata, &rest)),
-        false => StatusBody::Whole(full_status_body(&current.metadata, &rest, rendered.as_deref())),
+        false => StatusBody::Whole(full_status_body(&profile, &current.metadata, &rest, rendered.as_deref())),
     };
     Some(Box::new(StatusWrite { profile, body, kept: cached }))
 }
@@ -215,7 +219,7 @@ fn decide_undecodable_private(
     if cached == profile.status {
         return ProfilePlan::Done { again: None };
     }
-    let body = StatusBody::Whole(full_status_body(&profile.metadata, &status, None));
+    let body = StatusBody::Whole(full_status_body(&id, &profile.metadata, &status, None));
     let write = Box::new(StatusWrite { profile: id, body, kept: cached });
     ProfilePlan::WriteStatus { told: transition_events(&profile.status.conditions, &write), write, again: None }
 }
@@ -251,11 +255,8 @@ fn decide_cloud_status(
         ..CachedStatus::default()
     };
     let profile = ProfileKey::Cloud(name.to_owned());
-    let write = Box::new(StatusWrite {
-        profile,
-        body: StatusBody::Whole(full_status_body(metadata, &status, None)),
-        kept: cached,
-    });
+    let body = StatusBody::Whole(full_status_body(&profile, metadata, &status, None));
+    let write = Box::new(StatusWrite { profile, body, kept: cached });
     ProfilePlan::WriteStatus { told: transition_events(&current.conditions, &write), write, again: requeue_at }
 }
 
@@ -419,7 +420,7 @@ fn transitioned<'a>(
     find(before, kind, reason).is_none().then_some(current)
 }
 
-/// Returns a merge patch that sets every status field except `cloudProfile`.
+/// Returns a merge patch that sets every status field except the rendered profile.
 fn status_patch(metadata: &ObjectMeta, status: &PrivateCloudProfileStatus) -> String {
     let mut fields = json!(status);
     if let Some(fields) = fields.as_object_mut() {
@@ -432,20 +433,29 @@ fn status_patch(metadata: &ObjectMeta, status: &PrivateCloudProfileStatus) -> St
 }
 
 /// Returns the body of a status PUT. `rendered` is already serialized and is spliced in with a single copy.
-fn full_status_body(metadata: &ObjectMeta, status: &impl Serialize, rendered: Option<&str>) -> String {
+fn full_status_body(
+    profile: &ProfileKey,
+    metadata: &ObjectMeta,
+    status: &impl Serialize,
+    rendered: Option<&str>,
+) -> String {
     let status = serde_json::to_string(status).unwrap_or_default();
-    let kind = if metadata.namespace.is_some() { "PrivateCloudProfile" } else { "CloudProfile" };
+    let private = match profile {
+        ProfileKey::Cloud(_) => None,
+        ProfileKey::Private(key) => Some(PrivateKind::split(&key.name).0),
+    };
+    let kind = private.map_or("CloudProfile", PrivateKind::as_str);
     let mut target = preconditions(metadata);
     if let Some(namespace) = &metadata.namespace {
         target["namespace"] = json!(namespace);
     }
     let head = format!("{{\"apiVersion\":{},\"kind\":\"{kind}\",\"metadata\":{target},\"status\":", json!(API_VERSION));
-    match rendered {
+    match rendered.zip(private.map(PrivateKind::status_field)) {
         None => format!("{head}{status}}}"),
-        Some(rendered) => {
+        Some((rendered, field)) => {
             let rest = status.strip_prefix('{').unwrap_or_default();
             let comma = if rest == "}" { "" } else { "," };
-            format!("{head}{{\"cloudProfile\":{rendered}{comma}{rest}}}")
+            format!("{head}{{\"{field}\":{rendered}{comma}{rest}}}")
         }
     }
 }

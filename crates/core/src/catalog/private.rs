@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use allotment_api::catalog::{Date, PrivateCloudProfileSpec, RemovedVersion};
+use allotment_api::catalog::{Date, MachineImage, PrivateCloudProfileSpec, RemovedVersion};
 use allotment_machinery::field::{FieldError, Path};
 use k8s_openapi::jiff::Timestamp;
 
@@ -12,7 +12,7 @@ use super::expiry::{is_past_grace_period, removal, stranded_requests};
 use super::lineage::validate_parent_ref;
 use super::parent::Parent;
 use super::render::render;
-use super::versions::{VersionKey, date_field, dedup_versions, versions_with_dates, without_versions};
+use super::versions::{VersionKey, date_field, dedup_versions, private_without, versions_with_dates};
 use super::{capabilities, internal_refs, namespaced, profile};
 
 const PAST_DATE: &str = "is in the past: choose a future date or remove the version";
@@ -65,7 +65,7 @@ impl<'a> PrivateWrite<'a> {
         let inherited = self.parent.date(key);
         match stored.get(key) {
             Some(before) if *before == date => {
-                let effective = self.parent.effective(key, date);
+                let effective = self.old.and_then(|old| namespaced::removal_date(self.parent, old, key, date));
                 match key {
                     VersionKey::Image(image, version) if inherited.is_none() => {
                         let at = effective.and_then(Date::at);
@@ -86,7 +86,7 @@ pub fn expired_entries<'s>(spec: &'s PrivateCloudProfileSpec, write: &PrivateWri
     let stored = write.stored();
     let (mut expired, mut active) = (BTreeSet::new(), BTreeSet::new());
     for (key, date) in versions_with_dates(spec.kubernetes.as_ref(), &spec.machine_images) {
-        if write.is_expired(&key, date, &stored) {
+        if !namespaced::never_expires(spec, &key, date) && write.is_expired(&key, date, &stored) {
             expired.insert(key)
         } else {
             active.insert(key)
@@ -115,11 +115,7 @@ pub fn removed_by_write(spec: &PrivateCloudProfileSpec, write: &PrivateWrite<'_>
 /// manifest without failing or restoring the entries.
 pub fn without_expired(spec: &PrivateCloudProfileSpec, write: &PrivateWrite<'_>) -> Option<PrivateCloudProfileSpec> {
     let removed = expired_entries(spec, write);
-    if removed.is_empty() {
-        return None;
-    }
-    let (kubernetes, machine_images) = without_versions(spec.kubernetes.as_ref(), &spec.machine_images, &removed);
-    Some(PrivateCloudProfileSpec { kubernetes, machine_images, ..spec.clone() })
+    (!removed.is_empty()).then(|| private_without(spec, &removed))
 }
 
 /// Validates a private profile after [`without_expired`]. Errors that the stored spec already has become warnings.
@@ -173,7 +169,9 @@ fn check_values(spec: &PrivateCloudProfileSpec, result: &mut ValidationResult) {
     entries::kubernetes(spec.kubernetes.as_ref(), result);
     check_only_dates_set(spec, result);
     entries::images(&spec.machine_images, result);
-    for image in spec.machine_images.iter().filter(|image| image.versions.is_empty()) {
+    let has_effect =
+        |image: &MachineImage| !image.versions.is_empty() || (spec.overrides_parent && image.update_strategy.is_some());
+    for image in spec.machine_images.iter().filter(|image| !has_effect(image)) {
         let path = Path::new("spec").child("machineImages").key(&image.name).child("versions");
         result.error(FieldError::required(&path, "list the versions to add or extend, or remove the image"));
     }
@@ -184,7 +182,8 @@ fn check_values(spec: &PrivateCloudProfileSpec, result: &mut ValidationResult) {
 }
 
 fn check_inherited_fields(spec: &PrivateCloudProfileSpec, result: &mut ValidationResult) {
-    for field in profile::INHERITED.iter().filter(|field| spec.other.contains_key(**field)) {
+    let is_allowed = |field: &str| spec.overrides_parent && field == namespaced::PROVIDER_CONFIG;
+    for field in profile::INHERITED.iter().filter(|field| spec.other.contains_key(**field) && !is_allowed(field)) {
         let detail = format!("{field} is inherited from the parent CloudProfile: remove this field");
         result.error(FieldError::forbidden(&Path::new("spec").child(field), detail));
     }

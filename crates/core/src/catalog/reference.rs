@@ -8,13 +8,14 @@ use allotment_machinery::names;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::index::IndexedCloudProfile;
+use super::private_kind::PrivateKind;
 
 /// The kind of a profile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ProfileKind {
     /// A cluster-scoped profile, available to all Shoots.
     CloudProfile,
-    /// A profile for the Shoots in one namespace.
+    /// A profile of either [`PrivateKind`], for the Shoots in one namespace.
     PrivateCloudProfile,
 }
 
@@ -33,7 +34,7 @@ impl ProfileKind {
 pub struct Reference {
     /// Kind of the profile.
     pub kind: ProfileKind,
-    /// Name of the profile.
+    /// Name of a CloudProfile, or [qualified name](PrivateKind::qualify) of a private profile.
     pub name: String,
 }
 
@@ -47,29 +48,45 @@ impl Reference {
     pub fn private(name: impl Into<String>) -> Self {
         Reference { kind: ProfileKind::PrivateCloudProfile, name: name.into() }
     }
+
+    /// Returns the kind and the name of the object, as a Shoot specifies them.
+    pub fn kind_and_name(&self) -> (&'static str, &str) {
+        match self.kind {
+            ProfileKind::CloudProfile => (self.kind.as_str(), &self.name),
+            ProfileKind::PrivateCloudProfile => {
+                let (kind, name) = PrivateKind::split(&self.name);
+                (kind.as_str(), name)
+            }
+        }
+    }
 }
 
 impl fmt::Display for Reference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {:?}", self.kind.as_str(), self.name)
+        let (kind, name) = self.kind_and_name();
+        write!(f, "{kind} {name:?}")
     }
 }
 
 fn declared(spec: &ShootSpec) -> Result<Option<Reference>, FieldError> {
     let Some(reference) = &spec.cloud_profile else { return Ok(None) };
     let path = Path::new("spec").child("cloudProfile");
-    let kind = match reference.kind.as_deref() {
-        None | Some("" | "CloudProfile") => ProfileKind::CloudProfile,
-        Some("PrivateCloudProfile") => ProfileKind::PrivateCloudProfile,
-        Some(other) => {
-            let supported = [ProfileKind::CloudProfile.as_str(), ProfileKind::PrivateCloudProfile.as_str()];
-            return Err(FieldError::not_supported(&path.child("kind"), other, &supported));
-        }
+    let private = match reference.kind.as_deref() {
+        None | Some("" | "CloudProfile") => None,
+        Some(other) => Some(PrivateKind::parse(other).ok_or_else(|| {
+            let [private, namespaced] = PrivateKind::ALL.map(PrivateKind::as_str);
+            FieldError::not_supported(&path.child("kind"), other, &["CloudProfile", private, namespaced])
+        })?),
     };
     if reference.name.is_empty() {
         return Err(FieldError::required(&path.child("name"), "specify the profile that the Shoot uses"));
     }
-    Ok(Some(Reference { kind, name: reference.name.clone() }))
+    let Some(kind) = private else { return Ok(Some(Reference::cloud_profile(&reference.name))) };
+    // A name that resembles a qualified one must not select a profile of the other kind.
+    if PrivateKind::split(&reference.name).0 != PrivateKind::Private {
+        check_name(&path.child("name"), &reference.name)?;
+    }
+    Ok(Some(Reference::private(kind.qualify(&reference.name))))
 }
 
 fn legacy(spec: &ShootSpec) -> Option<Reference> {
@@ -102,10 +119,14 @@ pub fn reference(new: &ShootSpec, old: Option<&ShootSpec>) -> Result<Reference, 
         (Some(explicit), Some(legacy)) if explicit != legacy => {
             let detail =
                 format!("refers to {explicit}, but spec.cloudProfileName is {:?}: set only one of them", legacy.name);
-            Err(FieldError::invalid(&Path::new("spec").child("cloudProfile").child("name"), &explicit.name, detail))
+            Err(FieldError::invalid(
+                &Path::new("spec").child("cloudProfile").child("name"),
+                explicit.kind_and_name().1,
+                detail,
+            ))
         }
         (Some(changed), _) => {
-            check_name(&Path::new("spec").child("cloudProfile").child("name"), &changed.name)?;
+            check_name(&Path::new("spec").child("cloudProfile").child("name"), changed.kind_and_name().1)?;
             Ok(changed.clone())
         }
         (None, Some(changed)) => {
@@ -125,9 +146,9 @@ pub fn reference(new: &ShootSpec, old: Option<&ShootSpec>) -> Result<Reference, 
 /// Returns the values of `cloudProfile` and `cloudProfileName` for a reference. The latter is set only for a
 /// CloudProfile.
 pub fn reference_fields(reference: &Reference) -> (CloudProfileReference, Option<String>) {
-    let kind = Some(reference.kind.as_str().to_owned());
+    let (kind, name) = reference.kind_and_name();
     let legacy = (reference.kind == ProfileKind::CloudProfile).then(|| reference.name.clone());
-    (CloudProfileReference { kind, name: reference.name.clone() }, legacy)
+    (CloudProfileReference { kind: Some(kind.to_owned()), name: name.to_owned() }, legacy)
 }
 
 /// The error for a profile that accepts no new Shoots, because they would delay a deletion.

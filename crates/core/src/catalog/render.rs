@@ -118,6 +118,8 @@ impl Rendered {
                         });
                     }
                 }
+                // Only the update strategy remains of an image whose versions have expired.
+                None if private.overrides_parent && image.versions.is_empty() => {}
                 None if added.insert(image.name.as_str()) => self.spec.machine_images.push(image.clone()),
                 None => {}
             }
@@ -298,8 +300,11 @@ pub fn is_self_contained(
     let mut versions = images.flat_map(|entry| &entry.versions).filter(|entry| matches(&entry.version));
     versions.any(|entry| {
         let key = VersionKey::Image(image, &entry.version);
-        if has_passed(parent.effective(&key, entry.lifecycle().expires()), now) {
+        if has_passed(namespaced::removal_date(parent, private, &key, entry.lifecycle().expires()), now) {
             return false;
+        }
+        if private.overrides_parent && namespaced::redefines(entry) {
+            return true;
         }
         let inherited = parent.image(image).and_then(|index| parent.image_version(index, &entry.version));
         inherited.is_none_or(|(_, inherited)| compare::is_complete_image_version(inherited, entry))

@@ -19,6 +19,7 @@ use super::lineage::{refers_to_cloud_profile, unsupported_parent_message};
 use super::parent::Parent;
 use super::partial_images::ResolvedImages;
 use super::private::invalid_values;
+use super::private_kind::PrivateKind;
 use super::render::render;
 use super::size_limit::{MAX_CONFLICTS, Size, fits_worst_case, json_size};
 use super::undecodable::UndecodableProfile;
@@ -118,7 +119,7 @@ pub fn private_status(view: &PrivateView<'_>) -> PrivateCloudProfileStatus {
                     status.cloud_profile = Some(profile);
                     condition
                 }
-                false => rendered(false, CatalogReason::TooLarge, TOO_LARGE.to_owned()),
+                false => rendered(false, CatalogReason::TooLarge, too_large_message(PrivateKind::of(view.spec))),
             }
         }
         None => {
@@ -134,7 +135,10 @@ pub fn private_status(view: &PrivateView<'_>) -> PrivateCloudProfileStatus {
 
 /// Returns the status of a private profile whose versions or images bypassed admission. It has no rendered profile.
 pub(super) fn held_private_status(view: &PrivateView<'_>) -> PrivateCloudProfileStatus {
-    let cause = bypass_message("spec.kubernetes or spec.machineImages");
+    let cause = bypass_message(match PrivateKind::of(view.spec) {
+        PrivateKind::Private => "spec.kubernetes or spec.machineImages",
+        PrivateKind::Namespaced => "spec.kubernetes, spec.machineImages or spec.limits",
+    });
     let message = format!("Shoots cannot start to use the profile or its versions, because {cause}");
     let reason = AdmissionReason::AdmissionBypassed.as_str();
     let held = DesiredCondition::new(ConditionType::Rendered, false, reason, message);
@@ -174,9 +178,11 @@ pub(super) fn undecodable_message(error: &str) -> String {
     format!("the spec cannot be read: {error}; the profile is ignored until this is fixed")
 }
 
-/// Message for a rendered profile that does not fit in the status. Shoots can still use the profile.
-const TOO_LARGE: &str =
-    "status.cloudProfile is omitted because the object would exceed the size limit: remove some entries";
+/// Returns the message for a rendered profile that does not fit in the status. Shoots can still use the profile.
+fn too_large_message(kind: PrivateKind) -> String {
+    let field = kind.status_field();
+    format!("status.{field} is omitted because the object would exceed the size limit: remove some entries")
+}
 
 impl PrivateView<'_> {
     /// Returns whether the rendered profile fits in the status, and truncates `expiredInUse` to the remaining space.

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use allotment_api::catalog::{CloudProfileSpec, Date, Kubernetes, KubernetesVersion, MachineImage, Shared};
+use allotment_api::catalog::{
+    CloudProfileSpec, Date, Kubernetes, KubernetesVersion, MachineImage, PrivateCloudProfileSpec, Shared,
+};
 
 /// The key of a version in a profile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -105,6 +107,7 @@ pub(super) fn without_versions(
     kubernetes: Option<&Shared<Kubernetes>>,
     images: &[Shared<MachineImage>],
     removed: &BTreeSet<VersionKey<'_>>,
+    keeps_strategies: bool,
 ) -> (Option<Shared<Kubernetes>>, Vec<Shared<MachineImage>>) {
     let kubernetes = kubernetes.and_then(|kubernetes| {
         let keep = |version: &str| !removed.contains(&VersionKey::Kubernetes(version));
@@ -121,7 +124,19 @@ pub(super) fn without_versions(
             return Some(image.clone());
         }
         let versions: Vec<_> = image.versions.iter().filter(|entry| keep(&entry.version)).cloned().collect();
-        (!versions.is_empty()).then(|| Shared::new(MachineImage { versions, ..(**image).clone() }))
+        (!versions.is_empty() || (keeps_strategies && image.update_strategy.is_some()))
+            .then(|| Shared::new(MachineImage { versions, ..(**image).clone() }))
     });
     (kubernetes, images.collect())
+}
+
+/// Returns a private profile's spec without the `removed` versions. In a NamespacedCloudProfile, an image without
+/// versions stays if it sets the update strategy.
+pub(super) fn private_without(
+    spec: &PrivateCloudProfileSpec,
+    removed: &BTreeSet<VersionKey<'_>>,
+) -> PrivateCloudProfileSpec {
+    let (kubernetes, machine_images) =
+        without_versions(spec.kubernetes.as_ref(), &spec.machine_images, removed, spec.overrides_parent);
+    PrivateCloudProfileSpec { kubernetes, machine_images, ..spec.clone() }
 }

@@ -24,7 +24,7 @@ pub struct Snapshot {
     pub config: SchedulerConfig,
     /// The seed selector of each CloudProfile.
     profiles: BTreeMap<String, SeedSelector>,
-    /// The parent of each PrivateCloudProfile.
+    /// The parent of each private profile.
     parents: BTreeMap<ObjectKey, String>,
     shoots: BTreeMap<ObjectKey, Arc<ShootEntry>>,
     /// The namespaces whose requests use a pending Shoot.
@@ -51,7 +51,7 @@ impl Snapshot {
         replace(&mut self.profiles, name.to_owned(), selector.clone()) != selector
     }
 
-    /// Stores the parent of a PrivateCloudProfile. Returns whether it has changed.
+    /// Stores the parent of a private profile. Returns whether it has changed.
     pub fn set_parent(&mut self, key: &ObjectKey, parent: Option<String>) -> bool {
         replace(&mut self.parents, key.clone(), parent.clone()) != parent
     }

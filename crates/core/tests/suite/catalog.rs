@@ -8,6 +8,7 @@ mod expiry;
 mod explain;
 mod formats;
 mod gardener;
+mod namespaced;
 mod properties;
 mod rendering;
 mod shoots;

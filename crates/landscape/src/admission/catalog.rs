@@ -18,16 +18,20 @@ use allotment_admission::catalog::{
     dependent_shoots,
 };
 use allotment_admission::{Denial, Stage};
-use allotment_api::catalog::{CachedProfile, CloudProfile, GROUP, Shoot, Stored};
+use allotment_api::catalog::{
+    CachedNamespacedProfile, CachedProfile, CloudProfile, GROUP, NamespacedCloudProfileStatus, Shoot, Stored,
+};
 use allotment_apiserver::auth::UserInfo;
 use allotment_apiserver::server::{AdmissionGuard, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_core::bypass::bypass_message;
-use allotment_core::catalog::{CachedShoot, Catalog, IndexedCloudProfile, ProfileKey, UndecodableProfile, Verb};
+use allotment_core::catalog::{
+    CachedShoot, Catalog, IndexedCloudProfile, PrivateKind, ProfileKey, UndecodableProfile, Verb,
+};
 use allotment_core::write::ObjectKey;
 use allotment_macros::async_impl;
 use allotment_store::{ListQuery, LockMode, Resource, Scope, Tenant};
-use kube::api::{ListParams, ObjectMeta};
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, ObjectMeta};
 use kube::{Api, Client};
 use tokio::sync::Mutex;
 
@@ -36,16 +40,15 @@ use super::context::{Context, caller, denial_error, to_json};
 use super::locks::{self, KeyedLocks};
 use super::lookup::{
     Latest, LookupError, Permission, Resolver, failed, for_each_object, get_latest, is_allowed, resolve_all,
+    with_timeout,
 };
 
 /// Timeout for refreshing a profile's dependents, after which they are listed in the rest of the lookup timeout.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(4);
-/// The resource on which the custom verbs are checked.
-const RESOURCE: &str = "privatecloudprofiles";
-/// The misspelling of [`RESOURCE`] in Gardener's design proposal.
+/// The misspelling of `privatecloudprofiles` in Gardener's design proposal.
 const PROPOSAL_RESOURCE: &str = "privatecloudprofile";
 
-/// Admission for CloudProfiles, PrivateCloudProfiles and Shoots.
+/// Admission for CloudProfiles, private profiles and Shoots.
 #[derive(Debug)]
 pub(crate) struct CatalogAdmission {
     context: Arc<Context>,
@@ -84,10 +87,14 @@ impl InProcessAdmission for CatalogAdmission {
         let caller = caller(request.user);
         let Some(write) = self.context.write(request, &caller) else { return Ok(Vec::new()) };
         let parsed = ParsedRequest::parse(&self.context.config, &write);
-        let Some(parsed) = parsed.map_err(|denial| denial_error(denial, request))? else { return Ok(Vec::new()) };
+        let Some(mut parsed) = parsed.map_err(|denial| denial_error(denial, request))? else { return Ok(Vec::new()) };
         let results = self.look_up(request, &parsed, Stage::Validate).await?;
+        with_timeout(self.authorize_fields(request, &mut parsed, &results)).await?;
         if let Some(name) = self.unsigned_profile(request, &results) {
-            let cause = bypass_message(&format!("the versions or images of PrivateCloudProfile {name:?}"));
+            let cause = bypass_message(&match PrivateKind::split(&name) {
+                (PrivateKind::Private, name) => format!("the versions or images of PrivateCloudProfile {name:?}"),
+                (kind, name) => format!("the versions, images or limits of {} {name:?}", kind.as_str()),
+            });
             return Err(denial_error(Denial::Forbidden(format!("spec.cloudProfile: {cause}")), request));
         }
         parsed.validate(&results).map_err(|denial| denial_error(denial, request))
@@ -98,8 +105,11 @@ impl InProcessAdmission for CatalogAdmission {
         let Some(write) = self.context.write(request, &caller) else { return Ok(()) };
         let Some(parsed) = ParsedRequest::parse_for_completion(&write) else { return Ok(()) };
         let status = parsed.status(&self.look_up(request, &parsed, Stage::Complete).await?);
+        let is_namespaced = request.kind == PrivateKind::Namespaced.as_str();
         if let (Some(status), Some(object)) = (status, request.object.as_object_mut()) {
-            object.insert("status", to_json(&status)?);
+            let status =
+                if is_namespaced { to_json(&NamespacedCloudProfileStatus::from(status)) } else { to_json(&status) };
+            object.insert("status", status?);
         }
         Ok(())
     }
@@ -110,12 +120,29 @@ impl CatalogAdmission {
         CatalogAdmission { context, locks: KeyedLocks::new(), full_list: Mutex::default() }
     }
 
-    /// Returns the name of a private profile that has bypassed admission, if a Shoot starts to use it or a version of it.
+    /// Tells the rules which of the required verbs the caller has on a NamespacedCloudProfile.
+    async fn authorize_fields(
+        &self,
+        request: &AdmissionRequest<'_>,
+        parsed: &mut ParsedRequest<'_>,
+        results: &LookupResults,
+    ) -> Result<(), LookupError> {
+        for verb in parsed.field_verbs(results) {
+            let (resource, namespace) = (request.resource, request.namespace);
+            let permission = Permission { verb: verb.name, group: GROUP, resource, namespace, name: parsed.name() };
+            if is_allowed(&self.client()?, request.user, permission).await? {
+                parsed.grant(verb);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the qualified name of a private profile that has bypassed admission, if a Shoot starts to use it or a version of it.
     fn unsigned_profile(&self, request: &AdmissionRequest<'_>, results: &LookupResults) -> Option<String> {
         self.context.key.get()?;
         let ProfileKey::Private(key) = new_usage(request)?.0 else { return None };
         let Found::Private(Some(profile)) = results.get(&Lookup::Private(key.name.clone()))? else { return None };
-        self.context.is_unsigned(RESOURCE, &**profile).then_some(key.name)
+        self.context.is_unsigned(PrivateKind::of(&profile.spec).resource(), &**profile).then_some(key.name)
     }
 
     /// Acquires a write's locks. A private profile is always locked before its parent, which prevents deadlocks.
@@ -125,7 +152,9 @@ impl CatalogAdmission {
             RequiredLocks::None => return Ok(None),
             RequiredLocks::Cloud(name) => self.lock_profile(ProfileKey::Cloud(name), LockMode::Exclusive).await?,
             // A profile whose name is not generated yet has no dependents.
-            RequiredLocks::Private(key, parent) if key.name.is_empty() => share_cloud(parent).await?,
+            RequiredLocks::Private(key, parent) if PrivateKind::split(&key.name).1.is_empty() => {
+                share_cloud(parent).await?
+            }
             RequiredLocks::Private(key, parent) => {
                 let child = self.lock_profile(ProfileKey::Private(key), LockMode::Exclusive).await?;
                 Box::new((child, share_cloud(parent).await?))
@@ -152,7 +181,10 @@ impl CatalogAdmission {
         };
         let name = match key {
             ProfileKey::Cloud(name) => format!("cloudprofiles/{name}"),
-            ProfileKey::Private(key) => format!("{RESOURCE}/{key}"),
+            ProfileKey::Private(key) => {
+                let (kind, key) = PrivateKind::split_key(&key);
+                format!("{}/{key}", kind.resource())
+            }
         };
         let guard = store.lock(&name, mode).await.map_err(|error| ApiError::unavailable(error.to_string()))?;
         Ok(Box::new(guard))
@@ -199,15 +231,27 @@ impl CatalogAdmission {
 
     /// Lists the resourceVersions of all private profiles, without their large bodies. Returns `None` on error.
     async fn stored_private_profiles(&self, client: &Client) -> Option<Vec<(ObjectKey, u64)>> {
-        let Some(store) = &self.context.store else {
-            // kube-apiserver can serve a list without a limit from its watch cache.
-            let api = Api::<Stored<CachedProfile>>::all(client.clone());
-            let items = api.list_metadata(&ListParams::default()).await.ok()?.items;
-            return items.iter().map(|item| Some((ObjectKey::of(&item.metadata), revision(&item.metadata)?))).collect();
-        };
-        let scope = Scope { tenant: Tenant::platform(), resource: Resource::new(RESOURCE, GROUP), namespace: None };
-        let entries = store.list(ListQuery { scope, at: None, after: None, limit: 0 }).await.ok()?.entries;
-        Some(entries.iter().map(|entry| (ObjectKey::new(&*entry.namespace, &*entry.name), entry.revision.0)).collect())
+        let mut stored = Vec::new();
+        for kind in PrivateKind::ALL {
+            let Some(store) = &self.context.store else {
+                let resource = ApiResource::from_gvk_with_plural(
+                    &GroupVersionKind::gvk(GROUP, "v1beta1", kind.as_str()),
+                    kind.resource(),
+                );
+                let api = Api::<DynamicObject>::all_with(client.clone(), &resource);
+                // kube-apiserver can serve a list without a limit from its watch cache.
+                for item in api.list_metadata(&ListParams::default()).await.ok()?.items {
+                    stored.push((kind.key(&ObjectKey::of(&item.metadata)), revision(&item.metadata)?));
+                }
+                continue;
+            };
+            let resource = Resource::new(kind.resource(), GROUP);
+            let scope = Scope { tenant: Tenant::platform(), resource, namespace: None };
+            for entry in store.list(ListQuery { scope, at: None, after: None, limit: 0 }).await.ok()?.entries {
+                stored.push((ObjectKey::new(&*entry.namespace, kind.qualify(&entry.name)), entry.revision.0));
+            }
+        }
+        Some(stored)
     }
 
     async fn cloud_profile(&self, name: &str) -> Result<Found, LookupError> {
@@ -224,9 +268,17 @@ impl CatalogAdmission {
 
     pub(super) async fn private_profile(&self, key: &ObjectKey) -> Result<Found, LookupError> {
         let cached = self.read_cache(|catalog| catalog.private(key).cloned()).flatten();
-        let api = Api::<Stored<CachedProfile>>::namespaced(self.client()?, &key.namespace);
-        let latest = get_latest(&api, &key.name, cached.as_ref().map(|profile| &profile.metadata)).await;
-        Ok(match latest.map_err(failed(format!("PrivateCloudProfile {key}")))? {
+        let (client, metadata) = (self.client()?, cached.as_ref().map(|profile| &profile.metadata));
+        let latest = match PrivateKind::split(&key.name) {
+            (PrivateKind::Private, name) => {
+                get_latest(&Api::<Stored<CachedProfile>>::namespaced(client, &key.namespace), name, metadata).await
+            }
+            (_, name) => {
+                let api = Api::<Stored<CachedNamespacedProfile>>::namespaced(client, &key.namespace);
+                get_latest(&api, name, metadata).await.map(Latest::convert)
+            }
+        };
+        Ok(match latest.map_err(failed(ProfileKey::Private(key.clone())))? {
             Latest::NotFound => Found::Private(None),
             Latest::Cached => Found::Private(cached),
             Latest::Fetched(Stored::Read(profile)) => Found::Private(Some(Arc::new(profile))),
@@ -257,7 +309,9 @@ impl CatalogAdmission {
             return Ok(dependents);
         }
         let mut catalog = Catalog::default();
-        list_children(&Api::all(self.client()?), parent, &mut catalog).await?;
+        for kind in PrivateKind::ALL {
+            list_children(self.client()?, kind, parent, &mut catalog).await?;
+        }
         list_shoots(&Api::all(self.client()?), &mut catalog).await?;
         Ok(read(&catalog))
     }
@@ -283,7 +337,7 @@ impl Resolver for CatalogResolver<'_> {
             Lookup::Private(name) => self.plugin.private_profile(&key(name)).await,
             Lookup::Family(name) => self.plugin.dependents_of(name).await.map(Found::Family),
             Lookup::Users(name) => self.plugin.shoots_of(&key(name)).await.map(Found::Users),
-            Lookup::Allowed(verb) => self.authorize(*verb, GROUP, RESOURCE).await,
+            Lookup::Allowed(verb) => self.authorize(*verb, GROUP, PrivateKind::Private.resource()).await,
             Lookup::AllowedBySource(verb) => self.authorize(*verb, "", PROPOSAL_RESOURCE).await,
         }
     }
@@ -312,23 +366,29 @@ fn revision(metadata: &ObjectMeta) -> Option<u64> {
 
 /// Adds the children of `parent` to `catalog`, along with undecodable profiles, which could be children too.
 async fn list_children(
-    api: &Api<Stored<CachedProfile>>,
+    client: Client,
+    kind: PrivateKind,
     parent: &str,
     catalog: &mut Catalog,
 ) -> Result<(), LookupError> {
-    let insert = |profile: Stored<CachedProfile>| match profile {
+    let mut insert = |profile: Stored<CachedProfile>| match profile {
         Stored::Read(profile) if profile.spec.parent.name == parent => {
-            catalog.set_private(&ObjectKey::of(&profile.metadata), Some(Arc::new(profile)));
+            catalog.set_private(&PrivateKind::key_of(&profile), Some(Arc::new(profile)));
         }
         Stored::Read(_) => {}
         Stored::Unread(profile) => {
-            catalog.set_undecodable_private(
-                &ObjectKey::of(&profile.metadata),
-                Arc::new(UndecodableProfile::read(*profile)),
-            );
+            let key = kind.key(&ObjectKey::of(&profile.metadata));
+            catalog.set_undecodable_private(&key, Arc::new(UndecodableProfile::read(*profile)));
         }
     };
-    for_each_object(api, insert).await.map_err(failed("PrivateCloudProfiles"))
+    let listed = match kind {
+        PrivateKind::Private => for_each_object(&Api::<Stored<CachedProfile>>::all(client), insert).await,
+        _ => {
+            for_each_object(&Api::<Stored<CachedNamespacedProfile>>::all(client), |profile| insert(profile.into()))
+                .await
+        }
+    };
+    listed.map_err(failed(format!("{}s", kind.as_str())))
 }
 
 async fn list_shoots(api: &Api<Stored<Shoot>>, catalog: &mut Catalog) -> Result<(), LookupError> {

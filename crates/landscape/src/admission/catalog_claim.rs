@@ -2,7 +2,9 @@
 
 use allotment_api::catalog::{CloudProfileSpec, FINALIZER, PrivateCloudProfileSpec, Shoot, ShootSpec};
 use allotment_apiserver::server::AdmissionRequest;
-use allotment_core::catalog::{CachedShoot, ProfileKey, VersionKey, dropped_versions, version_matches, withdraws};
+use allotment_core::catalog::{
+    CachedShoot, PrivateKind, ProfileKey, VersionKey, dropped_versions, version_matches, withdraws,
+};
 use allotment_core::write::ObjectKey;
 use allotment_machinery::json::Value;
 use kube::api::ObjectMeta;
@@ -46,8 +48,9 @@ impl Effect {
             _ if request.object.is_null() || !request.subresource.is_empty() => return None,
             "Shoot" => return new_usage(request).map(|(profile, versions)| Effect::using(profile, versions)),
             "CloudProfile" => ProfileKey::Cloud(request.name.to_owned()),
-            "PrivateCloudProfile" => ProfileKey::Private(ObjectKey::new(request.namespace, request.name)),
-            _ => return None,
+            kind => {
+                ProfileKey::Private(ObjectKey::new(request.namespace, PrivateKind::parse(kind)?.qualify(request.name)))
+            }
         };
         let mut claim = Claim { reduces: Some(profile.to_string()), ..Claim::default() };
         // A deletion only starts the termination. The profile exists until it loses its finalizer.

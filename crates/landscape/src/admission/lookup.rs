@@ -96,6 +96,17 @@ pub(super) enum Latest<K> {
     Fetched(K),
 }
 
+impl<K> Latest<K> {
+    /// Converts a fetched object.
+    pub(super) fn convert<T: From<K>>(self) -> Latest<T> {
+        match self {
+            Latest::NotFound => Latest::NotFound,
+            Latest::Cached => Latest::Cached,
+            Latest::Fetched(object) => Latest::Fetched(object.into()),
+        }
+    }
+}
+
 /// Reads an object's metadata, and fetches the whole object only if the `cached` copy is stale.
 pub(super) async fn get_latest<K>(
     api: &Api<K>,

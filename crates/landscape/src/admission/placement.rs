@@ -49,10 +49,14 @@ pub(crate) struct PlacementAdmission {
     seeds: KeyedLocks<String>,
 }
 
+fn is_private_profile(resource: &str) -> bool {
+    matches!(resource, "privatecloudprofiles" | "namespacedcloudprofiles")
+}
+
 #[async_impl]
 impl InProcessAdmission for PlacementAdmission {
     fn covers(&self, group: &str, resource: &str, namespace: &str) -> bool {
-        let is_group_profile = resource == "privatecloudprofiles" && namespace.starts_with(GROUP_NAMESPACE_PREFIX);
+        let is_group_profile = is_private_profile(resource) && namespace.starts_with(GROUP_NAMESPACE_PREFIX);
         group == GROUP && (matches!(resource, "seeds" | "shoots") || is_group_profile)
     }
 
@@ -76,7 +80,7 @@ impl InProcessAdmission for PlacementAdmission {
     async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
         let caller = caller(request.user);
         let Some(write) = self.context.write(request, &caller) else { return Ok(Vec::new()) };
-        if request.resource == "privatecloudprofiles" {
+        if is_private_profile(request.resource) {
             return self.run(request, |results| check_namespace(&write, results)).await.map(|()| Vec::new());
         }
         if let Some(field) = machines::local_nodes_field(&write) {

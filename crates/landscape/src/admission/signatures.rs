@@ -26,12 +26,18 @@ use crate::admission_key::AdmissionKey;
 
 pub(crate) const ACCESS_REQUESTS: &str = "accessrequests";
 /// The signed kinds in Gardener's API group.
-pub(crate) const SIGNED_KINDS: [SignedKind; 5] = [
+pub(crate) const SIGNED_KINDS: [SignedKind; 6] = [
     (catalog::API_VERSION, "projects", "Project", "the owner, members, invitations, quota or toleration whitelist"),
     (catalog::API_VERSION, "projectgroups", "ProjectGroup", "the owner, members or projects"),
     (catalog::API_VERSION, "seedbindings", "SeedBinding", "taintSeed, seedSelector or the lock"),
     (catalog::API_VERSION, "shoots", "Shoot", "the spec"),
     (catalog::API_VERSION, "privatecloudprofiles", "PrivateCloudProfile", "spec.kubernetes or spec.machineImages"),
+    (
+        catalog::API_VERSION,
+        "namespacedcloudprofiles",
+        "NamespacedCloudProfile",
+        "spec.kubernetes, spec.machineImages or spec.limits",
+    ),
 ];
 /// The kinds whose objects are signed if they can lead to local nodes. Release 0.3 did not sign them.
 pub(crate) const LOCAL_NODE_KINDS: [SignedKind; 5] = [
@@ -82,6 +88,10 @@ pub(super) fn signed_fields(resource: &str, object: &Value) -> Option<Value> {
             let protected = Value::from_iter(protected.into_iter().flatten());
             let decoded = PrivateCloudProfileSpec::deserialize(&protected).ok();
             decoded.map_or(protected, |spec| json!([spec.kubernetes, spec.machine_images]))
+        }
+        // `providerConfig` has no effect, so it needs no signature.
+        "namespacedcloudprofiles" => {
+            json!([signed_fields("privatecloudprofiles", object), spec["limits"]["maxNodesTotal"]])
         }
         "clusterrequests" => {
             let nodes = may_use_nodes.then(|| {

@@ -1,7 +1,7 @@
-//! The catalog area: CloudProfiles, PrivateCloudProfiles and Shoots. It shares its API group with Gardener.
+//! The catalog area: CloudProfiles, private profiles and Shoots. It shares its API group with Gardener.
 
-use allotment_api::catalog::{GROUP, SPECIAL_FIELDS_ROLE};
-use allotment_core::catalog::Verb;
+use allotment_api::catalog::{GROUP, NAMESPACED_SPECIAL_FIELDS_ROLE, SPECIAL_FIELDS_ROLE};
+use allotment_core::catalog::{FieldVerb, Verb};
 
 use super::permissions::{ANY, RequiredRule};
 use super::rbac::{bind_to_authenticated, cluster_role};
@@ -40,7 +40,7 @@ pub(crate) const AREA: Area = Area {
 };
 
 fn roles() -> Roles {
-    let namespaced = ["privatecloudprofiles", "shoots"];
+    let namespaced = ["namespacedcloudprofiles", "privatecloudprofiles", "shoots"];
     let read = ["get", "list", "watch"];
     let write = ["create", "delete", "deletecollection", "patch", "update"];
     let custom = [Verb::Kubernetes, Verb::MachineImages].map(Verb::as_str);
@@ -50,6 +50,13 @@ fn roles() -> Roles {
             cluster_role(EDIT, Some("edit"), GROUP, &namespaced, &write),
             cluster_role(PROFILES, None, GROUP, &["cloudprofiles"], &read),
             cluster_role(SPECIAL_FIELDS_ROLE, None, GROUP, &["privatecloudprofiles"], &custom),
+            cluster_role(
+                NAMESPACED_SPECIAL_FIELDS_ROLE,
+                None,
+                GROUP,
+                &["namespacedcloudprofiles"],
+                &FieldVerb::NAMESPACED.map(|verb| verb.name),
+            ),
         ],
         bindings: vec![bind_to_authenticated(PROFILES)],
     }
@@ -67,6 +74,8 @@ mod tests {
             "cloudprofiles/*",
             "privatecloudprofiles",
             "privatecloudprofiles/*",
+            "namespacedcloudprofiles",
+            "namespacedcloudprofiles/*",
             "shoots",
             "shoots/*",
         ];

@@ -26,7 +26,7 @@ const VIEW_SEEDS: &str = "allotment:seeds-view";
 const READ: &[&str] = &["get", "list", "watch"];
 /// The ordinary verbs. A wildcard would include the custom verbs too.
 const MANAGE: &[&str] = &["get", "list", "watch", "create", "update", "patch", "delete", "deletecollection"];
-const PROJECT_RESOURCES: &[&str] = &["shoots", "privatecloudprofiles", "seedbindings"];
+const PROJECT_RESOURCES: &[&str] = &["shoots", "privatecloudprofiles", "namespacedcloudprofiles", "seedbindings"];
 /// The kinds that a requester writes.
 const REQUESTS: &[&str] = &["accesspolicies", "accessrequests", "clusterrequests", "clustersnapshots"];
 /// The kinds that only the scheduler writes for a requester.

@@ -178,7 +178,7 @@ mod tests {
 
     #[tokio::test]
     async fn reports_only_foreign_resources() {
-        let kinds = ["cloudprofiles", "privatecloudprofiles", "shoots"];
+        let kinds = ["cloudprofiles", "privatecloudprofiles", "namespacedcloudprofiles", "shoots"];
         let ours = allotment_api::catalog::crds;
         let check = async |crds: Vec<CustomResourceDefinition>, resources: &[&str], expect: Option<&str>| {
             let found = foreign_resources(&server(crds, resources), &catalog::AREA).await.expect("a response");

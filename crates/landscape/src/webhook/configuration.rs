@@ -420,7 +420,10 @@ mod tests {
     fn mutates_only_the_platform_writes_of_signed_kinds() {
         let expression = mutated_platform_writes(&[requests::AREA, catalog::AREA]);
         let (always, if_marked) = expression.split_once("||").unwrap();
-        assert!(always.contains(r#"["accessrequests","privatecloudprofiles","shoots"]"#), "{always}");
+        assert!(
+            always.contains(r#"["accessrequests","privatecloudprofiles","namespacedcloudprofiles","shoots"]"#),
+            "{always}"
+        );
         assert!(if_marked.contains(r#"["purposes","clusters","clusterrequests"] &&"#), "{if_marked}");
         assert_eq!(mutated_platform_writes(&[controlplanes::AREA]), "false");
     }

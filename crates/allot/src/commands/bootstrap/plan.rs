@@ -37,6 +37,7 @@ const ORDER: &[GroupKind] = &[
     CONFIG_MAP,
     (CATALOG_GROUP, "CloudProfile"),
     (CATALOG_GROUP, "PrivateCloudProfile"),
+    (CATALOG_GROUP, "NamespacedCloudProfile"),
     (GROUP, "Purpose"),
     (GROUP, "TraitEquivalence"),
     (GROUP, "ClusterProvider"),

@@ -71,6 +71,7 @@ fn compare_files(arguments: &CatalogDiff) -> Result<Vec<Comparison>, Failure> {
         })?;
     let compared = accepted.into_iter().map(|profile| Comparison {
         differences: catalog::diff(&profile.base, &profile.rendered.spec),
+        kind: profile.kind,
         key: (profile.namespace, profile.name),
         parent: profile.parent,
         rendered: profile.rendered,
@@ -113,6 +114,7 @@ fn as_value(compared: &[Comparison]) -> Value {
     let profile = |comparison: &Comparison| {
         let fault = |fault: &allotment_machinery::field::FieldError| json!({"path": fault.path.to_string(), "message": fault.body()});
         json!({
+            "kind": comparison.kind.as_str(),
             "namespace": comparison.key.0,
             "name": comparison.key.1,
             "parent": comparison.parent,

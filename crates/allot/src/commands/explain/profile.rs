@@ -1,13 +1,11 @@
-//! `allot explain cloudprofile` and `privatecloudprofile`: show a profile's dependents, versions in use, conflicts and
-//! deletion blockers.
+//! `allot explain` for profiles: shows their dependents, versions in use, conflicts and deletion blockers.
 
-use allotment_api::catalog::{CachedProfile, Stored};
 use allotment_client::catalog;
 use allotment_client::connection::{PlatformClient, Target};
+use allotment_core::catalog::PrivateKind;
 use allotment_server::env::system_env;
 use allotment_system::exit::Outcome;
 use allotment_views::profile::{CloudProfileReport, PrivateProfileReport};
-use kube::Api;
 
 use crate::cli::{ExplainProfile, ObjectArgs};
 use crate::output;
@@ -22,13 +20,12 @@ pub(crate) async fn cloud_profile(target: &Target, arguments: ExplainProfile) ->
     output::report(arguments.output, &report.as_value(), || report.as_text())
 }
 
-/// Explains a PrivateCloudProfile.
-pub(crate) async fn private_profile(target: &Target, arguments: ExplainProfile) -> Outcome {
+/// Explains a private profile.
+pub(crate) async fn private_profile(target: &Target, kind: PrivateKind, arguments: ExplainProfile) -> Outcome {
     let platform = PlatformClient::connect(target).await?;
     let ObjectArgs { name, namespace } = &arguments.object;
     let namespace = namespace.clone().unwrap_or_else(|| platform.namespace.clone());
-    let api = Api::<Stored<CachedProfile>>::namespaced(platform.client.clone(), &namespace);
-    let private = catalog::get(&api, "PrivateCloudProfile", &format!("{namespace}/{name}"), name).await?;
+    let private = catalog::private_profile(&platform, kind, &namespace, name).await?;
     let view = catalog::observe_private_profile(&platform, &private).await?;
     let report = PrivateProfileReport::new(&private, &view, system_env().now());
     output::report(arguments.output, &report.as_value(), || report.as_text())

@@ -35,7 +35,8 @@ async fn unsigned_changes_are_held_until_they_are_reverted_or_accepted() {
     let group = admin.can(Get, &manifest("ProjectGroup", "finance", json!({}))).await;
     let reservation = binding("gardenprojectgroup-finance/own", true, json!({"owner": "finance"}));
     let profile = manifest("PrivateCloudProfile", "default/own", json!({"parent": {"name": "sandbox"}}));
-    for object in [&reservation, &profile] {
+    let namespaced = manifest("NamespacedCloudProfile", "default/own", profile["spec"].clone());
+    for object in [&reservation, &profile, &namespaced] {
         admin.can(Create, object).await;
     }
     let taints = admin.wait_for(&annex, |seed| seed["spec"]["taints"].is_array()).await["spec"]["taints"].take();
@@ -55,6 +56,7 @@ async fn unsigned_changes_are_held_until_they_are_reverted_or_accepted() {
     admin.can(Merge(json!({"taintSeed": false})), &reservation).await;
     let images = json!([{"name": "own", "versions": [{"version": "1.0.0"}]}]);
     admin.can(Merge(json!({"spec": {"machineImages": images}})), &profile).await;
+    admin.can(Merge(json!({"spec": {"limits": {"maxNodesTotal": 9000}}})), &namespaced).await;
     let members = json!({"blog": {"uid": blog["metadata"]["uid"], "since": "2020-01-01T00:00:00.000000Z"}});
     let metadata = json!({"annotations": {PROJECT_UIDS: members.to_string()}});
     admin.can(Merge(json!({"metadata": metadata, "spec": {"projects": ["blog"]}})), &group).await;
@@ -66,6 +68,7 @@ async fn unsigned_changes_are_held_until_they_are_reverted_or_accepted() {
         (&grab, "Ready"),
         (&reservation, "Ready"),
         (&profile, "Rendered"),
+        (&namespaced, "Rendered"),
     ] {
         let status = admin.wait_for_reason(object, condition, BYPASSED).await["status"].take();
         assert!(status.to_string().contains("admission-signature=accept") && status["cloudProfile"].is_null());

@@ -239,6 +239,12 @@ async fn compares_profiles(garden: &Garden, admin: &Session<'_>, ada: &Session<'
         ada.page(path, "/profiles/garden-shop/own").await.lacks("secret");
     }
     ada.page("/profiles/garden-lab/secret", "You do not have access").await;
+
+    let spec = json!({"parent": {"name": "central"}, "machineTypes": [machine("huge", "64")]});
+    garden.admin.can(Create, &manifest("NamespacedCloudProfile", "garden-shop/own", spec)).await;
+    let path = "/profiles/namespaced/garden-shop/own";
+    ada.page("/profiles", path).await;
+    ada.page(path, "spec.machineTypes[huge]").await.has("NamespacedCloudProfile in namespace garden-shop");
 }
 
 async fn pages_and_filters(garden: &Garden, admin: &Session<'_>) {

@@ -78,6 +78,6 @@ where
 }
 
 /// Waits until a check holds.
-async fn until(description: &str, check: impl AsyncFn() -> bool) {
+pub(crate) async fn until(description: &str, check: impl AsyncFn() -> bool) {
     eventually(async || if check().await { Ok(()) } else { Err(description) }).await;
 }
