@@ -199,12 +199,12 @@ mod tests {
         )
         .await;
         let mut other = ours();
-        for version in &mut other[2].spec.versions {
+        for version in &mut other[3].spec.versions {
             version.schema = None;
         }
         check(other.clone(), &kinds, Some("CustomResourceDefinition shoots.core.gardener.cloud")).await;
         // A CRD that an older version of the platform installed.
-        other[2].annotations_mut().insert("cluster.openmcp.cloud/installed-by".to_owned(), "0.0.1".to_owned());
+        other[3].annotations_mut().insert("cluster.openmcp.cloud/installed-by".to_owned(), "0.0.1".to_owned());
         check(other, &kinds, None).await;
     }
 }

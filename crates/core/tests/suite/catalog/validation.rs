@@ -291,7 +291,7 @@ fn parent_must_be_immutable_cloud_profile() {
         "{parent: other}",
         Some("{parent: {name: central}}"),
         &["spec.parent: Invalid value: \"other\": is immutable and must remain \"central\": create a new \
-           PrivateCloudProfile to use another parent"],
+           profile to use another parent"],
     );
 }
 
