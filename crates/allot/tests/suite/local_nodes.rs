@@ -130,6 +130,11 @@ async fn local_pools_need_the_verb_and_are_limited() {
     let pool = |name, plane: &str, source: &str| {
         object("NodePool", name, json!({"controlPlane": plane, "source": {source: {}}}))
     };
+    let mut copying = pool("copying", "third", "clusterAPI");
+    copying["spec"]["source"] = cloud["spec"]["nodePool"]["source"].clone();
+    colleague.cannot(Create, &copying, &["you may not get ExampleMachineTemplate templates/small"]).await;
+    copying["spec"]["source"]["clusterAPI"]["templateNamespace"] = json!("team");
+    colleague.can(Create, &copying).await;
     colleague.can(Create, &pool("manual", "other", "manual")).await;
     colleague.cannot(Create, &pool("a", "plane", "local"), DENIED).await;
     owner.can(Create, &pool("a", "plane", "local")).await;

@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 
 use allotment_api::controlplanes::names::{CLUSTER_API_GROUP, CLUSTER_NAME_LABEL, GROUP};
-use allotment_api::nodes::InfrastructureRef;
+use allotment_api::nodes::{ClusterApiSource, InfrastructureRef};
 use allotment_api::reasons::NodeReason;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use serde_json::{Value, json};
 
-use super::cluster_api::CORE_API;
+use super::cluster_api::{BOOTSTRAP_API, CORE_API};
 use super::{NodeNetwork, NodeProblem, SERVICE_DOMAIN, text};
 use crate::controlplanes::ControlPlane;
 use crate::write::merge_apply;
@@ -134,6 +134,14 @@ pub fn check_cluster(cluster: &Value, plane: &ControlPlane) -> Result<(), NodePr
 /// Returns the kind of the object that a template describes.
 pub fn instance_kind(template_kind: &str) -> &str {
     template_kind.strip_suffix("Template").unwrap_or(template_kind)
+}
+
+/// Returns the API group, the kind and the name of each template that `source` names.
+pub fn named_templates(source: &ClusterApiSource) -> Vec<(&str, &str, &str)> {
+    let references = std::iter::once(&source.infrastructure_ref).chain(&source.cluster_template);
+    let bootstrap_group = BOOTSTRAP_API.split('/').next().unwrap_or_default();
+    let bootstrap = source.bootstrap_template.as_deref().map(|name| (bootstrap_group, BOOTSTRAP_KIND, name));
+    references.map(|it| (&*it.api_group, &*it.kind, &*it.name)).chain(bootstrap).collect()
 }
 
 /// Returns the resource of a kind that ends with `Template` or `Cluster`, as Cluster API's contract prescribes it.

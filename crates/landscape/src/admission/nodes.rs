@@ -2,19 +2,21 @@
 
 use std::sync::Arc;
 
+use allotment_admission::Denial;
 use allotment_admission::nodes::{Surroundings, review_pool, validate_config};
 use allotment_api::controlplanes::names::{GROUP, PROVIDER_GROUP};
-use allotment_api::nodes::{ExtendedNestedConfig, NodePool};
+use allotment_api::nodes::{ClusterApiSource, ExtendedNestedConfig, NodePool};
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
+use allotment_core::nodes::templates::{named_templates, resource_of};
 use allotment_machinery::json::Value;
 use allotment_macros::async_impl;
 use kube::Api;
 use serde::de::DeserializeOwned;
 
-use super::context::{Context, denial_error};
+use super::context::{Context, caller, denial_error};
 use super::local_nodes::{changes_spec, require_local_nodes};
-use super::lookup::{Latest, LookupError, failed, for_each_object, get_latest, with_timeout};
+use super::lookup::{Latest, LookupError, Permission, failed, for_each_object, get_latest, is_allowed, with_timeout};
 
 #[derive(Debug)]
 pub(crate) struct NodeAdmission(pub(crate) Arc<Context>);
@@ -39,6 +41,12 @@ impl InProcessAdmission for NodeAdmission {
         if pool.spec.template.source.local.is_some() {
             require_local_nodes(&self.0, request, "spec.source.local").await?;
         }
+        let source = pool.spec.template.source.cluster_api.as_ref();
+        if let Some(source) =
+            source.filter(|_| old.as_ref().is_none_or(|old| old.spec.template.source != pool.spec.template.source))
+        {
+            self.require_templates(request, source).await?;
+        }
         let around = with_timeout(self.surroundings(request.namespace, &pool)).await?;
         review_pool(&pool, old.as_ref(), &around).map_err(|denial| denial_error(denial, request))
     }
@@ -55,6 +63,30 @@ impl NodeAdmission {
             [] => Ok(()),
             errors => Err(ApiError::invalid(request.group, request.kind, request.name, errors)),
         }
+    }
+
+    /// Denies templates that the caller may not read, because the platform copies them into the pool's namespace.
+    async fn require_templates(
+        &self,
+        request: &AdmissionRequest<'_>,
+        source: &ClusterApiSource,
+    ) -> Result<(), ApiError> {
+        let Some(namespace) = source.template_namespace.as_deref() else { return Ok(()) };
+        if self.0.config.is_platform(&caller(request.user)) {
+            return Ok(());
+        }
+        let client = self.0.client().ok_or(LookupError::NoClient)?;
+        for (group, kind, name) in named_templates(source) {
+            let permission = Permission { verb: "get", group, resource: &resource_of(kind), namespace, name };
+            if !with_timeout(is_allowed(client, request.user, permission)).await? {
+                let message = format!(
+                    "spec.source.clusterAPI: you may not get {kind} {namespace}/{name}; ask its owner for that \
+                     permission, or use your own templates"
+                );
+                return Err(denial_error(Denial::Forbidden(message), request));
+            }
+        }
+        Ok(())
     }
 
     /// Returns the pool after and before a write of `/scale`, for which a webhook receives only the Scale.
