@@ -58,6 +58,18 @@ pub(super) fn decide(input: &Input<'_>, key: &ObjectKey, access: Option<&Dynamic
     Ok(expiry)
 }
 
+/// Leaves a suspended request alone, except that its access still ends with `spec.ttl`.
+pub(super) fn decide_suspended(
+    input: &Input<'_>,
+    key: &ObjectKey,
+    access: Option<&DynamicObject>,
+) -> Step<Option<Timestamp>> {
+    match access.and_then(expiry) {
+        Some(expiry) if expiry <= input.now => revoke(input, key).map(|_| None),
+        expiry => Ok(expiry),
+    }
+}
+
 /// Requests the access and delivers its Secret. Returns why the access is not granted.
 fn ensure_granted(
     input: &Input<'_>,
@@ -71,7 +83,7 @@ fn ensure_granted(
     };
     let granted = native::ensure_access(input, (Kind::Access, access), namespace, request, &grants.grants)?;
     let data = granted.and_then(|granted| match (&grants.client_id, granted.first()) {
-        (None, Some(token)) => Ok(secret::for_token(input, key, native::secret_of(input, token)?)),
+        (None, Some(token)) => Ok(secret::for_token(input, key, native::secret_of(input, token)?, expiry(access))),
         (client_id, _) => {
             let endpoint = cluster::endpoint(input, &cluster_key)?;
             secret::for_login(key, endpoint, request, client_id.as_deref().unwrap_or_default())

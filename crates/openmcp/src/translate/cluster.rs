@@ -1,6 +1,7 @@
 //! Serves a Cluster through a native ClusterRequest.
 
 use allotment_api::names::access_secret::HOST;
+use allotment_core::requests::Version;
 use allotment_core::write::ObjectKey;
 use kube::api::DynamicObject;
 use serde_json::{Value, json};
@@ -124,6 +125,16 @@ fn ensure_spec(
         return Ok(Some(Problem::new("FieldIgnored", message)));
     }
     if !version.is_empty() && version != text(request, VERSION) && !is_terminating(request) {
+        // Lowering the version could not stop an upgrade that has started.
+        let requested = text(request, VERSION);
+        let versions = Version::parse(version).zip(Version::parse(requested));
+        if text(request, "/status/status") == "Granted"
+            && versions.is_some_and(|(own, other)| own < other && !own.matches(&other))
+        {
+            let message =
+                format!("spec.kubernetes.version: {name} has {requested}, and cannot be downgraded; set that version");
+            return Ok(Some(Problem::new("FieldIgnored", message)));
+        }
         let step = patch(Kind::NativeRequest, request, json!({"spec": {"kubernetes": {"version": version}}}));
         return Ok(input.attempt(step)?.map(Problem::rejected));
     }

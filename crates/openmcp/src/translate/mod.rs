@@ -19,8 +19,10 @@ use crate::types::{Kind, OPERATION_ANNOTATION, annotation};
 /// Returns the next step for a ClusterProfile, a Cluster or an AccessRequest, which may not exist.
 pub(crate) fn decide(input: &Input<'_>, kind: Kind, key: &ObjectKey) -> Plan {
     let object = input.state.get(kind, key);
+    let is_suspended = object.is_some_and(|object| annotation(object, OPERATION_ANNOTATION) == Some("ignore"));
     let step = match kind {
-        _ if object.is_some_and(|object| annotation(object, OPERATION_ANNOTATION) == Some("ignore")) => Ok(None),
+        Kind::Access if is_suspended => access::decide_suspended(input, key, object),
+        _ if is_suspended => Ok(None),
         Kind::Profile => profile::decide(input, key, object).map(|()| None),
         Kind::Cluster => cluster::decide(input, key, object).map(|()| None),
         _ => access::decide(input, key, object),

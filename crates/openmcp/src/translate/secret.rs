@@ -24,15 +24,20 @@ pub(super) fn entry(secret: &DynamicObject, key: &str) -> Option<String> {
     String::from_utf8(STANDARD.decode(secret.data["data"][key].as_str()?).ok()?).ok()
 }
 
-/// Returns the data for a token. OpenMCP's timestamps are Unix seconds.
-pub(super) fn for_token(input: &Input<'_>, access: &ObjectKey, native: &DynamicObject) -> Value {
+/// Returns the data for a token that works at most until `end`. OpenMCP's timestamps are Unix seconds.
+pub(super) fn for_token(
+    input: &Input<'_>,
+    access: &ObjectKey,
+    native: &DynamicObject,
+    end: Option<Timestamp>,
+) -> Value {
     let mut data = copy(native, &[KUBECONFIG, HOST, CA_CRT, TOKEN]);
     if let Some(expiration) = entry(native, EXPIRATION).and_then(|text| text.parse::<Timestamp>().ok()) {
         let delivered = input.state.get(Kind::Secret, &key(access));
         let same = delivered.filter(|secret| secret.data["data"][KUBECONFIG] == data[KUBECONFIG]);
         let creation = same.and_then(|secret| entry(secret, CREATION));
         data[CREATION] = encode(&creation.unwrap_or_else(|| input.now.as_second().to_string()));
-        data[EXPIRATION] = encode(&expiration.as_second().to_string());
+        data[EXPIRATION] = encode(&end.map_or(expiration, |end| end.min(expiration)).as_second().to_string());
     }
     data
 }

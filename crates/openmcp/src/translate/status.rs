@@ -27,8 +27,8 @@ impl Problem {
 
     pub(super) fn not_mapped(namespace: &str) -> Self {
         let message = format!(
-            "the provider does not serve namespace {namespace:?}; ask an operator to start Allotment with \
-             --openmcp-namespace {namespace}=TO"
+            "the provider does not serve namespace {namespace:?}; ask an operator to pass \
+             --openmcp-namespace {namespace}=TO together with the existing mappings"
         );
         Problem::new("NamespaceNotMapped", message)
     }

@@ -11,7 +11,8 @@ use super::*;
 use crate::settings::{Claims, Issuer, Settings};
 use crate::state::{State, is_relevant};
 use crate::types::{
-    FINALIZER, MANAGED_LABEL, PROFILE_LABEL, PROVIDER_LABEL, REQUEST_ANNOTATION, SOURCE_ANNOTATION, TENANT, native_name,
+    FINALIZER, INFO_ANNOTATION, MANAGED_LABEL, PROFILE_LABEL, PROVIDER_LABEL, REQUEST_ANNOTATION, SOURCE_ANNOTATION,
+    TENANT, VERSION_LABEL, native_name,
 };
 
 const EPOCH: &str = "1970-01-01T00:00:00Z";
@@ -118,6 +119,14 @@ fn cluster_steps() {
     ] {
         check(Kind::Cluster, &ObjectKey::new("mcp", "dev"), &objects, expected);
     }
+    let versioned = |version: &str| json!({"spec": {"kubernetes": {"version": version}}});
+    let (key, granted) = (ObjectKey::new("mcp", "dev"), json!({"status": {"status": "Granted"}}));
+    check(Kind::Cluster, &key, &[cluster(versioned("1.33")), request(versioned("1.99"))], "patch NativeRequest");
+    let name = format!("shop/{}", native_name(Kind::Cluster, &key));
+    let labeled = json!({"metadata": {"labels": {VERSION_LABEL: ""},
+        "annotations": {REQUEST_ANNOTATION: name, INFO_ANNOTATION: format!("ClusterRequest {name}")}}});
+    let upgraded = [cluster(merged(versioned("1.33"), &labeled)), request(merged(versioned("1.34"), &granted))];
+    check(Kind::Cluster, &key, &upgraded, "create NativeAccess");
     let configured = json!({"metadata": {"namespace": "a"}, "spec": {"clusterConfigs": [{"name": "a"}]}});
     check(Kind::Cluster, &ObjectKey::new("a", "dev"), &[cluster(configured)], "spec.clusterConfigs has no effect");
 }
@@ -128,6 +137,9 @@ fn access_steps() {
     let issued = || native(Kind::NativeAccess, Kind::Access, json!({}));
     let secret = json!({"metadata": {"namespace": "mcp", "name": "dev.kubeconfig", "labels": {MANAGED_LABEL: "allotment"},
         "ownerReferences": [{"apiVersion": "v1", "kind": "AccessRequest", "name": "dev", "uid": "1"}]}});
+    let suspended = |ttl: &str| {
+        access(json!({"metadata": {"annotations": {OPERATION_ANNOTATION: "ignore"}}, "spec": {"ttl": ttl}}))
+    };
     let deleted = || access(json!({"metadata": {"deletionTimestamp": EPOCH}}));
     let terminating = native(Kind::NativeAccess, Kind::Access, json!({"metadata": {"deletionTimestamp": EPOCH}}));
     for (objects, expected) in [
@@ -142,6 +154,8 @@ fn access_steps() {
         (with_cluster(json!({"spec": {"clusterRef": {"namespace": "a"}}})), "NamespaceNotMapped"),
         (vec![access(json!({}))], "ClusterNotFound"),
         (vec![access(json!({})), issued()], "delete NativeAccess"),
+        (vec![suspended("61s"), issued()], "done"),
+        (vec![suspended("1m"), issued()], "delete NativeAccess"),
         (vec![access(json!({"status": {"phase": "Denied"}})), issued()], "delete NativeAccess"),
         (vec![access(json!({"status": {"phase": "Denied"}})), (Kind::Secret, secret)], "delete Secret"),
         (vec![issued()], "delete NativeAccess"),
