@@ -19,6 +19,9 @@ use super::{Issuer, IssuerError, IssuerOptions, Login, Source, read, write};
 
 /// The delay after a renewal that failed while the token was valid, so that an outage slows down few commands.
 const RETRY_DELAY: SignedDuration = SignedDuration::from_secs(30);
+/// The percentage of its lifetime for which a personal token is reused, about a minute. Streams end with their token,
+/// and a token stays invalid after its access was revoked and granted again.
+const CLUSTER_TOKEN_REUSE: i32 = 2;
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Cached {
@@ -72,7 +75,10 @@ impl Login {
             return Ok(token);
         }
         let (result, is_refused) = match self.locked_platform_token().await {
-            Ok(token) => (self.request_cluster_token(&token, access).await.map(|it| Cached::new(it.token, 15)), true),
+            Ok(token) => (
+                self.request_cluster_token(&token, access).await.map(|it| Cached::new(it.token, CLUSTER_TOKEN_REUSE)),
+                true,
+            ),
             Err(error) => (Err(error), self.is_invited()),
         };
         let cached = Cached::or_old(result, old, !is_refused)?;
@@ -84,8 +90,7 @@ impl Login {
     pub async fn exchange(&mut self, access: &AccessName) -> anyhow::Result<ClusterToken> {
         let platform = self.platform_token().await?;
         let exchanged = self.request_cluster_token(&platform, access).await?;
-        // Streams end with their token, so a command gets one that has most of its lifetime left.
-        write(&self.token_path(access), &Cached::new(exchanged.token.clone(), 15))?;
+        write(&self.token_path(access), &Cached::new(exchanged.token.clone(), CLUSTER_TOKEN_REUSE))?;
         Ok(exchanged)
     }
 
@@ -207,4 +212,18 @@ fn job_token(bytes: &[u8], source: &str) -> anyhow::Result<Token> {
     let expires_at = expiry.with_context(|| format!("{source} must yield only a JSON Web Token with an expiry"))?;
     ensure!(Timestamp::now() < expires_at, "the token from {source} expired at {expires_at}; get a new one");
     Ok(Token { token, expires_at })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn personal_token_is_exchanged_again_within_two_minutes() {
+        let expires_at = Timestamp::now() + SignedDuration::from_hours(1);
+        let token = serde_json::from_value(json!({"token": "a", "expiresAt": expires_at})).unwrap();
+        let cached = Cached::new(token, CLUSTER_TOKEN_REUSE);
+        assert!(cached.fresh().is_some());
+        assert!(cached.renew_after < Timestamp::now() + SignedDuration::from_mins(2));
+    }
 }
