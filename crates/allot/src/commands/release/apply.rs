@@ -140,6 +140,11 @@ async fn check_record(
     if !inherited.is_empty() {
         note(&format!("Using the recorded {}.", output::sanitize(&inherited.join(" "))));
     }
+    if !unset.contains(&Setting::Capabilities)
+        && record.cluster_version.as_ref().is_some_and(|it| it.spec.capabilities.is_some())
+    {
+        note("warning: --capabilities has no effect while the ClusterVersion has spec.capabilities");
+    }
     warnings.messages().for_each(|warning| note(&format!("warning: {}", output::sanitize(warning))));
     Ok(record)
 }

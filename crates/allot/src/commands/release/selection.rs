@@ -67,6 +67,9 @@ impl SelectorArgs {
                 .map(expand_capabilities),
             overrides: Vec::new(),
         };
+        if self.capabilities.as_ref().is_some_and(|names| names.iter().all(|name| name.trim().is_empty())) {
+            output::note("warning: an empty --capabilities disables every capability; to enable them, pass `all`");
+        }
         for name in selector.capabilities.iter().flatten() {
             if let Some(intended) = intended_capability(name) {
                 output::note(&format!(

@@ -146,7 +146,8 @@ async fn applies_what_render_and_explain_select(cluster: &Cluster<'_>) {
     assert_eq!(cluster.run(&["apply", &release, "--prune"])["written"], 0, "all four flags are recorded");
     cluster.fails(&["apply", &release, "--prune", "--feature-gates="], "--feature-gates=Gate");
     cluster.send("PATCH", VERSION, json!({"spec": {"capabilities": {"baselineCapabilitySet": "v4.14"}}})).await;
-    cluster.run(&["apply", &release, "--capabilities=None"]);
+    let notes = cluster.notes(&["apply", &release, "--capabilities="]);
+    assert!(notes.contains("disables every capability") && notes.contains("--capabilities has no effect"), "{notes}");
     assert!(cluster.get(&config_map_path("variant-16")).await.is_object(), "the spec overrides the flag");
 }
 
