@@ -13,7 +13,13 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 const REPLACED_LISTS: [&str; 4] = ["Cluster.tenants.", "Cluster.ceilings.", "Project.tolerations.", "Seed.taints."];
 /// The fields that 0.3 drops, but that this build's controllers write again, in the form `KIND.FIELD`.
 /// The agent writes a Shoot's NodePools from the Seed's `spec.machines`.
-const REBUILT_FIELDS: [&str; 2] = ["NodePool.addOns.enabled", "NodePool.network.ingressPort"];
+const REBUILT_FIELDS: [&str; 5] = [
+    "NodePool.addOns.enabled",
+    "NodePool.network.ingressPort",
+    "NodePool.network.listenAddress",
+    "NodePool.source.clusterAPI.clusterTemplate",
+    "NodePool.source.clusterAPI.templateNamespace",
+];
 
 /// The guard compares versions, so a release replaces the CRDs of a build whose version is not above its own.
 #[test]
