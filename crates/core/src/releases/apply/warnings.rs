@@ -53,7 +53,7 @@ impl Warnings {
     pub fn report(&self, status: &mut ClusterVersionStatus, old: &[Condition], now: Timestamp) {
         let build = |kind: &str, is_true: bool, reason: UpdaterWarning, message: &str| {
             let message = truncate(message, MAX_MESSAGE_BYTES);
-            conditions::build(kind, Some(is_true), reason.as_str(), &message, old, None, now)
+            conditions::build(kind, Some(is_true), reason.as_str(), message, old, None, now)
         };
         let all = &mut status.conditions;
         let upgradeable = ConditionType::Upgradeable;
