@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use allotment_api::controlplanes::names::API_VERSION;
 use allotment_api::nodes::{SourceKind, names};
-use allotment_controllers::nodes::Rest;
+use allotment_controllers::nodes::{Rest, list_requests};
 use allotment_core::metadata::whole_seconds;
-use allotment_core::nodes::{Node, PoolSummary, text};
+use allotment_core::nodes::{Node, PoolSummary, health, text};
 use allotment_machinery::env::Entropy as _;
 use allotment_machinery::text::join_and;
 use allotment_pki::{Certificate, sha256};
@@ -17,11 +18,14 @@ use jiff::Timestamp;
 use kube::Client;
 use kube::api::ListParams;
 use serde_json::json;
+use tokio::time::Instant;
 use zeroize::Zeroizing;
 
 use crate::control_planes::explain;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Timeout for the platform to describe the pools in a cluster that has just become joinable.
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A cluster that has NodePools.
 pub struct Pools<'a> {
@@ -43,10 +47,23 @@ pub async fn list(client: &Client) -> Result<Vec<Node>> {
     Ok(Rest::nodes(client).list(ListParams::default()).await.map_err(explain)?.iter().map(Node::parse).collect())
 }
 
+/// Returns why machines have recently failed to join, if the user may list certificate requests.
+pub async fn denied_joins(client: &Client) -> Vec<String> {
+    let requests = list_requests(client).await.unwrap_or_default();
+    health::denied_joins(&requests, now()).into_iter().map(|problem| problem.message).collect()
+}
+
 impl<'a> Pools<'a> {
     pub async fn read(client: &'a Client) -> Result<Self> {
-        let map = Rest::new(client, "/api/v1/namespaces/kube-system/configmaps").get(names::POOLS_CONFIG_MAP).await;
-        let map = map.map_err(explain)?.context(
+        let (api, started) = (Rest::new(client, "/api/v1/namespaces/kube-system/configmaps"), Instant::now());
+        let mut map = api.get(names::POOLS_CONFIG_MAP).await.map_err(explain)?;
+        if map.is_none() && !is_platform(client).await {
+            while map.is_none() && started.elapsed() < PUBLISH_TIMEOUT {
+                tokio::time::sleep(POLL_INTERVAL).await;
+                map = api.get(names::POOLS_CONFIG_MAP).await.map_err(explain)?;
+            }
+        }
+        let map = map.context(
             "this cluster has no NodePool yet; pass --cluster NAME or the kubeconfig of a cluster that has one, not the platform's",
         )?;
         let entries = map["data"].as_object().into_iter().flatten();
@@ -90,7 +107,7 @@ impl<'a> Pools<'a> {
         })?;
         let patch = json!({"metadata": {"uid": node.metadata.uid, "annotations": {names::REMOVE: "true"}}});
         api.patch(name, &patch).await.map_err(explain)?;
-        let (started, mut progress) = (tokio::time::Instant::now(), Progress::start());
+        let (started, mut progress) = (Instant::now(), Progress::start());
         while let Some(live) = get().await?.filter(|live| live.metadata.uid == node.metadata.uid) {
             let state = live.draining().unwrap_or("waiting for the platform");
             if started.elapsed() >= timeout {
@@ -119,6 +136,10 @@ impl<'a> Pools<'a> {
             }
         }
     }
+}
+
+async fn is_platform(client: &Client) -> bool {
+    client.list_api_group_resources(API_VERSION).await.is_ok()
 }
 
 /// Returns characters that a bootstrap token can contain, each with five random bits.

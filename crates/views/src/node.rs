@@ -12,7 +12,7 @@ pub struct NodeSummary {
     pub name: String,
     pool: Option<String>,
     status: &'static str,
-    /// What the node waits for.
+    /// What the node waits for, or what does not work on it.
     message: Option<String>,
     version: Option<String>,
     addresses: Vec<String>,
@@ -21,11 +21,16 @@ pub struct NodeSummary {
 
 impl NodeSummary {
     pub fn of(node: &Node) -> Self {
+        let problem = node.problem().map(str::to_owned);
         let (status, message) = match node.draining() {
             Some(progress) => ("Draining", Some(progress.to_owned())),
             None if node.version.is_none() => ("Joining", None),
-            None if !node.is_ready => ("NotReady", Some(node.message.clone())),
-            None if node.is_unschedulable => ("Cordoned", None),
+            None if !node.is_ready => {
+                let causes: Vec<&str> = problem.as_deref().into_iter().chain([node.message.as_str()]).collect();
+                ("NotReady", Some(causes.join(". ")))
+            }
+            None if node.is_unschedulable => ("Cordoned", problem),
+            None if problem.is_some() => ("Degraded", problem),
             None => ("Ready", None),
         };
         NodeSummary {

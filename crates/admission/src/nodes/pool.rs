@@ -35,7 +35,7 @@ pub fn review_pool(pool: &NodePool, old: Option<&NodePool>, around: &Surrounding
         let known = old.map(|old| conflicts(old, around)).unwrap_or_default();
         errors.retain(|error| !known.contains(error));
     }
-    if errors.is_empty() { Ok(warnings(pool, around)) } else { Err(Denial::Invalid(errors)) }
+    if errors.is_empty() { Ok(warnings(pool, old, around)) } else { Err(Denial::Invalid(errors)) }
 }
 
 /// Returns why a control plane on this runtime cannot have the template's nodes.
@@ -75,7 +75,7 @@ fn conflicts(pool: &NodePool, around: &Surroundings) -> Vec<FieldError> {
 }
 
 /// Returns the problems that another object's change can solve, and the settings without effect.
-fn warnings(pool: &NodePool, around: &Surroundings) -> Vec<String> {
+fn warnings(pool: &NodePool, old: Option<&NodePool>, around: &Surroundings) -> Vec<String> {
     let (template, plane) = (&pool.spec.template, around.control_plane.as_ref());
     let mut warnings = Vec::new();
     if let Some(running) = plane.and_then(|plane| plane.status.as_ref()?.common.version.as_deref())
@@ -89,15 +89,20 @@ fn warnings(pool: &NodePool, around: &Surroundings) -> Vec<String> {
         warnings.push(format!("spec.network.podCIDR overlaps the Service range {services}; choose another range"));
     }
     let own = template.network.clone().unwrap_or_default();
-    if let Some((new, old)) = own.address.zip(plane.and_then(NodeNetwork::recorded).map(|network| network.host()))
-        && new != old
+    let runtime: Option<RuntimeKind> = plane.and_then(|plane| annotation(&plane.metadata, RUNTIME)?.parse().ok());
+    let has_address = |pool: &NodePool| pool.spec.template.network.as_ref().is_some_and(|it| it.address.is_some());
+    // Without an address, the process runtime keeps the recorded one, and the kubernetes runtime uses its Service's.
+    let is_reset = runtime == Some(RuntimeKind::Kubernetes)
+        && old.is_some_and(has_address)
+        && !around.siblings.iter().any(has_address);
+    if let Some(host) = plane.and_then(NodeNetwork::recorded).map(|network| network.host())
+        && own.address.map_or(is_reset, |new| new != host)
     {
         warnings.push(format!(
-            "spec.network.address: existing nodes use {old}, and will lose their connection; join each manual node \
-             again, and delete each Cluster API Machine"
+            "spec.network.address: existing nodes use {host}, and lose their connection if that changes; join each \
+             manual node again, and delete each Cluster API Machine"
         ));
     }
-    let runtime: Option<RuntimeKind> = plane.and_then(|plane| annotation(&plane.metadata, RUNTIME)?.parse().ok());
     if own.listen_address.is_some() && runtime == Some(RuntimeKind::Kubernetes) {
         warnings.push("spec.network.listenAddress is ignored on the kubernetes runtime".to_owned());
     }
@@ -131,12 +136,16 @@ mod tests {
     fn warns_that_a_new_address_disconnects_the_nodes() {
         let network = json!({"apiServer": "192.0.2.1:6443", "podCidr": "10.244.0.0/16", "serviceCidr": "10.96.0.0/16",
             "dns": "10.96.0.10", "isLocal": false});
-        let annotations = json!({allotment_api::nodes::names::NODE_NETWORK: network.to_string()});
-        let control_plane = from_value(json!({"metadata": {"annotations": annotations}, "spec": {}})).unwrap();
-        let around = Surroundings { control_plane, siblings: Vec::new() };
-        let at = |address| pool(&json!({"source": {"local": null, "manual": {}}, "network": {"address": address}}));
-        let count = |address| review_pool(&at(address), Some(&at("192.0.2.1")), &around).unwrap().len();
-        assert_eq!(["192.0.2.1", "192.0.2.2", "api.example"].map(count), [0, 1, 1]);
+        let at = |address: Option<&str>| {
+            pool(&json!({"source": {"local": null, "manual": {}}, "network": {"address": address}}))
+        };
+        for (runtime, expected) in [("process", [0, 1, 1, 0]), ("kubernetes", [0, 1, 1, 1])] {
+            let annotations = json!({allotment_api::nodes::names::NODE_NETWORK: network.to_string(), RUNTIME: runtime});
+            let control_plane = from_value(json!({"metadata": {"annotations": annotations}, "spec": {}})).unwrap();
+            let around = Surroundings { control_plane, siblings: Vec::new() };
+            let count = |address| review_pool(&at(address), Some(&at(Some("192.0.2.1"))), &around).unwrap().len();
+            assert_eq!([Some("192.0.2.1"), Some("192.0.2.2"), Some("api.example"), None].map(count), expected);
+        }
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! own test node instead.
 
 mod cgroups;
+mod changes;
 mod cluster_api;
 mod fixture;
 mod landscapes;

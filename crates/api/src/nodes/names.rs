@@ -9,6 +9,10 @@ pub const NODE_NETWORK: &str = "controlplane.allotment.dev/node-network";
 
 /// Node label with the name of its NodePool. A kubelet cannot set labels with this prefix.
 pub const POOL_LABEL: &str = "node-restriction.kubernetes.io/pool";
+/// Node label with the address that the node holds, or `conflict` if another node holds it.
+pub const ADDRESS_LABEL: &str = "node-restriction.kubernetes.io/address";
+/// Node annotation that says what does not work on a running node, and how to fix it.
+pub const PROBLEM: &str = "controlplane.allotment.dev/problem";
 /// Node annotation that asks the platform to drain and remove the node. Any value counts.
 pub const REMOVE: &str = "controlplane.allotment.dev/remove";
 /// Node annotation with the progress of a drain. It marks a node that the platform has cordoned.

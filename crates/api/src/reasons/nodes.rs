@@ -25,6 +25,8 @@ string_enums! {
         Shareable,
         /// NestedControlPlane: the cluster has the `spec.clusterNetwork` of its Cluster API Cluster.
         ClusterNetworkApplied,
+        /// No machine fails to join, and every running kubelet has its certificates, its own address and the add-ons.
+        NodesConnected,
     }
 
     /// Reasons for the conditions and Events of worker nodes.
@@ -65,7 +67,7 @@ string_enums! {
         NodeAdded,
         /// Event: the platform removed a node.
         NodeRemoved,
-        /// Event: the platform denied a kubelet's request for a certificate.
+        /// A kubelet's request for a certificate was denied. Also an Event.
         CertificateDenied,
         /// A node is not removed, because it holds the volumes of hosted clusters, or any volumes soon after a restore.
         HoldsVolumes,
@@ -81,5 +83,9 @@ string_enums! {
         TemplateMissing,
         /// The cluster's network differs from the `spec.clusterNetwork` of its Cluster API Cluster.
         NetworkConflict,
+        /// A kubelet waits for a certificate.
+        CertificatePending,
+        /// Two nodes report the same address.
+        AddressConflict,
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use allotment_api::nodes::NodePool;
 use allotment_api::reasons::{NodeCondition, NodeReason};
 use allotment_core::nodes::images::NETWORK_POLICIES;
-use allotment_core::nodes::{AddOnInput, AddOnWorkload, AddOns, ClusterReport, NodeProblem, items, text};
+use allotment_core::nodes::{AddOnInput, AddOnWorkload, AddOns, ClusterReport, NodeProblem, health, text};
 use allotment_core::releases::apply::{Readiness, ReadinessCheck};
 use allotment_machinery::sync::IgnorePoison as _;
 use base64::Engine as _;
@@ -23,6 +23,7 @@ use crate::releases;
 
 /// The ConfigMap in `kube-system` that lists the applied objects.
 const INVENTORY: &str = "allotment-add-ons";
+pub(super) const PODS: &str = "/api/v1/namespaces/kube-system/pods";
 /// Interval for reverting edits of the applied objects.
 const REPAIR_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum time for which the optional add-ons of a new cluster wait for CoreDNS.
@@ -51,8 +52,8 @@ impl Pass<'_> {
         let waiting = || unavailable("the optional add-ons start after coredns".to_owned());
         let policies = add_ons.has(NETWORK_POLICIES).then_some(NodeCondition::PoliciesEnforced);
         let local = policies.into_iter().chain([NodeCondition::OptionalAddOnsReady]).map(|kind| (kind, Err(waiting())));
-        let dns = check(&cluster.client, AddOnWorkload::DNS).await;
-        Ok(ClusterReport { add_ons: dns.and(Err(waiting())), local: local.collect() })
+        let dns = check(cluster, AddOnWorkload::DNS).await;
+        Ok(ClusterReport { add_ons: dns.and(Err(waiting())), further: local.collect() })
     }
 
     /// Returns whether the first start of the optional add-ons should wait, because it would delay CoreDNS.
@@ -82,6 +83,7 @@ impl Pass<'_> {
         let Cluster { settings, client, .. } = cluster;
         let ca = records::entry(&settings.ca, "tls.crt").unwrap_or_default();
         let metrics = if settings.network.is_local { read(client, AddOnWorkload::METRICS).await? } else { None };
+        let trust = allotment_pki::sha256(format!("{ca}{}", signing_key_id(client).await?).as_bytes());
         Ok(AddOns::render(&AddOnInput {
             network: &settings.network,
             version: &settings.version,
@@ -89,7 +91,8 @@ impl Pass<'_> {
             registry: self.controller.registry(),
             ca,
             ca_base64: &STANDARD.encode(ca),
-            ca_digest: &STANDARD.encode(&allotment_pki::sha256(ca.as_bytes())[..12]),
+            trust_digest: &STANDARD.encode(&trust[..12]),
+            nodes: &cluster.nodes,
             serves_metrics: metrics.as_ref().is_some_and(is_available),
         }))
     }
@@ -109,12 +112,12 @@ impl Pass<'_> {
     async fn check_add_ons(&mut self, cluster: &Cluster, add_ons: &AddOns) -> ClusterReport {
         let (mut report, mut optional) = (ClusterReport::from(Ok(())), Ok(()));
         for workload in add_ons.workloads() {
-            let mut result = check(&cluster.client, workload).await;
+            let mut result = check(cluster, workload).await;
             if workload == AddOnWorkload::PROXY && cluster.settings.network.rootless.is_some() {
                 result = result.map_err(|problem| unavailable(format!("{}. {TOO_MANY_SERVICES}", problem.message)));
             }
             if workload.add_on == NETWORK_POLICIES {
-                report.local.push((NodeCondition::PoliciesEnforced, result.clone().map(|()| "kube-router runs")));
+                report.further.push((NodeCondition::PoliciesEnforced, result.clone().map(|()| "kube-router runs")));
             }
             let first = if workload.is_optional() { &mut optional } else { &mut report.add_ons };
             *first = first.clone().and(result);
@@ -123,11 +126,11 @@ impl Pass<'_> {
             // A host's probe would still pass.
             if !add_ons.has(NETWORK_POLICIES) && !list_pods(&cluster.client, POLICY_PODS).await.is_empty() {
                 let stopping = unavailable(format!("{NETWORK_POLICIES} is turned off"));
-                report.local.push((NodeCondition::PoliciesEnforced, Err(stopping)));
+                report.further.push((NodeCondition::PoliciesEnforced, Err(stopping)));
             }
             let result = self.ensure_load_balancers(cluster, add_ons).await.and(optional);
             report
-                .local
+                .further
                 .push((NodeCondition::OptionalAddOnsReady, result.map(|()| "the enabled add-ons are available")));
         }
         report
@@ -142,7 +145,13 @@ async fn read(
     live.map_err(cannot("read an add-on"))
 }
 
-async fn check(client: &Client, workload: AddOnWorkload) -> Result<(), NodeProblem> {
+/// Asks the API server, because an add-on that restarted before it would get another token of the old key.
+async fn signing_key_id(client: &Client) -> Result<String, NodeProblem> {
+    let keys = Rest::new(client, "/openid/v1").get("jwks").await.map_err(cannot("read the service account keys"))?;
+    Ok(text(&keys.unwrap_or_default()["keys"][0]["kid"]).to_owned())
+}
+
+async fn check(Cluster { client, nodes, .. }: &Cluster, workload: AddOnWorkload) -> Result<(), NodeProblem> {
     let (name, live) = (workload.add_on, read(client, workload).await?);
     let live =
         live.ok_or_else(|| unavailable(format!("{name} was deleted and will be restored; see spec.addOns.disabled")))?;
@@ -152,26 +161,28 @@ async fn check(client: &Client, workload: AddOnWorkload) -> Result<(), NodeProbl
         return Ok(());
     };
     let selector = format!("k8s-app={}", text(&live["spec"]["selector"]["matchLabels"]["k8s-app"]));
-    Err(unavailable(match list_pods(client, &selector).await.iter().find_map(missing_image) {
-        Some(image) => format!("{name}: a node cannot pull {image}; load the image, or set spec.addOns.images"),
-        None => format!(
-            "{name}: {state}; in the cluster that has the nodes, see `kubectl describe pods -n kube-system -l {selector}`"
-        ),
+    let pods = list_pods(client, &selector).await;
+    let missing = pods.iter().find_map(|pod| Some((text(&pod["spec"]["nodeName"]), health::missing_image(pod)?)));
+    let describe =
+        format!("in the cluster that has the nodes, see `kubectl describe pods -n kube-system -l {selector}`");
+    Err(unavailable(match (missing, health::blocking_node(&pods, nodes).map(|node| (node.name(), node.is_offline))) {
+        (Some((node, image)), _) => {
+            format!("{name}: node {node} cannot pull {image}; load the image, or set spec.addOns.images")
+        }
+        (None, Some((node, true))) => {
+            format!("{name}: {state}; node {node} is offline; start its machine, or run `allot node remove {node}`")
+        }
+        (None, Some((node, false))) => format!("{name}: {state}; its Pod on node {node} is not ready; {describe}"),
+        (None, None) => format!("{name}: {state}; {describe}"),
     }))
 }
 
 async fn list_pods(client: &Client, selector: &str) -> Vec<Value> {
-    let pods = Rest::new(client, "/api/v1/namespaces/kube-system/pods");
-    pods.list(ListParams::default().labels(selector)).await.unwrap_or_default()
+    Rest::new(client, PODS).list(ListParams::default().labels(selector)).await.unwrap_or_default()
 }
 
 fn is_available(deployment: &Value) -> bool {
     deployment["status"]["availableReplicas"].as_i64() > Some(0)
-}
-
-fn missing_image(pod: &Value) -> Option<&str> {
-    let fails = |it: &&Value| matches!(text(&it["state"]["waiting"]["reason"]), "ErrImagePull" | "ImagePullBackOff");
-    items(&pod["status"]["containerStatuses"]).iter().find(fails)?["image"].as_str()
 }
 
 fn unavailable(message: String) -> NodeProblem {

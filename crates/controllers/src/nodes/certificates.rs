@@ -4,13 +4,15 @@ use allotment_api::nodes::NodePool;
 use allotment_api::reasons::NodeReason;
 use allotment_core::controlplanes::SecretKind;
 use allotment_core::nodes::certificates::{
-    Approver, CLIENT_SIGNER, NODE_USER_PREFIX, SERVING_SIGNER, SigningRequest, Verdict,
+    Approver, CLIENT_SIGNER, NODE_USER_PREFIX, RequestState, SERVING_SIGNER, SigningRequest, Verdict,
 };
 use allotment_core::nodes::{NodeProblem, items, text};
 use allotment_pki::Certificate;
 use allotment_pki::requested_names::RequestedNames;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use jiff::Timestamp;
+use kube::Client;
 use kube::api::ListParams;
 use serde_json::{Value, json};
 
@@ -21,36 +23,56 @@ use crate::contract::records;
 
 pub(super) const REQUESTS: &str = "/apis/certificates.k8s.io/v1/certificatesigningrequests";
 
+/// Lists the requests of kubelets.
+pub async fn list_requests(client: &Client) -> kube::Result<Vec<SigningRequest>> {
+    let mut requests = Vec::new();
+    for signer in [CLIENT_SIGNER, SERVING_SIGNER] {
+        let selector = ListParams::default().fields(&format!("spec.signerName={signer}"));
+        requests.extend(Rest::new(client, REQUESTS).list(selector).await?.iter().filter_map(parse));
+    }
+    Ok(requests)
+}
+
+impl Cluster {
+    pub(super) fn approver<'a>(&'a self, pools: &'a [&'a NodePool], now: Timestamp) -> Approver<'a> {
+        let Cluster { nodes, requests, api_server_hosts, .. } = self;
+        Approver { pools, nodes, requests, network: &self.settings.network, api_server_hosts, now }
+    }
+}
+
 impl Pass<'_> {
     pub(super) async fn admit_nodes(&self, cluster: &mut Cluster, pools: &[&NodePool]) -> Result<(), NodeProblem> {
-        let api = Rest::new(&cluster.client, REQUESTS);
-        for signer in [CLIENT_SIGNER, SERVING_SIGNER] {
-            let listed = api.list(ListParams::default().fields(&format!("spec.signerName={signer}"))).await;
-            cluster.requests.extend(listed.map_err(cannot("list certificate requests"))?.iter().filter_map(parse));
-        }
-        let (nodes, network, api_server_hosts) =
-            (&cluster.nodes, &cluster.settings.network, &self.api_server_hosts().await?);
+        let now = self.controller.env.now();
+        cluster.requests = list_requests(&cluster.client).await.map_err(cannot("list certificate requests"))?;
+        cluster.api_server_hosts = self.api_server_hosts().await?;
         for index in 0..cluster.requests.len() {
-            let (requests, request) = (&cluster.requests, &cluster.requests[index]);
-            let approver = Approver { pools, nodes, requests, network, api_server_hosts };
-            let (type_, message) = match approver.decide(request) {
-                Verdict::Wait => continue,
-                Verdict::Approve => ("Approved", "the node belongs to a NodePool".to_owned()),
-                Verdict::Deny(cause) => {
+            let (approver, request) = (cluster.approver(pools, now), &cluster.requests[index]);
+            let verdict = (request.state == RequestState::Pending).then(|| approver.decide(request));
+            let (type_, message, state) = match verdict {
+                Some(Verdict::Approve) => {
+                    ("Approved", "the node belongs to a NodePool".to_owned(), RequestState::Approved)
+                }
+                Some(Verdict::Deny(cause)) => {
                     if let Some(pool) = approver.pool_of(&request.node).or(pools.first().copied()) {
                         self.controller.emit(pool, NodeReason::CertificateDenied, &cause).await;
                     }
-                    ("Denied", cause)
+                    ("Denied", cause.clone(), RequestState::Denied(cause))
                 }
+                // A refused kubelet keeps asking, and too many requests would stop all joins.
+                _ if !request.is_approved() && request.is_superseded(&cluster.requests) => {
+                    delete(cluster, request).await?;
+                    continue;
+                }
+                _ => continue,
             };
             let condition = json!({"type": type_, "status": "True", "reason": "NodePool", "message": message});
             let patch = json!({"metadata": {"uid": request.uid}, "status": {"conditions": [condition]}});
-            api.patch(&format!("{}/approval", request.name), &patch).await.map_err(cannot("approve a certificate"))?;
-            cluster.requests[index].is_approved = type_ == "Approved";
+            let (api, path) = (Rest::new(&cluster.client, REQUESTS), format!("{}/approval", request.name));
+            api.patch(&path, &patch).await.map_err(cannot("approve a certificate"))?;
+            cluster.requests[index].state = state;
         }
-        let approver = Approver { pools, nodes, requests: &cluster.requests, network, api_server_hosts };
-        for node in nodes.iter().filter(|node| node.pool().is_none()) {
-            if let Some(pool) = approver.pool_of(node.name())
+        for node in cluster.nodes.iter().filter(|node| node.pool().is_none()) {
+            if let Some(pool) = cluster.approver(pools, now).pool_of(node.name())
                 && let Some(patch) = node.membership_patch(pool)
             {
                 patch_node(&cluster.client, node, patch).await?;
@@ -70,34 +92,38 @@ impl Pass<'_> {
 
 /// Deletes a node's requests, so that its kubelet does not return to the pool by registering again.
 pub(super) async fn forget_node(cluster: &Cluster, node: &str) -> Result<(), NodeProblem> {
-    for request in &cluster.requests {
-        if request.node == node {
-            let metadata = json!({"name": request.name, "uid": request.uid});
-            Rest::new(&cluster.client, REQUESTS)
-                .delete(&metadata)
-                .await
-                .map_err(cannot("delete a certificate request"))?;
-        }
+    for request in cluster.requests.iter().filter(|request| request.node == node) {
+        delete(cluster, request).await?;
     }
     Ok(())
 }
 
-/// Returns `None` for a request that was denied, has failed, or is not a kubelet's.
+async fn delete(cluster: &Cluster, request: &SigningRequest) -> Result<(), NodeProblem> {
+    let metadata = json!({"name": request.name, "uid": request.uid});
+    Rest::new(&cluster.client, REQUESTS).delete(&metadata).await.map_err(cannot("delete a certificate request"))
+}
+
+/// Returns `None` for a request that is not a kubelet's.
 fn parse(object: &Value) -> Option<SigningRequest> {
-    let (spec, conditions) = (&object["spec"], items(&object["status"]["conditions"]));
+    let (spec, status) = (&object["spec"], &object["status"]);
     let names = RequestedNames::from_pem(&STANDARD.decode(text(&spec["request"])).ok()?)?;
-    conditions
-        .iter()
-        .all(|condition| condition["type"] == "Approved")
-        .then_some(SigningRequest {
-            name: text(&object["metadata"]["name"]).to_owned(),
-            uid: text(&object["metadata"]["uid"]).to_owned(),
-            is_serving: spec["signerName"] == SERVING_SIGNER,
-            is_approved: !conditions.is_empty(),
-            user: text(&spec["username"]).to_owned(),
-            groups: items(&spec["groups"]).iter().map(|group| text(group).to_owned()).collect(),
-            node: names.common_name.strip_prefix(NODE_USER_PREFIX)?.to_owned(),
-            hosts: names.ip_addresses.iter().map(ToString::to_string).chain(names.dns_names).collect(),
-        })
-        .filter(SigningRequest::has_valid_names)
+    let conditions = items(&status["conditions"]);
+    let state = match conditions.iter().find(|condition| condition["type"] != "Approved") {
+        Some(refusal) => RequestState::Denied(text(&refusal["message"]).to_owned()),
+        None if conditions.is_empty() => RequestState::Pending,
+        None if status["certificate"].is_string() => RequestState::Issued,
+        None => RequestState::Approved,
+    };
+    let request = SigningRequest {
+        name: text(&object["metadata"]["name"]).to_owned(),
+        uid: text(&object["metadata"]["uid"]).to_owned(),
+        is_serving: spec["signerName"] == SERVING_SIGNER,
+        created: text(&object["metadata"]["creationTimestamp"]).parse().ok()?,
+        state,
+        user: text(&spec["username"]).to_owned(),
+        groups: items(&spec["groups"]).iter().map(|group| text(group).to_owned()).collect(),
+        node: names.common_name.strip_prefix(NODE_USER_PREFIX)?.to_owned(),
+        hosts: names.ip_addresses.iter().map(ToString::to_string).chain(names.dns_names).collect(),
+    };
+    request.has_valid_names().then_some(request)
 }

@@ -2,7 +2,8 @@
 //!
 //! # Flow
 //! A [`Pass`] adopts the pools. Once the control plane is joinable, it decides on the kubelets' certificates, changes
-//! each pool's machines and Nodes, applies the add-ons and writes the statuses. No step waits for a node.
+//! each pool's machines and Nodes, applies the add-ons, checks each node and writes the statuses. No step waits for a
+//! node.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -84,6 +85,8 @@ pub(super) struct Cluster {
     pub(super) client: Client,
     pub(super) nodes: Vec<Node>,
     pub(super) requests: Vec<SigningRequest>,
+    /// The names in the API server's certificate. Like the requests, they are empty for local nodes.
+    pub(super) api_server_hosts: Vec<String>,
 }
 
 /// The result of a reconcile for one pool.
@@ -223,7 +226,9 @@ impl Pass<'_> {
             });
         }
         self.remove_orphaned_machines().await?;
-        Ok((outcomes, self.ensure_add_ons(&cluster, &valid).await))
+        let mut report = self.ensure_add_ons(&cluster, &valid).await;
+        self.check_nodes(&cluster, &valid, &mut report).await;
+        Ok((outcomes, report))
     }
 
     /// Adds what the platform's machine cannot give to local nodes.
@@ -237,7 +242,7 @@ impl Pass<'_> {
         let shareable =
             shareable.ok_or_else(|| NodeProblem::new(NodeReason::Rootless, allotment_core::nodes::ROOTLESS_RISK));
         let kinds = [NodeCondition::OutboundAccess, NodeCondition::LimitsEnforced, NodeCondition::Shareable];
-        report.local.extend(kinds.into_iter().zip([outbound, limits, shareable]));
+        report.further.extend(kinds.into_iter().zip([outbound, limits, shareable]));
     }
 
     async fn observe(&mut self) -> Result<Cluster, NodeProblem> {
@@ -252,7 +257,7 @@ impl Pass<'_> {
         let client = connection.remote.client.clone();
         self.observe_machines().await?;
         let nodes = observe_nodes(&client).await?;
-        Ok(Cluster { settings, connection, client, nodes, requests: Vec::new() })
+        Ok(Cluster { settings, connection, client, nodes, requests: Vec::new(), api_server_hosts: Vec::new() })
     }
 
     pub(super) async fn observe_machines(&mut self) -> Result<(), NodeProblem> {

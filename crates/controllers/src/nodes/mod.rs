@@ -5,6 +5,7 @@ mod certificates;
 mod cluster_api;
 mod connection;
 mod controller;
+mod health;
 mod load_balancers;
 mod machines;
 mod pools;
@@ -12,6 +13,7 @@ mod rest;
 mod rollout;
 mod templates;
 
+pub use certificates::list_requests;
 pub(crate) use controller::register;
 pub use machines::{DesiredMachine, Listening, LocalMachines, LocalNetwork, NodeOptions};
 pub use rest::Rest;

@@ -70,7 +70,7 @@ spec:
   template:
     metadata:
       labels: {k8s-app: kube-dns}
-      annotations: {controlplane.allotment.dev/ca: "${CA_DIGEST}"}
+      annotations: {controlplane.allotment.dev/ca: "${TRUST_DIGEST}"}
     spec:
       serviceAccountName: coredns
       priorityClassName: system-cluster-critical

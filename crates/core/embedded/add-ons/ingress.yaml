@@ -57,7 +57,7 @@ spec:
   template:
     metadata:
       labels: {k8s-app: allot-ingress}
-      annotations: {controlplane.allotment.dev/ca: "${CA_DIGEST}"}
+      annotations: {controlplane.allotment.dev/ca: "${TRUST_DIGEST}"}
     spec:
       serviceAccountName: allot-ingress
       priorityClassName: system-cluster-critical

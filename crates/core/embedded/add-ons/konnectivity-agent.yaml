@@ -6,10 +6,13 @@ metadata:
 spec:
   selector:
     matchLabels: {k8s-app: konnectivity-agent}
+  updateStrategy:
+    rollingUpdate:
+      maxUnavailable: ${MAX_UNAVAILABLE}
   template:
     metadata:
       labels: {k8s-app: konnectivity-agent}
-      annotations: {controlplane.allotment.dev/ca: "${CA_DIGEST}"}
+      annotations: {controlplane.allotment.dev/ca: "${TRUST_DIGEST}"}
     spec:
       serviceAccountName: konnectivity-agent
       priorityClassName: system-node-critical
@@ -17,6 +20,14 @@ spec:
       hostNetwork: true
       nodeSelector: {kubernetes.io/os: linux}
       tolerations: [{operator: Exists}]
+      # A second agent for one address would get the requests for the first one's node.
+      affinity:
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+            - matchExpressions: [{key: node-restriction.kubernetes.io/address, operator: NotIn, values: [conflict]}]
+      # The agent does not exit on the first signal, and its replacement waits for it.
+      terminationGracePeriodSeconds: 2
       containers:
       - name: agent
         image: ${IMAGE}
@@ -28,7 +39,8 @@ spec:
         - --agent-identifiers=ipv4=$(NODE_ADDRESS)
         - --health-server-host=127.0.0.1
         - --health-server-port=8093
-        - --keepalive-time=1m
+        # The server disconnects an agent that pings more often than every 30 seconds.
+        - --keepalive-time=31s
         env:
         - name: NODE_ADDRESS
           valueFrom: {fieldRef: {fieldPath: status.hostIP}}

@@ -20,10 +20,13 @@ metadata:
 spec:
   selector:
     matchLabels: {k8s-app: kube-proxy}
+  updateStrategy:
+    rollingUpdate:
+      maxUnavailable: ${MAX_UNAVAILABLE}
   template:
     metadata:
       labels: {k8s-app: kube-proxy}
-      annotations: {controlplane.allotment.dev/ca: "${CA_DIGEST}"}
+      annotations: {controlplane.allotment.dev/ca: "${TRUST_DIGEST}"}
     spec:
       serviceAccountName: kube-proxy
       priorityClassName: system-node-critical

@@ -60,7 +60,7 @@ spec:
   template:
     metadata:
       labels: {k8s-app: allot-metrics}
-      annotations: {controlplane.allotment.dev/ca: "${CA_DIGEST}"}
+      annotations: {controlplane.allotment.dev/ca: "${TRUST_DIGEST}"}
     spec:
       serviceAccountName: allot-metrics
       priorityClassName: system-cluster-critical

@@ -84,7 +84,7 @@ spec:
   template:
     metadata:
       labels: {k8s-app: allot-network-policies}
-      annotations: {controlplane.allotment.dev/ca: "${CA_DIGEST}"}
+      annotations: {controlplane.allotment.dev/ca: "${TRUST_DIGEST}"}
     spec:
       serviceAccountName: allot-network-policies
       priorityClassName: system-node-critical

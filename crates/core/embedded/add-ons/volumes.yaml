@@ -83,7 +83,7 @@ spec:
     metadata:
       labels: {k8s-app: allot-volumes}
       # The provisioner reads the helper's image only when it starts.
-      annotations: {controlplane.allotment.dev/ca: "${CA_DIGEST}", controlplane.allotment.dev/helper: ${HELPER_IMAGE}}
+      annotations: {controlplane.allotment.dev/ca: "${TRUST_DIGEST}", controlplane.allotment.dev/helper: ${HELPER_IMAGE}}
     spec:
       serviceAccountName: allot-volumes
       priorityClassName: system-cluster-critical

@@ -9,7 +9,7 @@ use allotment_machinery::yaml;
 use serde_json::{Value, json};
 
 use super::images::{INGRESS, LOAD_BALANCERS, METRICS, NETWORK_POLICIES, OPTIONAL_ADD_ONS, VOLUME_HELPER, VOLUMES};
-use super::{NodeNetwork, PoolSummary, images};
+use super::{Node, NodeNetwork, PoolSummary, images};
 use crate::releases::{ClusterProfile, Payload};
 
 macro_rules! embed {
@@ -33,8 +33,9 @@ pub struct AddOnInput<'a> {
     /// The CA bundle, as PEM.
     pub ca: &'a str,
     pub ca_base64: &'a str,
-    /// A short digest of the bundle. The add-ons load it only when they start.
-    pub ca_digest: &'a str,
+    /// A short digest of the bundle and of the key that signs tokens. The add-ons restart when it changes.
+    pub trust_digest: &'a str,
+    pub nodes: &'a [Node],
     /// Whether metrics-server has a ready Pod.
     pub serves_metrics: bool,
 }
@@ -50,7 +51,7 @@ pub struct AddOnWorkload {
 const WORKLOADS: [AddOnWorkload; 7] = [
     AddOnWorkload::PROXY,
     AddOnWorkload::DNS,
-    AddOnWorkload { add_on: "konnectivity-agent", resource: "daemonsets", name: "konnectivity-agent" },
+    AddOnWorkload::AGENT,
     AddOnWorkload { add_on: NETWORK_POLICIES, resource: "daemonsets", name: "allot-network-policies" },
     AddOnWorkload { add_on: VOLUMES, resource: "deployments", name: "allot-volumes" },
     AddOnWorkload { add_on: INGRESS, resource: "deployments", name: "allot-ingress" },
@@ -59,6 +60,10 @@ const WORKLOADS: [AddOnWorkload; 7] = [
 
 impl AddOnWorkload {
     pub const PROXY: Self = AddOnWorkload { add_on: "kube-proxy", resource: "daemonsets", name: "kube-proxy" };
+    pub const AGENT: Self =
+        AddOnWorkload { add_on: "konnectivity-agent", resource: "daemonsets", name: "konnectivity-agent" };
+    /// The add-ons that use their node's address. Each name is also the label `k8s-app` of the Pods.
+    pub const ON_EVERY_NODE: [Self; 2] = [Self::PROXY, Self::AGENT];
     pub const DNS: Self = AddOnWorkload { add_on: "coredns", resource: "deployments", name: "coredns" };
     pub const METRICS: Self = AddOnWorkload { add_on: METRICS, resource: "deployments", name: "allot-metrics" };
 
@@ -169,17 +174,32 @@ fn variables(input: &AddOnInput<'_>) -> BTreeMap<&'static str, String> {
         ("HTTP_PORT", ingress_port.to_string()),
         ("HTTPS_PORT", ingress_port.saturating_add(1).to_string()),
         ("CA", input.ca_base64.to_owned()),
-        ("CA_DIGEST", input.ca_digest.to_owned()),
+        ("TRUST_DIGEST", input.trust_digest.to_owned()),
+        ("MAX_UNAVAILABLE", max_unavailable(input).to_string()),
         ("POOLS", pools.iter().filter_map(summary).collect::<Value>().to_string()),
-        ("TOLERATIONS", tolerations(pools).to_string()),
+        ("TOLERATIONS", tolerations(input).to_string()),
     ])
 }
 
-/// Tolerates the taints of the pool that has the fewest.
-fn tolerations(pools: &[&NodePool]) -> Value {
-    let templates = pools.iter().map(|pool| &pool.spec.template).filter(|template| template.replicas() > 0);
+/// Returns how many Pods a DaemonSet's rollout replaces at a time. The Pods of failed nodes count against that number.
+fn max_unavailable(input: &AddOnInput<'_>) -> usize {
+    // The platform restarts local nodes itself.
+    let failed = input.nodes.iter().filter(|node| !node.is_ready && !input.network.is_local).count();
+    (input.nodes.len() / 10).max(1) + failed
+}
+
+/// Tolerates the taints of the pool that has the fewest, and leaves a joined machine soon after it goes offline.
+fn tolerations(input: &AddOnInput<'_>) -> Value {
+    let templates = input.pools.iter().map(|pool| &pool.spec.template).filter(|template| template.replicas() > 0);
     let taints = templates.map(|template| &template.taints).min_by_key(|taints| taints.len());
-    taints.into_iter().flatten().map(|taint| json!({"key": taint.key, "operator": "Exists"})).collect()
+    // By default, the Pod would stay for five minutes.
+    let offline = json!({"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 1});
+    taints
+        .into_iter()
+        .flatten()
+        .map(|taint| json!({"key": taint.key, "operator": "Exists"}))
+        .chain((!input.network.is_local).then_some(offline))
+        .collect()
 }
 
 /// Replaces each `${NAME}` of an embedded template. Values are not expanded again.

@@ -1,8 +1,10 @@
 //! Internal: the decisions about worker nodes. The compatibility promises do not cover this module.
 
 mod add_ons;
+pub mod addresses;
 pub mod certificates;
 pub mod cluster_api;
+pub mod health;
 pub mod images;
 mod load_balancers;
 mod machine;

@@ -92,8 +92,7 @@ impl NodeNetwork {
     /// Returns what the operator must do after a rotation of the CA.
     pub fn ca_rotation_warning(&self) -> &'static str {
         if self.is_local {
-            "running Pods trust only the old CA; after the rotation, restart those that use the API, including the \
-             add-ons in kube-system"
+            "running Pods trust only the old CA; after the rotation, restart those that use the API"
         } else {
             "nodes trust only the old CA and will lose their connection; after the rotation, run `kubeadm reset` and \
              a new join command on each manual node, and delete each Cluster API Machine"

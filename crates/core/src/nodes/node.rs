@@ -1,10 +1,12 @@
 //! The fields of a Node that the platform uses, and the labels and taints that a pool gives it.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use allotment_api::nodes::{NodePool, names};
 use allotment_machinery::version::Version;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -19,12 +21,16 @@ pub struct Node {
     pub taints: Vec<Value>,
     pub is_unschedulable: bool,
     pub is_ready: bool,
+    /// Whether the kubelet has stopped reporting.
+    pub is_offline: bool,
     /// The message of the condition `Ready`.
     pub message: String,
     /// The kubelet's version, once it has joined.
     pub version: Option<Version>,
     /// The IPs and host names that the kubelet reports.
     pub addresses: Vec<String>,
+    /// The IP at which the API server reaches the kubelet.
+    pub address: Option<IpAddr>,
 }
 
 /// The content of the annotation [`names::APPLIED`].
@@ -40,12 +46,15 @@ impl Node {
         let (spec, status) = (&object["spec"], &object["status"]);
         let ready = items(&status["conditions"]).iter().find(|it| it["type"] == "Ready").unwrap_or(&Value::Null);
         let version = text(&status["nodeInfo"]["kubeletVersion"]).parse().ok();
+        let ips = items(&status["addresses"]).iter().filter_map(|it| Some((it, text(&it["address"]).parse().ok()?)));
         Node {
             metadata: serde_json::from_value(object["metadata"].clone()).unwrap_or_default(),
             pod_cidr: spec["podCIDR"].as_str().map(str::to_owned),
             taints: items(&spec["taints"]).to_vec(),
             is_unschedulable: spec["unschedulable"] == true,
             is_ready: ready["status"] == "True",
+            is_offline: ready["status"] == "Unknown",
+            address: ips.min_by_key(|(it, _)| it["type"] != "InternalIP").map(|(_, ip)| ip),
             message: text(&ready["message"]).to_owned(),
             // Distributions add suffixes.
             version: version.map(|it: Version| Version::new(it.major, it.minor, it.patch)),
@@ -68,6 +77,15 @@ impl Node {
     /// Returns the progress of the drain, if the platform has cordoned the node.
     pub fn draining(&self) -> Option<&str> {
         annotation(&self.metadata, names::DRAINING)
+    }
+
+    /// Returns what the platform has found not to work on the node.
+    pub fn problem(&self) -> Option<&str> {
+        annotation(&self.metadata, names::PROBLEM)
+    }
+
+    pub(super) fn created(&self) -> Timestamp {
+        self.metadata.creation_timestamp.as_ref().map(|time| time.0).unwrap_or_default()
     }
 
     /// Returns whether the kubelet has the release `version`.
@@ -106,7 +124,7 @@ impl Node {
         })
     }
 
-    fn label(&self, key: &str) -> Option<&str> {
+    pub(super) fn label(&self, key: &str) -> Option<&str> {
         self.metadata.labels.as_ref()?.get(key).map(String::as_str)
     }
 }

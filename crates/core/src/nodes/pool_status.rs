@@ -23,13 +23,13 @@ pub struct PoolReport {
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClusterReport {
     pub add_ons: Result<(), NodeProblem>,
-    /// The conditions that only local nodes have, each with its message.
-    pub local: Vec<(NodeCondition, Result<&'static str, NodeProblem>)>,
+    /// The conditions that depend on the sort of nodes, each with its message.
+    pub further: Vec<(NodeCondition, Result<&'static str, NodeProblem>)>,
 }
 
 impl From<Result<(), NodeProblem>> for ClusterReport {
     fn from(add_ons: Result<(), NodeProblem>) -> Self {
-        ClusterReport { add_ons, local: Vec::new() }
+        ClusterReport { add_ons, further: Vec::new() }
     }
 }
 
@@ -68,10 +68,10 @@ impl PoolReport {
         let conditions = outcomes.map(|(kind, outcome, success)| {
             condition(kind, outcome.as_ref().map(|()| success.as_str()), &status.conditions, generation, now)
         });
-        let local = cluster.local.iter();
-        let local = local
+        let further = cluster.further.iter();
+        let further = further
             .map(|(kind, outcome)| condition(*kind, outcome.as_ref().copied(), &status.conditions, generation, now));
-        status.conditions = conditions.into_iter().chain(local).collect();
+        status.conditions = conditions.into_iter().chain(further).collect();
         status
     }
 }

@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 
 /// Messages can quote a kubelet or a cluster's webhook.
-const MAX_MESSAGE_BYTES: usize = 1024;
+pub(super) const MAX_MESSAGE_BYTES: usize = 1024;
 
 /// The reason and message of a false condition.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

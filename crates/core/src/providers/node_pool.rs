@@ -64,7 +64,8 @@ impl NodesSummary {
                 .find(|it| it.type_ == kind.as_str() && it.status == value)
                 .map(|it| it.message.clone())
         };
-        let optional = [NodeCondition::OutboundAccess, NodeCondition::OptionalAddOnsReady];
+        let optional =
+            [NodeCondition::OutboundAccess, NodeCondition::OptionalAddOnsReady, NodeCondition::NodesConnected];
         let is_shrinking = is_local(template) && status.replicas > template.replicas();
         let shrinking = || problem_of(NodeCondition::UpToDate).unwrap_or_else(|| "removing nodes".to_owned());
         NodesSummary {

@@ -107,7 +107,9 @@ impl Rotation {
         match self {
             Rotation::Leaves => "the old certificates stay valid until they expire",
             Rotation::Ca => "fetch kubeconfigs again",
-            Rotation::Sa => "old tokens stay valid for up to 24 hours, or until you rotate again",
+            Rotation::Sa => {
+                "old tokens stay valid for up to 24 hours, or until you rotate again; in that case, restart your Pods that use the API"
+            }
         }
     }
 }

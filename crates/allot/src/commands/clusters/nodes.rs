@@ -33,7 +33,8 @@ async fn join_command(target: &Target, arguments: NodeJoin) -> Outcome {
 }
 
 async fn list(target: &Target, arguments: NodeList) -> Outcome {
-    let nodes = nodes::list(&connect(target, &arguments.selection).await?).await?;
+    let client = connect(target, &arguments.selection).await?;
+    let nodes = nodes::list(&client).await?;
     let nodes: Vec<NodeSummary> = nodes.iter().map(NodeSummary::of).collect();
     let if_empty = "No nodes found in this cluster. To select another one, pass --cluster NAME.";
     output::list(
@@ -46,7 +47,9 @@ async fn list(target: &Target, arguments: NodeList) -> Outcome {
             nodes.iter().filter_map(NodeSummary::problem).for_each(|problem| note(&sanitize(&problem)));
             Ok(())
         },
-    )
+    )?;
+    nodes::denied_joins(&client).await.iter().for_each(|denial| note(&format!("warning: {}", sanitize(denial))));
+    Ok(())
 }
 
 async fn remove(target: &Target, arguments: NodeRemove) -> Outcome {

@@ -162,12 +162,12 @@ fn kubeadm_joins_a_control_plane_in_pods() {
     host.wait_for("get capn,statefulsets,pods,secrets -o name", "");
 }
 
-fn create(admin: &Kubectl, version: &str) {
+pub(super) fn create(admin: &Kubectl, version: &str) {
     create_with(admin, version, &json!({"address": ADDRESS}));
 }
 
 /// Creates the pool `c`, and then its control plane, whose Service range differs from the test node's.
-fn create_with(admin: &Kubectl, version: &str, network: &Value) {
+pub(super) fn create_with(admin: &Kubectl, version: &str, network: &Value) {
     let object = |kind: &str, spec: Value| json!({"apiVersion": API_VERSION, "kind": kind, "metadata": {"name": "c"}, "spec": spec});
     let pod = json!({"containers": [{"name": "kube-apiserver", "args": ["--service-cluster-ip-range=10.97.0.0/16"]}]});
     let range = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "c-apiserver"},
@@ -185,14 +185,14 @@ fn create_with(admin: &Kubectl, version: &str, network: &Value) {
     );
 }
 
-fn join_command(cluster: &Kubectl, flags: &str) -> String {
+pub(super) fn join_command(cluster: &Kubectl, flags: &str) -> String {
     cluster.wait_until("get configmap -n kube-system allotment-node-pools", "", |_| true);
     let command = allot(cluster, &format!("node join-command{flags}")).expect("a command");
     // A sandbox has no kernel configuration to verify.
     format!("{command} --ignore-preflight-errors=SystemVerification")
 }
 
-fn run_pod(cluster: &Kubectl, name: &str) {
+pub(super) fn run_pod(cluster: &Kubectl, name: &str) {
     let container = json!({"name": "main", "image": BUSYBOX, "args": ["sh", "-c", "echo hello; busybox sleep 1d"]});
     let spec = json!({"containers": [container], "terminationGracePeriodSeconds": 1});
     apply(cluster, &[json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec})]);
@@ -201,7 +201,7 @@ fn run_pod(cluster: &Kubectl, name: &str) {
 }
 
 /// Checks logs, exec, and a webhook behind a Service.
-fn check_tunnel(cluster: &Kubectl, machine: &Machine) {
+pub(super) fn check_tunnel(cluster: &Kubectl, machine: &Machine) {
     let address = &machine.address;
     let ca = machine.run(&format!(
         "openssl req -x509 -nodes -newkey rsa:2048 -keyout /run/hook.key -out /run/hook.crt -subj /CN=hook \
@@ -232,12 +232,12 @@ fn check_tunnel(cluster: &Kubectl, machine: &Machine) {
     assert!(denial.contains(r#""hook.example.com" denied the request"#), "{denial}");
 }
 
-fn apply(cluster: &Kubectl, objects: &[Value]) {
+pub(super) fn apply(cluster: &Kubectl, objects: &[Value]) {
     let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
     cluster.wait_until("apply --validate=false -f -", &list.to_string(), |_| true);
 }
 
-fn allot(cluster: &Kubectl, arguments: &str) -> Result<String, String> {
+pub(super) fn allot(cluster: &Kubectl, arguments: &str) -> Result<String, String> {
     output(cluster.configure(Command::new(ALLOT)).args(arguments.split(' ')), "")
 }
 

@@ -190,7 +190,7 @@ fn cluster_with_nodes_has_every_add_on_until_it_is_turned_off() {
     let patch = r#"{"spec": {"addOns": {"disabled": ["metrics"], "images": {"volumes": "absent:1"}}, "network": {"ingressPort": 7500}}}"#;
     laptop.run(&format!("{POOLS} patch $({POOLS} get nodepools -o name) --type merge --patch '{patch}'"));
     laptop.visit("http://web.localhost:7500");
-    laptop.wait_for("allot get clusters", "volumes: a node cannot pull absent:1");
+    laptop.wait_for("allot get clusters", "cannot pull absent:1");
     laptop.wait_for("! kubectl get apiservice v1beta1.metrics.k8s.io", "NotFound");
     laptop.run("allot uninstall --yes; rm -r $HOME/.kube/cache $HOME/.kube/config");
     laptop.wait_for(&format!("echo \"[$({LEFTOVERS})]\""), "[]");

@@ -2,16 +2,22 @@
 
 use std::collections::BTreeMap;
 
+use allotment_api::nodes::names::ADDRESS_LABEL;
 use allotment_machinery::version::Version;
 use serde_json::{Value, json};
 
 use super::{network, pool};
+use crate::nodes::addresses::CONFLICT;
 use crate::nodes::images::OPTIONAL_ADD_ONS;
-use crate::nodes::{AddOnInput, AddOns, Advertised, NodeNetwork, PoolSummary, Rootless, text};
+use crate::nodes::{AddOnInput, AddOns, Advertised, Node, NodeNetwork, PoolSummary, Rootless, text};
 use crate::releases::Selector;
 
 /// Returns the manifests by kind and name.
 fn render(network: &NodeNetwork, version: &str, spec: Value) -> BTreeMap<String, Value> {
+    render_for(network, version, spec, &[])
+}
+
+fn render_for(network: &NodeNetwork, version: &str, spec: Value, nodes: &[Node]) -> BTreeMap<String, Value> {
     let (version, pools) = (&version.parse::<Version>().unwrap(), &[&pool("a", "manual", spec)]);
     let input = AddOnInput {
         network,
@@ -20,7 +26,8 @@ fn render(network: &NodeNetwork, version: &str, spec: Value) -> BTreeMap<String,
         registry: "mirror.example",
         ca: "A\n",
         ca_base64: "QQo=",
-        ca_digest: "1",
+        trust_digest: "1",
+        nodes,
         serves_metrics: version.minor > 35,
     };
     let manifests = AddOns::render(&input).payload().unwrap().select(&Selector::default()).unwrap().manifests;
@@ -92,7 +99,34 @@ fn an_operator_replaces_add_ons_and_the_text_stays_text() {
 #[test]
 fn dns_tolerates_the_taints_of_the_only_pool() {
     let all = render(&network(), "1.36.3", json!({"taints": [{"key": "gpu", "effect": "NoSchedule"}]}));
-    assert_eq!(pod(&all["Deployment coredns"])["tolerations"], json!([{"key": "gpu", "operator": "Exists"}]));
+    assert_eq!(pod(&all["Deployment coredns"])["tolerations"][0], json!({"key": "gpu", "operator": "Exists"}));
+}
+
+#[test]
+fn failed_nodes_do_not_block_a_rollout() {
+    for (ready, failed, expected) in [(2, 0, 1), (2, 1, 2), (27, 3, 6)] {
+        let nodes: Vec<_> = (0..ready + failed).map(|it| Node { is_ready: it < ready, ..Node::default() }).collect();
+        let all = render_for(&network(), "1.36.3", json!({}), &nodes);
+        for name in ["DaemonSet kube-proxy", "DaemonSet konnectivity-agent"] {
+            assert_eq!(all[name]["spec"]["updateStrategy"]["rollingUpdate"]["maxUnavailable"], expected, "{name}");
+        }
+    }
+}
+
+#[test]
+fn every_add_on_restarts_with_new_keys() {
+    let all = render(&network(), "1.36.3", json!({}));
+    for name in ["DaemonSet kube-proxy", "DaemonSet konnectivity-agent", "Deployment coredns"] {
+        assert_eq!(all[name]["spec"]["template"]["metadata"]["annotations"]["controlplane.allotment.dev/ca"], "1");
+    }
+}
+
+#[test]
+fn the_agent_avoids_a_node_with_the_address_of_another() {
+    let all = render(&network(), "1.36.3", json!({}));
+    let affinity = &pod(&all["DaemonSet konnectivity-agent"])["affinity"]["nodeAffinity"];
+    let term = &affinity["requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"][0];
+    assert_eq!(term["matchExpressions"], json!([{"key": ADDRESS_LABEL, "operator": "NotIn", "values": [CONFLICT]}]));
 }
 
 #[test]

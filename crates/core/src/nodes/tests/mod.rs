@@ -2,6 +2,7 @@
 
 mod add_ons;
 mod certificates;
+mod health;
 mod pools;
 mod rollout;
 mod templates;
