@@ -49,6 +49,10 @@ impl Pass<'_> {
         let labeled = || nodes.iter().zip(labels.iter().map(Option::as_deref));
         let has_moves = labeled().any(|(node, label)| addresses::has_moved(node, label));
         let pods = if has_moves || !are_add_ons_ready { list_add_on_pods(cluster).await? } else { Vec::new() };
+        // The agent of a removed node would keep the requests for its address for another minute.
+        let has_node = |pod: &Value| nodes.iter().any(|node| pod["spec"]["nodeName"] == node.name());
+        delete_pods(cluster, pods.iter().filter(|pod| pod["spec"]["nodeName"].is_string() && !has_node(pod)).collect())
+            .await?;
         let (mut problems, mut failure) = (Vec::new(), None);
         for (node, label) in labeled() {
             let problem = health::diagnose(&cluster.approver(pools, now), node, &pods);
@@ -67,13 +71,18 @@ impl Pass<'_> {
 
 /// Deletes the Pods first, because only the old label says that they are stale.
 async fn mark(cluster: &Cluster, node: &str, stale: Vec<&Value>, patch: &Value) -> Result<(), NodeProblem> {
-    for pod in stale {
-        Rest::new(&cluster.client, PODS).delete(&pod["metadata"]).await.map_err(cannot("restart an add-on"))?;
-    }
+    delete_pods(cluster, stale).await?;
     match Rest::nodes(&cluster.client).patch(node, patch).await {
         Err(error) if is_not_found(&error) => Ok(()),
         result => result.map_err(cannot("update a Node")),
     }
+}
+
+async fn delete_pods(cluster: &Cluster, pods: Vec<&Value>) -> Result<(), NodeProblem> {
+    for pod in pods {
+        Rest::new(&cluster.client, PODS).delete(&pod["metadata"]).await.map_err(cannot("delete an add-on's Pod"))?;
+    }
+    Ok(())
 }
 
 async fn list_add_on_pods(cluster: &Cluster) -> Result<Vec<Value>, NodeProblem> {

@@ -152,8 +152,8 @@ impl<'a> Approver<'a> {
         let is_joining = self.last_join(name).is_some_and(|it| self.now.duration_since(it.created) < JOIN_TIMEOUT);
         if pools.iter().all(|pool| pool.metadata.deletion_timestamp.is_some()) {
             Verdict::Deny(format!(
-                "the token of node {name} belongs to no pool, like those of `kubeadm token create`; run `kubeadm \
-                 reset`, and join with the output of `allot node join-command`"
+                "the token of node {name} belongs to no pool, like those of `kubeadm token create` and those from before \
+                 a restore; run `kubeadm reset`, and join with a new command from `allot node join-command`"
             ))
         } else if node.is_some_and(|node| node.is_ready || is_of_other_pool) {
             Verdict::Deny(format!("node {name} already exists; remove it, or join with another --node-name"))

@@ -1,6 +1,6 @@
 //! Finds what does not work on running nodes, and the machines that fail to join.
 
-use allotment_api::nodes::names::{ADDRESS_LABEL, PROBLEM};
+use allotment_api::nodes::names::{ADDRESS_LABEL, POOL_LABEL, PROBLEM};
 use allotment_api::reasons::NodeReason;
 use allotment_machinery::text::truncate;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -23,7 +23,10 @@ pub fn diagnose(cluster: &Approver<'_>, node: &Node, pods: &[Value]) -> Option<N
         let mut own = pods.iter().filter(|pod| pod["spec"]["nodeName"] == node.name());
         own.find_map(|pod| pod_problem(pod, cluster.network, cluster.now))
     };
-    address_problem(cluster.nodes, node).or_else(|| certificate_problem(cluster, node)).or_else(add_on)
+    pool_problem(cluster, node)
+        .or_else(|| address_problem(cluster.nodes, node))
+        .or_else(|| certificate_problem(cluster, node))
+        .or_else(add_on)
 }
 
 /// Returns the merge patch that records a node's address label and its problem.
@@ -59,11 +62,23 @@ pub fn blocking_node<'a>(pods: &[Value], nodes: &'a [Node]) -> Option<&'a Node> 
     pods.iter().filter_map(blocks).min_by_key(|node| node.is_offline)
 }
 
+fn pool_problem(cluster: &Approver<'_>, node: &Node) -> Option<NodeProblem> {
+    let has_joined = node.version.is_some() && cluster.now.duration_since(node.created()) >= GRACE_PERIOD;
+    (has_joined && cluster.pool_of(node.name()).is_none()).then(|| {
+        let message = format!(
+            "the node belongs to no valid pool, so it gets no certificates; run `kubeadm reset` and join again, or \
+             set its label {POOL_LABEL}"
+        );
+        NodeProblem::new(NodeReason::WaitingForNodes, message)
+    })
+}
+
 fn address_problem(nodes: &[Node], node: &Node) -> Option<NodeProblem> {
     let address = node.address?.to_string();
     let holder = rival(nodes, node, &address)?.name();
     let message = format!(
-        "node {holder} already has the address {address}, so logs and exec fail; give the kubelet another --node-ip"
+        "node {holder} already has the address {address}, so logs and exec fail; add another address to an interface, \
+         and set the kubelet's --node-ip to it"
     );
     Some(NodeProblem::new(NodeReason::AddressConflict, message))
 }

@@ -71,6 +71,11 @@ fn the_tunnel_follows_addresses_and_a_conflict_spares_the_first_machine() {
     two.run("nft delete table wall");
     recover("opening a firewall", || wait_for_exec(&cluster, "two"));
     admin.wait_for(CONNECTED, "AsExpected");
+
+    two.run("echo KUBELET_EXTRA_ARGS=--node-ip=10.0.2.15 > /etc/default/kubelet; systemctl restart kubelet");
+    admin.wait_for(CONNECTED, "AddressConflict");
+    cluster.run("delete node one");
+    recover("removing the holder of an address", || wait_for_exec(&cluster, "two"));
 }
 
 #[test]

@@ -70,6 +70,12 @@ fn a_conflict_names_the_holder() {
 }
 
 #[test]
+fn a_node_of_no_pool_must_join_again() {
+    let stray = Node::parse(&ready_node("two", "typo", SHARED));
+    assert!(diagnose(&[stray, node("one", 0, SHARED, None, "True")], &[], &[]).contains("belongs to no valid pool"));
+}
+
+#[test]
 fn the_last_request_of_a_kubelet_decides() {
     let denied = || RequestState::Denied("it is reserved".to_owned());
     for (requests, expected) in [
