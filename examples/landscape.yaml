@@ -1,8 +1,8 @@
 # A landscape for `allot bootstrap`, whose platform Cluster is an existing cluster. It needs a second file with that
 # cluster's admin kubeconfig, which must be self-contained:
 #
-#   kubectl create secret generic platform -n allot-planes --from-file=kubeconfig=platform.kubeconfig \
-#     --dry-run=client -o yaml > secret.yaml
+#   (umask 077; kubectl create secret generic platform -n allot-planes --from-file=kubeconfig=platform.kubeconfig \
+#     --dry-run=client -o yaml > secret.yaml)
 #   allot bootstrap -f secret.yaml -f examples/landscape.yaml
 apiVersion: cluster.openmcp.cloud/v1alpha1
 kind: ClusterProvider

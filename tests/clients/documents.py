@@ -1,5 +1,6 @@
 """Runs what the documents show: every `$ command` of their console blocks, in order, in one shell's working
-folder, and compares the output with the page, as transcript.py describes.
+folder, and compares the output with the page, as transcript.py describes. No command may leave a credential
+readable by other users.
 
 Usage: documents.py CHECKOUT (GROUP | PAGE)...
 
@@ -17,9 +18,11 @@ import sys
 import tempfile
 import time
 
+import credentials
 import terminal
 import transcript
 
+os.umask(0o022)
 root = pathlib.Path(sys.argv[1])
 here = pathlib.Path.cwd()
 tools = here / "bin"
@@ -67,7 +70,7 @@ BEFORE = {}
 # By an identity of its own: what its own identity writes is held to no rules, and the document shows rules.
 BEFORE["docs/tasks/use-private-profiles.md"] = """
     set -e
-    kubectl config view --raw --flatten > own.kubeconfig
+    (umask 077; kubectl config view --raw --flatten > own.kubeconfig)
     token=$(kubectl create token allot-controllers -n allot-system)
     kubectl --kubeconfig own.kubeconfig config set-credentials own --token "$token" > /dev/null
     kubectl --kubeconfig own.kubeconfig config set-context --current --user own > /dev/null
@@ -175,6 +178,8 @@ def run_block(block):
             ran += 1
         if problem:
             raise Failure(problem)
+        for file in (file for folder in (os.getcwd(), env["HOME"]) for file in credentials.find_exposed(pathlib.Path(folder))):
+            raise Failure(f"{step.page}:{step.line}: $ {step.command}\nother local users can read the credential in {file}")
     return ran
 
 
@@ -199,6 +204,8 @@ signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
 for page in (str(file.relative_to(root)) for file in [*root.glob("*.md"), *root.glob("docs/**/*.md")]):
     if blocks(page) and not any(page in documents for documents in GROUPS.values()):
         failures.append(f"{page} has console blocks; add it to GROUPS in documents.py")
+    for command in credentials.find_redirections((root / page).read_text()):
+        failures.append(f"{page}: other local users could read the output; write `(umask 077; {command})`")
 try:
     for group, document in selected:
         started = time.monotonic()

@@ -1,5 +1,6 @@
 //! Prints objects in the selected format. Data goes to stdout, and everything else goes to stderr.
 
+use allotment_client::kubeconfig_file::protect_stdout;
 use allotment_system::exit::Outcome;
 use allotment_system::terminal::with_target_flags;
 use allotment_views::format::ordered;
@@ -10,6 +11,12 @@ use crate::cli::{ExplainFormat, Format};
 pub(crate) use allotment_machinery::printable::{counted, sanitize};
 pub(crate) use allotment_system::terminal::{data, is_stdout_open, note};
 pub(crate) use allotment_views::format::{json, lines, pretty, table, yaml};
+
+/// Writes text that contains a credential. If stdout is a file, only its owner can then read it.
+pub(crate) fn credential(text: &str) -> Outcome {
+    protect_stdout();
+    data(text)
+}
 
 /// Renders a report as JSON or YAML, or else returns the result of `text`.
 pub(crate) fn render(

@@ -1,5 +1,8 @@
 //! Writes and removes the kubeconfig file of one cluster. A file with any other content is never touched.
 
+use std::fs::{File, Permissions};
+use std::os::fd::AsFd as _;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use allotment_controllers::client::{Kubeconfig, Section};
@@ -71,6 +74,17 @@ pub fn is_stdout(path: &Path) -> bool {
     path == Path::new("-")
 }
 
+/// Makes stdout private if it is a file. Under the usual umask, a shell creates it readable by every local user.
+pub fn protect_stdout() {
+    let Ok(file) = std::io::stdout().as_fd().try_clone_to_owned().map(File::from) else { return };
+    let mode = file.metadata().ok().filter(|it| it.is_file()).map(|it| it.permissions().mode());
+    if let Some(mode) = mode.filter(|mode| mode & 0o077 != 0)
+        && let Err(error) = file.set_permissions(Permissions::from_mode(mode & 0o700))
+    {
+        terminal::note(&format!("warning: cannot make the output file private, so others may read it: {error}"));
+    }
+}
+
 /// Checks that the file may be overwritten, and returns its content.
 pub fn check(path: &Path) -> anyhow::Result<Option<String>> {
     if is_stdout(path) {
@@ -92,6 +106,7 @@ pub fn check(path: &Path) -> anyhow::Result<Option<String>> {
 /// Writes the file atomically with mode 0600.
 pub fn write(path: &Path, text: &str) -> Outcome {
     if is_stdout(path) {
+        protect_stdout();
         return terminal::data(text);
     }
     let before = check(path)?;

@@ -61,7 +61,7 @@ pub(crate) async fn run(target: &Target, arguments: Access) -> Outcome {
         let entry = merge::Entry { name: &name, platform: &platform.server, kubeconfig: &text };
         return merge::run(&entry, arguments.yes);
     }
-    output::data(&text)
+    output::credential(&text)
 }
 
 /// Builds the kubeconfig to print or merge.

@@ -78,7 +78,7 @@ fn print(token: &str, expiry: &str) -> Outcome {
     let status = json!({"token": token, "expirationTimestamp": expiry});
     let credential =
         json!({"apiVersion": "client.authentication.k8s.io/v1", "kind": "ExecCredential", "status": status});
-    output::data(&credential.to_string())
+    output::credential(&credential.to_string())
 }
 
 /// Fetches the Secret, and waits briefly for the controller if its token has expired.

@@ -43,7 +43,7 @@ pub(super) async fn invite(target: &Target, arguments: Invite) -> Outcome {
     let (user, role, code) = Team { platform, name: &team }.invite(&user, role.as_deref(), expiry).await?;
     note(&format!("Invited {user} as {role}. Send this command privately. It works once, until {expiry}."));
     warn_of_loopback(&info);
-    output::data(&format!("{} --invitation {}", login_command(&info), *code))
+    output::credential(&format!("{} --invitation {}", login_command(&info), *code))
 }
 
 pub(super) async fn run(target: &Target, command: TeamCommand) -> Outcome {

@@ -60,7 +60,7 @@ pub(crate) async fn run(target: &Target, arguments: GetKubeconfig) -> Outcome {
         if arguments.merge {
             return Err(anyhow!("this access uses OIDC; run `allot access {} --merge`", scope.arguments(name)).into());
         }
-        return output::data(&access::issued_kubeconfig(&secret)?);
+        return output::credential(&access::issued_kubeconfig(&secret)?);
     }
     let granted = Granted { access, grant, secret: Some(secret), previous: None };
     deliver(&scope, &arguments, &Entrance::of(&scope, name, &granted).await?.kubeconfig(arguments.static_token))
@@ -68,7 +68,7 @@ pub(crate) async fn run(target: &Target, arguments: GetKubeconfig) -> Outcome {
 
 fn deliver(scope: &Scope, arguments: &GetKubeconfig, kubeconfig: &str) -> Outcome {
     if !arguments.merge {
-        return output::data(kubeconfig);
+        return output::credential(kubeconfig);
     }
     let (name, platform) =
         (&scope.context_name(&arguments.object.name), &kubeconfig_file::platform_id(&scope.platform));

@@ -29,7 +29,7 @@ async fn join_command(target: &Target, arguments: NodeJoin) -> Outcome {
     note(&format!(
         "The token expires at {expires}. To revoke it, run `kubectl delete secret -n kube-system {secret}`."
     ));
-    output::data(&command)
+    output::credential(&command)
 }
 
 async fn list(target: &Target, arguments: NodeList) -> Outcome {

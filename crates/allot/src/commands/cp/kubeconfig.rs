@@ -32,5 +32,5 @@ pub(crate) async fn run(target: &Target, arguments: CpKubeconfig) -> Outcome {
     if let Some(cause) = not_ready(&ncp) {
         output::note(&format!("warning: NestedControlPlane {namespace}/{name} is not ready: {cause}"));
     }
-    output::data(kubeconfig)
+    output::credential(kubeconfig)
 }

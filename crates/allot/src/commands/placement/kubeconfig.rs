@@ -15,5 +15,5 @@ pub(crate) async fn run(target: &Target, ShootKubeconfig { object, ttl }: ShootK
     let (kubeconfig, expires) =
         issued.with_context(|| format!("cannot get a kubeconfig for Shoot {namespace}/{name}"))?;
     output::note(&format!("This kubeconfig has full access until {expires}, and cannot be revoked."));
-    output::data(&kubeconfig)
+    output::credential(&kubeconfig)
 }

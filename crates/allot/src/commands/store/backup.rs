@@ -79,6 +79,7 @@ fn temporary_file(path: &Path) -> anyhow::Result<NamedTempFile> {
 
 fn publish(file: NamedTempFile, path: &Path) -> io::Result<()> {
     if is_stdout(path) {
+        allotment_client::kubeconfig_file::protect_stdout();
         io::copy(&mut File::open(file.path())?, &mut io::stdout().lock())?;
         return io::stdout().flush();
     }
