@@ -19,7 +19,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 pub use self::creation::{Method, SignIn};
-pub use self::id_token::IdToken;
+pub use self::id_token::{IdToken, size_problem};
 pub use self::issuer::{Challenge, Issuer, IssuerError, IssuerOptions, Tokens};
 pub(crate) use self::server::call;
 pub use self::server::login_command;
@@ -49,8 +49,16 @@ struct State {
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 enum Source {
-    Invitation { secret: String },
-    Issuer { issuer: LoginIssuer, subject: String, refresh: Option<String> },
+    Invitation {
+        secret: String,
+    },
+    Issuer {
+        issuer: LoginIssuer,
+        subject: String,
+        #[serde(default)]
+        grant: String,
+        refresh: Option<String>,
+    },
     File(PathBuf),
     Command(String),
 }

@@ -28,6 +28,8 @@ pub async fn run(sign_in: SignIn, namespace: Option<String>) -> anyhow::Result<(
     let user = match wait_for_user(&client).await {
         Err(error) if !login.is_invited() => {
             let cause = login.diagnose().await.unwrap_or(error);
+            // The cause matters more than a failure to revoke.
+            let _ = login.revoke().await;
             login.forget()?;
             return Err(cause);
         }

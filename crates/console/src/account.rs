@@ -5,6 +5,9 @@ use maud::{DOCTYPE, Markup, html};
 use crate::state::Console;
 use crate::ui::{self, Button, Tone};
 
+/// Maximum number of groups to show without a click.
+const MAX_OPEN_GROUPS: usize = 20;
+
 /// Renders what a browser without a token or session sees. Only a shared console has a `login_url`.
 pub(crate) fn locked(login_url: Option<&str>) -> Markup {
     match login_url {
@@ -13,7 +16,7 @@ pub(crate) fn locked(login_url: Option<&str>) -> Markup {
             div.card {
                 (ui::empty("You are signed out", html! {
                     p { "Use your organization's account to see and request clusters." }
-                    a.button.primary href=(url) { "Sign in" }
+                    a.button.primary id="sign-in" href=(url) { "Sign in" }
                 }))
             }
         },
@@ -54,11 +57,17 @@ pub(crate) fn add_namespace(console: &Console) -> Markup {
 
 /// Renders the first step for a user whose namespaces the console could not find.
 pub(crate) fn namespace_notice(console: &Console) -> Markup {
+    let groups = console.groups.borrow();
     html! {
         @if console.cache.known_namespaces().is_empty() {
             div id="no-namespace" {
                 (ui::notice(Tone::Info, "The console found no namespace for you", html! {
-                    p { "Add your team's namespace. If you have none, ask an administrator for one." }
+                    p { "Add your team's namespace. If you have no team, send your name and groups to a team's owner." }
+                    p { "You are signed in as " code { (console.user.as_deref().unwrap_or_default()) } "." }
+                    details open[groups.len() <= MAX_OPEN_GROUPS] {
+                        summary { "Your groups (" (groups.len()) ")" }
+                        @for group in groups.iter() { code { (group) } " " }
+                    }
                     div.row { (add_namespace(console)) }
                 }))
             }

@@ -26,7 +26,7 @@ const ACTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) async fn perform(console: &Console, action: &str, form: &Form) -> Result<Reply, Problem> {
     let cx = console.context(Location::default());
-    let scope = Scope::new(console.platform.clone(), Some(form.get("namespace")), ACTION_TIMEOUT);
+    let scope = Scope::new(cx.platform.clone(), Some(form.get("namespace")), ACTION_TIMEOUT);
     match action {
         "preview-request" => Ok(Reply::html(requests::preview(console, &cx, form).await)),
         "request" if form.get("role").is_empty() => requests::request(&cx, &scope, form).await,

@@ -179,6 +179,10 @@ impl Cache {
         self.namespaces.lock().ignore_poison().clone()
     }
 
+    pub(crate) fn forget_namespace(&self, namespace: &str) {
+        self.namespaces.lock().ignore_poison().retain(|known| known != namespace);
+    }
+
     /// Adds a namespace in which the user has permissions. Kubernetes has no API that lists these.
     /// At the limit, it replaces the latest one.
     pub(crate) fn remember_namespace(&self, namespace: &str) {

@@ -50,6 +50,8 @@ pub(crate) struct Reads {
     pub(crate) only_namespaces: BTreeMap<String, BTreeSet<String>>,
     /// Why some objects may be out of date.
     pub(crate) stale: Option<String>,
+    /// Why the API server rejects the credentials, if it does.
+    pub(crate) rejected: Option<String>,
     /// The objects that are left out because they cannot be decoded.
     pub(crate) undecodable: BTreeSet<String>,
 }
@@ -57,7 +59,7 @@ pub(crate) struct Reads {
 impl Context {
     pub(crate) fn new(console: &Console, location: Location) -> Self {
         let mut platform = console.platform.clone();
-        // The user of a shared console may have added the first namespace after the login.
+        // The user of a shared console can gain and lose namespaces during a session.
         if console.is_shared
             && let Some(first) = console.cache.known_namespaces().into_iter().next()
         {
@@ -232,6 +234,9 @@ impl Context {
         let (version, result) = store.read().await;
         let mut reads = self.reads();
         reads.stores.push((store, version));
+        if let Err(Problem::Unauthorized(cause)) = &result {
+            reads.rejected = Some(cause.clone());
+        }
         let items = result?;
         reads.stale = reads.stale.take().or_else(|| items.stale.clone());
         reads.undecodable.extend(items.undecodable.iter().map(|key| format!("{} {key}", kind.resource.kind)));

@@ -9,6 +9,7 @@ use crate::account;
 use crate::context::Reads;
 use crate::location::Location;
 use crate::navigation::Section;
+use crate::problem::Problem;
 use crate::routes::Rendered;
 use crate::state::Console;
 use crate::ui::{self, Page, Tone};
@@ -33,6 +34,8 @@ pub(crate) struct Update {
     keys: String,
     /// Whether a watch is interrupted.
     stale: bool,
+    /// Whether the API server rejects the credentials.
+    rejected: bool,
 }
 
 /// Renders the document. It is the same for every URL, and the script fills in the view.
@@ -139,6 +142,10 @@ fn icon(path: &str) -> Markup {
 pub(crate) fn update(console: &Console, location: &Location, rendered: Rendered, reads: &Reads) -> Update {
     let Rendered { view, sections } = rendered;
     let current = current_section(&sections, location);
+    // Without valid credentials, a view cannot tell what the user would see.
+    let view = reads.rejected.clone().map_or(view, |cause| Err(Problem::Unauthorized(cause)));
+    let rejected = matches!(view, Err(Problem::Unauthorized(_)));
+    let view = if rejected && console.is_shared { Err(Problem::Unverified) } else { view };
     let page = view.unwrap_or_else(|problem| Page::new(problem.title(), html! { div.card.alone { (problem) } }));
     let main = html! {
         div.page-header {
@@ -151,7 +158,7 @@ pub(crate) fn update(console: &Console, location: &Location, rendered: Rendered,
             }
             div.row { (page.actions) }
         }
-        (account::namespace_notice(console))
+        @if !rejected { (account::namespace_notice(console)) }
         (notices(reads))
         div.stack id="view" { (page.body) }
         @if !reads.only_namespaces.is_empty() {
@@ -174,6 +181,7 @@ pub(crate) fn update(console: &Console, location: &Location, rendered: Rendered,
         sections: navigation(&sections, current).into_string(),
         keys: keys(&sections).into_string(),
         stale: reads.stale.is_some(),
+        rejected,
     }
 }
 

@@ -13,6 +13,12 @@ pub enum Problem {
     /// The API server rejects the kubeconfig's credentials.
     #[error("{0}")]
     Unauthorized(String),
+    /// The API server rejects the ID token of a shared console's session.
+    #[error(
+        "The platform does not accept your sign-in at the moment. It may be unable to reach your identity provider. \
+         If this lasts, sign out and in again, or ask an administrator to check the platform's log."
+    )]
+    Unverified,
     /// The API server does not serve the kind.
     #[error("{0}")]
     NotServed(String),
@@ -31,6 +37,7 @@ impl Problem {
         match self {
             Problem::Forbidden(_) => "You do not have access",
             Problem::Unauthorized(_) => "Your credentials were rejected",
+            Problem::Unverified => "Your sign-in cannot be verified",
             Problem::NotServed(_) => "Not installed on this platform",
             Problem::NotFound(_) => "Not found",
             Problem::Invalid(_) => "The input is not valid",
@@ -41,7 +48,7 @@ impl Problem {
     pub fn status(&self) -> StatusCode {
         match self {
             // 401 is reserved for the console's own token.
-            Problem::Forbidden(_) | Problem::Unauthorized(_) => StatusCode::FORBIDDEN,
+            Problem::Forbidden(_) | Problem::Unauthorized(_) | Problem::Unverified => StatusCode::FORBIDDEN,
             Problem::NotServed(_) | Problem::NotFound(_) => StatusCode::NOT_FOUND,
             Problem::Invalid(_) => StatusCode::UNPROCESSABLE_ENTITY,
             Problem::Failed(_) => StatusCode::BAD_GATEWAY,

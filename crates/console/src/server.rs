@@ -27,7 +27,7 @@ use crate::context::Reads;
 use crate::location::Location;
 use crate::problem::Problem;
 use crate::response::{self, Events, Response};
-use crate::state::Console;
+use crate::state::{Console, user_info};
 use crate::{actions, layout, routes};
 
 /// The shortest interval between two renderings of a view, which combines bursts of changes.
@@ -113,6 +113,7 @@ fn watch(console: Rc<Console>, location: Location) -> Events {
 
 /// Renders a view as a server-sent event.
 async fn render(console: &Console, location: &Location) -> (Reads, String) {
+    console.rendered.notify_one();
     let cx = console.context(location.clone());
     let view = routes::render(&cx).await;
     let reads = cx.into_reads();
@@ -132,7 +133,14 @@ async fn perform(
         let _held = held;
         let work = console.cpu.run(Box::pin(actions::perform(&console, &action, &form)));
         let result = console.ended.run_until_cancelled(work).await;
-        result.unwrap_or_else(|| Err(Problem::Unauthorized("Your session has ended. Sign in again.".to_owned())))
+        match result.ok_or_else(|| Problem::Unauthorized("Your session has ended. Sign in again.".to_owned()))? {
+            // The error's own advice is for users of a kubeconfig.
+            Err(problem @ (Problem::Unauthorized(_) | Problem::Failed(_))) if console.is_shared => {
+                let is_rejected = matches!(user_info(&console.platform.client).await, Err(Problem::Unauthorized(_)));
+                Err(if is_rejected { Problem::Unverified } else { problem })
+            }
+            result => result,
+        }
     });
     task.await.map_err(|error| Problem::Failed(error.to_string()))?
 }

@@ -4,12 +4,13 @@
 //! - The console has no credential for the platform. Every read and write carries the user's own ID token.
 //! - Tokens never reach the browser or the log, and sessions share no cached object.
 //! - An anonymous client makes the console store nothing beyond its connection.
-//! - When a session ends, so do its streams, actions and watches.
+//! - When a session ends, so do its streams, actions and watches, and its refresh token is revoked.
 
 mod cookies;
 mod gateway;
 mod login;
 mod namespaces;
+mod return_path;
 mod session;
 mod sessions;
 
@@ -37,6 +38,8 @@ use crate::listener::{self, Handler};
 
 /// Users' requests can protect only half of the connections, so a new client always gets one.
 const MAX_CONNECTIONS: usize = 2 * MAX_REQUESTS;
+/// The time for which a stopping console waits for the issuer to revoke the sessions' tokens.
+const REVOCATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The settings of a shared console.
 pub struct Options {
@@ -76,9 +79,12 @@ pub fn run(options: Options) -> LocalBoxFuture<'static, Outcome> {
         let (listener, stop) = (net::bind(options.listen).await?, stop_signal()?);
         info!(url = gateway.origin.as_str(), server = options.server.as_str(), "serving the shared console");
         terminal::data(&format!("http://{}", listener.address))?;
+        let (tasks, serving) = (LocalSet::new(), gateway.clone());
         let handler: Handler =
-            Rc::new(move |request, connection| gateway.clone().handle(request, connection).boxed_local());
-        LocalSet::new().run_until(listener::serve(listener.socket, MAX_CONNECTIONS, handler, stop)).await;
+            Rc::new(move |request, connection| serving.clone().handle(request, connection).boxed_local());
+        tasks.run_until(listener::serve(listener.socket, MAX_CONNECTIONS, handler, stop)).await;
+        gateway.sessions.end_all();
+        let _ = tokio::time::timeout(REVOCATION_TIMEOUT, tasks).await;
         Ok(())
     })
 }

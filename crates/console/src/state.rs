@@ -1,5 +1,6 @@
 //! The state that all requests of one user share.
 
+use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -8,7 +9,7 @@ use allotment_client::dry_run::DryRun;
 use k8s_openapi::api::authentication::v1::{SelfSubjectReview, UserInfo};
 use kube::Api;
 use kube::api::PostParams;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Notify};
 use tokio_util::sync::CancellationToken;
 
 use crate::cache::Cache;
@@ -24,6 +25,12 @@ pub(crate) struct Console {
     pub(crate) platform: PlatformClient,
     /// The caller's user name, if the API server reports it.
     pub(crate) user: Option<String>,
+    /// The groups of a shared console's user.
+    pub(crate) groups: RefCell<Vec<String>>,
+    /// The issuer's grant that the session revokes at its end, unless a newer session has taken it over.
+    pub(crate) grant: RefCell<Option<String>>,
+    /// Notified whenever a view is rendered.
+    pub(crate) rendered: Notify,
     /// Whether the process also serves other users, and so must not trust this one.
     pub(crate) is_shared: bool,
     /// Cancelled when the session ends.
@@ -48,6 +55,9 @@ impl Console {
     ) -> anyhow::Result<Self> {
         Ok(Console {
             user,
+            groups: RefCell::default(),
+            grant: RefCell::default(),
+            rendered: Notify::new(),
             is_shared: false,
             ended: CancellationToken::new(),
             cpu: Rc::new(CpuShare::unlimited()),

@@ -62,7 +62,7 @@ const MAX_PENDING_RESETS: usize = 32;
 /// Maximum streams that the server resets for protocol errors before it closes the connection.
 const MAX_LOCAL_RESETS: usize = 256;
 /// Maximum size of a request's header section.
-const MAX_HEADER_BYTES: u32 = 64 * 1024;
+const MAX_HEADER_BYTES: u32 = 128 * 1024;
 const MAX_HEADERS: usize = 128;
 /// The interval between HTTP/2 keep-alive pings.
 const PING_INTERVAL: Duration = Duration::from_secs(30);

@@ -130,7 +130,7 @@ async fn continuation_flood_closes_the_connection() {
 #[tokio::test]
 async fn limits_http1_header_size_and_count() {
     let server = TestServer::new(Limits::default()).await;
-    for head in ["x: y\r\n".repeat(200), format!("x: {}\r\n", "y".repeat(80 * 1024))] {
+    for head in ["x: y\r\n".repeat(200), format!("x: {}\r\n", "y".repeat(160 * 1024))] {
         let mut stream = server.connect().await;
         let _ = stream.write_all(request("GET", "/version", &head).as_bytes()).await;
         let response = read_to_close(&mut stream).await;

@@ -12,7 +12,7 @@ use oauth2::url::form_urlencoded;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::{Challenge, Login, Tokens};
+use super::{Challenge, Issuer, Login, Tokens};
 
 /// The ports of the redirect URL `http://localhost:PORT`, as for kubelogin.
 const PORTS: [u16; 2] = [8000, 18000];
@@ -40,25 +40,25 @@ impl Login {
         let mut browser = Command::new(std::env::var_os("BROWSER").unwrap_or_else(|| default.into()));
         // The user can open the address without it.
         let _ = browser.arg(&url).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-        let code = tokio::time::timeout(LOGIN_TIMEOUT, receive_code(listener, &challenge.state)).await;
+        let code = tokio::time::timeout(LOGIN_TIMEOUT, receive_code(listener, &issuer, &challenge.state)).await;
         let code = code.context("the login did not finish within 10 minutes; run this command again")??;
         Ok(issuer.redeem(&code, &challenge).await?)
     }
 }
 
 /// Waits for the redirect. A browser also opens idle connections, and other programs can send anything.
-async fn receive_code(listener: TcpListener, state: &str) -> anyhow::Result<String> {
+async fn receive_code(listener: TcpListener, issuer: &Issuer, state: &str) -> anyhow::Result<String> {
     let mut connections = FuturesUnordered::new();
     loop {
         tokio::select! {
             biased;
             Some(result) = connections.next() => if let Some(result) = result { return result },
-            accepted = listener.accept() => connections.push(respond(accepted?.0, state)),
+            accepted = listener.accept() => connections.push(respond(accepted?.0, issuer, state)),
         }
     }
 }
 
-async fn respond(mut stream: TcpStream, state: &str) -> Option<anyhow::Result<String>> {
+async fn respond(mut stream: TcpStream, issuer: &Issuer, state: &str) -> Option<anyhow::Result<String>> {
     let mut lines = BufReader::new((&mut stream).take(MAX_REQUEST_BYTES)).lines();
     let request = lines.next_line().await.ok()??;
     while !lines.next_line().await.ok()??.is_empty() {}
@@ -66,8 +66,9 @@ async fn respond(mut stream: TcpStream, state: &str) -> Option<anyhow::Result<St
     let value =
         |name: &str| form_urlencoded::parse(query.as_bytes()).find(|(key, _)| key == name).map(|it| it.1.into_owned());
     let result = (value("state").as_deref() == Some(state)).then(|| {
-        let cause = value("error_description").or(value("error")).unwrap_or_default();
-        value("code").ok_or_else(|| anyhow!("the issuer refused the login: {cause:?}"))
+        let [error, description] = ["error", "error_description"].map(|name| value(name).unwrap_or_default());
+        let cause = issuer.describe_refusal(&error, &description);
+        value("code").ok_or_else(|| anyhow!("the issuer refused the login: {}", cause.replace(char::is_control, " ")))
     });
     let (status, text) = match &result {
         Some(Ok(_)) => ("200 OK", "You can close this page and return to the terminal."),

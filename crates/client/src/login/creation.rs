@@ -121,15 +121,26 @@ impl Login {
                 };
                 let (id, refresh) = (tokens.id, tokens.refresh.map(oauth2::RefreshToken::into_secret));
                 login.state.token = Some(Cached::new(Token { token: id.text, expires_at: id.expires }, 66));
-                login.state.source = Source::Issuer { issuer, subject: id.subject, refresh };
+                login.state.source = Source::Issuer { issuer, subject: id.subject, grant: id.grant, refresh };
             }
         }
         if matches!(login.state.source, Source::File(_) | Source::Command(_)) {
             login.state.token = Some(Cached::new(login.renew().await?, 66));
         }
+        if let Some(stored) = stored.as_ref().filter(|it| it.grant().is_some() && it.grant() != login.grant()) {
+            // The earlier token is deleted even if its issuer is unreachable.
+            let _ = stored.revoke().await;
+        }
         // The cached tokens can be another user's.
         stored.map(Login::forget).transpose()?;
         Ok(login)
+    }
+
+    fn grant(&self) -> Option<&str> {
+        match &self.state.source {
+            Source::Issuer { grant, .. } => Some(grant),
+            _ => None,
+        }
     }
 
     fn write_kubeconfig(&self, platform: &Endpoint, namespace: &str) -> anyhow::Result<()> {

@@ -7,10 +7,15 @@ use jsonwebtoken::Validation;
 use jsonwebtoken::errors::ErrorKind;
 use serde_json::Value;
 
+/// The size above which a token and the other headers may not fit into a request to the platform's own API server.
+const MAX_TOKEN_BYTES: usize = 120 * 1024;
+
 /// A valid ID token.
 pub struct IdToken {
     pub text: String,
     pub subject: String,
+    /// The user and their session at the issuer. A revocation can end all logins of a client that have the same value.
+    pub grant: String,
     pub expires: Timestamp,
 }
 
@@ -31,8 +36,16 @@ impl IdToken {
         ensure!(claims["azp"].is_null() || claims["azp"] == expected.client_id, "the claim azp names another client");
         let subject = claims["sub"].as_str().context("the claim sub is not a string")?.to_owned();
         let expires = Timestamp::from_second(claims["exp"].as_f64().context("the claim exp is not a number")? as i64)?;
-        Ok(IdToken { text: text.to_owned(), subject, expires })
+        let grant = format!("{subject} {}", claims["sid"].as_str().unwrap_or_default());
+        Ok(IdToken { text: text.to_owned(), subject, grant, expires })
     }
+}
+
+/// Returns the cause and the fix if an API server has probably rejected this token for its size.
+pub fn size_problem(token: &str) -> Option<String> {
+    let fix = "ask the issuer's administrator to put fewer groups in it";
+    let (size, limit) = (token.len().div_ceil(1024), MAX_TOKEN_BYTES / 1024);
+    (size > limit).then(|| format!("your ID token has {size} KiB, and the limit is {limit} KiB; {fix}"))
 }
 
 fn verified_claims(text: &str, key_set: &Value, expected: &Expected<'_>) -> anyhow::Result<Value> {

@@ -28,8 +28,8 @@ use super::id_token::{Expected, IdToken};
 
 /// Maximum time for one request, from name resolution to the last byte.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum size of a response. A token with a thousand groups has about 64 KiB.
-const MAX_RESPONSE_BYTES: usize = 256 * 1024;
+/// Maximum size of a response. The ID token and the access token can each list thousands of groups.
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
 /// Maximum number of codes to redeem at once. Anyone can submit a code, so further ones wait in order.
 const MAX_CONCURRENT_LOGINS: usize = 32;
 
@@ -155,6 +155,16 @@ impl Issuer {
         request.url().0.into()
     }
 
+    /// Explains the error with which the issuer has ended a login in the browser.
+    pub fn describe_refusal(&self, error: &str, description: &str) -> String {
+        let cause = if description.is_empty() { error.to_owned() } else { format!("{error} ({description})") };
+        if error != "invalid_scope" {
+            return cause;
+        }
+        let (client, scopes) = (&self.options.client_id, self.options.scopes.join(", "));
+        format!("{cause}; ask the issuer's administrator to give the client {client} the scopes {scopes}")
+    }
+
     /// Passes an address and a code to `show`, and waits until the user has entered the code there.
     pub(super) async fn redeem_device_code(
         &self,
@@ -266,7 +276,7 @@ impl From<RequestTokenError<allotment_http::Error, BasicErrorResponse>> for Issu
                 BasicErrorResponseType::InvalidGrant | BasicErrorResponseType::InvalidRequest => {
                     return IssuerError::Rejected;
                 }
-                code => anyhow!("the issuer responded with {code}; check the client's ID, secret and grant types"),
+                code => anyhow!("the issuer responded with {code}; check the client's ID, secret, scopes and grants"),
             },
             RequestTokenError::Request(error) => anyhow!("cannot reach the issuer: {error}"),
             RequestTokenError::Parse(..) => anyhow!("the issuer's response is malformed"),

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::server::{Refused, call};
-use super::{Issuer, IssuerError, IssuerOptions, Login, Source, read, write};
+use super::{Issuer, IssuerError, IssuerOptions, Login, Source, read, size_problem, write};
 
 /// The delay after a renewal that failed while the token was valid, so that an outage slows down few commands.
 const RETRY_DELAY: SignedDuration = SignedDuration::from_secs(30);
@@ -111,7 +111,10 @@ impl Login {
                 };
                 renew.await.err()
             }
-            _ => self.personal_access().await.err(),
+            _ => match self.state.token.as_ref().and_then(|cached| size_problem(&cached.token.token)) {
+                Some(problem) => Some(anyhow::Error::msg(problem)),
+                None => self.personal_access().await.err(),
+            },
         }
     }
 
@@ -168,11 +171,11 @@ impl Login {
                 call(&self.state.server, RENEW_PATH, None, Some(json!({"code": secret}))).await
             }
             Source::Issuer { refresh: None, .. } => Err(Refused(expired).into()),
-            Source::Issuer { issuer, subject, refresh: Some(refresh) } => {
+            Source::Issuer { issuer, subject, grant, refresh: Some(refresh) } => {
                 let mut refresh = RefreshToken::new(refresh);
                 let renewed = self.issuer(&issuer, 0).await?.renew(&mut refresh, &subject).await;
                 let refresh = (!matches!(renewed, Err(IssuerError::Rejected))).then(|| refresh.into_secret());
-                self.state.source = Source::Issuer { issuer, subject, refresh };
+                self.state.source = Source::Issuer { issuer, subject, grant, refresh };
                 match renewed {
                     Ok(id) => Ok(Token { token: id.text, expires_at: id.expires }),
                     Err(IssuerError::Rejected) => Err(Refused(expired).into()),

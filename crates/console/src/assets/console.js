@@ -9,12 +9,20 @@
 //   data-preview  posts the form to an action on every edit, and shows the result in its `.preview`
 //   data-dialog, data-close, data-copy, data-shortcut
 
-/** @typedef {{title: string, html: string, identity: string, sections: string, keys: string, stale: boolean}} Update */
+/** @typedef {Record<"title" | "html" | "identity" | "sections" | "keys", string> & Health} Update */
+/** @typedef {{stale: boolean, rejected: boolean}} Health */
 /** @typedef {{html?: string, message?: string, location?: string, download?: {name: string, text: string}}} Reply */
 
 const RETRY_INTERVAL_MS = 1000;
 const TYPING_DELAY_MS = 150;
 const TOAST_DURATION_MS = 8000;
+const NO_RESPONSE = "The console did not respond, so check whether the change was made before you try again.";
+/** The causes of the statuses with which the console refuses an action. @type {Record<number, string>} */
+const REFUSALS = {
+  401: "You are signed out, so reload the page and sign in.",
+  403: "The console or its proxy refused the request, so open the console at its own address.",
+  429: "Too many views are open, so close some windows and try again.",
+};
 
 const main = element("#main", HTMLElement);
 const search = element("#search", HTMLInputElement);
@@ -138,7 +146,8 @@ function show(update) {
   patchChildren(element("#identity", HTMLElement), parse(update.identity));
   patchChildren(element("#sections", HTMLElement), parse(update.sections));
   patchChildren(element("#keys", HTMLElement), parse(update.keys));
-  setConnection(update.stale ? "Platform unreachable" : "Live", update.stale ? "warning" : "good");
+  if (update.rejected) setConnection("Not verified", "bad");
+  else setConnection(update.stale ? "Platform unreachable" : "Live", update.stale ? "warning" : "good");
   const form = main.querySelector("form:has(.preview):not(dialog form)");
   if (form instanceof HTMLFormElement) void preview(form);
 }
@@ -169,6 +178,8 @@ function toast(message) {
 function call(path, options) {
   return fetch(`/api${path}`, {
     ...options,
+    // Under a proxy's `no-referrer`, some browsers would send `Origin: null`.
+    referrerPolicy: "same-origin",
     headers: { authorization: `Bearer ${localStorage.getItem("token") ?? ""}` },
   });
 }
@@ -181,7 +192,7 @@ async function watch() {
   while (!signal.aborted) {
     let state = "Console stopped";
     try {
-      const response = await call(`/views${location.pathname}${location.search}`, { signal });
+      const response = await call(`/views${currentPath()}`, { signal });
       if (response.status === 401) return lock();
       if (response.status === 429) state = "Too many open windows";
       if (response.body) await readEvents(response.body, show);
@@ -211,9 +222,15 @@ async function readEvents(body, onUpdate) {
   }
 }
 
+function currentPath() {
+  return location.pathname + location.search;
+}
+
 function lock() {
   shownPath = null;
   main.replaceChildren(element("#locked", HTMLTemplateElement).content.cloneNode(true));
+  const link = main.querySelector("#sign-in");
+  if (link instanceof HTMLAnchorElement) link.search = `${new URLSearchParams({ return: currentPath() })}`;
   main.removeAttribute("aria-busy");
   for (const part of ["#identity", "#sections"]) element(part, HTMLElement).replaceChildren();
   setConnection("Signed out", "bad");
@@ -237,8 +254,11 @@ function fieldsOf(form) {
 async function post(action, form, signal = null) {
   const body = JSON.stringify(fieldsOf(form));
   const response = await call(`/actions/${action}`, { method: "POST", body, signal });
-  if (response.headers.get("content-type") !== "application/json") throw new Error(await response.text());
-  return response.json();
+  /** @type {Reply | null} */
+  const reply = await response.json().catch(() => null);
+  // Anything else can be a proxy's error page.
+  if (reply && (response.ok || reply.html)) return reply;
+  throw new Error(`status ${response.status}`, { cause: response.status });
 }
 
 /** @param {HTMLFormElement} form */
@@ -274,7 +294,7 @@ async function submit(form) {
     if (reply.message) toast(reply.message);
     if (reply.location) navigate(reply.location);
   } catch (error) {
-    outcome.textContent = `The console did not respond: ${error instanceof Error ? error.message : ""}`;
+    outcome.textContent = (error instanceof Error && REFUSALS[Number(error.cause)]) || NO_RESPONSE;
   } finally {
     button.disabled = false;
   }
@@ -302,7 +322,7 @@ function load() {
   const token = new URLSearchParams(location.hash.slice(1)).get("token");
   if (token) {
     localStorage.setItem("token", token);
-    history.replaceState(null, "", location.pathname + location.search);
+    history.replaceState(null, "", currentPath());
   }
   for (const timer of ["search", "filter", "preview", "reload"]) window.clearTimeout(timers.get(timer));
   menu.ariaExpanded = "false";

@@ -9,8 +9,10 @@ use crate::response::Response;
 
 /// The session's random ID.
 pub(super) const SESSION: Cookie = Cookie("__Host-allot-session");
-/// A login that waits for the issuer.
+/// The random ID that ties the pending logins to this browser.
 pub(super) const LOGIN: Cookie = Cookie("__Host-allot-login");
+/// The pages to which the latest logins return.
+pub(super) const RETURN_PATHS: Cookie = Cookie("__Host-allot-return");
 /// The namespaces that the user has added, separated by dots.
 pub(super) const NAMESPACES: Cookie = Cookie("__Host-allot-namespaces");
 

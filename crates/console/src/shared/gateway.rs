@@ -3,9 +3,9 @@
 //! | Request | Session | Response |
 //! |---|---|---|
 //! | `GET /healthz` | No | `ok` |
-//! | `GET /auth/login` | No | A redirect to the issuer |
+//! | `GET /auth/login?return=PATH` | No | A redirect to the issuer |
 //! | `GET /auth/callback` | No | A new session, and a redirect to the page on which the login started |
-//! | `POST /api/actions/sign-out` | No | The end of the session |
+//! | `POST /api/actions/sign-out` | No | The end of the session, and the revocation of its refresh token |
 //! | `POST /api/actions/add-namespace` | Yes | A cookie that remembers the namespace |
 
 use std::collections::BTreeMap;
@@ -13,25 +13,25 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use allotment_client::connection::{ForwardedToken, Upstream};
-use allotment_client::login::{Issuer, IssuerError, Tokens};
+use allotment_client::login::{IdToken, Issuer, IssuerError, Tokens, size_problem};
 use allotment_system::env;
-use http::header::{ORIGIN, REFERER};
-use http::request::Parts;
+use http::header::ORIGIN;
 use http::{HeaderMap, Method, Request, StatusCode};
 use hyper::body::Incoming;
 use serde_json::json;
 use tokio::task::spawn_local;
 use tracing::{debug, warn};
 
-use super::cookies::{LOGIN, NAMESPACES, SESSION};
+use super::cookies::{LOGIN, NAMESPACES, RETURN_PATHS, SESSION};
 use super::login::{LOGIN_TIMEOUT, Logins};
-use super::namespaces::{self, DEFAULT_NAMESPACE};
-use super::session::Session;
+use super::namespaces::{self, DEFAULT_NAMESPACE, Discovery};
+use super::return_path::ReturnPath;
+use super::session::{Session, revoke};
 use super::sessions::Sessions;
 use crate::cache::{Cache, MAX_NAMESPACES};
 use crate::context::is_namespace;
 use crate::listener::Connection;
-use crate::location::Location;
+use crate::location::{Location, url};
 use crate::problem::Problem;
 use crate::response::{self, Response};
 use crate::shell::Shell;
@@ -42,6 +42,8 @@ pub(super) const CALLBACK_PATH: &str = "/auth/callback";
 const LOGIN_PATH: &str = "/auth/login";
 /// The value of the session cookie that makes the next login ask for credentials.
 const SIGNED_OUT: &str = "signed-out";
+/// The time for which the retry of an expired login still returns to its page.
+const RETURN_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// The lifetime of the cookies that hold no secret.
 const PREFERENCE_LIFETIME: Duration = Duration::from_secs(365 * 24 * 3600);
 
@@ -70,6 +72,8 @@ enum LoginError {
          console's issuer and client ID, and that your token has the required claims."
     )]
     Untrusted,
+    #[error("The platform does not accept your account, because {0}.")]
+    TooLarge(String),
     #[error("The console could not complete the sign-in. Try again, or ask an administrator to check its log.")]
     Failed(#[from] anyhow::Error),
 }
@@ -78,13 +82,16 @@ impl Gateway {
     pub(super) async fn handle(self: Rc<Self>, request: Request<Incoming>, connection: Connection) -> Response {
         let (head, body) = request.into_parts();
         if server::is_public(&head) {
-            let result = match head.uri.path() {
-                "/healthz" => Ok(response::text(StatusCode::OK, "ok")),
-                LOGIN_PATH => self.start_login(&head.headers),
-                CALLBACK_PATH => Box::pin(self.finish_login(&head)).await,
-                path => Ok(server::public(path, Some(&self.login_url()))),
+            let query = Location::parse("", head.uri.query().unwrap_or_default());
+            return match head.uri.path() {
+                "/healthz" => response::text(StatusCode::OK, "ok"),
+                LOGIN_PATH => {
+                    let path = ReturnPath::new(query.param("return"));
+                    self.start_login(&path, &head.headers).unwrap_or_else(|error| self.explain(&error, &path))
+                }
+                CALLBACK_PATH => Box::pin(self.callback(&query, &head.headers)).await,
+                path => server::public(path, Some(&self.login_url(""))),
             };
-            return result.unwrap_or_else(|error| self.explain(&error));
         }
         if !is_same_origin(&self.origin, &head.method, &head.headers) {
             return response::text(StatusCode::FORBIDDEN, "the request does not come from the console's own page");
@@ -108,67 +115,92 @@ impl Gateway {
         }
     }
 
-    fn login_url(&self) -> String {
-        format!("{}{LOGIN_PATH}", self.origin)
+    fn login_url(&self, path: &str) -> String {
+        format!("{}{}", self.origin, url(&["auth", "login"], &[("return", path)]))
     }
 
-    fn start_login(&self, headers: &HeaderMap) -> Result<Response, LoginError> {
-        let path = headers.get(REFERER).and_then(|url| url.to_str().ok()?.strip_prefix(self.origin.as_str()));
-        let login = self.logins.start(path.unwrap_or_default(), env::now())?;
-        let url =
-            self.issuer.authorization_url(&login.challenge, (SESSION.get(headers) == SIGNED_OUT).then_some("login"));
-        Ok(LOGIN.set(response::redirect(&url), &login.cookie, LOGIN_TIMEOUT))
+    fn start_login(&self, path: &ReturnPath, headers: &HeaderMap) -> Result<Response, LoginError> {
+        let (browser, challenge) = self.logins.start(LOGIN.get(headers), env::now())?;
+        let url = self.issuer.authorization_url(&challenge, (SESSION.get(headers) == SIGNED_OUT).then_some("login"));
+        let paths = path.add_to(RETURN_PATHS.get(headers), &challenge.state);
+        Ok(RETURN_PATHS.set(LOGIN.set(response::redirect(&url), &browser, LOGIN_TIMEOUT), &paths, RETURN_LIFETIME))
     }
 
-    async fn finish_login(&self, head: &Parts) -> Result<Response, LoginError> {
-        let query = Location::parse("", head.uri.query().unwrap_or_default());
-        let login = self.logins.resume(LOGIN.get(&head.headers), query.param("state"), env::now());
-        let login = login.ok_or(LoginError::Stale)?;
-        if query.param("code").is_empty() {
-            return Err(LoginError::Refused(format!("{}. {}", query.param("error"), query.param("error_description"))));
+    async fn callback(&self, query: &Location, headers: &HeaderMap) -> Response {
+        let path = ReturnPath::find(RETURN_PATHS.get(headers), query.param("state"));
+        let redirect = response::redirect(&format!("{}{}", self.origin, path.as_str()));
+        match self.finish_login(query, headers).await {
+            // The login cookie stays, because another tab may need it.
+            Ok(id) => SESSION.set(redirect, &id, self.session_lifetime),
+            // Another tab has signed in. Keycloak then ends the logins of the other tabs with an error.
+            Err(LoginError::Stale | LoginError::Refused(_)) if self.sessions.get(SESSION.get(headers)).is_some() => {
+                redirect
+            }
+            Err(error) => self.explain(&error, &path),
         }
-        let tokens = self.issuer.redeem(query.param("code"), &login.challenge).await.map_err(|error| match error {
+    }
+
+    /// Returns the ID of the new session.
+    async fn finish_login(&self, query: &Location, headers: &HeaderMap) -> Result<String, LoginError> {
+        let challenge = self.logins.resume(LOGIN.get(headers), query.param("state"), env::now());
+        let challenge = challenge.ok_or(LoginError::Stale)?;
+        if query.param("code").is_empty() {
+            let cause = self.issuer.describe_refusal(query.param("error"), query.param("error_description"));
+            return Err(LoginError::Refused(cause));
+        }
+        let tokens = self.issuer.redeem(query.param("code"), &challenge).await.map_err(|error| match error {
             IssuerError::Rejected => LoginError::Stale,
             IssuerError::Failed(error) => LoginError::Failed(error),
         })?;
-        let id = self.start_session(tokens, &head.headers).await?;
-        let redirect = response::redirect(&format!("{}{}", self.origin, login.path));
-        Ok(SESSION.set(LOGIN.set(redirect, "", Duration::ZERO), &id, self.session_lifetime))
+        let Tokens { id, refresh } = tokens;
+        match self.start_session(&id, headers).await {
+            Ok((cookie, session)) => {
+                spawn_local(session.run(id, refresh));
+                Ok(cookie)
+            }
+            Err(error) => {
+                revoke(&self.issuer, refresh).await;
+                Err(size_problem(&id.text).map_or(error, LoginError::TooLarge))
+            }
+        }
     }
 
-    /// Asks the API server who the user is, and replaces the browser's session. Returns the new ID.
-    async fn start_session(&self, tokens: Tokens, headers: &HeaderMap) -> Result<String, LoginError> {
-        let token = ForwardedToken::new(self.upstream.clone(), &tokens.id.text)?;
-        let connect = |namespace: &str| token.connect(namespace, Box::new(|_| {}));
-        let platform = connect(DEFAULT_NAMESPACE);
+    /// Asks the API server who the user is, and replaces the browser's session. Also returns the new session's ID.
+    async fn start_session(&self, id: &IdToken, headers: &HeaderMap) -> Result<(String, Session), LoginError> {
+        let token = ForwardedToken::new(self.upstream.clone(), &id.text)?;
+        let platform = token.connect(DEFAULT_NAMESPACE, Box::new(|_| {}));
         let user = user_info(&platform.client).await.map_err(|problem| match problem {
             Problem::Unauthorized(_) | Problem::Forbidden(_) => LoginError::Untrusted,
             problem => LoginError::Failed(problem.into()),
         })?;
         let name = user.username.ok_or(LoginError::Untrusted)?;
-        let named = added_namespaces(headers).map(str::to_owned).chain(self.namespaces.iter().cloned()).collect();
-        let namespaces = namespaces::discover(&platform, named, &user.groups.unwrap_or_default()).await;
-
-        let platform = connect(namespaces.first().map_or(DEFAULT_NAMESPACE, String::as_str));
         let account = self.sessions.account(&name);
-        let cache = Cache::new(platform.client.clone(), &namespaces, account.cache.clone());
+        let cache = Cache::new(platform.client.clone(), &[], account.cache.clone());
         let shell = Shell::new(&platform, false);
         let console = Rc::new(Console {
             is_shared: true,
+            groups: user.groups.unwrap_or_default().into(),
+            grant: Some(id.grant.clone()).into(),
             cpu: account.cpu.clone(),
             clusters_url: self.clusters_url.clone(),
             ..Console::new(platform, Some(name), cache, shell)?
         });
+        let named = added_namespaces(headers).map(str::to_owned).chain(self.namespaces.iter().cloned()).collect();
+        let mut discovery = Discovery::new(named);
+        discovery.search(&console).await;
+
+        if let Some((replaced, _)) = self.sessions.get(SESSION.get(headers)) {
+            replaced.grant.borrow_mut().take_if(|grant| *grant == id.grant);
+        }
         self.sessions.end(SESSION.get(headers));
-        let id = self.sessions.insert(console.clone(), account, console.ended.clone())?;
-        spawn_local(
-            Session { console, token, issuer: self.issuer.clone(), lifetime: self.session_lifetime }.run(tokens),
-        );
-        Ok(id)
+        let cookie = self.sessions.insert(console.clone(), account, console.ended.clone())?;
+        let (issuer, lifetime) = (self.issuer.clone(), self.session_lifetime);
+        Ok((cookie, Session { console, token, issuer, discovery, lifetime }))
     }
 
-    fn explain(&self, error: &LoginError) -> Response {
-        let page = |status| response::html(status, account::login_failure(&error.to_string(), &self.login_url()));
+    fn explain(&self, error: &LoginError, path: &ReturnPath) -> Response {
+        let retry = self.login_url(path.as_str());
+        let page = |status| response::html(status, account::login_failure(&error.to_string(), &retry));
         match error {
             // Anyone can cause these, so they must not fill the log.
             LoginError::Stale | LoginError::Refused(_) => {
@@ -180,6 +212,7 @@ impl Gateway {
                 // The user may have another account, which the issuer offers only if it prompts again.
                 SESSION.set(page(StatusCode::FORBIDDEN), SIGNED_OUT, PREFERENCE_LIFETIME)
             }
+            LoginError::TooLarge(_) => page(StatusCode::FORBIDDEN),
             LoginError::Failed(cause) => {
                 warn!(error = format!("{cause:#}").as_str(), "login failed");
                 page(StatusCode::BAD_GATEWAY)

@@ -106,6 +106,10 @@ impl<T: Clone> Sessions<T> {
         }
     }
 
+    pub(super) fn end_all(&self) {
+        self.entries.take().into_values().for_each(|entry| entry.ended.cancel());
+    }
+
     fn next_use(&self) -> u64 {
         self.uses.replace(self.uses.get() + 1)
     }

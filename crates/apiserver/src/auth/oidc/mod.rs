@@ -28,8 +28,8 @@ use super::UserInfo;
 use super::authenticate::{AuthenticatedToken, TokenRejection};
 use crate::server::{ApiServer, TenantState};
 
-/// Maximum length of a token, in bytes. It leaves room for about a thousand groups.
-const MAX_TOKEN_BYTES: usize = 64 * 1024;
+/// Maximum length of a token, in bytes. It leaves room for a thousand groups with names of 80 characters.
+const MAX_TOKEN_BYTES: usize = 128 * 1024;
 
 /// The authenticator for the ID tokens of one or more issuers.
 #[derive(Debug)]
