@@ -106,12 +106,12 @@ function post(page, action, fields) {
   );
 }
 
-test("a login returns to the page, and gives the browser only a session ID", async () => {
+test("a login returns to the page, and gives the browser no token", async () => {
   const callback = await signIn(first, "first");
   await sees(first, "of-first");
   await sees(first, "garden-shop, team-a");
   assert.equal(first.url(), `${site.url}/requests?q=of`);
-  assert.match(await cookiesOf(first), /^__Host-allot-session=[\w-]{43}$/);
+  assert.match(await cookiesOf(first), /^(__Host-allot-((login|session)=[\w-]{43}|return=[\w-]{27})(; |$)){3}$/);
   assert.equal(await first.evaluate(() => document.cookie + JSON.stringify(localStorage)), "{}");
 
   // Another browser cannot use the response, also if it has started a login of its own.
@@ -171,7 +171,7 @@ test("forged requests change nothing", async (t) => {
     [{ cookie }, 403],
     [{ cookie, origin: "null" }, 403],
     [{ cookie, origin: site.url, "sec-fetch-site": "same-site" }, 403],
-    [{ cookie: `${cookie}x`, origin: site.url }, 401],
+    [{ cookie: cookie.replace("session=", "session=x"), origin: site.url }, 401],
     [{ cookie, origin: site.url, "impersonate-user": "second@example.com" }, 200],
   ];
   for (const [headers, status] of cases) {

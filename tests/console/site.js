@@ -38,16 +38,21 @@ export class Site {
     return path.join(this.platform.dir, name);
   }
 
+  /** Starts the proxy and the issuer, and returns the issuer's URL. */
+  async startIssuer() {
+    await this.startProxy();
+    const script = path.join(ROOT, "tests/oidc/issuer.js");
+    this.issuer = spawn(process.execPath, [script, this.file("tls.crt"), this.file("tls.key"), this.url]);
+    return this.printedUrl(this.issuer);
+  }
+
   /**
    * Starts the proxy, the issuer and a platform that trusts this client. Returns the flags that name the issuer.
    * @param {string} client
    */
   async startPlatform(client) {
-    await this.startProxy();
-    const script = path.join(ROOT, "tests/oidc/issuer.js");
-    this.issuer = spawn(process.execPath, [script, this.file("tls.crt"), this.file("tls.key"), this.url]);
     const trust = [
-      `--oidc-issuer-url=${await this.printedUrl(this.issuer)}`,
+      `--oidc-issuer-url=${await this.startIssuer()}`,
       `--oidc-ca-file=${this.file("tls.crt")}`,
       `--oidc-client-id=${client}`,
     ];
@@ -77,19 +82,29 @@ export class Site {
     this.backend = await this.printedUrl(this.console);
   }
 
-  async startProxy() {
+  writeCertificate() {
     const command =
       "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=test -keyout tls.key -out tls.crt " +
       "-addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE";
     execFileSync("openssl", command.split(" "), { cwd: this.platform.dir, stdio: "pipe" });
+  }
+
+  /** Starts a proxy that has the header limit and an error page like those of nginx, and hides referrers. */
+  async startProxy() {
+    this.writeCertificate();
     const [cert, key] = [await readFile(this.file("tls.crt")), await readFile(this.file("tls.key"))];
     this.proxy.setSecureContext({ cert, key });
     this.proxy.on("request", (incoming, outgoing) => {
       const { url = "", method, headers } = incoming;
-      const forwarded = request(this.backend + url, { method, headers, agent: false }, (response) => {
+      const options = { method, headers, agent: false, maxHeaderSize: 4096 };
+      const forwarded = request(this.backend + url, options, (response) => {
+        response.headers["referrer-policy"] = "no-referrer";
         pipeline(response, outgoing.writeHead(response.statusCode ?? 502, response.headers), () => {});
       });
-      incoming.pipe(forwarded).on("error", () => outgoing.destroy());
+      incoming.pipe(forwarded).on("error", () => {
+        if (outgoing.headersSent) outgoing.destroy();
+        else outgoing.writeHead(502, { "content-type": "text/html" }).end("<html><h1>502 Bad Gateway</h1></html>");
+      });
     });
     await once(this.proxy.listen(0, "127.0.0.1"), "listening");
     // The issuer is at 127.0.0.1, which is another site for the browser's cookies.

@@ -3,12 +3,15 @@
 //
 // Each line on stdin disables the account with that name. The ID tokens of names that start with `short` expire soon,
 // and only names that end with `renewable` get a refresh token.
+//
+// `POST /accounts/NAME` adds groups, which replace the default `team-a`. `GET` counts the account's renewable logins.
 import { generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:https";
 import process from "node:process";
 import { createInterface } from "node:readline";
+import { json } from "node:stream/consumers";
 
 import Provider from "oidc-provider";
 
@@ -16,6 +19,10 @@ const SHORT_LIFETIME_SECONDS = 12;
 
 /** @type {Set<string>} */
 const disabled = new Set();
+/** @type {Map<string, string[]>} */
+const groups = new Map();
+/** The account of each grant that has a refresh token. @type {Map<string | undefined, string>} */
+const grants = new Map();
 const consoleUrl = process.argv[4] ?? "https://localhost";
 const [cert, key] = process.argv.slice(2, 4).map((path) => readFileSync(path));
 const server = createServer({ cert, key }).listen(0, "127.0.0.1");
@@ -30,7 +37,10 @@ const provider = new Provider(url, {
       client_id: "allot",
       token_endpoint_auth_method: "none",
       grant_types: ["authorization_code", "refresh_token", "urn:ietf:params:oauth:grant-type:device_code"],
-      redirect_uris: ["http://localhost:8000", "http://localhost:18000"],
+      redirect_uris: ["http://localhost:8000", "http://localhost:18000", `${consoleUrl}/auth/callback`],
+      // These put the claim `sid` in the ID token, as Keycloak does. No test logs out at the issuer.
+      backchannel_logout_uri: `${url}/unused`,
+      backchannel_logout_session_required: true,
     },
     {
       client_id: "console",
@@ -39,7 +49,7 @@ const provider = new Provider(url, {
       redirect_uris: [`${consoleUrl}/auth/callback`],
     },
   ],
-  features: { deviceFlow: { enabled: true }, revocation: { enabled: true } },
+  features: { backchannelLogout: { enabled: true }, deviceFlow: { enabled: true }, revocation: { enabled: true } },
   pkce: { required: () => true },
   ttl: { IdToken: ({ oidc }) => (oidc.account?.accountId.startsWith("short") ? SHORT_LIFETIME_SECONDS : 3600) },
   issueRefreshToken: (_, __, { accountId }) => accountId?.endsWith("renewable") ?? false,
@@ -48,9 +58,20 @@ const provider = new Provider(url, {
   // Put the claims in the ID token, as Dex does, and not only in the UserInfo response.
   conformIdTokenClaims: false,
   findAccount: (_, sub) => {
-    const claims = { sub, email: `${sub}@example.com`, email_verified: sub !== "unverified", groups: ["team-a"] };
-    return disabled.has(sub) ? undefined : { accountId: sub, claims: () => claims };
+    const claims = { sub, email: `${sub}@example.com`, email_verified: sub !== "unverified" };
+    const account = { accountId: sub, claims: () => ({ ...claims, groups: groups.get(sub) ?? ["team-a"] }) };
+    return disabled.has(sub) ? undefined : account;
   },
+});
+provider.on("refresh_token.saved", ({ grantId, accountId }) => grants.set(grantId, accountId));
+provider.on("grant.revoked", (_, grantId) => grants.delete(grantId));
+provider.use(async (context, next) => {
+  const name = /^\/accounts\/(.+)/.exec(context.path)?.[1];
+  if (!name) return void (await next());
+  if (context.method === "POST") {
+    groups.set(name, [...(groups.get(name) ?? []), .../** @type {string[]} */ (await json(context.req))]);
+  }
+  context.body = [...grants.values()].filter((account) => account === name).length.toString();
 });
 server.on("request", provider.callback());
 createInterface(process.stdin)

@@ -20,18 +20,23 @@ pub(crate) fn lint() -> Result<()> {
 
 /// Runs the browser tests. With `screenshots`, also saves every view and updates the README's screenshot.
 pub(crate) fn test(screenshots: bool) -> Result<()> {
-    let (_, kubectl) = assets::install()?.kubectl.pop().context("no kubectl is installed")?;
     let dir = target_dir().join("screenshots");
     // The users of the shared console sign in at this issuer.
     Package::install(OIDC)?;
-    let mut command = Package::install(CONSOLE)?.npm();
-    command.env("ALLOT", artifacts::program("allot")?).env("KUBECTL", kubectl).env("CHROMIUM", chromium()?);
-    run(command.envs(screenshots.then_some(("SCREENSHOTS", &dir))).args(["run", "--silent", "test"]))?;
+    run(npm()?.envs(screenshots.then_some(("SCREENSHOTS", &dir))).args(["run", "--silent", "test"]))?;
     if screenshots {
         fs::copy(dir.join(README_SCREENSHOT.0), root().join(README_SCREENSHOT.1))?;
         info(&format!("the screenshots are in {}", dir.display()));
     }
     Ok(())
+}
+
+/// Returns an `npm` command for the browser tests, with the variables that name their programs.
+pub(crate) fn npm() -> Result<Command> {
+    let (_, kubectl) = assets::install()?.kubectl.pop().context("no kubectl is installed")?;
+    let mut command = Package::install(CONSOLE)?.npm();
+    command.env("ALLOT", artifacts::program("allot")?).env("KUBECTL", kubectl).env("CHROMIUM", chromium()?);
+    Ok(command)
 }
 
 /// Returns the path of Chromium. It needs many libraries and fonts, so it is installed instead of unpacked.

@@ -16,6 +16,7 @@ mod generate;
 mod go_suite;
 mod golden;
 mod guides;
+mod keycloak;
 mod live;
 mod node;
 mod npm;
@@ -97,6 +98,8 @@ enum Task {
         #[arg(long)]
         screenshots: bool,
     },
+    /// Follow the guides to sign-in with a real Keycloak behind nginx (needs Maven and Java)
+    Keycloak,
     /// Run a controller-runtime test suite against `allot envtest`
     Envtest {
         /// Run it against kube-apiserver and etcd instead
@@ -188,6 +191,7 @@ fn main() -> Result<ExitCode> {
         Task::Clients { only } => clients::check(&only),
         Task::Guides { names } => guides::check(&names),
         Task::Console { screenshots } => console::lint().and_then(|()| console::test(screenshots)),
+        Task::Keycloak => keycloak::check(),
         Task::Envtest { reference } => envtest::check(reference),
         Task::Faults { soak } => faults::check(soak),
         Task::Live { arguments } => live::run_live(arguments),

@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use clap::ValueEnum;
 
 use crate::checks::{cargo_job, compiling_task, task};
-use crate::requirements::Requirement::{Clients, Go, Kubelet, Kubernetes};
+use crate::requirements::Requirement::{Browser, Clients, Go, Kubelet, Kubernetes};
 use crate::runner::{Job, Weight};
 use crate::rust_tests::{self, Mode, Test, node_jobs};
 use crate::{artifacts, assets, baseline, conformance};
@@ -45,6 +45,8 @@ pub(crate) enum Part {
     CgroupV2,
     /// Injects each fault 20 times into three replicas on etcd
     Faults,
+    /// Signs in at a real Keycloak behind nginx, with the console and with `allot login`
+    Keycloak,
     /// Compares 10,000 request sequences and 4,000 CEL rules with kube-apiserver
     Comparison,
     /// Compares the API of each minor version with that of its kube-apiserver, and runs each kubectl
@@ -87,6 +89,7 @@ pub(crate) fn jobs(part: Part, tests: &[Test]) -> Result<Vec<Job>> {
         Part::Conformance => vec![conformance::job(&[])?],
         Part::CgroupV2 => vec![task("cgroup-v2", Weight::Core, &["cgroup-v2"])?.lock("node").needs(&[Kubelet])],
         Part::Faults => vec![task("faults", Weight::Core, &["faults", "--soak"])?.needs(&[Kubernetes])],
+        Part::Keycloak => vec![task("keycloak", Weight::Core, &["keycloak"])?.needs(&[Browser])],
         Part::Comparison => comparison_jobs()?,
         Part::Versions => version_jobs(jobs_of(Some("versions")))?,
         Part::Downgrade => downgrade_jobs(jobs_of(Some("downgrade")))?,

@@ -134,7 +134,7 @@ fn unpack_debian(dir: &Path, packages: &[&str]) -> Result<()> {
 }
 
 /// Unpacks packages together with those of their dependencies that this machine lacks.
-pub(super) fn unpack_debian_closure(dir: &Path, packages: &[&str]) -> Result<()> {
+pub(crate) fn unpack_debian_closure(dir: &Path, packages: &[&str]) -> Result<()> {
     let download = ["install", "--download-only", "--reinstall", "--no-install-recommends", "--yes"];
     // Nothing is installed, so dpkg's lock, which needs root, is unnecessary.
     unpack_downloads(dir, &[&download[..], &["--option", "Debug::NoLocking=true"]].concat(), packages)

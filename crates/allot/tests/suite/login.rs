@@ -99,7 +99,7 @@ fn commands_of_the_guide_work() {
     command.env("ALLOT", env!("CARGO_BIN_EXE_allot")).env("KUBECONFIG", env.kubeconfig());
     command.env("SSL_CERT_FILE", &issuer.certificate).env("NODE_EXTRA_CA_CERTS", &issuer.certificate);
     command.env("ISSUER", &issuer.url).env("ADDRESS", format!("127.0.0.1:{port}"));
-    command.env("TOKEN", issuer.token("unverified"));
+    command.env("TOKEN", issuer.token("unverified")).env("GROUP", "oidc:team-a");
     assert!(stdout(&mut command).contains("authentication.md: all checks passed"));
 }
 
