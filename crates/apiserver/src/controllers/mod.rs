@@ -41,7 +41,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use allotment_machinery::sync::IgnorePoison;
-use allotment_store::{Entry, ListQuery, Resource, Revision, Scope, StoreError, Tenant, WatchScope};
+use allotment_store::{
+    Entry, ListQuery, Resource, Revision, Scope, StoreError, Tenant, WatchScope, with_one_read_barrier,
+};
 use futures::FutureExt as _;
 use tokio::task::JoinSet;
 
@@ -98,7 +100,7 @@ async fn list_and_watch(
     runner: &mut Runner,
 ) -> Result<(), StoreError> {
     *index.lock() = Index::default();
-    let mut from = scan(server, index, queue, runner).await?;
+    let mut from = with_one_read_barrier(scan(server, index, queue, runner)).await?;
     let mut source = server.store().watch(WatchScope::All, from).await?;
     let mut workers: JoinSet<(Item, Result<(), ReconcileError>)> = JoinSet::new();
     let mut prune = tokio::time::interval(PRUNE_INTERVAL);
@@ -121,7 +123,7 @@ async fn list_and_watch(
             () = runner.finish_next() => {}
             tenants = server.next_resync() => {
                 runner.retry_now(&tenants);
-                if let Err(error) = resync(server, index, queue, tenants).await {
+                if let Err(error) = with_one_read_barrier(resync(server, index, queue, tenants)).await {
                     drain(&mut workers, queue).await;
                     return Err(error);
                 }
@@ -277,7 +279,7 @@ async fn reconcile(server: &ApiServer, index: &SharedIndex, item: &Item) -> Resu
     let client = Client::new(server.clone(), Arc::clone(&tenant));
     let work = async {
         match &item.work {
-            Work::Defaults(namespace) => defaults::ensure(&client, namespace).await,
+            Work::Defaults(namespace) => with_one_read_barrier(defaults::ensure(&client, namespace)).await,
             Work::KubernetesService => kubernetes_service::revert_edits(&client).await,
             Work::Namespace(namespace) => namespaces::finalize(&client, namespace).await,
             Work::Crd(name) => crds::finalize(&client, name).await,

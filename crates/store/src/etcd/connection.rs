@@ -36,6 +36,8 @@ const RESTORE_STEP: u64 = 1_000_000_000;
 const MIN_PAGE_KEYS: i64 = 100;
 const MAX_PAGE_KEYS: i64 = 10_000;
 const LARGE_PAGE_BYTES: usize = 4 << 20;
+/// The number of keys from which a load reads the tenants in slices. Counting the rest would take quadratic time.
+pub(super) const MIN_SLICED_KEYS: i64 = 5_000;
 /// Keys per page for a transfer, whose memory a page of large objects must not exhaust. Pages grow only to stay below
 /// [`MAX_TRANSFER_PAGES`].
 const TRANSFER_PAGE_KEYS: i64 = 32;
@@ -218,7 +220,8 @@ impl Engine {
         mirror.resident_tenants = self.options.resident_tenants;
         let is_transfer = mirror.resident_tenants.is_some();
         let limit = if is_transfer { TRANSFER_PAGE_KEYS } else { MIN_PAGE_KEYS };
-        let mut request = RangeRequest { key, range_end, limit, revision, count_only: false };
+        let mut request = RangeRequest { key, range_end: range_end.clone(), limit, revision, count_only: false };
+        let mut is_sliced = false;
         loop {
             let page = member.call(request.clone()).await?;
             for kv in &page.kvs {
@@ -229,8 +232,14 @@ impl Engine {
                     unsealed.push(KeyValue { key, value, ..*kv });
                 }
             }
-            let Some(last) = page.kvs.last().filter(|_| page.more) else { break };
-            request.key = [&last.key[..], &[0]].concat().into();
+            request.key = match page.kvs.last().filter(|_| page.more) {
+                Some(last) => [&last.key[..], &[0]].concat().into(),
+                None if request.range_end == range_end => break,
+                None => request.range_end,
+            };
+            is_sliced |= page.count >= MIN_SLICED_KEYS;
+            let slice_end = is_sliced.then(|| self.layout.slice_end(&request.key)).flatten();
+            request.range_end = slice_end.unwrap_or_else(|| range_end.clone());
             let is_large = page.kvs.iter().map(|kv| kv.value.len()).sum::<usize>() > LARGE_PAGE_BYTES;
             let limit = if is_large { request.limit / 2 } else { request.limit * 2 };
             request.limit = match is_transfer {

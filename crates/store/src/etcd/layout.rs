@@ -139,6 +139,12 @@ impl Layout {
         range(self.key(&[]))
     }
 
+    /// Returns the end of the slice that contains `key`, unless it is the last. The tenants of clusters have UUIDs as
+    /// names, so their first two digits divide the keys evenly.
+    pub(super) fn slice_end(&self, key: &[u8]) -> Option<Bytes> {
+        (1..=u8::MAX).map(|digits| self.key(&["tenants", &format!("{digits:02x}")])).find(|end| &end[..] > key)
+    }
+
     pub(super) fn meta(&self) -> Bytes {
         self.key(&["meta"])
     }

@@ -101,6 +101,23 @@ async fn a_new_store_loads_templates_and_their_changes() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
+async fn a_large_store_loads_every_slice() {
+    let server = Server::start(&[]).await;
+    let (first, tenants) = (server.open().await, ["00a", "01", "7f", "7f0", "ff", "ff1", "_other", "last"]);
+    for tenant in tenants {
+        create_tenant(&first, tenant).await;
+        let count = crate::etcd::connection::MIN_SLICED_KEYS / 7;
+        let keys: Vec<_> = (0..count).map(|index| key(tenant, "a", &index.to_string())).collect();
+        futures::future::join_all(keys.iter().map(|key| create(&first, key, "x"))).await;
+    }
+    let second = server.open().await;
+    for tenant in tenants.map(Tenant::logical) {
+        assert_eq!(second.resources(&tenant).await.unwrap(), first.resources(&tenant).await.unwrap(), "{tenant:?}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
 async fn only_the_first_read_of_a_request_contacts_etcd() {
     let server = Server::start(&[]).await;
     let store = server.open().await;
