@@ -15,7 +15,7 @@ use allotment_core::access::{
 };
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{Client, ResourceExt};
 use tracing::debug;
@@ -44,6 +44,8 @@ const OBSTACLE_TTL: Duration = Duration::from_secs(30);
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Requeue delay just after the controller has started, when logical clusters are about to be served.
 const MIN_RETRY_INTERVAL: Duration = Duration::from_millis(25);
+/// The most by which a drift check is early.
+const DRIFT_CHECK_SPREAD_MILLIS: i64 = 120_000;
 
 /// The digest of an endpoint that rejects the Secret's token. It matches no Secret, so the token is replaced.
 const REJECTING_ENDPOINT: &str = "rejecting";
@@ -182,8 +184,12 @@ impl AccessController {
         let uid = request.uid().unwrap_or_default();
         match observation {
             Observation::Read(_) => {
-                let check = DriftCheck { generation: request.metadata.generation, at: self.env.now() };
-                self.last_checks().insert(uid, check);
+                // A new leader checks every request at once. Backdating spreads the repetitions of those checks.
+                let spread = SignedDuration::from_millis(
+                    uid.bytes().fold(0, |hash, byte| (hash * 31 + i64::from(byte)) % DRIFT_CHECK_SPREAD_MILLIS),
+                );
+                let at = self.env.now().saturating_sub(spread).unwrap_or(Timestamp::MIN);
+                self.last_checks().insert(uid, DriftCheck { generation: request.metadata.generation, at });
             }
             Observation::Gone => _ = self.last_checks().remove(&uid),
             Observation::NotRead | Observation::Unreachable(_) | Observation::NotEnforced(..) => {}

@@ -9,5 +9,5 @@ mod stray_records;
 pub(crate) use cleanup::CleanupController;
 pub(crate) use lifecycle::LifecycleController;
 pub(crate) use provisioning::ProvisioningController;
-pub(crate) use requested::serve_requested_first;
+pub(crate) use requested::{defer_granted_access, serve_requested_first};
 pub(crate) use stray_records::remove_stray_records;

@@ -34,7 +34,7 @@ impl ProvisioningController {
         let executor = Executor::new(client, MANAGER, cache.clone());
         // A Cluster that was deleted while no controller ran produces no watch event.
         for key in providers.built_in().iter().flat_map(|provider| provider.served_clusters()) {
-            cache.queues.provisioning.add(key);
+            cache.queues.provisioning.add_to_backlog(key);
         }
         ProvisioningController { executor, cache, providers, env }
     }

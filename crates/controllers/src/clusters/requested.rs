@@ -1,9 +1,11 @@
-//! After a restart, serves the logical clusters that clients are waiting for ahead of the others.
+//! After a restart or a failover, puts the work that clients are waiting for ahead of the checks of existing objects.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use allotment_api::reasons::Verdict;
+use allotment_api::requests::AccessRequest;
 use tokio::time::timeout;
 
 use crate::framework::{ObjectKey, error_chain};
@@ -14,6 +16,20 @@ use crate::runtimes::logical::LogicalRuntime;
 const MIN_BACKLOG: usize = 64;
 /// How often the task checks whether the backlog has ended.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Moves the listed AccessRequests that are granted and unchanged into the backlog. Their next change takes them out.
+pub(crate) async fn defer_granted_access(cache: Arc<RequestsCache>) {
+    cache.barrier.wait().await;
+    let state = cache.read();
+    let is_settled = |access: &AccessRequest| {
+        let is_granted = access.status.as_ref().is_some_and(|status| {
+            status.status == Some(Verdict::Granted) && status.observed_generation == access.metadata.generation
+        });
+        is_granted && access.metadata.deletion_timestamp.is_none()
+    };
+    let settled = state.access.iter().filter(|(_, access)| is_settled(access));
+    cache.queues.access.move_to_backlog(settled.map(|(key, _)| key.clone()).collect());
+}
 
 /// Moves the Cluster of each requested tenant out of the provisioning backlog, until that backlog is short.
 pub(crate) async fn serve_requested_first(cache: Arc<RequestsCache>, runtime: Arc<LogicalRuntime>) {

@@ -112,6 +112,17 @@ impl<K: Clone + Debug + Ord, R: Clone + Debug + Default + Ord> Queue<K, R> {
         }
     }
 
+    /// Moves those of `keys` that are ready into the backlog.
+    pub(crate) fn move_to_backlog(&self, keys: Vec<K>) {
+        let mut state = self.lock();
+        for key in keys {
+            if let Some(position) = state.waiting.remove(&key) {
+                state.ready.remove(&position);
+                state.backlog.insert(key);
+            }
+        }
+    }
+
     pub(crate) fn backlog_len(&self) -> usize {
         self.lock().backlog.len()
     }
@@ -437,6 +448,15 @@ mod tests {
             from_backlog.extend(Some(queue.take().await).filter(|key| *key < 100));
         }
         assert_eq!(from_backlog, Vec::from_iter(0..99));
+    }
+
+    #[tokio::test]
+    async fn moved_keys_yield_to_the_other_ready_ones() {
+        let queue = Queue::<u32>::default();
+        (0..4).for_each(|key| queue.add(key));
+        queue.move_to_backlog(vec![0, 1, 2, 9]);
+        assert_eq!([queue.take().await, queue.take().await, queue.take().await, queue.take().await], [3, 0, 1, 2]);
+        assert_eq!(queue.backlog_len(), 0);
     }
 
     #[tokio::test]

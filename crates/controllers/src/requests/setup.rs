@@ -22,7 +22,8 @@ use super::spares::SparesController;
 use crate::access::AccessController;
 use crate::admission_check::{SchedulerKey, Trust};
 use crate::clusters::{
-    CleanupController, LifecycleController, ProvisioningController, remove_stray_records, serve_requested_first,
+    CleanupController, LifecycleController, ProvisioningController, defer_granted_access, remove_stray_records,
+    serve_requested_first,
 };
 use crate::fleet::FleetController;
 use crate::framework::{Controllers, DecisionLog, Env, ObjectKey, Registry, WatchOptions};
@@ -67,6 +68,7 @@ pub(crate) fn register(
     let scheduling_lock = SchedulingLock::default();
     let token_lifetime_secs = i64::try_from(settings.access_token_lifetime.as_secs()).unwrap_or(i64::MAX);
 
+    registry.task(defer_granted_access(cache.clone()));
     if let Some(runtime) = providers.logical_runtime() {
         registry.task(serve_requested_first(cache.clone(), runtime.clone()));
         snapshots::register(registry, &cache, runtime, env.clone(), scheduling_lock.clone());
