@@ -48,7 +48,7 @@ impl Ignored {
                 ignored.shoot("spec", &spec, write.namespace, policy);
                 if let Some(version) = spec.kubernetes.as_ref().and_then(|kubernetes| kubernetes.version.as_deref())
                     && version.parse::<Version>().is_err()
-                    && !managed_candidates(&spec, write.namespace, policy).is_empty()
+                    && managed_candidates(&spec, write.namespace, policy).next().is_some()
                 {
                     ignored.add(
                         "spec.kubernetes.version",
@@ -133,7 +133,7 @@ impl Ignored {
                 self.add(format!("{at}.controlPlane.zones"), field(&plane.other, "zones"), cause);
             }
         }
-        if managed_candidates(spec, namespace, policy).is_empty() {
+        if managed_candidates(spec, namespace, policy).next().is_none() {
             return;
         }
         let cause = "each component has one replica on a Seed that the platform manages";

@@ -94,7 +94,7 @@ pub fn validate_shoot(write: &Write<'_>, policy: &Policy) -> Result<Vec<String>,
         check_existing_nodes(&spec, old, policy)?;
     }
     let old = old.map(|old| old.spec).unwrap_or_default();
-    let seeds = managed_candidates(&spec, write.namespace, policy);
+    let seeds: Vec<_> = managed_candidates(&spec, write.namespace, policy).collect();
     let offers = || seeds.iter().map(|(name, seed)| machines_for(&spec, name, seed.spec.machines().as_ref()).cloned());
     let (machines, mut warnings) = (offers().find_map(Result::ok), Vec::new());
     if let Some(cause) = offers().find_map(Result::err).filter(|_| !workers(&spec).is_empty()) {
@@ -159,12 +159,12 @@ fn check_existing_nodes(new: &ShootSpec, old: &Shoot, policy: &Policy) -> Result
 
 /// Returns the managed Seed that a Shoot names, or else those that its selector and its project's bindings allow.
 pub(super) fn managed_candidates<'a>(
-    spec: &ShootSpec,
-    namespace: &str,
+    spec: &'a ShootSpec,
+    namespace: &'a str,
     policy: &'a Policy,
-) -> Vec<(&'a str, &'a Seed)> {
+) -> impl Iterator<Item = (&'a str, &'a Seed)> {
     let sources = policy.sources(namespace);
-    let is_candidate = |(name, seed): &(&str, &Seed)| match spec.seed_name.as_deref() {
+    let is_candidate = move |(name, seed): &(&str, &Seed)| match spec.seed_name.as_deref() {
         Some(named) if !named.is_empty() => named == *name,
         _ => {
             spec.seed_selector.as_ref().is_none_or(|selector| selects(selector, seed))
@@ -173,7 +173,7 @@ pub(super) fn managed_candidates<'a>(
         }
     };
     let managed = policy.seeds().map(|(name, seed)| (name, &**seed)).filter(|(_, seed)| !seed.is_externally_managed());
-    managed.filter(is_candidate).collect()
+    managed.filter(is_candidate)
 }
 
 /// Lists the settings of a worker pool that its NodePool lacks. The Seed's source decides what the machines are.
