@@ -205,6 +205,7 @@ fn wait_for_report(platform: &Platform, cluster: &Kubectl, expected: &str) {
     });
 }
 
+#[expect(clippy::print_stderr, reason = "the time is reported, and no test may assert it")]
 fn recover(change: &str, check: impl FnOnce()) {
     let started = Instant::now();
     check();
