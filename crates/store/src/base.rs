@@ -13,7 +13,7 @@ use crate::key::{BASE_PREFIX, is_base};
 use crate::objects::{Objects, name_of};
 use crate::shared::Proposal;
 use crate::state::{KeySpace, State};
-use crate::{Entry, Expect, Origin, Resource, StoreError, Tenant};
+use crate::{Entry, Expect, Origin, Resource, Revision, StoreError, Tenant};
 
 impl KeySpace {
     fn holds(&self, entry: &Arc<Entry>) -> bool {
@@ -39,6 +39,10 @@ impl State {
             true => Origin::Base(self.tenant(&origin.id), origin.revision),
             false => Origin::Template(origin.usage),
         })
+    }
+
+    pub(crate) fn template_revision(&self, tenant: &Tenant) -> Option<Revision> {
+        Some(self.spaces.get(tenant)?.origin.as_ref()?.revision)
     }
 
     /// Records what an empty tenant is created from.

@@ -245,6 +245,10 @@ impl Store for Memory {
         self.shared.read().origin(tenant)
     }
 
+    fn template_revision(&self, tenant: &Tenant) -> Option<Revision> {
+        self.shared.read().template_revision(tenant)
+    }
+
     fn bases(&self) -> Vec<Tenant> {
         self.shared.read().bases()
     }

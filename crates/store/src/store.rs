@@ -176,6 +176,12 @@ pub trait Store: Debug + Send + Sync + 'static {
         None
     }
 
+    /// Returns the revision up to which a tenant's objects are those of its template or base.
+    #[doc(hidden)]
+    fn template_revision(&self, _tenant: &Tenant) -> Option<Revision> {
+        None
+    }
+
     /// Returns the bases that this server has seen, sorted by name.
     #[doc(hidden)]
     fn bases(&self) -> Vec<Tenant> {

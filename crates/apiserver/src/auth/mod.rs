@@ -35,7 +35,7 @@ pub use oidc::{OidcAuthenticator, OidcConfig, OidcConfigError};
 pub(crate) use openid::{OpenIdDocument, openid_document};
 pub use personal::Person;
 pub use rbac::bootstrap_policy;
-pub(crate) use rbac::{Aggregation, check_escalation, run_aggregation};
+pub(crate) use rbac::{Aggregation, SharedTables, check_escalation, run_aggregation};
 pub use reviews::{LocalSubjectAccessReview, SelfSubjectAccessReview, SelfSubjectReview, SelfSubjectRulesReview};
 pub use reviews::{SubjectAccessReview, TokenReview};
 pub(crate) use token::mint_secret_token;

@@ -139,6 +139,7 @@ struct Shared {
     synced: cache_sync::SyncedRevision,
     /// Deduplicates CRD schemas across tenants.
     interner: Arc<Interner>,
+    rbac_tables: Arc<crate::auth::SharedTables>,
     bases: inherited::Bases,
     metrics: Metrics,
     hooks: hooks::Hooks,
@@ -189,6 +190,7 @@ impl ApiServer {
                 failed_task: OnceLock::new(),
                 synced: cache_sync::SyncedRevision::default(),
                 interner: Arc::default(),
+                rbac_tables: Arc::default(),
                 bases: inherited::Bases::default(),
                 metrics: Metrics::default(),
                 hooks: hooks::Hooks::default(),

@@ -20,7 +20,7 @@ use super::inherited::Inherited;
 use super::keyed_locks::KeyedLocks;
 use super::quota::PendingGrowth;
 use super::service_allocator::ServiceAllocator;
-use crate::auth::{Access, AccessConfig};
+use crate::auth::{Access, AccessConfig, SharedTables};
 use crate::endpoints::ConfigurationCache;
 use crate::metrics::RequestCounts;
 use crate::registry::Registry;
@@ -83,6 +83,7 @@ pub struct TenantState {
     registry: RwLock<Arc<Registry>>,
     /// Deduplicates CRD schemas across tenants.
     pub(super) interner: Arc<Interner>,
+    pub(crate) rbac_tables: Arc<SharedTables>,
     pub(super) custom_kinds: CustomKinds,
     pub(crate) inherited: Inherited,
     pub(super) cpu: Ledger,
@@ -126,6 +127,7 @@ impl TenantState {
             published: RwLock::new(published),
             registry: RwLock::new(registry),
             interner: Arc::clone(&server.shared.interner),
+            rbac_tables: Arc::clone(&server.shared.rbac_tables),
             custom_kinds: CustomKinds::default(),
             cpu: Ledger::default(),
             host_holder: CachedHolder::default(),

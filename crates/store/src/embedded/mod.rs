@@ -500,6 +500,10 @@ impl Store for Embedded {
         self.shared.read().origin(tenant)
     }
 
+    fn template_revision(&self, tenant: &Tenant) -> Option<Revision> {
+        self.shared.read().template_revision(tenant)
+    }
+
     fn bases(&self) -> Vec<Tenant> {
         self.shared.read().bases()
     }

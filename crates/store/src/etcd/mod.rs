@@ -141,6 +141,10 @@ impl Store for Etcd {
         self.engine.shared.read().origin(tenant)
     }
 
+    fn template_revision(&self, tenant: &Tenant) -> Option<Revision> {
+        self.engine.shared.read().template_revision(tenant)
+    }
+
     fn bases(&self) -> Vec<Tenant> {
         self.engine.shared.read().bases()
     }

@@ -12,7 +12,8 @@ use allotment_store::{Entry, Event, EventKind, ListQuery, Resource, Revision, Sc
 
 use super::RBAC_GROUP;
 use super::binding::Binding;
-use super::policy::{Policy, Role};
+use super::policy::{Name, Policy, Role};
+use super::table::Parsed;
 use crate::server::{Inherited, TenantState};
 
 /// The indexed RBAC resources.
@@ -116,36 +117,48 @@ impl RbacIndex {
 }
 
 async fn read(store: &Arc<dyn Store>, tenant: &TenantState) -> Result<Box<Policy>, StoreError> {
-    let mut policy = Box::<Policy>::default();
+    let (mut entries, mut read_at) = (Vec::new(), [Revision::default(); 4]);
     for (collection, plural) in COLLECTIONS.into_iter().enumerate() {
         let scope =
             Scope { tenant: tenant.tenant.clone(), resource: Resource::new(plural, RBAC_GROUP), namespace: None };
         let page = store.list(ListQuery { scope, at: None, after: None, limit: 0 }).await?;
-        policy.read_at[collection] = page.revision;
-        for entry in page.entries {
-            put(&mut policy, collection, &entry, false, &tenant.inherited);
-        }
+        read_at[collection] = page.revision;
+        entries.extend(page.entries);
     }
-    Ok(policy)
+    let last = store.template_revision(&tenant.tenant);
+    let (initial, own): (Vec<_>, Vec<_>) = entries.into_iter().partition(|entry| Some(entry.revision) <= last);
+    let mut policy = Policy::new(tenant.rbac_tables.get_or_build(initial, |entry| parse(entry, &tenant.inherited)));
+    policy.read_at = read_at;
+    for entry in &own {
+        policy.put(name_of(entry), parse(entry, &tenant.inherited));
+    }
+    Ok(Box::new(policy))
 }
 
 /// Applies a change unless the list already included it. Replaying an older event could restore a deleted object.
-fn apply_change(policy: &mut Policy, change: Change) {
-    if change.revision > policy.read_at[change.collection] {
-        put(policy, change.collection, &change.entry, change.deleted, &Inherited::default());
+fn apply_change(policy: &mut Policy, Change { collection, revision, entry, deleted }: Change) {
+    if revision <= policy.read_at[collection] {
+        return;
+    }
+    if deleted {
+        policy.remove(&name_of(&entry), is_role(&entry));
+    } else {
+        policy.put(name_of(&entry), parse(&entry, &Inherited::default()));
     }
 }
 
-fn put(policy: &mut Policy, collection: usize, entry: &Arc<Entry>, deleted: bool, inherited: &Inherited) {
-    let name = (Arc::clone(&entry.namespace), Arc::clone(&entry.name));
-    let is_role = matches!(COLLECTIONS[collection], "roles" | "clusterroles");
-    match (is_role, deleted) {
-        (true, false) => policy.put_role(name, inherited.get_or_parse(entry, || Role::new(Arc::clone(entry)))),
-        (true, true) => policy.remove_role(&name),
-        (false, false) => {
-            let parse = || Binding::parse(&json::parse(&entry.body()).unwrap_or_default(), &entry.namespace);
-            policy.put_binding(name, inherited.get_or_parse(entry, parse));
-        }
-        (false, true) => policy.remove_binding(&name),
+fn name_of(entry: &Entry) -> Name {
+    (Arc::clone(&entry.namespace), Arc::clone(&entry.name))
+}
+
+fn is_role(entry: &Entry) -> bool {
+    collection(&entry.resource).is_some_and(|index| matches!(COLLECTIONS[index], "roles" | "clusterroles"))
+}
+
+fn parse(entry: &Arc<Entry>, inherited: &Inherited) -> Parsed {
+    if is_role(entry) {
+        return Parsed::Role(inherited.get_or_parse(entry, || Role::new(Arc::clone(entry))));
     }
+    let parse = || Binding::parse(&json::parse(&entry.body()).unwrap_or_default(), &entry.namespace);
+    Parsed::Binding(inherited.get_or_parse(entry, parse))
 }

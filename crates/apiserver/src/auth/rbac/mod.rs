@@ -7,12 +7,14 @@ mod escalation;
 mod index;
 mod policy;
 mod sources;
+mod table;
 
 pub(crate) use aggregate::{Aggregation, run_aggregation};
 pub use bootstrap::bootstrap_policy;
 pub(crate) use escalation::check_escalation;
 pub(super) use index::RbacIndex;
 pub(super) use policy::format_aggregate;
+pub(crate) use table::SharedTables;
 
 /// API group of roles and bindings.
 pub(crate) const RBAC_GROUP: &str = "rbac.authorization.k8s.io";

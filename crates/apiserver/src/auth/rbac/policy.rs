@@ -1,6 +1,6 @@
 //! A snapshot of one tenant's roles and bindings, indexed by subject.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use allotment_machinery::json;
@@ -8,6 +8,7 @@ use allotment_machinery::rbac::PolicyRule;
 use allotment_store::{Entry, Revision};
 
 use super::binding::{Binding, RoleRef, group_key, user_key};
+use super::table::{Parsed, Table};
 use crate::auth::{Action, Decision, UserInfo};
 use crate::server::INLINE_STEPS;
 
@@ -22,19 +23,17 @@ const MAX_REPEATED_BYTES: usize = 1 << 20;
 /// Namespace (empty for cluster-scoped objects) and name.
 pub(super) type Name = (Arc<str>, Arc<str>);
 
-/// Indexed roles and bindings. Roles share the store's entries, and their rules are parsed on first use, so idle
-/// tenants cost no extra memory.
+/// Indexed roles and bindings. Each object is in one of the two tables.
 #[derive(Debug, Default)]
 pub(crate) struct Policy {
-    roles: BTreeMap<Name, Arc<Role>>,
-    bindings: BTreeMap<Name, Arc<Binding>>,
-    /// Names of bindings by namespace and subject.
-    by_subject: BTreeMap<String, BTreeSet<Arc<str>>>,
+    /// The unchanged objects of the tenant's template. Other tenants share the table, so a change copies it first.
+    initial: Arc<Table>,
+    own: Table,
     /// The revision at which each collection was read.
     pub(super) read_at: [Revision; 4],
 }
 
-/// A Role or ClusterRole.
+/// A Role or ClusterRole. It shares the store's entry, and its rules are parsed on first use.
 #[derive(Debug)]
 pub(crate) struct Role {
     entry: Arc<Entry>,
@@ -42,33 +41,23 @@ pub(crate) struct Role {
 }
 
 impl Policy {
-    pub(super) fn put_role(&mut self, name: Name, role: Arc<Role>) {
-        self.roles.insert(name, role);
+    pub(super) fn new(initial: Arc<Table>) -> Self {
+        Policy { initial, ..Policy::default() }
     }
 
-    pub(super) fn remove_role(&mut self, name: &Name) {
-        self.roles.remove(name);
+    /// Adds or replaces an object.
+    pub(super) fn put(&mut self, name: Name, object: Parsed) {
+        self.remove(&name, matches!(object, Parsed::Role(_)));
+        self.own.insert(name, object);
     }
 
-    pub(super) fn put_binding(&mut self, name: Name, binding: Arc<Binding>) {
-        self.remove_binding(&name);
-        for subject in &binding.subjects {
-            self.by_subject.entry(subject.key(&name.0)).or_default().insert(Arc::clone(&name.1));
-        }
-        self.bindings.insert(name, binding);
+    pub(super) fn remove(&mut self, name: &Name, is_role: bool) {
+        let table = if self.initial.contains(name, is_role) { Arc::make_mut(&mut self.initial) } else { &mut self.own };
+        table.remove(name, is_role);
     }
 
-    pub(super) fn remove_binding(&mut self, name: &Name) {
-        let Some(binding) = self.bindings.remove(name) else { return };
-        for subject in &binding.subjects {
-            let key = subject.key(&name.0);
-            if let Some(names) = self.by_subject.get_mut(&key) {
-                names.remove(&name.1);
-                if names.is_empty() {
-                    self.by_subject.remove(&key);
-                }
-            }
-        }
+    fn tables(&self) -> impl Iterator<Item = &Table> {
+        [&self.own, &self.initial].into_iter()
     }
 
     /// Decides like [`Grants::decide`], unless that is too expensive to do inline. An allowed action gets a reason only
@@ -104,7 +93,8 @@ impl Policy {
     /// Returns the role that a binding in `namespace` refers to. Fails if it does not exist.
     pub(crate) fn role(&self, role: &RoleRef, namespace: &str) -> Result<Arc<Role>, String> {
         let role_namespace = if role.cluster { "" } else { namespace };
-        self.roles.get(&(Arc::from(role_namespace), Arc::from(role.name.as_str()))).cloned().ok_or_else(|| {
+        let name = (Arc::from(role_namespace), Arc::from(role.name.as_str()));
+        self.tables().find_map(|table| table.roles.get(&name)).cloned().ok_or_else(|| {
             let kind = if role.cluster { "clusterrole" } else { "role" };
             format!("{kind}.{} {} not found", super::RBAC_GROUP, allotment_machinery::gotext::go_quote(&role.name))
         })
@@ -113,7 +103,8 @@ impl Policy {
     /// Returns the names of the bindings in `scope`, for the user and for each of its groups.
     fn binding_names(&self, user: &UserInfo, scope: &str) -> Vec<&BTreeSet<Arc<str>>> {
         let groups = user.groups.iter().map(|group| group_key(scope, group));
-        std::iter::once(user_key(scope, &user.name)).chain(groups).filter_map(|key| self.by_subject.get(&key)).collect()
+        let keys = std::iter::once(user_key(scope, &user.name)).chain(groups);
+        keys.flat_map(|key| self.tables().filter_map(move |table| table.by_subject.get(&key))).collect()
     }
 
     /// Resolves the bindings with these names, in the order of their names.
@@ -121,7 +112,7 @@ impl Policy {
         let (names, scope) = (names.iter().copied().flatten().collect::<BTreeSet<_>>(), Arc::<str>::from(scope));
         names.into_iter().filter_map(move |name| {
             let name = (Arc::clone(&scope), Arc::clone(name));
-            let binding = Arc::clone(self.bindings.get(&name)?);
+            let binding = Arc::clone(self.tables().find_map(|table| table.bindings.get(&name))?);
             let role = self.role(binding.role.as_ref()?, &scope);
             Some(Grant { name, binding, role })
         })

@@ -12,6 +12,7 @@ use proptest::prelude::*;
 use super::aggregate::aggregated_rules;
 use super::binding::{Binding, Subject};
 use super::policy::Policy;
+use super::table::{Parsed, SharedTables};
 use super::{RBAC_GROUP, bootstrap_policy};
 use crate::auth::{Action, ActionTarget, Decision, UserInfo};
 
@@ -27,9 +28,9 @@ fn add(policy: &mut Policy, plural: &str, object: &Value) {
     let entry = entry(plural, object);
     let name = (Arc::clone(&entry.namespace), Arc::clone(&entry.name));
     if plural.ends_with("bindings") {
-        policy.put_binding(name.clone(), Arc::new(Binding::parse(object, &name.0)));
+        policy.put(name.clone(), Parsed::Binding(Arc::new(Binding::parse(object, &name.0))));
     } else {
-        policy.put_role(name, Arc::new(super::policy::Role::new(entry)));
+        policy.put(name, Parsed::Role(Arc::new(super::policy::Role::new(entry))));
     }
 }
 
@@ -95,6 +96,33 @@ fn policy_for_bob(rules: Value) -> Policy {
     add(&mut policy, "roles", &role("ns", "r", rules));
     add(&mut policy, "rolebindings", &binding("ns", "b", "Role", "r", json!([{"kind": "User", "name": "bob"}])));
     policy
+}
+
+#[test]
+fn a_change_of_an_initial_object_reaches_no_other_tenant() {
+    let reader = |verb: &str| role("", "reader", json!([{"apiGroups": [""], "resources": ["pods"], "verbs": [verb]}]));
+    let grant = binding("", "readers", "ClusterRole", "reader", json!([{"kind": "User", "name": "u"}]));
+    let (tables, entries) =
+        (SharedTables::default(), [entry("clusterroles", &reader("get")), entry("clusterrolebindings", &grant)]);
+    let table = || {
+        tables.get_or_build(entries.to_vec(), |entry| match entry.resource.as_str().starts_with("clusterroles.") {
+            true => Parsed::Role(Arc::new(super::policy::Role::new(Arc::clone(entry)))),
+            false => Parsed::Binding(Arc::new(Binding::parse(&grant, ""))),
+        })
+    };
+    let may_get = |policy: &Policy| {
+        matches!(decide(policy, &user("u", &[]), &action("get core/pods a @n")), Decision::Allow { .. })
+    };
+    let [mut edited, mut revoked, untouched] = [(); 3].map(|()| Policy::new(table()));
+    assert!(Arc::ptr_eq(&table(), &table()));
+    add(&mut edited, "clusterroles", &reader("list"));
+    revoked.remove(&("".into(), "readers".into()), false);
+    assert_eq!([&edited, &revoked, &untouched].map(may_get), [false, false, true]);
+
+    // The last user of a table changes it in place.
+    let mut last = untouched;
+    last.remove(&("".into(), "reader".into()), true);
+    assert_eq!([&last, &Policy::new(table())].map(may_get), [false, true]);
 }
 
 #[test]
@@ -200,7 +228,7 @@ fn reason_names_the_binding_or_missing_role() {
         decide(&policy, &account, &action("get core/pods a @ns")),
         allow("RBAC: allowed by ClusterRoleBinding \"crb\" of ClusterRole \"r\" to ServiceAccount \"s/home\"")
     );
-    policy.remove_binding(&("".into(), "crb".into()));
+    policy.remove(&("".into(), "crb".into()), false);
     assert_eq!(
         decide(&policy, &account, &action("get core/pods a @ns")),
         allow("RBAC: allowed by RoleBinding \"rb/ns\" of ClusterRole \"r\" to ServiceAccount \"s/home\"")
@@ -484,7 +512,7 @@ proptest! {
         // Removing all bindings must revoke everything.
         let mut emptied = written.policy();
         for binding in &model.bindings {
-            emptied.remove_binding(&(namespace_of(binding).into(), name_of(binding).into()));
+            emptied.remove(&(namespace_of(binding).into(), name_of(binding).into()), false);
         }
         prop_assert_eq!(decide(&emptied, &requester, &request), Decision::NoOpinion { reason: String::new() });
     }
