@@ -1,5 +1,6 @@
 //! Builds a release, runs the benchmarks of `crates/bench`, and publishes the results of a full run.
 
+mod chart;
 mod pages;
 mod provenance;
 mod results;

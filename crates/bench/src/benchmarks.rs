@@ -5,12 +5,12 @@ use std::path::Path;
 use anyhow::Result;
 use serde::Serialize;
 
-use crate::components::{decisions, empty_tenants, renders, store};
+use crate::end_to_end::replicas::{clusters, handover, production};
 use crate::end_to_end::virtual_clusters::{idle, network_policies, pod_memory, rollout, sleep};
 use crate::end_to_end::{
-    api, apply, backup, catalog, console, create, envtest, failover, files, fleet, grants, groups, large_platforms,
-    logical, logins, memory, neighbor, nodes, openmcp, operators, payload, placement, pods, process, request, shares,
-    sizing, snapshots, spare, startup, steady, versions,
+    api, apply, backup, catalog, console, create, envtest, files, fleet, grants, groups, large_platforms, logical,
+    logins, memory, neighbor, nodes, openmcp, operators, payload, placement, pods, process, request, shares, snapshots,
+    spare, startup, steady, versions,
 };
 
 pub(crate) const BENCHMARKS: &[Benchmark] = &[
@@ -26,9 +26,9 @@ pub(crate) const BENCHMARKS: &[Benchmark] = &[
     Benchmark::new("api", "api", api::embedded),
     Benchmark::new("etcd", "api", api::on_etcd),
     Benchmark::new("versions", "api", versions::run),
-    Benchmark::new("failover", "replicas", failover::crash),
-    Benchmark::new("handover", "replicas", failover::handover),
-    Benchmark::new("sizing", "sizing", sizing::run),
+    Benchmark::new("etcd-clusters", "replicas", clusters::run),
+    Benchmark::new("handover", "replicas", handover::run),
+    Benchmark::new("production", "production", production::run),
     Benchmark::new("shares", "shares", shares::run),
     Benchmark::new("neighbor", "shares", neighbor::run),
     Benchmark::new("backup", "backup", backup::run),
@@ -61,10 +61,6 @@ pub(crate) const BENCHMARKS: &[Benchmark] = &[
     Benchmark::new("files", "manifests", files::run),
     Benchmark::new("landscape", "large", large_platforms::landscape),
     Benchmark::new("clusters", "large", large_platforms::clusters),
-    Benchmark::new("decisions", "components", |_| decisions::run()),
-    Benchmark::new("renders", "components", |_| renders::run()),
-    Benchmark::new("empty-tenants", "components", |_| empty_tenants::run()),
-    Benchmark::new("store", "components", |_| store::run()),
 ];
 
 #[derive(Serialize)]

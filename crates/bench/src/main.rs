@@ -1,7 +1,6 @@
 //! Internal to Allotment: the benchmarks of `docs/reference/benchmarks.md`. `cargo xtask bench` builds and runs them.
 
 mod benchmarks;
-mod components;
 mod end_to_end;
 mod figure;
 mod procfs;

@@ -18,6 +18,8 @@ pub(crate) struct Row {
     result: Figure,
     targets: Vec<Target>,
     peers: Vec<String>,
+    /// The result divided by that of the first peer.
+    ratio: Option<f64>,
     headline: Option<&'static str>,
 }
 
@@ -41,7 +43,7 @@ pub(crate) enum Ratio {
 impl Row {
     pub(crate) fn new(measurement: impl Into<String>, result: impl Into<Figure>) -> Row {
         let (measurement, result) = (measurement.into(), result.into());
-        Row { measurement, result, targets: Vec::new(), peers: Vec::new(), headline: None }
+        Row { measurement, result, targets: Vec::new(), peers: Vec::new(), ratio: None, headline: None }
     }
 
     pub(crate) fn under(mut self, limit: Figure) -> Row {
@@ -70,6 +72,7 @@ impl Row {
     /// Shows a peer's result, if the peer was measured.
     pub(crate) fn beside(mut self, peer: &str, theirs: impl Into<Option<Figure>>) -> Row {
         let theirs: Option<Figure> = theirs.into();
+        self.ratio = self.ratio.or(theirs.map(|theirs| self.result.value / theirs.value));
         self.peers.extend(theirs.map(|theirs| format!("{peer}: {}", theirs.in_units_of(self.result))));
         self
     }
@@ -88,14 +91,14 @@ impl Row {
         self.beside(peer, theirs)
     }
 
-    /// Shows the result and its first peer in the README too, under a title that needs no context.
+    /// Shows the result and its first peer in the README and the chart too, under a title that needs no context.
     pub(crate) fn headline(self, title: &'static str) -> Row {
         Row { headline: Some(title), ..self }
     }
 
     /// Prints the row, and appends it as JSON to the file in `ALLOT_BENCH_ROWS`, which `cargo xtask bench` reads.
     pub(crate) fn report(self) -> Result<()> {
-        let Row { measurement, result, targets, peers, headline } = self;
+        let Row { measurement, result, targets, peers, ratio, headline } = self;
         let mut parts = vec![format!("{measurement}: {result}")];
         parts.extend(peers.iter().cloned());
         parts.extend(targets.iter().map(|it| format!("{} {}", if it.met { "met" } else { "MISSED" }, it.text)));
@@ -103,7 +106,7 @@ impl Row {
         if let Some(path) = std::env::var_os("ALLOT_BENCH_ROWS") {
             let row = json!({
                 "measurement": measurement, "result": result.to_string(), "targets": targets, "peers": peers,
-                "headline": headline,
+                "ratio": ratio, "headline": headline,
             });
             writeln!(File::options().create(true).append(true).open(path)?, "{row}")?;
         }

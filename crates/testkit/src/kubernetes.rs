@@ -308,9 +308,8 @@ fn etcd_flags(options: &Options, port: u16, peer_port: u16) -> Vec<String> {
         format!("--initial-cluster=default={peer}"),
         "--log-level=warn".to_owned(),
     ];
-    if !options.durable {
-        flags.push("--unsafe-no-fsync".to_owned());
-    }
+    // The sizing guide asks for this quota.
+    flags.push(if options.durable { "--quota-backend-bytes=8589934592" } else { "--unsafe-no-fsync" }.to_owned());
     flags
 }
 

@@ -8,17 +8,19 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 
+use super::chart;
 use super::results::{Outcome, Report, Row, Target};
 use crate::baseline;
 
 const PAGES: [&str; 3] = ["docs/reference/benchmarks.md", "docs/dev/benchmark-targets.md", "README.md"];
+const CHART: &str = "docs/images/benchmarks.svg";
 const START: &str = "<!-- bench: ";
 const START_CLOSE: &str = " -->\n";
 const END: &str = "<!-- /bench -->";
 
 type Parts<'a> = BTreeMap<&'a str, String>;
 
-/// Returns the new text of each page under `root`. Fails unless the pages have exactly the parts that the run fills.
+/// Returns the new text of each page under `root`, and then the chart. Fails unless the pages have exactly the parts that the run fills.
 pub(super) fn render(root: &Path, description: &str, reports: &[Report<'_>]) -> Result<Vec<(PathBuf, String)>> {
     let (parts, mut pages) = (render_parts(description, reports), Vec::new());
     for page in PAGES {
@@ -29,6 +31,7 @@ pub(super) fn render(root: &Path, description: &str, reports: &[Report<'_>]) -> 
         let marker = format!("{START}{name}{START_CLOSE}");
         ensure!(pages.iter().any(|(_, text)| text.contains(&marker)), "no page has the part {name}");
     }
+    pages.push((root.join(CHART), chart::render(reports)));
     Ok(pages)
 }
 
@@ -178,7 +181,7 @@ mod tests {
         let report = |table| Report { name: "any", table, outcome: Outcome::NotRun("no input") };
         let names = page.split(START).skip(1).map(|piece| piece.split_once(START_CLOSE).unwrap().0);
         let mut reports: Vec<_> = names.map(report).collect();
-        for (path, text) in render(&root, "Monday\n", &reports).unwrap() {
+        for (path, text) in render(&root, "Monday\n", &reports).unwrap().into_iter().take(PAGES.len()) {
             let is_for_developers = path.starts_with(root.join("docs/dev"));
             assert_eq!(text.contains("The run missed 0 of"), is_for_developers, "{}", path.display());
             assert_eq!(text.contains("Monday"), !is_for_developers, "{}", path.display());

@@ -36,7 +36,9 @@ pub(super) struct Row {
     pub(super) result: String,
     pub(super) targets: Vec<Target>,
     pub(super) peers: Vec<String>,
-    /// The row's title in the README, if it appears there.
+    /// The result divided by that of the first peer.
+    pub(super) ratio: Option<f64>,
+    /// The row's title in the README and the chart, if it appears there.
     pub(super) headline: Option<String>,
 }
 

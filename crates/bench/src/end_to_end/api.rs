@@ -103,10 +103,11 @@ pub(crate) async fn on_etcd(binary: &Path) -> Result<()> {
     let results = in_turns(&sides, ROUNDS, measure).await?;
     for (index, workload) in workloads().into_iter().enumerate() {
         let [rates, cpu] = columns(&results, index);
-        Row::new(format!("{}, on etcd", workload.name), rates[0])
+        let row = Row::new(format!("{}, on etcd", workload.name), rates[0])
             .versus(KUBE_APISERVER, rates[1], Ratio::AtLeast(2.0))
-            .beside(BASELINE, rates.get(2).copied())
-            .report()?;
+            .versus(BASELINE, rates.get(2).copied(), Ratio::AtLeast(0.95));
+        let row = if workload.arguments == "create" { row.headline("Creating ConfigMaps, on etcd") } else { row };
+        row.report()?;
         Row::new(format!("CPU time for each {}", workload.operation), cpu[0])
             .beside(KUBE_APISERVER, cpu[1])
             .beside(BASELINE, cpu.get(2).copied())

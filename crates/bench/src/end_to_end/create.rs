@@ -9,10 +9,11 @@ use anyhow::{Result, ensure};
 use kube::config::Kubeconfig;
 use tempfile::{TempDir, tempdir};
 
+use super::baseline::{BASELINE, with_baseline};
 use super::rest::http_get;
 use super::server::client;
-use crate::figure::{millis, p50};
-use crate::row::Row;
+use crate::figure::{Figure, millis, p50};
+use crate::row::{Ratio, Row};
 use crate::scale::scaled;
 
 const STARTS: usize = 10;
@@ -20,18 +21,25 @@ const CLUSTERS_PER_START: usize = 5;
 
 #[tokio::main]
 pub(crate) async fn run(binary: &Path) -> Result<()> {
-    let (mut cold, mut warm) = (Vec::new(), Vec::new());
-    for _ in 0..scaled(STARTS) {
-        let home = Home { binary, dir: tempdir()? };
-        cold.push(home.first_call("first").await?);
-        for number in 0..CLUSTERS_PER_START {
-            warm.push(home.first_call(&format!("next-{number}")).await?);
-        }
-    }
-    Row::new(format!("`allot create cluster` to first call, nothing running, p50 of {}", cold.len()), p50(&cold))
+    let [cold, warm] = with_baseline(binary, STARTS, measure).await?;
+    Row::new(format!("`allot create cluster` to first call, nothing running, p50 of {}", scaled(STARTS)), cold.0)
         .under(millis(500))
+        .beside(BASELINE, cold.1)
         .report()?;
-    Row::new(format!("The same on a running platform, p50 of {}", warm.len()), p50(&warm)).under(millis(100)).report()
+    Row::new(format!("The same on a running platform, with {CLUSTERS_PER_START} clusters in each round"), warm.0)
+        .under(millis(100))
+        .versus(BASELINE, warm.1, Ratio::AtMost(0.5))
+        .report()
+}
+
+/// Returns the time for the first cluster, and the median of the others.
+async fn measure(binary: &Path) -> Result<[Figure; 2]> {
+    let home = Home { binary, dir: tempdir()? };
+    let (cold, mut warm) = (home.first_call("first").await?, Vec::new());
+    for number in 0..CLUSTERS_PER_START {
+        warm.push(home.first_call(&format!("next-{number}")).await?);
+    }
+    Ok([cold.into(), p50(&warm)])
 }
 
 /// An empty home directory. Dropping it stops its platform.

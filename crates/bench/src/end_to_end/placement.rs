@@ -21,6 +21,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tempfile::tempdir;
 
+use super::baseline::{BASELINE, baseline_binary};
 use super::platform::{MAX_CONCURRENCY, start_platform};
 use super::rest::http_get;
 use super::server::Server;
@@ -38,16 +39,35 @@ const SHOOTS: usize = 400;
 const GROUPS: usize = 10;
 const PROJECTS_PER_GROUP: usize = 4;
 const DECISIONS: usize = 2_000;
+/// The goal is the rate of release 0.2, which was 1.22 times that of the baseline, release 0.3.
+const SPEEDUP: Ratio = Ratio::AtLeast(1.22);
 const TIMEOUT: Duration = Duration::from_secs(300);
 
 #[tokio::main]
 pub(crate) async fn run(binary: &Path) -> Result<()> {
-    let scale = scaled(SCALE);
-    let dir = tempdir()?;
-    let (server, client) = start_platform(binary, dir.path()).await?;
-    tokio::time::timeout(TIMEOUT, prepare(&client, scale)).await??;
-    tokio::time::timeout(TIMEOUT, throughput(&server, &client, scale)).await??;
+    let (scale, dir) = (scaled(SCALE), tempdir()?);
+    let theirs = match baseline_binary() {
+        Some(baseline) => Some(place(&baseline, tempdir()?.path(), scale).await?.1[1]),
+        None => None,
+    };
+    let ((server, client), [tenth, all]) = place(binary, dir.path(), scale).await?;
+    let total = scale * SHOOTS;
+    Row::new(format!("Creating and binding {} Shoots", grouped(total)), rate(total, all))
+        .at_least(per_second(1000.0))
+        .versus(BASELINE, theirs.map(|time| rate(total, time)), SPEEDUP)
+        .report()?;
+    Row::new("The time for all of them", all)
+        .versus("the first tenth", Figure::from(tenth), Ratio::Linear(10.0))
+        .report()?;
+    Row::new("Peak RSS", kibibytes(peak_resident(server.child.id())?)).under(megabytes(1000)).report()?;
     decisions(&client, scale).await
+}
+
+async fn place(binary: &Path, dir: &Path, scale: usize) -> Result<((Server, Client), [Duration; 2])> {
+    let (server, client) = start_platform(binary, dir).await?;
+    tokio::time::timeout(TIMEOUT, prepare(&client, scale)).await??;
+    let times = tokio::time::timeout(TIMEOUT, throughput(&client, scale)).await??;
+    Ok(((server, client), times))
 }
 
 async fn prepare(client: &Client, scale: usize) -> Result<()> {
@@ -85,8 +105,8 @@ async fn prepare(client: &Client, scale: usize) -> Result<()> {
     wait_for(client, "seedbindings", r#""copiedFrom":"#, scale * GROUPS * PROJECTS_PER_GROUP).await
 }
 
-/// Creates the Shoots, and reports the time until a watch has seen a tenth and all of them bound.
-async fn throughput(server: &Server, client: &Client, scale: usize) -> Result<()> {
+/// Creates the Shoots, and returns the time until a watch has seen a tenth and all of them bound.
+async fn throughput(client: &Client, scale: usize) -> Result<[Duration; 2]> {
     let path = format!("/apis/{API_VERSION}/shoots?watch=true&fieldSelector=status.seedName!%3D");
     let mut events = std::pin::pin!(client.request_stream(http_get(&path)?).await?.lines());
     let (total, started, mut times) = (scale * SHOOTS, Instant::now(), Vec::new());
@@ -102,13 +122,7 @@ async fn throughput(server: &Server, client: &Client, scale: usize) -> Result<()
         tokio::try_join!(create_all(client, "Shoot", range.clone(), |index| shoot(index, scale)), watch)?;
         times.push(started.elapsed());
     }
-    Row::new(format!("Creating and binding {} Shoots", grouped(total)), rate(total, times[1]))
-        .at_least(per_second(1000.0))
-        .report()?;
-    Row::new("The time for all of them", times[1])
-        .versus("the first tenth", Figure::from(times[0]), Ratio::Linear(10.0))
-        .report()?;
-    Row::new("Peak RSS", kibibytes(peak_resident(server.child.id())?)).under(megabytes(1000)).report()
+    Ok([times[0], times[1]])
 }
 
 /// Times single decisions on the final state, each with the preparation that a batch would share.

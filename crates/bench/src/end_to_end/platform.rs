@@ -61,8 +61,16 @@ pub(super) type Secrets = BoxStream<'static, watcher::Result<watcher::Event<Secr
 
 /// Starts the watch and waits for its initial list.
 pub(super) async fn watch_secrets(client: &Client) -> Result<Secrets> {
-    let secrets: Api<Secret> = Api::namespaced(client.clone(), NAMESPACE);
-    let mut events = watcher(secrets, watcher::Config::default()).boxed();
+    watch_with(client, watcher::Config::default()).await
+}
+
+/// Like [`watch_secrets`], for the Secret of one AccessRequest.
+pub(super) async fn watch_secret_of(client: &Client, name: &str) -> Result<Secrets> {
+    watch_with(client, watcher::Config::default().fields(&format!("metadata.name={name}-kubeconfig"))).await
+}
+
+async fn watch_with(client: &Client, config: watcher::Config) -> Result<Secrets> {
+    let mut events = watcher(Api::<Secret>::namespaced(client.clone(), NAMESPACE), config).boxed();
     while !matches!(events.try_next().await?.context("the watch ended")?, watcher::Event::InitDone) {}
     Ok(events)
 }

@@ -1,0 +1,36 @@
+//! Stops the leader of an almost empty platform cleanly.
+
+use std::path::Path;
+use std::time::Instant;
+
+use anyhow::{Result, ensure};
+
+use super::installation::Installation;
+use crate::end_to_end::baseline::{BASELINE, with_baseline};
+use crate::end_to_end::load::grant_all;
+use crate::end_to_end::platform::DEDICATED;
+use crate::figure::{Figure, seconds};
+use crate::row::Row;
+use crate::scale::scaled;
+
+const HANDOVERS: usize = 3;
+
+#[tokio::main]
+pub(crate) async fn run(binary: &Path) -> Result<()> {
+    let [(ours, theirs)] = with_baseline(binary, HANDOVERS, stop_leader).await?;
+    Row::new(format!("From the leader's SIGTERM to a grant by the next leader, p50 of {}", scaled(HANDOVERS)), ours)
+        .under(seconds(1.0))
+        .beside(BASELINE, theirs)
+        .report()
+}
+
+async fn stop_leader(binary: &Path) -> Result<[Figure; 1]> {
+    let mut installation = Installation::start(binary, 3).await?;
+    let admin = installation.replicas[1].ready_client().await?;
+    grant_all(&admin, DEDICATED, 0..1, 1).await?;
+    let stopped = Instant::now();
+    // The old leader could still grant a request that arrives before its exit.
+    ensure!(installation.replicas.remove(0).terminate()?.success(), "the leader did not stop cleanly");
+    grant_all(&admin, DEDICATED, 1..2, 0).await?;
+    Ok([stopped.elapsed().into()])
+}

@@ -1,0 +1,192 @@
+//! Three replicas at the size for which one installation is designed, for `docs/operations/sizing.md`.
+//!
+//! This build fills one installation and loses its leader. The baseline fills another, which is then upgraded.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+
+use super::installation::{Installation, OBJECTS_PER_CLUSTER, connect};
+use super::traffic::Traffic;
+use crate::end_to_end::baseline::{BASELINE, baseline_binary};
+use crate::end_to_end::load::fetch;
+use crate::end_to_end::platform::{request_kubeconfig, watch_secret_of};
+use crate::end_to_end::rest::wait_for_last_write;
+use crate::end_to_end::server::Server;
+use crate::figure::{Figure, grouped, growth, kibibytes, maximum, megabytes, plain, seconds};
+use crate::procfs::{peak_resident, resident};
+use crate::row::{Ratio, Row};
+use crate::scale::scaled;
+
+const CLUSTERS: usize = 10_000;
+const REPLICAS: usize = 3;
+const LINEAR: Ratio = Ratio::Linear(10.0);
+
+#[tokio::main]
+pub(crate) async fn run(binary: &Path) -> Result<()> {
+    let (mut installation, ours) = grow(binary).await?;
+    let failover = lose_leader(&mut installation, binary).await?;
+    drop(installation);
+    let (mut theirs, mut upgrade) = (None, None);
+    if let Some(baseline) = baseline_binary() {
+        let (mut installation, growth) = grow(&baseline).await?;
+        (theirs, upgrade) = (Some(growth), Some(roll(&mut installation, binary).await?));
+    }
+    ours.report(theirs.as_ref())?;
+    failover.report("Killing the leader")?;
+    upgrade.map_or(Ok(()), |upgrade| upgrade.report("Upgrading each replica from the baseline"))
+}
+
+/// The state of an installation after one step. Times are totals, and sizes are in KiB.
+#[derive(Clone, Copy, Default)]
+struct Step {
+    cluster_time: Duration,
+    object_time: Duration,
+    /// The anonymous memory of the largest replica.
+    memory: u64,
+    /// The part of etcd's database that a compaction keeps.
+    database: u64,
+}
+
+struct Growth {
+    tenth: Step,
+    /// All clusters exist, but only the first tenth has objects.
+    unfilled: Step,
+    full: Step,
+    peak_memory: u64,
+    etcd_memory: u64,
+    etcd_file: u64,
+}
+
+async fn grow(binary: &Path) -> Result<(Installation, Growth)> {
+    let (mut installation, all, first) =
+        (Installation::start(binary, REPLICAS).await?, scaled(CLUSTERS), scaled(CLUSTERS / 10));
+    let (cluster_time, object_time) = (installation.add_clusters(first).await?, installation.fill(0..first).await?);
+    let tenth = measure(&installation, cluster_time, object_time).await?;
+    let cluster_time = cluster_time + installation.add_clusters(all - first).await?;
+    let unfilled = measure(&installation, cluster_time, object_time).await?;
+    let object_time = object_time + installation.fill(first..all).await?;
+    let full = measure(&installation, cluster_time, object_time).await?;
+    let (peak_memory, etcd) = (largest(&installation, |it| peak_resident(it.child.id()))?, &installation.etcd);
+    let (etcd_memory, etcd_file) = (resident(etcd.member.etcd_id())?, etcd.file_size().await?);
+    Ok((installation, Growth { tenth, unfilled, full, peak_memory, etcd_memory, etcd_file }))
+}
+
+async fn measure(installation: &Installation, cluster_time: Duration, object_time: Duration) -> Result<Step> {
+    wait_for_last_write(&installation.replicas[0].client().await?).await?;
+    let (memory, database) = (largest(installation, Server::anonymous)?, installation.etcd.live_size().await?);
+    Ok(Step { cluster_time, object_time, memory, database })
+}
+
+fn largest(installation: &Installation, size: fn(&Server) -> Result<u64>) -> Result<u64> {
+    installation.replicas.iter().try_fold(0, |largest, replica| Ok(size(replica)?.max(largest)))
+}
+
+impl Growth {
+    fn report(&self, baseline: Option<&Growth>) -> Result<()> {
+        let (clusters, added) = (scaled(CLUSTERS), scaled(CLUSTERS) - scaled(CLUSTERS / 10));
+        let row = |title: &str, figure: &dyn Fn(&Growth) -> Figure| {
+            Row::new(title, figure(self)).beside(BASELINE, baseline.map(figure))
+        };
+        let linear = |title: &str, figure: fn(&Step) -> Figure| {
+            row(title, &|it| figure(&it.full)).versus("the first tenth", figure(&self.tenth), LINEAR).report()
+        };
+        linear(&format!("Creating {} clusters with access", grouped(clusters)), |it| it.cluster_time.into())?;
+        linear(&format!("Creating {} objects in them", grouped(clusters * OBJECTS_PER_CLUSTER)), |it| {
+            it.object_time.into()
+        })?;
+        linear("Anonymous memory of the largest replica", |it| kibibytes(it.memory))?;
+        row("Peak RSS of the largest replica", &|it| kibibytes(it.peak_memory)).under(megabytes(3000)).report()?;
+        row("RSS of etcd, with its mapped database", &|it| kibibytes(it.etcd_memory)).report()?;
+        row("Size of etcd's database", &|it| kibibytes(it.etcd_file)).report()?;
+        let database: fn(&Step) -> u64 = |it| it.database;
+        for (name, size) in [("Compacted database", database), ("Memory of a replica", |it| it.memory)] {
+            row(&format!("{name}, per cluster"), &|it| growth(size(&it.tenth), size(&it.unfilled)).per(added))
+                .report()?;
+            let per_object = |it: &Growth| growth(size(&it.unfilled), size(&it.full)).per(added * OBJECTS_PER_CLUSTER);
+            row(&format!("{name}, per object"), &per_object).report()?;
+        }
+        Ok(())
+    }
+}
+
+/// The effect of replacing some replicas.
+#[derive(Default)]
+struct Disruption {
+    traffic: Traffic,
+    /// For each replica, the time from its signal to the first response of a newly requested cluster.
+    grants: Vec<Duration>,
+    startups: Vec<Duration>,
+    /// The highest peak RSS in KiB afterwards.
+    peak_memory: u64,
+}
+
+async fn lose_leader(installation: &mut Installation, binary: &Path) -> Result<Disruption> {
+    let mut disruption = Disruption::default();
+    disruption.replace_oldest(installation, binary, |mut leader| Ok(leader.child.kill()?)).await?;
+    disruption.finish(installation).await
+}
+
+async fn roll(installation: &mut Installation, binary: &Path) -> Result<Disruption> {
+    let mut disruption = Disruption::default();
+    let stop = |replica: Server| {
+        ensure!(replica.terminate()?.success(), "a replica did not stop cleanly");
+        Ok(())
+    };
+    for _ in 0..REPLICAS {
+        disruption.replace_oldest(installation, binary, stop).await?;
+    }
+    disruption.finish(installation).await
+}
+
+impl Disruption {
+    /// Stops a replica, requests a cluster, and starts another replica, while clients use the others.
+    async fn replace_oldest(
+        &mut self,
+        installation: &mut Installation,
+        binary: &Path,
+        stop: fn(Server) -> Result<()>,
+    ) -> Result<()> {
+        let (oldest, name) = (installation.replicas.remove(0), format!("new-{}", self.grants.len()));
+        let admin = installation.replicas[1].client().await?;
+        let mut events = watch_secret_of(&admin, &name).await?;
+        let replace = async {
+            let stopped = Instant::now();
+            stop(oldest)?;
+            let kubeconfig = request_kubeconfig(&admin, &mut events, &name).await?;
+            fetch(&connect(kubeconfig, &installation.replicas[0]).await?, "/api/v1/namespaces").await?;
+            let (grant, started) = (stopped.elapsed(), Instant::now());
+            Ok((grant, installation.start_replica(binary).await?, started.elapsed()))
+        };
+        let (grant, replica, startup) = self.traffic.during(installation, replace).await?;
+        self.grants.push(grant);
+        self.startups.push(startup);
+        installation.replicas.push(replica);
+        Ok(())
+    }
+
+    async fn finish(mut self, installation: &Installation) -> Result<Self> {
+        installation.check_objects().await?;
+        self.peak_memory = largest(installation, |it| peak_resident(it.child.id()))?;
+        Ok(self)
+    }
+
+    fn report(&self, action: &str) -> Result<()> {
+        let Traffic { requests, failures, longest_gap } = self.traffic;
+        Row::new(format!("{action}: time until a newly requested cluster responds"), maximum(&self.grants))
+            .under(seconds(20.0))
+            .report()?;
+        Row::new(
+            format!("Failures among {} requests to the other replicas", grouped(requests)),
+            plain(failures as f64),
+        )
+        .exactly(0)
+        .report()?;
+        Row::new("Longest gap between a client's responses", longest_gap).report()?;
+        Row::new("Startup of a new replica", maximum(&self.startups)).report()?;
+        Row::new("Peak RSS of the largest replica afterwards", kibibytes(self.peak_memory))
+            .under(megabytes(3000))
+            .report()
+    }
+}
