@@ -12,7 +12,7 @@ pub struct NodeSummary {
     pub name: String,
     pool: Option<String>,
     status: &'static str,
-    /// What the node waits for, or what does not work on it.
+    /// The cause of the status, or another problem of the node.
     message: Option<String>,
     version: Option<String>,
     addresses: Vec<String>,
