@@ -13,17 +13,19 @@ pub const CONFLICT: &str = "conflict";
 
 /// Returns the other node that holds `host`, which is an IP or a DNS name.
 ///
-/// A node always holds its own name. Otherwise the recorded holder wins, and then the oldest node. An offline node
+/// A node always holds its own DNS name. Otherwise the recorded holder wins, and then the oldest node. An offline node
 /// yields until it returns, because its machine may have lost the address.
 pub fn rival<'a>(nodes: &'a [Node], node: &Node, host: &str) -> Option<&'a Node> {
-    let host = match host.parse::<IpAddr>() {
-        Ok(ip) => ip.to_canonical().to_string(),
-        Err(_) => host.trim_end_matches('.').to_ascii_lowercase(),
+    let (host, is_name) = match host.parse::<IpAddr>() {
+        Ok(ip) => (ip.to_canonical().to_string(), false),
+        Err(_) => (host.trim_end_matches('.').to_ascii_lowercase(), true),
     };
+    // A machine chooses its name, which can look like another node's IP.
+    let is_named = |it: &Node| is_name && it.name() == host;
     let label = label_value(&host);
-    let rank = |it: &Node| (it.name() != host, it.label(ADDRESS_LABEL) != Some(&label), it.created());
+    let rank = |it: &Node| (!is_named(it), it.label(ADDRESS_LABEL) != Some(&label), it.created());
     let claims = |it: &&Node| {
-        it.name() == host || (!it.is_offline && it.addresses.iter().any(|other| other.eq_ignore_ascii_case(&host)))
+        is_named(it) || (!it.is_offline && it.addresses.iter().any(|other| other.eq_ignore_ascii_case(&host)))
     };
     let first = nodes.iter().filter(claims).min_by_key(|&it| (rank(it), it.name()))?;
     ((rank(first), first.name()) < (rank(node), node.name())).then_some(first)

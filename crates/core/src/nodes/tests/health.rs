@@ -57,6 +57,12 @@ fn one_node_holds_an_address() {
 }
 
 #[test]
+fn a_node_named_like_an_address_does_not_take_it() {
+    let nodes = [node("one", 1, SHARED, Some(SHARED), "True"), node(SHARED, 2, SHARED, None, "True")];
+    assert_eq!(nodes.each_ref().map(|it| desired_label(&nodes, it).unwrap()), [SHARED, "conflict"]);
+}
+
+#[test]
 fn add_ons_restart_when_their_node_gets_another_address() {
     let moves = |old, new| has_moved(&node("one", 1, SHARED, old, "True"), Some(new));
     assert!(moves(Some("10.0.2.9"), SHARED) && moves(Some("conflict"), SHARED));
