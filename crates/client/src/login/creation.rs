@@ -127,12 +127,18 @@ impl Login {
         if matches!(login.state.source, Source::File(_) | Source::Command(_)) {
             login.state.token = Some(Cached::new(login.renew().await?, 66));
         }
-        if let Some(stored) = stored.as_ref().filter(|it| it.grant().is_some() && it.grant() != login.grant()) {
-            // The earlier token is deleted even if its issuer is unreachable.
-            let _ = stored.revoke().await;
+        let Some(stored) = stored else { return Ok(login) };
+        let rejection = login.rejection().await;
+        let (kept, ended) = if rejection.is_some() { (&stored, &login) } else { (&login, &stored) };
+        if ended.grant().is_some() && ended.grant() != kept.grant() {
+            // The token is deleted even if its issuer is unreachable.
+            let _ = ended.revoke().await;
+        }
+        if let Some(rejection) = rejection {
+            bail!("{}\nYou are still logged in as {}.", errors::describe(&rejection), stored.user());
         }
         // The cached tokens can be another user's.
-        stored.map(Login::forget).transpose()?;
+        stored.forget()?;
         Ok(login)
     }
 

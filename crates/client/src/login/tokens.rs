@@ -111,10 +111,19 @@ impl Login {
                 };
                 renew.await.err()
             }
-            _ => match self.state.token.as_ref().and_then(|cached| size_problem(&cached.token.token)) {
-                Some(problem) => Some(anyhow::Error::msg(problem)),
-                None => self.personal_access().await.err(),
+            _ => match self.platform_token().await {
+                Ok(_) => self.rejection().await,
+                Err(error) => Some(error),
             },
+        }
+    }
+
+    /// Returns why the platform rejects the current token, if there is one. The login need not be stored.
+    pub(super) async fn rejection(&self) -> Option<anyhow::Error> {
+        let token = &self.state.token.as_ref()?.token.token;
+        match size_problem(token) {
+            Some(problem) => Some(anyhow::Error::msg(problem)),
+            None => call::<Vec<PersonalAccess>>(&self.state.server, ACCESS_PATH, Some(token), None).await.err(),
         }
     }
 
@@ -210,6 +219,7 @@ fn job_token(bytes: &[u8], source: &str) -> anyhow::Result<Token> {
     let claims = token
         .split('.')
         .nth(1)
+        .filter(|_| !token.contains(char::is_whitespace))
         .and_then(|part| serde_json::from_slice::<Value>(&URL_SAFE_NO_PAD.decode(part).ok()?).ok());
     let expiry = claims.and_then(|claims| Timestamp::from_second(claims["exp"].as_f64()? as i64).ok());
     let expires_at = expiry.with_context(|| format!("{source} must yield only a JSON Web Token with an expiry"))?;

@@ -44,6 +44,10 @@ async fn people_and_jobs_log_in_at_their_issuers() {
     assert_eq!(name_in(&job.cluster("test").await).await, "ci:shop-main");
     let foreign = format!("{login} --token-file {}", job.home.join("foreign").display());
     fixture.person("stranger").cannot(&foreign, "foreign job");
+    std::fs::write(job.home.join("header"), format!("Bearer {}", jobs.token("shop-main"))).expect("a file");
+    job.cannot(&format!("{login} --token-file header"), "must yield only a JSON Web Token");
+    // The job's later commands use its first login.
+    job.cannot(&foreign, "You are still logged in as ci:shop-main");
 
     let jane = fixture.person("jane");
     let mut command = jane.command();
