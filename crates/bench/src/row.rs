@@ -74,6 +74,8 @@ impl Row {
         let theirs: Option<Figure> = theirs.into();
         self.ratio = self.ratio.or(theirs.map(|theirs| self.result.value / theirs.value));
         self.peers.extend(theirs.map(|theirs| format!("{peer}: {}", theirs.in_units_of(self.result))));
+        // A row can have several targets for one peer.
+        self.peers.dedup();
         self
     }
 

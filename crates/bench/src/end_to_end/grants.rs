@@ -28,6 +28,8 @@ const CAPACITY: usize = 1000;
 /// The requests per second in `arrivals`.
 const RATE: u32 = 200;
 const ARRIVALS: usize = 4000;
+/// The side that runs first is often a tenth slower, so the sides take turns.
+const ROUNDS: usize = 3;
 /// The goal is 3.5 times the rate of release 0.2. The baseline, release 0.3, has reached 1.2 times.
 const SHARED_SPEEDUP: Ratio = Ratio::AtLeast(2.92);
 /// The goal is the same for dedicated clusters, where the baseline has reached 1.88 times.
@@ -39,15 +41,17 @@ pub(super) const SHARED: &str = "shared";
 #[tokio::main(flavor = "current_thread")]
 pub(crate) async fn shared(binary: &Path) -> Result<()> {
     let (count, target) = (scaled(REQUESTS), per_second(1000.0));
-    let [grants, cpu] = with_baseline(binary, 1, async |binary| measure_shared(binary, CLUSTERS, count).await).await?;
+    let [grants, cpu] =
+        with_baseline(binary, ROUNDS, async |binary| measure_shared(binary, CLUSTERS, count).await).await?;
     Row::new(format!("{} grants on {CLUSTERS} shared clusters", grouped(count)), grants.0)
         .at_least(target)
+        .versus(BASELINE, grants.1, Ratio::AtLeast(0.95))
         .versus(BASELINE, grants.1, SHARED_SPEEDUP)
         .report()?;
     Row::new("CPU time for each, including trailing writes", cpu.0).beside(BASELINE, cpu.1).report()?;
 
     let count = scaled(CAPACITY);
-    let [grants, _] = with_baseline(binary, 1, async |binary| measure_shared(binary, 1, count).await).await?;
+    let [grants, _] = with_baseline(binary, ROUNDS, async |binary| measure_shared(binary, 1, count).await).await?;
     Row::new(format!("{} grants on one shared cluster", grouped(count)), grants.0)
         .at_least(target)
         .beside(BASELINE, grants.1)
@@ -56,7 +60,7 @@ pub(crate) async fn shared(binary: &Path) -> Result<()> {
 
 #[tokio::main(flavor = "current_thread")]
 pub(crate) async fn dedicated(binary: &Path) -> Result<()> {
-    let [clusters, cpu] = with_baseline(binary, 1, measure_dedicated).await?;
+    let [clusters, cpu] = with_baseline(binary, ROUNDS, measure_dedicated).await?;
     Row::new(format!("{} new dedicated clusters", grouped(scaled(REQUESTS))), clusters.0)
         .versus(BASELINE, clusters.1, DEDICATED_SPEEDUP)
         .report()?;
