@@ -23,7 +23,8 @@ pub(super) const ISSUER_CA: &str = "issuer.crt";
 const VIEWS: [(&str, &str); 5] = [
     ("/", "/requests/TENANT/r"),
     ("/requests", "/requests/TENANT/r"),
-    ("/clusters", "/clusters/TENANT/"),
+    // A dedicated cluster links to its request.
+    ("/clusters", "/requests/TENANT/r"),
     ("/requests/TENANT/r0", "Conditions"),
     ("/search?q=r0", "/requests/TENANT/r0"),
 ];

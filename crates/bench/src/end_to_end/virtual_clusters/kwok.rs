@@ -50,7 +50,7 @@ async fn raise_quota(bench: &Bench<'_>) -> Result<()> {
     let path = format!("/apis/virtual.cluster.openmcp.cloud/v1alpha1/providerconfigs/{HOST}");
     let quota = json!({
         "pods": "2000", "count/pods": "2000", "secrets": "2000", "requests.cpu": "20", "requests.memory": "64Gi",
-        "limits.memory": "1Ti", "limits.ephemeral-storage": "4Ti",
+        "limits.memory": "4Ti", "limits.ephemeral-storage": "20Ti",
     });
     let config = send(&bench.platform, Method::PATCH, &path, &json!({"spec": {"quota": quota}})).await?;
     let is_passed = |condition: &Value| {
