@@ -210,9 +210,9 @@ export async function testSignIn(site, company) {
     const page = await startSignIn("/");
     await company.authenticate(page, user);
     await sees(page, cause);
-    // This also replaces the user's earlier login.
-    assert.match(await logIn(user, "! sh login.sh"), new RegExp(cause));
-    await hasGrants(user, grants - 1);
+    // The user's earlier login keeps its grant, and the two rejected ones lose theirs.
+    assert.match(await logIn(user, "! sh login.sh"), new RegExp(`${cause}.*You are still logged in`, "s"));
+    await hasGrants(user, grants);
     await page.close();
   });
 
