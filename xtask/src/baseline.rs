@@ -9,10 +9,24 @@ use tempfile::TempDir;
 
 use crate::run::{cargo, output, root, run, step, target_dir};
 
-/// The commit of the last release, 0.3. Its binary prints the version 0.2.0.
-pub(crate) const COMMIT: &str = "053ccec8c897425c9a976b7e873fa07e2df3d647";
-/// The names and commits of the releases whose public Rust items must keep working.
-pub(crate) const RELEASES: [(&str, &str); 2] = [("0.2", "45eed339c73efcf43889d6b3f9601e357c0d1847"), ("0.3", COMMIT)];
+/// A released commit.
+#[derive(Clone, Copy)]
+pub(crate) struct Release {
+    pub(crate) name: &'static str,
+    pub(crate) commit: &'static str,
+}
+
+const V0_2: Release = Release { name: "0.2", commit: "45eed339c73efcf43889d6b3f9601e357c0d1847" };
+/// Its binary prints the version 0.2.0.
+const V0_3: Release = Release { name: "0.3", commit: "053ccec8c897425c9a976b7e873fa07e2df3d647" };
+const V0_4: Release = Release { name: "0.4", commit: "e86548a1afbb3ddbcf89d899eed46511f6fe356b" };
+
+/// The releases whose public Rust items must keep working.
+pub(crate) const RELEASES: [Release; 3] = [V0_2, V0_3, V0_4];
+/// The release to which users can roll back.
+const LAST_RELEASE: Release = V0_4;
+/// The release to which the targets of the benchmarks refer.
+pub(crate) const BENCHMARK_BASELINE: Release = V0_3;
 
 /// Copies the source of `commit` into a temporary directory.
 pub(crate) fn export(commit: &str) -> Result<TempDir> {
@@ -30,26 +44,26 @@ pub(crate) fn export(commit: &str) -> Result<TempDir> {
     Ok(source)
 }
 
-/// Returns the path of the last release's `allot`, and builds it with its own release profile if it is missing.
+/// Returns the `allot` of the benchmarks' baseline, and builds it with its own release profile if it is missing.
 pub(crate) fn ensure_binary() -> Result<PathBuf> {
-    ensure_build("release", "--release")
+    ensure_build(BENCHMARK_BASELINE, "release", "--release")
 }
 
-/// Like [`ensure_binary`], but with the fastest build: unoptimized, and without the default features.
+/// Returns the last release's `allot` in the fastest build: unoptimized, and without the default features.
 pub(crate) fn ensure_debug_binary() -> Result<PathBuf> {
-    ensure_build("debug", "--no-default-features")
+    ensure_build(LAST_RELEASE, "debug", "--no-default-features")
 }
 
 /// `profile` is the directory to which Cargo writes a build with `flag`.
-fn ensure_build(profile: &str, flag: &str) -> Result<PathBuf> {
-    let dir = std::path::absolute(target_dir())?.join(format!("assets/allot-{COMMIT}/{profile}"));
+fn ensure_build(Release { name, commit }: Release, profile: &str, flag: &str) -> Result<PathBuf> {
+    let dir = std::path::absolute(target_dir())?.join(format!("assets/allot-{commit}/{profile}"));
     let (binary, build) = (dir.join("allot"), dir.join("build"));
     if !binary.is_file() {
-        let (source, mut command) = (export(COMMIT)?, cargo());
+        let (source, mut command) = (export(commit)?, cargo());
         command.current_dir(&source).args(["build", "--locked", flag, "--package=allot", "--bin=allot"]);
         command.env("CARGO_INCREMENTAL", "0").arg("--target-dir").arg(&build);
-        step(&format!("{profile} build of the last release"), || run(&mut command))?;
-        fs::rename(build.join(profile).join("allot"), &binary).context("cannot move the binary of the last release")?;
+        step(&format!("{profile} build of release {name}"), || run(&mut command))?;
+        fs::rename(build.join(profile).join("allot"), &binary).context("cannot move the binary of the release")?;
         fs::remove_dir_all(&build).with_context(|| format!("cannot remove {}", build.display()))?;
     }
     Ok(binary)

@@ -56,7 +56,7 @@ pub(crate) fn check(options: &Options) -> Result<()> {
     let current = dir.join("current");
     generate_json(&root(), &dir, &crates, &current)?;
     let tool = install_tool()?;
-    all(baseline::RELEASES.into_iter().map(|(release, commit)| {
+    all(baseline::RELEASES.into_iter().map(|baseline::Release { name: release, commit }| {
         let baseline = ensure_baseline(commit, &dir, &crates)?;
         all(crates.iter().map(|name| {
             let mut command = Command::new(&tool);

@@ -41,7 +41,7 @@ fn render_parts<'a>(description: &str, reports: &[Report<'a>]) -> Parts<'a> {
         parts.entry(*table).or_insert_with(|| render_results(table, reports));
     }
     parts.insert("run", description.to_owned());
-    let [.., (release, commit)] = baseline::RELEASES;
+    let baseline::Release { name: release, commit } = baseline::BENCHMARK_BASELINE;
     parts.insert("baseline", format!("The *baseline* is release {release}, commit {commit:.8}.\n"));
     parts.insert("headlines", render_headlines(reports));
     parts.insert("targets", render_targets(reports));
