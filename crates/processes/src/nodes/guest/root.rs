@@ -124,6 +124,15 @@ fn mount_programs(boot: &Boot) -> Result<()> {
         paths.insert(program);
     }
     paths.retain(|path| !is_system(path));
+    // From version 1.2, runc executes itself again through an overlay of its directory. An overlay shows no mounts, so
+    // runc would find the empty mount point. A mount of the whole directory would expose the user's other files.
+    if let Some(runc) = boot.programs.get("runc").map(fs::canonicalize).transpose()?
+        && paths.remove(&runc)
+    {
+        let copy = inside(&runc);
+        fs::create_dir_all(copy.with_file_name(""))?;
+        fs::copy(&runc, &copy).with_context(|| format!("cannot copy {}", runc.display()))?;
+    }
     paths.iter().try_for_each(|path| bind_read_only(path, &inside(path)))
 }
 
