@@ -12,6 +12,7 @@ use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::reasons::HostCondition;
 use allotment_api::tenancy::Quota;
 use allotment_apiserver::is_quota_resource;
+use allotment_core::nodes::pins;
 use allotment_machinery::duration::parse_flag;
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::{self, Map, Value};
@@ -21,7 +22,6 @@ use ipnet::IpNet;
 
 /// The Pods of CoreDNS that count against no quota: one that is terminating, and its replacement.
 pub(crate) const FREE_DNS_PODS: usize = 2;
-const DNS_IMAGE: &str = "registry.k8s.io/coredns/coredns:v1.13.1";
 /// Long enough for a database member to start elsewhere, and short enough for a maintenance window.
 const DEFAULT_DRAIN_DELAY: Duration = Duration::from_secs(3600);
 
@@ -110,8 +110,11 @@ impl Settings {
             annotations: traffic::AllowedAnnotations::new(&spec.allowed_annotations),
             egress: spec.egress.clone(),
             egress_ipv6: spec.egress_ipv6.unwrap_or(true),
-            dns_image: spec.dns_image.as_deref().unwrap_or(DNS_IMAGE).to_owned(),
-            busybox_image: spec.busybox_image.as_deref().unwrap_or(allotment_core::nodes::images::BUSYBOX).to_owned(),
+            dns_image: spec.dns_image.clone().unwrap_or_else(|| pins::COREDNS.reference(pins::DEFAULT_REGISTRY)),
+            busybox_image: spec
+                .busybox_image
+                .clone()
+                .unwrap_or_else(|| pins::BUSYBOX.reference(pins::DEFAULT_REGISTRY)),
             features: Vec::new(),
         }
     }

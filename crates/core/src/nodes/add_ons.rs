@@ -9,7 +9,7 @@ use allotment_machinery::yaml;
 use serde_json::{Value, json};
 
 use super::images::{INGRESS, LOAD_BALANCERS, METRICS, NETWORK_POLICIES, OPTIONAL_ADD_ONS, VOLUME_HELPER, VOLUMES};
-use super::{Node, NodeNetwork, PoolSummary, images};
+use super::{Node, NodeNetwork, PoolSummary, images, pins};
 use crate::releases::{ClusterProfile, Payload};
 
 macro_rules! embed {
@@ -89,17 +89,17 @@ impl AddOns {
             (embed!("join"), !network.is_local, None),
             (embed!("tunnel"), has_tunnel, None),
             (embed!("kube-proxy"), true, Some(images::kube_proxy(registry, &version.to_string()))),
-            (embed!("coredns"), true, Some(images::coredns(registry))),
-            (embed!("konnectivity-agent"), has_tunnel, Some(images::konnectivity(registry, "proxy-agent"))),
-            (embed!("network-policies"), is_enabled(NETWORK_POLICIES), Some(images::KUBE_ROUTER.to_owned())),
-            (embed!("volumes"), is_enabled(VOLUMES), Some(images::LOCAL_PATH_PROVISIONER.to_owned())),
-            (embed!("ingress"), is_enabled(INGRESS), Some(images::TRAEFIK.to_owned())),
-            (embed!("metrics"), has_metrics, Some(images::metrics_server(registry))),
+            (embed!("coredns"), true, Some(pins::COREDNS.reference(registry))),
+            (embed!("konnectivity-agent"), has_tunnel, Some(pins::KONNECTIVITY.reference(registry))),
+            (embed!("network-policies"), is_enabled(NETWORK_POLICIES), Some(pins::KUBE_ROUTER.reference(registry))),
+            (embed!("volumes"), is_enabled(VOLUMES), Some(pins::LOCAL_PATH_PROVISIONER.reference(registry))),
+            (embed!("ingress"), is_enabled(INGRESS), Some(pins::TRAEFIK.reference(registry))),
+            (embed!("metrics"), has_metrics, Some(pins::METRICS_SERVER.reference(registry))),
             (embed!("metrics-api"), has_metrics && input.serves_metrics, None),
             ((LOAD_BALANCERS, ""), is_enabled(LOAD_BALANCERS), None),
         ];
         let (mut variables, mut files) = (variables(input), BTreeMap::new());
-        let helper = settings.images.get(VOLUME_HELPER).map_or(images::BUSYBOX, String::as_str);
+        let helper = settings.images.get(VOLUME_HELPER).cloned().unwrap_or_else(|| pins::BUSYBOX.reference(registry));
         variables.insert("HELPER_IMAGE", json!(helper).to_string());
         for ((name, template), is_needed, image) in components {
             if is_needed && !settings.disabled.iter().any(|disabled| disabled == name) {

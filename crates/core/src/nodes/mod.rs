@@ -10,6 +10,7 @@ mod load_balancers;
 mod machine;
 mod network;
 mod node;
+pub mod pins;
 mod pool;
 mod pool_status;
 mod problem;

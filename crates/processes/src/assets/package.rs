@@ -3,7 +3,7 @@
 use std::fmt;
 
 use allotment_api::controlplanes::ComponentKind;
-use allotment_core::nodes::images::{COREDNS_VERSION, KONNECTIVITY_VERSION};
+use allotment_core::nodes::pins;
 use allotment_machinery::version::Version;
 
 /// An upstream project whose version the user selects.
@@ -84,14 +84,15 @@ impl Package {
 
     /// Returns the version to install if the package is a tool, of which one copy serves every Kubernetes version.
     pub(super) fn tool_version(self) -> Option<Version> {
-        match self {
-            Package::Etcd | Package::Kubernetes | Package::Scheduler | Package::Kubelet => None,
-            Package::Containerd => Some(Version::new(2, 3, 9)),
-            Package::Runc => Some(Version::new(1, 4, 5)),
-            Package::CniPlugins => Some(Version::new(1, 9, 1)),
-            Package::CoreDns => COREDNS_VERSION.parse().ok(),
-            Package::Konnectivity => KONNECTIVITY_VERSION.parse().ok(),
-        }
+        let pin = match self {
+            Package::Etcd | Package::Kubernetes | Package::Scheduler | Package::Kubelet => return None,
+            Package::Containerd => pins::CONTAINERD,
+            Package::Runc => pins::RUNC,
+            Package::CniPlugins => pins::CNI_PLUGINS,
+            Package::CoreDns => pins::COREDNS.pin,
+            Package::Konnectivity => pins::KONNECTIVITY.pin,
+        };
+        pin.version.parse().ok()
     }
 
     pub(super) fn is_tool(self) -> bool {
@@ -112,5 +113,22 @@ impl fmt::Display for Package {
             Package::CoreDns => "CoreDNS",
             Package::Konnectivity => "konnectivity",
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use allotment_core::controlplanes::Channels;
+
+    use super::*;
+
+    #[test]
+    fn set_up_selects_the_pinned_control_plane() {
+        let channels = Channels::embedded();
+        for (project, pin) in [(Project::Kubernetes, pins::KUBERNETES), (Project::Etcd, pins::ETCD)] {
+            let releases = channels.versions(project.component()).map(|(version, _)| version);
+            let newest = releases.filter(|version| !version.is_pre_release()).max().unwrap();
+            assert_eq!(newest.to_string(), pin.version);
+        }
     }
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use allotment_controllers::nodes::DesiredMachine;
-use allotment_core::nodes::images;
+use allotment_core::nodes::{images, pins};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_machinery::version::Version;
 use allotment_system::files::create_private_dir;
@@ -86,7 +86,7 @@ impl Preloader {
         let all = [
             image(SANDBOX_IMAGE.to_owned(), &shell, &["sh", "-c", SANDBOX_SCRIPT], NON_ROOT),
             proxy.map(|image| ProgramImage { scripts, ..image }),
-            image(images::coredns(registry), &[self.assets.find_tool("coredns")], &["coredns"], NON_ROOT),
+            image(pins::COREDNS.reference(registry), &[self.assets.find_tool("coredns")], &["coredns"], NON_ROOT),
         ];
         all.into_iter().flatten().collect()
     }
