@@ -1,15 +1,16 @@
 #!/usr/bin/env bash
 # Usage: laptop.sh ALLOT
-# Makes an empty sandbox look like a laptop: it gets the ordinary user 2000, a download server and a registry with stand-ins for
-# the upstream images. The user's programs, web.tar and the downloads are in the directory that this script prints.
+# Makes an empty sandbox look like a laptop without a container runtime. It gets the ordinary user 2000, a download server with the
+# pinned programs, and a registry with stand-ins for the pinned images. The user's programs, web.tar and the downloads are in the
+# directory that this script prints.
 set -euo pipefail
 : "${NODE_IMAGES:?run this under cargo xtask node --empty}"
 HERE=$(dirname "$(realpath "$0")")
-readonly HERE DIR=$ALLOTMENT_NODE/laptop REGISTRY=192.0.2.1:5000 KUBERNETES=1.34.3 PACKAGES=$NODE_ASSETS/laptop
+readonly HERE DIR=$ALLOTMENT_NODE/laptop REGISTRY=192.0.2.1:5000 PACKAGES=$NODE_ASSETS/laptop PINNED=$NODE_ASSETS/pinned
 readonly OCI=application/vnd.oci.image
 
-constant() {
-    sed -n "s/^pub const $1: &str = \"\(.*\)\";/\1/p" "$HERE/../../crates/core/src/nodes/images.rs"
+pin() {
+    "$NODE_XTASK" pin "$@"
 }
 
 add_user() {
@@ -38,17 +39,49 @@ publish() {
     (cd "$dir" && sha256sum "${1##*/}" > "$2")
 }
 
-start_download_server() {
-    local name dns etcd
-    for name in kube-{apiserver,controller-manager,scheduler,proxy} kubelet; do
-        publish "release/v$KUBERNETES/bin/linux/amd64/$name" "$name.sha256" "$NODE_PROGRAMS/$KUBERNETES/$name"
+# Usage: publish_archive PATH CHECKSUM_FILE PREFIX SOURCE_DIRECTORY PROGRAM...
+# PREFIX is the directory that the programs have in upstream's archive.
+publish_archive() {
+    tar --create --directory "$4" --transform "s,^,$3," "${@:5}" | gzip -1 > "$DIR/archive"
+    publish "$1" "$2" "$DIR/archive"
+}
+
+publish_kubernetes() {
+    local program name release
+    release=release/v$(pin kubernetes)/bin/linux/amd64
+    for program in "$ALLOTMENT_KUBERNETES"/kube-{apiserver,controller-manager} "$PINNED"/{kube-scheduler,kube-proxy,kubelet}; do
+        name=${program##*/}
+        publish "$release/$name" "$name.sha256" "$program"
+        # These files have only the checksum.
+        truncate --size 64 "$DIR/downloads/$release/$name.sha256"
     done
-    etcd=$("$ALLOTMENT_KUBERNETES/etcd" --version | awk 'NR == 1 { print $3 }') dns=$(constant COREDNS_VERSION)
-    tar --create --directory "$ALLOTMENT_KUBERNETES" etcd etcdutl | gzip -1 > "$DIR/archive"
-    publish "etcd-io/etcd/releases/download/v$etcd/etcd-v$etcd-linux-amd64.tar.gz" SHA256SUMS "$DIR/archive"
-    tar --create --directory "$NODE_ASSETS/conda/bin" coredns | gzip -1 > "$DIR/archive"
-    name=coredns_${dns}_linux_amd64.tgz
-    publish "coredns/coredns/releases/download/v$dns/$name" "$name.sha256" "$DIR/archive"
+}
+
+# The paths are those of dl.k8s.io and of the releases on GitHub.
+start_download_server() {
+    local version name
+    publish_kubernetes
+
+    version=$(pin etcd)
+    name=etcd-v$version-linux-amd64
+    publish_archive "etcd-io/etcd/releases/download/v$version/$name.tar.gz" SHA256SUMS "$name/" "$ALLOTMENT_KUBERNETES" etcd etcdutl
+
+    version=$(pin containerd)
+    name=containerd-static-$version-linux-amd64.tar.gz
+    publish_archive "containerd/containerd/releases/download/v$version/$name" "$name.sha256sum" bin/ \
+        "$PINNED" containerd containerd-shim-runc-v2 ctr
+
+    publish "opencontainers/runc/releases/download/v$(pin runc)/runc.amd64" runc.sha256sum "$PINNED/runc"
+
+    version=$(pin cni-plugins)
+    name=cni-plugins-linux-amd64-v$version.tgz
+    publish_archive "containernetworking/plugins/releases/download/v$version/$name" "$name.sha256" ./ \
+        "$PINNED" bridge host-local loopback portmap ptp
+
+    version=$(pin coredns)
+    name=coredns_${version}_linux_amd64.tgz
+    publish_archive "coredns/coredns/releases/download/v$version/$name" "$name.sha256" '' "$PINNED" coredns
+
     busybox httpd -p 192.0.2.1:8000 -h "$DIR/downloads"
 }
 
@@ -121,23 +154,23 @@ push() {
 push_images() {
     local name extensions=/usr/lib/x86_64-linux-gnu/xtables
     add_busybox
-    push "$(constant BUSYBOX)"
+    push "$(pin --image busybox)"
     add redis-server "$PACKAGES/usr/bin/redis-check-rdb"
     push docker.io/library/redis:7
     add local-path-provisioner "$ALLOTMENT_KUBERNETES/local-path-provisioner"
-    push "$(constant LOCAL_PATH_PROVISIONER)"
+    push "$(pin --image local-path-provisioner)"
     add traefik "$NODE_ASSETS/traefik/bin/traefik"
-    push "$(constant TRAEFIK)" traefik
+    push "$(pin --image traefik)" traefik
     add_busybox
     add kube-router "$ALLOTMENT_KUBERNETES/network-policies"
     for name in ipset iptables{,-save,-restore}; do add "$name" "/usr/sbin/$name"; done
     cp --recursive --parents $extensions /etc/protocols "$DIR/files"
     add_libraries $extensions/*.so
-    push "$(constant KUBE_ROUTER)" kube-router
+    push "$(pin --image kube-router)" kube-router
     if [[ ,$NODE_ADD_ONS, == *,metrics,* ]]; then
         add metrics-server "$ALLOTMENT_KUBERNETES/metrics-server"
         mkdir "$DIR/files/tmp"
-        push "registry.k8s.io/metrics-server/metrics-server:v$(constant METRICS_SERVER_VERSION)" metrics-server
+        push "$(pin --image metrics-server)" metrics-server
     fi
 }
 
@@ -152,6 +185,16 @@ write_web_image() {
     tar --create --file "$DIR/web.tar" --directory "$DIR/layout" .
 }
 
+# Leaves only the packages that the README asks for. The changes exist only in the sandbox's mount namespace.
+remove_container_tools() {
+    local dir
+    [[ $(findmnt --noheadings --output SOURCE --target /usr/sbin) == *sbin ]]
+    rm -rf /usr/{bin,sbin}/{busybox,containerd*,ctr,docker,ip{,6}tables*,ipset,podman,runc} /usr/lib/cni
+    for dir in /opt/cni /usr/libexec/cni /usr/local/{bin,sbin}; do
+        if [[ -d $dir ]]; then mount --types tmpfs --options mode=755 hidden $dir; fi
+    done
+}
+
 {
     add_user "$1"
     start_registry
@@ -159,5 +202,6 @@ write_web_image() {
     push_images
     write_web_image
     wait $!
+    remove_container_tools
 } > /var/log/laptop.log 2>&1 < /dev/null
 echo "$DIR"

@@ -43,7 +43,7 @@ add_laptop() {
 # The kernel needs modules to read its disk.
 create_initrd() {
     local module
-    install -D /usr/bin/busybox initrd/busybox
+    install -D "$NODE_ASSETS/debian/bin/busybox" initrd/busybox
     mkdir initrd/guest
     {
         echo '#!/busybox sh'
@@ -56,7 +56,7 @@ create_initrd() {
         echo 'exec switch_root /guest /test/qemu-guest.sh'
     } | sed -E 's,\b(insmod|mount|switch_root) ,/busybox &,g' > initrd/init
     chmod +x initrd/init
-    (cd initrd && find . | busybox cpio -o -H newc) > "$GUEST/initrd"
+    (cd initrd && find . | ./busybox cpio -o -H newc) > "$GUEST/initrd"
 }
 
 add_programs

@@ -5,10 +5,6 @@
 set -euo pipefail
 : "${NODE_IMAGES:?run this under cargo xtask node}"
 
-version() {
-    sed -n "s/^pub const $1_VERSION: &str = \"\(.*\)\";/v\1/p" "$(dirname "$0")/../../crates/core/src/nodes/images.rs"
-}
-
 image() {
     "$NODE_XTASK" image --user 0 --output - --tag "$1" --binary "${@:2}"
 }
@@ -16,10 +12,10 @@ image() {
 build() {
     local conda=$NODE_ASSETS/conda/bin
     case $1 in
-        busybox) image busybox:1.37.0 /usr/bin/busybox ;;
-        coredns) image "registry.k8s.io/coredns/coredns:$(version COREDNS)" "$conda/coredns" ;;
+        busybox) image "busybox:$("$NODE_XTASK" pin busybox)" /usr/bin/busybox ;;
+        coredns) image "$("$NODE_XTASK" pin --image coredns)" "$conda/coredns" ;;
         kube-proxy) image "registry.k8s.io/$1:$("$conda/$1" --version | cut -d ' ' -f 2)" "$conda/$1" --with /usr/sbin/nft ;;
-        *) image "registry.k8s.io/kas-network-proxy/$1:$(version KONNECTIVITY)" "$ALLOTMENT_KUBERNETES/$1" ;;
+        *) image "registry.k8s.io/kas-network-proxy/$1:v$("$NODE_XTASK" pin konnectivity)" "$ALLOTMENT_KUBERNETES/$1" ;;
     esac
 }
 

@@ -21,6 +21,7 @@ mod live;
 mod node;
 mod npm;
 mod openapi;
+mod pins;
 mod python;
 mod release;
 mod requirements;
@@ -151,6 +152,14 @@ enum Task {
     Generate(Generate),
     /// Compare the OpenAPI documents of `allot up` with those that Kubernetes publishes
     Openapi,
+    /// Print the pinned version of a program, for the scripts of the test node
+    #[command(hide = true)]
+    Pin {
+        name: String,
+        /// Print the name of its image instead
+        #[arg(long)]
+        image: bool,
+    },
     /// Check the dependency rules between crates
     Edges,
     /// Check module comments, file lengths, forbidden strings and documentation links
@@ -206,6 +215,7 @@ fn main() -> Result<ExitCode> {
         Task::Generate(Generate::Types { check }) => generate::types(check),
         Task::Generate(Generate::Versions { check }) => generate::versions(check),
         Task::Openapi => openapi::check(),
+        Task::Pin { name, image } => pins::print(&name, image),
         Task::Edges => edges::check(),
         Task::Tidy => tidy::check(),
     }

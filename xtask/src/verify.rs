@@ -11,7 +11,7 @@ use crate::run::{cargo, concurrently, root, run, step};
 use crate::runner::{self, Job, Plan};
 use crate::rust_tests::{self, Mode, Test};
 use crate::soak::{self, Part};
-use crate::{artifacts, assets, checks, edges, envtest, faults, tidy};
+use crate::{artifacts, assets, checks, edges, envtest, faults, pins, tidy};
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -42,6 +42,7 @@ pub(crate) fn verify(options: &Options) -> Result<bool> {
         step("format", || run(cargo().args(["fmt", "--all", "--check"])))?;
         step("tidy", tidy::check)?;
         step("edges", edges::check)?;
+        step("pins", pins::check)?;
         let install = || {
             Requirement::value_variants().iter().for_each(|requirement| machine.install(&[*requirement]));
             Ok(())
@@ -90,6 +91,7 @@ pub(crate) fn external() -> Result<bool> {
 /// Formats the code and updates generated files, with the build of `verify`.
 pub(crate) fn fix() -> Result<()> {
     step("format", || run(cargo().args(["fmt", "--all"])))?;
+    step("pins", pins::update_page)?;
     let tests = build(&[])?;
     step("CRDs and API references", || run(Command::new(artifacts::program("generate")?).current_dir(root())))?;
     step("other generated files", || {

@@ -1,4 +1,4 @@
-//! Builds kube-apiserver, kube-controller-manager, etcd and konnectivity from the Go modules pinned in `tests/kube`.
+//! Builds Kubernetes, etcd, the container runtime and other programs from the Go modules pinned in `tests/kube`.
 //! The binaries are rebuilt only when the module files change.
 
 use std::path::{Path, PathBuf};
@@ -17,33 +17,75 @@ pub(crate) struct Module {
     programs: &'static [(&'static str, &'static str)],
 }
 
-const MODULES: &[Module] = &[
-    Module {
-        dir: "etcd",
-        versioned: "go.etcd.io/etcd/server/v3",
-        programs: &[
-            ("etcd", "go.etcd.io/etcd/server/v3"),
-            ("etcdctl", "go.etcd.io/etcd/etcdctl/v3"),
-            ("etcdutl", "go.etcd.io/etcd/etcdutl/v3"),
-        ],
-    },
-    Module {
-        dir: "kube",
-        versioned: "k8s.io/kubernetes",
-        programs: &[
-            ("kube-apiserver", "k8s.io/kubernetes/cmd/kube-apiserver"),
-            ("kube-controller-manager", "k8s.io/kubernetes/cmd/kube-controller-manager"),
-        ],
-    },
-    Module {
-        dir: "konnectivity",
-        versioned: "sigs.k8s.io/apiserver-network-proxy",
-        programs: &[
-            ("proxy-server", "sigs.k8s.io/apiserver-network-proxy/cmd/server"),
-            ("proxy-agent", "sigs.k8s.io/apiserver-network-proxy/cmd/agent"),
-        ],
-    },
-];
+pub(crate) const ETCD: Module = Module {
+    dir: "etcd",
+    versioned: "go.etcd.io/etcd/server/v3",
+    programs: &[
+        ("etcd", "go.etcd.io/etcd/server/v3"),
+        ("etcdctl", "go.etcd.io/etcd/etcdctl/v3"),
+        ("etcdutl", "go.etcd.io/etcd/etcdutl/v3"),
+    ],
+};
+
+const CONTROL_PLANE: Module = Module {
+    dir: "kube",
+    versioned: "k8s.io/kubernetes",
+    programs: &[
+        ("kube-apiserver", "k8s.io/kubernetes/cmd/kube-apiserver"),
+        ("kube-controller-manager", "k8s.io/kubernetes/cmd/kube-controller-manager"),
+    ],
+};
+
+pub(crate) const KONNECTIVITY: Module = Module {
+    dir: "konnectivity",
+    versioned: "sigs.k8s.io/apiserver-network-proxy",
+    programs: &[
+        ("proxy-server", "sigs.k8s.io/apiserver-network-proxy/cmd/server"),
+        ("proxy-agent", "sigs.k8s.io/apiserver-network-proxy/cmd/agent"),
+    ],
+};
+
+const MODULES: &[Module] = &[ETCD, CONTROL_PLANE, KONNECTIVITY];
+
+pub(crate) const NODE_COMPONENTS: Module = Module {
+    programs: &[
+        ("kube-scheduler", "k8s.io/kubernetes/cmd/kube-scheduler"),
+        ("kube-proxy", "k8s.io/kubernetes/cmd/kube-proxy"),
+        ("kubelet", "k8s.io/kubernetes/cmd/kubelet"),
+    ],
+    ..CONTROL_PLANE
+};
+
+pub(crate) const CONTAINERD: Module = Module {
+    dir: "containerd",
+    versioned: "github.com/containerd/containerd/v2",
+    programs: &[
+        ("containerd", "github.com/containerd/containerd/v2/cmd/containerd"),
+        ("containerd-shim-runc-v2", "github.com/containerd/containerd/v2/cmd/containerd-shim-runc-v2"),
+        ("ctr", "github.com/containerd/containerd/v2/cmd/ctr"),
+    ],
+};
+
+pub(crate) const RUNC: Module = Module {
+    dir: "runc",
+    versioned: "github.com/opencontainers/runc",
+    programs: &[("runc", "github.com/opencontainers/runc")],
+};
+
+pub(crate) const CNI_PLUGINS: Module = Module {
+    dir: "cni-plugins",
+    versioned: "github.com/containernetworking/plugins",
+    programs: &[
+        ("bridge", "github.com/containernetworking/plugins/plugins/main/bridge"),
+        ("host-local", "github.com/containernetworking/plugins/plugins/ipam/host-local"),
+        ("loopback", "github.com/containernetworking/plugins/plugins/main/loopback"),
+        ("portmap", "github.com/containernetworking/plugins/plugins/meta/portmap"),
+        ("ptp", "github.com/containernetworking/plugins/plugins/main/ptp"),
+    ],
+};
+
+pub(crate) const COREDNS: Module =
+    Module { dir: "coredns", versioned: "github.com/coredns/coredns", programs: &[("coredns", ".")] };
 
 /// The modules that only a soak run builds.
 const SOAK_MODULES: &[Module] = &[Module {
@@ -88,6 +130,21 @@ pub(super) fn build(dir: &Path) -> Result<PathBuf> {
         module.build(dir)?;
     }
     Ok(dir.to_owned())
+}
+
+/// Builds the programs that the set-up downloads into `dir`, except for those of [`build`].
+///
+/// `libseccomp` is a directory with Debian's unpacked development package.
+pub(super) fn build_for_laptop(dir: &Path, libseccomp: &Path) -> Result<()> {
+    for module in [NODE_COMPONENTS, CONTAINERD, CNI_PLUGINS, COREDNS] {
+        module.build(dir)?;
+    }
+    // Upstream's runc is a static program with seccomp. These variables replace pkg-config, which may be missing.
+    RUNC.build_with(dir, |go| {
+        go.arg("-tags=seccomp,netgo,osusergo").env("PKG_CONFIG", "true");
+        go.env("CGO_CFLAGS", format!("-O2 '-I{}/usr/include'", libseccomp.display()));
+        go.env("CGO_LDFLAGS", format!("-static '-L{}/usr/lib/x86_64-linux-gnu' -lseccomp", libseccomp.display()));
+    })
 }
 
 /// Adds the previous Kubernetes release, Cluster API and Flux to `dir`.
@@ -167,11 +224,22 @@ pub(super) fn build_for_node_soak(dir: &Path) -> Result<()> {
 impl Module {
     /// Builds the programs into `dir` if they are missing or outdated.
     pub(crate) fn build(&self, dir: &Path) -> Result<()> {
-        let read = |name: &str| {
-            let path = self.module_dir().join(name);
-            std::fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))
-        };
-        let expected = read("go.mod")? + &read("go.sum")?;
+        self.build_with(dir, |_| {})
+    }
+
+    /// Returns the version of the project whose programs the module builds, as its `go.mod` requires it.
+    pub(crate) fn program_version(&self) -> Result<String> {
+        // metrics-server reports the version of a library instead of its own.
+        let project = if self.dir == METRICS_SERVER.dir { "sigs.k8s.io/metrics-server" } else { self.versioned };
+        let go_mod = self.read("go.mod")?;
+        let requirement = go_mod.split_once(&format!("{project} v"));
+        let version = requirement.and_then(|(_, rest)| rest.split_whitespace().next());
+        Ok(version.with_context(|| format!("tests/kube/{}/go.mod does not require {project}", self.dir))?.to_owned())
+    }
+
+    /// Works like [`Self::build`]. `configure` adds flags and variables to `go build`.
+    fn build_with(&self, dir: &Path, configure: impl Fn(&mut Command)) -> Result<()> {
+        let expected = self.read("go.mod")? + &self.read("go.sum")?;
         let stamp = dir.join(format!("{}.sources", self.dir));
         let all_exist = self.programs.iter().all(|(name, _)| dir.join(name).is_file());
         if all_exist && std::fs::read_to_string(&stamp).is_ok_and(|built| built == expected) {
@@ -185,7 +253,9 @@ impl Module {
             let flags = format!("-ldflags={}", linker_flags(version));
             let verb: &[&str] =
                 if name.split('.').any(|part| part == "test") { &["test", "-c", "-vet=off"] } else { &["build"] };
-            run(self.go()?.args(verb).args([&flags, "-o"]).arg(&out).arg(package))?;
+            let mut go = self.go()?;
+            configure(go.args(verb));
+            run(go.args([&flags, "-o"]).arg(&out).arg(package))?;
         }
         std::fs::write(&stamp, expected).with_context(|| format!("cannot write {}", stamp.display()))
     }
@@ -193,6 +263,11 @@ impl Module {
     /// Returns the directory of the versioned dependency in Go's module cache.
     fn source(&self) -> Result<PathBuf> {
         Ok(output(self.go()?.args(["list", "-m", "-f", "{{.Dir}}", self.versioned]))?.trim().into())
+    }
+
+    fn read(&self, file: &str) -> Result<String> {
+        let path = self.module_dir().join(file);
+        std::fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))
     }
 
     fn module_dir(&self) -> PathBuf {

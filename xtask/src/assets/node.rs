@@ -14,7 +14,7 @@ const CONDA_PACKAGES: &[&str] = &["kubernetes-server=1.34.3", "kubernetes-client
 /// The Debian release determines the versions.
 pub(crate) const DEBIAN_PACKAGES: &[&str] =
     &["busybox-static", "containerd", "containernetworking-plugins", "ipset", "iptables", "nftables", "runc"];
-const TRAEFIK: &str = "traefik=3.7.1";
+pub(crate) const TRAEFIK: &str = "traefik=3.7.1";
 /// The release that [`TRAEFIK`] supports, as a Go module, and the module's checksum.
 const GATEWAY_API: &str = "sigs.k8s.io/gateway-api@v1.5.1";
 const GATEWAY_API_SUM: &str = "h1:RqVRIlkhLhUO8wOHKTLnTJA6o/1un4po4/6M1nRzdd0=";
@@ -46,9 +46,13 @@ pub(crate) fn install_traefik() -> Result<()> {
     })
 }
 
-/// Adds the packages of `tests/node/laptop.sh` to the directory of [`install`].
+/// Adds the packages and the pinned programs of `tests/node/laptop.sh` to the directory of [`install`].
 pub(crate) fn install_laptop() -> Result<()> {
-    ensure_installed(&install()?.join("laptop"), &["redis-tools", "uidmap"], unpack_debian_closure)
+    let dir = install()?.canonicalize()?;
+    ensure_installed(&dir.join("laptop"), &["redis-tools", "uidmap"], unpack_debian_closure)?;
+    let libseccomp = dir.join("libseccomp");
+    ensure_installed(&libseccomp, &["libseccomp-dev"], unpack_debian)?;
+    super::go::build_for_laptop(&dir.join("pinned"), &libseccomp)
 }
 
 /// Installs two consecutive releases of Kubernetes, and returns the parent of their directories.

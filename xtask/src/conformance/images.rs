@@ -12,6 +12,7 @@ use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 
 use crate::assets;
+use crate::pins::{self, PinnedImage};
 use crate::release::layout::Layout;
 use crate::run::{info, output, root, run};
 
@@ -19,8 +20,8 @@ pub(super) const ARCHIVE: &str = "images.tar";
 const PACKAGES: &[&str] =
     &["bash", "bind9-dnsutils", "busybox", "coreutils", "curl", "libc-bin", "netcat-openbsd", "nginx"];
 /// The images that a host uses by default, and their programs among those of the test node.
-const HOST_IMAGES: [(&str, &str); 2] =
-    [("busybox:1.37.0", "debian/bin/busybox"), ("registry.k8s.io/coredns/coredns:v1.13.1", "conda/bin/coredns")];
+const HOST_IMAGES: [(PinnedImage, &str); 2] =
+    [(pins::BUSYBOX, "debian/bin/busybox"), (pins::COREDNS, "conda/bin/coredns")];
 const BASE_FILES: [(&str, &str); 3] = [
     ("etc/passwd", "root:x:0:0::/root:/bin/sh\nnobody:x:65534:65534::/:/bin/false\n"),
     ("etc/group", "root:x:0:\nnogroup:x:65534:\n"),
@@ -110,7 +111,8 @@ pub(super) fn ensure(dir: &Path, source: &Path, names: &[String]) -> Result<()> 
 pub(super) fn import(dir: &Path) -> Result<()> {
     output(Command::new("ctr").args(["--namespace=k8s.io", "images", "import"]).arg(dir.join(ARCHIVE)))?;
     let programs = PathBuf::from(std::env::var_os("NODE_ASSETS").context("NODE_ASSETS is not set")?);
-    for (name, program) in HOST_IMAGES {
+    for (image, program) in HOST_IMAGES {
+        let name = image.reference(pins::DEFAULT_REGISTRY);
         output(Command::new(root().join("tests/node/image.sh")).arg(name).arg(programs.join(program)))?;
     }
     Ok(())

@@ -90,8 +90,9 @@ fn seems_installed(requirement: Requirement) -> bool {
 fn installation(requirement: Requirement) -> Cost {
     let (core_minutes, gigabytes) = match requirement {
         Requirement::Kubernetes => (16.0, 4.0),
+        Requirement::Kubelet => (10.0, 3.0),
         Requirement::Conformance => (5.0, 3.0),
-        Requirement::Clients | Requirement::PackagedKubernetes | Requirement::Kubelet => (1.0, 1.0),
+        Requirement::Clients | Requirement::PackagedKubernetes => (1.0, 1.0),
         Requirement::Browser | Requirement::Go | Requirement::Nodejs => (0.5, 0.4),
         _ => (0.2, 0.1),
     };
