@@ -59,7 +59,7 @@ pub const BUSYBOX: PinnedImage = PinnedImage {
     tag_prefix: "",
 };
 pub const KUBE_ROUTER: PinnedImage = PinnedImage {
-    pin: Pin { name: "kube-router", version: "2.1.0" },
+    pin: Pin { name: "kube-router", version: "2.11.1" },
     registry: DOCKER_HUB,
     repository: "cloudnativelabs/kube-router",
     tag_prefix: "v",
