@@ -24,6 +24,7 @@ subjects:
 ---
 # These scripts adapt how kube-router writes its rules:
 # - It learns the address of a new Pod late. A dropped packet is sent again, where a rejected one would fail the Pod's first connection.
+# - Its rules for bridges would make the kernel load br_netfilter, which affects the whole machine. The Pod network has no bridge.
 # - Without root, a transaction must fit a socket's default buffer, which holds the rules of about 15 Pods.
 # - It only logs a failure, so the result is recorded for the readiness probe.
 apiVersion: v1
@@ -36,7 +37,7 @@ data:
     #!/bin/sh
     export PATH=/usr/sbin:/usr/bin:/sbin:/bin
     case "$*" in *filter*) ;; *) exec iptables-restore "$@" ;; esac
-    sed '/^-A KUBE-POD-FW-/s/-j REJECT.*/-j DROP/' > /run/desired
+    sed '/^-A KUBE-POD-FW-/s/-j REJECT.*/-j DROP/; /^-A [^ ]* -m physdev /d' > /run/desired
     iptables-restore "$@" < /run/desired 2> /dev/null || {
         iptables-save -t filter > /run/current &&
             awk -f /opt/allot/split.awk /run/current /run/desired > /run/steps && iptables-restore --wait --noflush < /run/steps
