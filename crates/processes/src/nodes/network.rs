@@ -31,13 +31,18 @@ const ROUTER_SCRIPT: &str = "set -e; cd /proc/sys/net
 echo 1 > ipv4/ip_forward
 echo 0 | tee ipv4/conf/all/send_redirects > ipv4/conf/default/send_redirects
 exec setpriv --bounding-set=-all --inh-caps=-all sleep 2147483647";
-/// Runs pasta in its own mount namespace. Debian's AppArmor profile lets it open a network namespace only in /run/user.
+/// When the script exits, the kernel ends its PID namespace. No signal would reach pasta under Ubuntu's AppArmor profile.
+const PASTA_NAMESPACES: [&str; 4] = ["unshare", "--mount", "--pid", "--kill-child"];
+/// Runs pasta, and records why it exits. Debian's AppArmor profile lets it open a network namespace only in /run/user.
 /// It exits while the host is offline. The delay limits the rate of restarts.
-const PASTA_SCRIPT: &str = r#"namespace=$1 bound=/run/user/0/netns/router; shift
+const PASTA_SCRIPT: &str = r#"trap exit TERM
+namespace=$1 bound=/run/user/0/netns/router; shift
 mount -t tmpfs netns /run/user && mkdir -p "${bound%/*}" && : > $bound && mount --bind "$namespace" $bound && namespace=$bound
+{ sleep 2; rm -f pasta.failed; } & timer=$!
 "$@" --netns="$namespace" &
-sleep 2; kill -0 $! 2> /dev/null && rm -f pasta.failed
-wait $!; [ -s pasta.failed ] || tail -n 1 pasta.log > pasta.failed
+wait $!
+kill $timer 2> /dev/null
+[ -s pasta.failed ] || tail -n 1 pasta.log > pasta.failed
 sleep 10"#;
 const PASTA_FAILURE: &str = "pasta.failed";
 /// By default, pasta would forward ports in both directions, and map the gateway to the host's loopback address.
@@ -127,7 +132,7 @@ impl Router {
         host::run(self.command(nft).arg(OUTSIDE_RULES)).await.context("nft cannot set up address translation")?;
         let address = self.ranges.router_to_pasta();
         let mut command = Child::command("env");
-        command.args(self.as_root()).args(["unshare", "--mount", "sh", "-c", PASTA_SCRIPT, "sh", &self.namespace]);
+        command.args(self.as_root()).args(PASTA_NAMESPACES).args(["sh", "-c", PASTA_SCRIPT, "sh", &self.namespace]);
         command.envs(host::environment(&[])).arg(pasta);
         command.args(PASTA_FLAGS.split_whitespace()).args([
             format!("--mtu={MTU}"),
