@@ -136,6 +136,8 @@ impl Router {
         command.envs(host::environment(&[])).arg(pasta);
         command.args(PASTA_FLAGS.split_whitespace()).args([
             format!("--mtu={MTU}"),
+            // Older versions take the address of the default route's interface, and exit if it has none, as a VPN's does.
+            format!("--mac-addr={}", mac(self.ranges.pasta().into())),
             format!("--address={}", address.addr()),
             format!("--netmask={}", address.netmask()),
             format!("--gateway={}", self.ranges.pasta()),
