@@ -26,7 +26,8 @@ const SYSTEM_PROGRAMS: [(&str, &str); 6] = [
     ("unshare", "util-linux"),
 ];
 const ID_PROGRAMS: [(&str, &str); 2] = [("newgidmap", "uidmap"), ("newuidmap", "uidmap")];
-const OUTBOUND_PROGRAMS: [(&str, &str); 2] = [("pasta", "passt"), ("nft", "nftables")];
+const PASTA_PACKAGE: &str = "passt";
+const OUTBOUND_PROGRAMS: [(&str, &str); 2] = [("pasta", PASTA_PACKAGE), ("nft", "nftables")];
 const CAPABILITIES: [(&str, u32); 3] = [("CAP_NET_ADMIN", 12), ("CAP_SYS_PTRACE", 19), ("CAP_SYS_ADMIN", 21)];
 /// The kernel settings that can forbid an ordinary user's namespaces, each with a value that allows them.
 const SYSCTLS: [(&str, &str); 2] = [("kernel/unprivileged_userns_clone", "1"), ("user/max_user_namespaces", "16384")];
@@ -140,6 +141,9 @@ fn root_commands(further_packages: &[&str]) -> Result<Vec<String>> {
     packages.dedup();
     let install = || format!("apt-get install {}   # or your distribution's equivalent", packages.join(" "));
     let mut commands = Vec::from_iter((!packages.is_empty()).then(install));
+    if packages.contains(&PASTA_PACKAGE) {
+        commands.push(format!("# {PASTA_PACKAGE} is packaged from Debian 12 and Ubuntu 24.04, but not in Ubuntu 22.04"));
+    }
     if !is_rootless {
         return Ok(commands);
     }
