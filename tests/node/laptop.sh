@@ -174,11 +174,11 @@ push_images() {
     fi
 }
 
-# Does what the example's Containerfile says.
+# Does what examples/image/Containerfile says.
 write_web_image() {
     local manifest
     add_busybox
-    install -D "$DIR/examples/application/index.cgi" "$DIR/files/www/cgi-bin/index.cgi"
+    cp "$DIR/examples/image/hello.txt" "$DIR/files"
     manifest=$(build)
     echo '{"imageLayoutVersion": "1.0.0"}' > "$DIR/layout/oci-layout"
     echo "{\"schemaVersion\": 2, \"manifests\": [${manifest%\}}, \"annotations\": {\"io.containerd.image.name\": \"web:1\"}}]}" > "$DIR/layout/index.json"

@@ -79,7 +79,6 @@ take_tour() {
     trap 'env -u KUBECONFIG allot doctor' ERR
     allot create cluster shop --pods --yes --timeout ${TIMEOUT}s 2>&1 | tee /tmp/created
     export KUBECONFIG=$HOME/.kube/allot/shop.kubeconfig
-    allot load image web.tar
     kubectl apply -f examples/application
     retry curl --fail --silent --max-time 20 "$(grep --only-matching 'http://[^ ]*localhost:[0-9]*' /tmp/created)"
     allot get hosts

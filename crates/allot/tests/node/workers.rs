@@ -14,3 +14,4 @@ mod manual;
 mod pools;
 mod shoots;
 mod tour;
+mod user;

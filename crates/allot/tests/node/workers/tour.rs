@@ -2,88 +2,16 @@
 
 use std::fs;
 use std::net::TcpListener;
-use std::path::PathBuf;
-use std::process::Command;
 
+use allotment_core::nodes::pins;
 use serde_json::json;
 
-use crate::harness::{ALLOT, Kubectl, ROOT, eventually, has_add_ons, output};
+use super::user::{CREATE, Laptop, ORDINARY_USER, as_root, commands_of};
 
-const ORDINARY_USER: u32 = 2000;
-const KUBELET: &str = "downloads/release/v1.34.3/bin/linux/amd64/kubelet";
-const CREATE: &str = "allot create cluster shop --pods --yes";
 const POOLS: &str = "kubectl --kubeconfig $HOME/.local/share/allot/kubeconfig --namespace allot-planes";
-const LEFTOVERS: &str =
-    "cat /proc/[0-9]*/comm | grep -E 'kube|etcd|containerd|pasta|allot|redis'; find $HOME -type f; true";
-
-/// The directory of `tests/node/laptop.sh`, and the user who works in it.
-struct Laptop {
-    dir: PathBuf,
-    user: u32,
-    /// The command that selects the cluster.
-    prelude: String,
-}
-
-impl Laptop {
-    fn new(user: u32, add_ons: &str) -> Option<Self> {
-        Kubectl::host().filter(|_| has_add_ons(add_ons))?;
-        let dir = output(Command::new(format!("{ROOT}/tests/node/laptop.sh")).arg(ALLOT), "").expect("see laptop.log");
-        Some(Laptop { dir: dir.into(), user, prelude: String::new() })
-    }
-
-    /// Runs a shell command as the user. Returns both of its streams.
-    fn try_run(&self, script: &str) -> Result<String, String> {
-        let (dir, user) = (self.dir.display(), self.user);
-        let mut command = Command::new("setpriv");
-        command.args([format!("--reuid={user}"), format!("--regid={user}")]).args(["--clear-groups", "sh", "-ec"]);
-        command.arg(format!("exec 2>&1; {}\n{script}", self.prelude)).current_dir(&self.dir).env_clear();
-        command.env("HOME", self.dir.join("home")).env("PATH", format!("{dir}/bin:/usr/bin:/bin"));
-        let result = command.env("ALLOT_ASSETS_MIRROR", "http://192.0.2.1:8000").output().expect("the shell starts");
-        let text = String::from_utf8_lossy(&result.stdout).trim().to_owned();
-        if result.status.success() { Ok(text) } else { Err(text) }
-    }
-
-    #[track_caller]
-    fn run(&self, script: &str) -> String {
-        self.try_run(script).unwrap_or_else(|error| panic!("{script}: {error}"))
-    }
-
-    #[track_caller]
-    fn fails(&self, script: &str, expected: &[&str]) {
-        let error = self.try_run(script).expect_err(script);
-        assert!(expected.iter().all(|part| error.contains(part)), "{error}");
-    }
-
-    #[track_caller]
-    fn wait_for(&self, script: &str, expected: &str) {
-        eventually(|| self.try_run(script).and_then(|it| if it.contains(expected) { Ok(()) } else { Err(it) }));
-    }
-
-    /// Returns the counter of the example's next successful response.
-    #[track_caller]
-    fn visit(&self, url: &str) -> u32 {
-        self.wait_for(&format!("curl --fail --silent --max-time 5 {url} > $HOME/visits; cat $HOME/visits"), "Visits");
-        self.run("cut -d ' ' -f 2 $HOME/visits; rm $HOME/visits").parse().expect("a number")
-    }
-}
-
-impl Drop for Laptop {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            let state = self.try_run("allot doctor || true; kubectl get pods,events");
-            let _ = fs::write("/var/log/state.log", state.unwrap_or_else(|error| error));
-            let copy = ". -name *.log -type f -exec cp --parents --target-directory=/var/log {} +";
-            let _ = Command::new("find").args(copy.split(' ')).current_dir(self.dir.join("home")).status();
-        }
-    }
-}
-
-/// Returns the commands of the README's tour, without their comments.
-fn tour() -> Vec<String> {
-    let readme = fs::read_to_string(format!("{ROOT}/README.md")).expect("the README");
-    let block = readme.split("```").find(|block| block.contains("allot load image")).expect("the tour");
-    block.lines().skip(1).filter_map(|line| Some(line.split('#').next()?.trim().to_owned())).collect()
-}
+/// Makes a device without a MAC address the default route.
+const CONNECT_VPN: &str = "ip tuntap add vpn mode tun; ip address add 198.51.100.2/24 dev vpn; ip link set vpn up
+    ip route replace default dev vpn";
 
 #[test]
 #[ignore = "needs a sandbox with NODE_ADD_ONS=laptop"]
@@ -96,24 +24,47 @@ fn ordinary_user_runs_an_application_and_keeps_its_data() {
     laptop.fails(CREATE, &["as root:\n  apt-get install uidmap ", "\n  usermod --add-subuids 265536-331071"]);
     fs::write("/etc/subuid", ids).unwrap();
     fs::rename("/usr/bin/absent", "/usr/bin/newuidmap").unwrap();
-    let (kubelet, checksum) = (laptop.dir.join(KUBELET), laptop.dir.join(KUBELET).with_extension("sha256"));
+    let kubelet = laptop.dir.join(format!("downloads/release/v{}/bin/linux/amd64/kubelet", pins::KUBERNETES.version));
+    let checksum = kubelet.with_extension("sha256");
     fs::rename(&kubelet, laptop.dir.join("absent")).unwrap();
     laptop.fails(CREATE, &["kubelet: http status: 404", "hint: check the network"]);
     fs::rename(laptop.dir.join("absent"), &kubelet).unwrap();
     let correct = fs::read(&checksum).unwrap();
     fs::write(&checksum, "0".repeat(64)).unwrap();
-    laptop.fails(CREATE, &["Kubernetes 1.34.3 (", "checksum mismatch", "run this command again"]);
+    laptop.fails(CREATE, &[&format!("Kubernetes {} (", pins::KUBERNETES.version), "checksum mismatch", "run this command again"]);
     fs::write(&checksum, correct).unwrap();
 
-    let [create, export, load, apply, curl] = &tour()[..] else { panic!("{:?}", tour()) };
+    as_root(CONNECT_VPN);
+    let tour = commands_of("README.md", "examples/application");
+    let [create, export, apply, curl] = &tour[..] else { panic!("{tour:?}") };
     let created = laptop.run(&format!("{create} --yes"));
     assert!(created.contains("kubelet with kube-proxy") && !created.contains("kube-scheduler"), "{created}");
+    for pin in [pins::ETCD, pins::CONTAINERD, pins::RUNC, pins::CNI_PLUGINS, pins::COREDNS.pin] {
+        assert!(created.contains(&format!("/download/v{}/", pin.version)), "{} was not downloaded: {created}", pin.name);
+    }
+    // The sandbox gives an ordinary user no cgroup, so only that warning is true.
+    let mut warnings = created.lines().filter(|line| line.starts_with("warning:"));
+    assert!(warnings.all(|line| line.contains("has no cgroup")), "{created}");
     let url = created.split_whitespace().find(|word| word.contains(".localhost:")).expect("a URL");
-    assert_eq!(*curl, format!("curl {url}"));
+    assert!(curl.ends_with(url), "{curl}");
     laptop.prelude.clone_from(export);
-    assert!(laptop.run(load).contains("Loaded docker.io/library/web:1 into 1 node."));
-    laptop.run(apply);
+    let applied = laptop.run(apply);
+    assert!(!applied.contains("Warning"), "{applied}");
+    assert_eq!(laptop.run(curl), "Visits: 1");
     let first = laptop.visit(url);
+
+    let loaded = laptop.run(&commands_of("docs/tasks/load-an-image.md", "allot load image").join("\n"));
+    assert!(loaded.starts_with("Loaded docker.io/library/web:1 into 1 node."), "{loaded}");
+    assert!(loaded.ends_with("Hello from my own image"), "{loaded}");
+
+    // A rule for bridges would load a kernel module for the whole machine.
+    let rules = laptop.run(
+        "allot create cluster local-host -n allot-clusters --write-kubeconfig $HOME/host
+        kubectl --kubeconfig $HOME/host -n kube-system exec daemonset/allot-network-policies -- iptables-save
+        rm $HOME/host",
+    );
+    assert!(rules.contains("KUBE-POD-FW-") && !rules.contains("physdev"), "{rules}");
+
     assert_eq!(laptop.run("kubectl exec db-0 -- redis-server --version | cut -c 1-5"), "Redis");
     assert!(laptop.run("kubectl logs db-0").contains("Ready to accept connections"));
     laptop.wait_for("allot get clusters", url);
@@ -172,7 +123,7 @@ fn ordinary_user_runs_an_application_and_keeps_its_data() {
 
     laptop.fails("allot uninstall", &["cluster default/shop", "pass --yes"]);
     laptop.run("allot uninstall --yes; rm -r $HOME/.kube/cache");
-    laptop.wait_for(&format!("echo \"[$({LEFTOVERS})]\""), "[]");
+    laptop.wait_until_clean();
 }
 
 #[test]
@@ -193,5 +144,5 @@ fn cluster_with_nodes_has_every_add_on_until_it_is_turned_off() {
     laptop.wait_for("allot get clusters", "cannot pull absent:1");
     laptop.wait_for("! kubectl get apiservice v1beta1.metrics.k8s.io", "NotFound");
     laptop.run("allot uninstall --yes; rm -r $HOME/.kube/cache $HOME/.kube/config");
-    laptop.wait_for(&format!("echo \"[$({LEFTOVERS})]\""), "[]");
+    laptop.wait_until_clean();
 }
