@@ -11,6 +11,7 @@ mod machine;
 mod network;
 mod node;
 pub mod pins;
+mod pod_failure;
 mod pool;
 mod pool_status;
 mod problem;
@@ -28,6 +29,7 @@ pub use network::{
     TUNNEL_SERVICE_ACCOUNT,
 };
 pub use node::{Node, items, text};
+pub use pod_failure::PodWarning;
 pub use pool::{PoolSummary, check_pools, target_version};
 pub use pool_status::{ClusterReport, PoolReport};
 pub use problem::{NodeProblem, condition};

@@ -5,6 +5,7 @@
 //! rules of a cluster's Pod, under which it connects to the platform and sends a DNS query.
 
 mod findings;
+mod waiter;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -28,15 +29,12 @@ use crate::sync::Leader;
 use crate::translate::namespace::{SERVICE_ACCOUNT, Wiring};
 use crate::translate::network_policy::{Allowances, HostRanges, port};
 use crate::translate::pod::unprivileged;
-use crate::translate::scheduling::{place, scheduling_failure};
+use crate::translate::scheduling::place;
 pub(super) use findings::interpret;
 use findings::{PLATFORM_ON_NODE, failed, limit_changes, nameservers};
+use waiter::{Waiter, fetch, state};
 
 const CLEANUP_RETRY_INTERVAL: Duration = Duration::from_secs(30);
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
-const UNSCHEDULABLE_POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// The time for each Pod, which may have to wait for its image. The wait for a node has no limit.
-const POD_TIMEOUT: Duration = Duration::from_secs(180);
 /// The time in which a network plugin must apply the policies to a new Pod. A host without such a plugin takes all of it.
 const POLICY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Replaces [`POLICY_TIMEOUT`] for a host that has passed before, so that a busy plugin does not close it to users.
@@ -101,7 +99,7 @@ pub(super) async fn run(
     let host = HostNamespace { api: &connection.api, cache: None, cluster: &cluster };
     // An interrupted probe may have left a Pod that waits for a node. The loop below retries a failure.
     _ = delete_namespaces(host).await;
-    let outcome = run_pods(host, &leader.platform, &connection, &wiring, &publish).await;
+    let outcome = run_pods(host, &leader, &connection, &wiring, &publish).await;
     publish(Some(outcome));
     // The next probe stops this one, and takes over the deletion.
     while let Err(error) = delete_namespaces(host).await {
@@ -121,7 +119,7 @@ async fn delete_namespaces(host: HostNamespace<'_>) -> kube::Result<()> {
 
 async fn run_pods(
     host: HostNamespace<'_>,
-    platform: &kube::Client,
+    leader: &Leader,
     connection: &Connection,
     wiring: &Wiring,
     publish: &impl Fn(Option<Outcome>),
@@ -132,13 +130,16 @@ async fn run_pods(
         }
         problem => problem,
     };
+    let platform = &leader.platform;
+    // A passing fault must not close a host that is in use, so its Pods get the whole timeout.
+    let waiter = Waiter { host, leader, is_patient: has_passed(&connection.config, HostCondition::PlatformReachable) };
     host.ensure_access(&connection.settings, &wiring.user).await.map_err(rejected)?;
     let (cluster, settings) = (host.cluster, &connection.settings);
     host.create(Kind::NetworkPolicy, target_policy(cluster)).await.map_err(rejected)?;
     let requested = host.create_own_pod(platform, settings, target_pod(cluster, settings)).await.map_err(rejected)?;
     let has_started =
         |pod: &Object| pod.has("status.podIP") && resolver(pod).is_none_or(|it| it.has("state.terminated"));
-    let target = wait(host, "target", has_started, publish).await?;
+    let target = waiter.wait("target", has_started, publish).await?;
     if target.text("status.phase") == "Failed" {
         return Err(exited(&target));
     }
@@ -156,7 +157,7 @@ async fn run_pods(
     ];
     let client = pod(cluster, settings, "client", CLIENT_SCRIPT, &variables);
     host.create_own_pod(platform, settings, client).await.map_err(rejected)?;
-    let client = wait(host, "client", is_finished, publish).await?;
+    let client = waiter.wait("client", is_finished, publish).await?;
     // A connection to a target that is gone fails without any policy.
     fetch(host, "target").await?;
     let end = client.list("status.containerStatuses").first().map_or(&Value::Null, |it| it.field("state.terminated"));
@@ -240,64 +241,6 @@ fn pod(cluster: &VirtualCluster, settings: &Settings, name: &str, script: &str, 
     place(&mut spec, settings);
     pod.set("spec", spec);
     pod
-}
-
-/// Returns a Pod, unless the host has drained, preempted, evicted or rejected it.
-async fn fetch(host: HostNamespace<'_>, name: &str) -> Result<Object, Problem> {
-    let pod = host.fetch(Kind::Pod, name).await.map_err(|error| Problem::of_request(&error))?;
-    let reason = match pod {
-        Some(pod) if is_finished(&pod) && pod.has("status.reason") => pod.text("status.reason").to_owned(),
-        Some(pod) if !pod.is_terminating() => return Ok(pod),
-        _ => "Deleted".to_owned(),
-    };
-    let message = format!("the host stopped the probe Pod ({reason}); the probe runs again in a minute");
-    Err(Problem::new(HostReason::Unschedulable, message))
-}
-
-async fn wait(
-    host: HostNamespace<'_>,
-    name: &str,
-    is_done: fn(&Object) -> bool,
-    publish: &impl Fn(Option<Outcome>),
-) -> Result<Object, Problem> {
-    let mut deadline = tokio::time::Instant::now() + POD_TIMEOUT;
-    loop {
-        let pod = fetch(host, name).await?;
-        if let Some(cause) = scheduling_failure(&pod) {
-            let message =
-                format!("no node takes the probe Pod ({}); add a node, or delete Pods", cause.trim_end_matches('.'));
-            publish(Some(Err(Problem::new(HostReason::Unschedulable, message))));
-            tokio::time::sleep(UNSCHEDULABLE_POLL_INTERVAL).await;
-            deadline = tokio::time::Instant::now() + POD_TIMEOUT;
-            continue;
-        }
-        publish(None);
-        let state = state(&pod);
-        if ["ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"].iter().any(|reason| state.starts_with(reason))
-        {
-            return Err(failed(format!("the host cannot pull the probe's image: {state}; set spec.busyboxImage")));
-        }
-        if is_done(&pod) || is_finished(&pod) {
-            return Ok(pod);
-        }
-        if tokio::time::Instant::now() > deadline {
-            return Err(failed(format!("the probe Pod did not run: {state}; check the host's nodes")));
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-}
-
-/// Returns the reason and the message that explain a Pod's state best.
-fn state(pod: &Object) -> String {
-    let containers =
-        pod.list("status.initContainerStatuses").iter().filter(|it| it.int("state.terminated.exitCode") != Some(0));
-    let containers = containers.chain(pod.list("status.containerStatuses"));
-    let states = containers.flat_map(|it| [it.field("state.waiting"), it.field("state.terminated")]);
-    let explained = states.chain(pod.condition("PodScheduled")).find(|state| state.has("reason"));
-    explained.map_or_else(
-        || pod.text("status.phase").to_owned(),
-        |it| format!("{} {}", it.text("reason"), it.text("message")),
-    )
 }
 
 #[cfg(test)]

@@ -1,0 +1,145 @@
+//! Explains why a Pod does not run. Its status often says only `ContainerCreating`, while an Event has the cause.
+
+use allotment_machinery::text::truncate;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use serde_json::Value;
+
+use super::{items, text};
+
+/// A Pod fails once it has had warnings for this long. A single error is common while a node starts.
+const FAILURE_GRACE: SignedDuration = SignedDuration::from_secs(9);
+/// Leaves room for the fix in the message of a condition.
+const MAX_WARNING_BYTES: usize = 600;
+const CONTAINER_ID_LENGTH: usize = 64;
+
+/// The reasons of the Events about a Pod that has no sandbox.
+const SANDBOX_EVENTS: [&str; 2] = ["FailedCreatePodSandBox", "FailedCreatePodContainer"];
+/// The reasons of the Events that show that a Pod has got its sandbox.
+const PROGRESS_EVENTS: [&str; 4] = ["Pulling", "Pulled", "Created", "Started"];
+/// The reasons of the Events about a container that does not start or keeps exiting.
+const CONTAINER_EVENTS: [&str; 4] = ["Failed", "BackOff", "ErrImageNeverPull", "InspectFailed"];
+/// The reasons for which a container waits without an error.
+const NORMAL_WAITS: [&str; 3] = ["", "ContainerCreating", "PodInitializing"];
+/// The kubelet follows each failed pull with these warnings, which do not say why.
+const SUMMARIES: [&str; 2] = ["Error: ErrImagePull", "Error: ImagePullBackOff"];
+
+/// Why a Pod does not run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PodWarning {
+    /// The latest warning, without the parts that change with each attempt.
+    pub message: String,
+    /// Whether the Pod keeps failing, so that waiting is unlikely to help.
+    pub is_failure: bool,
+}
+
+/// One Event about the Pod.
+struct Event<'a> {
+    is_warning: bool,
+    reason: &'a str,
+    message: &'a str,
+    first: Timestamp,
+    last: Timestamp,
+}
+
+impl PodWarning {
+    /// Returns the latest warning of a Pod that is not ready.
+    ///
+    /// `events` may include those of other objects. Events from before `not_before` describe an earlier start of the node.
+    pub fn of(pod: &Value, events: &[Value], not_before: Timestamp, now: Timestamp) -> Option<Self> {
+        if is_ready(pod) || pod["metadata"]["deletionTimestamp"].is_string() {
+            return None;
+        }
+        let own = events.iter().filter(|event| event["involvedObject"]["uid"] == pod["metadata"]["uid"]);
+        let mut events: Vec<Event<'_>> = own.map(Event::parse).filter(|event| event.last >= not_before).collect();
+        events.sort_by_key(|event| event.last);
+        match containers(pod).find(|container| has_failed(container)) {
+            Some(container) => of_container(container, &events, now),
+            None => of_sandbox(&events),
+        }
+    }
+}
+
+/// Returns whether a Pod has the condition `Ready`.
+pub fn is_ready(pod: &Value) -> bool {
+    items(&pod["status"]["conditions"]).iter().any(|it| it["type"] == "Ready" && it["status"] == "True")
+}
+
+/// Returns the statuses of a Pod's containers, in the order in which they start.
+pub(super) fn containers(pod: &Value) -> impl Iterator<Item = &Value> {
+    items(&pod["status"]["initContainerStatuses"]).iter().chain(items(&pod["status"]["containerStatuses"]))
+}
+
+fn has_failed(container: &Value) -> bool {
+    let state = &container["state"];
+    let has_exited = state["terminated"]["exitCode"].as_i64().is_some_and(|code| code != 0);
+    has_exited || !NORMAL_WAITS.contains(&text(&state["waiting"]["reason"]))
+}
+
+fn of_container(container: &Value, events: &[Event<'_>], now: Timestamp) -> Option<PodWarning> {
+    let warnings: Vec<&Event<'_>> =
+        events.iter().filter(|event| event.is_warning && CONTAINER_EVENTS.contains(&event.reason)).collect();
+    let Some(first) = warnings.iter().map(|event| event.first).min() else {
+        // After a restart of the node, its containers have exited, and the Pod waits for a new sandbox.
+        return of_sandbox(events);
+    };
+    // Events expire, and the status then has the only copy of the cause.
+    let latest = warnings.iter().rfind(|event| !SUMMARIES.contains(&event.message));
+    let mut message = clean(latest.map_or(text(&container["state"]["waiting"]["message"]), |event| event.message));
+    if latest.is_some_and(|event| event.reason == "BackOff") {
+        message = describe_exit(container).unwrap_or(message);
+    }
+    Some(PodWarning { message, is_failure: now.duration_since(first) >= FAILURE_GRACE })
+}
+
+/// Describes a Pod whose containers have not failed. The kubelet reports no success, so only a repeated error counts.
+fn of_sandbox(events: &[Event<'_>]) -> Option<PodWarning> {
+    let progress = events.iter().rposition(|event| PROGRESS_EVENTS.contains(&event.reason));
+    let current = &events[progress.map_or(0, |index| index + 1)..];
+    let latest = current.iter().rfind(|event| event.is_warning)?;
+    let errors = current.iter().filter(|event| SANDBOX_EVENTS.contains(&event.reason));
+    let first = errors.clone().map(|event| event.first).min();
+    let is_failure = errors
+        .map(|event| event.last)
+        .max()
+        .zip(first)
+        .is_some_and(|(last, first)| last.duration_since(first) >= FAILURE_GRACE);
+    Some(PodWarning { message: clean(latest.message), is_failure })
+}
+
+/// Returns the exit code and the last output of a container that keeps exiting.
+fn describe_exit(container: &Value) -> Option<String> {
+    let ends = [&container["state"]["terminated"], &container["lastState"]["terminated"]];
+    let end = ends.into_iter().find(|end| end.is_object())?;
+    let summary = format!("container {} keeps exiting with code {}", text(&container["name"]), end["exitCode"]);
+    Some(match text(&end["message"]).trim().lines().last() {
+        Some(line) => format!("{summary}: {}", clean(line)),
+        None => summary,
+    })
+}
+
+/// Removes what says nothing, and the ID that each new sandbox has. Each change of the message is a status write.
+fn clean(message: &str) -> String {
+    let message = message.trim_start_matches("(combined from similar events): ");
+    let message = message.replace("rpc error: code = Unknown desc = ", "");
+    let mut cleaned = message.split_whitespace().collect::<Vec<_>>().join(" ");
+    let words = message.split(|character: char| !character.is_ascii_alphanumeric() && character != ':');
+    for id in words.filter(|word| word.len() == CONTAINER_ID_LENGTH && word.bytes().all(|it| it.is_ascii_hexdigit())) {
+        cleaned = cleaned.replace(id, "…");
+    }
+    truncate(&cleaned, MAX_WARNING_BYTES).to_owned()
+}
+
+impl<'a> Event<'a> {
+    fn parse(event: &'a Value) -> Self {
+        let time = |field: &str| text(&event[field]).parse::<Timestamp>().ok();
+        // The scheduler writes the fields of the newer Events API.
+        let first = time("firstTimestamp").or_else(|| time("eventTime")).unwrap_or_default();
+        Event {
+            is_warning: event["type"] == "Warning",
+            reason: text(&event["reason"]),
+            message: text(&event["message"]),
+            first,
+            last: time("lastTimestamp").unwrap_or(first),
+        }
+    }
+}
