@@ -27,6 +27,8 @@ string_enums! {
         ClusterNetworkApplied,
         /// No machine fails to join, and every running kubelet has its certificates, its own address and the add-ons.
         NodesConnected,
+        /// Since the local machines last started, their nodes have become ready, and each add-on runs or is reported to fail.
+        Started,
     }
 
     /// Reasons for the conditions and Events of worker nodes.
@@ -87,5 +89,9 @@ string_enums! {
         CertificatePending,
         /// Two nodes report the same address.
         AddressConflict,
+        /// A Pod of an add-on keeps failing. The message quotes its latest warning.
+        AddOnFailing,
+        /// Local nodes and their add-ons are starting without an error.
+        Starting,
     }
 }

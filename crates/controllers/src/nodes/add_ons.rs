@@ -5,7 +5,9 @@ use std::time::Duration;
 use allotment_api::nodes::NodePool;
 use allotment_api::reasons::{NodeCondition, NodeReason};
 use allotment_core::nodes::images::NETWORK_POLICIES;
-use allotment_core::nodes::{AddOnInput, AddOnWorkload, AddOns, ClusterReport, NodeProblem, health, text};
+use allotment_core::nodes::{
+    AddOnInput, AddOnWorkload, AddOns, ClusterReport, NodeProblem, PodWarning, Start, health, is_pod_ready, text,
+};
 use allotment_core::releases::apply::{Readiness, ReadinessCheck};
 use allotment_machinery::sync::IgnorePoison as _;
 use base64::Engine as _;
@@ -35,7 +37,10 @@ const TOO_MANY_SERVICES: &str = "Without root, a pulled image of it fails above 
 impl Pass<'_> {
     pub(super) async fn ensure_add_ons(&mut self, cluster: &Cluster, pools: &[&NodePool]) -> ClusterReport {
         let report = self.converge_add_ons(cluster, pools).await.unwrap_or_else(|problem| Err(problem).into());
-        if report.add_ons.is_err() {
+        if report.awaited.is_some() && self.is_starting() {
+            // A user waits, and no watch covers the Pods.
+            self.hurry();
+        } else if report.add_ons.is_err() {
             self.poll();
         }
         report
@@ -52,8 +57,8 @@ impl Pass<'_> {
         let waiting = || unavailable("the optional add-ons start after coredns".to_owned());
         let policies = add_ons.has(NETWORK_POLICIES).then_some(NodeCondition::PoliciesEnforced);
         let local = policies.into_iter().chain([NodeCondition::OptionalAddOnsReady]).map(|kind| (kind, Err(waiting())));
-        let dns = check(cluster, AddOnWorkload::DNS).await;
-        Ok(ClusterReport { add_ons: dns.and(Err(waiting())), further: local.collect() })
+        let dns = self.check(cluster, AddOnWorkload::DNS).await;
+        Ok(ClusterReport { further: local.collect(), ..dns.and(Err(waiting())).into() })
     }
 
     /// Returns whether the first start of the optional add-ons should wait, because it would delay CoreDNS.
@@ -112,15 +117,21 @@ impl Pass<'_> {
     async fn check_add_ons(&mut self, cluster: &Cluster, add_ons: &AddOns) -> ClusterReport {
         let (mut report, mut optional) = (ClusterReport::from(Ok(())), Ok(()));
         for workload in add_ons.workloads() {
-            let mut result = check(cluster, workload).await;
-            if workload == AddOnWorkload::PROXY && cluster.settings.network.rootless.is_some() {
-                result = result.map_err(|problem| unavailable(format!("{}. {TOO_MANY_SERVICES}", problem.message)));
+            let result = self.check(cluster, workload).await;
+            if let Err(NodeProblem { reason: NodeReason::AddOnUnavailable, message }) = &result {
+                report.awaited.get_or_insert_with(|| message.clone());
             }
             if workload.add_on == NETWORK_POLICIES {
                 report.further.push((NodeCondition::PoliciesEnforced, result.clone().map(|()| "kube-router runs")));
             }
             let first = if workload.is_optional() { &mut optional } else { &mut report.add_ons };
-            *first = first.clone().and(result);
+            // The cause of a failure says more than an add-on that waits for it.
+            if first.is_ok() || (has_failed(&result) && !has_failed(first)) {
+                *first = result;
+            }
+        }
+        if report.awaited.is_none() && self.is_starting() {
+            report.awaited = self.find_stale_pod(cluster).await;
         }
         if cluster.settings.network.is_local {
             // A host's probe would still pass.
@@ -134,6 +145,69 @@ impl Pass<'_> {
                 .push((NodeCondition::OptionalAddOnsReady, result.map(|()| "the enabled add-ons are available")));
         }
         report
+    }
+
+    /// Fails with the reason `AddOnFailing` if a Pod of the add-on keeps failing, and else with `AddOnUnavailable`.
+    async fn check(&self, cluster: &Cluster, workload: AddOnWorkload) -> Result<(), NodeProblem> {
+        let name = workload.add_on;
+        let Some(live) = read(&cluster.client, workload).await? else {
+            return Err(unavailable(format!("{name} was deleted and will be restored; see spec.addOns.disabled")));
+        };
+        let start = Start::of(&self.machines);
+        let rollout = rollout_state(&live);
+        if rollout.is_none() && !self.is_starting() {
+            return Ok(());
+        }
+        let selector = format!("k8s-app={}", text(&live["spec"]["selector"]["matchLabels"]["k8s-app"]));
+        let pods = list_pods(&cluster.client, &selector).await;
+        // After a restart, the workload's status is outdated until its controller has seen the Pods again.
+        let is_restarting = |pod: &Value| !is_pod_ready(pod) || start.is_stale(pod);
+        let restart = pods.iter().any(is_restarting).then(|| "its Pod is starting again".to_owned());
+        let Some(state) = rollout.or(restart) else { return Ok(()) };
+
+        let events = list_events(&cluster.client).await;
+        let now = self.controller.env.now();
+        let warnings = pods.iter().filter_map(|pod| Some((pod, PodWarning::of(pod, &events, start.time(), now)?)));
+        let warned = warnings.max_by_key(|(_, warning)| warning.is_failure);
+        let describe =
+            format!("in the cluster that has the nodes, see `kubectl describe pods -n kube-system -l {selector}`");
+        if let Some((pod, warning)) = warned.as_ref().filter(|(_, warning)| warning.is_failure) {
+            let node = text(&pod["spec"]["nodeName"]);
+            let cause = &warning.message;
+            let message = match health::missing_image(pod) {
+                Some(image) => format!(
+                    "{name}: node {node} cannot pull {image}: {cause}; check the network, load the image, or set \
+                     spec.addOns.images"
+                ),
+                None => format!("{name}: its Pod on node {node} fails: {cause}; {describe}"),
+            };
+            return Err(NodeProblem::new(NodeReason::AddOnFailing, message));
+        }
+
+        let quote = warned.map(|(_, warning)| format!(": {}", warning.message)).unwrap_or_default();
+        let mut message = match health::blocking_node(&pods, &cluster.nodes) {
+            Some(node) if node.is_offline => {
+                let node = node.name();
+                format!("{name}: {state}; node {node} is offline; start its machine, or run `allot node remove {node}`")
+            }
+            Some(node) => format!("{name}: {state}; its Pod on node {} is not ready{quote}; {describe}", node.name()),
+            None => format!("{name}: {state}{quote}; {describe}"),
+        };
+        // Too many Services leave kube-proxy running, but unready.
+        let is_running = |pod: &Value| pod["status"]["containerStatuses"][0]["state"]["running"].is_object();
+        let is_rootless = cluster.settings.network.rootless.is_some();
+        if workload == AddOnWorkload::PROXY && is_rootless && !self.is_starting() && pods.iter().any(is_running) {
+            message = format!("{message}. {TOO_MANY_SERVICES}");
+        }
+        Err(unavailable(message))
+    }
+
+    /// Describes a Pod that the API shows as ready, although its container has ended with the machines.
+    async fn find_stale_pod(&self, cluster: &Cluster) -> Option<String> {
+        let start = Start::of(&self.machines);
+        let pods = Rest::new(&cluster.client, "/api/v1/pods").list(ListParams::default()).await.unwrap_or_default();
+        // The tenants of a host can read the message, so it names no Pod.
+        pods.iter().any(|pod| start.is_stale(pod)).then(|| "the nodes have not restarted all Pods".to_owned())
     }
 }
 
@@ -151,30 +225,23 @@ async fn signing_key_id(client: &Client) -> Result<String, NodeProblem> {
     Ok(text(&keys.unwrap_or_default()["keys"][0]["kid"]).to_owned())
 }
 
-async fn check(Cluster { client, nodes, .. }: &Cluster, workload: AddOnWorkload) -> Result<(), NodeProblem> {
-    let (name, live) = (workload.add_on, read(client, workload).await?);
-    let live =
-        live.ok_or_else(|| unavailable(format!("{name} was deleted and will be restored; see spec.addOns.disabled")))?;
+/// Returns why a Deployment or a DaemonSet is not available.
+fn rollout_state(live: &Value) -> Option<String> {
     let check = if live["kind"] == "Deployment" { ReadinessCheck::Deployment } else { ReadinessCheck::DaemonSet };
     let metadata = ObjectMeta { generation: live["metadata"]["generation"].as_i64(), ..ObjectMeta::default() };
-    let (Readiness::Waiting(state) | Readiness::Failed(state)) = check.evaluate(&metadata, &live) else {
-        return Ok(());
-    };
-    let selector = format!("k8s-app={}", text(&live["spec"]["selector"]["matchLabels"]["k8s-app"]));
-    let pods = list_pods(client, &selector).await;
-    let missing = pods.iter().find_map(|pod| Some((text(&pod["spec"]["nodeName"]), health::missing_image(pod)?)));
-    let describe =
-        format!("in the cluster that has the nodes, see `kubectl describe pods -n kube-system -l {selector}`");
-    Err(unavailable(match (missing, health::blocking_node(&pods, nodes).map(|node| (node.name(), node.is_offline))) {
-        (Some((node, image)), _) => {
-            format!("{name}: node {node} cannot pull {image}; load the image, or set spec.addOns.images")
-        }
-        (None, Some((node, true))) => {
-            format!("{name}: {state}; node {node} is offline; start its machine, or run `allot node remove {node}`")
-        }
-        (None, Some((node, false))) => format!("{name}: {state}; its Pod on node {node} is not ready; {describe}"),
-        (None, None) => format!("{name}: {state}; {describe}"),
-    }))
+    match check.evaluate(&metadata, live) {
+        Readiness::Waiting(state) | Readiness::Failed(state) => Some(state),
+        _ => None,
+    }
+}
+
+async fn list_events(client: &Client) -> Vec<Value> {
+    let selector = ListParams::default().fields("involvedObject.kind=Pod");
+    Rest::new(client, "/api/v1/namespaces/kube-system/events").list(selector).await.unwrap_or_default()
+}
+
+fn has_failed(result: &Result<(), NodeProblem>) -> bool {
+    result.as_ref().is_err_and(|problem| problem.reason == NodeReason::AddOnFailing)
 }
 
 async fn list_pods(client: &Client, selector: &str) -> Vec<Value> {

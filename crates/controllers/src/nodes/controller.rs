@@ -18,8 +18,9 @@ use allotment_core::instance::NotHolder;
 use allotment_core::nodes::certificates::SigningRequest;
 use allotment_core::nodes::images::DEFAULT_REGISTRY;
 use allotment_core::nodes::{
-    ClusterReport, Machine, NO_CGROUPS, Node, NodeNetwork, NodeProblem, PoolReport, check_pools,
+    ClusterReport, Machine, NO_CGROUPS, Node, NodeNetwork, NodeProblem, PoolReport, Start, check_pools,
 };
+use allotment_core::providers::node_pool::runs_pods_unaided;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_machinery::version::Version;
 use allotment_macros::async_impl;
@@ -162,6 +163,7 @@ impl Reconcile for PoolController {
                 (pass.reconcile_offline(&problem).await, Err(problem).into())
             }
         };
+        report.start = Start::of(&pass.machines);
         pass.report_machine(&mut report);
         for (pool, outcome) in pools.iter().zip(outcomes) {
             self.finish(pool.clone(), outcome, &report).await?;
@@ -229,6 +231,13 @@ impl Pass<'_> {
         let mut report = self.ensure_add_ons(&cluster, &valid).await;
         self.check_nodes(&cluster, &valid, &mut report).await;
         Ok((outcomes, report))
+    }
+
+    /// Returns whether the cluster has local nodes whose start has not ended.
+    pub(super) fn is_starting(&self) -> bool {
+        let start = Start::of(&self.machines);
+        let is_unfinished = |pool: &NodePool| runs_pods_unaided(&pool.spec.template) && !start.has_ended(pool);
+        self.pools.iter().any(is_unfinished)
     }
 
     /// Adds what the platform's machine cannot give to local nodes.

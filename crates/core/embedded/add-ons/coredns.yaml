@@ -88,6 +88,7 @@ spec:
       containers:
       - name: coredns
         image: ${IMAGE}
+        terminationMessagePolicy: FallbackToLogsOnError
         args: [-conf, /etc/coredns/Corefile]
         # With these, CoreDNS does not wait for kube-proxy.
         env:

@@ -66,6 +66,7 @@ spec:
       containers:
       - name: traefik
         image: ${IMAGE}
+        terminationMessagePolicy: FallbackToLogsOnError
         args:
         - --global.checknewversion=false
         - --entrypoints.web.address=:8000

@@ -36,6 +36,7 @@ spec:
       containers:
       - name: kube-proxy
         image: ${IMAGE}
+        terminationMessagePolicy: FallbackToLogsOnError
         command: [kube-proxy]
         # The size of the connection table is a setting of the whole machine.
         args: ["--proxy-mode=${PROXY_MODE}", "--cluster-cidr=${POD_CIDR}", "--hostname-override=$(NODE_NAME)",

@@ -68,6 +68,7 @@ spec:
       containers:
       - name: metrics-server
         image: ${IMAGE}
+        terminationMessagePolicy: FallbackToLogsOnError
         args: [--cert-dir=/tmp, --secure-port=10250, --kubelet-preferred-address-types=InternalIP, --metric-resolution=15s]
         env:
         - {name: KUBERNETES_SERVICE_HOST, value: "${API_ADDRESS}"}

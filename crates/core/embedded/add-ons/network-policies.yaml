@@ -94,6 +94,7 @@ spec:
       containers:
       - name: kube-router
         image: ${IMAGE}
+        terminationMessagePolicy: FallbackToLogsOnError
         args:
         - --run-firewall=true
         - --run-router=false

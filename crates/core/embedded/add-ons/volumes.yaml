@@ -91,6 +91,7 @@ spec:
       containers:
       - name: provisioner
         image: ${IMAGE}
+        terminationMessagePolicy: FallbackToLogsOnError
         command: [local-path-provisioner, start]
         args:
         - --provisioner-name=allotment.dev/local-path

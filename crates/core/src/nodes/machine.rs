@@ -1,5 +1,7 @@
 //! The observed state of a local node's machine.
 
+use k8s_openapi::jiff::Timestamp;
+
 use super::NodeProblem;
 
 /// Maximum number of local nodes in one cluster. Each takes about 100 MiB and several inotify instances.
@@ -20,4 +22,6 @@ pub struct Machine {
     pub version: String,
     /// Why it does not run. A machine that is starting has no problem.
     pub problem: Option<NodeProblem>,
+    /// When it last started, in whole seconds like the times in the API. `None` while it is stopped.
+    pub started: Option<Timestamp>,
 }

@@ -16,6 +16,7 @@ mod pool;
 mod pool_status;
 mod problem;
 pub mod rollout;
+mod start;
 pub mod templates;
 #[cfg(test)]
 mod tests;
@@ -29,7 +30,8 @@ pub use network::{
     TUNNEL_SERVICE_ACCOUNT,
 };
 pub use node::{Node, items, text};
-pub use pod_failure::PodWarning;
+pub use pod_failure::{PodWarning, is_ready as is_pod_ready};
 pub use pool::{PoolSummary, check_pools, target_version};
 pub use pool_status::{ClusterReport, PoolReport};
 pub use problem::{NodeProblem, condition};
+pub use start::Start;

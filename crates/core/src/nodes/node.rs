@@ -23,6 +23,8 @@ pub struct Node {
     pub is_ready: bool,
     /// Whether the kubelet has stopped reporting.
     pub is_offline: bool,
+    /// When the kubelet last wrote the condition `Ready`.
+    pub heartbeat: Timestamp,
     /// The message of the condition `Ready`.
     pub message: String,
     /// The kubelet's version, once it has joined.
@@ -55,6 +57,7 @@ impl Node {
             is_ready: ready["status"] == "True",
             is_offline: ready["status"] == "Unknown",
             address: ips.min_by_key(|(it, _)| it["type"] != "InternalIP").map(|(_, ip)| ip),
+            heartbeat: text(&ready["lastHeartbeatTime"]).parse().unwrap_or_default(),
             message: text(&ready["message"]).to_owned(),
             // Distributions add suffixes.
             version: version.map(|it: Version| Version::new(it.major, it.minor, it.patch)),

@@ -7,7 +7,8 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::pool::{check_skew, name};
 use super::rollout::ObservedPool;
-use super::{NodeProblem, condition};
+use super::{NodeProblem, Start, condition};
+use crate::providers::node_pool::runs_pods_unaided;
 
 /// What a reconcile found out about a pool.
 #[derive(Clone, Debug, PartialEq)]
@@ -25,11 +26,15 @@ pub struct ClusterReport {
     pub add_ons: Result<(), NodeProblem>,
     /// The conditions that depend on the sort of nodes, each with its message.
     pub further: Vec<(NodeCondition, Result<&'static str, NodeProblem>)>,
+    pub start: Start,
+    /// An add-on or a Pod that is starting without an error.
+    pub awaited: Option<String>,
 }
 
 impl From<Result<(), NodeProblem>> for ClusterReport {
     fn from(add_ons: Result<(), NodeProblem>) -> Self {
-        ClusterReport { add_ons, further: Vec::new() }
+        let awaited = add_ons.as_ref().err().map(|problem| problem.message.clone());
+        ClusterReport { add_ons, further: Vec::new(), start: Start::Unknown, awaited }
     }
 }
 
@@ -68,8 +73,13 @@ impl PoolReport {
         let conditions = outcomes.map(|(kind, outcome, success)| {
             condition(kind, outcome.as_ref().map(|()| success.as_str()), &status.conditions, generation, now)
         });
-        let further = cluster.further.iter();
+        let mut further = cluster.further.clone();
+        if runs_pods_unaided(&pool.spec.template) {
+            let started = cluster.start.decide(pool, &self.ready, &cluster.add_ons, cluster.awaited.as_deref(), now);
+            further.push((NodeCondition::Started, started.map(|()| "the nodes and their add-ons have started")));
+        }
         let further = further
+            .iter()
             .map(|(kind, outcome)| condition(*kind, outcome.as_ref().copied(), &status.conditions, generation, now));
         status.conditions = conditions.into_iter().chain(further).collect();
         status

@@ -99,11 +99,14 @@ impl<'a> ObservedPool<'a> {
         self.nodes.iter().find(|node| node.name() == name).copied()
     }
 
-    /// Returns whether the node is ready. Its Node says so for a while after its machine has stopped.
+    /// Returns whether the node is ready. Its Node says so for a while after its machine has stopped or restarted.
     pub(super) fn is_ready(&self, name: &str) -> bool {
-        let runs = self.pool.spec.template.source.local.is_none()
-            || self.machine(name).is_some_and(|machine| machine.problem.is_none());
-        runs && self.node(name).is_some_and(|node| node.is_ready)
+        let Some(node) = self.node(name).filter(|node| node.is_ready) else { return false };
+        if self.pool.spec.template.source.local.is_none() {
+            return true;
+        }
+        let machine = self.machine(name).filter(|machine| machine.problem.is_none());
+        machine.and_then(|machine| machine.started).is_some_and(|started| node.heartbeat >= started)
     }
 
     fn decide_disruptions(&self, desired: &[String], kept: &[&str]) -> Vec<Action<'a>> {

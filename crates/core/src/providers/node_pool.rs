@@ -5,15 +5,15 @@ use allotment_api::nodes::{NodePool, NodePoolSpec, PoolTemplate};
 use allotment_api::reasons::{ClusterConditionReason, NodeCondition, NodeReason};
 use allotment_api::requests::{Cluster, Profile, SupportedTrait};
 use allotment_api::traits::{CLOUD_MACHINES, COMPUTE, LOCAL_NODES};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use serde::{Deserialize, Serialize};
 
 use super::Health;
 use super::nested::WORKERLESS_TRAIT;
 use crate::metadata::annotation;
-use crate::nodes::NodeProblem;
-use crate::nodes::images::OPTIONAL_ADD_ONS;
+use crate::nodes::images::{INGRESS, OPTIONAL_ADD_ONS};
 use crate::nodes::validation::is_local;
+use crate::nodes::{NodeNetwork, NodeProblem};
 use crate::requests::{LOCAL_NODES_DENIAL, has_trait, is_provisioned, requested_nodes};
 
 /// The key of the [`NodesSummary`] in a Cluster's `status.providerStatus`.
@@ -42,6 +42,15 @@ pub struct NodesSummary {
     pub enforces_policies: bool,
     /// Why that add-on is turned on but does not work.
     pub policies_problem: Option<String>,
+    /// Whether the nodes run on the platform's machine, and so stop with it.
+    #[serde(default)]
+    pub is_local: bool,
+    /// What local nodes wait for while they start without an error.
+    pub starting: Option<String>,
+    /// Why local nodes cannot finish their start.
+    pub start_failure: Option<String>,
+    /// The port of the platform's machine at which the add-on `ingress` serves HTTP.
+    pub ingress_port: Option<u16>,
     /// The oldest kubelet version, if the platform upgrades the nodes after the control plane.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
@@ -68,7 +77,14 @@ impl NodesSummary {
             [NodeCondition::OutboundAccess, NodeCondition::OptionalAddOnsReady, NodeCondition::NodesConnected];
         let is_shrinking = is_local(template) && status.replicas > template.replicas();
         let shrinking = || problem_of(NodeCondition::UpToDate).unwrap_or_else(|| "removing nodes".to_owned());
+        let unfinished =
+            status.conditions.iter().find(|it| it.type_ == NodeCondition::Started.as_str() && it.status == "False");
+        let is_starting = |condition: &&Condition| condition.reason == NodeReason::Starting.as_str();
         NodesSummary {
+            is_local: is_local(template),
+            starting: unfinished.filter(is_starting).map(|it| it.message.clone()),
+            start_failure: unfinished.filter(|it| !is_starting(it)).map(|it| it.message.clone()),
+            ingress_port: None,
             requested: requested_nodes(&pool.metadata),
             ready_replicas: status.ready_replicas,
             problem: problem_of(NodeCondition::Ready).or_else(|| is_shrinking.then(shrinking)),
@@ -82,9 +98,21 @@ impl NodesSummary {
         }
     }
 
-    /// Returns what does not work although the nodes are ready.
+    /// Adds the port that the control plane has for the Ingresses of this pool.
+    #[must_use]
+    pub fn with_ingress(mut self, pool: &NodePool, network: Option<NodeNetwork>) -> Self {
+        if pool.spec.template.add_ons.as_ref().is_some_and(|add_ons| add_ons.is_enabled(INGRESS)) {
+            self.ingress_port = network.and_then(|network| network.ingress_port);
+        }
+        self
+    }
+
+    /// Returns what does not work although the nodes have started.
     pub fn degradations(self) -> Vec<String> {
-        if self.problem.is_some() { Vec::new() } else { self.add_on_problem.into_iter().chain(self.warnings).collect() }
+        if self.problem.is_some() || self.starting.is_some() {
+            return Vec::new();
+        }
+        self.add_on_problem.into_iter().chain(self.warnings).collect()
     }
 
     /// Returns the summary in a Cluster's status.
@@ -182,19 +210,21 @@ pub fn desired_pool(pool: &NodePool, requested: Option<i32>) -> NodePool {
 
 /// Returns the health of a Cluster whose control plane has `health`.
 ///
-/// Only a new Cluster waits for its nodes. Later, its users need access to see why a node has failed.
+/// A Cluster waits for its nodes only while it is new or they are starting. Otherwise, its users need access to see why a node has failed.
 pub fn health_with_pool(cluster: &Cluster, health: Health, pool: &NodePool) -> Health {
     let is_new = !is_provisioned(cluster) && annotation(&pool.metadata, POOL_PROVISIONED).is_none();
-    match (health, NodesSummary::new(pool).problem) {
+    let nodes = NodesSummary::new(pool);
+    match (health, nodes.problem) {
         (Health::Healthy { .. }, Some(message)) if is_new && runs_pods_unaided(&pool.spec.template) => {
             Health::Progressing { message }
         }
+        (Health::Healthy { .. }, Some(message)) if nodes.starting.is_some() => Health::starting(message),
         (health, _) => health,
     }
 }
 
 /// Returns false if a user must first join a node or install a Pod network, and needs access for that.
-fn runs_pods_unaided(template: &PoolTemplate) -> bool {
+pub fn runs_pods_unaided(template: &PoolTemplate) -> bool {
     template.source.local.as_ref().is_some_and(|local| !local.disable_pod_network) && template.replicas() > 0
 }
 

@@ -44,7 +44,8 @@ pub enum Health {
 
 impl Health {
     /// Describes a cluster that was healthy before, and whose control plane is starting again without an error.
-    pub(crate) fn starting(message: String) -> Self {
+    #[doc(hidden)]
+    pub fn starting(message: String) -> Self {
         Health::Unhealthy { reason: ClusterConditionReason::NotReported, message }
     }
 }

@@ -1,12 +1,14 @@
 //! Starts, observes and stops one machine from the host.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use allotment_api::reasons::NodeReason;
 use allotment_core::nodes::{Machine, NodeProblem};
 use anyhow::{Context as _, Result};
+use jiff::Timestamp;
 use rustix::process::geteuid;
 use serde::{Deserialize, Serialize};
 
@@ -79,7 +81,14 @@ impl MachineDir {
             let message = format!("machine {name}: {cause}; see the logs in {}", self.0.display());
             NodeProblem::new(NodeReason::MachineFailed, message)
         });
-        Machine { name, pool: record.pool, version: record.version, problem }
+        Machine { name, pool: record.pool, version: record.version, problem, started: self.started() }
+    }
+
+    /// A running machine has written its PID file when it started.
+    fn started(&self) -> Option<Timestamp> {
+        Child::adopt(&self.0, PROCESS).ok()??;
+        let pid_file = fs::metadata(self.0.join(format!("{PROCESS}.pid"))).ok()?;
+        Timestamp::from_second(pid_file.mtime()).ok()
     }
 
     /// Starts a machine that is not running, unless its last start has only just failed.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use allotment_api::nodes::names::MAY_USE_LOCAL_NODES;
 use allotment_api::nodes::{ExtendedNestedConfigSpec, NodePool};
 use allotment_api::requests::{Cluster, Profile};
+use allotment_core::nodes::NodeNetwork;
 use allotment_core::providers::node_pool::{NodesSummary, SUMMARY_KEY, desired_pool, profile_with_pool};
 use kube::ResourceExt;
 use serde_json::json;
@@ -49,7 +50,8 @@ impl Nested {
         {
             self.write_pool(context, &update).await?;
         }
-        let summary = self.pool(context).map(|pool| NodesSummary::new(&pool));
+        let network = self.cache.read().control_planes.get(&key_of(context)).and_then(|it| NodeNetwork::recorded(it));
+        let summary = self.pool(context).map(|pool| NodesSummary::new(&pool).with_ingress(&pool, network));
         if summary != NodesSummary::of(cluster) {
             let patch =
                 json!({"metadata": {"uid": cluster.uid()}, "status": {"providerStatus": {SUMMARY_KEY: summary}}});

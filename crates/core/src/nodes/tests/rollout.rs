@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use allotment_api::nodes::{NodePool, names};
 use allotment_machinery::version::Version;
+use k8s_openapi::jiff::Timestamp;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
@@ -48,7 +49,16 @@ impl Model {
             Action::Run { name, version } => {
                 let restarts = self.machines.get(&name).is_some_and(|old| old.version != version);
                 assert!(!(restarts && serves(&name)), "{name} was upgraded without a drain");
-                self.machines.insert(name.clone(), Machine { name, pool: "a".to_owned(), version, problem: None });
+                self.machines.insert(
+                    name.clone(),
+                    Machine {
+                        name,
+                        pool: "a".to_owned(),
+                        version,
+                        problem: None,
+                        started: Some(Timestamp::UNIX_EPOCH),
+                    },
+                );
             }
             Action::Remove(name) if self.machines.contains_key(name) => {
                 assert!(!serves(name), "{name} was removed without a drain");
