@@ -27,6 +27,7 @@ use crate::listing::{self, ListError};
 use crate::{errors, hosts};
 
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(10);
+const WAIT_FOR_HOSTS: &str = "wait with `allot get hosts --watch`";
 const TAKE_OVER: &str = "if this platform replaces its other instances, stop them and run `allot take-over`";
 
 /// Runs the checks. Those that need the platform run only if it is ready.
@@ -140,6 +141,13 @@ async fn check_nodes(platform: &PlatformClient) -> Vec<Finding> {
             .tenants
             .first()
             .map_or_else(|| cluster.name_any(), |it| format!("{}/{}", it.namespace, it.name));
+        if let Some(failure) = &nodes.start_failure {
+            return vec![Status::Failed.of("nodes", format!("cluster {name}: {failure}"))];
+        }
+        if let Some(progress) = &nodes.starting {
+            let finding = Status::Warning.of("nodes", format!("cluster {name} is starting: {progress}"));
+            return vec![finding.with_fix("wait, and then run this command again")];
+        }
         let problems = nodes.problem.clone().into_iter().chain(nodes.degradations());
         // These messages end with their fix.
         problems.map(|problem| Status::Warning.of("nodes", format!("cluster {name}: {problem}"))).collect()
@@ -198,6 +206,7 @@ async fn check_hosts(platform: &PlatformClient) -> Vec<Finding> {
             return Status::Ok.of(CHECK, format!("{name} is ready{remark}"));
         };
         let (status, fix) = match (host.failure(), host.restriction()) {
+            _ if host.is_starting() => (Status::Warning, WAIT_FOR_HOSTS.to_owned()),
             (Some(check), _) if check.reason == HostReason::Taken.as_str() => (Status::Failed, TAKE_OVER.to_owned()),
             (Some(_), _) => {
                 (Status::Failed, format!("correct that and repeat `allot create host {name}` with its flags"))
@@ -214,7 +223,7 @@ async fn check_hosts(platform: &PlatformClient) -> Vec<Finding> {
             (None, Some(_)) if host.unshareable.is_none() => {
                 (Status::Warning, "install a network plugin on the host that enforces NetworkPolicies".to_owned())
             }
-            (None, _) => (Status::Warning, "wait with `allot get hosts --watch`".to_owned()),
+            (None, _) => (Status::Warning, WAIT_FOR_HOSTS.to_owned()),
         };
         status.of(CHECK, problem).with_fix(fix)
     };

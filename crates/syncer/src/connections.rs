@@ -145,6 +145,11 @@ pub(crate) fn has_passed(config: &HostConfig, check: HostCondition) -> bool {
     conditions.any(|condition| condition.type_ == check.as_str() && condition.status == "True")
 }
 
+pub(crate) fn has_reason(config: &HostConfig, check: HostCondition, reason: HostReason) -> bool {
+    let mut conditions = config.status.iter().flat_map(|status| &status.conditions);
+    conditions.any(|condition| condition.type_ == check.as_str() && condition.reason == reason.as_str())
+}
+
 /// Runs requests to a host with a timeout.
 pub(crate) async fn within_timeout<T>(requests: impl Future<Output = kube::Result<T>>) -> kube::Result<T> {
     tokio::time::timeout(REQUEST_TIMEOUT, requests).await.map_err(|elapsed| kube::Error::Service(Box::new(elapsed)))?

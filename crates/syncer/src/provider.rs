@@ -27,7 +27,7 @@ use http::Method;
 use kube::{Client, ResourceExt as _};
 
 use crate::api::Api;
-use crate::connections::{Problem, has_passed, within_timeout};
+use crate::connections::{Problem, has_passed, has_reason, within_timeout};
 use crate::host::{Hosts, PodListeners};
 use crate::host_namespace::HostNamespace;
 use crate::lifecycle::Lifecycle;
@@ -109,12 +109,25 @@ impl VirtualProvider {
 
     /// Returns the health of a cluster, given that of its control plane.
     fn with_host(&self, health: Health, context: &ClusterContext) -> Health {
+        if matches!(health, Health::Healthy { .. }) && self.hosts.is_starting(&context.profile) {
+            let message = format!("host {} is starting, so no Pod runs yet", context.profile);
+            return if self.is_provisioned(context) {
+                Health::starting(message)
+            } else {
+                Health::Progressing { message }
+            };
+        }
         match (health, self.hosts.outage(&context.profile)) {
             (Health::Healthy { .. }, Some(message)) => {
                 Health::Unhealthy { reason: ClusterConditionReason::Unreachable, message }
             }
             (health, _) => health,
         }
+    }
+
+    fn is_provisioned(&self, context: &ClusterContext) -> bool {
+        let key = ObjectKey::new(&context.namespace, &context.name);
+        self.hosts.leader.controllers().and_then(|it| it.cluster(&key)).is_some_and(|cluster| is_provisioned(&cluster))
     }
 
     /// Returns whether the Cluster is a recent copy that has never been healthy. Later, webhooks are up to its users.
@@ -129,10 +142,10 @@ impl VirtualProvider {
 
     /// Makes a new cluster enforce its NetworkPolicies, before anyone has access to it.
     async fn enforce_network_policies(&self, context: &ClusterContext, tenant: &Tenant) -> Result<(), ProviderError> {
-        let (leader, key) = (&self.hosts.leader, ObjectKey::new(&context.namespace, &context.name));
-        if leader.controllers().and_then(|it| it.cluster(&key)).is_some_and(|cluster| is_provisioned(&cluster)) {
+        if self.is_provisioned(context) {
             return Ok(());
         }
+        let leader = &self.hosts.leader;
         let (sources, failed) = (&leader.replica.sources, |error| ProviderError::Runtime(Box::new(error)));
         let holder = sources.get(tenant, &Source::new(Kind::Namespace, "", MODE_NAMESPACE)).await.map_err(failed)?;
         // An old Cluster can have lost its status. Its policies must not start to block traffic.
@@ -187,6 +200,12 @@ impl VirtualProvider {
     }
 }
 
+/// Returns whether a host has a profile. One that has worked before keeps it while it starts, so new requests wait.
+fn takes_clusters(config: &HostConfig) -> bool {
+    let is_starting = has_reason(config, HostCondition::Ready, HostReason::Starting);
+    has_passed(config, if is_starting { HostCondition::PlatformReachable } else { HostCondition::Ready })
+}
+
 #[async_impl]
 impl Provider for VirtualProvider {
     fn package(&self) -> &'static str {
@@ -207,20 +226,13 @@ impl Provider for VirtualProvider {
 
     fn own_profiles(&self, provider: &str) -> Vec<Profile> {
         let configs = self.hosts.configs(provider).unwrap_or_default();
-        configs.iter().filter(|config| has_passed(config, HostCondition::Ready)).map(|it| self.profile(it)).collect()
+        configs.iter().filter(|config| takes_clusters(config)).map(|it| self.profile(it)).collect()
     }
 
     fn own_problems(&self, provider: &str) -> Option<Vec<String>> {
         // Users can read this message, so it leaves out the cause, which can describe the host.
         let problem = |config: &HostConfig| format!("host {} is not ready; see `allot host list`", config.name_any());
-        Some(
-            self.hosts
-                .configs(provider)?
-                .iter()
-                .filter(|it| !has_passed(it, HostCondition::Ready))
-                .map(problem)
-                .collect(),
-        )
+        Some(self.hosts.configs(provider)?.iter().filter(|it| !takes_clusters(it)).map(problem).collect())
     }
 
     async fn ensure(&self, context: &ClusterContext) -> Result<Health, ProviderError> {

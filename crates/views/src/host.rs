@@ -151,15 +151,21 @@ impl HostSummary {
         self.unshareable.as_ref().or(self.failed_isolation()).filter(|_| !self.allow_unisolated)
     }
 
-    /// Returns `Ready`, `AdministratorsOnly`, `Cordoned`, `Draining`, `Checking` or the reason why the host fails or cannot schedule Pods.
+    /// Returns `Ready`, `AdministratorsOnly`, `Cordoned`, `Draining`, `Starting`, `Checking` or the reason why the host fails or cannot schedule Pods.
     pub fn state(&self) -> &str {
         match (self.failure().or(self.unschedulable.as_ref()), self.ready.passed) {
+            _ if self.is_starting() => HostReason::Starting.as_str(),
             (Some(failure), _) => &failure.reason,
             (None, _) if self.maintenance.is_some() => self.maintenance.unwrap_or_default(),
             (None, Some(true)) if self.restriction().is_some() => "AdministratorsOnly",
             (None, Some(true)) => "Ready",
             (None, _) => HostReason::Checking.as_str(),
         }
+    }
+
+    /// Returns whether the host's local nodes are starting without an error.
+    pub fn is_starting(&self) -> bool {
+        self.ready.reason == HostReason::Starting.as_str()
     }
 
     /// Returns the number of Clusters, and the limit if there is one.
@@ -171,6 +177,9 @@ impl HostSummary {
     /// Returns why the host does not serve every request, as a sentence with the fix.
     pub fn problem(&self) -> Option<String> {
         let name = &self.name;
+        if self.is_starting() {
+            return Some(format!("Host {name} is not ready yet, because {}", self.ready.message));
+        }
         if let (None, Some(Check { reason, message, .. })) = (self.failure(), &self.unschedulable) {
             let also = if self.restriction().is_some() { "serves only administrators, and " } else { "" };
             return Some(format!("Host {name} {also}cannot schedule Pods ({reason}): {message}"));

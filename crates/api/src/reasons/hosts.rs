@@ -85,5 +85,7 @@ string_enums! {
         LimitsLowered,
         /// The NodePool of the host's Cluster reports a problem.
         NodesDegraded,
+        /// The host's local nodes are starting without an error.
+        Starting,
     }
 }

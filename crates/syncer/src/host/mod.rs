@@ -7,6 +7,7 @@ mod features;
 mod listener;
 mod probe;
 mod shared_services;
+mod startup;
 mod status;
 mod verdict;
 
@@ -44,6 +45,8 @@ use verdict::Verdict;
 /// The interval between checks of a host's API server and nodes.
 const CHECK_INTERVAL: Duration = Duration::from_secs(15);
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+/// The interval while local nodes start, for which a user waits.
+const START_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The delay before a probe that failed runs again.
 const PROBE_RETRY_INTERVAL: Duration = Duration::from_secs(60);
 /// The time in which a changed host's profile usually reaches the scheduler.
@@ -79,6 +82,10 @@ struct Host {
     has_updated_role: bool,
     /// Whether the Clusters were last told that the host is down.
     is_down: bool,
+    /// Whether a check has reached the host in this term.
+    was_connected: bool,
+    /// Whether the Clusters were last told that the host is starting.
+    reported_start: Option<bool>,
     /// The UID of `kube-system` at the last check.
     identity: Option<String>,
     other_pods: capacity::OtherPods,
@@ -470,6 +477,7 @@ impl Reconcile for Hosts {
             self.leader.controllers().inspect(|it| it.profile_changed(name, &key.name));
         }
         let mut status = status::Builder::new(&config, self.leader.env.now());
+        let start_progress = self.start_progress(&config);
         let (is_connected, mut verdict) = (connected.is_ok(), None);
         match connected {
             Ok((connection, mut observed)) => {
@@ -482,7 +490,8 @@ impl Reconcile for Hosts {
                 };
                 let nodes = self.nodes_of(&config);
                 let plugin_problem = nodes.as_ref().and_then(|nodes| self.follow_plugin(&key.name, nodes));
-                if observed.best_node == Some(NodeState::Schedulable) {
+                // Until the add-ons run, the probe would find faults that the host does not have.
+                if observed.best_node == Some(NodeState::Schedulable) && start_progress.is_none() {
                     observed.probe = self.probe(&config, &connection, inputs(&[]));
                 }
                 match nodes {
@@ -507,10 +516,18 @@ impl Reconcile for Hosts {
                 status.disconnected(problem);
             }
         }
+        if let Some(progress) = &start_progress {
+            status.set_starting(progress);
+        }
         // The status must follow the host even while admission rejects the annotation.
         let recorded = self.write_verdict(&mut config, verdict).await;
         self.write_status(&config, status.finish()).await?;
+        self.with_host(&key.name, |host| host.was_connected |= is_connected);
+        self.report_start(&config);
         recorded?;
+        if start_progress.is_some() {
+            return Ok(Next::After(START_POLL_INTERVAL));
+        }
         // A new syncer knows the capacity in a moment.
         let is_settled = is_connected && self.syncer(&key.name).is_some_and(|syncer| syncer.is_listed());
         Ok(Next::After(if is_settled { CHECK_INTERVAL } else { RETRY_INTERVAL }))

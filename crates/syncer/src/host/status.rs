@@ -16,11 +16,12 @@ use super::features::Results;
 use super::probe::{Outcome, interpret};
 use super::shared_services::SharedServices;
 use super::verdict::Verdict;
-use crate::connections::{FEATURES, Problem};
+use crate::connections::{FEATURES, Problem, has_reason};
 
 const MAX_MESSAGE_BYTES: usize = 2048;
 /// A shorter outage, such as a restart of the host's API server, leaves the Clusters healthy.
 const OUTAGE_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
+const ENFORCES_POLICIES: &str = "the host enforces NetworkPolicies";
 const PROBE_CHECKS: [HostCondition; 2] = [HostCondition::PlatformReachable, HostCondition::NetworkIsolated];
 
 /// Returns whether a host has not been ready for a while, for another reason than its nodes.
@@ -32,6 +33,11 @@ pub(super) fn is_down(config: &HostConfig, now: Timestamp) -> bool {
             && condition.reason != HostReason::NoNodes.as_str()
             && now.duration_since(condition.last_transition_time.0) >= OUTAGE_TIMEOUT
     })
+}
+
+/// Returns whether a host's status says that its local nodes are starting.
+pub(super) fn is_starting(config: &HostConfig) -> bool {
+    has_reason(config, HostCondition::Ready, HostReason::Starting)
 }
 
 /// The state of a host that is connected.
@@ -56,6 +62,8 @@ pub(super) struct Observed {
 pub(super) struct Builder {
     /// Whether the state of the nodes closes the host to new clusters.
     needs_nodes: bool,
+    /// What the host's local nodes wait for, if they are starting.
+    starting: Option<String>,
     /// The search domains of the nodes, which the status does not have.
     pub(super) searches: Vec<String>,
     status: HostStatus,
@@ -68,6 +76,7 @@ impl Builder {
         let now = Timestamp::from_second(now.as_second()).unwrap_or(now);
         Builder {
             needs_nodes: false,
+            starting: None,
             searches: Vec::new(),
             status: config.status.clone().unwrap_or_default(),
             generation: config.metadata.generation,
@@ -120,6 +129,10 @@ impl Builder {
         let obstacle = probe.clone().and_then(Result::err);
         let obstacle = obstacle.filter(|it| matches!(it.reason, HostReason::NoNodes | HostReason::Unschedulable));
         match (probe, findings) {
+            // The verdict applies again, now that the add-on has started.
+            (None, Some(findings)) if self.awaits_add_on() => {
+                self.set_result(HostCondition::NetworkIsolated, findings.isolated, ENFORCES_POLICIES);
+            }
             (None, _) => {}
             (Some(Err(problem)), _) if obstacle.is_none() => {
                 PROBE_CHECKS.into_iter().for_each(|check| self.set_result(check, Err(problem.clone()), ""));
@@ -130,7 +143,7 @@ impl Builder {
                     findings.reachable.map_err(|problem| with_listener(problem, listener)),
                     "a Pod on the host reached the platform",
                 );
-                self.set_result(HostCondition::NetworkIsolated, findings.isolated, "the host enforces NetworkPolicies");
+                self.set_result(HostCondition::NetworkIsolated, findings.isolated, ENFORCES_POLICIES);
             }
             (Some(_), None) => PROBE_CHECKS.into_iter().for_each(|check| self.set_pending(check)),
         }
@@ -178,6 +191,26 @@ impl Builder {
         self.set_result(HostCondition::NetworkIsolated, Err(Problem::new(HostReason::NotEnforced, message)), "");
     }
 
+    /// Replaces the failures that are normal while local nodes start.
+    pub(super) fn set_starting(&mut self, progress: &str) {
+        let message = format!("the host is starting: {progress}");
+        let reason = HostReason::Starting.as_str();
+        if self.get(HostCondition::Connected).is_none_or(|condition| condition.status != "True") {
+            self.set(HostCondition::Connected, "Unknown", reason, &message, self.generation);
+        }
+        // The restarted node has lost its rules. `False` also keeps tenants off the host meanwhile.
+        if self.get(HostCondition::NetworkIsolated).is_some_and(|condition| condition.status != "Unknown") {
+            let message = "the host enforces no NetworkPolicies until its add-ons have started";
+            self.set(HostCondition::NetworkIsolated, "False", reason, message, self.generation);
+        }
+        self.set_optional(HostCondition::Schedulable, None, "");
+        self.starting = Some(message);
+    }
+
+    fn awaits_add_on(&self) -> bool {
+        self.get(HostCondition::NetworkIsolated).is_some_and(|it| it.reason == HostReason::Starting.as_str())
+    }
+
     pub(super) fn set_kept_volumes(&mut self, kept: &[String]) {
         let type_ = HostCondition::VolumesKept;
         if kept.is_empty() {
@@ -201,6 +234,10 @@ impl Builder {
             if self.get(check).is_none_or(|condition| condition.status == "Unknown") {
                 self.set_pending(check);
             }
+        }
+        if let Some(message) = self.starting.take() {
+            self.set(HostCondition::Ready, "Unknown", HostReason::Starting.as_str(), &message, self.generation);
+            return self.status;
         }
         let first = if self.needs_nodes { HostCondition::Schedulable } else { HostCondition::Connected };
         let failed = self.get(first).filter(|condition| condition.status != "True");
@@ -348,6 +385,19 @@ mod tests {
             let dns = config.status.unwrap().conditions.into_iter().find(|it| it.type_ == "Dns").unwrap();
             assert_eq!((dns.status == "True", dns.message.contains("(192.0.2.53)")), (resolves, !resolves));
         }
+    }
+
+    #[test]
+    fn starting_host_is_neither_ready_nor_down() {
+        let mut config = probed(ISOLATED);
+        let mut status = Builder::new(&config, Timestamp::UNIX_EPOCH);
+        status.disconnected(Problem::new(HostReason::HostUnavailable, "connection refused"));
+        status.set_starting("the control plane is starting");
+        config.status = Some(status.finish());
+
+        assert!(is_starting(&config) && !is_down(&config, Timestamp::UNIX_EPOCH + OUTAGE_TIMEOUT));
+        assert!(!has_passed(&config, HostCondition::Ready) && !has_passed(&config, HostCondition::NetworkIsolated));
+        assert_eq!(reconcile(&mut config, "a", OPEN, Ok(ISOLATED.to_owned())), [true, true, true, false]);
     }
 
     #[test]
