@@ -12,7 +12,6 @@ use allotment_macros::async_impl;
 use allotment_store::{LockMode, StoreError};
 use allotment_workloads::{Fields as _, Kind};
 
-use crate::connections::has_passed;
 use crate::names::Source;
 use crate::policy::{Findings, Policy, network_policy, template_path};
 use crate::replica::{HOST_UNAVAILABLE, VirtualClusters, is_virtual};
@@ -211,8 +210,8 @@ impl VirtualClusters {
         if kind == Kind::NetworkPolicy {
             let holder = Source::new(Kind::Namespace, "", network_policy::MODE_NAMESPACE);
             let holder = self.sources.get(request.tenant, &holder).await.map_err(store_error)?;
-            let host_enforces = has_passed(&connection.config, HostCondition::NetworkIsolated);
-            findings.warnings.extend(network_policy::warning(holder.as_ref(), host_enforces));
+            let enforcement = network_policy::Enforcement::of(&connection.config);
+            findings.warnings.extend(network_policy::warning(holder.as_ref(), enforcement));
         }
         if !connection.is_ready() {
             findings.warnings.push(HOST_UNAVAILABLE.to_owned());

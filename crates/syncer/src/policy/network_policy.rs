@@ -3,11 +3,13 @@
 //! The setting is a label in the cluster itself. So it is ordered with the policies, every replica can read it, and it
 //! moves with snapshots and backups. Clusters of release 0.3 lack it, because their policies never had an effect.
 
-use allotment_api::hosts::NETWORK_POLICIES;
-use allotment_api::reasons::NetworkPolicyMode;
+use allotment_api::hosts::{HostConfig, NETWORK_POLICIES};
+use allotment_api::reasons::{HostCondition, HostReason, NetworkPolicyMode};
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::Value;
 use allotment_workloads::{Fields as _, Object};
+
+use crate::connections::{has_passed, has_reason};
 
 /// The namespace that has the label.
 pub(crate) const MODE_NAMESPACE: &str = "kube-system";
@@ -17,11 +19,43 @@ pub(crate) fn is_enforced(namespace: Option<&Object>) -> bool {
     namespace.and_then(|it| it.label(NETWORK_POLICIES)) == Some(NetworkPolicyMode::Enforced.as_str())
 }
 
+/// Whether a host enforces NetworkPolicies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Enforcement {
+    Enforced,
+    /// The host's local nodes are starting.
+    Starting,
+    /// An add-on of the host's local nodes does not work.
+    AddOnFails,
+    Missing,
+}
+
+impl Enforcement {
+    pub(crate) fn of(host: &HostConfig) -> Self {
+        if has_passed(host, HostCondition::NetworkIsolated) {
+            Enforcement::Enforced
+        } else if has_reason(host, HostCondition::Ready, HostReason::Starting) {
+            Enforcement::Starting
+        } else if has_reason(host, HostCondition::AddOns, HostReason::NodesDegraded) {
+            Enforcement::AddOnFails
+        } else {
+            Enforcement::Missing
+        }
+    }
+}
+
 /// Returns the warning for a NetworkPolicy that has no effect. `namespace` is the cluster's [`MODE_NAMESPACE`].
-pub(crate) fn warning(namespace: Option<&Object>, host_enforces: bool) -> Option<String> {
-    if !host_enforces {
-        let fix = "ask an operator to install a network plugin that does";
-        return Some(format!("this NetworkPolicy has no effect, because the host does not enforce them; {fix}"));
+pub(crate) fn warning(namespace: Option<&Object>, host: Enforcement) -> Option<String> {
+    let cause = match host {
+        Enforcement::Enforced => None,
+        Enforcement::Starting => Some("until the host's add-ons have started"),
+        Enforcement::AddOnFails => Some("while the host does not enforce them; `allot doctor` names the failed add-on"),
+        Enforcement::Missing => {
+            Some("because the host does not enforce them; ask an operator to install a network plugin that does")
+        }
+    };
+    if let Some(cause) = cause {
+        return Some(format!("this NetworkPolicy has no effect, {cause}"));
     }
     (!is_enforced(namespace)).then(|| {
         format!(
@@ -62,12 +96,13 @@ mod tests {
 
     #[test]
     fn warns_only_where_policies_are_not_enforced() {
-        let warn = |mode, host_enforces| warning(Some(&namespace(MODE_NAMESPACE, mode)), host_enforces);
-        assert_eq!(warn(Some("Enforced"), true), None);
-        assert!(warn(Some("Enforced"), false).unwrap().contains("the host does not enforce"));
+        let warn = |mode, host| warning(Some(&namespace(MODE_NAMESPACE, mode)), host);
+        assert_eq!(warn(Some("Enforced"), Enforcement::Enforced), None);
+        assert!(warn(Some("Enforced"), Enforcement::Missing).unwrap().contains("the host does not enforce"));
+        assert!(warn(Some("Enforced"), Enforcement::Starting).unwrap().ends_with("add-ons have started"));
         for mode in [None, Some("Ignored")] {
             let command = "kubectl label namespace kube-system virtual.allotment.dev/network-policies=Enforced";
-            assert!(warn(mode, true).unwrap().contains(command));
+            assert!(warn(mode, Enforcement::Enforced).unwrap().contains(command));
         }
     }
 
