@@ -1,8 +1,11 @@
 //! Finds the control plane of a cluster with local nodes, and waits for those nodes.
 
+mod failures;
+
 use std::time::Duration;
 
 use allotment_api::controlplanes::NestedControlPlane;
+use allotment_api::hosts::HostConfig;
 use allotment_api::names::{CLUSTER_UID, PLANES_NAMESPACE};
 use allotment_api::requests::{Cluster, ExtendedClusterRequest, ObjectRef};
 use allotment_controllers::MOVED_FROM;
@@ -18,6 +21,7 @@ use crate::errors;
 use crate::request_status;
 use crate::scope::Scope;
 use crate::wait::{WaitStatus, until};
+pub use failures::unless_start_fails;
 
 /// The time for which a command waits for add-ons that are starting, before it reports them.
 const ADD_ON_TIMEOUT: Duration = Duration::from_secs(30);
@@ -48,6 +52,30 @@ pub async fn wait(scope: &Scope, request: &ExtendedClusterRequest) -> Result<(),
     // The cluster is usable without them, and `request_status::notes` reports the problem.
     let _ = until(api, &name, ADD_ON_TIMEOUT.min(scope.remaining() / 2), has_add_ons).await;
     Ok(())
+}
+
+/// Waits until a granted request's nodes are ready, and each add-on runs or is reported to fail.
+pub async fn wait_until_started(scope: &Scope, request: &ExtendedClusterRequest) -> Result<(), Failure> {
+    let Some(cluster) = request_status::cluster(&scope.platform, request).await else { return Ok(()) };
+    let api = scope.with_namespace(&cluster.namespace().unwrap_or_default()).api();
+    let has_started =
+        |cluster: &Cluster| match NodesSummary::of(cluster).and_then(|it| it.starting.or(it.start_failure)) {
+            Some(progress) => WaitStatus::Pending(format!("waiting for the node and its add-ons: {progress}")),
+            None => WaitStatus::Done,
+        };
+    until(api, &cluster.name_any(), scope.remaining(), has_started).await.map(drop)
+}
+
+/// Returns the local nodes that run the Pods of a granted request: its own, or those of its host. Only an operator can
+/// read a host.
+pub async fn serving(scope: &Scope, request: &ExtendedClusterRequest) -> Option<NodesSummary> {
+    let mut cluster = request_status::cluster(&scope.platform, request).await?;
+    if request_status::is_virtual(&cluster) {
+        let hosts = Api::<HostConfig>::all(scope.platform.client.clone());
+        let reference = hosts.get(&cluster.spec.cluster_provider_ref.profile).await.ok()?.spec.host.cluster_ref?;
+        cluster = scope.with_namespace(reference.namespace.as_ref()?).get(&reference.name).await.ok()??;
+    }
+    NodesSummary::of(&cluster).filter(|nodes| nodes.is_local)
 }
 
 /// Returns the control plane of a Cluster, if it has one.

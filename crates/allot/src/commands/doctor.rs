@@ -49,6 +49,7 @@ fn server_programs(daemon: &Daemon) -> Vec<Finding> {
     }];
     if flags.iter().any(|flag| flag == local::LOCAL_NODES_FLAG) {
         // These messages end with their fix.
+        findings.extend(nodes::disk_problem(daemon.data_dir()).map(|problem| Status::Failed.of("disk", problem)));
         findings.push(match (nodes::check_machine(&assets), nodes::pull_warning(&assets)) {
             (Err(problem), _) => Status::Failed.of(CHECK, problem.to_string()),
             (Ok(()), Some(warning)) => Status::Warning.of(CHECK, warning),

@@ -1,6 +1,7 @@
 //! `allot host`: adds, lists, drains and removes the clusters that run the Pods of virtual clusters.
 
 pub(super) mod local_host;
+mod recovery;
 
 use allotment_client::connection::{self, Target};
 use allotment_client::hosts::{self, Added, Addition, HostTarget, MANIFESTS, Settings, Source, Traffic};

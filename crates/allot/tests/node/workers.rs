@@ -3,6 +3,7 @@
 //! Each test gets its own empty sandbox. If the reason of its `#[ignore]` attribute contains "full test node", it gets its
 //! own test node instead.
 
+mod broken_set_up;
 mod cgroups;
 mod changes;
 mod cluster_api;

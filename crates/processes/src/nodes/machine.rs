@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use rustix::process::geteuid;
 use serde::{Deserialize, Serialize};
 
-use super::layout::{self, BOOT, BOOTING, Boot, FAILURES, ROOT};
+use super::layout::{self, BOOT, BOOTING, Boot, FAILURES, IMPORTS, ROOT};
 use super::network::Router;
 use super::{cgroup, host};
 use crate::control_planes::child::Child;
@@ -114,6 +114,17 @@ impl MachineDir {
         command.args(router.as_root()).arg(executable);
         command.arg("local-node").envs(host::environment(&host::PROXY_VARIABLES)).env("TOKIO_WORKER_THREADS", "1");
         Child::spawn(&self.0, PROCESS, command).map(drop).with_context(|| format!("cannot start machine {}", boot.name))
+    }
+
+    /// Lets the next start of a stopped machine begin without the errors of the last one.
+    pub(super) fn forget_failures(&self) -> Result<()> {
+        for receipt in directory::entries(&self.root().join(IMPORTS))? {
+            // The receipt of a failed import holds its error, and delays the next attempt.
+            if fs::metadata(&receipt)?.len() > 0 {
+                layout::delete(&receipt)?;
+            }
+        }
+        directory::remove(&self.root().join(FAILURES))
     }
 
     /// Ends the machine's PID namespace, and with it all processes and mounts. Returns whether it was running.

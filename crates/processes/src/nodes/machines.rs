@@ -315,6 +315,15 @@ pub async fn stop_all(data_dir: &Path) -> Result<usize> {
     join_all(clusters.iter().map(PathBuf::as_path).map(stop_cluster)).await.into_iter().sum()
 }
 
+/// Stops the machines of one control plane, and keeps their data. A running server starts them again.
+pub async fn stop_machines(data_dir: &Path, control_plane_uid: &str) -> Result<()> {
+    for machine in MachineDir::all(&layout::cluster(data_dir, control_plane_uid)?)? {
+        machine.stop().await?;
+        machine.forget_failures()?;
+    }
+    Ok(())
+}
+
 async fn stop_cluster(cluster: &Path) -> Result<usize> {
     let machines = MachineDir::all(cluster)?;
     let results = join_all(machines.iter().map(MachineDir::stop)).await;

@@ -32,5 +32,5 @@ mod requirements;
 pub use guest::{run_gateway, run_machine};
 pub use image::ProgramImage;
 pub use load::{Loaded, load_image};
-pub use machines::{NamespaceMachines, stop_all};
-pub use requirements::{check_for_setup, check_machine, limits_warning, pull_warning};
+pub use machines::{NamespaceMachines, stop_all, stop_machines};
+pub use requirements::{check_for_setup, check_machine, disk_problem, limits_warning, pull_warning};

@@ -32,6 +32,8 @@ const CAPABILITIES: [(&str, u32); 3] = [("CAP_NET_ADMIN", 12), ("CAP_SYS_PTRACE"
 /// The kernel settings that can forbid an ordinary user's namespaces, each with a value that allows them.
 const SYSCTLS: [(&str, &str); 2] = [("kernel/unprivileged_userns_clone", "1"), ("user/max_user_namespaces", "16384")];
 const APPARMOR_SYSCTL: &str = "kernel/apparmor_restrict_unprivileged_userns";
+/// With less room, etcd cannot create its next log file.
+const MIN_FREE_BYTES: u64 = 64 << 20;
 /// The time for which a failed check of the system is reused. The check starts processes.
 const FAILURE_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -83,6 +85,16 @@ pub fn pull_warning(assets: &Assets) -> Option<String> {
         "local nodes cannot pull images through {name}, because they do not reach this machine's loopback addresses; \
          set it to another address of the proxy, and restart the platform with `allot down`"
     ))
+}
+
+/// Returns a message if the disk of a data directory is full. The platform may then be unable to report anything itself.
+pub fn disk_problem(data_dir: &Path) -> Option<String> {
+    let disk = rustix::fs::statvfs(data_dir).ok()?;
+    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+    // Some network file systems report no sizes.
+    let is_full = disk.f_blocks > 0 && free < MIN_FREE_BYTES;
+    is_full
+        .then(|| format!("the disk of {} is full; free at least 2 GiB for a node and its images", data_dir.display()))
 }
 
 /// Returns a warning if local nodes cannot enforce limits.
@@ -142,7 +154,8 @@ fn root_commands(further_packages: &[&str]) -> Result<Vec<String>> {
     let install = || format!("apt-get install {}   # or your distribution's equivalent", packages.join(" "));
     let mut commands = Vec::from_iter((!packages.is_empty()).then(install));
     if packages.contains(&PASTA_PACKAGE) {
-        commands.push(format!("# {PASTA_PACKAGE} is packaged from Debian 12 and Ubuntu 24.04, but not in Ubuntu 22.04"));
+        commands
+            .push(format!("# {PASTA_PACKAGE} is packaged from Debian 12 and Ubuntu 24.04, but not in Ubuntu 22.04"));
     }
     if !is_rootless {
         return Ok(commands);

@@ -140,6 +140,9 @@ pub(super) async fn wait_or_offer(
     flags: &ClusterFlags,
     wait: impl AsyncFn(&Scope) -> Result<ExtendedClusterRequest, Failure>,
 ) -> Result<ExtendedClusterRequest, Failure> {
+    if flags.nodes.is_some() {
+        return local_nodes::unless_start_fails(scope, name, wait(scope)).await;
+    }
     match wait(scope).await {
         Err(denial) if denial.code == Code::Denied => {
             *scope = Box::pin(local_host::offer(scope, name, flags.yes, flags.timeout)).await?.ok_or(denial)?;

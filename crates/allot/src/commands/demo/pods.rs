@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use allotment_api::names::access_secret;
+use allotment_api::nodes::ExtendedNestedConfig;
 use allotment_api::requests::ExtendedClusterRequest;
 use allotment_api::traits::COMPUTE;
 use allotment_client::access;
@@ -13,11 +14,12 @@ use allotment_client::role_access::RoleAccess;
 use allotment_client::roles::Role;
 use allotment_client::scope::{Scope, post_params};
 use allotment_client::wait::{WaitStatus, until};
+use allotment_core::nodes::images::OPTIONAL_ADD_ONS;
 use allotment_system::exit::Outcome;
 use anyhow::anyhow;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
-use kube::api::LogParams;
+use kube::api::{LogParams, Patch, PatchParams};
 use serde_json::json;
 
 use super::{NAMESPACE, Steps, request_cluster};
@@ -27,6 +29,8 @@ use crate::output::data;
 
 /// The time for all steps, which start about ten programs.
 const TIMEOUT: Duration = Duration::from_secs(600);
+/// The ProviderConfig of clusters with local nodes.
+const LOCAL_NODES_CONFIG: &str = "local-nodes";
 const POD: &str = "hello";
 /// Listens only after it has printed, so that a ready Pod has a log.
 const SCRIPT: &str = "echo Hello from Pod $HOSTNAME; exec busybox httpd -f -p 8080 -h /dev/shm";
@@ -61,6 +65,7 @@ pub(super) async fn run(kubeconfig: &Path, steps: &mut Steps) -> Outcome {
 }
 
 async fn add_host(scope: &Scope, steps: &mut Steps) -> Outcome {
+    omit_optional_add_ons(scope).await?;
     let mut settings = Settings::default();
     let source = local_host::prepare(scope, &mut settings).await?;
     steps.done("started Kubernetes with one node on this machine");
@@ -70,6 +75,14 @@ async fn add_host(scope: &Scope, steps: &mut Steps) -> Outcome {
         return Err(anyhow!("the host is not ready: {}", failure.message).into());
     }
     steps.done("made that cluster a host, and checked it with two Pods");
+    Ok(())
+}
+
+/// The demo needs none of them, and the host would wait for their images.
+async fn omit_optional_add_ons(scope: &Scope) -> anyhow::Result<()> {
+    let patch = json!({"spec": {"nodePool": {"addOns": {"disabled": OPTIONAL_ADD_ONS}}}});
+    let configs = Api::<ExtendedNestedConfig>::all(scope.platform.client.clone());
+    configs.patch(LOCAL_NODES_CONFIG, &PatchParams::default(), &Patch::Merge(patch)).await?;
     Ok(())
 }
 

@@ -12,7 +12,7 @@ use allotment_api::requests::{ClusterRequestSpec, ExtendedClusterRequest, Object
 use allotment_client::connection::Discovered;
 use allotment_client::creation::{ensure_request, wait_until_ready};
 use allotment_client::hosts::{self, Addition, Source};
-use allotment_client::local_nodes::control_plane_at;
+use allotment_client::local_nodes::{control_plane_at, unless_start_fails, wait_until_started};
 use allotment_client::scope::Scope;
 use allotment_client::{deletion, errors};
 use allotment_core::nodes::images::{INGRESS, LOAD_BALANCERS};
@@ -26,6 +26,7 @@ use anyhow::{Context as _, anyhow};
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 
+use super::recovery::{restart_failed_node, unless_disk_fills};
 use crate::cli::Settings;
 use crate::commands::local;
 use crate::commands::setup::{self, Consent};
@@ -71,25 +72,25 @@ pub(crate) async fn offer(scope: &Scope, name: &str, yes: bool, timeout: Duratio
     let source = prepare(&scope, &mut settings).await?;
     note("Checking the host.");
     let addition = Addition { name: NAME, source, settings };
-    let mut host = addition.run(&scope).await?.summary;
+    let mut host = unless_disk_fills(&scope, addition.run(&scope)).await?.summary;
     // While the add-ons start on a slow machine, the API server can miss the check's deadline.
     while host.failure().is_some_and(|check| check.name == HostCondition::Connected.as_str())
         && scope.remaining() > RETRY_DELAY
     {
         tokio::time::sleep(RETRY_DELAY).await;
-        host = addition.run(&scope).await?.summary;
+        host = unless_disk_fills(&scope, addition.run(&scope)).await?.summary;
     }
     if let Some(check) = host.failure() {
         let fix = "correct that and run this command again; `allot doctor` may say more";
         return Err(anyhow!("host {NAME} is not ready: {}\nhint: {fix}", check.message).into());
     }
-    note(&format!("Host {NAME} is ready. To give it an image, run `allot load image FILE`."));
+    note(&format!("Host {NAME} is ready."));
     Ok(Some(scope))
 }
 
 /// Starts the host's Cluster, and completes the settings. A new host offers what the Cluster's add-ons provide.
 pub(crate) async fn prepare(scope: &Scope, settings: &mut hosts::Settings) -> Result<Source, Failure> {
-    let cluster = ensure_cluster(scope).await?;
+    let cluster = unless_disk_fills(scope, Box::pin(ensure_cluster(scope))).await?;
     let plane =
         control_plane_at(&scope.platform, &cluster).await?.context("the host's Cluster has no control plane")?;
     let existing = list_hosts(scope).await?.into_iter().find(|host| host.name_any() == NAME);
@@ -140,7 +141,7 @@ fn daemon_of(scope: &Scope) -> anyhow::Result<Daemon> {
     Daemon::of_kubeconfig(&scope.platform.kubeconfig).map_or_else(|| Daemon::new(None), Ok)
 }
 
-/// Requests the Cluster unless it exists, and waits for its node.
+/// Requests the Cluster unless it exists, and waits for its node and its add-ons.
 async fn ensure_cluster(scope: &Scope) -> Result<ObjectRef, Failure> {
     let scope = scope.with_namespace(CLUSTERS_NAMESPACE);
     let existing = scope.get::<ExtendedClusterRequest>(REQUEST).await?;
@@ -152,11 +153,19 @@ async fn ensure_cluster(scope: &Scope) -> Result<ObjectRef, Failure> {
         )
         .into());
     }
+    if let Some(request) = &existing {
+        restart_failed_node(&scope, NAME, request).await?;
+    }
     let nodes = existing.and_then(|request| request.spec.extensions.nodes).unwrap_or(1);
     let mut extensions = RequestExtensions::default();
     extensions.nodes = Some(nodes);
     let is_new = ensure_request(&scope, REQUEST, ClusterRequestSpec::default(), &extensions, &[]).await?;
-    let request = wait_until_ready(&scope, REQUEST, is_new).await?;
+    let start = async {
+        let request = wait_until_ready(&scope, REQUEST, is_new).await?;
+        wait_until_started(&scope, &request).await?;
+        Ok(request)
+    };
+    let request = unless_start_fails(&scope, REQUEST, start).await?;
     Ok(request.status.and_then(|status| status.base.cluster_ref).context("the granted request names no Cluster")?)
 }
 
