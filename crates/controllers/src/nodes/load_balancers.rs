@@ -2,7 +2,7 @@
 
 use allotment_api::reasons::NodeReason;
 use allotment_core::nodes::images::{INGRESS, LOAD_BALANCERS};
-use allotment_core::nodes::{AddOns, Forward, LoadBalancer, NodeProblem, text};
+use allotment_core::nodes::{AddOns, Forward, IngressAliases, LoadBalancer, NodeProblem, text};
 use k8s_openapi::api::core::v1::Service;
 use kube::Resource as _;
 use kube::api::ListParams;
@@ -38,7 +38,9 @@ impl Pass<'_> {
 
         let balancers = LoadBalancer::place(&served, network);
         let forwards: Vec<_> = balancers.iter().flat_map(LoadBalancer::forwards).collect();
-        let listening = self.controller.nodes.local()?.publish(&self.plane, network, &forwards).await?;
+        let aliases = observe_aliases(cluster, add_ons).await;
+        let listening =
+            self.controller.nodes.local()?.publish(&self.plane, network, &forwards, aliases.as_ref()).await?;
         let mut result = Ok(());
         for balancer in &balancers {
             if balancer.forwards().any(|forward| !listening.contains_key(&forward.listen)) {
@@ -77,6 +79,17 @@ impl Pass<'_> {
             debug!(%error, "failed to create an Event");
         }
     }
+}
+
+async fn observe_aliases(cluster: &Cluster, add_ons: &AddOns) -> Option<IngressAliases> {
+    let port = cluster.settings.network.ingress_port?;
+    if !add_ons.has(INGRESS) {
+        return None;
+    }
+    let ingresses =
+        Rest::new(&cluster.client, "/apis/networking.k8s.io/v1/ingresses").list(ListParams::default()).await;
+    // Too many Ingresses must not close the load balancers.
+    Some(IngressAliases::new(port, &ingresses.ok()?))
 }
 
 fn failure(listening: &Listening, forward: &Forward, is_ingress: bool) -> Option<String> {

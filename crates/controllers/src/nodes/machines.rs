@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use allotment_api::reasons::NodeReason;
 use allotment_core::controlplanes::ControlPlane;
-use allotment_core::nodes::{Forward, Machine, NodeNetwork, NodeProblem};
+use allotment_core::nodes::{Forward, IngressAliases, Machine, NodeNetwork, NodeProblem};
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Secret;
 
@@ -35,12 +35,13 @@ pub trait LocalMachines: Debug + Send + Sync + 'static {
     /// Returns why a cluster's nodes cannot reach other machines.
     fn check_outbound(&self, plane: &ControlPlane) -> Result<(), NodeProblem>;
 
-    /// Forwards exactly these ports of the platform's machine to the nodes. A later call has the result for a new one.
+    /// Forwards exactly these ports and aliases of the platform's machine to the nodes. A later call has the result for a new one.
     async fn publish(
         &self,
         plane: &ControlPlane,
         network: &NodeNetwork,
         forwards: &[Forward],
+        aliases: Option<&IngressAliases>,
     ) -> Result<Listening, NodeProblem>;
 
     /// Returns a cluster's machines.

@@ -6,6 +6,7 @@ pub mod certificates;
 pub mod cluster_api;
 pub mod health;
 pub mod images;
+mod ingress_aliases;
 mod load_balancers;
 mod machine;
 mod network;
@@ -23,6 +24,7 @@ mod tests;
 pub mod validation;
 
 pub use add_ons::{AddOnInput, AddOnWorkload, AddOns};
+pub use ingress_aliases::IngressAliases;
 pub use load_balancers::{Forward, LoadBalancer};
 pub use machine::{MAX_LOCAL_NODES, Machine, NO_CGROUPS};
 pub use network::{

@@ -21,7 +21,9 @@ use crate::control_planes::child::Child;
 pub(super) const SETTINGS: &str = "gateway.json";
 /// The gateway follows the changes of this file, which holds a [`Published`].
 pub(super) const PUBLISHED: &str = "published.json";
-/// The gateway's results for that file.
+/// The gateway also follows this file, which holds the optional aliases of the Ingresses.
+pub(super) const ALIASES: &str = "aliases.json";
+/// The gateway's results for [`PUBLISHED`].
 pub(super) const LISTENING: &str = "listening.json";
 
 /// The settings that a gateway reads when it starts.
@@ -32,6 +34,9 @@ pub(super) struct Settings {
     pub(super) ranges: Ranges,
     /// The ports of the platform's address in the router that lead to 127.0.0.1 of the host.
     pub(super) platform_ports: Vec<u16>,
+    /// A gateway outlives an upgrade of the platform. One of another version is replaced.
+    #[serde(default)]
+    pub(super) version: String,
 }
 
 /// The host's addresses, each with the node ports to try.
@@ -40,8 +45,12 @@ pub(super) type Published = BTreeMap<SocketAddrV4, Vec<SocketAddrV4>>;
 /// Starts the gateway, unless it runs with these settings.
 pub(super) async fn ensure(cluster: &Path, router: &Router, network: &NodeNetwork, executable: &Path) -> Result<()> {
     let ports = network.rootless.map(|rootless| vec![network.api_server.port(), rootless.platform_port]);
-    let settings =
-        Settings { router: router.namespace.clone(), ranges: router.ranges, platform_ports: ports.unwrap_or_default() };
+    let settings = Settings {
+        router: router.namespace.clone(),
+        ranges: router.ranges,
+        platform_ports: ports.unwrap_or_default(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+    };
     if let Some(mut running) = Child::adopt(cluster, GATEWAY)? {
         if layout::load(&cluster.join(SETTINGS))?.as_ref() == Some(&settings) {
             return Ok(());

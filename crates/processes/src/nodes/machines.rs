@@ -11,7 +11,7 @@ use allotment_api::reasons::NodeReason;
 use allotment_controllers::controlplanes::Progress;
 use allotment_controllers::nodes::{DesiredMachine, Listening, LocalMachines, LocalNetwork};
 use allotment_core::controlplanes::ControlPlane;
-use allotment_core::nodes::{Forward, MAX_LOCAL_NODES, Machine, NodeNetwork, NodeProblem};
+use allotment_core::nodes::{Forward, IngressAliases, MAX_LOCAL_NODES, Machine, NodeNetwork, NodeProblem};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_macros::async_impl;
 use allotment_pki::sha256;
@@ -205,6 +205,7 @@ impl NamespaceMachines {
         plane: &ControlPlane,
         network: &NodeNetwork,
         forwards: &[Forward],
+        aliases: Option<&IngressAliases>,
     ) -> Result<Listening> {
         let cluster = self.lock(plane).await?;
         let ranges =
@@ -212,6 +213,7 @@ impl NamespaceMachines {
         if let Some(router) = Router::adopt(&cluster, ranges)?.filter(|_| !forwards.is_empty()) {
             gateway::ensure(&cluster, &router, network, self.executable()?).await?;
         }
+        layout::save(&cluster.join(gateway::ALIASES), &aliases)?;
         gateway::publish(&cluster, ranges, forwards)
     }
 
@@ -286,8 +288,9 @@ impl LocalMachines for NamespaceMachines {
         plane: &ControlPlane,
         network: &NodeNetwork,
         forwards: &[Forward],
+        aliases: Option<&IngressAliases>,
     ) -> Result<Listening, NodeProblem> {
-        self.publish_ports(plane, network, forwards).await.map_err(problem)
+        self.publish_ports(plane, network, forwards, aliases).await.map_err(problem)
     }
 
     async fn list(&self, plane: &ControlPlane) -> Result<Vec<Machine>, NodeProblem> {

@@ -11,19 +11,17 @@ use allotment_client::creation::{check_prefix, ensure_request, is_unfinished, wa
 use allotment_client::kubeconfig_file::{self, is_stdout};
 use allotment_client::login::Login;
 use allotment_client::merge;
-use allotment_client::own_access::{Entrance, OwnAccess, is_remote};
+use allotment_client::own_access::{Entrance, OwnAccess};
 use allotment_client::role_access::{Granted, RoleAccess};
 use allotment_client::roles::Role;
 use allotment_client::scope::Scope;
 use allotment_client::sign_in::whoami;
 use allotment_client::{errors, kind_provider, local_nodes, request_status, simulated_rollouts};
-use allotment_controllers::providers::host_name;
 use allotment_core::lifetime;
 use allotment_system::duration;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::shell::quote_path;
 use allotment_views::lifetime::{deadline, describe};
-use allotment_views::{host_features, request};
 use anyhow::anyhow;
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -103,14 +101,7 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
     if !is_submitted && arguments.lifetime.is_some() && arguments.lifetime != stored_lifetime {
         note("warning: --lifetime applies only to a new cluster, so it has no effect.");
     }
-    let traits = request::granted(&request).map_or(&[][..], |granted| &granted.traits);
-    let url = host_features::default_url(&host_name::of_request(&scope.namespace, name), traits);
-    if let Some(url) = &url {
-        note(&format!("An Ingress without a host name gets {url}"));
-        if url.contains(".localhost") && is_remote(&scope.platform.server) {
-            note("Only the platform's machine reaches that URL. From here, use `kubectl port-forward`.");
-        }
-    }
+    let url = super::urls::report(&scope, &request).await;
     let release = install(&scope, installation, &request, &granted, &entrance).await?;
     suggest_next(path.as_deref(), &scope.context_name(name), &granted);
     if arguments.output.is_none() {

@@ -12,3 +12,4 @@ pub(crate) mod run;
 pub(crate) mod selection;
 pub(crate) mod share;
 mod share_personal;
+mod urls;

@@ -52,6 +52,8 @@ fn ordinary_user_runs_an_application_and_keeps_its_data() {
     assert!(!applied.contains("Warning"), "{applied}");
     assert_eq!(laptop.run(curl), "Visits: 1");
     let first = laptop.visit(url);
+    let address = created.split_whitespace().find(|word| word.starts_with("http://127.")).expect("a URL without a name");
+    laptop.visit(address);
 
     let loaded = laptop.run(&commands_of("docs/tasks/load-an-image.md", "allot load image").join("\n"));
     assert!(loaded.starts_with("Loaded docker.io/library/web:1 into 1 node."), "{loaded}");
@@ -130,7 +132,8 @@ fn ordinary_user_runs_an_application_and_keeps_its_data() {
 #[ignore = "soak(node): needs NODE_ADD_ONS=laptop,metrics"]
 fn cluster_with_nodes_has_every_add_on_until_it_is_turned_off() {
     let Some(laptop) = Laptop::new(0, "laptop,metrics") else { return };
-    laptop.run("allot create cluster real --nodes 1 --yes --merge; kubectl config use-context allot:default/real");
+    let created = laptop.run("allot create cluster real --nodes 1 --yes --merge; kubectl config use-context allot:default/real");
+    assert!(created.contains("answers at http://app.localhost:7080"), "{created}");
     laptop.run("allot load image web.tar; kubectl apply -f examples/application");
     laptop.visit("http://web.localhost:7080");
     laptop.wait_for("kubectl top pods", "db-0");

@@ -12,6 +12,7 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use allotment_controllers::nodes::Listening;
+use allotment_core::nodes::IngressAliases;
 use anyhow::{Context as _, Result};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
@@ -20,9 +21,10 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use super::aliases::AliasListeners;
 use crate::control_planes::relay::{ACCEPT_RETRY_INTERVAL, raise_file_limit, splice};
 use crate::control_planes::{GATEWAY_SOCKET, directory};
-use crate::nodes::gateway::{LISTENING, PUBLISHED, Published, SETTINGS, Settings};
+use crate::nodes::gateway::{ALIASES, LISTENING, PUBLISHED, Published, SETTINGS, Settings};
 use crate::nodes::layout;
 
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);
@@ -89,7 +91,7 @@ impl Sockets {
     }
 }
 
-fn listen(socket: TcpSocket, address: SocketAddrV4) -> io::Result<TcpListener> {
+pub(super) fn listen(socket: TcpSocket, address: SocketAddrV4) -> io::Result<TcpListener> {
     socket.set_reuseaddr(true)?;
     socket.bind(address.into())?;
     socket.listen(MAX_PENDING_CONNECTIONS)
@@ -99,6 +101,18 @@ fn listen(socket: TcpSocket, address: SocketAddrV4) -> io::Result<TcpListener> {
 async fn serve<F>(listener: TcpListener, connect: impl Fn() -> F)
 where
     F: Future<Output = io::Result<TcpStream>> + Send + 'static,
+{
+    let forward = move |client| {
+        let server = connect();
+        async move { splice(client, server.await?).await.map(drop) }
+    };
+    accept(listener, forward).await;
+}
+
+/// Runs `handle` for each client, until the future is dropped.
+pub(super) async fn accept<F>(listener: TcpListener, handle: impl Fn(TcpStream) -> F)
+where
+    F: Future<Output = io::Result<()>> + Send + 'static,
 {
     let mut connections = JoinSet::new();
     loop {
@@ -110,11 +124,9 @@ where
                     sleep(ACCEPT_RETRY_INTERVAL).await;
                     continue;
                 };
-                let server = connect();
-                connections.spawn(async move {
-                    client.set_nodelay(true)?;
-                    splice(client, server.await?).await
-                });
+                if client.set_nodelay(true).is_ok() {
+                    connections.spawn(handle(client));
+                }
             }
         }
     }
@@ -123,6 +135,7 @@ where
 /// Listens on the published addresses. One that is taken is tried again.
 async fn follow_published(sockets: &Sockets) -> Result<()> {
     let mut open: BTreeMap<SocketAddrV4, (watch::Sender<Vec<SocketAddrV4>>, JoinSet<()>)> = BTreeMap::new();
+    let mut alias_listeners = AliasListeners::default();
     loop {
         let published: Published = layout::load(Path::new(PUBLISHED)).ok().flatten().unwrap_or_default();
         open.retain(|address, _| published.contains_key(address));
@@ -142,6 +155,9 @@ async fn follow_published(sockets: &Sockets) -> Result<()> {
             };
             results.insert(address, result.err().map(|error| error.kind().to_string()));
         }
+        let aliases = layout::load::<Option<IngressAliases>>(Path::new(ALIASES)).ok().flatten().flatten();
+        // Another program may have the controller's port, and must not get the requests.
+        alias_listeners.update(aliases.filter(|aliases| open.contains_key(&aliases.controller)));
         // A full disk must not disconnect the nodes.
         let _ = layout::save(Path::new(LISTENING), &results);
         sleep(WATCH_INTERVAL).await;

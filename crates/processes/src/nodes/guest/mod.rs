@@ -1,5 +1,6 @@
 //! The hidden commands that run inside a cluster's namespaces: `allot local-node` and `allot local-gateway`.
 
+mod aliases;
 mod boot;
 mod cgroup;
 mod containerd;

@@ -1,0 +1,46 @@
+//! Tells the user of a new cluster where its Ingresses answer.
+
+use allotment_api::requests::ExtendedClusterRequest;
+use allotment_client::local_nodes;
+use allotment_client::own_access::is_remote;
+use allotment_client::scope::Scope;
+use allotment_controllers::providers::host_name;
+use allotment_core::nodes::IngressAliases;
+use allotment_views::{host_features, request};
+use kube::ResourceExt as _;
+
+use crate::output::note;
+
+/// Prints the URLs, and the failed add-ons of the local host. Returns the URL of the cluster's own host name.
+pub(super) async fn report(scope: &Scope, request: &ExtendedClusterRequest) -> Option<String> {
+    let traits = request::granted(request).map_or(&[][..], |granted| &granted.traits);
+    let label = host_name::of_request(&scope.namespace, &request.name_any());
+    let url = host_features::default_url(&label, traits);
+    if let Some(url) = &url {
+        note(&format!("An Ingress without a host name gets {url}"));
+    }
+    let is_on_local_host = url.as_ref().is_some_and(|url| url.contains(".localhost"));
+    if !is_on_local_host && request.spec.extensions.nodes.is_none() {
+        return url;
+    }
+
+    let nodes = local_nodes::serving(scope, request).await;
+    let port = nodes.as_ref().and_then(|nodes| nodes.ingress_port);
+    if let (None, Some(port)) = (&url, port) {
+        note(&format!("An Ingress with a host name such as app.localhost answers at http://app.localhost:{port}"));
+    }
+    if is_remote(&scope.platform.server) {
+        if is_on_local_host || port.is_some() {
+            note("Only the platform's machine reaches that URL. From here, use `kubectl port-forward`.");
+        }
+    } else if let Some(port) = port.filter(|port| url.as_ref() == Some(&format!("http://{label}.localhost:{port}"))) {
+        let address = IngressAliases::address_of(&format!("{label}.localhost"), port);
+        note(&format!("If a client cannot resolve that name, use http://{address}"));
+    }
+    if is_on_local_host {
+        for problem in nodes.map(|nodes| nodes.degradations()).unwrap_or_default() {
+            note(&format!("warning: the host's add-ons do not all work: {problem}"));
+        }
+    }
+    url
+}
