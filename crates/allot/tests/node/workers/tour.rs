@@ -116,6 +116,13 @@ fn ordinary_user_runs_an_application_and_keeps_its_data() {
         for pid in $(cat $plane/*.pid $plane/nodes/*.pid); do kill -9 -$pid || true; done"#,
     );
     laptop.wait_for("allot up --detach --keep", "Started the platform");
+    let listed = laptop.run("allot get clusters");
+    assert!(listed.contains(" Starting "), "{listed}");
+    let findings = laptop.run("allot doctor");
+    assert!(findings.contains("is starting") && !findings.contains("allot create host"), "{findings}");
+    assert!(laptop.run(create).contains("already exists and is ready"));
+    // The application's Pods may still be starting, but the ingress controller responds.
+    laptop.run(&format!("curl --silent --show-error --max-time 20 {url}"));
     assert!(first < restarted && restarted < laptop.visit(url), "the database has lost its data");
 
     laptop.wait_for("allot get hosts", "passed      passed      passed");
