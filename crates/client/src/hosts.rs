@@ -3,6 +3,8 @@
 mod add;
 mod drain;
 mod in_cluster;
+pub mod nearby;
+mod platform_address;
 mod survey;
 mod target;
 mod traffic;

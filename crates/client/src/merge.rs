@@ -156,7 +156,7 @@ fn is_cluster_file(path: &Path) -> bool {
 }
 
 /// Returns the files to merge into: those in `$KUBECONFIG` that are not a single cluster's, or `~/.kube/config`.
-fn candidates() -> anyhow::Result<Vec<PathBuf>> {
+pub(crate) fn candidates() -> anyhow::Result<Vec<PathBuf>> {
     let mut listed = listed_files();
     listed.retain(|path| !is_cluster_file(path));
     if !listed.is_empty() {
@@ -433,12 +433,22 @@ fn marker(entry: &Value) -> Option<&Value> {
 
 /// Prompts for confirmation. The default is no.
 pub fn confirm(lines: &[String]) -> anyhow::Result<bool> {
+    Ok(matches!(ask(lines, "Continue? [y/N]")?.as_str(), "y" | "yes"))
+}
+
+/// Prompts for a confirmation that a stray key cannot give.
+pub fn confirm_by_typing(lines: &[String]) -> anyhow::Result<bool> {
+    Ok(ask(lines, "To continue, type yes:")? == "yes")
+}
+
+/// Returns the answer in lowercase.
+fn ask(lines: &[String], question: &str) -> io::Result<String> {
     let mut terminal = io::stderr().lock();
-    write!(terminal, "{}\nContinue? [y/N] ", lines.join("\n"))?;
+    write!(terminal, "{}\n{question} ", lines.join("\n"))?;
     terminal.flush()?;
     let mut answer = String::new();
     io::stdin().lock().read_line(&mut answer)?;
-    Ok(matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
+    Ok(answer.trim().to_lowercase())
 }
 
 /// Returns whether `text` is a platform kubeconfig, which `allot up` overwrites at each start.

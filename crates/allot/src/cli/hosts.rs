@@ -106,6 +106,9 @@ pub(crate) struct HostAdd {
     /// Address on which the platform listens for those Pods, if the platform address is translated on the way
     #[arg(long, value_name = "IP:PORT")]
     pub(crate) listen_address: Option<String>,
+    /// Find both addresses with a Pod, for a cluster on this machine such as Docker Desktop's or Colima's
+    #[arg(long, requires = "host_kubeconfig", conflicts_with_all = ["platform_address", "listen_address"])]
+    pub(crate) find_address: bool,
     /// Longest time for which a cluster's disruption budgets can delay the drain of a node [default: 1h]
     #[arg(long, value_name = "DURATION")]
     pub(crate) max_drain_delay: Option<String>,

@@ -1,6 +1,7 @@
 //! `allot host`: adds, lists, drains and removes the clusters that run the Pods of virtual clusters.
 
 pub(super) mod local_host;
+mod nearby_host;
 mod recovery;
 
 use allotment_client::connection::{self, Target};
@@ -66,8 +67,10 @@ pub(crate) async fn add(target: &Target, arguments: HostAdd) -> Outcome {
     {
         note(&format!("warning: {warning}"));
     }
-    let Added { summary: host, features, listener, warnings } =
-        Addition { name: &name, source, settings }.run(&scope).await?;
+    let mut addition = Addition { name: &name, source, settings };
+    let added =
+        if arguments.find_address { addition.run_with_found_address(&scope).await } else { addition.run(&scope).await };
+    let Added { summary: host, features, listener, warnings } = added?;
     host.checks.iter().for_each(|check| note(&format!("Check {}", check.describe())));
     listener.iter().for_each(|line| note(line));
     match locations::describe_host(&scope.platform, &name).await {

@@ -3,6 +3,7 @@
 mod applications;
 mod autoscaling;
 mod copies;
+mod desktop;
 mod faults;
 mod hosts;
 mod isolation;

@@ -17,7 +17,7 @@ use allotment_client::scope::Scope;
 use allotment_client::{deletion, errors};
 use allotment_core::nodes::images::{INGRESS, LOAD_BALANCERS};
 use allotment_core::nodes::{NodeNetwork, Rootless};
-use allotment_processes::nodes::{ProgramImage, load_image};
+use allotment_processes::nodes::{ProgramImage, check_for_setup, load_image};
 use allotment_system::daemon::Daemon;
 use allotment_system::exit::Failure;
 use allotment_system::files::private_temp_dir;
@@ -26,6 +26,7 @@ use anyhow::{Context as _, anyhow};
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 
+use super::nearby_host;
 use super::recovery::{restart_failed_node, unless_disk_fills};
 use crate::cli::Settings;
 use crate::commands::local;
@@ -44,7 +45,7 @@ const DEFAULT_LOAD_BALANCERS: u32 = 4;
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Makes this machine the host for a request that no host serves, if the platform is the local one and the user agrees.
-/// Returns a scope for the restarted platform.
+/// If it cannot run a node, offers a cluster that the user has. Returns a scope for the restarted platform.
 pub(crate) async fn offer(scope: &Scope, name: &str, yes: bool, timeout: Duration) -> Result<Option<Scope>, Failure> {
     let daemon = Daemon::new(None).ok().filter(|daemon| daemon.url().as_ref() == Some(&scope.platform.server));
     let Some(daemon) = daemon else { return Ok(None) };
@@ -53,9 +54,15 @@ pub(crate) async fn offer(scope: &Scope, name: &str, yes: bool, timeout: Duratio
         request.is_some_and(|it| it.status.is_some_and(|status| host::needs_host(&it.spec.base, &status.base.reason)));
     // A user who cannot list the hosts cannot add one.
     let Some(hosts) = list_hosts(scope).await.ok().filter(|_| needs_host) else { return Ok(None) };
-    let steps = match &hosts[..] {
-        [] => vec![format!("Start a node, which pulls the images of its add-ons, and make it the host {NAME}.")],
-        [own] if own.name_any() == NAME && HostSummary::new(own).ready.passed != Some(true) => Vec::new(),
+    let is_unfinished = |host: &HostConfig, name: &str| host.name_any() == name && HostSummary::new(host).ready.passed != Some(true);
+    let machine = check_for_setup(&local::assets(&Settings::after_restart(&daemon)));
+    let steps = match (&hosts[..], machine) {
+        ([], Ok(())) => vec![format!("Start a node, which pulls the images of its add-ons, and make it the host {NAME}.")],
+        ([own], _) if is_unfinished(own, NAME) => Vec::new(),
+        ([], Err(problem)) => return nearby_host::offer(scope, problem, yes, timeout).await,
+        ([own], Err(problem)) if is_unfinished(own, nearby_host::NAME) => {
+            return nearby_host::offer(scope, problem, yes, timeout).await;
+        }
         _ => return Ok(None),
     };
     let has_agreed = match Consent::of(yes) {
