@@ -7,6 +7,7 @@ use allotment_api::reasons::{ConditionType, CopyReason, Verdict};
 use allotment_api::requests::{
     Cluster, ClusterRequestGrant, ClusterRequestSpec, ClusterRequestStatus, ExtendedClusterRequest,
 };
+use allotment_api::traits::COMPUTE;
 use allotment_core::conditions;
 use allotment_core::providers::node_pool::NodesSummary;
 use allotment_core::requests::has_local_nodes;
@@ -97,7 +98,13 @@ pub fn conflict(namespace: &str, name: &str, stored: &ClusterRequestSpec, desire
     let parse = allotment_core::requests::Version::parse;
     let version = version.filter(|it| parse(it) > stored["kubernetes"]["version"].as_str().and_then(parse));
     let upgrade = version.map(|it| format!("run `allot upgrade cluster {name} -n {namespace} --version {it}`, "));
-    let (field, upgrade) = (field.map(|field| format!(".{field}")).unwrap_or_default(), upgrade.unwrap_or_default());
+    let mut field = field.map(|field| format!(".{field}")).unwrap_or_default();
+    let asks_for_pods =
+        |spec: &serde_json::Value| spec["traits"].as_array().into_iter().flatten().any(|it| it["trait"] == COMPUTE);
+    if asks_for_pods(&desired) && !asks_for_pods(&stored) {
+        field += ": it was created without --pods, which cannot be added later";
+    }
+    let upgrade = upgrade.unwrap_or_default();
     format!(
         "ClusterRequest {namespace}/{name} already exists with a different spec{field}; {upgrade}choose another name, or \
          delete it with `allot delete cluster {name} -n {namespace}`"

@@ -107,16 +107,16 @@ pub(crate) enum Share {
 #[command(after_help = "\
 Examples:
   allot create cluster dev
-  allot create cluster dev --pods
+  allot create cluster shop --pods
   allot create cluster real --nodes 2
   allot create cluster pr-123 --from golden --lifetime 2h
   allot create cluster dev --merge
   allot create cluster edge --payload ./payload --profile single-node-developer --no-wait
   allot create cluster ci --version 1.36 --write-kubeconfig ci.kubeconfig
-  allot create cluster shop -n team-a --purpose workload --prefix shop- --role edit --ttl 8h
+  allot create cluster store -n team-a --purpose workload --prefix store- --role edit --ttl 8h
 
 By default, you get a dedicated cluster (Purpose `mcp`) with full access. It runs no Pods unless you pass \
---pods or --nodes. On a local platform without a host, --pods offers to make this machine one. If no platform is configured, a local one starts in the \
+--pods or --nodes. On a local platform without a host, --pods offers to make this machine one, or else a cluster that runs on it. If no platform is configured, a local one starts in the \
 background. Running the command again keeps the cluster, and keeps its role, TTL and nodes unless you pass new ones.
 
 Exits with 0 when the cluster is usable, 2 if the cluster or the access is denied, and 1 on timeout.")]
