@@ -25,16 +25,24 @@ pub enum UpgradeError {
     Unsupported(String),
     #[error("the cluster's provider offers no version at the moment; retry later, or ask an operator")]
     NoOffer,
-    #[error("the version is not offered; {}", choices(.0))]
-    NotOffered(Vec<String>),
+    #[error("the version is not offered; {}", choices(.versions, .hint.as_deref()))]
+    NotOffered {
+        versions: Vec<String>,
+        /// The provider's advice for getting other versions.
+        hint: Option<String>,
+    },
     #[error("the cluster runs {running}, and cannot skip a minor version; upgrade to {next} first")]
     SkipsMinor { running: String, next: String },
 }
 
-fn choices(versions: &[String]) -> String {
-    match versions {
+fn choices(versions: &[String], hint: Option<&str>) -> String {
+    let choice = match versions {
         [] => "the cluster has the newest version that it can get".to_owned(),
         versions => format!("choose one of {}", versions.join(", ")),
+    };
+    match hint {
+        Some(hint) => format!("{choice}; {hint}"),
+        None => choice,
     }
 }
 
@@ -63,7 +71,10 @@ impl Snapshot {
             return Err(UpgradeError::Unsupported(name.clone()));
         }
         let target = profile.versions.choose(Some(&requested));
-        let target = target.map_err(|_| UpgradeError::NotOffered(self.upgrades_of(cluster)))?;
+        let target = target.map_err(|_| UpgradeError::NotOffered {
+            versions: self.upgrades_of(cluster),
+            hint: profile.profile.version_hint.clone(),
+        })?;
         match running.next_minor().filter(|next| target.version > *next && !next.matches(&target.version)) {
             Some(next) => {
                 Err(UpgradeError::SkipsMinor { running: running_version(cluster).to_owned(), next: next.to_string() })

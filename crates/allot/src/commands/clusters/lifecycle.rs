@@ -18,12 +18,19 @@ pub(crate) async fn upgrade(target: &Target, arguments: UpgradeCluster) -> Outco
     let DryRun { platform, received } = DryRun::new(&connection::discover_strictly(target).await?.connect().await?)?;
     let (scope, name) =
         (Scope::new(platform, cluster.object.namespace.as_deref(), cluster.timeout), &cluster.object.name);
-    change.submit(&scope, &lifecycle::get(&scope, name).await?, true).await?;
+    let request = lifecycle::get(&scope, name).await?;
+    change.submit(&scope, &request, true).await?;
     let warnings = std::mem::take(&mut *received.lock().ignore_poison());
     // The other warnings forecast the request's status, which does not change.
     let is_finding =
         |warning: &&String| ["does not accept", "could not be checked"].iter().any(|it| warning.contains(it));
     warnings.iter().filter(is_finding).try_for_each(|warning| output::data(warning))?;
+    if request.spec.extensions.nodes.is_some() {
+        note(
+            "warning: the upgrade drains each node. That deletes the Pods that no controller owns, also those of the \
+             clusters that it hosts.",
+        );
+    }
     note(&format!("Cluster {name} can run Kubernetes {version}. Nothing was changed."));
     Ok(())
 }
