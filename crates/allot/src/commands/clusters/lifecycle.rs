@@ -6,9 +6,14 @@ use allotment_client::lifecycle::{self, Change};
 use allotment_client::scope::Scope;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_system::exit::Outcome;
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::ListParams;
+use kube::{Api, ResourceExt as _};
 
-use crate::cli::{ChangedCluster, SleepCluster, UpgradeCluster};
+use crate::cli::{ChangedCluster, NodeCluster, SleepCluster, UpgradeCluster};
 use crate::output::{self, note};
+
+const MAX_REPORTED_PODS: usize = 5;
 
 pub(crate) async fn upgrade(target: &Target, arguments: UpgradeCluster) -> Outcome {
     let (UpgradeCluster { cluster, version, dry_run }, change) = (&arguments, Change::Upgrade(&arguments.version));
@@ -40,7 +45,37 @@ pub(crate) async fn sleep(target: &Target, arguments: SleepCluster) -> Outcome {
 }
 
 pub(crate) async fn wake(target: &Target, arguments: ChangedCluster) -> Outcome {
-    run(target, &arguments, Change::Wake).await
+    run(target, &arguments, Change::Wake).await?;
+    if !arguments.no_wait {
+        report_unready_pods(target, &arguments).await;
+    }
+    Ok(())
+}
+
+/// A wake ends after a while even if some Pods do not start. This names them, if the user has access to the cluster.
+async fn report_unready_pods(target: &Target, cluster: &ChangedCluster) {
+    let selection =
+        NodeCluster { cluster: Some(cluster.object.name.clone()), namespace: cluster.object.namespace.clone() };
+    let Ok(connection) = super::selection::connect(target, &selection).await else { return };
+    let Ok(pods) = Api::<Pod>::all(connection.client).list(&ListParams::default()).await else { return };
+    for pod in pods.iter().filter_map(describe_unready).take(MAX_REPORTED_PODS) {
+        note(&format!("warning: {}", output::sanitize(&pod)));
+    }
+}
+
+fn describe_unready(pod: &Pod) -> Option<String> {
+    let status = pod.status.as_ref()?;
+    let is_ready = status.conditions.iter().flatten().any(|it| it.type_ == "Ready" && it.status == "True");
+    let has_finished = matches!(status.phase.as_deref(), Some("Succeeded" | "Failed"));
+    if is_ready || has_finished || pod.metadata.deletion_timestamp.is_some() {
+        return None;
+    }
+    let mut containers = status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
+    let reason = containers.find_map(|container| container.state.as_ref()?.waiting.as_ref()?.reason.as_ref());
+    let reason = reason.map(|reason| format!(" ({reason})")).unwrap_or_default();
+    let name = pod.name_any();
+    let namespace = pod.namespace().unwrap_or_default();
+    Some(format!("Pod {namespace}/{name} is not ready{reason}; see `kubectl describe pod {name} -n {namespace}`"))
 }
 
 async fn run(target: &Target, cluster: &ChangedCluster, change: Change<'_>) -> Outcome {
@@ -55,4 +90,25 @@ async fn run(target: &Target, cluster: &ChangedCluster, change: Change<'_>) -> O
         false => note(&change.describe(&change.wait(&scope, &submitted).await?)),
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn only_a_pod_that_should_be_ready_is_reported() {
+        let describe = |status: Value| {
+            let pod = json!({"metadata": {"name": "web", "namespace": "shop"}, "status": status});
+            describe_unready(&serde_json::from_value(pod).unwrap())
+        };
+        let crashing = json!({"name": "web", "image": "", "imageID": "", "ready": false, "restartCount": 3,
+            "state": {"waiting": {"reason": "CrashLoopBackOff"}}});
+        let warning = describe(json!({"phase": "Running", "containerStatuses": [crashing]})).unwrap();
+        assert!(warning.starts_with("Pod shop/web is not ready (CrashLoopBackOff)"), "{warning}");
+        assert_eq!(describe(json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]})), None);
+        assert_eq!(describe(json!({"phase": "Succeeded"})), None);
+    }
 }
