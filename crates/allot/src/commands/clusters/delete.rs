@@ -8,14 +8,17 @@ use allotment_client::kubeconfig_file;
 use allotment_client::merge;
 use allotment_client::scope::Scope;
 use allotment_system::exit::Outcome;
+use allotment_views::request::granted;
 
 use crate::cli::DeleteCluster;
+use crate::commands::hosts::local_host;
 use crate::output::note;
 
 /// Deletes the clusters, and returns when their access has ended.
 pub(crate) async fn run(target: &Target, arguments: DeleteCluster) -> Outcome {
     let platform = connection::discover_strictly(target).await?.connect().await?;
     let scope = Scope::new(platform, arguments.namespace.as_deref(), arguments.timeout);
+    let mut has_deleted_pods = false;
     for name in &arguments.names {
         match scope.get::<ExtendedClusterRequest>(name).await? {
             Some(mut request) => {
@@ -35,12 +38,16 @@ pub(crate) async fn run(target: &Target, arguments: DeleteCluster) -> Outcome {
                     force(&scope, &request).await?;
                 }
                 note(&delete(&scope, &request).await?);
+                has_deleted_pods |= granted(&request).is_some_and(|granted| granted.runs_pods == Some(true));
             }
             None => note(&format!("warning: {}", scope.describe_missing(name).await)),
         }
         if let Err(error) = remove_kubeconfigs(&scope, name) {
             note(&format!("warning: cannot remove the kubeconfig of cluster {name}: {}", errors::describe(&error)));
         }
+    }
+    if has_deleted_pods {
+        local_host::report_if_idle(&scope).await;
     }
     Ok(())
 }

@@ -54,10 +54,13 @@ pub(crate) async fn offer(scope: &Scope, name: &str, yes: bool, timeout: Duratio
         request.is_some_and(|it| it.status.is_some_and(|status| host::needs_host(&it.spec.base, &status.base.reason)));
     // A user who cannot list the hosts cannot add one.
     let Some(hosts) = list_hosts(scope).await.ok().filter(|_| needs_host) else { return Ok(None) };
-    let is_unfinished = |host: &HostConfig, name: &str| host.name_any() == name && HostSummary::new(host).ready.passed != Some(true);
+    let is_unfinished =
+        |host: &HostConfig, name: &str| host.name_any() == name && HostSummary::new(host).ready.passed != Some(true);
     let machine = check_for_setup(&local::assets(&Settings::after_restart(&daemon)));
     let steps = match (&hosts[..], machine) {
-        ([], Ok(())) => vec![format!("Start a node, which pulls the images of its add-ons, and make it the host {NAME}.")],
+        ([], Ok(())) => {
+            vec![format!("Start a node, which pulls the images of its add-ons, and make it the host {NAME}.")]
+        }
         ([own], _) if is_unfinished(own, NAME) => Vec::new(),
         ([], Err(problem)) => return nearby_host::offer(scope, problem, yes, timeout).await,
         ([own], Err(problem)) if is_unfinished(own, nearby_host::NAME) => {
@@ -189,6 +192,19 @@ async fn load_busybox(scope: &Scope, plane: &NestedControlPlane, busybox: PathBu
     ProgramImage { name: BUSYBOX_IMAGE.to_owned(), programs, scripts: &[], entry_point, user: NOBODY }
         .write(&archive)?;
     load_image(daemon_of(scope)?.data_dir(), &plane.uid().unwrap_or_default(), &archive, None).await.map(drop)
+}
+
+/// Tells an operator that the host's node keeps running without clusters.
+pub(crate) async fn report_if_idle(scope: &Scope) {
+    let hosts = hosts::list(&scope.platform).await.unwrap_or_default();
+    if hosts.iter().any(|host| host.name == NAME && host.clusters == Some(0))
+        && let Ok(Some(_)) = scope.with_namespace(CLUSTERS_NAMESPACE).get::<ExtendedClusterRequest>(REQUEST).await
+    {
+        note(&format!(
+            "Host {NAME} has no clusters, but its node keeps running and uses memory. To stop it, run `allot down`. To \
+             delete it, run `allot host remove {NAME}`."
+        ));
+    }
 }
 
 /// Deletes the Cluster unless a host uses it, and describes the result. Returns `None` if it does not exist.

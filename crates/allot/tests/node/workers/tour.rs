@@ -31,7 +31,10 @@ fn ordinary_user_runs_an_application_and_keeps_its_data() {
     fs::rename(laptop.dir.join("absent"), &kubelet).unwrap();
     let correct = fs::read(&checksum).unwrap();
     fs::write(&checksum, "0".repeat(64)).unwrap();
-    laptop.fails(CREATE, &[&format!("Kubernetes {} (", pins::KUBERNETES.version), "checksum mismatch", "run this command again"]);
+    laptop.fails(
+        CREATE,
+        &[&format!("Kubernetes {} (", pins::KUBERNETES.version), "checksum mismatch", "run this command again"],
+    );
     fs::write(&checksum, correct).unwrap();
 
     as_root(CONNECT_VPN);
@@ -40,7 +43,11 @@ fn ordinary_user_runs_an_application_and_keeps_its_data() {
     let created = laptop.run(&format!("{create} --yes"));
     assert!(created.contains("kubelet with kube-proxy") && !created.contains("kube-scheduler"), "{created}");
     for pin in [pins::ETCD, pins::CONTAINERD, pins::RUNC, pins::CNI_PLUGINS, pins::COREDNS.pin] {
-        assert!(created.contains(&format!("/download/v{}/", pin.version)), "{} was not downloaded: {created}", pin.name);
+        assert!(
+            created.contains(&format!("/download/v{}/", pin.version)),
+            "{} was not downloaded: {created}",
+            pin.name
+        );
     }
     // The sandbox gives an ordinary user no cgroup, so only that warning is true.
     let mut warnings = created.lines().filter(|line| line.starts_with("warning:"));
@@ -52,7 +59,8 @@ fn ordinary_user_runs_an_application_and_keeps_its_data() {
     assert!(!applied.contains("Warning"), "{applied}");
     assert_eq!(laptop.run(curl), "Visits: 1");
     let first = laptop.visit(url);
-    let address = created.split_whitespace().find(|word| word.starts_with("http://127.")).expect("a URL without a name");
+    let address =
+        created.split_whitespace().find(|word| word.starts_with("http://127.")).expect("a URL without a name");
     laptop.visit(address);
 
     let loaded = laptop.run(&commands_of("docs/tasks/load-an-image.md", "allot load image").join("\n"));
@@ -130,7 +138,16 @@ fn ordinary_user_runs_an_application_and_keeps_its_data() {
     laptop.run(&format!("{POOLS} patch $({POOLS} get nodepools -o name) --type merge --patch '{patch}'"));
     laptop.wait_for("allot get hosts", "passed      passed      failed");
 
+    laptop.fails(
+        "allot upgrade cluster local-host -n allot-clusters --version 1.37 --dry-run",
+        &["allot assets install"],
+    );
+    laptop.run("allot create cluster plain");
+    laptop.fails("allot create cluster plain --pods", &["it was created without --pods"]);
     laptop.fails("allot uninstall", &["cluster default/shop", "pass --yes"]);
+    let deleted = laptop.run("allot delete cluster shop");
+    assert!(deleted.contains("its node keeps running"), "{deleted}");
+    laptop.prelude.clear();
     laptop.run("allot uninstall --yes; rm -r $HOME/.kube/cache");
     laptop.wait_until_clean();
 }
@@ -139,7 +156,8 @@ fn ordinary_user_runs_an_application_and_keeps_its_data() {
 #[ignore = "soak(node): needs NODE_ADD_ONS=laptop,metrics"]
 fn cluster_with_nodes_has_every_add_on_until_it_is_turned_off() {
     let Some(laptop) = Laptop::new(0, "laptop,metrics") else { return };
-    let created = laptop.run("allot create cluster real --nodes 1 --yes --merge; kubectl config use-context allot:default/real");
+    let created =
+        laptop.run("allot create cluster real --nodes 1 --yes --merge; kubectl config use-context allot:default/real");
     assert!(created.contains("answers at http://app.localhost:7080"), "{created}");
     laptop.run("allot load image web.tar; kubectl apply -f examples/application");
     laptop.visit("http://web.localhost:7080");
