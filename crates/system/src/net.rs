@@ -45,7 +45,23 @@ pub fn is_loopback(url: &http::Uri) -> bool {
 /// that now applies, if there is one.
 pub fn raise_open_file_limit() -> Option<u64> {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    if setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).is_ok() { maximum } else { current }
+    for limit in higher_limits(current, maximum) {
+        if setrlimit(Resource::Nofile, Rlimit { current: limit, maximum }).is_ok() {
+            return limit;
+        }
+    }
+    current
+}
+
+/// Returns the soft limits to try, the highest first. `None` is unlimited.
+fn higher_limits(current: Option<u64>, maximum: Option<u64>) -> Vec<Option<u64>> {
+    // Older versions of macOS report an unlimited maximum, but accept at most this.
+    const MACOS_MAX_OPEN_FILES: u64 = 10_240;
+    let mut limits = vec![maximum];
+    if maximum.is_none() && current.is_some_and(|current| current < MACOS_MAX_OPEN_FILES) {
+        limits.push(Some(MACOS_MAX_OPEN_FILES));
+    }
+    limits
 }
 
 pub async fn bind(address: SocketAddr) -> Result<Listener, Failure> {
@@ -112,5 +128,12 @@ mod tests {
             );
             assert_eq!(bind(address).await.unwrap_err().code, Code::AddressInUse);
         }
+    }
+
+    #[test]
+    fn unlimited_maximum_has_a_finite_fallback() {
+        assert_eq!(higher_limits(Some(256), None), [None, Some(10_240)]);
+        assert_eq!(higher_limits(Some(65_536), None), [None]);
+        assert_eq!(higher_limits(Some(256), Some(4096)), [Some(4096)]);
     }
 }

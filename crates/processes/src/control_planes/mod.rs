@@ -35,4 +35,5 @@ pub use directory::remove as remove_directory;
 pub use ports::Ports;
 pub use restore::Restore;
 pub use runtime::{ProcessRuntime, stop_all};
+#[cfg(target_os = "linux")]
 pub(crate) use sidecars::GATEWAY_SOCKET;

@@ -6,8 +6,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use allotment_system::net::raise_open_file_limit;
 use anyhow::{Context as _, Result};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, copy, split};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -20,7 +20,8 @@ pub(crate) const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Forwards connections until the process is stopped.
 pub async fn run(listen: SocketAddr, target: SocketAddr) -> Result<()> {
-    raise_file_limit();
+    // Each connection takes two descriptors.
+    raise_open_file_limit();
     let listener = TcpListener::bind(listen).await.with_context(|| format!("cannot listen on {listen}"))?;
     let mut connections = JoinSet::new();
     loop {
@@ -33,12 +34,6 @@ pub async fn run(listen: SocketAddr, target: SocketAddr) -> Result<()> {
             },
         }
     }
-}
-
-/// Each connection takes two descriptors. If this fails, the process serves fewer.
-pub(crate) fn raise_file_limit() {
-    let maximum = getrlimit(Resource::Nofile).maximum;
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 }
 
 async fn forward(client: TcpStream, target: SocketAddr) -> io::Result<u64> {

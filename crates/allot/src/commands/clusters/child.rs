@@ -73,9 +73,8 @@ fn is_from_terminal(signal: Signal) -> bool {
     [Signal::INT, Signal::QUIT].contains(&signal) && rustix::termios::tcgetpgrp(io::stdin()) == Ok(getpgrp())
 }
 
-/// Returns whether this process runs under `nohup`, which a handler would undo. Only Linux reports that.
+/// Returns whether this process runs under `nohup`, which a handler would undo.
 fn ignores_hangup() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
-    mask.is_some_and(|mask| mask & (1 << (Signal::HUP.as_raw() - 1)) != 0)
+    // A child inherits an ignored signal. Unlike /proc, this also works on macOS.
+    std::process::Command::new("/bin/sh").args(["-c", "kill -HUP $$"]).status().is_ok_and(|status| status.success())
 }

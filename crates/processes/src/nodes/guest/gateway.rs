@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use allotment_controllers::nodes::Listening;
 use allotment_core::nodes::IngressAliases;
+use allotment_system::net::raise_open_file_limit;
 use anyhow::{Context as _, Result};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
@@ -22,7 +23,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::aliases::AliasListeners;
-use crate::control_planes::relay::{ACCEPT_RETRY_INTERVAL, raise_file_limit, splice};
+use crate::control_planes::relay::{ACCEPT_RETRY_INTERVAL, splice};
 use crate::control_planes::{GATEWAY_SOCKET, directory};
 use crate::nodes::gateway::{ALIASES, LISTENING, PUBLISHED, Published, SETTINGS, Settings};
 use crate::nodes::layout;
@@ -45,7 +46,7 @@ struct Sockets(mpsc::Sender<oneshot::Sender<io::Result<TcpSocket>>>);
 pub async fn run_gateway() -> Result<()> {
     let settings: Settings = layout::load(Path::new(SETTINGS))?.context("this command is internal")?;
     let (sockets, mut tasks) = (Sockets::open(&settings.router)?, JoinSet::new());
-    raise_file_limit();
+    raise_open_file_limit();
     for &port in &settings.platform_ports {
         let listener = listen(sockets.create().await?, SocketAddrV4::new(settings.ranges.platform().addr(), port))?;
         tasks.spawn(serve(listener, move || TcpStream::connect((Ipv4Addr::LOCALHOST, port))));
