@@ -38,6 +38,17 @@ jobs:
       # The test node cannot run on a hosted runner, which has cgroup v2 and an ordinary user.
       - run: cargo xtask verify --without root
 
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update
+      # Unlike `cargo demo`, this has the allocator of a release.
+      - run: cargo run --locked --package allot -- demo
+
   semver:
     runs-on: ubuntu-24.04
     timeout-minutes: 60

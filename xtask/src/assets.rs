@@ -128,20 +128,24 @@ fn python(dir: &Path) -> Result<PathBuf> {
         return Ok(python);
     }
     info("installing Python packages");
+    create_python_environment(&venv, PYTHON_PACKAGES)?;
+    std::fs::write(&stamp, expected)?;
+    Ok(python)
+}
+
+/// Creates a virtual environment with these packages.
+pub(crate) fn create_python_environment(venv: &Path, packages: &[&str]) -> Result<()> {
+    let python = venv.join("bin/python");
     system::PYTHON.ensure()?;
     let pip = system::pip_wheel()?;
     run(Command::new("python3")
         .args(["-m", "venv", "--clear"])
         .args(pip.is_some().then_some("--without-pip"))
-        .arg(&venv))?;
+        .arg(venv))?;
     if let Some(wheel) = pip {
         run(Command::new(&python).arg(wheel.join("pip")).args(["install", "--quiet", "--no-index"]).arg(&wheel))?;
     }
-    run(Command::new(&python)
-        .args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"])
-        .args(PYTHON_PACKAGES))?;
-    std::fs::write(&stamp, expected)?;
-    Ok(python)
+    run(Command::new(&python).args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]).args(packages))
 }
 
 /// A Python package that bundles binaries.

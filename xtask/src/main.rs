@@ -21,6 +21,7 @@ mod live;
 mod node;
 mod npm;
 mod openapi;
+mod other_machines;
 mod pins;
 mod python;
 mod release;
@@ -141,6 +142,12 @@ enum Task {
         #[arg(value_parser = cgroup_v2::PARTS, default_values = ["machine", "test-node"])]
         parts: Vec<String>,
     },
+    /// Check the code for macOS, and run the demo of a build for arm64 Linux under qemu-user
+    OtherMachines {
+        /// The targets to check
+        #[arg(value_parser = other_machines::TARGETS, default_values = other_machines::TARGETS)]
+        targets: Vec<String>,
+    },
     /// Run the Kubernetes conformance tests against a virtual cluster, local nodes, and the test node as the reference
     Conformance(conformance::Options),
     #[command(flatten)]
@@ -209,6 +216,7 @@ fn main() -> Result<ExitCode> {
         Task::Node { command, empty: true, .. } => node::exec(node::empty_command()?, &command),
         Task::Node { command, .. } => node::exec(node::command()?, &command),
         Task::CgroupV2 { parts } => cgroup_v2::check(&parts),
+        Task::OtherMachines { targets } => other_machines::check(&targets),
         Task::Conformance(options) => conformance::check(&options),
         Task::Release(task) => task.run(),
         Task::Semver(options) => semver::check(&options),

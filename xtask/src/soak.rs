@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use clap::ValueEnum;
 
 use crate::checks::{cargo_job, compiling_task, task};
-use crate::requirements::Requirement::{Browser, Clients, Go, Kubelet, Kubernetes};
+use crate::requirements::Requirement::{Browser, Clients, Go, Kubelet, Kubernetes, PackagedKubernetes};
 use crate::runner::{Job, Weight};
 use crate::rust_tests::{self, Mode, Test, node_jobs};
 use crate::{artifacts, assets, baseline, conformance};
@@ -43,6 +43,8 @@ pub(crate) enum Part {
     Conformance,
     /// Local nodes and the test node on cgroup v2, in a virtual machine
     CgroupV2,
+    /// Checks the code for macOS, and runs the demo on an emulated arm64 Linux
+    OtherMachines,
     /// Injects each fault 20 times into three replicas on etcd
     Faults,
     /// Signs in at a real Keycloak behind nginx, with the console and with `allot login`
@@ -88,6 +90,9 @@ pub(crate) fn jobs(part: Part, tests: &[Test]) -> Result<Vec<Job>> {
         Part::Node => kubelet_jobs(tests)?,
         Part::Conformance => vec![conformance::job(&[])?],
         Part::CgroupV2 => vec![task("cgroup-v2", Weight::Core, &["cgroup-v2"])?.lock("node").needs(&[Kubelet])],
+        Part::OtherMachines => {
+            vec![task("other machines", Weight::Core, &["other-machines"])?.needs(&[Clients, PackagedKubernetes])]
+        }
         Part::Faults => vec![task("faults", Weight::Core, &["faults", "--soak"])?.needs(&[Kubernetes])],
         Part::Keycloak => vec![task("keycloak", Weight::Core, &["keycloak"])?.needs(&[Browser])],
         Part::Comparison => comparison_jobs()?,

@@ -133,7 +133,7 @@ pub(crate) fn unpack_conda(dir: &Path, packages: &[&str]) -> Result<()> {
     output(Command::new("micromamba").args(create).arg(dir).args(packages)).map(drop)
 }
 
-fn unpack_debian(dir: &Path, packages: &[&str]) -> Result<()> {
+pub(crate) fn unpack_debian(dir: &Path, packages: &[&str]) -> Result<()> {
     unpack_downloads(dir, &["download"], packages)
 }
 
