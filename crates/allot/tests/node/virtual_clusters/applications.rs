@@ -25,6 +25,22 @@ spec:
 ";
 
 #[test]
+#[ignore = "needs a kubelet with NODE_ADD_ONS=network-policies,traefik"]
+fn request_reaches_an_isolated_cluster_through_the_hosts_ingress() {
+    if !has_add_ons("network-policies,traefik") {
+        return;
+    }
+    let platform = Platform::without_host();
+    platform.add_host(&format!("--host-kubeconfig {HOST_KUBECONFIG} --domain {DOMAIN}"));
+    platform.wait_for_host("NetworkIsolated", "True");
+    let shop = platform.create_cluster("shop");
+    apply(&shop, WEB);
+    shop.run("create ingress web --rule /*=web:80");
+    wait_for_response(&platform.allot("host-name shop"), &reach_web(&shop));
+    platform.delete_clusters(&["shop"]);
+}
+
+#[test]
 #[ignore = "soak(node): needs NODE_ADD_ONS=traefik,metrics,volumes,network-policies"]
 fn team_publishes_a_chart_under_a_name_that_no_neighbor_can_take() {
     if !has_add_ons("traefik,metrics,volumes,network-policies") {

@@ -15,7 +15,7 @@ const HOST_API: &str = "10.244.0.1 6443";
 const PLUGIN_DELAY: Duration = Duration::from_secs(8);
 
 #[test]
-#[ignore = "needs a kubelet with NODE_ADD_ONS=network-policies"]
+#[ignore = "needs a kubelet with NODE_ADD_ONS=network-policies,traefik"]
 fn pods_reach_only_their_own_cluster() {
     if !has_add_ons("network-policies") {
         return;

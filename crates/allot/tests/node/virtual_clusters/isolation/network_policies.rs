@@ -25,7 +25,7 @@ spec:
 ";
 
 #[test]
-#[ignore = "needs a kubelet with NODE_ADD_ONS=network-policies"]
+#[ignore = "needs a kubelet with NODE_ADD_ONS=network-policies,traefik"]
 fn tenant_narrows_the_platforms_policy_but_cannot_widen_it() {
     if !has_add_ons("network-policies") {
         return;
