@@ -7,11 +7,12 @@ use serde_json::{Value, json};
 use crate::corrections::{correct_cluster_health, correct_etcd_versions, ignore_host_object_count};
 use crate::etcd::Etcd;
 use crate::fixture::{Fixture, eventually};
+pub(crate) use crate::life_cycle::{login_keeps_its_team_and_its_cluster, move_finishes, sleeping_cluster_wakes};
 use crate::objects::{INSTALLED_BY, get};
 use crate::responses::{assert_access, assert_routes, check_response};
 use crate::superset::check_superset;
 
-const DATA: &str = "--data-dir data";
+pub(crate) const DATA: &str = "--data-dir data";
 
 /// One of the recorded platforms.
 struct Content {

@@ -42,9 +42,9 @@ pub(crate) fn correct_cluster_health(value: &mut Value) {
     }
 }
 
-/// Accepts any number of objects in the recorded host, which gets the holder's namespace some time after the start.
+/// Accepts any number of objects in a recorded host, which gets the holder's namespace some time after the start.
 pub(crate) fn ignore_host_object_count(value: &mut Value) {
-    if value["request"] == "team-a/host" && value["objects"].is_number() {
+    if ["team-a/host", "team-a/old-host"].iter().any(|host| value["request"] == *host) && value["objects"].is_number() {
         value["objects"] = "$NUMBER".into();
     }
     match value {
@@ -60,5 +60,14 @@ pub(crate) fn remove_compute_trait(route: &mut Value) {
     let profiles = items.filter_map(|item| item.pointer_mut("/status/profiles")?.as_array_mut()).flatten();
     for traits in profiles.filter_map(|profile| profile.get_mut("supportedTraits")?.as_array_mut()) {
         traits.retain(|supported| supported["trait"] != COMPUTE);
+    }
+}
+
+/// Accepts any ID and times of the platform's instance, which each restore renews.
+pub(crate) fn ignore_instance(route: &mut Value) {
+    let items = route.pointer_mut("/body/items").and_then(Value::as_array_mut).into_iter().flatten();
+    for instance in items.filter(|item| item["metadata"]["name"] == "allot-instance") {
+        let entries = instance.get_mut("data").and_then(Value::as_object_mut).into_iter().flatten();
+        entries.for_each(|(_, value)| *value = "$STRING".into());
     }
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use allotment_api::requests::AccessRequest;
+use allotment_api::requests::ExtendedAccessRequest;
 use flate2::read::GzDecoder;
 use jiff::Timestamp;
 use kube::api::ListParams;
@@ -46,10 +46,11 @@ impl Fixture {
     /// Runs `allot up` with `flags`, and waits until it has renewed the recorded AccessRequests' expired tokens.
     pub(crate) async fn start(self, flags: &str) -> Self {
         let fixture = self.serve(&format!("up {flags}")).await;
-        let api = Api::<AccessRequest>::all(fixture.client("admin").await);
+        let api = Api::<ExtendedAccessRequest>::all(fixture.client("admin").await);
         eventually(async || {
             let requests = api.list(&ListParams::default()).await.map_err(|error| error.to_string())?;
-            requests.iter().try_for_each(check_token)
+            // A person gets each token from their login.
+            requests.iter().filter(|request| request.spec.extensions.subject.is_none()).try_for_each(check_token)
         })
         .await;
         fixture
@@ -129,7 +130,7 @@ impl Fixture {
         Client::try_from(config).expect(name)
     }
 
-    fn command(&self, arguments: &str) -> Command {
+    pub(crate) fn command(&self, arguments: &str) -> Command {
         let mut command = Command::new(&self.program);
         command.args(arguments.split(' ')).current_dir(&self.dir).env("HOME", self.dir.path());
         command.env_remove("KUBECONFIG").env_remove("XDG_DATA_HOME");
@@ -146,7 +147,8 @@ impl Fixture {
             }
             return fs::set_permissions(to, Permissions::from_mode(0o700));
         }
-        match from.extension().and_then(|extension| extension.to_str()) {
+        // The kubeconfig of a login has no extension.
+        match from.extension().or(from.file_name()).and_then(|extension| extension.to_str()) {
             Some("kubeconfig") => {
                 let text = fs::read_to_string(from)?;
                 fs::write(to, text.replace("$ALLOT", ALLOT).replace("$DIR", &self.dir.path().to_string_lossy()))?;
@@ -181,7 +183,7 @@ pub(crate) async fn eventually(mut check: impl AsyncFnMut() -> Result<(), String
     }
 }
 
-fn check_token(request: &AccessRequest) -> Result<(), String> {
+fn check_token(request: &ExtendedAccessRequest) -> Result<(), String> {
     let request = serde_json::to_value(request).expect("AccessRequests serialize");
     let expiry = request["status"]["access"]["notAfter"].as_str().and_then(|time| time.parse::<Timestamp>().ok());
     if expiry.is_some_and(|expiry| expiry > Timestamp::now()) {

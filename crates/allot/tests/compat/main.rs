@@ -8,6 +8,7 @@ mod crd_guard;
 mod downgrade;
 mod etcd;
 mod fixture;
+mod life_cycle;
 mod newer_data;
 mod objects;
 mod responses;
@@ -15,7 +16,7 @@ mod rust_api;
 mod superset;
 
 /// The recordings of the last release.
-const LAST_RELEASE: &str = "v0.3";
+const LAST_RELEASE: &str = "v0.4";
 
 /// Declares a module that runs the common `checks`, and the listed ones, on the recordings in one directory.
 macro_rules! release {
@@ -60,6 +61,21 @@ release! { v0_2 in "v0.2":
 release! { v0_3 in "v0.3":
     metrics_keep_their_names_types_and_labels,
     snapshot_yields_a_new_copy,
+    encrypted_store_opens_with_its_key,
+    backup_restores,
+    encrypted_backup_restores,
+    #[ignore = "needs etcd"]
+    etcd_prefix_opens,
+    #[ignore = "needs etcd"]
+    encrypted_etcd_prefix_opens,
+}
+
+release! { v0_4 in "v0.4":
+    metrics_keep_their_names_types_and_labels,
+    snapshot_yields_a_new_copy,
+    login_keeps_its_team_and_its_cluster,
+    sleeping_cluster_wakes,
+    move_finishes,
     encrypted_store_opens_with_its_key,
     backup_restores,
     encrypted_backup_restores,

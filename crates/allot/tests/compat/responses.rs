@@ -7,7 +7,7 @@ use kube::api::PostParams;
 use kube::{Api, Client};
 use serde_json::{Value, json};
 
-use crate::corrections::{correct_cluster_health, correct_etcd_versions, remove_compute_trait};
+use crate::corrections::{correct_cluster_health, correct_etcd_versions, ignore_instance, remove_compute_trait};
 use crate::fixture::{Fixture, eventually};
 use crate::superset::check_superset;
 
@@ -18,6 +18,7 @@ pub(crate) async fn assert_routes(fixture: &Fixture, file: &str) {
     routes.iter_mut().for_each(correct_etcd_versions);
     routes.iter_mut().for_each(correct_cluster_health);
     routes.iter_mut().for_each(remove_compute_trait);
+    routes.iter_mut().for_each(ignore_instance);
     let clients = clients(fixture, &routes).await;
     for route in &routes {
         // A controller may report another status for a moment after it starts.

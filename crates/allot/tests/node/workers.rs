@@ -13,6 +13,7 @@ mod laptop;
 mod local;
 mod manual;
 mod pools;
+mod recorded_host;
 mod shoots;
 mod tour;
 mod user;

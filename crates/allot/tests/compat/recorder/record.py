@@ -1,7 +1,7 @@
 """Records a release for the compatibility tests. ../README.md describes the result.
 
 Usage: record.py ALLOT CHECKOUT OUTPUT PORT, with etcd, kubectl and openssl on the PATH, but no kube-apiserver.
-The platform listens on PORT, and etcd on the next two ports.
+The platform listens on PORT, etcd on the next two ports, and the listeners of two hosts on those after them.
 """
 
 import base64
@@ -24,13 +24,16 @@ Json: TypeAlias = Any
 ALLOT, CHECKOUT, OUTPUT = (Path(argument).resolve() for argument in sys.argv[1:4])
 HERE = Path(__file__).resolve().parent
 DIR = Path("/tmp/recording")
-ADDRESS, ETCD, ETCD_PEER = (f"127.0.0.1:{int(sys.argv[4]) + offset}" for offset in range(3))
+PORT = int(sys.argv[4])
+ADDRESS, ETCD, ETCD_PEER = (f"127.0.0.1:{PORT + offset}" for offset in range(3))
 TEN_YEARS = "87600h"
 PATH = f"{ALLOT.parent}:{os.environ['PATH']}"
 ENVIRONMENT = {"PATH": PATH, "HOME": str(DIR), "HOSTNAME": "recorder", "KUBECONFIG": "admin.kubeconfig"}
+# A member of a team, who has only a login.
+JANE = {"PATH": PATH, "HOME": str(DIR / "jane")}
 
 # Kubeconfigs that can list every object of their cluster, and those with limited access.
-UNRESTRICTED = ["admin", "dev", "edge", "store", "books", "inner", "demo", "vault", "copy", "pods"]
+UNRESTRICTED = ["admin", "dev", "edge", "store", "books", "inner", "demo", "vault", "copy", "pods", "nap", "moving"]
 RESTRICTED = ["shop", "alice", "reader", "token"]
 ROUTES = [
     "/healthz",
@@ -63,16 +66,16 @@ VARIABLE_FIELDS = {
 TEXT_FIELDS = {"answer", "cause", "deletionWaitsFor", "detail", "reason", "remedy"}
 
 
-def attempt(command: str) -> subprocess.CompletedProcess[str]:
+def attempt(command: str, environment: dict[str, str] = ENVIRONMENT) -> subprocess.CompletedProcess[str]:
     program, *arguments = command.split(" ")
     words = [str(ALLOT) if program == "allot" else program, *arguments]
-    return subprocess.run(words, cwd=DIR, env=ENVIRONMENT, capture_output=True, text=True, check=False)
+    return subprocess.run(words, cwd=DIR, env=environment, capture_output=True, text=True, check=False)
 
 
-def run(command: str) -> str:
+def run(command: str, environment: dict[str, str] = ENVIRONMENT) -> str:
     """Returns a command's output. Retries it, because it may depend on a controller."""
     deadline = time.monotonic() + 60
-    while (result := attempt(command)).returncode != 0:
+    while (result := attempt(command, environment)).returncode != 0:
         if time.monotonic() > deadline:
             sys.exit(f"{command}: {result.stderr}")
         time.sleep(1)
@@ -144,27 +147,61 @@ def populate_snapshots() -> None:
     run(f"{kubectl} create configmap added")
 
 
-def populate_host() -> None:
-    """Creates a virtual cluster whose host is a logical cluster. Then removes the host's node, so that nothing runs."""
-    create_cluster("host", "--version 1.36")
-    kubectl = "kubectl --kubeconfig host.kubeconfig"
+def populate_team() -> None:
+    """Creates a team with a quota, and a member who logs in and creates a cluster."""
+    run("allot create team retail --cpu 20 --memory 64Gi")
+    (DIR / "jane").mkdir()
+    run(run("allot invite jane --team retail").strip(), JANE)
+    run("allot create cluster mine --write-kubeconfig jane.kubeconfig", JANE)
+    run("kubectl --kubeconfig jane.kubeconfig create configmap hello --from-literal=from=jane", JANE)
+
+
+def add_host(name: str, cluster: str, port: int) -> None:
+    """Adds a host that is a new logical cluster, and whose node has no kubelet."""
+    create_cluster(cluster, "--version 1.36")
+    kubectl = f"kubectl --kubeconfig {cluster}.kubeconfig"
     run(f"{kubectl} create -f inputs/node.yaml")
     run(f"{kubectl} patch node first -p {compact({'spec': {'taints': None}})}")
-    attempt("allot host add lab --host-kubeconfig host.kubeconfig --timeout 5s")
+    # The syncer needs an address outside of loopback, although no Pod connects to it.
+    addresses = f"--platform-address 192.0.2.1:{port} --listen-address 127.0.0.1:{port}"
+    attempt(f"allot host add {name} --host-kubeconfig {cluster}.kubeconfig {addresses} --timeout 5s")
     # Reports the results of the two probe Pods, as a kubelet would.
     namespace = run(f"{kubectl} get pods -A -l probe=target -o jsonpath={{.items[0].metadata.namespace}}")
     ended = {"terminated": {"exitCode": 0, "message": "open\nplatform\ningress\negress\n"}}
     finished = {"phase": "Succeeded", "containerStatuses": [{"name": "probe", "state": ended}]}
-    for name, status in [("target", {"podIP": "127.0.0.1"}), ("client", finished)]:
-        run(f"{kubectl} patch pod {name} -n {namespace} --subresource status -p {compact({'status': status})}")
-    run("kubectl wait clusterprovider/virtual --for=jsonpath={.status.profiles[0].name}=lab")
-    create_cluster("pods", "--pods")
-    run("kubectl --kubeconfig pods.kubeconfig create deployment web --image example.com/web")
-    run("kubectl --kubeconfig pods.kubeconfig expose deployment web --port 80")
+    for pod, status in [("target", {"podIP": "127.0.0.1"}), ("client", finished)]:
+        run(f"{kubectl} patch pod {pod} -n {namespace} --subresource status -p {compact({'status': status})}")
+    run(f"kubectl wait clusterprovider/virtual --for=jsonpath={{.status.profiles[0].name}}={name}")
+
+
+def create_virtual_cluster(name: str) -> None:
+    create_cluster(name, "--pods")
+    kubectl = f"kubectl --kubeconfig {name}.kubeconfig"
+    run(f"{kubectl} create deployment web --image example.com/web")
+    run(f"{kubectl} expose deployment web --port 80")
     # Otherwise the status would change when a rollout's deadline passes.
     no_deadline = compact({"spec": {"progressDeadlineSeconds": 2**31 - 1}})
-    run(f"kubectl --kubeconfig pods.kubeconfig patch deployment web -p {no_deadline}")
-    run(f"{kubectl} delete node first")
+    for deployment in ["web", "coredns -n kube-system"]:
+        run(f"{kubectl} patch deployment {deployment} -p {no_deadline}")
+
+
+def populate_hosts() -> None:
+    """Creates a running, a sleeping and a moving virtual cluster, and then removes the hosts' nodes."""
+    add_host("old", "old-host", PORT + 3)
+    create_virtual_cluster("moving")
+    # The move waits until this Pod has left the old host.
+    kubectl = "kubectl --kubeconfig old-host.kubeconfig"
+    copy = "-A -l virtual.allotment.dev/namespace=default"
+    namespace = run(f"{kubectl} get pods {copy} -o jsonpath={{.items[0].metadata.namespace}}")
+    pod = run(f"{kubectl} get pods {copy} -o jsonpath={{.items[0].metadata.name}}")
+    run(f"{kubectl} patch pod {pod} -n {namespace} -p {compact({'metadata': {'finalizers': ['example.com/hold']}})}")
+    add_host("lab", "host", PORT + 4)
+    attempt("allot host drain old --to lab --timeout 5s")
+    for name in ["pods", "nap"]:
+        create_virtual_cluster(name)
+    run("allot sleep cluster nap -n team-a")
+    for cluster in ["host", "old-host"]:
+        run(f"kubectl --kubeconfig {cluster}.kubeconfig delete node first")
 
 
 def populate_areas() -> None:
@@ -228,12 +265,13 @@ def resource_lists(get: Callable[[str], Json]) -> Iterator[tuple[str, Json]]:
 
 
 def object_lists(kubeconfig: str) -> Iterator[tuple[str, list[Json]]]:
-    """Lists every object except Events and Leases, which expire."""
+    """Lists every object except Events and Leases, which expire, and metrics."""
     with connect(kubeconfig) as get:
         for prefix, resources in resource_lists(get):
             for resource in resources:
                 path = f"{prefix}/{resource['name']}"
                 is_listed = "list" in resource["verbs"] and resource["name"] not in ["events", "leases"]
+                is_listed = is_listed and "metrics.k8s.io" not in prefix
                 if is_listed and (items := get(path)["items"]):
                     yield path, items
 
@@ -370,7 +408,7 @@ def record_etcd(name: str, backup: str, key_flag: str) -> None:
     urls = f"--listen-client-urls {url} --advertise-client-urls {url} --listen-peer-urls http://{ETCD_PEER}"
     with subprocess.Popen(f"etcd --data-dir {name} --log-level fatal {urls}".split(), cwd=DIR) as etcd:
         try:
-            run(f"allot restore {backup} {flags}")
+            run(f"allot restore {backup} --take-over {flags}")
             with platform(f"{name}-replica {flags}"):
                 run("kubectl --kubeconfig dev.kubeconfig get widget first")
             connection = HTTPConnection(ETCD)
@@ -401,15 +439,15 @@ def main() -> None:
         populate_snapshots()
         run("allot backup small.backup")
         populate_areas()
-        populate_host()
+        populate_hosts()
+        populate_team()
     # The tests cannot provide the fleet's payload at its absolute path, so the recorded status is the one without it.
     shutil.rmtree(DIR / "fleet")
     with platform("data"):
         for name, namespace in [("books", "garden-ledger"), ("inner", "team-a"), ("store", "team-a")]:
             run(f"kubectl wait clusterrequest/{name} accessrequest/{name} -n {namespace} --for=condition=Ready")
-        # A virtual cluster reports its host's outage only after a while.
-        while "host lab is not ready" not in run("kubectl get clusters -A -o json"):
-            time.sleep(5)
+        for host in ["lab", "old"]:
+            run(f"kubectl wait providerconfigs.virtual.cluster.openmcp.cloud/{host} --for=condition=Schedulable=False")
         record_access()
         record_routes("routes.jsonl.gz", UNRESTRICTED, default_roles)
         record_metrics()
@@ -417,13 +455,15 @@ def main() -> None:
     save("platform.backup.gz", (DIR / "platform.backup").read_bytes())
     save_directory("data")
     save("check.json", json.dumps(mask(json.loads(run("allot store check --data-dir data -o json")))) + "\n")
-    for name in UNRESTRICTED + RESTRICTED:
-        text = (DIR / f"{name}.kubeconfig").read_text().replace(str(DIR), "$DIR")
-        save(f"{name}.kubeconfig", re.sub(r"command: \S+", "command: $ALLOT", text))
+    logins = [path for path in (DIR / "jane/.kube/allot/_logins").rglob("*") if path.is_file()]
+    kubeconfigs = [DIR / f"{name}.kubeconfig" for name in [*UNRESTRICTED, *RESTRICTED, "jane", "host", "old-host"]]
+    for path in logins + kubeconfigs:
+        text = path.read_text().replace(str(DIR), "$DIR").replace(str(ALLOT), "$ALLOT")
+        save(str(path.relative_to(DIR)), text.replace("command: allot\n", "command: $ALLOT\n"))
 
     # Encrypted data does not compress, so it has only the first three clusters.
     run("allot store new-key store.keys")
-    run("allot restore small.backup --data-dir encrypted --encryption-key-file store.keys")
+    run("allot restore small.backup --take-over --data-dir encrypted --encryption-key-file store.keys")
     with platform("encrypted --encryption-key-file store.keys"):
         record_routes("encrypted-routes.jsonl.gz", ["admin", "dev", "copy"], default_roles)
         run("allot backup encrypted.backup")
