@@ -85,6 +85,12 @@ start_download_server() {
     busybox httpd -p 192.0.2.1:8000 -h "$DIR/downloads"
 }
 
+# Like many resolvers, it does not know the names below localhost.
+start_resolver() {
+    printf '. {\n bind 192.0.2.1\n template ANY ANY {\n rcode NXDOMAIN\n }\n}\n' > "$DIR/Corefile"
+    "$PINNED/coredns" -conf "$DIR/Corefile" &> /var/log/resolver.log &
+}
+
 start_registry() {
     local name
     printf 'version: 0.1\nstorage: {filesystem: {rootdirectory: %s}}\nhttp: {addr: "%s"}\n' "$DIR/registry" $REGISTRY > "$DIR/registry.yaml"
@@ -197,6 +203,7 @@ remove_container_tools() {
 
 {
     add_user "$1"
+    start_resolver
     start_registry
     start_download_server &
     push_images

@@ -146,7 +146,8 @@ async fn check_nodes(platform: &PlatformClient) -> Vec<Finding> {
         }
         if let Some(progress) = &nodes.starting {
             let finding = Status::Warning.of("nodes", format!("cluster {name} is starting: {progress}"));
-            return vec![finding.with_fix("wait, and then run this command again")];
+            let failed_pull = nodes.pull_failure.map(|it| Status::Warning.of("nodes", format!("cluster {name}: {it}")));
+            return vec![failed_pull.unwrap_or_else(|| finding.with_fix("wait, and then run this command again"))];
         }
         let problems = nodes.problem.clone().into_iter().chain(nodes.degradations());
         // These messages end with their fix.

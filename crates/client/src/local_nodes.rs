@@ -21,7 +21,7 @@ use crate::errors;
 use crate::request_status;
 use crate::scope::Scope;
 use crate::wait::{WaitStatus, until};
-pub use failures::unless_start_fails;
+pub use failures::{Pulls, unless_start_fails};
 
 /// The time for which a command waits for add-ons that are starting, before it reports them.
 const ADD_ON_TIMEOUT: Duration = Duration::from_secs(30);
@@ -54,15 +54,18 @@ pub async fn wait(scope: &Scope, request: &ExtendedClusterRequest) -> Result<(),
     Ok(())
 }
 
-/// Waits until a granted request's nodes are ready, and each add-on runs or is reported to fail.
-pub async fn wait_until_started(scope: &Scope, request: &ExtendedClusterRequest) -> Result<(), Failure> {
+/// Waits until a granted request's nodes are ready, and each add-on runs or is reported to fail. It keeps waiting during a
+/// failure that [`unless_start_fails`] reports.
+pub async fn wait_until_started(scope: &Scope, request: &ExtendedClusterRequest, pulls: Pulls) -> Result<(), Failure> {
     let Some(cluster) = request_status::cluster(&scope.platform, request).await else { return Ok(()) };
     let api = scope.with_namespace(&cluster.namespace().unwrap_or_default()).api();
-    let has_started =
-        |cluster: &Cluster| match NodesSummary::of(cluster).and_then(|it| it.starting.or(it.start_failure)) {
-            Some(progress) => WaitStatus::Pending(format!("waiting for the node and its add-ons: {progress}")),
+    let has_started = |cluster: &Cluster| {
+        let obstacle = NodesSummary::of(cluster).and_then(|nodes| nodes.starting.clone().or(pulls.failure(nodes)));
+        match obstacle {
+            Some(obstacle) => WaitStatus::Pending(format!("waiting for the node and its add-ons: {obstacle}")),
             None => WaitStatus::Done,
-        };
+        }
+    };
     until(api, &cluster.name_any(), scope.remaining(), has_started).await.map(drop)
 }
 

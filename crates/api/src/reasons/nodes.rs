@@ -91,6 +91,8 @@ string_enums! {
         AddressConflict,
         /// A Pod of an add-on keeps failing. The message quotes its latest warning.
         AddOnFailing,
+        /// A node keeps failing to pull the image of an add-on. The message quotes the latest error.
+        ImagePullFailed,
         /// Local nodes and their add-ons are starting without an error.
         Starting,
     }

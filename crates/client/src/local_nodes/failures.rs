@@ -18,6 +18,23 @@ const NODES_GRACE: Duration = Duration::from_secs(3);
 /// The time for which a control plane must report an error. It reports the first one.
 const CONTROL_PLANE_GRACE: Duration = Duration::from_secs(15);
 
+/// Whether a command can finish on nodes that cannot pull images.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Pulls {
+    Needed,
+    Optional,
+}
+
+impl Pulls {
+    /// Returns the failure of the nodes that ends a command.
+    pub(super) fn failure(self, nodes: NodesSummary) -> Option<String> {
+        match self {
+            Pulls::Needed => nodes.start_failure.or(nodes.pull_failure),
+            Pulls::Optional => nodes.start_failure,
+        }
+    }
+}
+
 /// An error of a cluster that is starting.
 struct Fault {
     message: String,
@@ -29,23 +46,24 @@ struct Fault {
 pub async fn unless_start_fails<T>(
     scope: &Scope,
     name: &str,
+    pulls: Pulls,
     wait: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
     tokio::select! {
         biased;
         result = wait => result,
-        cause = Box::pin(lasting_fault(scope, name)) => {
+        cause = Box::pin(lasting_fault(scope, name, pulls)) => {
             let hint = "correct that and run this command again; `allot doctor` may say more";
-            Err(anyhow!("the nodes of cluster {name} do not start: {cause}\nhint: {hint}").into())
+            Err(anyhow!("cluster {name} cannot finish its start: {cause}\nhint: {hint}").into())
         }
     }
 }
 
-async fn lasting_fault(scope: &Scope, name: &str) -> String {
+async fn lasting_fault(scope: &Scope, name: &str, pulls: Pulls) -> String {
     let mut last_healthy = Instant::now();
     loop {
         sleep(POLL_INTERVAL).await;
-        match observe(scope, name).await {
+        match observe(scope, name, pulls).await {
             Some(fault) if last_healthy.elapsed() > fault.grace => return fault.message,
             Some(_) => {}
             None => last_healthy = Instant::now(),
@@ -54,10 +72,10 @@ async fn lasting_fault(scope: &Scope, name: &str) -> String {
 }
 
 /// Returns the current error, if there is one and the user can read it.
-async fn observe(scope: &Scope, name: &str) -> Option<Fault> {
+async fn observe(scope: &Scope, name: &str, pulls: Pulls) -> Option<Fault> {
     let request = scope.get::<ExtendedClusterRequest>(name).await.ok()??;
     let cluster = request_status::cluster(&scope.platform, &request).await?;
-    if let Some(message) = NodesSummary::of(&cluster).and_then(|nodes| nodes.start_failure) {
+    if let Some(message) = NodesSummary::of(&cluster).and_then(|nodes| pulls.failure(nodes)) {
         return Some(Fault { message, grace: NODES_GRACE });
     }
     let status = control_plane_of(&scope.platform, &cluster).await.ok()??.status?;

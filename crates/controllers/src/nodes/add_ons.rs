@@ -147,7 +147,7 @@ impl Pass<'_> {
         report
     }
 
-    /// Fails with the reason `AddOnFailing` if a Pod of the add-on keeps failing, and else with `AddOnUnavailable`.
+    /// Fails with the reason `AddOnUnavailable` while the add-on may still start, and with another if its Pod keeps failing.
     async fn check(&self, cluster: &Cluster, workload: AddOnWorkload) -> Result<(), NodeProblem> {
         let name = workload.add_on;
         let Some(live) = read(&cluster.client, workload).await? else {
@@ -172,16 +172,7 @@ impl Pass<'_> {
         let describe =
             format!("in the cluster that has the nodes, see `kubectl describe pods -n kube-system -l {selector}`");
         if let Some((pod, warning)) = warned.as_ref().filter(|(_, warning)| warning.is_failure) {
-            let node = text(&pod["spec"]["nodeName"]);
-            let cause = &warning.message;
-            let message = match health::missing_image(pod) {
-                Some(image) => format!(
-                    "{name}: node {node} cannot pull {image}: {cause}; check the network, load the image, or set \
-                     spec.addOns.images"
-                ),
-                None => format!("{name}: its Pod on node {node} fails: {cause}; {describe}"),
-            };
-            return Err(NodeProblem::new(NodeReason::AddOnFailing, message));
+            return Err(failure(name, pod, &warning.message, &describe));
         }
 
         let quote = warned.map(|(_, warning)| format!(": {}", warning.message)).unwrap_or_default();
@@ -225,6 +216,17 @@ async fn signing_key_id(client: &Client) -> Result<String, NodeProblem> {
     Ok(text(&keys.unwrap_or_default()["keys"][0]["kid"]).to_owned())
 }
 
+/// Describes an add-on whose Pod keeps failing. `describe` says where to find more.
+fn failure(add_on: &str, pod: &Value, cause: &str, describe: &str) -> NodeProblem {
+    let node = text(&pod["spec"]["nodeName"]);
+    let Some(image) = health::missing_image(pod) else {
+        let message = format!("{add_on}: its Pod on node {node} fails: {cause}; {describe}");
+        return NodeProblem::new(NodeReason::AddOnFailing, message);
+    };
+    let fix = "check the network, load the image, or set spec.addOns.images";
+    NodeProblem::new(NodeReason::ImagePullFailed, format!("{add_on}: node {node} cannot pull {image}: {cause}; {fix}"))
+}
+
 /// Returns why a Deployment or a DaemonSet is not available.
 fn rollout_state(live: &Value) -> Option<String> {
     let check = if live["kind"] == "Deployment" { ReadinessCheck::Deployment } else { ReadinessCheck::DaemonSet };
@@ -241,7 +243,7 @@ async fn list_events(client: &Client) -> Vec<Value> {
 }
 
 fn has_failed(result: &Result<(), NodeProblem>) -> bool {
-    result.as_ref().is_err_and(|problem| problem.reason == NodeReason::AddOnFailing)
+    result.as_ref().is_err_and(NodeProblem::is_add_on_failure)
 }
 
 async fn list_pods(client: &Client, selector: &str) -> Vec<Value> {

@@ -21,6 +21,11 @@ impl NodeProblem {
     pub fn new(reason: NodeReason, message: impl Into<String>) -> Self {
         NodeProblem { reason, message: message.into() }
     }
+
+    /// Returns whether an add-on keeps failing, so that waiting is unlikely to help.
+    pub fn is_add_on_failure(&self) -> bool {
+        matches!(self.reason, NodeReason::AddOnFailing | NodeReason::ImagePullFailed)
+    }
 }
 
 /// Builds a condition from its message, or from the problem that makes it false.

@@ -78,7 +78,7 @@ impl Start {
         if nodes.as_ref().is_err_and(|problem| !WAITS.contains(&problem.reason)) {
             return nodes.clone();
         }
-        if add_ons.as_ref().is_err_and(|problem| problem.reason == NodeReason::AddOnFailing) {
+        if add_ons.as_ref().is_err_and(NodeProblem::is_add_on_failure) {
             return add_ons.clone();
         }
         if matches!(self, Start::At(time) if now.duration_since(time) > START_TIMEOUT) {

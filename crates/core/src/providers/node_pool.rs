@@ -49,6 +49,8 @@ pub struct NodesSummary {
     pub starting: Option<String>,
     /// Why local nodes cannot finish their start.
     pub start_failure: Option<String>,
+    /// Why the nodes cannot pull the image of an add-on.
+    pub pull_failure: Option<String>,
     /// The port of the platform's machine at which the add-on `ingress` serves HTTP.
     pub ingress_port: Option<u16>,
     /// The oldest kubelet version, if the platform upgrades the nodes after the control plane.
@@ -80,10 +82,12 @@ impl NodesSummary {
         let unfinished =
             status.conditions.iter().find(|it| it.type_ == NodeCondition::Started.as_str() && it.status == "False");
         let is_starting = |condition: &&Condition| condition.reason == NodeReason::Starting.as_str();
+        let failed_pull = status.conditions.iter().find(|it| it.reason == NodeReason::ImagePullFailed.as_str());
         NodesSummary {
             is_local: is_local(template),
             starting: unfinished.filter(is_starting).map(|it| it.message.clone()),
             start_failure: unfinished.filter(|it| !is_starting(it)).map(|it| it.message.clone()),
+            pull_failure: failed_pull.map(|it| it.message.clone()),
             ingress_port: None,
             requested: requested_nodes(&pool.metadata),
             ready_replicas: status.ready_replicas,

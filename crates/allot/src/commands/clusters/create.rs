@@ -132,7 +132,7 @@ pub(super) async fn wait_or_offer(
     wait: impl AsyncFn(&Scope) -> Result<ExtendedClusterRequest, Failure>,
 ) -> Result<ExtendedClusterRequest, Failure> {
     if flags.nodes.is_some() {
-        return local_nodes::unless_start_fails(scope, name, wait(scope)).await;
+        return local_nodes::unless_start_fails(scope, name, local_nodes::Pulls::Optional, wait(scope)).await;
     }
     match wait(scope).await {
         Err(denial) if denial.code == Code::Denied => {

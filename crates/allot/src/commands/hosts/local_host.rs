@@ -12,7 +12,7 @@ use allotment_api::requests::{ClusterRequestSpec, ExtendedClusterRequest, Object
 use allotment_client::connection::Discovered;
 use allotment_client::creation::{ensure_request, wait_until_ready};
 use allotment_client::hosts::{self, Addition, Source};
-use allotment_client::local_nodes::{control_plane_at, unless_start_fails, wait_until_started};
+use allotment_client::local_nodes::{Pulls, control_plane_at, unless_start_fails, wait_until_started};
 use allotment_client::scope::Scope;
 use allotment_client::{deletion, errors};
 use allotment_core::nodes::images::{INGRESS, LOAD_BALANCERS};
@@ -100,11 +100,16 @@ pub(crate) async fn offer(scope: &Scope, name: &str, yes: bool, timeout: Duratio
 
 /// Starts the host's Cluster, and completes the settings. A new host offers what the Cluster's add-ons provide.
 pub(crate) async fn prepare(scope: &Scope, settings: &mut hosts::Settings) -> Result<Source, Failure> {
-    let cluster = unless_disk_fills(scope, Box::pin(ensure_cluster(scope))).await?;
+    let busybox = find_busybox(&Settings::after_restart(&daemon_of(scope)?));
+    let existing = list_hosts(scope).await?.into_iter().find(|host| host.name_any() == NAME);
+    // The first checks of the host would otherwise wait for their own pull to fail.
+    let has_passed = existing.as_ref().is_some_and(|host| HostSummary::new(host).ready.passed == Some(true));
+    let has_image = busybox.is_ok() || settings.busybox_image.is_some() || has_passed;
+    let pulls = if has_image { Pulls::Optional } else { Pulls::Needed };
+    let cluster = unless_disk_fills(scope, Box::pin(ensure_cluster(scope, pulls))).await?;
     let plane =
         control_plane_at(&scope.platform, &cluster).await?.context("the host's Cluster has no control plane")?;
-    let existing = list_hosts(scope).await?.into_iter().find(|host| host.name_any() == NAME);
-    if let Ok(busybox) = find_busybox(&Settings::after_restart(&daemon_of(scope)?)) {
+    if let Ok(busybox) = busybox {
         match load_busybox(scope, &plane, busybox).await {
             Ok(()) if existing.is_none() => _ = settings.busybox_image.get_or_insert_with(|| BUSYBOX_IMAGE.to_owned()),
             Ok(()) => {}
@@ -152,7 +157,7 @@ fn daemon_of(scope: &Scope) -> anyhow::Result<Daemon> {
 }
 
 /// Requests the Cluster unless it exists, and waits for its node and its add-ons.
-async fn ensure_cluster(scope: &Scope) -> Result<ObjectRef, Failure> {
+async fn ensure_cluster(scope: &Scope, pulls: Pulls) -> Result<ObjectRef, Failure> {
     let scope = scope.with_namespace(CLUSTERS_NAMESPACE);
     let existing = scope.get::<ExtendedClusterRequest>(REQUEST).await?;
     let is_foreign = |host: &HostConfig| host.name_any() == NAME && !existing.as_ref().is_some_and(|it| uses(host, it));
@@ -172,10 +177,10 @@ async fn ensure_cluster(scope: &Scope) -> Result<ObjectRef, Failure> {
     let is_new = ensure_request(&scope, REQUEST, ClusterRequestSpec::default(), &extensions, &[]).await?;
     let start = async {
         let request = wait_until_ready(&scope, REQUEST, is_new).await?;
-        wait_until_started(&scope, &request).await?;
+        wait_until_started(&scope, &request, pulls).await?;
         Ok(request)
     };
-    let request = unless_start_fails(&scope, REQUEST, start).await?;
+    let request = unless_start_fails(&scope, REQUEST, pulls, start).await?;
     Ok(request.status.and_then(|status| status.base.cluster_ref).context("the granted request names no Cluster")?)
 }
 

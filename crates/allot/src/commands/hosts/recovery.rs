@@ -53,8 +53,8 @@ pub(super) async fn restart_failed_node(
     let Some(cluster) = request_status::cluster(&scope.platform, request).await else { return Ok(()) };
     let hosts = hosts::list(&scope.platform).await.map_err(anyhow::Error::from)?;
     let host = hosts.iter().find(|host| host.name == name);
-    let nodes_have_failed = NodesSummary::of(&cluster)
-        .is_some_and(|nodes| nodes.start_failure.is_some() || !nodes.degradations().is_empty());
+    let has_failed = |nodes: NodesSummary| nodes.start_failure.is_some() || nodes.pull_failure.is_some();
+    let nodes_have_failed = NodesSummary::of(&cluster).is_some_and(has_failed);
     // The Cluster can also be a host under another name.
     let source = format!("Cluster {}/{}", cluster.namespace().unwrap_or_default(), cluster.name_any());
     let is_in_use = hosts.iter().any(|host| host.source == source && host.clusters != Some(0));
@@ -67,9 +67,11 @@ pub(super) async fn restart_failed_node(
     stop_machines(daemon.data_dir(), &plane.uid().unwrap_or_default()).await?;
 
     // Until then, the status has the earlier failure. If it stays, the caller reports it.
-    let is_starting = |cluster: &_| match NodesSummary::of(cluster).and_then(|nodes| nodes.starting) {
-        Some(_) => WaitStatus::Done,
-        None => WaitStatus::Pending("waiting for the node to restart".to_owned()),
+    let is_starting = |cluster: &_| {
+        if NodesSummary::of(cluster).is_some_and(|nodes| nodes.starting.is_some() && !has_failed(nodes)) {
+            return WaitStatus::Done;
+        }
+        WaitStatus::Pending("waiting for the node to restart".to_owned())
     };
     let clusters = scope.with_namespace(&cluster.namespace().unwrap_or_default()).api();
     let _ = until(clusters, &cluster.name_any(), RESTART_TIMEOUT.min(scope.remaining()), is_starting).await;

@@ -6,6 +6,10 @@ use super::user::{CREATE, Laptop, ORDINARY_USER, as_root};
 
 const TOOLS: &str = "$HOME/.local/share/allot-assets/tools";
 const REGISTRY_SETTINGS: &str = "/etc/containerd/certs.d/docker.io/hosts.toml";
+const BROKEN_PLUGIN: &str = r#"echo '{"code": 999, "msg": "no route today"}'; exit 1"#;
+/// runc writes its errors to the file after `--log`.
+const BROKEN_RUNC: &str =
+    r#"[ "$3" = --log ] && echo '{"level": "error", "msg": "no containers today"}' > "$4"; exit 1"#;
 /// No signal to the process group reaches this pasta, as under Ubuntu's AppArmor profile.
 const DEAF_PASTA: &str = r#"printf '#!/bin/sh\nsetsid /usr/bin/pasta "$@" & wait\n' > bin/pasta; chmod 755 bin/pasta"#;
 
@@ -16,15 +20,16 @@ impl Laptop {
         let output = self.try_run(CREATE).expect_err(cause);
         let (_, error) = output.split_once("\nerror: ").expect(&output);
         assert!(error.contains(cause) && !error.contains("timed out after"), "{output}");
-        self.fails("allot doctor", &[cause]);
+        let findings = self.run("allot doctor || true");
+        assert!(findings.contains(cause), "{findings}");
     }
 
-    /// Makes a downloaded program print `message` and fail.
-    fn break_tool(&self, name: &str, message: &str) {
+    /// Replaces a downloaded program with a shell script.
+    fn break_tool(&self, name: &str, script: &str) {
         self.run(&format!(
-            r#"mv {TOOLS}/{name} $HOME/{name}
-            printf '#!/bin/sh\necho "{message}" >&2; exit 1\n' > {TOOLS}/{name}
-            chmod 755 {TOOLS}/{name}"#
+            "mv {TOOLS}/{name} $HOME/{name}
+            cat > {TOOLS}/{name} << 'END'\n#!/bin/sh\n{script}\nEND
+            chmod 755 {TOOLS}/{name}"
         ));
     }
 
@@ -51,22 +56,22 @@ fn set_up_names_each_fault_and_recovers() {
         "mount --types tmpfs --options size=300m,uid={ORDINARY_USER},gid={ORDINARY_USER},mode=700 data {data}"
     ));
     laptop.set_up_fails_with("is full");
-    laptop.break_tool("ptp", "no route today");
+    laptop.break_tool("ptp", BROKEN_PLUGIN);
     as_root(&format!("mount --options remount,size=4g {data}"));
 
     laptop.run("allot down; allot up --detach --keep");
     laptop.set_up_fails_with("no route today");
     laptop.repair_tool("ptp");
 
-    laptop.break_tool("runc", "no containers today");
+    laptop.break_tool("runc", BROKEN_RUNC);
     laptop.set_up_fails_with("no containers today");
     laptop.repair_tool("runc");
 
-    // Nothing listens on the resolver's port, or on the next registry's.
     use_registry("registry.test:5000");
     laptop.set_up_fails_with("lookup registry.test");
-    use_registry("192.0.2.1:5001");
-    laptop.set_up_fails_with("192.0.2.1:5001: connect: connection refused");
+    // The download server has no images.
+    use_registry("192.0.2.1:8000");
+    laptop.set_up_fails_with(": not found");
     use_registry("192.0.2.1:5000");
 
     let created = laptop.run(CREATE);
