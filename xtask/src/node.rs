@@ -18,6 +18,8 @@ use crate::assets::system::{SHELLCHECK, is_installed};
 use crate::run::{executable, output, root, run, target_dir};
 
 const SCRIPTS: &str = "tests/node";
+/// Records a local host for the compatibility tests, in a node's sandbox.
+const RECORDER: &str = "crates/allot/tests/compat/recorder/record_local_host.sh";
 /// How long the logs of an empty sandbox are kept.
 const MAX_LOG_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -29,7 +31,7 @@ pub(crate) fn exec(mut sandbox: Command, command: &[OsString]) -> Result<()> {
 /// Runs ShellCheck on the node's scripts.
 pub(crate) fn lint_scripts() -> Result<()> {
     let patterns = ["*.sh", "machine/systemctl"].map(|pattern| format!("{SCRIPTS}/{pattern}"));
-    let scripts = output(Command::new("git").current_dir(root()).arg("ls-files").args(patterns))?;
+    let scripts = output(Command::new("git").current_dir(root()).arg("ls-files").args(patterns).arg(RECORDER))?;
     run(Command::new(shellcheck()?).current_dir(root()).args(scripts.lines()))
 }
 
