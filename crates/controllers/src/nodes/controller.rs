@@ -151,6 +151,7 @@ impl Reconcile for PoolController {
         if !self.adopt(&ncp, &plane, &mut pools).await? {
             return Ok(Next::After(BUSY_INTERVAL));
         }
+        self.record_outage(&plane, &mut pools).await?;
         let mut pass =
             Pass { controller: self, ncp: &ncp, plane, pools: &pools, machines: Vec::new(), requeue: RESYNC_INTERVAL };
         let result = tokio::time::timeout(PASS_TIMEOUT, Box::pin(pass.converge())).await;

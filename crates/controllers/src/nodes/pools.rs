@@ -3,12 +3,13 @@
 use allotment_api::controlplanes::{NestedControlPlane, RuntimeKind};
 use allotment_api::nodes::NodePool;
 use allotment_api::nodes::names::FINALIZER;
-use allotment_api::reasons::ControlPlanePhase;
+use allotment_api::reasons::{ControlPlanePhase, NodeReason};
 use allotment_core::controlplanes::ControlPlane;
 use allotment_core::controlplanes::orphaning::Orphaning;
 use allotment_core::controlplanes::ownership::is_paused;
 use allotment_core::metadata::{has_finalizer, is_forced};
-use allotment_core::nodes::{ClusterReport, NodeNetwork, NodeProblem};
+use allotment_core::nodes::validation::is_local;
+use allotment_core::nodes::{ClusterReport, NodeNetwork, NodeProblem, PoolReport, Start};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::ResourceExt as _;
 
@@ -49,6 +50,28 @@ impl PoolController {
             self.writes.edit(pool, adopt).await?;
         }
         Ok(is_adopted)
+    }
+
+    /// Records that all local machines have stopped. Their start can take long, and until it ends, the cluster's API
+    /// shows its Nodes and Pods as ready.
+    pub(super) async fn record_outage(&self, plane: &ControlPlane, pools: &mut [NodePool]) -> kube::Result<()> {
+        let has_started = |pool: &NodePool| is_local(&pool.spec.template) && Start::Unknown.has_ended(pool);
+        let Some(machines) = self.nodes.machines.as_ref().filter(|_| pools.iter().any(has_started)) else {
+            return Ok(());
+        };
+        // The pass reports a failure to list the machines.
+        let start = machines.list(plane).await.map_or(Start::Unknown, |machines| Start::of(&machines));
+        if start != Start::Pending {
+            return Ok(());
+        }
+
+        let problem = NodeProblem::new(NodeReason::WaitingForNodes, "the machines are starting");
+        let cluster = ClusterReport { start, ..Err(problem.clone()).into() };
+        for pool in pools.iter_mut().filter(|pool| has_started(pool)) {
+            let status = PoolReport::blocked(pool, &problem).status(pool, &cluster, self.env.now());
+            self.writes.edit(pool, |pool| pool.status = Some(status)).await?;
+        }
+        Ok(())
     }
 
     /// Handles pools whose control plane does not exist. Returns false while their machines are being removed.
