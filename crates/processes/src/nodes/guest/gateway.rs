@@ -20,7 +20,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener, UnixStream};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::aliases::AliasListeners;
 use crate::control_planes::relay::{ACCEPT_RETRY_INTERVAL, splice};
@@ -31,6 +31,9 @@ use crate::nodes::layout;
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 /// A node without a Pod of the Service can drop the connection silently. The next node then gets it.
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a client waits while every node refuses it. A Pod is ready before kube-proxy sends traffic to it.
+const ENDPOINT_DELAY: Duration = Duration::from_secs(5);
+const CONNECT_RETRY_INTERVAL: Duration = Duration::from_millis(250);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_PENDING_CONNECTIONS: u32 = 1024;
 const MAX_HEADER_BYTES: u64 = 8192;
@@ -83,10 +86,14 @@ impl Sockets {
     }
 
     async fn connect_to_any(self, nodes: Vec<SocketAddrV4>) -> io::Result<TcpStream> {
-        for node in nodes {
-            if let Ok(stream) = self.connect(node, NODE_TIMEOUT).await {
-                return Ok(stream);
+        let deadline = Instant::now() + ENDPOINT_DELAY;
+        while Instant::now() < deadline {
+            for &node in &nodes {
+                if let Ok(stream) = self.connect(node, NODE_TIMEOUT).await {
+                    return Ok(stream);
+                }
             }
+            sleep(CONNECT_RETRY_INTERVAL).await;
         }
         Err(io::ErrorKind::ConnectionRefused.into())
     }
