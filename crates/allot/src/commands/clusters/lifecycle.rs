@@ -45,11 +45,12 @@ pub(crate) async fn sleep(target: &Target, arguments: SleepCluster) -> Outcome {
 }
 
 pub(crate) async fn wake(target: &Target, arguments: ChangedCluster) -> Outcome {
-    run(target, &arguments, Change::Wake).await?;
+    let outcome = run(target, &arguments, Change::Wake).await;
+    // The Pods also explain a timeout.
     if !arguments.no_wait {
         report_unready_pods(target, &arguments).await;
     }
-    Ok(())
+    outcome
 }
 
 /// A wake ends after a while even if some Pods do not start. This names them, if the user has access to the cluster.
