@@ -1,14 +1,17 @@
 //! Tells the user of a new cluster where its Ingresses answer.
 
+use std::net::SocketAddrV4;
+
 use allotment_api::requests::ExtendedClusterRequest;
-use allotment_client::local_nodes;
 use allotment_client::own_access::is_remote;
 use allotment_client::scope::Scope;
+use allotment_client::{local_nodes, request_status};
 use allotment_controllers::providers::host_name;
 use allotment_core::nodes::IngressAliases;
 use allotment_views::{host_features, request};
 use kube::ResourceExt as _;
 
+use crate::commands::hosts::local_host;
 use crate::output::note;
 
 /// Prints the URLs, and the failed add-ons of the local host. Returns the URL of the cluster's own host name.
@@ -33,8 +36,9 @@ pub(super) async fn report(scope: &Scope, request: &ExtendedClusterRequest) -> O
         if is_on_local_host || port.is_some() {
             note("Only the platform's machine reaches that URL. From here, use `kubectl port-forward`.");
         }
-    } else if let Some(port) = port.filter(|port| url.as_ref() == Some(&format!("http://{label}.localhost:{port}"))) {
-        let address = IngressAliases::address_of(&format!("{label}.localhost"), port);
+    } else if let Some(address) = url.as_ref().and_then(|url| alias_of(url, &label))
+        && (port.is_some() || is_on_host_of_this_machine(scope, request).await)
+    {
         note(&format!("If a client cannot resolve that name, use http://{address}"));
     }
     if is_on_local_host {
@@ -43,4 +47,17 @@ pub(super) async fn report(scope: &Scope, request: &ExtendedClusterRequest) -> O
         }
     }
     url
+}
+
+/// Returns the address at which local nodes serve the URL of a cluster's own host name.
+fn alias_of(url: &str, label: &str) -> Option<SocketAddrV4> {
+    let name = format!("{label}.localhost");
+    let port = url.strip_prefix(&format!("http://{name}:"))?.parse().ok()?;
+    Some(IngressAliases::address_of(&name, port))
+}
+
+/// A team's member cannot read the host, but sees its name.
+async fn is_on_host_of_this_machine(scope: &Scope, request: &ExtendedClusterRequest) -> bool {
+    let cluster = request_status::cluster(&scope.platform, request).await;
+    cluster.is_some_and(|cluster| cluster.spec.cluster_provider_ref.profile == local_host::NAME)
 }

@@ -117,20 +117,21 @@ fn ordinary_user_runs_an_application_and_keeps_its_data() {
     assert!(laptop.run("allot doctor || true").contains("set spec.network.ingressPort"));
     drop(taken);
     let restarted = laptop.visit(url);
-    // As after a power loss, the server, the control plane and the node end at once.
-    laptop.run(
-        r#"plane=$(echo $HOME/.local/share/allot/control-planes/*)
-        kill -9 $(allot status -o json | sed -n 's/.*"pid": \([0-9]*\).*/\1/p') $(cat $plane/nodes/machines/*/machine.pid)
-        for pid in $(cat $plane/*.pid $plane/nodes/*.pid); do kill -9 -$pid || true; done"#,
-    );
-    laptop.wait_for("allot up --detach --keep", "Started the platform");
-    let listed = laptop.run("allot get clusters");
-    assert!(listed.contains(" Starting "), "{listed}");
-    let findings = laptop.run("allot doctor");
-    assert!(findings.contains("is starting") && !findings.contains("allot create host"), "{findings}");
-    assert!(laptop.run(create).contains("already exists and is ready"));
-    // The application's Pods may still be starting, but the ingress controller responds.
-    laptop.run(&format!("curl --silent --show-error --max-time 20 {url}"));
+    let kill_node = r#"plane=$(echo $HOME/.local/share/allot/control-planes/*)
+        kill -9 $(allot status -o json | sed -n 's/.*"pid": \([0-9]*\).*/\1/p') $(cat $plane/nodes/machines/*/machine.pid)"#;
+    let kill_control_plane = "for pid in $(cat $plane/*.pid $plane/nodes/*.pid); do kill -9 -$pid || true; done";
+    // A control plane that survives shows the node as ready. After a power loss, everything has ended at once.
+    for outage in [kill_node.to_owned(), format!("{kill_node}\n{kill_control_plane}")] {
+        laptop.run(&outage);
+        laptop.wait_for("allot up --detach --keep", "Started the platform");
+        let listed = laptop.run("allot get clusters");
+        assert!(listed.contains(" Starting "), "{listed}");
+        let findings = laptop.run("allot doctor");
+        assert!(findings.contains("is starting") && !findings.contains("allot create host"), "{findings}");
+        assert!(laptop.run(create).contains("already exists and is ready"));
+        // The application's Pods may still be starting, but the ingress controller responds.
+        laptop.run(&format!("curl --silent --show-error --max-time 20 {url}"));
+    }
     assert!(first < restarted && restarted < laptop.visit(url), "the database has lost its data");
 
     laptop.wait_for("allot get hosts", "passed      passed      passed");
@@ -148,6 +149,14 @@ fn ordinary_user_runs_an_application_and_keeps_its_data() {
     let deleted = laptop.run("allot delete cluster shop");
     assert!(deleted.contains("its node keeps running"), "{deleted}");
     laptop.prelude.clear();
+
+    // A team's member cannot read the host, and also needs a URL without a name.
+    let as_member = laptop.run(
+        r#"allot host add local --allow-unisolated; allot create team blue
+        login=$(allot invite member --team blue | grep -o 'allot login.*')
+        export HOME=$HOME/member; mkdir $HOME; eval "$login"; allot create cluster blog --pods; rm -r $HOME"#,
+    );
+    assert!(as_member.contains("If a client cannot resolve that name, use http://127."), "{as_member}");
     laptop.run("allot uninstall --yes; rm -r $HOME/.kube/cache");
     laptop.wait_until_clean();
 }
