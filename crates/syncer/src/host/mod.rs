@@ -82,8 +82,7 @@ struct Host {
     has_updated_role: bool,
     /// Whether the Clusters were last told that the host is down.
     is_down: bool,
-    /// Whether a check has reached the host in this term.
-    was_connected: bool,
+    contact: startup::Contact,
     /// Whether the Clusters were last told that the host is starting.
     reported_start: Option<bool>,
     /// The UID of `kube-system` at the last check.
@@ -477,7 +476,8 @@ impl Reconcile for Hosts {
             self.leader.controllers().inspect(|it| it.profile_changed(name, &key.name));
         }
         let mut status = status::Builder::new(&config, self.leader.env.now());
-        let start_progress = self.start_progress(&config);
+        let presumed_start = connected.as_ref().err().and_then(|problem| self.presumed_start(&config, problem));
+        let start_progress = self.start_progress(&config).or(presumed_start);
         let (is_connected, mut verdict) = (connected.is_ok(), None);
         match connected {
             Ok((connection, mut observed)) => {
@@ -522,14 +522,18 @@ impl Reconcile for Hosts {
         // The status must follow the host even while admission rejects the annotation.
         let recorded = self.write_verdict(&mut config, verdict).await;
         self.write_status(&config, status.finish()).await?;
-        self.with_host(&key.name, |host| host.was_connected |= is_connected);
+        if is_connected {
+            self.with_host(&key.name, |host| host.contact.record_success());
+        }
+        let is_established = self.with_host(&key.name, |host| host.contact.is_established());
         self.report_start(&config);
         recorded?;
         if start_progress.is_some() {
             return Ok(Next::After(START_POLL_INTERVAL));
         }
         // A new syncer knows the capacity in a moment.
-        let is_settled = is_connected && self.syncer(&key.name).is_some_and(|syncer| syncer.is_listed());
+        let is_listed = self.syncer(&key.name).is_some_and(|syncer| syncer.is_listed());
+        let is_settled = is_connected && is_listed && is_established;
         Ok(Next::After(if is_settled { CHECK_INTERVAL } else { RETRY_INTERVAL }))
     }
 }
