@@ -197,7 +197,7 @@ remove_container_tools() {
     [[ $(findmnt --noheadings --output SOURCE --target /usr/sbin) == *sbin ]]
     rm -rf /usr/{bin,sbin}/{busybox,containerd*,ctr,docker,ip{,6}tables*,ipset,podman,runc} /usr/lib/cni
     for dir in /opt/cni /usr/libexec/cni /usr/local/{bin,sbin}; do
-        if [[ -d $dir ]]; then mount --types tmpfs --options mode=755 hidden $dir; fi
+        if [[ -d $dir ]]; then mount --types tmpfs --options mode=755 hidden "$dir"; fi
     done
 }
 
