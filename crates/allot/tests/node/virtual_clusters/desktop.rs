@@ -53,8 +53,9 @@ fn start_gateway() -> Process {
     Process(Command::new(ALLOT).args(relay).spawn().expect("the relay starts"))
 }
 
+/// The node without add-ons runs the chart, which makes its cluster a platform instead of a desktop's cluster.
 #[test]
-#[ignore = "needs a kubelet"]
+#[ignore = "needs a kubelet with NODE_ADD_ONS=network-policies,traefik"]
 fn existing_cluster_becomes_the_host_only_after_a_typed_yes() {
     let Some(node) = Kubectl::host() else { return };
     import_images();
