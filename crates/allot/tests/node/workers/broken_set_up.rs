@@ -17,11 +17,16 @@ impl Laptop {
     /// Asserts that the set-up fails by itself, and that both it and `allot doctor` quote the cause.
     #[track_caller]
     fn set_up_fails_with(&self, cause: &str) {
+        self.command_fails_with(cause);
+        let findings = self.run("allot doctor || true");
+        assert!(findings.contains(cause), "{findings}");
+    }
+
+    #[track_caller]
+    fn command_fails_with(&self, cause: &str) {
         let output = self.try_run(CREATE).expect_err(cause);
         let (_, error) = output.split_once("\nerror: ").expect(&output);
         assert!(error.contains(cause) && !error.contains("timed out after"), "{output}");
-        let findings = self.run("allot doctor || true");
-        assert!(findings.contains(cause), "{findings}");
     }
 
     /// Replaces a downloaded program with a shell script.
@@ -55,7 +60,9 @@ fn set_up_names_each_fault_and_recovers() {
     as_root(&format!(
         "mount --types tmpfs --options size=300m,uid={ORDINARY_USER},gid={ORDINARY_USER},mode=700 data {data}"
     ));
-    laptop.set_up_fails_with("is full");
+    laptop.command_fails_with("is full");
+    // A restart of etcd releases its reserved log file for a moment.
+    laptop.wait_for("allot doctor || true", "is full");
     laptop.break_tool("ptp", BROKEN_PLUGIN);
     as_root(&format!("mount --options remount,size=4g {data}"));
 
