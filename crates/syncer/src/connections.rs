@@ -145,6 +145,11 @@ pub(crate) fn has_passed(config: &HostConfig, check: HostCondition) -> bool {
     conditions.any(|condition| condition.type_ == check.as_str() && condition.status == "True")
 }
 
+/// Returns whether a host's status says that its local nodes are starting.
+pub(crate) fn is_starting(config: &HostConfig) -> bool {
+    has_reason(config, HostCondition::Ready, HostReason::Starting)
+}
+
 pub(crate) fn has_reason(config: &HostConfig, check: HostCondition, reason: HostReason) -> bool {
     let mut conditions = config.status.iter().flat_map(|status| &status.conditions);
     conditions.any(|condition| condition.type_ == check.as_str() && condition.reason == reason.as_str())

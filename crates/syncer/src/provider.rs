@@ -27,7 +27,7 @@ use http::Method;
 use kube::{Client, ResourceExt as _};
 
 use crate::api::Api;
-use crate::connections::{Problem, has_passed, has_reason, within_timeout};
+use crate::connections::{Problem, has_passed, is_starting, within_timeout};
 use crate::host::{Hosts, PodListeners};
 use crate::host_namespace::HostNamespace;
 use crate::lifecycle::Lifecycle;
@@ -202,8 +202,7 @@ impl VirtualProvider {
 
 /// Returns whether a host has a profile. One that has worked before keeps it while it starts, so new requests wait.
 fn takes_clusters(config: &HostConfig) -> bool {
-    let is_starting = has_reason(config, HostCondition::Ready, HostReason::Starting);
-    has_passed(config, if is_starting { HostCondition::PlatformReachable } else { HostCondition::Ready })
+    has_passed(config, if is_starting(config) { HostCondition::PlatformReachable } else { HostCondition::Ready })
 }
 
 #[async_impl]

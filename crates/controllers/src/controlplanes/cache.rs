@@ -17,6 +17,7 @@ use kube::Resource;
 
 use crate::admission_check::Trust;
 use crate::framework::{CacheState, Cached, Change, ObjectCache, ObjectKey, Queue};
+use crate::nodes::Confirmations;
 use crate::runtimes::logical::nested_orphans;
 
 /// Delay before a component is reported as unowned. Its control plane is usually created right after it.
@@ -53,6 +54,7 @@ pub(crate) struct Queues {
     pub(super) control_planes: Arc<Queue<ObjectKey>>,
     /// The control planes whose NodePools need a reconcile.
     pub(crate) pools: Arc<Queue<ObjectKey>>,
+    pub(crate) confirmed_pools: Confirmations,
     /// Components of any kind that may have no control plane.
     pub(super) orphans: Arc<Queue<ObjectKey>>,
 }

@@ -136,10 +136,12 @@ impl Reconcile for PoolController {
             for pool in &pools {
                 self.finish(pool.clone(), Outcome::blocked(pool, &problem), &Err(problem.clone()).into()).await?;
             }
+            self.cache.queues.confirmed_pools.add(key);
             return Ok(Next::After(POLL_INTERVAL));
         }
         let Some(mut ncp) = ncp.filter(|_| !pools.is_empty()) else {
             self.disconnect(key);
+            self.cache.queues.confirmed_pools.remove(key);
             let is_done = self.reconcile_orphans(key, pools).await?;
             return Ok(if is_done { Next::Change } else { Next::After(BUSY_INTERVAL) });
         };
@@ -156,7 +158,9 @@ impl Reconcile for PoolController {
             Pass { controller: self, ncp: &ncp, plane, pools: &pools, machines: Vec::new(), requeue: RESYNC_INTERVAL };
         let result = tokio::time::timeout(PASS_TIMEOUT, Box::pin(pass.converge())).await;
         let slow = |_| Err(NodeProblem::new(NodeReason::ClusterUnreachable, "the cluster responds too slowly"));
-        let (outcomes, mut report) = match result.unwrap_or_else(slow) {
+        let result = result.unwrap_or_else(slow);
+        let has_verdict = is_paused(&ncp.metadata) || !result.as_ref().is_err_and(NodeProblem::ends_without_help);
+        let (outcomes, mut report) = match result {
             Ok(result) => result,
             Err(problem) => {
                 self.disconnect(key);
@@ -168,6 +172,10 @@ impl Reconcile for PoolController {
         pass.report_machine(&mut report);
         for (pool, outcome) in pools.iter().zip(outcomes) {
             self.finish(pool.clone(), outcome, &report).await?;
+        }
+        let written = self.cache.read().pools_of(key);
+        if has_verdict && !written.iter().any(|pool| is_starting(pool, report.start)) {
+            self.cache.queues.confirmed_pools.add(key);
         }
         Ok(Next::After(pass.requeue))
     }
@@ -237,8 +245,7 @@ impl Pass<'_> {
     /// Returns whether the cluster has local nodes whose start has not ended.
     pub(super) fn is_starting(&self) -> bool {
         let start = Start::of(&self.machines);
-        let is_unfinished = |pool: &NodePool| runs_pods_unaided(&pool.spec.template) && !start.has_ended(pool);
-        self.pools.iter().any(is_unfinished)
+        self.pools.iter().any(|pool| is_starting(pool, start))
     }
 
     /// Adds what the platform's machine cannot give to local nodes.
@@ -309,6 +316,10 @@ impl Outcome {
     pub(super) fn blocked(pool: &NodePool, problem: &NodeProblem) -> Self {
         Outcome::Report(PoolReport::blocked(pool, problem).into())
     }
+}
+
+fn is_starting(pool: &NodePool, start: Start) -> bool {
+    runs_pods_unaided(&pool.spec.template) && !start.has_ended(pool)
 }
 
 pub(super) async fn observe_nodes(client: &Client) -> Result<Vec<Node>, NodeProblem> {

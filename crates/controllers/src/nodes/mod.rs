@@ -3,6 +3,7 @@
 mod add_ons;
 mod certificates;
 mod cluster_api;
+mod confirmation;
 mod connection;
 mod controller;
 mod health;
@@ -14,6 +15,7 @@ mod rollout;
 mod templates;
 
 pub use certificates::list_requests;
+pub(crate) use confirmation::Confirmations;
 pub(crate) use controller::register;
 pub use machines::{DesiredMachine, Listening, LocalMachines, LocalNetwork, NodeOptions};
 pub use rest::Rest;

@@ -56,9 +56,10 @@ impl PoolController {
     /// shows its Nodes and Pods as ready.
     pub(super) async fn record_outage(&self, plane: &ControlPlane, pools: &mut [NodePool]) -> kube::Result<()> {
         let has_started = |pool: &NodePool| is_local(&pool.spec.template) && Start::Unknown.has_ended(pool);
-        let Some(machines) = self.nodes.machines.as_ref().filter(|_| pools.iter().any(has_started)) else {
+        let Some(machines) = &self.nodes.machines else { return Ok(()) };
+        if !pools.iter().any(has_started) {
             return Ok(());
-        };
+        }
         // The pass reports a failure to list the machines.
         let start = machines.list(plane).await.map_or(Start::Unknown, |machines| Start::of(&machines));
         if start != Start::Pending {

@@ -22,6 +22,14 @@ impl NodeProblem {
         NodeProblem { reason, message: message.into() }
     }
 
+    /// Returns whether the problem is normal while a control plane or a machine starts.
+    pub fn ends_without_help(&self) -> bool {
+        matches!(
+            self.reason,
+            NodeReason::WaitingForControlPlane | NodeReason::ClusterUnreachable | NodeReason::WaitingForNodes
+        )
+    }
+
     /// Returns whether an add-on keeps failing, so that waiting is unlikely to help.
     pub fn is_add_on_failure(&self) -> bool {
         matches!(self.reason, NodeReason::AddOnFailing | NodeReason::ImagePullFailed)

@@ -13,9 +13,6 @@ use super::{Machine, NodeProblem, text};
 
 /// The longest start. It includes the first pulls of the add-ons on a slow network.
 const START_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
-/// The problems that end without help.
-const WAITS: [NodeReason; 3] =
-    [NodeReason::WaitingForControlPlane, NodeReason::ClusterUnreachable, NodeReason::WaitingForNodes];
 
 /// The latest start of a cluster's machines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -75,7 +72,7 @@ impl Start {
         if self.has_ended(pool) {
             return Ok(());
         }
-        if nodes.as_ref().is_err_and(|problem| !WAITS.contains(&problem.reason)) {
+        if nodes.as_ref().is_err_and(|problem| !problem.ends_without_help()) {
             return nodes.clone();
         }
         if add_ons.as_ref().is_err_and(NodeProblem::is_add_on_failure) {

@@ -45,7 +45,7 @@ pub struct NodesSummary {
     /// Whether the nodes run on the platform's machine, and so stop with it.
     #[serde(default)]
     pub is_local: bool,
-    /// What local nodes wait for while they start without an error.
+    /// The progress of local nodes that start without an error.
     pub starting: Option<String>,
     /// Why local nodes cannot finish their start.
     pub start_failure: Option<String>,

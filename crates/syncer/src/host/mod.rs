@@ -82,8 +82,7 @@ struct Host {
     has_updated_role: bool,
     /// Whether the Clusters were last told that the host is down.
     is_down: bool,
-    contact: startup::Contact,
-    /// Whether the Clusters were last told that the host is starting.
+    /// Whether the host was starting when its Clusters were last reconciled.
     reported_start: Option<bool>,
     /// The UID of `kube-system` at the last check.
     identity: Option<String>,
@@ -339,9 +338,7 @@ impl Hosts {
 
     /// Returns the state of the nodes of a host that is a Cluster of this platform.
     fn nodes_of(&self, config: &HostConfig) -> Option<NodesSummary> {
-        let reference = config.spec.host.cluster_ref.as_ref()?;
-        let key = ObjectKey::new(reference.namespace.as_ref()?, &reference.name);
-        NodesSummary::of(&*self.leader.controllers()?.cluster(&key)?)
+        NodesSummary::of(&*self.cluster_of(config)?)
     }
 
     /// Follows the add-on that enforces NetworkPolicies, and returns why the last probe says nothing about isolation.
@@ -458,6 +455,9 @@ impl Reconcile for Hosts {
             self.stop_host(&key.name);
             return Ok(Next::Change);
         };
+        if self.awaits_cache(&config) {
+            return Ok(Next::After(START_POLL_INTERVAL));
+        }
         let name = &config.spec.provider_ref;
         let connected = match kube::Api::<ClusterProvider>::all(self.leader.platform.clone()).get_opt(name).await? {
             Some(provider) if provider.spec.package == PACKAGE => self.connect_or_install(&config).await,
@@ -522,18 +522,14 @@ impl Reconcile for Hosts {
         // The status must follow the host even while admission rejects the annotation.
         let recorded = self.write_verdict(&mut config, verdict).await;
         self.write_status(&config, status.finish()).await?;
-        if is_connected {
-            self.with_host(&key.name, |host| host.contact.record_success());
-        }
-        let is_established = self.with_host(&key.name, |host| host.contact.is_established());
+        let awaits_nodes = self.awaits_nodes(&config);
         self.report_start(&config);
         recorded?;
-        if start_progress.is_some() {
+        if start_progress.is_some() || awaits_nodes {
             return Ok(Next::After(START_POLL_INTERVAL));
         }
         // A new syncer knows the capacity in a moment.
         let is_listed = self.syncer(&key.name).is_some_and(|syncer| syncer.is_listed());
-        let is_settled = is_connected && is_listed && is_established;
-        Ok(Next::After(if is_settled { CHECK_INTERVAL } else { RETRY_INTERVAL }))
+        Ok(Next::After(if is_connected && is_listed { CHECK_INTERVAL } else { RETRY_INTERVAL }))
     }
 }

@@ -16,7 +16,7 @@ use super::features::Results;
 use super::probe::{Outcome, interpret};
 use super::shared_services::SharedServices;
 use super::verdict::Verdict;
-use crate::connections::{FEATURES, Problem, has_reason};
+use crate::connections::{FEATURES, Problem};
 
 const MAX_MESSAGE_BYTES: usize = 2048;
 /// A shorter outage, such as a restart of the host's API server, leaves the Clusters healthy.
@@ -33,11 +33,6 @@ pub(super) fn is_down(config: &HostConfig, now: Timestamp) -> bool {
             && condition.reason != HostReason::NoNodes.as_str()
             && now.duration_since(condition.last_transition_time.0) >= OUTAGE_TIMEOUT
     })
-}
-
-/// Returns whether a host's status says that its local nodes are starting.
-pub(super) fn is_starting(config: &HostConfig) -> bool {
-    has_reason(config, HostCondition::Ready, HostReason::Starting)
 }
 
 /// The state of a host that is connected.
@@ -62,7 +57,7 @@ pub(super) struct Observed {
 pub(super) struct Builder {
     /// Whether the state of the nodes closes the host to new clusters.
     needs_nodes: bool,
-    /// What the host's local nodes wait for, if they are starting.
+    /// The progress of the host's local nodes, if they are starting.
     starting: Option<String>,
     /// The search domains of the nodes, which the status does not have.
     pub(super) searches: Vec<String>,
@@ -395,7 +390,7 @@ mod tests {
         status.set_starting("the control plane is starting");
         config.status = Some(status.finish());
 
-        assert!(is_starting(&config) && !is_down(&config, Timestamp::UNIX_EPOCH + OUTAGE_TIMEOUT));
+        assert!(crate::connections::is_starting(&config) && !is_down(&config, Timestamp::UNIX_EPOCH + OUTAGE_TIMEOUT));
         assert!(!has_passed(&config, HostCondition::Ready) && !has_passed(&config, HostCondition::NetworkIsolated));
         assert_eq!(reconcile(&mut config, "a", OPEN, Ok(ISOLATED.to_owned())), [true, true, true, false]);
     }

@@ -9,7 +9,7 @@ use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::Value;
 use allotment_workloads::{Fields as _, Object};
 
-use crate::connections::{has_passed, has_reason};
+use crate::connections::{has_passed, has_reason, is_starting};
 
 /// The namespace that has the label.
 pub(crate) const MODE_NAMESPACE: &str = "kube-system";
@@ -34,7 +34,7 @@ impl Enforcement {
     pub(crate) fn of(host: &HostConfig) -> Self {
         if has_passed(host, HostCondition::NetworkIsolated) {
             Enforcement::Enforced
-        } else if has_reason(host, HostCondition::Ready, HostReason::Starting) {
+        } else if is_starting(host) {
             Enforcement::Starting
         } else if has_reason(host, HostCondition::AddOns, HostReason::NodesDegraded) {
             Enforcement::AddOnFails

@@ -217,7 +217,12 @@ fn selected_runtime(config: &ExtendedNestedConfigSpec) -> Option<RuntimeKind> {
 
 /// Returns the key of a Cluster's objects.
 fn key_of(context: &ClusterContext) -> ObjectKey {
-    ObjectKey::new(PLANES_NAMESPACE, format!("c-{}", records::uid_hash(&context.uid)))
+    control_plane_key(&context.uid)
+}
+
+/// Returns the key of the control plane and the pool of the Cluster with this UID.
+pub(crate) fn control_plane_key(uid: &str) -> ObjectKey {
+    ObjectKey::new(PLANES_NAMESPACE, format!("c-{}", records::uid_hash(uid)))
 }
 
 fn absent(context: &ClusterContext) -> ProviderError {

@@ -1,0 +1,46 @@
+//! Remembers whose nodes this leader term has seen running.
+//!
+//! Local nodes can stop with the platform. The stored statuses then stay `Ready` until several controllers have run in
+//! turn, so they prove nothing at the beginning of a term.
+
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+
+use allotment_api::requests::Cluster;
+use allotment_machinery::sync::IgnorePoison as _;
+
+use crate::controlplanes::State;
+use crate::framework::{Controllers, ObjectKey};
+use crate::providers::control_plane_key;
+
+/// The control planes whose pools have a status that is true in this term.
+#[derive(Debug, Default)]
+pub(crate) struct Confirmations(Mutex<BTreeSet<ObjectKey>>);
+
+impl Confirmations {
+    pub(super) fn add(&self, plane: &ObjectKey) {
+        self.0.lock().ignore_poison().insert(plane.clone());
+    }
+
+    pub(super) fn remove(&self, plane: &ObjectKey) {
+        self.0.lock().ignore_poison().remove(plane);
+    }
+
+    fn contains(&self, plane: &ObjectKey) -> bool {
+        self.0.lock().ignore_poison().contains(plane)
+    }
+}
+
+impl Controllers {
+    /// Returns whether the pools of a Cluster have not confirmed in this term that their start has ended.
+    #[doc(hidden)]
+    pub fn awaits_nodes(&self, cluster: &Cluster) -> bool {
+        let (Some(cache), Some(uid)) = (self.cache::<State>(), &cluster.metadata.uid) else { return false };
+        if !cache.barrier.is_open() {
+            return true;
+        }
+        let plane = control_plane_key(uid);
+        let has_pools = !cache.read().pools_of(&plane).is_empty();
+        has_pools && !cache.queues.confirmed_pools.contains(&plane)
+    }
+}
