@@ -140,6 +140,9 @@ impl Pass<'_> {
                 report.further.push((NodeCondition::PoliciesEnforced, Err(stopping)));
             }
             let result = self.ensure_load_balancers(cluster, add_ons).await.and(optional);
+            if result.is_ok() && report.awaited.is_none() && self.is_starting() {
+                report.awaited = self.find_silent_ingress(cluster, add_ons).await;
+            }
             report
                 .further
                 .push((NodeCondition::OptionalAddOnsReady, result.map(|()| "the enabled add-ons are available")));

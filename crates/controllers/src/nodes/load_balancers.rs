@@ -16,6 +16,7 @@ use crate::framework::{emit, new_event, with_timeout};
 
 /// The first minor version that can select Services by their type.
 const FIRST_SELECTOR_MINOR: u64 = 31;
+const INGRESSES: &str = "/apis/networking.k8s.io/v1/ingresses";
 
 impl Pass<'_> {
     /// Fails with the first port that gets no traffic.
@@ -38,10 +39,8 @@ impl Pass<'_> {
 
         let balancers = LoadBalancer::place(&served, network);
         let forwards: Vec<_> = balancers.iter().flat_map(LoadBalancer::forwards).collect();
-        let aliases = observe_aliases(cluster, add_ons).await;
-        let listening =
-            self.controller.nodes.local()?.publish(&self.plane, network, &forwards, aliases.as_ref()).await?;
-        let mut result = Ok(());
+        let listening = self.controller.nodes.local()?.publish(&self.plane, network, &forwards).await?;
+        let mut result = self.ensure_aliases(cluster, add_ons).await;
         for balancer in &balancers {
             if balancer.forwards().any(|forward| !listening.contains_key(&forward.listen)) {
                 self.hurry();
@@ -68,6 +67,25 @@ impl Pass<'_> {
         result
     }
 
+    /// Gives the names of the Ingresses their addresses. After a failure, the previous addresses stay open.
+    async fn ensure_aliases(&self, cluster: &Cluster, add_ons: &AddOns) -> Result<(), NodeProblem> {
+        let machines = self.controller.nodes.local()?;
+        let Some(port) = ingress_port(cluster, add_ons) else {
+            return machines.publish_aliases(&self.plane, None).await;
+        };
+        let ingresses = Rest::new(&cluster.client, INGRESSES).list(ListParams::default()).await;
+        let ingresses = ingresses.map_err(cannot("list the Ingresses"))?;
+        machines.publish_aliases(&self.plane, Some(&IngressAliases::new(port, &ingresses))).await
+    }
+
+    /// Describes an ingress controller that requests do not reach yet. After a restart, its Pod is ready before the
+    /// EndpointSlice and kube-proxy have its new address.
+    pub(super) async fn find_silent_ingress(&self, cluster: &Cluster, add_ons: &AddOns) -> Option<String> {
+        let port = ingress_port(cluster, add_ons)?;
+        let responds = self.controller.nodes.local().ok()?.responds(port).await;
+        (!responds).then(|| format!("{INGRESS}: requests do not reach its Pod yet"))
+    }
+
     async fn warn(&self, cluster: &Cluster, service: &Value, message: &str) {
         let object = Service {
             metadata: serde_json::from_value(service["metadata"].clone()).unwrap_or_default(),
@@ -81,15 +99,8 @@ impl Pass<'_> {
     }
 }
 
-async fn observe_aliases(cluster: &Cluster, add_ons: &AddOns) -> Option<IngressAliases> {
-    let port = cluster.settings.network.ingress_port?;
-    if !add_ons.has(INGRESS) {
-        return None;
-    }
-    let ingresses =
-        Rest::new(&cluster.client, "/apis/networking.k8s.io/v1/ingresses").list(ListParams::default()).await;
-    // Too many Ingresses must not close the load balancers.
-    Some(IngressAliases::new(port, &ingresses.ok()?))
+fn ingress_port(cluster: &Cluster, add_ons: &AddOns) -> Option<u16> {
+    if add_ons.has(INGRESS) { cluster.settings.network.ingress_port } else { None }
 }
 
 fn failure(listening: &Listening, forward: &Forward, is_ingress: bool) -> Option<String> {

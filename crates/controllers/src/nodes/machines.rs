@@ -35,14 +35,19 @@ pub trait LocalMachines: Debug + Send + Sync + 'static {
     /// Returns why a cluster's nodes cannot reach other machines.
     fn check_outbound(&self, plane: &ControlPlane) -> Result<(), NodeProblem>;
 
-    /// Forwards exactly these ports and aliases of the platform's machine to the nodes. A later call has the result for a new one.
+    /// Forwards exactly these ports of the platform's machine to the nodes. A later call has the result for a new one.
     async fn publish(
         &self,
         plane: &ControlPlane,
         network: &NodeNetwork,
         forwards: &[Forward],
-        aliases: Option<&IngressAliases>,
     ) -> Result<Listening, NodeProblem>;
+
+    /// Replaces the loopback addresses that lead to the ingress controller.
+    async fn publish_aliases(&self, plane: &ControlPlane, aliases: Option<&IngressAliases>) -> Result<(), NodeProblem>;
+
+    /// Returns whether an HTTP server responds at a published port of 127.0.0.1.
+    async fn responds(&self, port: u16) -> bool;
 
     /// Returns a cluster's machines.
     async fn list(&self, plane: &ControlPlane) -> Result<Vec<Machine>, NodeProblem>;

@@ -4,13 +4,18 @@
 //! route, it also connects the nodes and the API server. Unlike pasta, it works while the host is offline.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddrV4;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::Path;
+use std::time::Duration;
 
 use allotment_controllers::nodes::Listening;
 use allotment_core::nodes::{Forward, NodeNetwork};
 use anyhow::{Context as _, Result};
 use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
 
 use super::machine::MachineDir;
 use super::network::{GATEWAY, Router};
@@ -25,6 +30,9 @@ pub(super) const PUBLISHED: &str = "published.json";
 pub(super) const ALIASES: &str = "aliases.json";
 /// The gateway's results for [`PUBLISHED`].
 pub(super) const LISTENING: &str = "listening.json";
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// No Ingress can be meant by this name, so the ingress controller responds by itself.
+const PROBE_REQUEST: &[u8] = b"HEAD / HTTP/1.0\r\nHost: allot-probe.invalid\r\n\r\n";
 
 /// The settings that a gateway reads when it starts.
 #[derive(PartialEq, Serialize, Deserialize)]
@@ -73,4 +81,36 @@ pub(super) fn publish(cluster: &Path, ranges: Ranges, forwards: &[Forward]) -> R
         |forward: &Forward| (forward.listen, nodes().map(|ip| SocketAddrV4::new(ip, forward.node_port)).collect());
     layout::save(&cluster.join(PUBLISHED), &forwards.iter().map(targets).collect::<Published>())?;
     Ok(layout::load(&cluster.join(LISTENING))?.unwrap_or_default())
+}
+
+/// Returns whether a request to a published port gets a response. The gateway accepts a connection even without a server.
+pub(super) async fn responds(port: u16) -> bool {
+    timeout(RESPONSE_TIMEOUT, read_first_byte(port)).await.is_ok_and(|byte| byte.is_ok())
+}
+
+async fn read_first_byte(port: u16) -> io::Result<u8> {
+    let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await?;
+    stream.write_all(PROBE_REQUEST).await?;
+    stream.read_u8().await
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn accepted_connection_is_no_response() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        for (response, expected) in [("", false), ("HTTP/1.0 404 Not Found\r\n\r\n", true)] {
+            let serve = async {
+                let (mut client, _) = listener.accept().await.unwrap();
+                client.read_exact(&mut [0; PROBE_REQUEST.len()]).await.unwrap();
+                client.write_all(response.as_bytes()).await.unwrap();
+            };
+            assert_eq!(tokio::join!(responds(port), serve).0, expected);
+        }
+    }
 }

@@ -205,7 +205,6 @@ impl NamespaceMachines {
         plane: &ControlPlane,
         network: &NodeNetwork,
         forwards: &[Forward],
-        aliases: Option<&IngressAliases>,
     ) -> Result<Listening> {
         let cluster = self.lock(plane).await?;
         let ranges =
@@ -213,7 +212,6 @@ impl NamespaceMachines {
         if let Some(router) = Router::adopt(&cluster, ranges)?.filter(|_| !forwards.is_empty()) {
             gateway::ensure(&cluster, &router, network, self.executable()?).await?;
         }
-        layout::save(&cluster.join(gateway::ALIASES), &aliases)?;
         gateway::publish(&cluster, ranges, forwards)
     }
 
@@ -288,9 +286,17 @@ impl LocalMachines for NamespaceMachines {
         plane: &ControlPlane,
         network: &NodeNetwork,
         forwards: &[Forward],
-        aliases: Option<&IngressAliases>,
     ) -> Result<Listening, NodeProblem> {
-        self.publish_ports(plane, network, forwards, aliases).await.map_err(problem)
+        self.publish_ports(plane, network, forwards).await.map_err(problem)
+    }
+
+    async fn publish_aliases(&self, plane: &ControlPlane, aliases: Option<&IngressAliases>) -> Result<(), NodeProblem> {
+        let cluster = self.lock(plane).await.map_err(problem)?;
+        layout::save(&cluster.join(gateway::ALIASES), &aliases).map_err(problem)
+    }
+
+    async fn responds(&self, port: u16) -> bool {
+        gateway::responds(port).await
     }
 
     async fn list(&self, plane: &ControlPlane) -> Result<Vec<Machine>, NodeProblem> {
