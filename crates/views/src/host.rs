@@ -88,6 +88,7 @@ impl Check {
     pub fn result(&self) -> &'static str {
         match self.passed {
             Some(true) => "passed",
+            Some(false) if self.reason == HostReason::Starting.as_str() => "pending",
             Some(false) => "failed",
             None => "pending",
         }

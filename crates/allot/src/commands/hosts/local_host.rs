@@ -77,7 +77,7 @@ pub(crate) async fn offer(scope: &Scope, name: &str, yes: bool, timeout: Duratio
         return Ok(None);
     }
     let scope = Scope::new(Discovered::Local(daemon).connect().await?, Some(&scope.namespace), timeout);
-    note("Starting the node.");
+    note("Starting the node. If you interrupt this command, run it again to continue.");
     let mut settings = hosts::Settings::default();
     let source = prepare(&scope, &mut settings).await?;
     note("Checking the host.");

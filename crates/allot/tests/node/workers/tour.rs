@@ -126,6 +126,8 @@ fn ordinary_user_runs_an_application_and_keeps_its_data() {
         laptop.wait_for("allot up --detach --keep", "Started the platform");
         let listed = laptop.run("allot get clusters");
         assert!(listed.contains(" Starting "), "{listed}");
+        let hosts = laptop.run("allot get hosts");
+        assert!(!hosts.contains("failed"), "{hosts}");
         let findings = laptop.run("allot doctor");
         assert!(findings.contains("is starting") && !findings.contains("allot create host"), "{findings}");
         assert!(laptop.run(create).contains("already exists and is ready"));
