@@ -1,6 +1,7 @@
 //! `allot uninstall`: stops the platform on this machine and deletes its data, its kubeconfigs and the downloaded programs.
 
-use std::path::PathBuf;
+use std::fs;
+use std::path::{Path, PathBuf};
 
 use allotment_client::connection::{Discovered, Target};
 use allotment_client::login::Login;
@@ -30,8 +31,7 @@ pub(super) async fn run(target: &Target, arguments: Uninstall) -> Outcome {
     }
     let platform = kubeconfig_file::local_id(&dir);
     let kubeconfigs = kubeconfig_file::written_for(&platform);
-    let dirs: Vec<PathBuf> = Some(dir.clone()).filter(|dir| dir.exists()).into_iter().chain(programs.clone()).collect();
-    if dirs.is_empty() && kubeconfigs.is_empty() {
+    if !dir.exists() && programs.is_none() && kubeconfigs.is_empty() {
         note("There is nothing to delete.");
         return Ok(());
     }
@@ -41,7 +41,7 @@ pub(super) async fn run(target: &Target, arguments: Uninstall) -> Outcome {
         lines.push(format!("- {}, with every cluster, snapshot, volume and image of the platform", dir.display()));
         lines.extend(cluster_names(&daemon).await.iter().map(|name| format!("    cluster {name}")));
     }
-    lines.extend(programs.map(|dir| format!("- {}, with the downloaded programs", dir.display())));
+    lines.extend(programs.iter().map(|dir| format!("- {}, with the downloaded programs", dir.display())));
     lines.extend(kubeconfigs.iter().map(|file| format!("- {}", file.display())));
     lines.push("- the platform's contexts in your kubeconfig".to_owned());
     lines.push("Data in etcd, on other hosts, in kind or in a cloud stays. Delete such clusters first.".to_owned());
@@ -63,8 +63,11 @@ pub(super) async fn run(target: &Target, arguments: Uninstall) -> Outcome {
     // If the files of Pods cannot be deleted, a second attempt must still recognize the data directory.
     if dir.exists() {
         remove_directory(&dir.join("control-planes"))?;
+        remove_directory(&dir)?;
     }
-    dirs.iter().try_for_each(|dir| remove_directory(dir))?;
+    if let Some(programs) = programs {
+        remove_programs(&programs)?;
+    }
     note("Deleted the local data. To remove allot itself, delete its executable.");
     for url in Login::all().iter().map(|login| &login.server().url) {
         note(&format!("Your login to {url} stays. To end it, run `allot logout {url}`."));
@@ -72,9 +75,52 @@ pub(super) async fn run(target: &Target, arguments: Uninstall) -> Outcome {
     Ok(())
 }
 
+/// Deletes the downloaded programs, unless a platform with another data directory runs one of them.
+fn remove_programs(dir: &Path) -> anyhow::Result<()> {
+    let Some(program) = find_running_program(dir) else { return remove_directory(dir) };
+    note(&format!(
+        "warning: {} stays, because {} is running. Stop its platform, and run this command again.",
+        dir.display(),
+        program.display()
+    ));
+    Ok(())
+}
+
+fn find_running_program(dir: &Path) -> Option<PathBuf> {
+    let dir = paths::resolve(dir);
+    let processes = fs::read_dir("/proc").ok()?.flatten();
+    let mut programs = processes.filter_map(|process| fs::read_link(process.path().join("exe")).ok());
+    programs.find(|program| program.starts_with(&dir))
+}
+
 /// Returns `NAMESPACE/NAME` of each cluster, if the platform is running.
 async fn cluster_names(daemon: &Daemon) -> Vec<String> {
     let Ok(platform) = Discovered::Local(daemon.clone()).connect().await else { return Vec::new() };
     let rows = clusters::list(&platform, None, None).await.unwrap_or_default();
     rows.iter().map(|row| format!("{}/{}", row.namespace, row.name)).collect()
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::process::{Command, Stdio};
+
+    use super::*;
+
+    #[test]
+    fn programs_stay_while_one_runs() {
+        let parent = tempfile::tempdir().unwrap();
+        let dir = parent.path().join("assets");
+        fs::create_dir(&dir).unwrap();
+        let program = dir.join("cat");
+        assert!(Command::new("cp").arg("/bin/cat").arg(&program).status().unwrap().success());
+        let mut process = Command::new(&program).stdin(Stdio::piped()).spawn().unwrap();
+
+        remove_programs(&dir).unwrap();
+        assert!(program.exists());
+
+        // This closes its input.
+        process.wait().unwrap();
+        remove_programs(&dir).unwrap();
+        assert!(!dir.exists());
+    }
 }
