@@ -29,7 +29,8 @@ pub(crate) async fn login_keeps_its_team_and_its_cluster(fixture: Fixture) {
 
 pub(crate) async fn sleeping_cluster_wakes(fixture: Fixture) {
     let fixture = fixture.start(DATA).await;
-    let (cluster, host) = (fixture.client("nap").await, fixture.client("host").await);
+    let cluster = fixture.client("nap").await;
+    let host = fixture.client("host").await;
     let pod = only_pod(&cluster).await;
     assert!(!has_copy(&host, &pod).await);
     fixture.assert_runs("wake cluster nap -n team-a --no-wait");
@@ -38,7 +39,8 @@ pub(crate) async fn sleeping_cluster_wakes(fixture: Fixture) {
 
 pub(crate) async fn move_finishes(fixture: Fixture) {
     let fixture = fixture.start(DATA).await;
-    let (old_host, new_host) = (fixture.client("old-host").await, fixture.client("host").await);
+    let old_host = fixture.client("old-host").await;
+    let new_host = fixture.client("host").await;
     let pod = only_pod(&fixture.client("moving").await).await;
     assert!(has_copy(&old_host, &pod).await && !has_copy(&new_host, &pod).await);
 

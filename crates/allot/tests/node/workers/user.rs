@@ -21,14 +21,18 @@ pub(super) struct Laptop {
 
 impl Laptop {
     pub(super) fn new(user: u32, add_ons: &str) -> Option<Self> {
-        Kubectl::host().filter(|_| has_add_ons(add_ons))?;
+        Kubectl::host()?;
+        if !has_add_ons(add_ons) {
+            return None;
+        }
         let dir = output(Command::new(format!("{ROOT}/tests/node/laptop.sh")).arg(ALLOT), "").expect("see laptop.log");
         Some(Laptop { dir: dir.into(), user, prelude: String::new() })
     }
 
     /// Runs a shell command as the user. Returns both of its streams.
     pub(super) fn try_run(&self, script: &str) -> Result<String, String> {
-        let (dir, user) = (self.dir.display(), self.user);
+        let dir = self.dir.display();
+        let user = self.user;
         let mut command = Command::new("setpriv");
         command.args([format!("--reuid={user}"), format!("--regid={user}")]).args(["--clear-groups", "sh", "-ec"]);
         command.arg(format!("exec 2>&1; {}\n{script}", self.prelude)).current_dir(&self.dir).env_clear();
