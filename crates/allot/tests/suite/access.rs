@@ -249,6 +249,7 @@ async fn deleted_service_account_is_recreated_with_new_token() {
 
 #[tokio::test]
 async fn unrelated_secret_with_same_name_is_preserved() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

@@ -75,6 +75,7 @@ fn removed(profile: &PrivateCloudProfile) -> usize {
 
 #[tokio::test]
 async fn reapplies_private_profile_after_some_versions_expire() {
+    external_in_soak!();
     let (admin, private, _server, _env) = setup().await;
     // The parent's dates pass first, so the private profile's later dates take effect.
     let soon = from_now(5);

@@ -47,6 +47,7 @@ enum SecondCluster {
 
 #[tokio::test]
 async fn local_provider_conforms() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

@@ -107,6 +107,7 @@ fn force() -> Patch<serde_json::Value> {
 
 #[tokio::test]
 async fn force_delete_is_immediate_and_emits_events() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

@@ -150,6 +150,7 @@ async fn only_an_administrator_can_force_a_deletion_beneath_a_host() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn project_cannot_destroy_the_clusters_of_other_teams() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     Garden::create(&env).await.add_provider().await;

@@ -21,7 +21,7 @@ use serde_json::json;
 use crate::access::setup_access;
 use crate::harness::{
     LEADER_MESSAGE, SHORT_LEASE, STANDBY_MESSAGE, Server, TIMEOUT, TestEnv, allot, client, client_from, code, create,
-    external_only, signal, wait_for,
+    external_in_soak, external_only, signal, wait_for,
 };
 use crate::requests::is_ready;
 
@@ -95,6 +95,7 @@ async fn reverts_webhook_changes_and_emits_event() {
 #[ignore = "needs kube-apiserver"]
 async fn recreates_deleted_webhooks_and_emits_event() {
     external_only!("tests `allot controllers`");
+    external_in_soak!();
     let env = TestEnv::new();
     let server = Server::replica(&env, "first", &[]).await;
     server.wait_for_log(LEADER_MESSAGE).await;
@@ -294,6 +295,7 @@ async fn serves_clusters_during_api_server_outage() {
 #[ignore = "needs kube-apiserver"]
 async fn lock_error_identifies_hung_replica() {
     external_only!("tests `allot controllers`");
+    external_in_soak!();
     let env = TestEnv::new();
     let first = Server::replica(&env, "first", &[]).await;
     first.wait_for_log(LEADER_MESSAGE).await;
@@ -316,6 +318,7 @@ async fn lock_error_identifies_hung_replica() {
 #[ignore = "needs kube-apiserver"]
 async fn replica_with_wrong_data_dir_never_takes_the_lease() {
     external_only!("tests `allot controllers`");
+    external_in_soak!();
     let env = TestEnv::new();
     let server = Server::replica(&env, "first", &[]).await;
     server.wait_for_log(LEADER_MESSAGE).await;

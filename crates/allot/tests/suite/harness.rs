@@ -61,8 +61,8 @@ macro_rules! external_only {
     };
 }
 
-/// Declares that other tests already cover what this one needs from the platform's API server. `verify` then runs it only
-/// in embedded mode, because kube-apiserver costs ten times as much as a typical test.
+/// Declares that other tests already cover what this one needs from the platform's API server. `verify` then leaves its
+/// external mode to the soak run, because kube-apiserver costs ten times as much as a typical test.
 macro_rules! external_in_soak {
     () => {
         if std::env::var_os("ALLOTMENT_BESIDE").is_some_and(|selection| selection == "short") {

@@ -229,6 +229,7 @@ async fn host_with_clusters_can_be_changed_but_not_replaced_or_removed() {
 
 #[tokio::test]
 async fn unisolated_host_denies_tenants_on_every_path() {
+    external_in_soak!();
     let fixture = Fixture::new().await;
     create_namespace(&fixture.admin, "team").await;
     let rules = json!([{"apiGroups": ["cluster.openmcp.cloud"], "resources": ["*"], "verbs": ["*"]}]);

@@ -52,6 +52,7 @@ async fn list_status(kubeconfig: &str) -> u16 {
 
 #[tokio::test]
 async fn preview_cluster_is_limited_registered_and_deleted_with_its_access() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::new(&env).await;

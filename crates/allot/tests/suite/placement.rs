@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::commands::check;
 use crate::garden::Verb::{Apply, Create, Delete, Get, List, Merge, MergeStatus};
 use crate::garden::{Garden, User, binding, builtin, items, manifest, shoot};
-use crate::harness::{Server, TIMEOUT, TestEnv, allot, client, is_external, run};
+use crate::harness::{Server, TIMEOUT, TestEnv, allot, client, external_in_soak, is_external, run};
 
 const PROTECTED: &str = "seed.gardener.cloud/protected";
 
@@ -23,6 +23,7 @@ struct Scenario<'a> {
 
 #[tokio::test]
 async fn shoots_follow_bindings_taints_and_capacity() {
+    external_in_soak!();
     let env = TestEnv::new();
     let server = Server::start(&env).await;
     let garden = Garden::new(&env).await;

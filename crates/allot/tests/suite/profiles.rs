@@ -177,6 +177,7 @@ async fn deletion_waits_only_for_shoots_in_the_same_namespace() {
 
 #[tokio::test]
 async fn expired_version_is_removed_unless_in_use() {
+    external_in_soak!();
     let fixture = Fixture::start().await;
     let private = fixture.private("one");
     let soon = from_now(4);

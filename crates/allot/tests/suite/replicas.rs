@@ -15,7 +15,7 @@ use serde_json::json;
 use crate::access::setup_access;
 use crate::harness::{
     LEADER_MESSAGE, SHORT_LEASE, STANDBY_MESSAGE, Server, TIMEOUT, TestEnv, allot, client, client_from, code, create,
-    create_namespace, external_only, wait_for,
+    create_namespace, external_in_soak, external_only, wait_for,
 };
 use crate::requests::is_ready;
 
@@ -84,6 +84,7 @@ async fn failover_grants_each_request_once() {
 #[ignore = "needs kube-apiserver"]
 async fn graceful_shutdown_releases_the_lease() {
     external_only!("tests `allot controllers`");
+    external_in_soak!();
     let env = TestEnv::new();
     // The test would time out if it had to wait for this Lease to expire.
     let flags = ["--lease-duration", "10m"];
@@ -103,6 +104,7 @@ async fn graceful_shutdown_releases_the_lease() {
 #[ignore = "needs kube-apiserver"]
 async fn paused_leader_steps_down_after_resuming() {
     external_only!("tests `allot controllers`");
+    external_in_soak!();
     let env = TestEnv::new();
     let first = Server::replica(&env, "first", &SHORT_LEASE).await;
     let second = Server::replica(&env, "second", &[]).await;
@@ -241,6 +243,7 @@ async fn data_dir_is_bound_to_one_api_server() {
 #[ignore = "needs kube-apiserver"]
 async fn leader_that_cannot_listen_releases_the_lease() {
     external_only!("tests `allot controllers`");
+    external_in_soak!();
     let env = TestEnv::new();
     env.kubernetes().await;
     let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");

@@ -133,6 +133,7 @@ async fn strip_finalizers(env: &TestEnv) -> String {
 
 #[tokio::test]
 async fn logical_cluster_without_a_cluster_stops_serving_and_can_be_reattached_or_deleted() {
+    external_in_soak!();
     let env = TestEnv::new();
     let (server, admin) = start(&env).await;
     let check = |line: &str, code, expect: &str| {

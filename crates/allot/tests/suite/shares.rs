@@ -40,6 +40,7 @@ async fn create_group(user: &Client, name: &str) -> String {
 
 #[tokio::test]
 async fn more_project_groups_give_no_more_storage() {
+    external_in_soak!();
     let env = TestEnv::new();
     let flags: &[&str] = if is_external() { &[] } else { &["--platform-max-bytes", "100k"] };
     let _server = Server::start_with(&env, flags).await;

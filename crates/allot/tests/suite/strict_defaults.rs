@@ -5,7 +5,7 @@ use kube::api::{Patch, PatchParams};
 use kube::{Api, Client};
 use serde_json::json;
 
-use crate::harness::{Server, TestEnv, client};
+use crate::harness::{Server, TestEnv, client, external_in_soak};
 
 pub(crate) const UPGRADE_WARNING: &str = "keeps the defaults of an earlier version";
 
@@ -18,6 +18,7 @@ pub(crate) async fn set_strict_defaults(admin: &Client, is_strict: bool) {
 
 #[tokio::test]
 async fn only_an_upgraded_platform_warns_until_an_operator_switches_it() {
+    external_in_soak!();
     let env = TestEnv::new();
     assert!(Server::start(&env).await.interrupt().await.success());
     let server = Server::start(&env).await;

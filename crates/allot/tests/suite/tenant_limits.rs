@@ -28,6 +28,7 @@ async fn wait_for_reason(garden: &Garden, request: &Value, reason: &str) -> Valu
 
 #[tokio::test]
 async fn default_purposes_limit_tenants_but_not_operators() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::new(&env).await;

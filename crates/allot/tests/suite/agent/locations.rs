@@ -29,6 +29,7 @@ async fn add_ledger_viewer(env: &TestEnv, garden: &Garden) -> String {
 
 #[tokio::test]
 async fn locked_project_gets_and_keeps_only_its_seed() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::create(&env).await;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{until, values};
 use crate::garden::{Garden, Verb, manifest, shoot};
-use crate::harness::{Server, TestEnv};
+use crate::harness::{Server, TestEnv, external_in_soak};
 
 fn in_hours(hours: i64) -> Timestamp {
     Timestamp::now() + SignedDuration::from_hours(hours)
@@ -23,6 +23,7 @@ fn window(begin: i64, end: i64) -> Value {
 
 #[tokio::test]
 async fn expired_shoot_is_upgraded_in_its_window_once_an_operator_allows_it() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::new(&env).await;

@@ -18,6 +18,7 @@ use crate::teams::Fixture;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requested_sleep_keeps_objects_and_volumes_across_crashes() {
+    external_in_soak!();
     let mut fixture = Fixture::new().await;
     let (host, admin) = (Host::add(&fixture, "lab").await, admin(&fixture).await);
     let dev = fixture.member("jane", "--team shop").cluster("dev --pods").await;

@@ -172,6 +172,7 @@ async fn reservation_holds_on_every_way() {
 
 #[tokio::test]
 async fn lock_holds_on_every_way() {
+    external_in_soak!();
     check_row(Rule::Lock).await;
 }
 

@@ -26,6 +26,7 @@ async fn count_pods(cluster: &Client) -> usize {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn team_quota_covers_all_clusters_under_concurrent_creates() {
+    external_in_soak!();
     let fixture = Fixture::new().await;
     let _node = fixture.add_host("lab").await;
     fixture.operate("quota team shop --cpu 1 --storage 3Gi", "has the quota cpu=1, storage=3Gi");
