@@ -9,7 +9,7 @@ use crate::requirements::Requirement::{self, Browser, Clients, Go, Kubernetes, N
 use crate::run::{all, cargo};
 use crate::runner::{Job, Weight};
 use crate::rust_tests::EXTERNAL;
-use crate::{clients, conformance, console, envtest, faults, guides, node, python, release};
+use crate::{clients, console, envtest, faults, guides, node, python, release};
 
 /// A check that has no task of its own.
 #[derive(Clone, Copy, clap::ValueEnum)]
@@ -60,7 +60,6 @@ pub(crate) fn regular() -> Result<Vec<Job>> {
     let mut jobs = vec![
         cargo_job("clippy", &["clippy", "--quiet", "--locked", "--workspace", "--all-targets", "--", "-D", "warnings"]),
         cargo_job("doc tests", &["test", "--quiet", "--locked", "--workspace", "--doc"]),
-        conformance::job(&["--short"])?,
     ];
     for (name, weight, arguments, requirements) in TASKS {
         jobs.push(task(name, weight, arguments)?.needs(requirements));

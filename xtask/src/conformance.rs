@@ -131,9 +131,9 @@ pub(crate) fn install() -> Result<()> {
     images::ensure(&dir, &source, &Suite::at(&dir).images()?)
 }
 
-/// Returns a job that runs this task with `arguments`.
-pub(crate) fn job(arguments: &[&str]) -> Result<Job> {
-    let job = task("conformance", Weight::Core, &[&["conformance"], arguments].concat())?;
+/// Returns a job that runs all conformance tests.
+pub(crate) fn job() -> Result<Job> {
+    let job = task("conformance", Weight::Core, &["conformance"])?;
     Ok(job.lock("node").needs(&[Requirement::Conformance]))
 }
 

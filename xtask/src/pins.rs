@@ -53,7 +53,8 @@ const COVERAGE: [Coverage; 12] = [
         Source::Go(&go::METRICS_SERVER),
         "cluster_with_nodes_has_every_add_on_until_it_is_turned_off",
     ),
-    Coverage::in_tour(BUSYBOX.pin, Source::Debian).because("BusyBox is not a Go module, so Debian's package stands in."),
+    Coverage::in_tour(BUSYBOX.pin, Source::Debian)
+        .because("BusyBox is not a Go module, so Debian's package stands in."),
     Coverage::in_tour(list::KUBE_ROUTER.pin, Source::Go(&go::NETWORK_POLICIES))
         .because("The tests can download no later version as a Go module."),
     Coverage::in_tour(list::LOCAL_PATH_PROVISIONER.pin, Source::Go(&go::LOCAL_PATH_PROVISIONER)),

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
+use clap::ValueEnum as _;
 
 pub(crate) use self::forecast::print_forecast;
 pub(crate) use self::machine::Machine;
@@ -50,6 +51,11 @@ const KEYWORDS: [(Requirement, &[&str]); 9] = [
 type Variables = Vec<(String, PathBuf)>;
 
 impl Requirement {
+    /// Returns the requirements of a run without soak tests.
+    pub(crate) fn regular() -> impl Iterator<Item = Self> {
+        Self::value_variants().iter().copied().filter(|requirement| *requirement != Self::Conformance)
+    }
+
     /// Returns the requirements that the reason of an `#[ignore]` attribute names.
     pub(crate) fn named_in(reason: &str) -> Result<Vec<Self>> {
         let text = reason.to_lowercase();

@@ -88,7 +88,7 @@ pub(crate) fn jobs(part: Part, tests: &[Test]) -> Result<Vec<Job>> {
         Part::Bugs => jobs_of(Some("bugs")),
         Part::Seeds => seed_jobs()?,
         Part::Node => kubelet_jobs(tests)?,
-        Part::Conformance => vec![conformance::job(&[])?],
+        Part::Conformance => vec![conformance::job()?],
         Part::CgroupV2 => vec![task("cgroup-v2", Weight::Core, &["cgroup-v2"])?.lock("node").needs(&[Kubelet])],
         Part::OtherMachines => {
             vec![task("other machines", Weight::Core, &["other-machines"])?.needs(&[Clients, PackagedKubernetes])]

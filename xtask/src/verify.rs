@@ -44,7 +44,7 @@ pub(crate) fn verify(options: &Options) -> Result<bool> {
         step("edges", edges::check)?;
         step("pins", pins::check)?;
         let install = || {
-            Requirement::value_variants().iter().for_each(|requirement| machine.install(&[*requirement]));
+            Requirement::regular().for_each(|requirement| machine.install(&[requirement]));
             Ok(())
         };
         concurrently(|| step("test programs", install), || step("build", || artifacts::build().map(drop)))?;

@@ -1,7 +1,5 @@
 //! Tells the user what a run will install, skip and run, and roughly what that costs.
 
-use clap::ValueEnum as _;
-
 use super::{Machine, Requirement};
 use crate::assets::system::{self, is_installed};
 use crate::console;
@@ -26,7 +24,7 @@ struct Cost {
 
 /// Prints the forecast for the regular tests. `has_more` says that the run also has soak or release checks.
 pub(crate) fn print_forecast(machine: &Machine, has_more: bool) {
-    let met: Vec<Requirement> = Requirement::value_variants().iter().copied().filter(|it| machine.meets(*it)).collect();
+    let met: Vec<Requirement> = Requirement::regular().filter(|it| machine.meets(*it)).collect();
     let missing: Vec<Requirement> = met.iter().copied().filter(|it| !seems_installed(*it)).collect();
     let print_list = |heading: &str, lines: Vec<String>| {
         info(&format!("{heading}:{}", if lines.is_empty() { " nothing" } else { "" }));
@@ -91,7 +89,6 @@ fn installation(requirement: Requirement) -> Cost {
     let (core_minutes, gigabytes) = match requirement {
         Requirement::Kubernetes => (16.0, 4.0),
         Requirement::Kubelet => (10.0, 3.0),
-        Requirement::Conformance => (5.0, 3.0),
         Requirement::Clients | Requirement::PackagedKubernetes => (1.0, 1.0),
         Requirement::Browser | Requirement::Go | Requirement::Nodejs => (0.5, 0.4),
         _ => (0.2, 0.1),
@@ -104,7 +101,7 @@ fn test_core_minutes(requirement: Requirement) -> f64 {
         Requirement::Kubernetes => 20.0,
         Requirement::Kubelet => 8.0,
         Requirement::Clients => 5.0,
-        Requirement::Browser | Requirement::Conformance => 2.0,
+        Requirement::Browser => 2.0,
         _ => 0.2,
     }
 }
