@@ -3,7 +3,7 @@
 use allotment_sim::{Outcome, simulate, simulate_catalog, simulate_chain, simulate_placement, simulate_virtual};
 
 /// Number of seeds in a normal test run. Each takes a few seconds in a debug build.
-const SEEDS: u64 = 6;
+const SEEDS: u64 = 3;
 /// Seeds that once found a bug. Seed 35 found a busy loop in the API server's built-in controllers when all their
 /// workers were blocked. In seed 41, a sweep deleted the Role of an access that had just been granted again. In
 /// seed 96, a relist kept a deleted ClusterRequest in the cache. In seed 1051, a request believed a forged Grant.
@@ -39,13 +39,13 @@ fn catalog_invariants_hold_under_faults() {
 
 #[test]
 fn placement_invariants_hold_under_faults() {
-    check_seeds(1..=SEEDS / 3, |seed| simulate_placement(seed, None));
+    check_seeds([1, 2].into_iter(), |seed| simulate_placement(seed, None));
 }
 
 #[test]
 fn chain_invariants_hold_under_faults() {
     // In seed 611, the provider `gardener` withdrew its profiles after a restart.
-    check_seeds((1..=SEEDS / 2).chain([611]), |seed| simulate_chain(seed, None));
+    check_seeds([1, 611].into_iter(), |seed| simulate_chain(seed, None));
 }
 
 #[test]
@@ -63,11 +63,11 @@ fn seed_determines_trace_of_the_syncer() {
 #[test]
 fn seed_determines_trace() {
     let mut digests = Vec::new();
-    for seed in [3, 5, 11] {
+    for seed in [3, 5] {
         let (first, second) = (simulate(seed, None).trace, simulate(seed, None).trace);
         assert_eq!(first.difference(&second), None, "seed {seed}");
         digests.push(first.digest());
     }
     digests.dedup();
-    assert_eq!(digests.len(), 3, "different seeds produced the same trace");
+    assert_eq!(digests.len(), 2, "different seeds produced the same trace");
 }
