@@ -21,9 +21,9 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use allotment_api::requests::{OidcIssuer, Profile};
-pub(crate) use nested::control_plane_key;
 pub use allotment_core::providers::{Health, Readiness, Removal};
 use async_trait::async_trait;
+pub(crate) use nested::control_plane_key;
 
 pub use crate::admission_check::AdmissionCheck;
 pub use crate::contract::{AdminAccess, ClusterContext, Endpoint, IsManaged};
