@@ -38,6 +38,8 @@ add_laptop() {
     sed -i 's,rootdirectory: [^}]*,rootdirectory: /test/laptop/registry,' "$GUEST/test/laptop/registry.yaml"
     cp "$ALLOTMENT_REGISTRY" "$GUEST/test/registry"
     cp --recursive /etc/containerd/certs.d "$GUEST/etc/containerd"
+    # The set-up must download the pinned programs.
+    rm -r "$GUEST"/usr/bin/{containerd*,ctr} "$GUEST"/usr/{bin,sbin}/runc "$GUEST/usr/lib/cni"
 }
 
 # The kernel needs modules to read its disk.

@@ -137,11 +137,7 @@ enum Task {
         command: Vec<std::ffi::OsString>,
     },
     /// Test local nodes and the test node on cgroup v2, in a virtual machine (needs root)
-    CgroupV2 {
-        /// The parts to run
-        #[arg(value_parser = cgroup_v2::PARTS, default_values = ["machine", "test-node"])]
-        parts: Vec<String>,
-    },
+    CgroupV2(cgroup_v2::Options),
     /// Check the code for macOS, and run the demo of a build for arm64 Linux under qemu-user
     OtherMachines {
         /// The targets to check
@@ -215,7 +211,7 @@ fn main() -> Result<ExitCode> {
         Task::Node { test: true, .. } => return verify::test(&["allot/node ".to_owned()], false).map(exit_code),
         Task::Node { command, empty: true, .. } => node::exec(node::empty_command()?, &command),
         Task::Node { command, .. } => node::exec(node::command()?, &command),
-        Task::CgroupV2 { parts } => cgroup_v2::check(&parts),
+        Task::CgroupV2(options) => cgroup_v2::check(&options),
         Task::OtherMachines { targets } => other_machines::check(&targets),
         Task::Conformance(options) => conformance::check(&options),
         Task::Release(task) => task.run(),
