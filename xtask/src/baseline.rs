@@ -57,9 +57,11 @@ pub(crate) fn ensure_debug_binary() -> Result<PathBuf> {
 /// `profile` is the directory to which Cargo writes a build with `flag`.
 fn ensure_build(Release { name, commit }: Release, profile: &str, flag: &str) -> Result<PathBuf> {
     let dir = std::path::absolute(target_dir())?.join(format!("assets/allot-{commit}/{profile}"));
-    let (binary, build) = (dir.join("allot"), dir.join("build"));
+    let binary = dir.join("allot");
+    let build = dir.join("build");
     if !binary.is_file() {
-        let (source, mut command) = (export(commit)?, cargo());
+        let source = export(commit)?;
+        let mut command = cargo();
         command.current_dir(&source).args(["build", "--locked", flag, "--package=allot", "--bin=allot"]);
         command.env("CARGO_INCREMENTAL", "0").arg("--target-dir").arg(&build);
         step(&format!("{profile} build of release {name}"), || run(&mut command))?;
