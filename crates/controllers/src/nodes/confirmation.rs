@@ -32,15 +32,12 @@ impl Confirmations {
 }
 
 impl Controllers {
-    /// Returns whether the pools of a Cluster have not confirmed in this term that their start has ended.
+    /// Returns whether a Cluster has a local pool that has not confirmed in this term that its start has ended.
     #[doc(hidden)]
     pub fn awaits_nodes(&self, cluster: &Cluster) -> bool {
-        let (Some(cache), Some(uid)) = (self.cache::<State>(), &cluster.metadata.uid) else { return false };
-        if !cache.barrier.is_open() {
-            return true;
-        }
+        let Some(uid) = &cluster.metadata.uid else { return false };
         let plane = control_plane_key(uid);
-        let has_pools = !cache.read().pools_of(&plane).is_empty();
-        has_pools && !cache.queues.confirmed_pools.contains(&plane)
+        let Some(cache) = self.cache::<State>() else { return false };
+        self.has_local_pool(&plane) && !cache.queues.confirmed_pools.contains(&plane)
     }
 }

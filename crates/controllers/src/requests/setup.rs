@@ -9,6 +9,7 @@ use allotment_api::requests::{
     ExtendedAccessRequest, ExtendedClusterRequest, ExtendedPurpose, KindConfig, ProviderConfig, TraitEquivalence,
 };
 use allotment_core::instance::Instance;
+use allotment_core::nodes::validation::is_local;
 use allotment_core::requests::{Snapshot, Takeover};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -195,6 +196,12 @@ impl Controllers {
     #[doc(hidden)]
     pub fn cluster(&self, key: &ObjectKey) -> Option<Arc<Cluster>> {
         self.cache::<State>()?.read_consistent()?.clusters.get(key).cloned()
+    }
+
+    /// Returns whether the pool of a Cluster's control plane has local nodes.
+    pub(crate) fn has_local_pool(&self, plane: &ObjectKey) -> bool {
+        let Some(state) = self.cache::<State>().and_then(|cache| cache.read_consistent()) else { return false };
+        state.node_pools.get(plane).is_some_and(|pool| is_local(&pool.spec.template))
     }
 
     /// Caches the response to a provider's own write of a Cluster.

@@ -25,7 +25,7 @@ impl Hosts {
     /// Returns the progress of a host whose control plane or local nodes start without an error.
     pub(super) fn start_progress(&self, config: &HostConfig) -> Option<String> {
         let cluster = self.cluster_of(config)?;
-        let nodes = working_local_nodes(&cluster)?;
+        let nodes = NodesSummary::of(&cluster).filter(|nodes| nodes.is_local && nodes.start_failure.is_none())?;
         if is_starting(&cluster) {
             return Some(nodes.starting.unwrap_or_else(|| CONTROL_PLANE_STARTS.to_owned()));
         }
@@ -38,7 +38,8 @@ impl Hosts {
         let (Some(controllers), Some(cluster)) = (self.leader.controllers(), self.cluster_of(config)) else {
             return false;
         };
-        is_healthy(&cluster) && working_local_nodes(&cluster).is_some() && controllers.awaits_nodes(&cluster)
+        let has_failed = NodesSummary::of(&cluster).is_some_and(|nodes| nodes.start_failure.is_some());
+        is_healthy(&cluster) && !has_failed && controllers.awaits_nodes(&cluster)
     }
 
     /// Returns the progress of an unreachable host whose Cluster has yet to report that its control plane has stopped.
@@ -71,11 +72,6 @@ impl Hosts {
             controllers.profile_changed(&config.spec.provider_ref, &name);
         }
     }
-}
-
-/// Returns a Cluster's nodes if they are local and their start has not failed.
-fn working_local_nodes(cluster: &Cluster) -> Option<NodesSummary> {
-    NodesSummary::of(cluster).filter(|nodes| nodes.is_local && nodes.start_failure.is_none())
 }
 
 fn is_healthy(cluster: &Cluster) -> bool {
