@@ -43,10 +43,7 @@ pub(crate) fn verify(options: &Options) -> Result<bool> {
         step("tidy", tidy::check)?;
         step("edges", edges::check)?;
         step("pins", pins::check)?;
-        let install = || {
-            Requirement::regular().for_each(|requirement| machine.install(&[requirement]));
-            Ok(())
-        };
+        let install = || install_regular_programs(&mut machine);
         concurrently(|| step("test programs", install), || step("build", || artifacts::build().map(drop)))?;
     }
     let tests = build(&[])?;
@@ -101,6 +98,17 @@ pub(crate) fn fix() -> Result<()> {
         ensure!(!jobs.is_empty(), "no test writes a generated file");
         jobs.iter_mut().try_for_each(|job| run(job.command.env("ALLOTMENT_UPDATE_GENERATED", "1")))
     })
+}
+
+/// Installs the programs of a regular run. Beside the Rust build, their downloads and links leave no core idle.
+fn install_regular_programs(machine: &mut Machine) -> Result<()> {
+    for requirement in Requirement::regular() {
+        machine.install(&[requirement]);
+    }
+    if machine.meets(Requirement::Kubelet) {
+        add_ons::install("laptop".as_ref())?;
+    }
+    Ok(())
 }
 
 /// Builds and lists the tests.

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::run::{info, low_priority, output, root, run};
+use crate::run::{info, output, root, run};
 
 /// A Go module in `tests/kube`.
 pub(crate) struct Module {
@@ -282,7 +282,7 @@ impl Module {
 /// Returns a `go` command for the module in `dir`. All builds use the same flags, so that they share compiled packages.
 pub(crate) fn command(dir: &Path) -> Result<Command> {
     super::system::ensure_go()?;
-    let mut command = low_priority("go");
+    let mut command = Command::new("go");
     // A parent `go.work` file or the user's flags could select different sources.
     command.current_dir(dir).env("GOWORK", "off").env("GOFLAGS", "-trimpath -mod=readonly -gcflags=all=-dwarf=false");
     // Together with the omitted debug information, fewer garbage collections save a quarter of the compiler's time.
