@@ -128,7 +128,7 @@ fn release_adopts_the_manifests_of_version_0_1() {
 }
 
 #[test]
-#[ignore = "needs a kubelet"]
+#[ignore = "soak(node): reinstalls the chart"]
 fn release_adopts_the_current_manifests() {
     let Some(system) = Kubectl::node("allot-system") else { return };
     adopt(&system, "deploy/controllers", "current-manifests");

@@ -5,7 +5,7 @@ use crate::harness::Kubectl;
 const POD_STATE: &str = "get pods -o jsonpath={..containerStatuses[0].ready},{..restartCount}";
 
 #[test]
-#[ignore = "needs a kubelet"]
+#[ignore = "soak(node): restarts the controllers twice"]
 fn replaced_pod_serves_the_same_clusters() {
     let Some((system, team)) = Kubectl::node("allot-system").zip(Kubectl::node("team-a")) else { return };
     team.run("apply -f examples/access.yaml");
@@ -25,7 +25,7 @@ fn replaced_pod_serves_the_same_clusters() {
 }
 
 #[test]
-#[ignore = "needs a kubelet"]
+#[ignore = "soak(node): restarts the controllers"]
 fn pod_is_not_ready_before_it_has_installed_the_crds() {
     let Some(system) = Kubectl::node("allot-system") else { return };
     let set_holder = |holder: &str| {

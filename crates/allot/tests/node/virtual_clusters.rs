@@ -144,7 +144,7 @@ fn pods_and_volumes_survive_a_killed_platform_and_edits_on_the_host() {
 }
 
 #[test]
-#[ignore = "needs a kubelet"]
+#[ignore = "soak(node): upgrades the chart"]
 fn chart_makes_its_own_cluster_a_host() {
     let Some(team) = Kubectl::node("default") else { return };
     import_images();

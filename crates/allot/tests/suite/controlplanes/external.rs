@@ -29,7 +29,7 @@ async fn annotation_hands_etcd_to_an_operator() {
 }
 
 #[tokio::test]
-#[ignore = "needs kubectl and the Kubernetes programs"]
+#[ignore = "soak(slow): repeats the test of the annotation"]
 async fn flag_hands_etcd_to_an_operator() {
     embedded_only!("both modes share the flag, and the annotation's test covers the rest");
     run_with_operator("*,-nestedetcd", "").await;

@@ -122,7 +122,7 @@ pub(in crate::controlplanes) async fn serve_a_requested_cluster(env: &TestEnv) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs etcd, kubectl and openssl"]
+#[ignore = "soak(slow): restarts a control plane several times"]
 async fn substitutes_take_patches_sleep_and_rotate_keys() {
     embedded_only!("the substitutes do not depend on the platform's API server");
     let env = TestEnv::new();

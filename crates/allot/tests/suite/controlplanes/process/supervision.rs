@@ -19,7 +19,7 @@ fn restarts(status: &CommonStatus) -> i32 {
 }
 
 #[tokio::test]
-#[ignore = "needs etcd and Kubernetes"]
+#[ignore = "soak(slow): restarts a control plane many times"]
 async fn kills_and_shutdown_lose_no_write() {
     embedded_only!("`allot down` stops `allot up`");
     let env = TestEnv::new();

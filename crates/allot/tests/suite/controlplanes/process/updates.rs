@@ -150,7 +150,7 @@ async fn sleeping_etcd(env: &TestEnv) -> (Server, Plane) {
 }
 
 #[tokio::test]
-#[ignore = "needs etcd"]
+#[ignore = "soak(slow): restarts etcd several times"]
 async fn etcd_reports_storage_that_changed_during_sleep() {
     embedded_only!("membership does not depend on the platform's API server");
     let env = TestEnv::new();
