@@ -198,6 +198,9 @@ RUNNERS = {"standalone": run_standalone, "default-address": run_on_default_addre
            "bootstrap": run_beside, "beside": run_beside}
 
 selected = dict.fromkeys(page for name in sys.argv[2:] or sys.exit(__doc__) for page in select(name))
+if os.environ.get("ALLOTMENT_BESIDE") == "short":
+    # The group `platform` runs these pages on the embedded API server.
+    selected = [(group, page) for group, page in selected if group != "beside" or page not in GROUPS["platform"]]
 failures = []
 # Stop the platforms when the test runner ends this process.
 signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))

@@ -131,9 +131,9 @@ pub(crate) fn jobs(tests: &[&Test], modes: &[Mode]) -> Vec<Job> {
     jobs
 }
 
-/// Makes the tests that are marked with `external_in_soak!` report a skip in external mode.
+/// Leaves out the tests that are marked with `external_in_soak!`, and the guides that also run in embedded mode.
 pub(crate) fn shorten_external_mode(plan: &mut Plan) {
-    for job in plan.jobs.iter_mut().filter(|job| job.suite == END_TO_END && job.name.ends_with(EXTERNAL)) {
+    for job in plan.jobs.iter_mut().filter(|job| job.name.ends_with(EXTERNAL)) {
         job.command.env("ALLOTMENT_BESIDE", "short");
     }
 }

@@ -81,7 +81,10 @@ pub(crate) fn jobs(part: Part, tests: &[Test]) -> Result<Vec<Job>> {
         Part::Cases => jobs_of(None),
         Part::Slow => {
             let java = task("clients fabric8.sh", Weight::Normal, &["clients", "--only", crate::clients::SOAK_SCRIPT])?;
-            jobs_of(Some("slow")).into_iter().chain([java.needs(&[Clients])]).collect()
+            let guides = task("guides beside", Weight::Heavy, &["guides", "beside"])?;
+            let browser = task("browser", Weight::Heavy, &["check", "browser"])?;
+            let scripts = [java.needs(&[Clients]), guides.needs(&[Clients, Kubernetes]), browser.needs(&[Browser])];
+            jobs_of(Some("slow")).into_iter().chain(scripts).collect()
         }
         Part::Scale => jobs_of(Some("scale")).into_iter().map(|job| Job { weight: Weight::Machine, ..job }).collect(),
         Part::Bootstrap => jobs_of(Some("bootstrap")),

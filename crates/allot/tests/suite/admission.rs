@@ -210,6 +210,7 @@ async fn warnings_report_dry_run_decisions_and_unknown_traits() {
 
 #[tokio::test]
 async fn requested_by_is_set_by_admission_and_immutable() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

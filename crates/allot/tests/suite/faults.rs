@@ -198,6 +198,7 @@ async fn run_to_exit(command: std::process::Command) -> (Option<i32>, String) {
 #[ignore = "needs kube-apiserver"]
 async fn foreign_replacement_crd_is_reported_and_preserved() {
     external_only!("tests `allot controllers`");
+    external_in_soak!();
     let env = TestEnv::new();
     // Use a long Lease, so that the replica stays leader while it is paused.
     let server = Server::replica(&env, "first", &["--lease-duration", "2m"]).await;

@@ -34,6 +34,7 @@ fn check(env: &TestEnv, line: &str, expect: &[&str]) {
 
 #[tokio::test]
 async fn project_member_uses_a_profile_next_to_a_private_one_of_the_same_name() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::new(&env).await;

@@ -156,6 +156,7 @@ async fn webhook_outage_blocks_only_allotment_kinds() {
 #[ignore = "needs kube-apiserver"]
 async fn webhook_rules_cover_only_allotment_groups() {
     external_only!("tests `allot controllers`");
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::replica(&env, "first", &[]).await;
     let admin = client(&env.kubeconfig()).await;

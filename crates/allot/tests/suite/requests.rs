@@ -32,6 +32,7 @@ pub(crate) fn is_ready(request: &ClusterRequest) -> bool {
 
 #[tokio::test]
 async fn sample_request_is_granted_and_released() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

@@ -55,6 +55,7 @@ async fn bind(client: &Client, namespace: &str, subjects: Value) {
 
 #[tokio::test]
 async fn revocation_ends_watches_and_is_recorded() {
+    external_in_soak!();
     let env = TestEnv::new();
     let (server, admin) = start(&env).await;
     let access = Api::<AccessRequest>::namespaced(admin.clone(), "team");

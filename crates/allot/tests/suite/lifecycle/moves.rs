@@ -16,6 +16,7 @@ use crate::teams::Fixture;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn drained_cluster_starts_on_the_new_host_only_after_it_has_stopped() {
+    external_in_soak!();
     let mut fixture = Fixture::new().await;
     let (old, admin) = (Host::add(&fixture, "old").await, admin(&fixture).await);
     let dev = fixture.member("jane", "--team shop").cluster("dev --pods").await;

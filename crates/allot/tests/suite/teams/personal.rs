@@ -17,6 +17,7 @@ async fn write(cluster: &Client, name: &str) -> u16 {
 
 #[tokio::test]
 async fn teammates_have_their_own_names_and_roles_until_they_are_removed() {
+    external_in_soak!();
     let env = TestEnv::new();
     let log = env.path().join("audit.log");
     let fixture = Fixture::start(env, &[&format!("--audit-log-path={}", log.display())]).await;
