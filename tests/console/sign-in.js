@@ -1,5 +1,5 @@
 // The tests of company sign-in, with the console and with `allot login`. They start both servers as the guides say,
-// and run in order. `sign-in.test.js` runs them with the small issuer, and `keycloak.soak.js` with Keycloak.
+// and run in order. `sign-in.soak.js` runs them with the small issuer, and `keycloak.soak.js` with Keycloak.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";

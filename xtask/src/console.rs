@@ -24,6 +24,9 @@ pub(crate) fn test(screenshots: bool) -> Result<()> {
     // The users of the shared console sign in at this issuer.
     Package::install(OIDC)?;
     run(npm()?.envs(screenshots.then_some(("SCREENSHOTS", &dir))).args(["run", "--silent", "test"]))?;
+    if std::env::var_os("ALLOTMENT_SOAK").is_some() {
+        run(npm()?.args(["run", "--silent", "soak"]))?;
+    }
     if screenshots {
         fs::copy(dir.join(README_SCREENSHOT.0), root().join(README_SCREENSHOT.1))?;
         info(&format!("the screenshots are in {}", dir.display()));
