@@ -10,7 +10,7 @@ use allotment_core::providers::is_starting;
 use allotment_core::providers::node_pool::NodesSummary;
 use kube::ResourceExt as _;
 
-use super::Hosts;
+use super::{Hosts, status};
 use crate::connections::{self, Problem};
 
 const CONTROL_PLANE_STARTS: &str = "the control plane is starting";
@@ -33,19 +33,21 @@ impl Hosts {
         if is_healthy(&cluster) { nodes.starting } else { None }
     }
 
-    /// Returns whether a host's Cluster looks healthy, although its local nodes may have stopped with the platform.
+    /// Returns whether a host's local nodes may have stopped with the platform, and nothing has failed for good.
     pub(super) fn awaits_nodes(&self, config: &HostConfig) -> bool {
         let (Some(controllers), Some(cluster)) = (self.leader.controllers(), self.cluster_of(config)) else {
             return false;
         };
         let has_failed = NodesSummary::of(&cluster).is_some_and(|nodes| nodes.start_failure.is_some());
-        is_healthy(&cluster) && !has_failed && controllers.awaits_nodes(&cluster)
+        let is_down = status::is_down(config, self.leader.env.now());
+        !has_failed && !is_down && controllers.awaits_nodes(&cluster)
     }
 
     /// Returns the progress of an unreachable host whose Cluster has yet to report that its control plane has stopped.
     pub(super) fn presumed_start(&self, config: &HostConfig, problem: &Problem) -> Option<String> {
         let is_unreachable = problem.reason == HostReason::HostUnavailable;
-        (is_unreachable && self.awaits_nodes(config)).then(|| CONTROL_PLANE_STARTS.to_owned())
+        let looks_healthy = self.cluster_of(config).is_some_and(|cluster| is_healthy(&cluster));
+        (is_unreachable && looks_healthy && self.awaits_nodes(config)).then(|| CONTROL_PLANE_STARTS.to_owned())
     }
 
     /// Returns whether a host is a Cluster of this platform, and the Clusters are not listed yet.
