@@ -87,7 +87,7 @@ spec:
                       nullable: true
                       type: string
                     role:
-                      description: '`owner`, `admin`, `viewer`, `project-group-assigner` or, in a Project, `uam`.'
+                      description: '`owner`, `admin`, `viewer`, `project-group-assigner` or, in a Project, `creator` or `uam`.'
                       nullable: true
                       type: string
                     roles:

@@ -54,6 +54,12 @@ spec:
                     nullable: true
                     type: string
                 type: object
+              defaultPurpose:
+                description: The Purpose of the team's ClusterRequests that name none. Only an operator can change it.
+                maxLength: 253
+                minLength: 1
+                nullable: true
+                type: string
               description:
                 description: A description for people.
                 maxLength: 4096
@@ -119,7 +125,7 @@ spec:
                       nullable: true
                       type: string
                     role:
-                      description: '`owner`, `admin`, `viewer`, `project-group-assigner` or, in a Project, `uam`.'
+                      description: '`owner`, `admin`, `viewer`, `project-group-assigner` or, in a Project, `creator` or `uam`.'
                       nullable: true
                       type: string
                     roles:
@@ -190,6 +196,11 @@ spec:
                     nullable: true
                     x-kubernetes-int-or-string: true
                 type: object
+              signInTimeout:
+                description: Time after a person's last sign-in at which their tokens in the team's clusters are suspended, as a Go duration. With strict defaults, it defaults to `24h`. It does not apply to invited users.
+                maxLength: 64
+                nullable: true
+                type: string
               tolerations:
                 description: The tolerations of the project's Shoots.
                 nullable: true

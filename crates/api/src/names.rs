@@ -43,6 +43,9 @@ pub const ACCESS_NAMESPACE: &str = "allot-access";
 /// Annotation of such a ServiceAccount that changes when it loses permissions. In a logical cluster, the change ends
 /// the tokens and webhooks that the account created before.
 pub const ACCESS_EPOCH: &str = "allotment.dev/access-epoch";
+/// Annotation of such a ServiceAccount that says until when the tokens of each of its users work in a logical cluster.
+#[doc(hidden)]
+pub const ACCESS_USERS: &str = "allotment.dev/access-users";
 /// ServiceAccount in that namespace whose epoch is part of every token that a virtual cluster's Pods get.
 pub const POD_TOKENS_ACCOUNT: &str = "access-pods";
 /// Annotation with which admission signs an object in external mode.
@@ -67,9 +70,17 @@ pub const GRANTED_AT: &str = "cluster.openmcp.cloud/granted-at";
 /// AccessRequest annotation: UID of the Cluster that may contain the request's objects. It is set before the first
 /// object is created and removed after the last is deleted. Access counts as live while it is set.
 pub const LIVE_IN: &str = "cluster.openmcp.cloud/live-in";
-/// AccessRequest annotation: its subject has been a member of the namespace's Project, so the access ends with that.
+/// AccessRequest annotation: its holder has been a member of the namespace's Project, so the access ends with that.
 pub const FOR_MEMBER: &str = "cluster.openmcp.cloud/for-member";
-/// ClusterRequest annotation in which admission records the creator's user name.
+/// AccessRequest annotation: the JSON record of the last sign-in of each person who uses it.
+#[doc(hidden)]
+pub const SIGN_INS: &str = "cluster.openmcp.cloud/sign-ins";
+/// AccessRequest annotation: UID of the Secret that a Role lets the requester read.
+#[doc(hidden)]
+pub const READABLE_SECRET: &str = "cluster.openmcp.cloud/readable-secret";
+/// AccessRequest annotation that admission sets if the requester may reach only the clusters that they have created.
+pub const OWN_CLUSTERS_ONLY: &str = "allotment.dev/own-clusters-only";
+/// ClusterRequest and AccessPolicy annotation in which admission records the creator's user name.
 pub const CREATED_BY: &str = "allotment.dev/created-by";
 /// AccessRequest annotation: `namespace/name` of the Cluster in [`LIVE_IN`].
 pub const LIVE_IN_NAME: &str = "cluster.openmcp.cloud/live-in-name";

@@ -28,6 +28,11 @@ pub fn digest(text: &str) -> String {
     hex(&token_digest(text.as_bytes()))
 }
 
+/// Returns the name of the UserBlock for a user. A request can thus find its user's block with one read.
+pub fn block_name(user: &str) -> String {
+    format!("user-{:.20}", digest(user))
+}
+
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat()
 }

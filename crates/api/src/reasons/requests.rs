@@ -81,7 +81,8 @@ string_enums! {
         /// Granted: the Secret in `status.access.secretRef` contains working credentials.
         Success,
         /// Denied: the target is in another namespace, and no AccessPolicy there covers all requested rules. Ask the
-        /// owner of that namespace for an AccessPolicy.
+        /// owner of that namespace for an AccessPolicy. Also: the person has left the team or is blocked, or their role
+        /// does not cover the cluster.
         NotAllowed,
         /// Denied: a rule exceeds the permission ceiling of the Cluster's Purposes. The message names the rule.
         ExceedsCeiling,

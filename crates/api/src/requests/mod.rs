@@ -17,6 +17,7 @@ mod kind_config;
 mod local_config;
 mod offer;
 mod purpose;
+mod user_block;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -56,6 +57,7 @@ pub use kind_config::{KindConfig, KindConfigSpec, KindVersion};
 pub use local_config::{ProviderConfig, ProviderConfigSpec};
 pub use offer::{GrantedCluster, OFFERS_ANNOTATION, Offer, OfferReview};
 pub use purpose::{CeilingRule, CeilingScope, DeletionPolicy, Purpose, PurposeSpec, PurposeStatus, Strategy};
+pub use user_block::{UserBlock, UserBlockSpec};
 
 pub use crate::folding::Extensions;
 
@@ -74,6 +76,7 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
         also_served_as_v1(extended_crd::<AccessRequest, ExtendedAccessRequest>()),
         crd::<AccessPolicy>(),
         crd::<ClusterSnapshot>(),
+        crd::<UserBlock>(),
     ]
 }
 

@@ -12,6 +12,7 @@ const MAX_INVITATIONS: u32 = 1000;
 
 /// The later fields of a Project's spec.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct ProjectExtensions {
     /// Limits for all clusters of the team together. A change requires the verb `modify-spec-quota`. Lowering a limit
@@ -23,6 +24,15 @@ pub struct ProjectExtensions {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_INVITATIONS))]
     pub invitations: Vec<Invitation>,
+    /// The Purpose of the team's ClusterRequests that name none. Only an operator can change it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub default_purpose: Option<String>,
+    /// Time after a person's last sign-in at which their tokens in the team's clusters are suspended, as a Go duration.
+    /// With strict defaults, it defaults to `24h`. It does not apply to invited users.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub sign_in_timeout: Option<String>,
 }
 
 /// An invitation, and the login that it has led to.

@@ -32,7 +32,7 @@ pub struct Member {
     /// A subject and its roles.
     #[serde(flatten)]
     pub subject: Subject,
-    /// `owner`, `admin`, `viewer`, `project-group-assigner` or, in a Project, `uam`.
+    /// `owner`, `admin`, `viewer`, `project-group-assigner` or, in a Project, `creator` or `uam`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
     /// Additional roles.
@@ -54,6 +54,18 @@ pub enum Role {
     UserAccessManager,
     /// Adds projects to groups and removes them.
     Assigner,
+}
+
+impl Subject {
+    /// Returns whether the subject is this user, or one of these groups.
+    pub fn includes(&self, user: &str, groups: &[String]) -> bool {
+        match (self.kind.as_str(), &self.namespace) {
+            ("User", _) => self.name == user,
+            ("Group", _) => groups.contains(&self.name),
+            ("ServiceAccount", Some(namespace)) => user == format!("system:serviceaccount:{namespace}:{}", self.name),
+            _ => false,
+        }
+    }
 }
 
 impl Member {

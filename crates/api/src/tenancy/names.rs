@@ -40,6 +40,13 @@ pub const MODIFY_WHITELIST: &str = "modify-spec-tolerations-whitelist";
 /// Verb on Projects and ClusterRequests that allows changing `spec.quota`. Only a ClusterRoleBinding gives it.
 pub const MODIFY_QUOTA: &str = "modify-spec-quota";
 
+/// Verb on ClusterRequests and AccessRequests that limits a user to their own. It has no effect on a user who may also
+/// delete the whole collection.
+pub const MANAGE_OWN: &str = "manage-own";
+
+/// The role of a Project's member who creates clusters, and manages only those.
+pub const CREATOR: &str = "creator";
+
 /// Prefix of the user names that invitations give out. The Project's name and a colon follow it.
 pub const INVITED_PREFIX: &str = "invited:";
 /// Namespace of the ServiceAccounts through which invited users authenticate.
@@ -53,7 +60,13 @@ pub const VIEWER_ROLE: &str = "allotment:project-viewer";
 pub const REQUESTER_ROLE: &str = "allotment:project-requester";
 /// ClusterRole with which a Project's viewers read the requests in their namespace.
 pub const REQUEST_VIEWER_ROLE: &str = "allotment:project-request-viewer";
-/// The key in the ConfigMap `allot-system/landscape-made` that gives members those two roles, if it is `true`.
+/// ClusterRole that a Project's creators have in their namespace.
+pub const CREATOR_ROLE: &str = "allotment:project-creator";
+/// ClusterRole with which a Project's owners and user access managers block users in their namespace.
+pub const BLOCKER_ROLE: &str = "allotment:project-blocker";
+/// ClusterRole that replaces [`ADMIN_ROLE`] for a group that may contain a blocked user. It gives no Secrets.
+pub const GUARDED_ADMIN_ROLE: &str = "allotment:project-guarded-admin";
+/// The key in the ConfigMap `allot-system/landscape-made` that gives members the roles for requests, if it is `true`.
 pub const PROJECT_REQUESTS: &str = "projectRequests";
 /// ClusterRole for operators, with all custom verbs.
 pub const OPERATOR_ROLE: &str = "allotment:garden-operator";

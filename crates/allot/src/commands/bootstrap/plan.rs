@@ -52,6 +52,7 @@ const ORDER: &[GroupKind] = &[
     CLUSTER,
     GRANT,
     (GROUP, "AccessPolicy"),
+    (GROUP, "UserBlock"),
     ACCESS,
     CONTROL_PLANE,
     (PLANES_GROUP, "NestedEtcd"),
