@@ -43,11 +43,12 @@ impl Defaults {
         }
     }
 
-    /// Makes the scheduler only warn about the locations that these defaults do not rule out yet.
+    /// Turns off the rules in the snapshot that these defaults do not have yet.
     #[doc(hidden)]
     pub fn apply_to(self, snapshot: &mut Snapshot) {
         snapshot.allow_unknown_locations(self < Defaults::V0_4);
         snapshot.allow_any_platform_location(self < Defaults::V0_5);
+        snapshot.use_default_sign_in_timeout(self >= Defaults::V0_5);
     }
 
     /// Reads the platform's defaults.

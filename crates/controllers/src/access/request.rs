@@ -9,6 +9,7 @@ use std::time::Duration;
 use allotment_api::names::ACCESS_SECRET;
 use allotment_api::reasons::{AccessReason, EventReason};
 use allotment_api::requests::{AccessRequest, Cluster, Leftover};
+use allotment_core::access::people::account_users;
 use allotment_core::access::{
     AccessObserved, AccessPlan, Change, DriftCheck, LeftBehind, ObservedSecret, PrefixScan, RemoteObservation,
     RemoteState, TargetCluster, decide_access, enforced_prefixes,
@@ -60,9 +61,23 @@ pub(crate) struct AccessController {
     started: Timestamp,
     token_lifetime_secs: i64,
     /// The last successful check of the target cluster, by AccessRequest UID.
-    last_checks: Mutex<BTreeMap<String, DriftCheck>>,
+    last_checks: Mutex<BTreeMap<String, LastCheck>>,
     /// Recent prefix obstacles and their expiry, by Cluster UID and prefix. Waiting requests share one scan this way.
     obstacles: Mutex<BTreeMap<(String, String), (Timestamp, Obstacle)>>,
+}
+
+/// A successful check of the target cluster.
+struct LastCheck {
+    check: DriftCheck,
+    /// The standing of the account's users then. It changes without a new generation, such as with a UserBlock.
+    users: Option<String>,
+}
+
+/// A plan, and the inputs that it was made for.
+struct Decision {
+    request: Arc<AccessRequest>,
+    users: Option<String>,
+    plan: AccessPlan,
 }
 
 /// The reason why the first access under a prefix cannot be granted.
@@ -139,11 +154,13 @@ impl AccessController {
         }
     }
 
-    fn decide(&self, key: &ObjectKey, observation: &Observation) -> Option<(Arc<AccessRequest>, AccessPlan)> {
+    fn decide(&self, key: &ObjectKey, observation: &Observation) -> Option<Decision> {
         let state = self.cache.read();
         let request = state.access.get(key)?.clone();
         let uid = request.uid().unwrap_or_default();
         let facts = secret_facts(&state, key, &request, &uid);
+        let users = account_users(&state.snapshot, &request);
+        let looked = self.last_checks().get(&uid).filter(|last| last.users == users).map(|last| last.check);
         let observed = AccessObserved {
             request: &request,
             inside: match observation {
@@ -154,7 +171,7 @@ impl AccessController {
                 Observation::Read(read) => RemoteObservation::Read(read),
             },
             secret: facts.as_ref(),
-            looked: self.last_checks().get(&uid).copied(),
+            looked,
             now: self.env.now(),
             token_lifetime_secs: self.token_lifetime_secs,
         };
@@ -163,7 +180,7 @@ impl AccessController {
             false => allotment_core::access::decide_unadmitted_access(&state.snapshot, &observed),
         };
         drop(state);
-        Some((request, plan))
+        Some(Decision { request, users, plan })
     }
 
     /// Returns the requeue delay for an unreachable cluster. It doubles with each attempt after a start.
@@ -171,7 +188,7 @@ impl AccessController {
         self.env.now().duration_since(self.started).unsigned_abs().clamp(MIN_RETRY_INTERVAL, RETRY_INTERVAL)
     }
 
-    fn last_checks(&self) -> MutexGuard<'_, BTreeMap<String, DriftCheck>> {
+    fn last_checks(&self) -> MutexGuard<'_, BTreeMap<String, LastCheck>> {
         self.last_checks.lock().ignore_poison()
     }
 
@@ -180,7 +197,7 @@ impl AccessController {
     }
 
     /// Records the result of a completed reconcile: the target cluster is in sync or no longer exists.
-    fn record_check(&self, request: &AccessRequest, observation: &Observation) {
+    fn record_check(&self, request: &AccessRequest, users: Option<String>, observation: &Observation) {
         let uid = request.uid().unwrap_or_default();
         match observation {
             Observation::Read(_) => {
@@ -189,7 +206,8 @@ impl AccessController {
                     uid.bytes().fold(0, |hash, byte| (hash * 31 + i64::from(byte)) % DRIFT_CHECK_SPREAD_MILLIS),
                 );
                 let at = self.env.now().saturating_sub(spread).unwrap_or(Timestamp::MIN);
-                self.last_checks().insert(uid, DriftCheck { generation: request.metadata.generation, at });
+                let check = DriftCheck { generation: request.metadata.generation, at };
+                self.last_checks().insert(uid, LastCheck { check, users });
             }
             Observation::Gone => _ = self.last_checks().remove(&uid),
             Observation::NotRead | Observation::Unreachable(_) | Observation::NotEnforced(..) => {}
@@ -408,10 +426,12 @@ impl AccessController {
     ) -> Result<Next, ReconcileError> {
         let mut observation = Observation::NotRead;
         for _ in 0..MAX_STEPS {
-            let Some((request, plan)) = self.decide(key, &observation) else { return Ok(Next::Change) };
+            let Some(Decision { request, users, plan }) = self.decide(key, &observation) else {
+                return Ok(Next::Change);
+            };
             match plan {
                 AccessPlan::Done { again } => {
-                    self.record_check(&request, &observation);
+                    self.record_check(&request, users, &observation);
                     let unreachable = matches!(observation, Observation::Unreachable(_) | Observation::NotEnforced(..))
                         .then(|| self.retry_interval());
                     let again = again.map(|at| self.env.until(at)).into_iter().chain(unreachable).min();
@@ -450,8 +470,8 @@ impl AccessController {
                     self.write_secret(&request, secret::empty(&request, &secret, &cluster)).await?;
                 }
                 AccessPlan::DeleteSecret { key: secret, uid } => {
-                    // Revoke first, so that the provider cannot access a later Secret with the same name.
-                    self.revoke_provider_access(&request).await?;
+                    // Revoke first, so that nobody can access a later Secret with the same name.
+                    self.revoke_secret_roles(&request).await?;
                     self.delete_secret(&secret, &uid).await?;
                     self.cache.evict::<AccessSecret>(&secret, &uid);
                 }
@@ -463,7 +483,7 @@ impl AccessController {
                 }
                 AccessPlan::LeaveBehind { left, write } => {
                     self.report_leftovers(&request, &left).await?;
-                    self.revoke_provider_access(&request).await?;
+                    self.revoke_secret_roles(&request).await?;
                     self.executor.apply(&write).await?;
                     observation = Observation::NotRead;
                 }
@@ -473,7 +493,7 @@ impl AccessController {
                     return Ok(Next::Change);
                 }
                 AccessPlan::Forget(write) => {
-                    self.revoke_provider_access(&request).await?;
+                    self.revoke_secret_roles(&request).await?;
                     self.executor.apply(&write).await?;
                     // The request may move to a different Cluster next.
                     observation = Observation::NotRead;

@@ -7,6 +7,7 @@ use allotment_api::names::{ACCESS_REQUEST, HEARTBEAT, SYSTEM_NAMESPACE};
 use allotment_api::requests::{
     AccessPolicy, Cluster, ClusterProvider, ClusterRequestGrant, ClusterSnapshot, ExistingConfig,
     ExtendedAccessRequest, ExtendedClusterRequest, ExtendedPurpose, KindConfig, ProviderConfig, TraitEquivalence,
+    UserBlock,
 };
 use allotment_core::instance::Instance;
 use allotment_core::nodes::validation::is_local;
@@ -148,6 +149,7 @@ fn register_watches(registry: &mut Registry, cache: &Arc<RequestsCache>) {
     registry.watch_with(cache, WatchOptions::default(), ExtendedClusterRequest::fold);
     registry.watch::<ClusterRequestGrant, _>(cache);
     registry.watch::<AccessPolicy, _>(cache);
+    registry.watch::<UserBlock, _>(cache);
     registry.watch_with(cache, WatchOptions::default(), ExtendedAccessRequest::fold);
 
     let secrets = WatchOptions::default().labels(ACCESS_REQUEST);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use allotment_api::catalog::{Shoot, Stored};
 use allotment_api::placement::Seed;
+use allotment_api::requests::UserBlock;
 use allotment_api::tenancy::names::PROJECT_REQUESTS;
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_core::tenancy::{RbacObject, Resource, Snapshot, TeamKind};
@@ -28,6 +29,7 @@ pub(super) struct State {
     groups: ObjectCache<ProjectGroup>,
     bindings: ObjectCache<SeedBinding>,
     seeds: ObjectCache<Seed>,
+    blocks: ObjectCache<UserBlock>,
     shoots: ObjectCache<ShootLocation>,
     namespaces: ObjectCache<Namespace>,
     config_maps: ObjectCache<ConfigMap>,
@@ -64,7 +66,10 @@ impl From<Stored<Shoot>> for ShootLocation {
 
 impl State {
     pub(super) fn new(trust: Trust) -> Self {
-        State { trust, ..State::default() }
+        let mut snapshot = Snapshot::default();
+        // Only an external API server can store objects without admission.
+        snapshot.set_external(trust.0.is_some());
+        State { snapshot, trust, ..State::default() }
     }
 
     fn check_admission(&mut self, kind: TeamKind, name: &str, team: Option<&impl Serialize>) {
@@ -136,6 +141,16 @@ impl Cached<State> for Seed {
 
     fn index(state: &mut State, change: &Change<Self>) {
         state.snapshot.set_seed(&change.key.name, change.after.clone());
+    }
+}
+
+impl Cached<State> for UserBlock {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
+        &mut state.blocks
+    }
+
+    fn index(state: &mut State, change: &Change<Self>) {
+        state.snapshot.set_block(&change.key, change.after.as_ref().map(|block| &block.spec));
     }
 }
 

@@ -21,7 +21,7 @@ use crate::framework::{
     with_timeout,
 };
 
-/// Maximum writes per reconcile. A new project with every role needs fourteen.
+/// Maximum writes per reconcile. A new project with every role needs twenty.
 const MAX_STEPS: usize = 32;
 /// Requeue delay after the API server contradicted the cache.
 const STALE_CACHE_DELAY: Duration = Duration::from_secs(1);

@@ -5,6 +5,7 @@ use std::convert::identity;
 use allotment_api::catalog::{Shoot, Stored};
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::placement::Seed;
+use allotment_api::requests::UserBlock;
 use allotment_api::tenancy::names::MEMBER_RBAC;
 use allotment_api::tenancy::{ExtendedProject, ProjectGroup, SeedBinding};
 use allotment_core::tenancy::{decide_binding, decide_group, decide_project, decide_taints};
@@ -27,6 +28,7 @@ pub(crate) fn register(registry: &mut Registry, trust: Trust) {
     registry.watch::<ProjectGroup, _>(&cache);
     registry.watch::<SeedBinding, _>(&cache);
     registry.watch::<Seed, _>(&cache);
+    registry.watch::<UserBlock, _>(&cache);
     registry.watch::<Namespace, _>(&cache);
     registry.watch_with(&cache, WatchOptions::<ConfigMap>::default().namespace(SYSTEM_NAMESPACE), identity);
     let shoots = WatchOptions::<Stored<Shoot>>::default().page_size(SHOOT_PAGE_SIZE);

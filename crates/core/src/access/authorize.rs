@@ -13,6 +13,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use super::method::{AccessMethod, select_method};
 use super::plan::TargetCluster;
 use super::reserved_rules::{creator_groups, is_open_to};
+use super::sign_ins::{account_users, suspension_time};
 use super::status::is_approved;
 use crate::api_groups::{CRD_RESOURCE, Holdings};
 use crate::fleet;
@@ -36,6 +37,10 @@ pub(crate) struct Allowed {
     pub(crate) method: AccessMethod,
     /// Set if the prefix must be verified before access is granted.
     pub(crate) unverified: Option<UnverifiedPrefix>,
+    /// The standing of the people who use the access, which a logical cluster enforces.
+    pub(crate) users: Option<String>,
+    /// When such a cluster suspends the tokens of the one person who uses the access.
+    pub(crate) suspension: Option<Timestamp>,
 }
 
 /// A tenant's prefix that has not been checked against existing objects in the target cluster.
@@ -73,7 +78,7 @@ pub(crate) fn authorize(snapshot: &Snapshot, request: &AccessRequest, now: Times
         return Err(refused);
     }
     let reference = reference(request)?;
-    super::personal::check_subject(snapshot, request)?;
+    super::holders::check(snapshot, request)?;
     check_access_policies(snapshot, request, &reference)?;
     let (key, cluster, prefix) = match &reference {
         Reference::Cluster(key) => {
@@ -119,7 +124,11 @@ pub(crate) fn authorize(snapshot: &Snapshot, request: &AccessRequest, now: Times
         let mark_verified = mark_prefix_verified(cluster, tenant)?;
         Some(UnverifiedPrefix { prefix: prefix.clone(), tenant: tenant.to_owned(), mark_verified })
     });
-    Ok(Allowed { target: TargetCluster { key, uid }, dedicated, prefix, method, unverified })
+    let (users, suspension) = match super::personal::is_logical(cluster) {
+        true => (account_users(snapshot, request), suspension_time(snapshot, request)),
+        false => (None, None),
+    };
+    Ok(Allowed { target: TargetCluster { key, uid }, dedicated, prefix, method, unverified, users, suspension })
 }
 
 /// Returns why a permission ceiling would deny the AccessRequest, if it would.

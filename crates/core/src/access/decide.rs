@@ -20,7 +20,7 @@ use super::plan::{
 };
 use super::remote_objects::{Changes, Subject};
 use super::status::{self, Outcome};
-use super::{delegated, remote_objects};
+use super::{delegated, holders, remote_objects, secret_reader};
 use crate::metadata::{
     annotate, apply_metadata_with_labels, has_finalizer, is_forced, remove_finalizer, whole_seconds,
 };
@@ -55,10 +55,14 @@ pub fn decide_access(snapshot: &Snapshot, observed: &AccessObserved<'_>) -> Acce
     if let Some(plan) = revoke_if_moved(snapshot, observed, &allowed) {
         return plan;
     }
+    if let Some(plan) = holders::mark_member(snapshot, request).or_else(|| secret_reader::decide(snapshot, observed)) {
+        return plan;
+    }
     match &allowed.method {
         AccessMethod::Token => decide_platform_access(observed, &allowed, uid, Some(Subject::ServiceAccount)),
-        AccessMethod::Personal(subject) => super::personal::mark_member(snapshot, request)
-            .unwrap_or_else(|| decide_platform_access(observed, &allowed, uid, Some(Subject::Personal(subject)))),
+        AccessMethod::Personal(subject) => {
+            decide_platform_access(observed, &allowed, uid, Some(Subject::Personal(subject)))
+        }
         AccessMethod::Oidc(user) => decide_platform_access(observed, &allowed, uid, Some(Subject::User(user))),
         AccessMethod::ExistingOidc => decide_platform_access(observed, &allowed, uid, None),
         AccessMethod::Provider(provider) => delegated::fulfil(snapshot, observed, &allowed, provider),
@@ -208,13 +212,15 @@ fn grant(
         return AccessPlan::Record(write);
     }
     let is_applied = is_granted(request) && observes_current(request);
-    let Changes { revocations, grants } = remote_objects::changes(request, uid, subject, state, is_applied);
+    let users = allowed.users.as_deref();
+    let Changes { revocations, grants } = remote_objects::changes(request, uid, subject, users, state, is_applied);
     if !revocations.is_empty() || !grants.is_empty() {
         return AccessPlan::Change { cluster: allowed.target.clone(), takes: revocations, gives: grants };
     }
     match subject {
         Subject::Personal(subject) => {
-            report(observed, &Outcome::Personal(subject), Some(next_check(observed.now, ttl_end(request))))
+            let outcome = Outcome::Personal { subject, suspension: allowed.suspension };
+            report(observed, &outcome, Some(next_check(observed.now, ttl_end(request))))
         }
         Subject::ServiceAccount => deliver(observed, allowed, uid, None, state),
         Subject::User(user) => deliver(observed, allowed, uid, Some(user), state),
@@ -247,7 +253,8 @@ fn deliver(
         (Some(secret), _) => {
             let again = next_check(observed.now, secret_deadline(secret, ttl_end(request)));
             let user = user.filter(|_| !request.spec.permissions.is_empty()).map(|user| user.name.as_str());
-            report(observed, &Outcome::Granted(access_info(request, secret, &allowed.target), user), Some(again))
+            let access = access_info(request, secret, &allowed.target);
+            report(observed, &Outcome::Granted { access, user, suspension: allowed.suspension }, Some(again))
         }
         (None, None) => AccessPlan::Mint {
             cluster: allowed.target.clone(),
@@ -500,6 +507,9 @@ pub(super) fn revocation_annotations(
 ) -> BTreeMap<&'static str, Option<String>> {
     let removed = [names::LIVE_IN, names::LIVE_IN_NAME, names::GRANTED_AT, names::ACCESS_SECRET];
     let mut annotations: BTreeMap<&str, Option<String>> = removed.into_iter().map(|name| (name, None)).collect();
+    if crate::metadata::annotation(metadata, names::READABLE_SECRET).is_some() {
+        annotations.insert(names::READABLE_SECRET, None);
+    }
     if reason == Some(AccessReason::Expired) {
         annotations.insert(names::EXPIRED, metadata.generation.map(|generation| generation.to_string()));
     }

@@ -86,9 +86,22 @@ pub(crate) fn fulfil(
 /// The provider must not create Secrets: Kubernetes would fill a token Secret with the token of any ServiceAccount that
 /// it names.
 pub fn secret_rbac(request: &AccessRequest, provider: &str, secret: &str) -> Vec<Value> {
+    let account = names::provider_object(provider);
+    let subject = json!({ "kind": "ServiceAccount", "name": account, "namespace": names::SYSTEM_NAMESPACE });
+    render_secret_role(request, "", secret, &["get", "update", "patch"], subject)
+}
+
+/// Returns a Role with `verbs` on one Secret, and its binding to `subject`. The AccessRequest owns both.
+pub(super) fn render_secret_role(
+    request: &AccessRequest,
+    suffix: &str,
+    secret: &str,
+    verbs: &[&str],
+    subject: Value,
+) -> Vec<Value> {
     let metadata = &request.metadata;
     let uid = metadata.uid.as_deref().unwrap_or_default();
-    let name = format!("access-{uid}");
+    let name = format!("access-{uid}{suffix}");
     let owned = json!({
         "name": name, "namespace": metadata.namespace,
         "ownerReferences": [{ "apiVersion": names::API_VERSION, "kind": Kind::AccessRequest.as_str(),
@@ -97,13 +110,11 @@ pub fn secret_rbac(request: &AccessRequest, provider: &str, secret: &str) -> Vec
     let rbac = "rbac.authorization.k8s.io";
     vec![
         json!({ "apiVersion": format!("{rbac}/v1"), "kind": "Role", "metadata": owned, "rules": [
-            { "apiGroups": [""], "resources": ["secrets"], "resourceNames": [secret],
-                "verbs": ["get", "update", "patch"] },
+            { "apiGroups": [""], "resources": ["secrets"], "resourceNames": [secret], "verbs": verbs },
         ] }),
         json!({ "apiVersion": format!("{rbac}/v1"), "kind": "RoleBinding", "metadata": owned,
             "roleRef": { "apiGroup": rbac, "kind": "Role", "name": name },
-            "subjects": [{ "kind": "ServiceAccount", "name": names::provider_object(provider),
-                "namespace": names::SYSTEM_NAMESPACE }] }),
+            "subjects": [subject] }),
     ]
 }
 

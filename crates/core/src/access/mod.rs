@@ -8,11 +8,13 @@
 //! a label and a condition, then validates the provider's response.
 
 mod authorize;
+pub(crate) mod blocks;
 mod crd_names;
 mod decide;
 mod default_ceiling;
 mod delegated;
 mod deprecated;
+mod holders;
 mod interception;
 mod leftovers;
 mod method;
@@ -27,6 +29,8 @@ pub mod redact;
 pub mod released;
 mod remote_objects;
 pub mod reserved_rules;
+mod secret_reader;
+mod sign_ins;
 mod status;
 
 pub use authorize::exceeded_ceiling;
@@ -48,6 +52,17 @@ pub use plan::{
 };
 pub use rbac_isolation::ClusterScopedWrite;
 pub use remote_objects::OBJECT_PREFIX;
+
+/// The rules for the access of people.
+#[doc(hidden)]
+pub mod people {
+    pub use super::blocks::describe_block;
+    pub use super::holders::{OWN_TOKEN_SUFFIX, holder_of, namespaces_of};
+    pub use super::secret_reader::secret_reader_rbac;
+    pub use super::sign_ins::{
+        DEFAULT_SIGN_IN_TIMEOUT, Visitor, account_users, decide_sign_in, has_signed_in, known_groups,
+    };
+}
 
 #[doc(hidden)]
 pub use {prefix_policy as guard, redact as why};

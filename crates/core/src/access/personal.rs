@@ -3,24 +3,19 @@
 //! Such access has a ServiceAccount in its cluster, like any other, but no Secret. Its roles are bound to a group that
 //! only the personal tokens of that account have.
 
-use std::collections::BTreeMap;
-
 use allotment_api::hosts::FINALIZER as VIRTUAL_FINALIZER;
 use allotment_api::names::{self, LOCAL_FINALIZER};
 use allotment_api::reasons::AccessReason;
 use allotment_api::requests::{AccessRequest, AccessSubject, Cluster, SubjectKind};
-use allotment_api::tenancy::names::team_of_invited;
-use allotment_api::tenancy::{InvitationState, Role};
 use k8s_openapi::jiff::Timestamp;
 
+use super::TargetCluster;
 use super::authorize::{Refused, annotation, authorize, ttl_end};
 use super::decide::is_granted;
+use super::holders::is_own;
 use super::remote_objects::object_name;
-use super::{AccessPlan, TargetCluster};
-use crate::metadata::{annotate, has_finalizer};
+use crate::metadata::has_finalizer;
 use crate::requests::Snapshot;
-use crate::tenancy::{Team, TeamKind};
-use crate::write::Kind;
 
 /// What a personal token needs to say.
 #[doc(hidden)]
@@ -80,56 +75,8 @@ pub(super) fn group(uid: &str) -> String {
     format!("{}:{}", names::ACCESS_NAMESPACE, object_name(uid))
 }
 
-/// Refuses a subject whose login has ended, or who was a member of the namespace's team and is none now.
-pub(super) fn check_subject(snapshot: &Snapshot, request: &AccessRequest) -> Result<(), Refused> {
-    let extensions = snapshot.extensions.access.of(request);
-    let Some(subject) = &extensions.subject else { return Ok(()) };
-    let refuse = |cause: String| Err(Refused::new(AccessReason::NotAllowed, format!("{subject} {cause}")));
-    if let Some(name) = team_of_invited(&subject.name) {
-        // A later team with the same name must not inherit the access.
-        let team = snapshot
-            .team(name)
-            .filter(|it| it.project.metadata.creation_timestamp <= request.metadata.creation_timestamp);
-        let mut invitations = team.iter().flat_map(|team| &team.extensions.invitations);
-        if !invitations.any(|it| it.user == subject.name && it.state != InvitationState::Ended) {
-            return refuse(format!("has no login or invitation of team {name}; delete the AccessRequest"));
-        }
-    }
-    if annotation(request, names::FOR_MEMBER).is_some() && !is_member(snapshot, request, subject) {
-        return refuse("was removed from the team, or lost the role; delete the AccessRequest".to_owned());
-    }
-    Ok(())
-}
-
 pub(super) fn check_cluster(cluster: &Cluster) -> Result<(), Refused> {
     let message =
         "spec.subject is available only for logical and virtual clusters; create the AccessRequest without it";
     if is_logical(cluster) { Ok(()) } else { Err(Refused::new(AccessReason::AccessTypeNotSupported, message)) }
-}
-
-/// Records that the subject is a member, so that the access ends with the membership. A guest's access has no mark.
-pub(super) fn mark_member(snapshot: &Snapshot, request: &AccessRequest) -> Option<AccessPlan> {
-    let extensions = snapshot.extensions.access.of(request);
-    let subject = extensions.subject.as_ref().filter(|_| annotation(request, names::FOR_MEMBER).is_none())?;
-    let mark = BTreeMap::from([(names::FOR_MEMBER, Some("true".to_owned()))]);
-    is_member(snapshot, request, subject)
-        .then(|| AccessPlan::Record(annotate(Kind::AccessRequest, &request.metadata, &mark)))
-}
-
-fn is_own(request: &AccessRequest, subject: &AccessSubject) -> bool {
-    subject.kind == SubjectKind::User
-        && request.spec.requested_by.as_ref().is_some_and(|it| it.username == subject.name)
-}
-
-/// Users who request their own access need a role that allows that, which one of their groups can have.
-fn is_member(snapshot: &Snapshot, request: &AccessRequest, subject: &AccessSubject) -> bool {
-    let Some(team) = snapshot.team_in(request.metadata.namespace.as_deref().unwrap_or_default()) else { return false };
-    let (roles, groups) = match &request.spec.requested_by {
-        Some(requester) if is_own(request, subject) => (&[Role::Owner, Role::Admin][..], &requester.groups[..]),
-        _ => (TeamKind::Project.roles(), &[][..]),
-    };
-    Team::from(&*team.project).subjects(roles).into_iter().any(|member| {
-        (member.kind == subject.kind.as_str() && member.name == subject.name)
-            || (member.kind == "Group" && groups.contains(&member.name))
-    })
 }

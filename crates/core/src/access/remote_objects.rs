@@ -115,15 +115,22 @@ pub(crate) struct Changes {
 /// Returns the next changes that move `state` toward the desired state. They are empty once it has converged.
 ///
 /// `is_applied` says that the cluster has accepted the current spec before, so that any difference is drift.
+/// `users` is the account's list of the people who use it.
 pub(crate) fn changes(
     request: &AccessRequest,
     uid: &str,
     subject: Subject<'_>,
+    users: Option<&str>,
     state: &RemoteState,
     is_applied: bool,
 ) -> Changes {
     let generation = request.metadata.generation.unwrap_or(1);
-    let desired = desired(request, uid, subject);
+    let mut desired = desired(request, uid, subject);
+    if let Some(users) = users
+        && let Some(account) = desired.iter_mut().find(|object| is_account(object))
+    {
+        account["metadata"]["annotations"][names::ACCESS_USERS] = users.into();
+    }
     let current: BTreeMap<ObjectId<'_>, &Value> =
         state.objects.iter().map(|object| (object_id(object), object)).collect();
     let desired_ids: BTreeSet<ObjectId<'_>> = desired.iter().map(object_id).collect();
@@ -167,17 +174,15 @@ pub(crate) fn changes(
     let loses_rules = !narrowed.is_empty() || obsolete.iter().any(|object| !rules(object).is_empty());
     let account = desired.iter().find(|object| is_account(object));
     let account = account.and_then(|account| Some((account, *current.get(&object_id(account))?)));
-    let epoch = account.and_then(|(account, existing)| {
+    let account_change = account.and_then(|(account, existing)| {
         let is_lowering = epoch(existing).is_some_and(|epoch| epoch.ends_with(LOWERING));
         // The first change records the loss across a crash. The second ends what was obtained in between.
-        let epoch = match (is_lowering, loses_rules) {
-            (false, true) if !is_applied => format!("{generation}{LOWERING}"),
-            (true, false) => generation.to_string(),
-            _ => return None,
+        let next_epoch = match (is_lowering, loses_rules) {
+            (false, true) if !is_applied => Some(format!("{generation}{LOWERING}")),
+            (true, false) => Some(generation.to_string()),
+            _ => None,
         };
-        let mut account = with_epoch(account, epoch);
-        account["metadata"]["uid"] = existing["metadata"]["uid"].clone();
-        Some(Change::Apply(account))
+        update_account(account, existing, next_epoch)
     });
     let losses = obsolete.into_iter().map(delete).chain(narrowed.into_iter().map(Change::Apply));
     let needed = |name: &String| match subject {
@@ -194,9 +199,31 @@ pub(crate) fn changes(
     });
     let additions = new_namespaces.map(Change::Create).chain(widened.into_iter().map(Change::Apply));
     Changes {
-        revocations: epoch.into_iter().chain(losses).collect(),
+        revocations: account_change.into_iter().chain(losses).collect(),
         grants: additions.chain(created.into_iter().map(Change::Create)).collect(),
     }
+}
+
+/// Returns the write that gives an account a new epoch, or the desired list of users.
+fn update_account(desired: &Value, existing: &Value, next_epoch: Option<String>) -> Option<Change> {
+    let users = users_of(desired);
+    if next_epoch.is_none() && users == users_of(existing) {
+        return None;
+    }
+    // An apply removes the epoch if it omits it, but not a list that the account was created with.
+    let mut account = match next_epoch.or(epoch(existing).map(str::to_owned)) {
+        Some(epoch) => with_epoch(desired, epoch),
+        None => desired.clone(),
+    };
+    if users != users_of(existing) {
+        account["metadata"]["annotations"][names::ACCESS_USERS] = users.into();
+    }
+    account["metadata"]["uid"] = existing["metadata"]["uid"].clone();
+    Some(Change::Apply(account))
+}
+
+fn users_of(account: &Value) -> &str {
+    account["metadata"]["annotations"][names::ACCESS_USERS].as_str().unwrap_or_default()
 }
 
 /// Returns the deletions for all objects. The ServiceAccount comes first, which invalidates its tokens immediately.

@@ -5,7 +5,7 @@
 
 use allotment_api::names;
 use allotment_api::reasons::{AccessReason, ConditionType, Verdict};
-use allotment_api::requests::{AccessInfo, AccessRequest, AccessRequestStatus};
+use allotment_api::requests::{AccessInfo, AccessRequest, AccessRequestStatus, AccessSubject};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
@@ -22,10 +22,10 @@ const ALLOWED: &str = "Allowed";
 
 /// The outcome to report.
 pub(crate) enum Outcome<'a> {
-    /// The platform granted the access. Holds the bound user name for OIDC access.
-    Granted(AccessInfo, Option<&'a str>),
+    /// The platform granted the access. `user` is the bound name for OIDC access.
+    Granted { access: AccessInfo, user: Option<&'a str>, suspension: Option<Timestamp> },
     /// The platform granted personal access to this subject. There is no Secret.
-    Personal(&'a allotment_api::requests::AccessSubject),
+    Personal { subject: &'a AccessSubject, suspension: Option<Timestamp> },
     /// The request is approved and delegated. Holds the result of checking the provider's response.
     Approved(Result<(), Refused>),
     /// The request is denied or pending.
@@ -76,16 +76,22 @@ fn desired(
     let generation = request.metadata.generation;
     let with_user;
     let (reason, message) = match outcome {
-        Outcome::Granted(_, Some(user)) => {
+        Outcome::Granted { user: Some(user), .. } => {
             with_user = format!("Cluster is ready; the permissions are bound to user {user:?}");
             (AccessReason::Success, with_user.as_str())
         }
-        Outcome::Personal(subject) => {
-            with_user =
-                format!("Cluster is ready; {subject} gets a kubeconfig with `allot login` and `allot get kubeconfig`");
+        Outcome::Granted { user: None, suspension, .. } => {
+            with_user = format!("Cluster is ready{}", describe_suspension(*suspension));
             (AccessReason::Success, with_user.as_str())
         }
-        Outcome::Granted(_, None) | Outcome::Approved(Ok(())) => (AccessReason::Success, "Cluster is ready"),
+        Outcome::Personal { subject, suspension } => {
+            with_user = format!(
+                "Cluster is ready; {subject} gets a kubeconfig with `allot login` and `allot get kubeconfig`{}",
+                describe_suspension(*suspension)
+            );
+            (AccessReason::Success, with_user.as_str())
+        }
+        Outcome::Approved(Ok(())) => (AccessReason::Success, "Cluster is ready"),
         Outcome::Approved(Err(refused)) => (refused.reason, refused.message.as_str()),
         Outcome::Refused(refused) => (refused.reason, refused.message.as_str()),
     };
@@ -93,8 +99,8 @@ fn desired(
     let mut desired_conditions = vec![DesiredCondition::new(ConditionType::Ready, granted, reason.as_str(), message)];
     let was_approved = ConditionType::Approved.is_true(&old.conditions);
     let (provided, access) = match outcome {
-        Outcome::Granted(access, _) => (false, Some(access.clone())),
-        Outcome::Personal(_) => (false, None),
+        Outcome::Granted { access, .. } => (false, Some(access.clone())),
+        Outcome::Personal { .. } => (false, None),
         Outcome::Approved(_) => {
             let provider = delegated_provider(request).unwrap_or_default();
             let message =
@@ -130,6 +136,11 @@ fn desired(
         conditions,
         access,
     }
+}
+
+fn describe_suspension(time: Option<Timestamp>) -> String {
+    let describe = |time| format!("; from {time}, the user's tokens are suspended until they sign in again");
+    time.map(describe).unwrap_or_default()
 }
 
 /// Restores the stored order, which the API server determines when it merges two managers' applies.

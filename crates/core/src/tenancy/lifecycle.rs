@@ -13,7 +13,7 @@ use serde_json::json;
 use super::plan::{MAX_MESSAGE_NAMES, ready};
 use super::roles::{
     decide_roles, render_expiring_role, render_login_roles, render_namespace_roles, render_object_roles,
-    render_request_roles, without_new_subjects,
+    render_request_roles, without_blocked, without_new_subjects,
 };
 use super::snapshot::in_namespace;
 use super::{Action, Plan, Precondition, Resource, Snapshot, Team, TeamKind};
@@ -86,7 +86,8 @@ impl<'a> Lifecycle<'a> {
                 return Some(self.create_namespace());
             }
         }
-        let mut roles = if self.has_namespace() { render_namespace_roles(team) } else { Vec::new() };
+        let guarded = self.snapshot.guarded_groups(&team.namespace);
+        let mut roles = if self.has_namespace() { render_namespace_roles(team, &guarded) } else { Vec::new() };
         if self.has_namespace() && self.snapshot.project_requests {
             roles.extend(render_request_roles(team));
         }
@@ -95,6 +96,7 @@ impl<'a> Lifecycle<'a> {
         {
             roles.extend(render_login_roles(team, &ProjectExtensions::of(project).invitations));
         }
+        roles = without_blocked(self.snapshot, team, roles);
         if self.snapshot.unadmitted.contains(&team.key) {
             roles = without_new_subjects(self.snapshot, &team.key, roles);
         }

@@ -2,11 +2,11 @@
 //!
 //! Each object is named `allotment:<kind>:<name>:<role>` and exists only while a subject has the role.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use allotment_api::catalog::GROUP;
-use allotment_api::tenancy::{Invitation, InvitationState, Role, names};
+use allotment_api::tenancy::{Invitation, InvitationState, Role, Subject as TeamSubject, names};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, PolicyRule, RoleBinding, RoleRef, Subject};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -91,7 +91,7 @@ pub(super) fn team_of(object_name: &str) -> Option<TeamKey> {
 /// Returns the name of the ClusterRoleBinding through which the owners of a deleted team can still read its name.
 #[doc(hidden)]
 pub fn owner_binding_name(team: &TeamKey) -> String {
-    object_name(team, Role::Owner)
+    object_name(team, Role::Owner.as_str())
 }
 
 /// Plans the next write towards `desired`. It revokes before it grants.
@@ -143,7 +143,7 @@ pub(super) fn decide_leftover_roles(snapshot: &Snapshot, team: &TeamKey) -> Opti
 pub(super) fn render_expiring_role(team: &Team<'_>, now: Timestamp) -> Vec<RbacObject> {
     let Some(owners) = subjects(team, &[Role::Owner]) else { return Vec::new() };
     let annotations = Some([(EXPIRES_AT.to_owned(), (now + DELETION_GRACE).to_string())].into());
-    render_role(team, ObjectMeta { annotations, ..metadata(team, Role::Owner) }, &[], owners)
+    render_role(team, ObjectMeta { annotations, ..metadata(team, Role::Owner.as_str()) }, &[], owners)
 }
 
 /// Returns the objects that give access to the Project or ProjectGroup itself.
@@ -158,7 +158,10 @@ pub(super) fn render_object_roles(team: &Team<'_>) -> Vec<RbacObject> {
             (Role::Assigner, TeamKind::Project) => &[names::ASSIGN_PROJECTS],
             (Role::Assigner, TeamKind::Group) => &["update", "patch", names::ASSIGN_PROJECTS],
         };
-        objects.extend(render_role(team, metadata(team, role), verbs, subjects));
+        objects.extend(render_role(team, metadata(team, role.as_str()), verbs, subjects));
+    }
+    if let Some(creators) = stored_subjects(team.creators()) {
+        objects.extend(render_role(team, metadata(team, names::CREATOR), &[], creators));
     }
     objects
 }
@@ -194,7 +197,7 @@ pub(super) fn render_login_roles(team: &Team<'_>, invitations: &[Invitation]) ->
         let (name, namespace) = (invitation.account(&team.key.name), Some(names::LOGIN_NAMESPACE.to_owned()));
         let account = Subject { api_group: None, kind: "ServiceAccount".to_owned(), name, namespace };
         let name = Some(login_binding_name(&team.key.name, invitation));
-        bind_rule(ObjectMeta { name, ..metadata(team, Role::Owner) }, rule, vec![account])
+        bind_rule(ObjectMeta { name, ..metadata(team, Role::Owner.as_str()) }, rule, vec![account])
     };
     let is_own = |it: &&Invitation| names::team_of_invited(&it.user) == Some(&team.key.name);
     invitations.iter().filter(|it| it.state == InvitationState::Accepted).filter(is_own).flat_map(render).collect()
@@ -206,34 +209,66 @@ pub fn login_binding_name(project: &str, invitation: &Invitation) -> String {
     format!("{NAME_PREFIX}project:{project}:login{}", invitation.account(""))
 }
 
-/// Returns the RoleBindings that give access to the team's namespace.
-pub(super) fn render_namespace_roles(team: &Team<'_>) -> Vec<RbacObject> {
-    render_bindings(team, "", names::ADMIN_ROLE, names::VIEWER_ROLE)
+/// Returns the RoleBindings that give access to the team's namespace. The groups in `guarded` get no Secrets.
+pub(super) fn render_namespace_roles(team: &Team<'_>, guarded: &BTreeSet<&str>) -> Vec<RbacObject> {
+    let is_guarded = |subject: &&TeamSubject| subject.kind == "Group" && guarded.contains(subject.name.as_str());
+    let (guarded_admins, admins) = team.subjects(&[Role::Admin, Role::Owner]).into_iter().partition(is_guarded);
+    let bindings = [
+        render_binding(team, "admin", names::ADMIN_ROLE, admins),
+        render_binding(team, "admin-guarded", names::GUARDED_ADMIN_ROLE, guarded_admins),
+        render_binding(team, "viewer", names::VIEWER_ROLE, team.subjects(&[Role::Viewer])),
+    ];
+    bindings.into_iter().flatten().collect()
 }
 
 /// Returns the RoleBindings with which members request clusters. A group gets none, because any user can create one.
 pub(super) fn render_request_roles(team: &Team<'_>) -> Vec<RbacObject> {
-    match team.key.kind {
-        TeamKind::Project => render_bindings(team, "-requests", names::REQUESTER_ROLE, names::REQUEST_VIEWER_ROLE),
-        TeamKind::Group => Vec::new(),
+    if team.key.kind == TeamKind::Group {
+        return Vec::new();
     }
+    let bindings = [
+        render_binding(team, "admin-requests", names::REQUESTER_ROLE, team.subjects(&[Role::Admin, Role::Owner])),
+        render_binding(team, "viewer-requests", names::REQUEST_VIEWER_ROLE, team.subjects(&[Role::Viewer])),
+        render_binding(team, "creator-requests", names::CREATOR_ROLE, team.creators()),
+        render_binding(team, "blocks", names::BLOCKER_ROLE, team.subjects(&[Role::Owner, Role::UserAccessManager])),
+    ];
+    bindings.into_iter().flatten().collect()
 }
 
-fn render_bindings(team: &Team<'_>, suffix: &str, admin_role: &str, viewer_role: &str) -> Vec<RbacObject> {
-    let bind = |roles: &[Role], cluster_role: &str| {
-        let subjects = Some(subjects(team, roles)?);
-        let name = Some(format!("{}{suffix}", object_name(&team.key, roles[0])));
-        let metadata = ObjectMeta { name, namespace: Some(team.namespace.clone()), ..metadata(team, roles[0]) };
-        Some(RbacObject::RoleBinding(Arc::new(RoleBinding { metadata, role_ref: role_ref(cluster_role), subjects })))
+fn render_binding(
+    team: &Team<'_>,
+    name: &str,
+    cluster_role: &str,
+    members: BTreeSet<&TeamSubject>,
+) -> Option<RbacObject> {
+    let subjects = Some(stored_subjects(members)?);
+    let metadata = ObjectMeta { namespace: Some(team.namespace.clone()), ..metadata(team, name) };
+    Some(RbacObject::RoleBinding(Arc::new(RoleBinding { metadata, role_ref: role_ref(cluster_role), subjects })))
+}
+
+/// Removes the blocked users from the bindings in `desired`.
+pub(super) fn without_blocked(snapshot: &Snapshot, team: &Team<'_>, desired: Vec<RbacObject>) -> Vec<RbacObject> {
+    let is_blocked = |it: &Subject| it.kind == "User" && snapshot.blocks.find(&team.namespace, &it.name).is_some();
+    let reduce = |mut object: RbacObject| {
+        let subjects = match &mut object {
+            RbacObject::ClusterRole(_) => return Some(object),
+            RbacObject::ClusterRoleBinding(binding) => Arc::make_mut(binding).subjects.as_mut()?,
+            RbacObject::RoleBinding(binding) => Arc::make_mut(binding).subjects.as_mut()?,
+        };
+        subjects.retain(|subject| !is_blocked(subject));
+        (!subjects.is_empty()).then_some(object)
     };
-    let admins = bind(&[Role::Admin, Role::Owner], admin_role);
-    admins.into_iter().chain(bind(&[Role::Viewer], viewer_role)).collect()
+    desired.into_iter().filter_map(reduce).collect()
+}
+
+fn subjects(team: &Team<'_>, roles: &[Role]) -> Option<Vec<Subject>> {
+    stored_subjects(team.subjects(roles))
 }
 
 /// Returns the subjects as the API server stores them, or `None` if there are none.
-fn subjects(team: &Team<'_>, roles: &[Role]) -> Option<Vec<Subject>> {
+fn stored_subjects(members: BTreeSet<&TeamSubject>) -> Option<Vec<Subject>> {
     let mut subjects = Vec::new();
-    for subject in team.subjects(roles) {
+    for subject in members {
         let is_account = subject.kind == "ServiceAccount";
         subjects.push(Subject {
             api_group: (!is_account).then(|| RBAC_GROUP.to_owned()),
@@ -245,7 +280,7 @@ fn subjects(team: &Team<'_>, roles: &[Role]) -> Option<Vec<Subject>> {
     (!subjects.is_empty()).then_some(subjects)
 }
 
-fn metadata(team: &Team<'_>, role: Role) -> ObjectMeta {
+fn metadata(team: &Team<'_>, role: &str) -> ObjectMeta {
     ObjectMeta {
         name: Some(object_name(&team.key, role)),
         labels: Some([(names::MEMBER_RBAC.to_owned(), "true".to_owned())].into()),
@@ -253,8 +288,8 @@ fn metadata(team: &Team<'_>, role: Role) -> ObjectMeta {
     }
 }
 
-fn object_name(team: &TeamKey, role: Role) -> String {
-    format!("{NAME_PREFIX}{}:{}:{}", team.kind.singular(), team.name, role.as_str())
+fn object_name(team: &TeamKey, role: &str) -> String {
+    format!("{NAME_PREFIX}{}:{}:{role}", team.kind.singular(), team.name)
 }
 
 fn role_ref(name: &str) -> RoleRef {

@@ -5,13 +5,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::placement::Seed;
+use allotment_api::requests::UserBlockSpec;
 use allotment_api::tenancy::{Membership, Project, ProjectGroup, SeedBinding};
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::jiff::Timestamp;
 
 use super::roles::team_of;
 use super::{RbacObject, Resource, Team, TeamKey, TeamKind};
+use crate::access::blocks::UserBlocks;
 use crate::placement::{Policy, selects};
 use crate::write::ObjectKey;
 
@@ -33,6 +36,9 @@ pub struct Snapshot {
     pub(super) unadmitted_bindings: BTreeSet<ObjectKey>,
     /// Whether the members of Projects can request clusters.
     pub(super) project_requests: bool,
+    pub(super) blocks: UserBlocks,
+    /// Whether the API server lets a blocked user read whatever their groups may read.
+    is_external: bool,
     /// The Seed of each Shoot.
     shoots: BTreeMap<ObjectKey, Option<String>>,
     shoots_by_seed: Index<ObjectKey>,
@@ -138,6 +144,29 @@ impl Snapshot {
         if std::mem::replace(&mut self.project_requests, is_enabled) != is_enabled {
             self.affected.teams.extend(self.projects.keys().map(|name| TeamKind::Project.named(name)));
         }
+    }
+
+    /// Records a UserBlock.
+    #[doc(hidden)]
+    pub fn set_block(&mut self, key: &ObjectKey, block: Option<&UserBlockSpec>) {
+        if !self.blocks.set(key, block) {
+            return;
+        }
+        self.touch_namespace(&key.namespace);
+        if key.namespace == SYSTEM_NAMESPACE {
+            self.affected.teams.extend(self.teams_by_namespace.values().flatten().map(|(_, team)| team.clone()));
+        }
+    }
+
+    /// Records whether the API server is one that knows nothing of UserBlocks. Call it before adding objects.
+    #[doc(hidden)]
+    pub fn set_external(&mut self, is_external: bool) {
+        self.is_external = is_external;
+    }
+
+    /// Returns the groups that must not read the Secrets of a namespace, because a blocked user could do so too.
+    pub(super) fn guarded_groups(&self, namespace: &str) -> BTreeSet<&str> {
+        if self.is_external { self.blocks.guarded_groups(namespace) } else { BTreeSet::new() }
     }
 
     /// Records a SeedBinding, which may be a copy.

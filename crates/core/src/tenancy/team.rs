@@ -49,6 +49,22 @@ impl<'a> Team<'a> {
         members.map(|member| &member.subject).chain(self.owner.filter(|_| roles.contains(&Role::Owner))).collect()
     }
 
+    /// Returns the subjects that create clusters, and manage only their own.
+    pub fn creators(&self) -> BTreeSet<&'a Subject> {
+        let is_creator = |member: &&Member| member.role_names().any(|role| role == names::CREATOR);
+        self.members.iter().filter(is_creator).map(|member| &member.subject).collect()
+    }
+
+    /// Returns the names of the roles that a user has, by name or through one of `groups`.
+    pub fn roles_of(&self, user: &str, groups: &[String]) -> BTreeSet<&'a str> {
+        let own = self.members.iter().filter(|member| member.subject.includes(user, groups));
+        let mut roles: BTreeSet<&str> = own.flat_map(Member::role_names).collect();
+        if self.owner.is_some_and(|owner| owner.includes(user, groups)) {
+            roles.insert(Role::Owner.as_str());
+        }
+        roles
+    }
+
     /// Returns whether the object is being deleted.
     pub fn is_terminating(&self) -> bool {
         self.metadata.deletion_timestamp.is_some()

@@ -1,8 +1,9 @@
 //! Writes and deletes the Secret that delivers an AccessRequest's credentials.
 
-use allotment_api::names::{ACCESS_BY, access_secret};
+use allotment_api::names::{ACCESS_BY, READABLE_SECRET, access_secret};
 use allotment_api::reasons::DeliveryReason;
 use allotment_api::requests::{AccessRequest, OidcIssuer};
+use allotment_core::access::people::secret_reader_rbac;
 use allotment_core::access::{TargetCluster, fallback_secret_name, secret_rbac};
 use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec};
 use k8s_openapi::api::core::v1::Secret;
@@ -145,11 +146,18 @@ impl AccessController {
         }
     }
 
-    /// Revokes the provider's permission to write the Secret.
-    pub(super) async fn revoke_provider_access(&self, request: &AccessRequest) -> Result<(), ReconcileError> {
-        let Some(provider) = request.labels().get(ACCESS_BY) else { return Ok(()) };
-        // Delete the binding first, which disables the role. Their names do not depend on the Secret's name.
-        for object in secret_rbac(request, provider, "").iter().rev() {
+    /// Revokes the provider's permission to write the Secret, and the requester's to read it.
+    pub(super) async fn revoke_secret_roles(&self, request: &AccessRequest) -> Result<(), ReconcileError> {
+        // The names of the objects do not depend on the Secret's name.
+        let mut objects = Vec::new();
+        if let Some(provider) = request.labels().get(ACCESS_BY) {
+            objects.extend(secret_rbac(request, provider, ""));
+        }
+        if request.annotations().contains_key(READABLE_SECRET) {
+            objects.extend(secret_reader_rbac(request, ""));
+        }
+        // Delete each binding first, which disables its role.
+        for object in objects.iter().rev() {
             objects::delete(&self.client, object).await?;
         }
         Ok(())

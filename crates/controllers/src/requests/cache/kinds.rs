@@ -9,7 +9,7 @@ use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::requests::PurposeExtensions;
 use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ExistingConfig,
-    Extensions as _, KindConfig, ProviderConfig, Purpose, RequestExtensions, TraitEquivalence,
+    Extensions as _, KindConfig, ProviderConfig, Purpose, RequestExtensions, TraitEquivalence, UserBlock,
 };
 use allotment_core::decisions::{access_decision, request_decision};
 use allotment_core::dependents::Item;
@@ -270,6 +270,16 @@ impl Cached<State> for TraitEquivalence {
 
     fn index(state: &mut State, change: &Change<Self>) {
         update_snapshot(state, change, ObjectKind::Equivalence, Object::Equivalence);
+    }
+}
+
+impl Cached<State> for UserBlock {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
+        &mut state.blocks
+    }
+
+    fn index(state: &mut State, change: &Change<Self>) {
+        state.snapshot.set_block(&change.key, change.after.as_ref().map(|block| &block.spec));
     }
 }
 

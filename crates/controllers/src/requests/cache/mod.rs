@@ -24,7 +24,7 @@ use allotment_api::names::{SYSTEM_NAMESPACE, provider_object};
 use allotment_api::nodes::{ExtendedNestedConfig, NodePool};
 use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ClusterSnapshot,
-    ExistingConfig, KindConfig, ObjectRef, ProviderConfig, Purpose, TraitEquivalence,
+    ExistingConfig, KindConfig, ObjectRef, ProviderConfig, Purpose, TraitEquivalence, UserBlock,
 };
 use allotment_core::requests::{QueueOrder, Rank, Snapshot, Step, schedule_with_waiting};
 use jiff::Timestamp;
@@ -107,6 +107,7 @@ pub struct State {
     /// The UID of a Cluster, and the key of each AccessRequest that is provisioned in it.
     access_by_cluster: BTreeSet<(String, ObjectKey)>,
     pub policies: ObjectCache<AccessPolicy>,
+    blocks: ObjectCache<UserBlock>,
     pub(crate) cluster_snapshots: ObjectCache<ClusterSnapshot>,
     /// Namespaces, for their labels.
     pub namespaces: ObjectCache<Namespace>,

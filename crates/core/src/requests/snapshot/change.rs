@@ -12,6 +12,7 @@ use allotment_api::traits::{COMPUTE, VIRTUAL};
 
 use super::waiting::needs_own_group;
 use super::{ProfileEntry, Snapshot, in_namespace, set_member, tenant_key};
+use crate::access::people::holder_of;
 use crate::metadata::annotation;
 use crate::requests::copies::supports_snapshots;
 use crate::requests::expressions::Equivalences;
@@ -208,8 +209,9 @@ impl Snapshot {
     pub(super) fn set_access(&mut self, key: ObjectKey, access: Option<Arc<AccessRequest>>) {
         let old = self.access.remove(&key);
         self.extensions.access.update(old.as_deref(), access.as_deref());
-        let subject = access.as_deref().and_then(|access| self.extensions.access.of(access).subject.clone());
-        put(&mut self.teams.personal, key.clone(), subject);
+        let holder_of = |access| holder_of(access, self.extensions.access.of(access).subject.as_ref());
+        let holder = access.as_deref().and_then(holder_of);
+        put(&mut self.teams.holders, key.clone(), holder);
         if let Some(provider) = old.as_ref().and_then(|old| released_by(old, access.as_deref())) {
             // The provider has finished its cleanup, so a leftover entry may need pruning.
             let listed = |key: &&ObjectKey| self.clusters.get(*key).is_some_and(|cluster| has_leftovers(cluster));

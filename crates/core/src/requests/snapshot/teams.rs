@@ -1,15 +1,19 @@
-//! The members and quotas of Projects, and the AccessRequests that depend on them.
+//! The members, blocks and quotas of Projects, and the AccessRequests that depend on them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use allotment_api::hosts::FINALIZER as VIRTUAL_FINALIZER;
-use allotment_api::requests::{AccessRequest, AccessSubject, Cluster, Extensions as _};
+use allotment_api::names::SYSTEM_NAMESPACE;
+use allotment_api::requests::{AccessRequest, AccessSubject, Cluster, Extensions as _, UserBlockSpec};
 use allotment_api::tenancy::names::team_of_invited;
 use allotment_api::tenancy::{Project, ProjectExtensions, Quota};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::Snapshot;
+use crate::access::blocks::UserBlocks;
+use crate::access::people::{DEFAULT_SIGN_IN_TIMEOUT, namespaces_of};
 use crate::metadata::has_finalizer;
 use crate::write::ObjectKey;
 
@@ -29,8 +33,11 @@ pub(super) struct Teams {
     by_name: BTreeMap<String, TeamEntry>,
     /// The namespace, the creation time and the name. The oldest Project has the namespace.
     by_namespace: BTreeSet<(String, Option<Time>, String)>,
-    /// The AccessRequests that name a person or a group.
-    pub(super) personal: BTreeMap<ObjectKey, AccessSubject>,
+    /// The holder of each AccessRequest that has one.
+    pub(super) holders: BTreeMap<ObjectKey, AccessSubject>,
+    blocks: UserBlocks,
+    /// Whether tokens are also suspended where no team sets a timeout.
+    has_default_sign_in_timeout: bool,
 }
 
 #[doc(hidden)]
@@ -50,9 +57,41 @@ impl Snapshot {
             let is_affected = |(key, subject): &(&ObjectKey, &AccessSubject)| {
                 Some(&key.namespace) == namespace.as_ref() || team_of_invited(&subject.name) == Some(name)
             };
-            self.dirty_access.extend(self.teams.personal.iter().filter(is_affected).map(|(key, _)| key.clone()));
+            self.dirty_access.extend(self.teams.holders.iter().filter(is_affected).map(|(key, _)| key.clone()));
         }
         self.teams.by_name.extend(new.map(|entry| (name.to_owned(), entry)));
+    }
+
+    /// Stores a UserBlock, or removes it.
+    pub fn set_block(&mut self, key: &ObjectKey, block: Option<&UserBlockSpec>) {
+        if !self.teams.blocks.set(key, block) {
+            return;
+        }
+        let applies_to = |access: &AccessRequest| {
+            key.namespace == SYSTEM_NAMESPACE || namespaces_of(access).any(|namespace| namespace == key.namespace)
+        };
+        let affected = self.teams.holders.keys().filter(|held| self.access.get(held).is_some_and(|it| applies_to(it)));
+        self.dirty_access.extend(affected.cloned());
+    }
+
+    /// Returns the UserBlock that keeps a user out of a namespace.
+    pub fn find_block(&self, namespace: &str, user: &str) -> Option<&ObjectKey> {
+        self.teams.blocks.find(namespace, user)
+    }
+
+    pub(crate) fn blocks(&self) -> &UserBlocks {
+        &self.teams.blocks
+    }
+
+    /// Sets whether tokens are also suspended where no team sets a timeout.
+    pub fn use_default_sign_in_timeout(&mut self, is_used: bool) {
+        if std::mem::replace(&mut self.teams.has_default_sign_in_timeout, is_used) != is_used {
+            self.dirty_access.extend(self.teams.holders.keys().cloned());
+        }
+    }
+
+    pub(crate) fn default_sign_in_timeout(&self) -> Option<Duration> {
+        self.teams.has_default_sign_in_timeout.then_some(DEFAULT_SIGN_IN_TIMEOUT)
     }
 
     pub fn team(&self, name: &str) -> Option<&TeamEntry> {
@@ -69,9 +108,14 @@ impl Snapshot {
         self.teams.by_name.values()
     }
 
-    /// Returns the AccessRequests that name a person or a group.
+    /// Returns the AccessRequests that end with a person or a group, and that holder.
+    pub fn held_access(&self) -> impl Iterator<Item = (&Arc<AccessRequest>, &AccessSubject)> {
+        self.teams.holders.iter().filter_map(|(key, holder)| Some((self.access.get(key)?, holder)))
+    }
+
+    /// Returns those that name their holder in `spec.subject`.
     pub fn personal_access(&self) -> impl Iterator<Item = (&Arc<AccessRequest>, &AccessSubject)> {
-        self.teams.personal.iter().filter_map(|(key, subject)| Some((self.access.get(key)?, subject)))
+        self.held_access().filter(|(access, _)| self.extensions.access.of(access).subject.is_some())
     }
 
     /// Returns the virtual Clusters, each with the namespace whose request has it, or had it last.
@@ -95,5 +139,6 @@ impl Snapshot {
 }
 
 fn people(team: &TeamEntry) -> impl PartialEq {
-    (&team.project.spec.members, &team.project.spec.owner, &team.extensions.invitations, team.is_admitted)
+    let ProjectExtensions { invitations, sign_in_timeout, .. } = &team.extensions;
+    (&team.project.spec.members, &team.project.spec.owner, invitations, sign_in_timeout, team.is_admitted)
 }

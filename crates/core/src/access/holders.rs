@@ -1,0 +1,161 @@
+//! Whose access an AccessRequest is, and whether they may still have it (docs/adr/access.md#ending-a-persons-access).
+//!
+//! The *holder* is the person or group with whom the access ends. A token that someone requests for a CI job or for a
+//! colleague has no holder, so it outlasts its requester.
+
+use std::collections::BTreeMap;
+
+use allotment_api::names;
+use allotment_api::reasons::AccessReason;
+use allotment_api::requests::{AccessRequest, AccessSubject, AccessType, SubjectKind};
+use allotment_api::tenancy::names::{CREATOR, team_of_invited};
+use allotment_api::tenancy::{InvitationState, Role};
+
+use super::AccessPlan;
+use super::authorize::{Refused, annotation};
+use super::blocks::describe_block;
+use super::sign_ins::SignIns;
+use crate::metadata::{self, annotate};
+use crate::requests::Snapshot;
+use crate::tenancy::Team;
+use crate::write::{Kind, ObjectKey};
+
+/// The end of the name of a token that `allot` requests for its own user.
+pub const OWN_TOKEN_SUFFIX: &str = "-token";
+/// The length of the digest of the user's name in such a name.
+const DIGEST_LENGTH: usize = 8;
+
+/// Returns the holder of a request whose `spec.subject` is `subject`.
+pub fn holder_of(request: &AccessRequest, subject: Option<&AccessSubject>) -> Option<AccessSubject> {
+    if let Some(subject) = subject {
+        return Some(subject.clone());
+    }
+    let is_for_requester = is_own_token(request)
+        || request.spec.type_ == Some(AccessType::Oidc)
+        || annotation(request, names::OWN_CLUSTERS_ONLY).is_some();
+    if !is_for_requester {
+        return None;
+    }
+    Some(AccessSubject::new(SubjectKind::User, &request.spec.requested_by.as_ref()?.username))
+}
+
+/// Returns whether the name ends with `.xDIGEST-token`. Only the name marks the tokens that version 0.4 has stored.
+pub(super) fn is_own_token(request: &AccessRequest) -> bool {
+    let name = request.metadata.name.as_deref().unwrap_or_default();
+    let Some((_, digest)) = name.strip_suffix(OWN_TOKEN_SUFFIX).and_then(|rest| rest.rsplit_once(".x")) else {
+        return false;
+    };
+    digest.len() == DIGEST_LENGTH && digest.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+pub(super) fn holder(snapshot: &Snapshot, request: &AccessRequest) -> Option<AccessSubject> {
+    holder_of(request, snapshot.extensions.access.of(request).subject.as_ref())
+}
+
+/// Returns whether the holder has requested the access.
+pub(super) fn is_own(request: &AccessRequest, holder: &AccessSubject) -> bool {
+    holder.kind == SubjectKind::User && request.spec.requested_by.as_ref().is_some_and(|it| it.username == holder.name)
+}
+
+/// Refuses a holder who is blocked, whose login has ended, or who was a member of the namespace's team and is none now.
+pub(super) fn check(snapshot: &Snapshot, request: &AccessRequest) -> Result<(), Refused> {
+    let refuse = |message: String| Err(Refused::new(AccessReason::NotAllowed, message));
+    if annotation(request, names::OWN_CLUSTERS_ONLY).is_some() && targets_foreign_cluster(snapshot, request) {
+        return refuse(format!(
+            "the role {CREATOR} gives access only to the ClusterRequests that the requester has created in this \
+             namespace; ask an admin of the team to share the cluster"
+        ));
+    }
+    let Some(holder) = holder(snapshot, request) else { return Ok(()) };
+    if holder.kind == SubjectKind::User
+        && let Some(block) = find_block(snapshot, request, &holder.name)
+    {
+        return refuse(describe_block(&block.namespace, &holder.name));
+    }
+    if let Some(team) = team_of_invited(&holder.name).filter(|team| !has_login(snapshot, request, team, &holder.name)) {
+        return refuse(format!("{holder} has no login or invitation of team {team}; delete the AccessRequest"));
+    }
+    let sign_ins = SignIns::of(request)?;
+    if annotation(request, names::FOR_MEMBER).is_some() && !is_member(snapshot, request, &holder, &sign_ins) {
+        return refuse(format!("{holder} was removed from the team, or lost the role; delete the AccessRequest"));
+    }
+    Ok(())
+}
+
+/// Returns the block of a user in the request's namespace or in that of its target.
+pub(super) fn find_block<'a>(snapshot: &'a Snapshot, request: &AccessRequest, user: &str) -> Option<&'a ObjectKey> {
+    namespaces_of(request).find_map(|namespace| snapshot.blocks().find(namespace, user))
+}
+
+/// Returns the namespace of a request, and that of its target if the request names one.
+pub fn namespaces_of(request: &AccessRequest) -> impl Iterator<Item = &str> {
+    let target = request.spec.request_ref.as_ref().or(request.spec.cluster_ref.as_ref());
+    request.metadata.namespace.as_deref().into_iter().chain(target.and_then(|it| it.namespace.as_deref()))
+}
+
+/// Records that the holder is a member, so that the access ends with the membership. A guest's access has no mark.
+pub(super) fn mark_member(snapshot: &Snapshot, request: &AccessRequest) -> Option<AccessPlan> {
+    if annotation(request, names::FOR_MEMBER).is_some() {
+        return None;
+    }
+    let holder = holder(snapshot, request)?;
+    if !is_member(snapshot, request, &holder, &SignIns::of(request).ok()?) {
+        return None;
+    }
+    let mark = BTreeMap::from([(names::FOR_MEMBER, Some("true".to_owned()))]);
+    Some(AccessPlan::Record(annotate(Kind::AccessRequest, &request.metadata, &mark)))
+}
+
+/// Returns whether the holder has a role that covers this access. Requesting one's own needs more than receiving it.
+pub(super) fn is_member(
+    snapshot: &Snapshot,
+    request: &AccessRequest,
+    holder: &AccessSubject,
+    sign_ins: &SignIns,
+) -> bool {
+    let Some(team) = team_of(snapshot, request) else { return false };
+    let roles = match holder.kind {
+        SubjectKind::User => team.roles_of(&holder.name, groups_of(request, holder, sign_ins)),
+        _ => team.roles_of("", std::slice::from_ref(&holder.name)),
+    };
+    if !is_own(request, holder) {
+        return !roles.is_empty();
+    }
+    roles.contains(Role::Owner.as_str())
+        || roles.contains(Role::Admin.as_str())
+        || (roles.contains(CREATOR) && !targets_foreign_cluster(snapshot, request))
+}
+
+/// Returns the groups that a person had at their last sign-in, or else when they requested the access.
+pub(super) fn groups_of<'a>(request: &'a AccessRequest, holder: &AccessSubject, sign_ins: &'a SignIns) -> &'a [String] {
+    match (sign_ins.groups_of(&holder.name), &request.spec.requested_by) {
+        (Some(groups), _) => groups,
+        (None, Some(requester)) if is_own(request, holder) => &requester.groups,
+        (None, _) => &[],
+    }
+}
+
+pub(super) fn team_of<'a>(snapshot: &'a Snapshot, request: &AccessRequest) -> Option<Team<'a>> {
+    Some(Team::from(&*snapshot.team_in(request.metadata.namespace.as_deref()?)?.project))
+}
+
+fn has_login(snapshot: &Snapshot, request: &AccessRequest, team: &str, user: &str) -> bool {
+    let Some(team) = snapshot.team(team) else { return false };
+    // A later team with the same name must not inherit the access.
+    team.project.metadata.creation_timestamp <= request.metadata.creation_timestamp
+        && team.extensions.invitations.iter().any(|it| it.user == user && it.state != InvitationState::Ended)
+}
+
+/// Returns whether the target is anything but a ClusterRequest that the requester has created in the same namespace.
+///
+/// Admission cannot decide this, because a teammate can later create a cluster with the name of a deleted one.
+fn targets_foreign_cluster(snapshot: &Snapshot, request: &AccessRequest) -> bool {
+    let namespace = request.metadata.namespace.as_deref().unwrap_or_default();
+    let Some(target) = &request.spec.request_ref else { return true };
+    if target.namespace.as_deref().is_some_and(|other| other != namespace) {
+        return true;
+    }
+    let Some(cluster) = snapshot.request(&ObjectKey::new(namespace, &target.name)) else { return false };
+    let requester = request.spec.requested_by.as_ref().map(|it| it.username.as_str());
+    requester.is_none() || metadata::annotation(&cluster.metadata, names::CREATED_BY) != requester
+}
