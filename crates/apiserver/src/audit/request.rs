@@ -127,6 +127,12 @@ impl Audit {
         cx.take_audit_annotations().iter().for_each(|(key, value)| record.annotate(key, value));
     }
 
+    pub(crate) fn annotate(&mut self, key: &str, value: &str) {
+        if let Some(record) = &mut self.0 {
+            record.annotate(key, value);
+        }
+    }
+
     /// Records the request's object, or only its name if the level is `Metadata`.
     pub(crate) fn received_body(&mut self, call: &Call<'_>) {
         let Some(record) = &mut self.0 else { return };

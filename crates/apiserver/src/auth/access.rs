@@ -14,7 +14,7 @@ use super::impersonate::ModeCache;
 use super::rbac::RbacIndex;
 use super::user::{GROUP_AUTHENTICATED, GROUP_MASTERS};
 use super::watchers::Watchers;
-use super::{Action, Attributes, Decision, UserInfo};
+use super::{Action, Attributes, Decision, Restriction, UserInfo};
 use crate::server::{ApiServer, Context, TenantState};
 
 /// A tenant's authentication settings. Contains secrets and must never be logged.
@@ -181,6 +181,31 @@ async fn evaluate(
     if user.is_in(GROUP_MASTERS) {
         return Decision::Allow { reason: String::new() };
     }
+    let restriction = match server.restrictions(&tenant.tenant) {
+        Some(restrictions) => restrictions.find(server.store().as_ref(), user, action.restricted_target()).await,
+        None => Ok(None),
+    };
+    match restriction {
+        Ok(None) => evaluate_rbac(server, tenant, user, action, explains).await,
+        Ok(Some(Restriction::ClusterWideOnly(reason))) => {
+            // Boxed, so that the rare case does not enlarge every request.
+            match Box::pin(evaluate_rbac(server, tenant, user, &action.cluster_wide(), explains)).await {
+                Decision::NoOpinion { .. } => Decision::NoOpinion { reason },
+                allowed => allowed,
+            }
+        }
+        Ok(Some(Restriction::Denied(reason))) => Decision::NoOpinion { reason },
+        Err(error) => Decision::NoOpinion { reason: error.message },
+    }
+}
+
+async fn evaluate_rbac(
+    server: &ApiServer,
+    tenant: &TenantState,
+    user: &UserInfo,
+    action: &Action<'_>,
+    explains: bool,
+) -> Decision {
     let decision = tenant
         .access
         .rbac

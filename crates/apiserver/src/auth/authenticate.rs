@@ -14,11 +14,12 @@ use http::request::Parts;
 use jiff::Timestamp;
 
 use super::openid::in_cluster_url;
-use super::origin::{self, ORIGIN};
+use super::origin::{self, ORIGIN, PresentedToken};
 use super::stored_object::StoredObject;
 use super::user::{EXTRA_ORIGIN, GROUP_AUTHENTICATED};
 use super::{PeerCertificates, ServiceAccountIssuer, UserInfo, oidc};
 use crate::server::{ApiServer, TenantState};
+use crate::service::FromPod;
 use crate::status::ApiError;
 
 const EXTRA_CREDENTIAL_ID: &str = "authentication.kubernetes.io/credential-id";
@@ -119,7 +120,8 @@ pub(crate) async fn authenticate(
     }
     if let Some(token) = bearer_token(parts) {
         let audiences = tenant.access.service_account_issuer().map(|issuer| issuer.api_audiences());
-        return match authenticate_token(server, tenant, token, &audiences.unwrap_or_default()).await {
+        let is_from_pod = parts.extensions.get::<FromPod>().is_some();
+        return match authenticate_token(server, tenant, token, &audiences.unwrap_or_default(), is_from_pod).await {
             Ok(authenticated) => Ok(Some(Arc::new(authenticated.user))),
             Err(TokenRejection::Failed(error)) => Err(error),
             Err(rejection) => {
@@ -235,11 +237,12 @@ pub(super) async fn authenticate_token(
     tenant: &TenantState,
     token: &str,
     audiences: &[String],
+    is_from_pod: bool,
 ) -> Result<AuthenticatedToken, TokenRejection> {
     if let Some(user) = tenant.access.static_token(token) {
         return Ok(AuthenticatedToken { user: user.clone(), audiences: audiences.to_vec() });
     }
-    match authenticate_service_account(server, tenant, token, audiences).await {
+    match authenticate_service_account(server, tenant, token, audiences, is_from_pod).await {
         // Boxed, so that the futures of other requests stay small.
         Err(TokenRejection::Unknown) => Box::pin(oidc::authenticate(server, tenant, token, audiences)).await,
         result => result,
@@ -251,9 +254,10 @@ async fn authenticate_service_account(
     tenant: &TenantState,
     token: &str,
     audiences: &[String],
+    is_from_pod: bool,
 ) -> Result<AuthenticatedToken, TokenRejection> {
     let issuer = tenant.access.service_account_issuer().ok_or(TokenRejection::Unknown)?;
-    let (mut claims, origin, person) = verified_claims(tenant, &issuer, token)?;
+    let (mut claims, claimed, person) = verified_claims(tenant, &issuer, token)?;
     // Legacy tokens have no audience and are valid for the API audiences.
     let token_audiences = if claims.aud.is_empty() { issuer.api_audiences() } else { claims.aud.clone() };
     let matching: Vec<String> =
@@ -268,7 +272,15 @@ async fn authenticate_service_account(
     let now = server.clock().now().as_second();
     claims.check_time(now).map_err(|error| TokenRejection::Invalid(error.to_string()))?;
     let (account, secret) = check_bindings(server, tenant, &claims, token, now).await?;
-    let origin = origin::of_token(server, tenant, (&claims, origin), &account, secret.as_ref()).await?;
+    let presented = PresentedToken {
+        claims: &claims,
+        claimed,
+        person: person.as_ref(),
+        account: &account,
+        secret: secret.as_ref(),
+        is_from_pod,
+    };
+    let origin = origin::of_token(server, tenant, presented).await?;
     if claims.kubernetes.node.is_none() && server.pod_host(&tenant.tenant).is_some() {
         claims.kubernetes.node = Box::pin(node_of_pod(server, tenant, &claims)).await?;
     }

@@ -5,6 +5,7 @@
 //! serve the review and TokenRequest APIs.
 
 mod access;
+mod account_users;
 mod action;
 mod authenticate;
 mod forbidden;
@@ -15,6 +16,7 @@ pub(crate) mod origin;
 mod personal;
 mod pod_epochs;
 mod rbac;
+mod restrictions;
 mod reviews;
 mod stored_object;
 mod token;
@@ -33,9 +35,12 @@ pub(crate) use forbidden::forbidden;
 pub(crate) use impersonate::impersonate;
 pub use oidc::{OidcAuthenticator, OidcConfig, OidcConfigError};
 pub(crate) use openid::{OpenIdDocument, openid_document};
+#[doc(hidden)]
+pub use origin::Origin;
 pub use personal::Person;
 pub use rbac::bootstrap_policy;
 pub(crate) use rbac::{Aggregation, SharedTables, check_escalation, run_aggregation};
+pub use restrictions::{RestrictedTarget, Restriction, Restrictions};
 pub use reviews::{LocalSubjectAccessReview, SelfSubjectAccessReview, SelfSubjectReview, SelfSubjectRulesReview};
 pub use reviews::{SubjectAccessReview, TokenReview};
 pub(crate) use token::mint_secret_token;

@@ -7,7 +7,8 @@
 //! Impersonation keeps the origin.
 //!
 //! An origin includes the account's *epoch*, which the owner changes when it lowers the account's permissions. The
-//! tokens in Pods descend from a managed account of their own (see `pod_epochs`).
+//! tokens in Pods descend from a managed account of their own (see `pod_epochs`). If several people share an account,
+//! the origin also names the person, whose standing the owner sets (see `account_users`).
 //!
 //! # Guarantees
 //! - Only the owner can create or change a managed account, impersonate it or get a token for it.
@@ -21,12 +22,13 @@ use allotment_pki::{BoundObject, Claims};
 use allotment_store::{Key, ListQuery, Resource, Scope};
 use jiff::Timestamp;
 
+use super::account_users::Standing;
 use super::authenticate::{TokenRejection, get_object};
 use super::pod_epochs::{self, EPOCH};
 use super::rbac::RBAC_GROUP;
 use super::stored_object::StoredObject;
 use super::user::{EXTRA_ORIGIN, split_service_account};
-use super::{Action, ActionTarget, Decision, GROUP_MASTERS, UserInfo, decide};
+use super::{Action, ActionTarget, Decision, GROUP_MASTERS, Person, UserInfo, decide};
 use crate::server::{ApiServer, Context, TenantState};
 use crate::status::{ApiError, ErrorSubject};
 use crate::webhook::Target;
@@ -39,11 +41,52 @@ pub(super) const MAX_MANAGED_LIFETIME_SECS: i64 = 24 * 3600;
 
 /// The name of the Pod account, after the prefix of managed accounts.
 const POD_ACCOUNT: &str = "pods";
+const SUSPENDED: &str = "is suspended until the person who obtained it signs in again";
 const TOKEN_SECRET_TYPE: &str = "kubernetes.io/service-account-token";
 const ACCOUNT_ANNOTATION: &str = "kubernetes.io/service-account.name";
 const ACCOUNTS: (&str, &str) = ("", "serviceaccounts");
 const CRD_GROUP: &str = "apiextensions.k8s.io";
 const CRDS: &str = "customresourcedefinitions";
+
+/// The parts of an origin, whose text is `ACCOUNT[/EPOCH][~PERSON]`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Origin<'a> {
+    /// The name of the managed account.
+    pub account: &'a str,
+    epoch: Option<&'a str>,
+    /// The user's name, if several people share the account.
+    pub person: Option<&'a str>,
+}
+
+impl<'a> Origin<'a> {
+    /// The annotation of a webhook or a token Secret that has its origin.
+    pub const ANNOTATION: &'static str = ORIGIN;
+
+    /// Splits the text of an origin.
+    pub fn parse(text: &'a str) -> Self {
+        let split = |text: &'a str, separator| match text.split_once(separator) {
+            Some((first, second)) => (first, Some(second)),
+            None => (text, None),
+        };
+        // A user's name can contain both separators.
+        let (rest, person) = split(text, '~');
+        let (account, epoch) = split(rest, '/');
+        Origin { account, epoch, person }
+    }
+}
+
+/// A token with a valid signature and valid bound objects.
+pub(super) struct PresentedToken<'a> {
+    pub(super) claims: &'a Claims,
+    /// The origin that the token names.
+    pub(super) claimed: Option<BoundObject>,
+    pub(super) person: Option<&'a Person>,
+    pub(super) account: &'a StoredObject,
+    pub(super) secret: Option<&'a StoredObject>,
+    /// Whether the request came through the listener for Pods.
+    pub(super) is_from_pod: bool,
+}
 
 /// The names of the managed accounts in every logical cluster.
 ///
@@ -76,20 +119,22 @@ impl ManagedAccounts {
         Box::pin(pod_epochs::retire(cx, self.namespace, &self.pod_account())).await
     }
 
-    /// Returns the UID of an origin's account, unless it is missing or terminating, or the epoch has ended.
-    async fn live_uid(
+    /// Returns an origin's account, unless it is missing or terminating, or the epoch or the person's access has ended.
+    async fn live_account(
         &self,
         server: &ApiServer,
         tenant: &TenantState,
         origin: &str,
-    ) -> Result<Option<String>, TokenRejection> {
-        let name = account_name(origin);
-        let account = get_object(server, tenant, "serviceaccounts", self.namespace, name).await?;
-        let is_valid = |account: &StoredObject| {
-            current_origin(name, account) == origin
-                || deadline(origin, account).is_some_and(|deadline| server.clock().now().as_second() < deadline)
+    ) -> Result<Option<StoredObject>, TokenRejection> {
+        let origin = Origin::parse(origin);
+        let account = get_object(server, tenant, "serviceaccounts", self.namespace, origin.account).await?;
+        let has_valid_epoch = |account: &StoredObject| {
+            account.annotation(EPOCH) == origin.epoch
+                || retired_until(origin, account).is_some_and(|deadline| server.clock().now().as_second() < deadline)
         };
-        Ok(account.filter(|account| is_live(account) && is_valid(account)).map(|account| account.uid))
+        Ok(account.filter(|account| {
+            is_live(account) && has_valid_epoch(account) && Standing::of(account, origin.person) != Standing::Ended
+        }))
     }
 }
 
@@ -123,29 +168,29 @@ pub(crate) async fn of_token_secret(
     // The claim would make a managed account's token valid.
     let managed = cx.server.managed_accounts(&cx.tenant).filter(|managed| !managed.matches(namespace, account));
     let Some(managed) = managed else { return Ok(None) };
-    let uid = managed.live_uid(&cx.server, &cx.tenant, name).await.map_err(lookup_failed)?;
-    Ok(uid.map(|uid| BoundObject { name: name.to_owned(), uid }))
+    let account = managed.live_account(&cx.server, &cx.tenant, name).await.map_err(lookup_failed)?;
+    Ok(account.map(|account| BoundObject { name: name.to_owned(), uid: account.uid }))
 }
 
-/// Returns the time at which an origin ends without another write.
+/// Returns the time at which an origin's tokens end or are suspended without another write.
 pub(super) async fn expiry(
     server: &ApiServer,
     tenant: &TenantState,
     origin: &str,
 ) -> Result<Option<Timestamp>, ApiError> {
-    let name = account_name(origin);
-    let Some(managed) = server.managed_accounts(tenant).filter(|it| it.is_pod_account(name)) else { return Ok(None) };
-    let account = get_object(server, tenant, ACCOUNTS.1, managed.namespace, name).await.map_err(lookup_failed)?;
-    Ok(account.and_then(|account| Timestamp::from_second(deadline(origin, &account)?).ok()))
+    let Some(managed) = server.managed_accounts(tenant) else { return Ok(None) };
+    let origin = Origin::parse(origin);
+    let account = get_object(server, tenant, ACCOUNTS.1, managed.namespace, origin.account).await;
+    let Some(account) = account.map_err(lookup_failed)? else { return Ok(None) };
+    let deadline = match Standing::of(&account, origin.person) {
+        Standing::Until(deadline) => Some(deadline),
+        Standing::Active | Standing::Ended => retired_until(origin, &account),
+    };
+    Ok(deadline.and_then(|second| Timestamp::from_second(second).ok()))
 }
 
-fn deadline(origin: &str, account: &StoredObject) -> Option<i64> {
-    pod_epochs::deadline(account, origin.split_once('/')?.1)
-}
-
-/// Returns the name of an origin's account.
-pub(super) fn account_name(origin: &str) -> &str {
-    origin.split_once('/').map_or(origin, |(name, _)| name)
+fn retired_until(origin: Origin<'_>, account: &StoredObject) -> Option<i64> {
+    pod_epochs::deadline(account, origin.epoch?)
 }
 
 /// Returns the origin of what a managed account creates now: `NAME`, or `NAME/EPOCH` if it has an epoch.
@@ -158,38 +203,62 @@ pub(crate) fn of_object(object: &Map) -> Option<&str> {
     annotation(object, ORIGIN)
 }
 
-/// Returns the origin of a token whose bound objects are valid, or rejects the token.
+/// Returns the origin of a token, or rejects the token.
 pub(super) async fn of_token(
     server: &ApiServer,
     tenant: &TenantState,
-    (claims, claimed): (&Claims, Option<BoundObject>),
-    account: &StoredObject,
-    secret: Option<&StoredObject>,
+    token: PresentedToken<'_>,
 ) -> Result<Option<BoundObject>, TokenRejection> {
     let Some(managed) = server.managed_accounts(tenant) else { return Ok(None) };
-    let invalid = |cause: &str| Err(TokenRejection::Invalid(format!("service account token {cause}")));
-    let bound = &claims.kubernetes;
-    if claimed.is_none() && managed.matches(&bound.namespace, &bound.serviceaccount.name) {
-        if claims.exp.saturating_sub(claims.iat) > MAX_MANAGED_LIFETIME_SECS {
-            return invalid("was not obtained by the platform");
-        }
-        let origin =
-            BoundObject { name: current_origin(&bound.serviceaccount.name, account), uid: account.uid.clone() };
-        return if is_live(account) { Ok(Some(origin)) } else { invalid("has been revoked") };
+    let now = server.clock().now().as_second();
+    let bound = &token.claims.kubernetes;
+    if token.claimed.is_none() && managed.matches(&bound.namespace, &bound.serviceaccount.name) {
+        return of_managed_token(&token, now).map(Some);
     }
-    let secret = secret.filter(|_| claims.is_legacy());
+    let secret = token.secret.filter(|_| token.claims.is_legacy());
     // Only a token Secret records its origin, so a copy of the token in another Secret must not count.
     if secret.is_some_and(|secret| secret.text(&["type"]).as_deref() != Some(TOKEN_SECRET_TYPE)) {
-        return invalid("has been invalidated");
+        return Err(invalid("has been invalidated"));
     }
-    let name = claimed.as_ref().map(|claimed| claimed.name.as_str()).or_else(|| secret?.annotation(ORIGIN));
+    let claimed = token.claimed.as_ref();
+    let name = claimed.map(|claimed| claimed.name.as_str()).or_else(|| secret?.annotation(ORIGIN));
     let Some(name) = name else { return Ok(None) };
-    match managed.live_uid(server, tenant, name).await? {
-        Some(uid) if claimed.as_ref().is_none_or(|claimed| claimed.uid == uid) => {
-            Ok(Some(BoundObject { name: name.to_owned(), uid }))
-        }
-        _ => invalid("was obtained with access that has ended or was lowered"),
+    let account = managed.live_account(server, tenant, name).await?;
+    let Some(account) = account.filter(|account| claimed.is_none_or(|claimed| claimed.uid == account.uid)) else {
+        return Err(invalid("was obtained with access that has ended or was lowered"));
+    };
+    // A workload that mounts a token Secret keeps running while the person who installed it is away.
+    let is_mounted = secret.is_some() && token.is_from_pod;
+    if !is_mounted && Standing::of(&account, Origin::parse(name).person).is_suspended(now) {
+        return Err(invalid(SUSPENDED));
     }
+    Ok(Some(BoundObject { name: name.to_owned(), uid: account.uid }))
+}
+
+/// Returns the origin of a managed account's own token.
+fn of_managed_token(token: &PresentedToken<'_>, now: i64) -> Result<BoundObject, TokenRejection> {
+    let PresentedToken { claims, account, .. } = token;
+    if claims.exp.saturating_sub(claims.iat) > MAX_MANAGED_LIFETIME_SECS {
+        return Err(invalid("was not obtained by the platform"));
+    }
+    let person = token.person.filter(|person| person.shares_account).map(|person| person.name.as_str());
+    let standing = Standing::of(account, person);
+    if !is_live(account) || standing == Standing::Ended {
+        return Err(invalid("has been revoked"));
+    }
+    // A personal token is itself the result of a recent sign-in.
+    if token.person.is_none() && standing.is_suspended(now) {
+        return Err(invalid(SUSPENDED));
+    }
+    let mut name = current_origin(&claims.kubernetes.serviceaccount.name, account);
+    if let Some(person) = person {
+        name = format!("{name}~{person}");
+    }
+    Ok(BoundObject { name, uid: account.uid.clone() })
+}
+
+fn invalid(cause: &str) -> TokenRejection {
+    TokenRejection::Invalid(format!("service account token {cause}"))
 }
 
 /// Passes the requestor's origin to the user that it impersonates. Rejects the impersonation of a managed account.
@@ -350,11 +419,11 @@ pub(crate) async fn check_webhook(
     target: &Target,
 ) -> Result<Option<String>, ApiError> {
     let (Some(managed), Some(origin)) = (cx.server.managed_accounts(&cx.tenant), origin) else { return Ok(None) };
-    if managed.is_pod_account(account_name(origin)) && target.is_in_cluster(cx).await? {
+    if managed.is_pod_account(Origin::parse(origin).account) && target.is_in_cluster(cx).await? {
         return Ok(None);
     }
-    let uid = managed.live_uid(&cx.server, &cx.tenant, origin).await.map_err(lookup_failed)?;
-    Ok(uid.is_none().then(|| {
+    let account = managed.live_account(&cx.server, &cx.tenant, origin).await.map_err(lookup_failed)?;
+    Ok(account.is_none().then(|| {
         format!(
             "the access with which it was configured has ended; review {kind} {name}, then remove the webhook, or \
              keep it by removing the annotation {ORIGIN}"

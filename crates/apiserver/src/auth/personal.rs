@@ -18,16 +18,23 @@ const EXTRA_ACCOUNT: &str = "allotment.dev/service-account";
 pub struct Person {
     pub(super) name: String,
     pub(super) groups: Vec<String>,
+    /// Whether other people use the same account.
+    pub(super) shares_account: bool,
 }
 
 impl Person {
-    pub fn new(name: String, groups: Vec<String>) -> Self {
-        Person { name, groups }
+    pub fn new(name: String, groups: Vec<String>, shares_account: bool) -> Self {
+        Person { name, groups, shares_account }
     }
 
     pub(super) fn of_token(payload: &Value) -> Option<Self> {
-        let groups = payload.at(&[PERSON, "groups"])?.as_array()?.iter().filter_map(Value::as_str).map(str::to_owned);
-        Some(Person { name: payload.at(&[PERSON, "name"])?.as_str()?.to_owned(), groups: groups.collect() })
+        let claim = payload.get(PERSON)?;
+        let groups = claim.get("groups")?.as_array()?.iter().filter_map(Value::as_str);
+        Some(Person {
+            name: claim.get("name")?.as_str()?.to_owned(),
+            groups: groups.map(str::to_owned).collect(),
+            shares_account: claim.get("shared").and_then(Value::as_bool).unwrap_or(false),
+        })
     }
 
     /// Replaces the identity of the token's account.

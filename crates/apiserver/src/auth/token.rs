@@ -139,11 +139,12 @@ pub async fn mint_personal_token(
     server: &ApiServer,
     tenant: &Tenant,
     spec: &TokenSpec<'_>,
-    super::Person { name, groups }: super::Person,
+    super::Person { name, groups, shares_account }: super::Person,
 ) -> Result<MintedToken, ApiError> {
     server.catch_up(tenant).await?;
     let tenant = server.tenant(tenant).ok_or_else(|| ApiError::unavailable("the cluster is not served yet; retry"))?;
-    let claim = serde_json::json!({super::personal::PERSON: {"name": name, "groups": groups}});
+    let claim =
+        serde_json::json!({super::personal::PERSON: {"name": name, "groups": groups, "shared": shares_account}});
     mint_with(server, &tenant, spec, fields(claim)).await
 }
 

@@ -15,11 +15,11 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use super::authenticate::{bound_objects, next_expiry, token_claims};
 use super::watchers::{Dependency, Subscription};
-use super::{PeerCertificates, UserInfo, origin};
+use super::{Origin, PeerCertificates, UserInfo, origin};
 use crate::audit::Audit;
 use crate::request::RequestInfo;
 use crate::server::{ApiServer, Context, TenantState};
-use crate::service::authenticate_and_authorize;
+use crate::service::{FromPod, authenticate_and_authorize};
 use crate::status::ApiError;
 
 /// Maximum delay of the expiry timer, which does not follow changes of the wall clock.
@@ -51,7 +51,7 @@ impl WatchGuard {
         let (managed, origin) = (cx.server.managed_accounts(&cx.tenant), origin::of_user(&cx.user));
         let account = managed
             .zip(origin.as_ref())
-            .map(|(managed, origin)| ("serviceaccounts", managed.namespace, origin::account_name(&origin.name)));
+            .map(|(managed, origin)| ("serviceaccounts", managed.namespace, Origin::parse(&origin.name).account));
         let objects = claims.iter().flat_map(bound_objects).chain(account).map(|(resource, namespace, name)| {
             Dependency::Object { resource, namespace: namespace.into(), name: name.into() }
         });
@@ -111,7 +111,9 @@ impl WatchGuard {
     async fn expiry_after(&self, after: Timestamp) -> Result<Timestamp, ApiError> {
         let expires = next_expiry(&self.server, &self.tenant, &self.credentials, after).await?;
         let Some(origin) = &self.origin else { return Ok(expires) };
-        Ok(origin::expiry(&self.server, &self.tenant, origin).await?.map_or(expires, |ends| ends.min(expires)))
+        // A personal token outlasts the suspension of its origin.
+        let ends = origin::expiry(&self.server, &self.tenant, origin).await?.filter(|ends| *ends > after);
+        Ok(ends.map_or(expires, |ends| ends.min(expires)))
     }
 
     async fn reauthorize(&mut self) -> Result<(), ApiError> {
@@ -148,6 +150,9 @@ fn credentials(parts: &Parts) -> Parts {
     }
     if let Some(certificates) = parts.extensions.get::<PeerCertificates>() {
         copy.extensions.insert(certificates.clone());
+    }
+    if let Some(from_pod) = parts.extensions.get::<FromPod>() {
+        copy.extensions.insert(*from_pod);
     }
     if let Some(user) = parts.extensions.get::<UserInfo>() {
         copy.extensions.insert(user.clone());

@@ -130,7 +130,13 @@ impl Admission<'_> {
                     Vec::new()
                 }
                 Phase::Mutate => plugin.mutate(&mut request).await?,
-                Phase::Validate => plugin.validate(&request).await?,
+                Phase::Validate => {
+                    let warnings = plugin.validate(&request).await?;
+                    for (key, value) in plugin.audit_annotations(&request) {
+                        self.cx.annotate_audit(key, value);
+                    }
+                    warnings
+                }
                 Phase::Complete => plugin.complete(&mut request).await.map(|()| Vec::new())?,
             };
             warnings.into_iter().for_each(|text| self.cx.warn(text));

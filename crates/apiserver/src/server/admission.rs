@@ -90,6 +90,12 @@ pub trait InProcessAdmission: Debug + Send + Sync + 'static {
     /// Validates the final object. Returns warnings for the client.
     async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError>;
 
+    /// Returns the annotations for the audit event of a valid write. Their keys start with `allotment.dev/`.
+    #[doc(hidden)]
+    fn audit_annotations(&self, _request: &AdmissionRequest<'_>) -> Vec<(&'static str, String)> {
+        Vec::new()
+    }
+
     /// Adds derived fields, such as a status, to a valid object. The result is not validated again.
     async fn complete(&self, _request: &mut AdmissionRequest<'_>) -> Result<(), ApiError> {
         Ok(())

@@ -147,7 +147,9 @@ impl ApiServer {
                     self.aggregation().enqueue(&event.tenant);
                 }
             }
-            if let Some(dependency) = Dependency::changed_by(&event)
+            let restricts = self.restrictions(&event.tenant).is_some_and(|it| *it.resource() == event.entry.resource);
+            let changed = if restricts { Some(Dependency::Policy) } else { Dependency::changed_by(&event) };
+            if let Some(dependency) = changed
                 && let Some(tenant) = self.known_tenant(&event.tenant)
             {
                 tenant.access.watchers.notify(&dependency);

@@ -6,8 +6,8 @@ use allotment_store::Tenant;
 
 use super::{ApiServer, TenantState};
 use crate::audit::AuditLog;
-use crate::auth::OidcAuthenticator;
 use crate::auth::origin::ManagedAccounts;
+use crate::auth::{OidcAuthenticator, Restrictions};
 
 type TenantNames = Box<dyn Fn(&Tenant) -> Option<String> + Send + Sync>;
 
@@ -18,6 +18,7 @@ pub(super) struct Hooks {
     audit_log: OnceLock<Option<AuditLog>>,
     tenant_names: OnceLock<TenantNames>,
     routes: OnceLock<Box<dyn crate::service::Routes>>,
+    restrictions: OnceLock<Box<dyn Restrictions>>,
 }
 
 impl ApiServer {
@@ -59,6 +60,19 @@ impl ApiServer {
 
     pub(crate) fn routes(&self) -> Option<&dyn crate::service::Routes> {
         self.shared.hooks.routes.get().map(Box::as_ref)
+    }
+
+    /// Sets the restrictions for the users of the platform tenant. Only the first call has an effect.
+    #[doc(hidden)]
+    pub fn set_restrictions(&self, restrictions: impl Restrictions) {
+        self.shared.hooks.restrictions.get_or_init(|| Box::new(restrictions));
+    }
+
+    pub(crate) fn restrictions(&self, tenant: &Tenant) -> Option<&dyn Restrictions> {
+        if !tenant.is_platform() {
+            return None;
+        }
+        self.shared.hooks.restrictions.get().map(Box::as_ref)
     }
 
     /// Waits until the audit events so far are written. [`ApiServer::stop`] does this too.

@@ -1,17 +1,23 @@
 //! The routes that the server's owner adds. They authenticate their own callers.
 
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
+use allotment_machinery::sync::IgnorePoison as _;
+use allotment_store::Tenant;
 use async_trait::async_trait;
 use http::Response;
 use http::request::Parts;
 use http_body_util::{BodyExt as _, Limited};
 
 use super::{BODY_TIMEOUT, ConnectionTenant, FromPod, RequestBody, response, status_response};
+use crate::audit::Audit;
+use crate::auth::UserInfo;
 use crate::body::ResponseBody;
 use crate::listener::ConnectionState;
 use crate::negotiation::Accept;
+use crate::query::Query;
+use crate::request::RequestInfo;
 use crate::server::ApiServer;
 use crate::status::ApiError;
 
@@ -38,6 +44,26 @@ pub struct RouteRequest<'a> {
     pub bearer_token: Option<&'a str>,
     pub body: &'a [u8],
     pub peer: Option<IpAddr>,
+    identity: &'a Mutex<Identity>,
+}
+
+/// What the handler has learned for the request's audit event.
+#[derive(Default)]
+struct Identity {
+    user: Option<UserInfo>,
+    annotations: Vec<(&'static str, String)>,
+}
+
+impl RouteRequest<'_> {
+    /// Names the caller in the audit event, also if the request then fails.
+    pub fn audit_user(&self, user: &UserInfo) {
+        self.identity.lock().ignore_poison().user = Some(user.clone());
+    }
+
+    /// Adds an annotation to the audit event. It must contain no secret.
+    pub fn audit(&self, key: &'static str, value: impl Into<String>) {
+        self.identity.lock().ignore_poison().annotations.push((key, value.into()));
+    }
 }
 
 /// Returns the owner's handler, if the request is for it.
@@ -54,18 +80,26 @@ pub(super) async fn serve(
     parts: &Parts,
     body: RequestBody,
 ) -> Response<ResponseBody> {
+    let info = RequestInfo::parse(&parts.method, parts.uri.path(), &Query::parse(""));
+    let mut audit = Audit::begin(server, &Tenant::platform(), parts, &info);
+    let identity = Mutex::default();
     let connection = parts.extensions.get::<Arc<ConnectionState>>();
     let body = Limited::new(body.map_err(|()| "the request body ended unexpectedly"), MAX_BODY_BYTES).collect();
     let result = match tokio::time::timeout(connection.map_or(BODY_TIMEOUT, |it| it.body_timeout()), body).await {
         Ok(Ok(body)) => {
             let (method, path, bearer_token) = (&parts.method, parts.uri.path(), crate::auth::bearer_token(parts));
             let (body, peer) = (&body.to_bytes(), connection.and_then(|it| it.peer()));
-            routes.handle(RouteRequest { server, method, path, bearer_token, body, peer }).await
+            routes.handle(RouteRequest { server, method, path, bearer_token, body, peer, identity: &identity }).await
         }
         _ => Err(ApiError::bad_request(format!("the request body is incomplete, or exceeds {MAX_BODY_BYTES} bytes"))),
     };
-    match result {
+    let Identity { user, annotations } = identity.into_inner().ignore_poison();
+    audit.authenticated(user.as_ref(), &info);
+    for (key, value) in annotations {
+        audit.annotate(key, &value);
+    }
+    audit.responded(match result {
         Ok(json) => response(200, "application/json", ResponseBody::full(json)),
         Err(error) => status_response(&error, Accept::default()),
-    }
+    })
 }

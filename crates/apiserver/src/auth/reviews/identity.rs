@@ -45,7 +45,7 @@ impl Connect for TokenReview {
                 cx.tenant.access.service_account_issuer().map(|issuer| issuer.api_audiences()).unwrap_or_default();
         }
         let mut status = Map::new();
-        match authenticate_token(&cx.server, &cx.tenant, token, &audiences).await {
+        match authenticate_token(&cx.server, &cx.tenant, token, &audiences, false).await {
             Ok(authenticated) => {
                 status.insert("authenticated", true);
                 status.insert("user", authenticated.user.to_object());
