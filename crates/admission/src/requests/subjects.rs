@@ -1,10 +1,12 @@
-//! Validation of an AccessRequest's `spec.subject`.
+//! Validation of the people that AccessRequests and UserBlocks name.
 
 use allotment_api::names::ACCESS_NAMESPACE;
+use allotment_api::requests::UserBlockSpec;
 use allotment_machinery::field::FieldError;
 use serde_json::Value;
 
 use super::report::{Report, spec};
+use super::request::Request;
 use crate::CONTROL_CHARACTERS;
 
 /// A cluster gives permissions to users and groups with these names, or they stand for everybody.
@@ -26,4 +28,18 @@ pub(super) fn check(object: &Value, old: &Value, report: &mut Report) {
     if new["type"] == "OIDC" || !new["secretFormat"].is_null() {
         report.errors.push(FieldError::forbidden(&path, "may not be set together with secretFormat or the type OIDC"));
     }
+}
+
+pub(super) fn check_block(request: &Request<'_>, block: &UserBlockSpec, report: &mut Report) {
+    let user = block.user.as_str();
+    let detail = if user.starts_with("system:") {
+        "is no person; to end a ServiceAccount's access, delete it"
+    } else if user == request.caller.username {
+        "is your own name, and you could not lift the block; ask another owner or an operator"
+    } else if user.contains(char::is_control) {
+        CONTROL_CHARACTERS
+    } else {
+        return;
+    };
+    report.errors.push(FieldError::invalid(&spec().child("user"), user, detail));
 }

@@ -68,6 +68,7 @@ pub(crate) fn check(request: &Request<'_>, object: &Value, snapshot: Option<&Sna
             report.warnings.extend(snapshot.and_then(|snapshot| preview_access(request, object, snapshot)));
         }
         "AccessPolicy" => with_spec(object, report, access_policy),
+        "UserBlock" => with_spec(object, report, |spec, report| super::subjects::check_block(request, spec, report)),
         "TraitEquivalence" => with_spec(object, report, equivalence),
         "ProviderConfig" => configs::check(request, object, report),
         _ => {}

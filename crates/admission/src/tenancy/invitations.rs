@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 
 use allotment_api::tenancy::names::{INVITED_PREFIX, team_of_invited};
 use allotment_api::tenancy::{Invitation, InvitationState, Role};
-use allotment_core::tenancy::{Team, TeamKind};
+use allotment_core::tenancy::Team;
 use allotment_machinery::field::{FieldError, Path};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
-use super::lookups::{Permission, Review, Stop, forbid, require_mutated};
+use super::lookups::{Review, Stop, forbid, require_mutated};
 use super::team;
 
 const DEFAULT_LIFETIME: SignedDuration = SignedDuration::from_hours(3 * 24);
@@ -38,7 +38,7 @@ impl Invitations<'_> {
         // An inviter knows the code, and so could come back under the invited name.
         let has_left = |inviter: &str| old.is_some_and(|old| can_invite(old, inviter)) && !can_invite(team, inviter);
         let caller = &review.write.caller.username;
-        let exempt = (has_left(caller) && is_operator(review)?).then_some(caller);
+        let exempt = (has_left(caller) && review.is_operator()?).then_some(caller);
         all.retain(|it| {
             it.state != InvitationState::Pending || !has_left(&it.invited_by) || Some(&it.invited_by) == exempt
         });
@@ -87,7 +87,7 @@ impl Invitations<'_> {
                 return invalid("expiresAt", &expiry.to_string(), "must be at most 30 days away".to_owned());
             }
             if self.old.iter().any(|it| it.user == user && it.state != InvitationState::Pending)
-                && !is_operator(review)?
+                && !review.is_operator()?
             {
                 return forbid(format!(
                     "{user} has logged in before, and another invitation would act as that person; choose another name, \
@@ -116,10 +116,6 @@ impl Invitations<'_> {
     fn is_added(&self, invitation: &Invitation) -> bool {
         self.old.iter().all(|old| old.code_digest != invitation.code_digest)
     }
-}
-
-fn is_operator(review: &Review<'_>) -> Result<bool, Stop> {
-    review.is_allowed(Permission::on("delete", TeamKind::Project, ""))
 }
 
 fn can_invite(team: &Team<'_>, user: &str) -> bool {

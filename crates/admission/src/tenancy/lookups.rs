@@ -137,6 +137,11 @@ impl<'a> Review<'a> {
         Ok(self.is_privileged || matches!(self.get(Lookup::Allowed(permission))?, Found::Allowed(true)))
     }
 
+    /// Returns whether the caller may delete every Project.
+    pub(super) fn is_operator(&self) -> Result<bool, Stop> {
+        self.is_allowed(Permission::on("delete", TeamKind::Project, ""))
+    }
+
     /// Denies `action` unless the caller may reserve Seeds for the namespace.
     pub(super) fn require_taint_seeds(&self, namespace: &str, action: &str) -> Result<(), Stop> {
         let (verb, group, resource) = (names::TAINT_SEEDS, allotment_api::catalog::GROUP, "seedbindings");

@@ -1,17 +1,23 @@
 //! Admission rules for Projects.
 
+use std::time::Duration;
+
 use allotment_api::placement::Toleration;
-use allotment_api::tenancy::{ExtendedProject, Project, ProjectTolerations, Role, names};
+use allotment_api::tenancy::{ExtendedProject, InvitationState, Project, ProjectTolerations, Role, names};
+use allotment_core::lifetime;
 use allotment_core::placement::is_whitelisted;
 use allotment_core::tenancy::{Team, TeamKind};
 use allotment_machinery::field::{FieldError, Path};
-use allotment_machinery::names::{label_value, qualified_name};
+use allotment_machinery::names::{dns1123_subdomain, label_value, qualified_name};
 
 use super::invitations::Invitations;
 use super::lookups::{Review, forbid, reject_any};
 use super::tolerations::{StoredTolerations, tolerations};
 use super::{Permission, Stop, team};
 use crate::change::Change;
+
+/// An ID token often lasts an hour, and a client signs in only when it needs a new one.
+const MIN_USUAL_SIGN_IN_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
 
 pub(super) fn mutate(
     review: &Review<'_>,
@@ -41,6 +47,9 @@ pub(super) fn validate(
     validate_base(review, &base, warnings)?;
     let team = Team::from(&base.new);
     invitations(change).validate(review, &team, base.old.as_ref().map(Team::from).as_ref())?;
+    warn_of_ended_logins(change, warnings);
+    validate_default_purpose(review, change)?;
+    validate_sign_in_timeout(review, change, base.old.as_ref().map(Team::from), warnings)?;
     let quota = change.new.spec.extensions.quota.as_ref();
     if quota == change.old.as_ref().and_then(|old| old.spec.extensions.quota.as_ref()) {
         return Ok(());
@@ -51,6 +60,51 @@ pub(super) fn validate(
         return Ok(());
     }
     forbid(format!("changing spec.quota requires the verb {verb} on {}; ask an operator", team.key))
+}
+
+/// A manifest that omits the invited members removes them, and only an operator can invite them again.
+fn warn_of_ended_logins(change: &Change<ExtendedProject>, warnings: &mut Vec<String>) {
+    let Invitations { new, old } = invitations(change);
+    for login in old.iter().filter(|it| it.state == InvitationState::Accepted) {
+        if !new.iter().any(|it| it.user == login.user && it.state == InvitationState::Accepted) {
+            warnings.push(format!("spec.members: the login of {} ends; only an operator can renew it", login.user));
+        }
+    }
+}
+
+fn validate_default_purpose(review: &Review<'_>, change: &Change<ExtendedProject>) -> Result<(), Stop> {
+    let purpose = change.new.spec.extensions.default_purpose.as_deref();
+    if purpose == change.old.as_ref().and_then(|old| old.spec.extensions.default_purpose.as_deref()) {
+        return Ok(());
+    }
+    if let Some(purpose) = purpose {
+        let path = Path::new("spec").child("defaultPurpose");
+        let errors = dns1123_subdomain(purpose).into_iter();
+        reject_any(errors.map(|error| FieldError::invalid(&path, purpose, error.to_string())).collect())?;
+    }
+    if review.is_operator()? { Ok(()) } else { forbid("only an operator can change spec.defaultPurpose".to_owned()) }
+}
+
+fn validate_sign_in_timeout(
+    review: &Review<'_>,
+    change: &Change<ExtendedProject>,
+    old: Option<Team<'_>>,
+    warnings: &mut Vec<String>,
+) -> Result<(), Stop> {
+    let timeout = change.new.spec.extensions.sign_in_timeout.as_deref();
+    if timeout == change.old.as_ref().and_then(|old| old.spec.extensions.sign_in_timeout.as_deref()) {
+        return Ok(());
+    }
+    if let Some(text) = timeout {
+        let path = Path::new("spec").child("signInTimeout");
+        let length = lifetime::parse(text);
+        let length =
+            length.ok_or_else(|| FieldError::invalid(&path, text, "must be a positive duration, such as 24h"))?;
+        if length < MIN_USUAL_SIGN_IN_TIMEOUT {
+            warnings.push(format!("{path}: if ID tokens last longer, the tokens of active members are suspended too"));
+        }
+    }
+    old.map_or(Ok(()), |old| team::require_owner(review, &old, "spec.signInTimeout"))
 }
 
 /// Returns the change without the later fields.

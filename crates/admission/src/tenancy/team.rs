@@ -100,7 +100,7 @@ pub(super) fn validate(
     old: Option<&Team<'_>>,
     warnings: &mut Vec<String>,
 ) -> Result<(), Stop> {
-    reject_any([name_errors(new, old), member_errors(new, warnings), unprintable_names(new, old)].concat())?;
+    reject_any([name_errors(new, old), member_errors(new, old, warnings)].concat())?;
     require_mutated(new.created_by == defaults(review.write.caller, new, old).created_by.as_ref(), "spec.createdBy")?;
     let Some(old) = old else { return check_namespace(review, new, warnings) };
     require_mutated(is_adopter(new) == is_adopter(old), names::ADOPTED_NAMESPACE)?;
@@ -137,12 +137,7 @@ pub(super) fn require_owner(review: &Review<'_>, old: &Team<'_>, field: &str) ->
 }
 
 pub(super) fn has_role(caller: &Caller, team: &Team<'_>, role: Role) -> bool {
-    team.subjects(&[role]).into_iter().any(|Subject { kind, name, namespace, .. }| match (kind.as_str(), namespace) {
-        ("User", _) => *name == caller.username,
-        ("Group", _) => caller.groups.contains(name),
-        ("ServiceAccount", Some(namespace)) => caller.username == format!("system:serviceaccount:{namespace}:{name}"),
-        _ => false,
-    })
+    team.roles_of(&caller.username, &caller.groups).contains(role.as_str())
 }
 
 pub(super) fn label_errors(path: &Path, value: &str) -> Vec<FieldError> {
@@ -176,13 +171,16 @@ fn name_errors(new: &Team<'_>, old: Option<&Team<'_>>) -> Vec<FieldError> {
     }
 }
 
-fn member_errors(team: &Team<'_>, warnings: &mut Vec<String>) -> Vec<FieldError> {
+fn member_errors(team: &Team<'_>, old: Option<&Team<'_>>, warnings: &mut Vec<String>) -> Vec<FieldError> {
     let spec = Path::new("spec");
-    let known: Vec<_> = team.key.kind.roles().iter().map(|role| role.as_str()).collect();
-    let mut errors = team.owner.map(|owner| subject_errors(&spec.child("owner"), owner)).unwrap_or_default();
+    let mut known: Vec<_> = team.key.kind.roles().iter().map(|role| role.as_str()).collect();
+    if team.key.kind == TeamKind::Project {
+        known.push(names::CREATOR);
+    }
+    let mut errors = team.owner.map(|owner| subject_errors(&spec.child("owner"), owner, old)).unwrap_or_default();
     for (index, member) in team.members.iter().enumerate() {
         let path = spec.child("members").index(index);
-        errors.extend(subject_errors(&path, &member.subject));
+        errors.extend(subject_errors(&path, &member.subject, old));
         if member.role_names().next().is_none() {
             errors.push(FieldError::required(&path.child("role"), format!("must be one of {}", known.join(", "))));
         }
@@ -198,28 +196,17 @@ fn member_errors(team: &Team<'_>, warnings: &mut Vec<String>) -> Vec<FieldError>
     errors
 }
 
-/// Rejects new names with control characters. A stored one must not block other changes, such as its removal.
-fn unprintable_names(new: &Team<'_>, old: Option<&Team<'_>>) -> Vec<FieldError> {
-    let is_stored = |subject: &Subject| {
-        old.is_some_and(|old| old.owner == Some(subject) || old.members.iter().any(|it| it.subject == *subject))
-    };
-    let spec = Path::new("spec");
-    let owner = new.owner.map(|owner| (spec.child("owner"), owner));
-    let members = new.members.iter().enumerate().map(|(index, it)| (spec.child("members").index(index), &it.subject));
-    let mut errors = Vec::new();
-    for (path, subject) in members.chain(owner) {
-        if subject.name.contains(char::is_control) && !is_stored(subject) {
-            errors.push(FieldError::invalid(&path.child("name"), subject.name.as_str(), CONTROL_CHARACTERS));
-        }
-    }
-    errors
-}
-
 /// Rejects the subjects that a RoleBinding would reject. One of them would block all later changes of its role.
-fn subject_errors(path: &Path, subject: &Subject) -> Vec<FieldError> {
+fn subject_errors(path: &Path, subject: &Subject, old: Option<&Team<'_>>) -> Vec<FieldError> {
+    let is_stored =
+        || old.is_some_and(|old| old.owner == Some(subject) || old.members.iter().any(|it| it.subject == *subject));
     let (name, namespace) = (path.child("name"), path.child("namespace"));
     match (subject.kind.as_str(), &subject.namespace) {
         _ if subject.name.is_empty() => vec![FieldError::required(&name, "")],
+        // A stored name must not block other changes, such as its removal.
+        _ if subject.name.contains(char::is_control) && !is_stored() => {
+            vec![FieldError::invalid(&name, subject.name.as_str(), CONTROL_CHARACTERS)]
+        }
         ("User" | "Group", _) => Vec::new(),
         ("ServiceAccount", None) => vec![FieldError::required(&namespace, "a ServiceAccount needs a namespace")],
         ("ServiceAccount", Some(value)) => dns1123_subdomain(&subject.name)
