@@ -26,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::admission::{CONTROLLERS, Context, Freeze};
 use crate::areas;
+use crate::blocks::StoredBlocks;
 use crate::client::{client_of, weak_client_of};
 use crate::error::LandscapeError;
 use crate::install::definitions::Definitions;
@@ -107,6 +108,7 @@ impl Landscape {
         let freeze = Freeze::default();
         let chain = Arc::new(areas::admission_chain(areas::ALL, &admission).with_first(freeze.clone()));
         let clusters = LogicalClusters::serve(clusters, Some(chain), vec![readiness.clone()]);
+        clusters.server().set_restrictions(StoredBlocks::new());
         let metrics = clusters.metrics.clone();
         clusters.server().add_metrics(move || metrics.render_leadership());
         let platform = TenantConfig {

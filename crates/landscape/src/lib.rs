@@ -9,6 +9,7 @@ mod access_drift;
 mod admission;
 mod admission_key;
 mod areas;
+mod blocks;
 mod client;
 mod cluster_index;
 mod controllers;

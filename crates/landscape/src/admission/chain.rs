@@ -87,6 +87,10 @@ impl InProcessAdmission for Chain {
         Ok(warnings)
     }
 
+    fn audit_annotations(&self, request: &AdmissionRequest<'_>) -> Vec<(&'static str, String)> {
+        self.matching(request).iter().flat_map(|plugin| plugin.audit_annotations(request)).collect()
+    }
+
     async fn complete(&self, request: &mut AdmissionRequest<'_>) -> Result<(), ApiError> {
         for plugin in self.matching(request) {
             plugin.complete(request).await?;

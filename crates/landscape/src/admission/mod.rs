@@ -3,6 +3,9 @@
 //! Each area has one plugin, which performs the lookups and takes the locks that its rules require. The embedded API
 //! server and the webhooks run the same [`Chain`] of plugins.
 
+pub(crate) mod access_audit;
+mod block_preview;
+pub(crate) mod blocked_writes;
 mod bundled_roles;
 pub(crate) mod bypass_audit;
 pub(crate) mod catalog;
@@ -25,8 +28,10 @@ mod locks;
 pub(crate) mod lookup;
 pub(crate) mod nodes;
 pub(crate) mod offers;
+pub(crate) mod own_clusters;
 pub(crate) mod placement;
 pub(crate) mod releases;
+pub(crate) mod request_defaults;
 pub(crate) mod request_limits;
 pub(crate) mod requests;
 mod runtime_warnings;
@@ -39,6 +44,7 @@ pub(crate) mod team_creation;
 pub(crate) mod team_requests;
 pub(crate) mod tenancy;
 pub(crate) mod undeletes;
+pub(crate) mod user_blocks;
 
 pub(crate) use bundled_roles::{BundledRoles, INSTALLED_BY};
 pub(crate) use chain::Chain;

@@ -68,7 +68,10 @@ pub(super) fn signed_fields(resource: &str, object: &Value) -> Option<Value> {
     let mut fields = match resource {
         "projects" => {
             let folded = annotations[ProjectExtensions::KEY].as_str().and_then(|text| serde_json::from_str(text).ok());
-            let later = folded.unwrap_or_else(|| ProjectExtensions::deserialize(spec).unwrap_or_default());
+            let mut later = folded.unwrap_or_else(|| ProjectExtensions::deserialize(spec).unwrap_or_default());
+            // Release 0.4 must be able to verify the signature, and these fields give nobody a role.
+            later.default_purpose = None;
+            later.sign_in_timeout = None;
             let spec = ProjectSpec::deserialize(spec).unwrap_or_default();
             let released = json!([spec.owner, spec.members, spec.tolerations.unwrap_or_default().whitelist]);
             if later == ProjectExtensions::default() { released } else { json!([released, later]) }

@@ -1,10 +1,10 @@
-//! The admission plugin that records who creates a ClusterRequest, and applies the rules of quotas to it.
+//! The admission plugin that applies the rules of quotas to a ClusterRequest.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use allotment_admission::Denial;
-use allotment_api::names::{CREATED_BY, GROUP};
+use allotment_api::names::GROUP;
 use allotment_api::requests::ClusterRequest;
 use allotment_api::tenancy::names::{MODIFY_QUOTA, PROJECT_NAMESPACE_PREFIX};
 use allotment_api::traits;
@@ -12,9 +12,7 @@ use allotment_apiserver::server::{AdmissionGuard, AdmissionOperation, AdmissionR
 use allotment_apiserver::status::{ApiError, Cause};
 use allotment_controllers::MOVED_FROM;
 use allotment_core::requests::Snapshot;
-use allotment_machinery::json;
 use allotment_machinery::json::Value;
-use allotment_machinery::patch::merge;
 use allotment_macros::async_impl;
 use allotment_store::LockMode;
 use kube::api::ListParams;
@@ -23,6 +21,7 @@ use kube::{Api, ResourceExt as _};
 use super::Context;
 use super::claims::{Claims, Limit};
 use super::context::{caller, denial_error};
+use super::local_nodes::annotation;
 use super::lookup::{LookupError, failed, with_timeout};
 use super::request_limits::{has_cluster_wide, name_of, writes_object};
 
@@ -46,20 +45,6 @@ impl InProcessAdmission for TeamRequests {
         };
         let lock = store.lock(&format!("clusters/{}", request.namespace), LockMode::Exclusive).await;
         Ok(Some(Box::new(lock.map_err(|error| ApiError::unavailable(error.to_string()))?)))
-    }
-
-    async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
-        let creator = match request.operation {
-            _ if !writes_object(request) || self.is_move(request) => return Ok(Vec::new()),
-            AdmissionOperation::Create => Some(request.user.name.as_str()),
-            _ => annotation(request.old, CREATED_BY),
-        };
-        if annotation(request.object, CREATED_BY) != creator {
-            let patch =
-                json!({"metadata": {"annotations": {(CREATED_BY): (creator.map_or(Value::Null, Value::from))}}});
-            *request.object = merge::apply(std::mem::take(request.object), patch);
-        }
-        Ok(Vec::new())
     }
 
     async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
@@ -90,16 +75,9 @@ impl TeamRequests {
         Err(no_room(format!("exceeded quota: team {team} can have clusters={max}; {fix}"), request))
     }
 
-    /// Returns whether an administrator copies the request from another API server.
-    fn is_move(&self, request: &AdmissionRequest<'_>) -> bool {
-        annotation(request.object, MOVED_FROM).is_some()
-            && request.old.is_null()
-            && self.context.config.is_platform(&caller(request.user))
-    }
-
     /// Returns the team and its limit, if the request is new and one applies.
     fn limit(&self, request: &AdmissionRequest<'_>) -> Option<(String, usize)> {
-        let is_new = request.operation == AdmissionOperation::Create && !self.is_move(request);
+        let is_new = request.operation == AdmissionOperation::Create && !is_move(&self.context, request);
         if !is_new || !request.namespace.starts_with(PROJECT_NAMESPACE_PREFIX) {
             return None;
         }
@@ -149,6 +127,9 @@ pub(super) fn no_room(message: String, request: &AdmissionRequest<'_>) -> ApiErr
     error
 }
 
-fn annotation<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
-    object.at(&["metadata", "annotations", key])?.as_str()
+/// Returns whether an administrator copies the object from another API server.
+pub(super) fn is_move(context: &Context, request: &AdmissionRequest<'_>) -> bool {
+    annotation(request.object, MOVED_FROM).is_some()
+        && request.old.is_null()
+        && context.config.is_platform(&caller(request.user))
 }

@@ -11,6 +11,8 @@ use super::permissions::{ANY, RequiredRule};
 use super::rbac::{bind_to_authenticated, cluster_role};
 use super::{Area, Defaults, Manifest, Ownership, Roles, write_rule};
 use crate::admission::Chain;
+use crate::admission::access_audit::AccessAudit;
+use crate::admission::blocked_writes::BlockedWrites;
 use crate::admission::claims::Claims;
 use crate::admission::direct_clusters::DirectClusters;
 use crate::admission::event_rate::EVENT_GROUPS;
@@ -18,12 +20,15 @@ use crate::admission::lifecycle::Lifecycle;
 use crate::admission::lifetimes::Lifetimes;
 use crate::admission::local_nodes::LocalNodeMarks;
 use crate::admission::offers::Offers;
+use crate::admission::own_clusters::OwnClusters;
+use crate::admission::request_defaults::RequestDefaults;
 use crate::admission::request_limits::RequestLimits;
 use crate::admission::requests::RequestsAdmission;
 use crate::admission::secret_formats::SecretFormats;
 use crate::admission::snapshots::SnapshotAdmission;
 use crate::admission::team_requests::TeamRequests;
 use crate::admission::undeletes::Undeletes;
+use crate::admission::user_blocks::UserBlocks;
 use crate::error::LandscapeError;
 
 const PROVIDER: &str = include_str!("../../embedded/provider.yaml");
@@ -54,8 +59,13 @@ pub(crate) const AREA: Area = Area {
         let snapshots = Box::new(SnapshotAdmission(context.clone()));
         let offers = Box::new(Offers(context.clone()));
         Box::new(Chain::new(vec![
+            Box::new(BlockedWrites(context.clone())),
+            Box::new(OwnClusters(context.clone())),
             Box::new(Undeletes(context.clone())),
+            Box::new(RequestDefaults(context.clone())),
             rules,
+            Box::new(UserBlocks(context.clone())),
+            Box::new(AccessAudit),
             lifetimes,
             Box::new(Lifecycle(context.clone())),
             formats,

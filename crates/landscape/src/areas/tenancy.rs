@@ -16,6 +16,7 @@ use crate::admission::placement::PlacementAdmission;
 use crate::admission::shoot_certificates::ShootCertificateAdmission;
 use crate::admission::team_creation::TeamCreation;
 use crate::admission::tenancy::TenancyAdmission;
+use crate::blocks::USER_BLOCKS;
 use crate::error::LandscapeError;
 
 /// Permission to create ProjectGroups, for all authenticated users.
@@ -29,8 +30,10 @@ const MANAGE: &[&str] = &["get", "list", "watch", "create", "update", "patch", "
 const PROJECT_RESOURCES: &[&str] = &["shoots", "privatecloudprofiles", "namespacedcloudprofiles", "seedbindings"];
 /// The kinds that a requester writes.
 const REQUESTS: &[&str] = &["accesspolicies", "accessrequests", "clusterrequests", "clustersnapshots"];
-/// The kinds that only the scheduler writes for a requester.
-const OUTCOMES: &[&str] = &["clusterrequestgrants", "clusters"];
+/// The kinds that a requester only reads.
+const OUTCOMES: &[&str] = &["clusterrequestgrants", "clusters", USER_BLOCKS];
+/// The verbs with which admission lets a user manage only their own objects. `deletecollection` would lift that limit.
+const MANAGE_OWN: &[&str] = &["create", "update", "patch", "delete", names::MANAGE_OWN];
 
 pub(crate) const AREA: Area = Area {
     name: "tenancy",
@@ -88,6 +91,11 @@ fn roles() -> Roles {
         (REQUESTS_GROUP, OUTCOMES, READ),
         (REQUESTS_GROUP, &["clustersnapshots"], &[ClusterSnapshot::USE_VERB]),
     ];
+    let request_viewer: &[Rule] = &[(REQUESTS_GROUP, REQUESTS, READ), (REQUESTS_GROUP, OUTCOMES, READ)];
+    let creator: &[Rule] = &[(REQUESTS_GROUP, &["accessrequests", "clusterrequests"], MANAGE_OWN)];
+    let blocker: &[Rule] = &[(REQUESTS_GROUP, &[USER_BLOCKS], MANAGE)];
+    // Admission can refuse a blocked user's writes of the platform's kinds, but not those of Kubernetes' own.
+    let guarded_admin: &[Rule] = &[(GROUP, PROJECT_RESOURCES, MANAGE), ("", &["configmaps", "serviceaccounts"], READ)];
     let operator: &[Rule] = &[
         (GROUP, &["projects", "projectgroups", "seeds"], MANAGE),
         (GROUP, PROJECT_RESOURCES, MANAGE),
@@ -101,8 +109,11 @@ fn roles() -> Roles {
             role(names::ADMIN_ROLE, &[admin, events, kubeconfigs].concat()),
             role(names::VIEWER_ROLE, &[viewer, events].concat()),
             role(names::REQUESTER_ROLE, requester),
-            role(names::REQUEST_VIEWER_ROLE, &[(REQUESTS_GROUP, REQUESTS, READ), (REQUESTS_GROUP, OUTCOMES, READ)]),
-            role(names::OPERATOR_ROLE, &[operator, events].concat()),
+            role(names::REQUEST_VIEWER_ROLE, request_viewer),
+            role(names::CREATOR_ROLE, &[creator, request_viewer, events].concat()),
+            role(names::BLOCKER_ROLE, blocker),
+            role(names::GUARDED_ADMIN_ROLE, &[guarded_admin, events, kubeconfigs].concat()),
+            role(names::OPERATOR_ROLE, &[operator, blocker, events].concat()),
             cluster_role(CREATE_GROUPS, None, GROUP, &["projectgroups"], &["create"]),
             cluster_role(VIEW_SEEDS, None, GROUP, &["seeds"], READ),
         ],

@@ -5,9 +5,12 @@
 
 use std::time::Duration;
 
+use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::tenancy::login::{Accepted, Token};
 use allotment_api::tenancy::names::LOGIN_NAMESPACE;
 use allotment_api::tenancy::{ExtendedProject, Invitation, InvitationState};
+use allotment_apiserver::auth::UserInfo;
+use allotment_apiserver::service::RouteRequest;
 use allotment_apiserver::status::ApiError;
 use allotment_core::tenancy::login_binding_name;
 use allotment_machinery::names::dns1123_label;
@@ -20,14 +23,14 @@ use kube::{Api, Resource as _, ResourceExt as _};
 use serde_json::json;
 use tracing::info;
 
-use super::{FIELD_MANAGER, Logins, apply, failed, grant, unauthorized};
+use super::{ADMITTED_BY, FIELD_MANAGER, Logins, apply, failed, grant, unauthorized};
 
 /// Kubernetes issues no shorter token.
 const MIN_TOKEN_LIFETIME_SECS: i64 = 600;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Logins {
-    pub(super) async fn accept(&self, code: &str) -> Result<Accepted, ApiError> {
+    pub(super) async fn accept(&self, request: &RouteRequest<'_>, code: &str) -> Result<Accepted, ApiError> {
         let unknown = || {
             unauthorized(
                 "this platform does not know the invitation: it was replaced or withdrawn, is incomplete, or is for \
@@ -38,8 +41,11 @@ impl Logins {
         let secret = new_secret(team).map_err(|error| ApiError::internal(error.to_string()))?;
         loop {
             let mut project = self.project(team).await?.ok_or_else(unknown)?;
+            let namespace = project.spec.base.namespace.clone().unwrap_or_default();
             let mut invitations = project.spec.extensions.invitations.iter_mut();
             let invitation = invitations.find(|it| it.code_digest == digest(code)).ok_or_else(unknown)?;
+            audit(request, invitation);
+            self.check_block(&namespace, &invitation.user)?;
             if invitation.state != InvitationState::Pending {
                 return Err(unauthorized(
                     "the invitation was already used; if that was not you, ask the team's owner to remove its user",
@@ -57,10 +63,12 @@ impl Logins {
         }
     }
 
-    pub(super) async fn renew(&self, secret: &str) -> Result<Token, ApiError> {
+    pub(super) async fn renew(&self, request: &RouteRequest<'_>, secret: &str) -> Result<Token, ApiError> {
         let (team, invitation, binding) = loop {
             let (project, index) = self.login(secret).await?;
             let (team, invitation) = (project.name_any(), project.spec.extensions.invitations[index].clone());
+            audit(request, &invitation);
+            self.check_block(SYSTEM_NAMESPACE, &invitation.user)?;
             let bindings = Api::<ClusterRoleBinding>::all(self.client()?.clone());
             match bindings.get_opt(&login_binding_name(&team, &invitation)).await.map_err(failed)? {
                 Some(binding) => break (team, invitation, binding),
@@ -83,9 +91,10 @@ impl Logins {
         Ok(Token { token: status.token.unwrap_or_default(), expires_at })
     }
 
-    pub(super) async fn revoke(&self, secret: &str) -> Result<(), ApiError> {
+    pub(super) async fn revoke(&self, request: &RouteRequest<'_>, secret: &str) -> Result<(), ApiError> {
         loop {
             let (mut project, index) = self.login(secret).await?;
+            audit(request, &project.spec.extensions.invitations[index]);
             project.spec.extensions.invitations[index].end();
             if self.save(&project).await? {
                 return Ok(());
@@ -162,6 +171,11 @@ impl Logins {
         let rule = json!({"apiGroups": [""], "resources": resources, "verbs": ["create", "patch"]});
         grant(client, (LOGIN_NAMESPACE, FIELD_MANAGER), rule, json!({"kind": "User", "name": user})).await
     }
+}
+
+fn audit(request: &RouteRequest<'_>, invitation: &Invitation) {
+    request.audit_user(&UserInfo { name: invitation.user.clone(), ..UserInfo::default() });
+    request.audit(ADMITTED_BY, &invitation.invited_by);
 }
 
 fn ended() -> ApiError {

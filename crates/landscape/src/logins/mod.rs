@@ -3,16 +3,18 @@
 mod failures;
 mod invitations;
 mod personal;
+mod sign_ins;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::tenancy::login::{self, Code, LoginInfo};
-use allotment_apiserver::auth::GROUP_AUTHENTICATED;
+use allotment_apiserver::auth::{GROUP_AUTHENTICATED, UserInfo};
 use allotment_apiserver::service::{RouteRequest, Routes};
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::framework::Env;
+use allotment_core::access::people::describe_block;
 use allotment_core::requests::Snapshot;
 use allotment_macros::async_impl;
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -31,6 +33,9 @@ const FIELD_MANAGER: &str = "allot-logins";
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum lifetime of a token. It bounds the delay of a change at the issuer, and the length of a stream.
 const MAX_TOKEN_LIFETIME: Duration = Duration::from_secs(3600);
+
+/// The audit annotation that names who has invited the user, or has requested their access.
+const ADMITTED_BY: &str = "allotment.dev/admitted-by";
 
 pub(crate) struct Logins {
     info: LoginInfo,
@@ -65,16 +70,33 @@ impl Logins {
     async fn route(&self, request: &RouteRequest<'_>) -> Result<Value, ApiError> {
         let code = || decode::<Code>(request.body).map(|it| it.code);
         Ok(match (request.method.as_str(), request.path) {
-            ("POST", login::ACCEPT_PATH) => json!(self.accept(&code()?).await?),
-            ("POST", login::RENEW_PATH) => json!(self.renew(&code()?).await?),
-            ("POST", login::REVOKE_PATH) => json!(self.revoke(&code()?).await?),
-            ("GET", login::ACCESS_PATH) => json!(self.list_access(&self.authenticate(request).await?)?),
+            ("POST", login::ACCEPT_PATH) => json!(self.accept(request, &code()?).await?),
+            ("POST", login::RENEW_PATH) => json!(self.renew(request, &code()?).await?),
+            ("POST", login::REVOKE_PATH) => json!(self.revoke(request, &code()?).await?),
+            ("GET", login::ACCESS_PATH) => json!(self.list_access(&self.sign_in(request).await?)?),
             ("POST", login::ACCESS_PATH) => {
-                let user = self.authenticate(request).await?;
-                json!(self.exchange(request.server, &user, &decode(request.body)?).await?)
+                let user = self.sign_in(request).await?;
+                json!(self.exchange(request, &user, &decode(request.body)?).await?)
             }
             _ => return Err(ApiError::unknown_resource()),
         })
+    }
+
+    /// Authenticates the caller, and records that their account still works.
+    async fn sign_in(&self, request: &RouteRequest<'_>) -> Result<UserInfo, ApiError> {
+        let user = self.authenticate(request).await?;
+        request.audit_user(&user);
+        self.check_block(SYSTEM_NAMESPACE, &user.name)?;
+        self.record_sign_in(&user).await?;
+        Ok(user)
+    }
+
+    /// Refuses a user who is blocked in a namespace, or on the whole platform.
+    fn check_block(&self, namespace: &str, user: &str) -> Result<(), ApiError> {
+        match self.with_snapshot(|snapshot| snapshot.find_block(namespace, user).cloned())? {
+            Some(block) => Err(ApiError::new(403, "Forbidden", describe_block(&block.namespace, user))),
+            None => Ok(()),
+        }
     }
 
     fn client(&self) -> Result<&Client, ApiError> {

@@ -1,22 +1,23 @@
 //! Exchanges a token of the platform API for a personal token of one cluster.
 
 use allotment_api::names::{ACCESS_NAMESPACE, GROUP};
-use allotment_api::requests::{AccessRequest, ExtendedAccessRequest};
+use allotment_api::requests::{AccessExtensions, AccessRequest, Extensions as _, SubjectKind};
 use allotment_api::tenancy::login::{AccessName, ClusterToken, PersonalAccess, Token};
 use allotment_api::tenancy::names::login_of_user;
 use allotment_apiserver::auth::{GROUP_AUTHENTICATED, Person, TokenSpec, UserInfo, mint_personal_token};
-use allotment_apiserver::server::ApiServer;
 use allotment_apiserver::service::RouteRequest;
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::cluster_id;
+use allotment_core::access::people::{Visitor, namespaces_of};
 use allotment_core::access::personal_grant;
+use allotment_core::write::ObjectKey;
 use allotment_machinery::names::dns1123_subdomain;
 use allotment_syncer::Directory as _;
 use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec};
 use kube::api::PostParams;
 use kube::{Api, ResourceExt as _};
 
-use super::{Logins, failed, starting, unauthorized};
+use super::{ADMITTED_BY, Logins, failed, starting, unauthorized};
 use crate::admission::lookup::{Permission, is_allowed};
 
 /// Maximum length of the list of one user's access.
@@ -48,7 +49,8 @@ impl Logins {
     pub(super) fn list_access(&self, user: &UserInfo) -> Result<Vec<PersonalAccess>, ApiError> {
         self.with_snapshot(|snapshot| {
             let named = snapshot.personal_access().filter(|(_, subject)| subject.includes(&user.name, &user.groups));
-            let granted = named.filter_map(|(access, subject)| {
+            let is_blocked = |access| namespaces_of(access).any(|it| snapshot.find_block(it, &user.name).is_some());
+            let granted = named.filter(|(access, _)| !is_blocked(access)).filter_map(|(access, subject)| {
                 describe(access, personal_grant(snapshot, access, subject, self.env.now()).ok()?.prefix)
             });
             granted.take(MAX_LISTED).collect()
@@ -57,7 +59,7 @@ impl Logins {
 
     pub(super) async fn exchange(
         &self,
-        server: &ApiServer,
+        request: &RouteRequest<'_>,
         user: &UserInfo,
         AccessName { namespace, name }: &AccessName,
     ) -> Result<ClusterToken, ApiError> {
@@ -70,13 +72,25 @@ impl Logins {
         if RESERVED_PREFIXES.iter().any(|prefix| user.name.starts_with(prefix)) {
             return Err(denied("a cluster reserves such names; use an AccessRequest without spec.subject"));
         }
+        // A cluster keeps the names of a group's people in lines.
+        if user.name.contains(char::is_control) {
+            return Err(denied("the name contains a control character; ask the administrator of your issuer"));
+        }
         if [namespace, name].iter().any(|text| !dns1123_subdomain(text).is_empty()) {
             return Err(not_named());
         }
-        let requests = Api::<ExtendedAccessRequest>::namespaced(self.client()?.clone(), namespace);
-        let access = requests.get_opt(name).await.map_err(failed)?.ok_or_else(not_named)?;
-        let subject = access.spec.extensions.subject.clone().filter(|it| it.includes(&user.name, &user.groups));
-        let (subject, access, now) = (subject.ok_or_else(not_named)?, access.fold(), self.env.now());
+        let key = ObjectKey::new(namespace, name);
+        request.audit("allotment.dev/access-request", key.to_string());
+        let visitor = Visitor { name: &user.name, groups: &user.groups, wants_token: true };
+        let access = self.record_in(&key, visitor).await?.ok_or_else(not_named)?;
+        let subject = AccessExtensions::of(&access).subject.filter(|it| it.includes(&user.name, &user.groups));
+        let subject = subject.ok_or_else(not_named)?;
+        if let Some(requester) = &access.spec.requested_by {
+            request.audit(ADMITTED_BY, &requester.username);
+        }
+        // A group's access stays granted while one of its people is blocked.
+        namespaces_of(&access).try_for_each(|namespace| self.check_block(namespace, &user.name))?;
+        let now = self.env.now();
         let (grant, id) = self.with_snapshot(|snapshot| {
             let grant = personal_grant(snapshot, &access, &subject, now).map_err(|cause| denied(&cause))?;
             let id = snapshot.cluster(&grant.cluster.key).map(cluster_id);
@@ -90,7 +104,8 @@ impl Logins {
         let remaining = grant.not_after.map_or(i64::MAX, |end| end.as_second() - now.as_second());
         let lifetime_secs = self.token_lifetime_secs.min(remaining).max(1);
         let spec = TokenSpec { namespace: ACCESS_NAMESPACE, name: &grant.account, audiences: &[], lifetime_secs };
-        let minted = mint_personal_token(server, &tenant, &spec, Person::new(user.name.clone(), grant.groups)).await?;
+        let person = Person::new(user.name.clone(), grant.groups, subject.kind == SubjectKind::Group);
+        let minted = mint_personal_token(request.server, &tenant, &spec, person).await?;
         let token = Token { token: minted.token.to_string(), expires_at: minted.expires };
         Ok(ClusterToken { path: format!("/clusters/{}", tenant.as_str()), token })
     }

@@ -72,11 +72,14 @@ impl Webhook {
         let mut response = Map::default();
         response.insert("uid", uid);
         match self.admit(stage, &input).await {
-            Ok(Admitted { warnings, patch }) => {
+            Ok(Admitted { warnings, patch, audit }) => {
                 response.insert("allowed", true);
                 if !patch.is_empty() {
                     response.insert("patchType", "JSONPatch");
                     response.insert("patch", STANDARD.encode(Value::Array(patch).to_vec()));
+                }
+                if !audit.is_empty() {
+                    response.insert("auditAnnotations", audit);
                 }
                 if !warnings.is_empty() {
                     response.insert("warnings", warnings.into_iter().map(Value::from).collect::<Vec<_>>());
@@ -139,14 +142,19 @@ impl Webhook {
                 let warnings = self.chain.mutate(&mut request).await?;
                 let mut patch = Vec::new();
                 diff("", &sent, &object, &mut patch);
-                Ok(Admitted { warnings, patch })
+                Ok(Admitted { warnings, patch, audit: Map::new() })
             }
             Stage::Validate => {
                 let warnings = self.chain.validate(&request).await?;
                 if let Some(in_flight) = &self.in_flight {
                     in_flight.admit(&request).await?;
                 }
-                Ok(Admitted { warnings, patch: Vec::new() })
+                let mut audit = Map::new();
+                for (key, value) in self.chain.audit_annotations(&request) {
+                    // The API server puts the webhook's name before the key.
+                    audit.insert(key.trim_start_matches("allotment.dev/"), value);
+                }
+                Ok(Admitted { warnings, patch: Vec::new(), audit })
             }
         }
     }
@@ -169,6 +177,8 @@ struct Admitted {
     warnings: Vec<String>,
     /// Operations of a JSON patch (RFC 6902).
     patch: Vec<Value>,
+    /// Annotations for the API server's audit event.
+    audit: Map,
 }
 
 /// Appends the JSON patch operations that turn `before` into `after`. Compares objects by field and replaces other

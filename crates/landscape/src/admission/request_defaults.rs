@@ -1,0 +1,61 @@
+//! The admission plugin that records who creates a ClusterRequest or an AccessPolicy, and gives a request without
+//! Purposes the default of its team.
+
+use std::sync::Arc;
+
+use allotment_api::names::{CREATED_BY, GROUP};
+use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
+use allotment_apiserver::status::ApiError;
+use allotment_core::requests::Snapshot;
+use allotment_machinery::json::Value;
+use allotment_macros::async_impl;
+use allotment_workloads::Fields as _;
+
+use super::Context;
+use super::local_nodes::{annotation, set_annotation};
+use super::request_limits::writes_object;
+use super::team_requests::is_move;
+
+const CLUSTER_REQUESTS: &str = "clusterrequests";
+
+#[derive(Debug)]
+pub(crate) struct RequestDefaults(pub(crate) Arc<Context>);
+
+#[async_impl]
+impl InProcessAdmission for RequestDefaults {
+    fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
+        group == GROUP && matches!(resource, CLUSTER_REQUESTS | "accesspolicies")
+    }
+
+    async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        if !writes_object(request) || is_move(&self.0, request) {
+            return Ok(Vec::new());
+        }
+        let creator = match request.operation {
+            AdmissionOperation::Create => Some(request.user.name.as_str()),
+            _ => annotation(request.old, CREATED_BY),
+        };
+        set_annotation(request.object, CREATED_BY, creator.map(str::to_owned));
+        if request.resource == CLUSTER_REQUESTS
+            && request.object.list("spec.purposes").is_empty()
+            && let Some(purposes) = self.default_purposes(request)
+        {
+            request.object.set("spec.purposes", purposes);
+        }
+        Ok(Vec::new())
+    }
+
+    async fn validate(&self, _request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        Ok(Vec::new())
+    }
+}
+
+impl RequestDefaults {
+    fn default_purposes(&self, request: &AdmissionRequest<'_>) -> Option<Value> {
+        let of_team = |snapshot: &Snapshot| snapshot.team_in(request.namespace)?.extensions.default_purpose.clone();
+        let default = self.0.controllers.with_complete_snapshot()?.with_snapshot(of_team)?;
+        // A manifest that is applied again keeps the default that it got.
+        let stored = request.old.at(&["spec", "purposes"]).cloned();
+        Some(stored.unwrap_or_else(|| Value::Array(vec![default.into()])))
+    }
+}

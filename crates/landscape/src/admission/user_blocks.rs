@@ -1,0 +1,89 @@
+//! The admission plugin that checks a UserBlock against its team, and previews its effect.
+
+use std::sync::Arc;
+
+use allotment_admission::Denial;
+use allotment_admission::warnings::bounded;
+use allotment_api::catalog;
+use allotment_api::names::GROUP;
+use allotment_api::tenancy::Role;
+use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
+use allotment_apiserver::status::ApiError;
+use allotment_core::access::people::describe_block;
+use allotment_core::requests::Snapshot;
+use allotment_core::tenancy::Team;
+use allotment_machinery::field::{FieldError, Path};
+use allotment_machinery::json::Value;
+use allotment_macros::async_impl;
+use allotment_pki::login::block_name;
+use allotment_workloads::Fields as _;
+
+use super::block_preview::preview;
+use super::context::{Context, denial_error};
+use super::request_limits::{has_cluster_wide, name_of, writes_object};
+use crate::blocks::{PROJECTS, USER_BLOCKS};
+
+#[derive(Debug)]
+pub(crate) struct UserBlocks(pub(crate) Arc<Context>);
+
+#[async_impl]
+impl InProcessAdmission for UserBlocks {
+    fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
+        matches!((group, resource), (GROUP, USER_BLOCKS) | (catalog::GROUP, PROJECTS))
+    }
+
+    async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        if !writes_object(request) {
+            return Ok(Vec::new());
+        }
+        if request.resource == PROJECTS {
+            return Ok(self.read(|snapshot| blocked_members(snapshot, request)).unwrap_or_default());
+        }
+        let user = request.object.text("spec.user");
+        let expected = block_name(user);
+        if name_of(request.object) != expected {
+            let detail = format!("must be {expected} for this spec.user");
+            let error = FieldError::invalid(&Path::new("metadata").child("name"), name_of(request.object), detail);
+            return Err(denial_error(Denial::Invalid(vec![error]), request));
+        }
+        // Without a cache, nothing shows that the user is no owner.
+        let needs_owner = self.read(|snapshot| exceeds_role(snapshot, request, user)).unwrap_or(true);
+        if needs_owner && !has_cluster_wide(&self.0, request, "create", GROUP, USER_BLOCKS).await? {
+            let message = format!("{user:?} may be an owner of the team, so only an owner can block them");
+            return Err(denial_error(Denial::Forbidden(message), request));
+        }
+        if !request.dry_run {
+            return Ok(Vec::new());
+        }
+        Ok(bounded(preview(&self.0, request.namespace, user).await, 0, ""))
+    }
+}
+
+impl UserBlocks {
+    fn read<T>(&self, read: impl FnOnce(&Snapshot) -> T) -> Option<T> {
+        Some(self.0.controllers.with_complete_snapshot()?.with_snapshot(read))
+    }
+}
+
+/// Returns whether a caller who is no owner would block someone who can be one.
+fn exceeds_role(snapshot: &Snapshot, request: &AdmissionRequest<'_>, user: &str) -> bool {
+    let Some(entry) = snapshot.team_in(request.namespace) else { return false };
+    let team = Team::from(&*entry.project);
+    let may_be_owner = team.subjects(&[Role::Owner]).iter().any(|it| it.kind == "Group" || it.includes(user, &[]));
+    may_be_owner && !team.roles_of(&request.user.name, &request.user.groups).contains(Role::Owner.as_str())
+}
+
+/// Warns of each user whom a write adds to a Project, and whose role a block would leave without effect.
+fn blocked_members(snapshot: &Snapshot, request: &AdmissionRequest<'_>) -> Vec<String> {
+    let namespace = request.object.text("spec.namespace");
+    let stored = request.old.list("spec.members");
+    let is_added_user = |member: &&Value| member.text("kind") == "User" && !stored.contains(member);
+    let mut warnings = Vec::new();
+    for member in request.object.list("spec.members").iter().filter(is_added_user) {
+        let user = member.text("name");
+        if let Some(block) = snapshot.find_block(namespace, user) {
+            warnings.push(format!("spec.members: {}", describe_block(&block.namespace, user)));
+        }
+    }
+    bounded(warnings, 0, "")
+}
