@@ -1,4 +1,4 @@
-//! Reads the Pods of a cluster that the platform serves, and their logs and Events.
+//! Reads the Pods of a cluster that the platform serves, and their logs, Events and workloads.
 //!
 //! A tenant can edit an access Secret. Its address is therefore used only below a trusted URL, and its kubeconfig is
 //! ignored.
@@ -12,7 +12,9 @@ use allotment_machinery::names::{dns1123_label, dns1123_subdomain};
 use allotment_pki::{Kubeconfig, KubeconfigUser};
 use anyhow::{anyhow, ensure};
 use k8s_openapi::api::core::v1::{Event, Pod, Secret};
+use kube::Resource;
 use kube::core::ObjectList;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::connection::PlatformClient;
@@ -84,6 +86,17 @@ impl Pods {
             pods: table["rows"].as_array().into_iter().flatten().map(summarize).collect(),
             has_more: table["metadata"]["continue"].as_str().is_some_and(|token| !token.is_empty()),
         })
+    }
+
+    /// Lists the first objects of a kind in one namespace or all. `query` has further parameters, or is empty.
+    pub async fn objects<K>(&self, namespace: Option<&str>, query: &str) -> anyhow::Result<ObjectList<K>>
+    where
+        K: Resource<DynamicType = ()> + DeserializeOwned + Clone,
+    {
+        ensure!(namespace.is_none_or(|name| dns1123_label(name).is_empty()), "the access names an invalid namespace");
+        let request = http::Request::get(format!("{}?limit={MAX_PODS}&{query}", K::url_path(&(), namespace)));
+        let request = request.extension(RequestTimeout(REQUEST_TIMEOUT)).body(Vec::new())?;
+        self.0.request(request).await.map_err(|error| anyhow!(errors::explain(&error)))
     }
 
     pub async fn pod(&self, namespace: &str, name: &str) -> anyhow::Result<Pod> {
