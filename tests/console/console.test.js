@@ -6,27 +6,13 @@ import assert from "node:assert/strict";
 import path from "node:path";
 import { after, afterEach, before, test } from "node:test";
 
-import axe from "axe-core";
-
 import { Platform, eventually, kill, launchBrowser, openPage } from "./harness.js";
+import { checkAccessibility, inspect, see } from "./inspect.js";
 import { populate, views } from "./landscape.js";
 
 /** @typedef {import("playwright-core").Page} Page */
 
 const HOSTILE = `</td><img/src=x/onerror=alert(1)><script>alert("x")</script>`;
-/** The rules whose result depends on the theme or the width. */
-const VISUAL_RULES = ["color-contrast", "scrollable-region-focusable"];
-/** @typedef {{colorScheme: "light" | "dark", width: number, rules?: string[]}} Variant */
-/** @type {Variant[]} */
-const VARIANTS = [
-  { colorScheme: "dark", width: 390, rules: VISUAL_RULES },
-  { colorScheme: "light", width: 1280 },
-];
-/** @type {Variant[]} */
-const SCREENSHOT_VARIANTS = [
-  { colorScheme: "light", width: 390, rules: VISUAL_RULES },
-  { colorScheme: "dark", width: 1280, rules: VISUAL_RULES },
-];
 
 const platform = await Platform.create();
 const browser = await launchBrowser();
@@ -59,15 +45,6 @@ async function open(url = adminUrl) {
 }
 
 /**
- * Waits until a text is visible.
- * @param {Page | import("playwright-core").Locator} scope
- * @param {string | RegExp} text
- */
-function see(scope, text) {
-  return scope.getByText(text).filter({ visible: true }).first().waitFor();
-}
-
-/**
  * Opens the dialog of an action, checks its command, and confirms it.
  * @param {Page} page
  * @param {string} label
@@ -77,41 +54,6 @@ async function confirm(page, label, command) {
   await page.getByRole("button", { name: label, exact: true }).last().click();
   await see(page.getByRole("dialog"), `${command} --kubeconfig ${platform.dir}`);
   await page.getByRole("dialog").getByRole("button", { name: label }).click();
-}
-
-/**
- * Runs axe with all its default rules, or only with `rules`.
- * @param {Page} page
- * @param {string[]} [rules]
- */
-async function checkAccessibility(page, rules) {
-  if (!(await page.evaluate("'axe' in window"))) await page.evaluate(axe.source);
-  const options = JSON.stringify({ resultTypes: ["violations"], preload: false, runOnly: rules });
-  /** @type {axe.Result[]} */
-  const violations = await page.evaluate(`axe.run(${options}).then((results) => results.violations)`);
-  assert.deepEqual(
-    violations.flatMap(({ id, nodes }) => nodes.map(({ html }) => `${page.url()} ${id}: ${html}`)),
-    [],
-  );
-}
-
-/**
- * Checks the current view in each theme and width, and saves it if screenshots are on.
- * @param {Page} page
- * @param {string} name
- */
-async function inspect(page, name) {
-  const directory = process.env.SCREENSHOTS;
-  assert.deepEqual(await page.locator(".problem").allTextContents(), [], name);
-  for (const { colorScheme, width, rules } of directory ? [...SCREENSHOT_VARIANTS, ...VARIANTS] : VARIANTS) {
-    await page.emulateMedia({ colorScheme });
-    await page.setViewportSize({ width, height: 900 });
-    if (directory) {
-      await page.screenshot({ path: path.join(directory, `${name}-${colorScheme}-${width}.png`), fullPage: true });
-    }
-    assert.ok((await page.evaluate(() => document.documentElement.scrollWidth)) <= width, `${name} at ${width}`);
-    await checkAccessibility(page, rules);
-  }
 }
 
 /**
@@ -199,7 +141,7 @@ test("a tenant corrects a denied request, shares and copies the cluster, and cle
   await see(page, "VersionNotOffered");
   await inspect(page, "tenant-clusters");
   await openCluster(page, "app");
-  const cause = await page.locator(".notice p").first().innerText();
+  const cause = await page.locator("#view .notice p").first().innerText();
   assert.ok((await platform.run("ALLOT", ["explain", "request", "app", "-n", "team"])).includes(cause), cause);
   await page.getByRole("link", { name: "Edit and retry" }).click();
   await see(page, "This request would be denied");

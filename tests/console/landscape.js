@@ -58,19 +58,20 @@ export async function populate(platform) {
   await platform.run("ALLOT", ["invite", "reviewer", "--team", "shop", "--role", "viewer"]);
   await platform.run("ALLOT", ["team", "add", "shop", "--group", "oidc:shop"]);
   await platform.run("ALLOT", ["create", "cluster", "staging", "-n", "garden-shop"]);
+  await addImportedProfile(platform);
   await addInfrastructure(platform);
 }
 
+/** @type {(apiVersion: string, kind: string, name: string, spec: object) => object} */
+const object = (apiVersion, kind, name, spec) => ({ apiVersion, kind, metadata: { name }, spec });
+const api = "cluster.openmcp.cloud/v1alpha1";
+
 /**
- * Adds a provider, a host and a pool that are not ready, and one cluster whose profile promises Pods.
- * That is an imported logical cluster, because these tests have no kubelet.
+ * Adds one cluster whose profile promises Pods. That is an imported logical cluster, because these tests have no kubelet.
  * @param {import("./harness.js").Platform} platform
  */
-async function addInfrastructure(platform) {
+export async function addImportedProfile(platform) {
   const kubeconfig = await platform.run("ALLOT", ["create", "cluster", "lab", "--static", "--write-kubeconfig", "-"]);
-  /** @type {(apiVersion: string, kind: string, name: string, spec: object) => object} */
-  const object = (apiVersion, kind, name, spec) => ({ apiVersion, kind, metadata: { name }, spec });
-  const api = "cluster.openmcp.cloud/v1alpha1";
   const items = [
     { apiVersion: "v1", kind: "Secret", metadata: { name: "lab", namespace: "allot-planes" }, stringData: { kubeconfig } },
     object(`existing.${api}`, "ProviderConfig", "lab", {
@@ -79,6 +80,17 @@ async function addInfrastructure(platform) {
       traits: ["kubernetes.io/apis/compute"],
     }),
     object(api, "ClusterProvider", "existing", { package: "builtin:existing" }),
+  ];
+  await platform.run("KUBECTL", ["create", "-f", "-"], JSON.stringify({ apiVersion: "v1", kind: "List", items }));
+  await platform.kubectl("wait", "clusterprovider/existing", "--for=jsonpath={.status.profiles[0].name}=lab");
+}
+
+/**
+ * Adds a provider, a host and a pool that are not ready.
+ * @param {import("./harness.js").Platform} platform
+ */
+async function addInfrastructure(platform) {
+  const items = [
     object(`virtual.${api}`, "ProviderConfig", "edge", {
       providerRef: "virtual",
       host: { kubeconfigRef: { name: "edge" } },
@@ -91,7 +103,6 @@ async function addInfrastructure(platform) {
     }),
   ];
   await platform.run("KUBECTL", ["create", "-f", "-"], JSON.stringify({ apiVersion: "v1", kind: "List", items }));
-  await platform.kubectl("wait", "clusterprovider/existing", "--for=jsonpath={.status.profiles[0].name}=lab");
 }
 
 /**
