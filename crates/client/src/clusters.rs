@@ -50,9 +50,10 @@ pub async fn list(platform: &PlatformClient, namespace: Option<&str>, name: Opti
     personal.retain(|it| {
         namespace.is_none_or(|namespace| namespace == platform.namespace || namespace == it.cluster.namespace)
     });
+    let is_wanted = |access: &PersonalAccess| name.is_none_or(|name| access.cluster.name == name);
     let mut requests = match listing::all::<ExtendedClusterRequest>(platform, namespace).await {
         Err(ListError::Forbidden(_)) if login.is_some() && namespace.is_none() => requests_of_teams(platform).await?,
-        Err(ListError::Forbidden(_)) if !personal.is_empty() => Vec::new(),
+        Err(ListError::Forbidden(_)) if personal.iter().any(is_wanted) => Vec::new(),
         Err(error @ ListError::Forbidden(_)) => return Err(suggest_namespaces(platform, namespace, error.into()).await),
         listed => listed?,
     };

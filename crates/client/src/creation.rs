@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use crate::errors;
 use crate::request_spec::DEFAULT_PURPOSE;
 use crate::scope::{Scope, post_params};
-use crate::teams::suggest_namespaces;
+use crate::teams::{default_purpose, suggest_namespaces};
 use crate::{request_status, requests, snapshots};
 
 const MAX_WITHDRAWALS: usize = 3;
@@ -56,9 +56,6 @@ pub async fn ensure_request(
     let has_flags = flags != ClusterRequestSpec::default();
     let mut desired = ExtendedClusterRequest::new(name, ExtendedClusterRequestSpec::from_base(flags));
     desired.spec.extensions = extensions.clone();
-    if desired.spec.base.purposes.is_empty() {
-        desired.spec.base.purposes.push(DEFAULT_PURPOSE.to_owned());
-    }
     desired.labels_mut().insert(MANAGED_BY.0.to_owned(), MANAGED_BY.1.to_owned());
     for &(key, value) in annotations {
         desired.annotations_mut().insert(key.to_owned(), value.to_owned());
@@ -68,21 +65,27 @@ pub async fn ensure_request(
         Ok(stored) => stored,
         Err(error) => return Err(suggest_namespaces(&scope.platform, Some(&scope.namespace), error).await),
     };
+    if desired.spec.base.purposes.is_empty() {
+        // The command may have created the request before its team got a default.
+        let has_platform_default = stored
+            .as_ref()
+            .is_some_and(|it| it.spec.base.purposes == [DEFAULT_PURPOSE] && is_current(it) && !is_failed_attempt(it));
+        let purpose = match has_platform_default {
+            true => DEFAULT_PURPOSE.to_owned(),
+            false => default_purpose(&scope.platform, &scope.namespace).await,
+        };
+        desired.spec.base.purposes.push(purpose);
+    }
     // An upgrade adds a version to a request that had none.
     if let Some(upgraded) = stored.as_ref().filter(|it| it.annotations().contains_key(UPGRADE_TO))
-        && upgraded.metadata.deletion_timestamp.is_none()
-        && !lifetime::has_expired(&upgraded.metadata)
+        && is_current(upgraded)
         && desired.spec.base.kubernetes.is_none()
     {
         desired.spec.base.kubernetes.clone_from(&upgraded.spec.base.kubernetes);
     }
     match stored {
         None => ensure_namespace(scope).await,
-        Some(existing)
-            if existing.metadata.deletion_timestamp.is_some() || lifetime::has_expired(&existing.metadata) =>
-        {
-            scope.wait_for_deletion(&existing).await?
-        }
+        Some(existing) if !is_current(&existing) => scope.wait_for_deletion(&existing).await?,
         Some(existing) if existing.spec != desired.spec && is_failed_attempt(&existing) => {
             withdraw(scope, &existing).await?;
             note(&describe_replacement(name, &existing.spec, &desired.spec));
@@ -167,6 +170,11 @@ async fn wait_for_undelete(scope: &Scope, name: &str) -> Result<ExtendedClusterR
         }
     }
     result
+}
+
+/// Returns whether a request has neither been deleted nor expired.
+fn is_current(request: &ExtendedClusterRequest) -> bool {
+    request.metadata.deletion_timestamp.is_none() && !lifetime::has_expired(&request.metadata)
 }
 
 /// Returns whether an earlier run of the command was denied. Such a request has no cluster, so it can be replaced.

@@ -4,6 +4,7 @@
 //! The compatibility promise does not cover this crate.
 
 pub mod access;
+pub mod blocks;
 pub mod catalog;
 pub mod certificates;
 pub mod clusters;
@@ -27,11 +28,13 @@ pub mod listing;
 pub mod local_nodes;
 pub mod locations;
 pub mod login;
+pub mod login_server;
 pub mod manifests;
 pub mod members;
 pub mod merge;
 pub mod nodes;
 pub mod nouns;
+pub mod offboarding;
 pub mod offers;
 pub mod orphans;
 pub mod overview;

@@ -1,9 +1,9 @@
 //! Creates teams, and changes their members and invitations. A team is a Project.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use allotment_api::names::GROUP;
-use allotment_api::requests::{AccessSubject, ExtendedAccessRequest, SubjectKind};
+use allotment_api::requests::{AccessSubject, SubjectKind};
 use allotment_api::tenancy::names::INVITED_PREFIX;
 use allotment_api::tenancy::{
     ExtendedProject, ExtendedProjectSpec, Invitation, Member, ProjectSpec, Role, Subject, TeamQuota,
@@ -12,18 +12,17 @@ use allotment_pki::login::{digest, new_secret};
 use allotment_system::exit::Failure;
 use anyhow::{Context as _, anyhow, bail, ensure};
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{Secret, ServiceAccount};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::api::{ListParams, Patch, PatchParams};
+use kube::api::{Patch, PatchParams};
 use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use crate::connection::PlatformClient;
-use crate::errors;
 use crate::login::Login;
-use crate::scope::{Scope, post_params};
+use crate::scope::post_params;
 use crate::wait::{self, WaitStatus};
+use crate::{blocks, errors};
 
 const MAX_ATTEMPTS: usize = 20;
 
@@ -39,6 +38,8 @@ pub struct RoleChange {
     pub subject: AccessSubject,
     pub before: ExtendedProject,
     pub after: ExtendedProject,
+    /// Whether the change has lifted the team's block of the user.
+    pub was_blocked: bool,
 }
 
 impl Team<'_> {
@@ -47,18 +48,26 @@ impl Team<'_> {
         &self,
         owner: Option<&str>,
         quota: Option<TeamQuota>,
+        default_purpose: Option<String>,
         timeout: Duration,
     ) -> Result<String, Failure> {
         let owner = owner.map(|name| subject_of(&AccessSubject::new(SubjectKind::User, name)));
         let mut spec = ExtendedProjectSpec::from_base(ProjectSpec { owner, ..ProjectSpec::default() });
         spec.extensions.quota = quota;
+        spec.extensions.default_purpose = default_purpose;
         let created = self.api().create(&post_params(), &ExtendedProject::new(self.name, spec.clone())).await;
         let created = created.map_err(|error| match allotment_controllers::framework::is_conflict(&error) {
             true => anyhow!("team {0} already exists; to change its quota, run `allot quota team {0}`", self.name),
             false => self.error(&error),
         })?;
+        let is_dropped = |field: &str| {
+            anyhow!("team {} has no {field}, because this platform knows none; upgrade it", self.name).into()
+        };
         if created.spec.extensions.quota != spec.extensions.quota {
-            return Err(anyhow!("team {} has no quota, because this platform knows none; upgrade it", self.name).into());
+            return Err(is_dropped("quota"));
+        }
+        if created.spec.extensions.default_purpose != spec.extensions.default_purpose {
+            return Err(is_dropped("default Purpose"));
         }
         let is_ready = |project: &ExtendedProject| match project.status.as_ref().map(|status| &status.base) {
             Some(status) if status.phase.as_deref() == Some("Ready") => WaitStatus::Done,
@@ -82,8 +91,9 @@ impl Team<'_> {
     pub async fn add(&self, subject: &AccessSubject, role: &str) -> anyhow::Result<RoleChange> {
         let before = self.get().await?;
         let subject = resolve_for_grant(&before, subject);
+        let was_blocked = self.lift_block(&before, &subject).await?;
         let after = self.update(|spec| self.render_role(spec, &subject, role)).await?;
-        Ok(RoleChange { subject, before, after })
+        Ok(RoleChange { subject, before, after, was_blocked })
     }
 
     /// Adds an invited member. Without a role, a member keeps theirs. Returns the user's name, their roles, and the
@@ -107,25 +117,34 @@ impl Team<'_> {
             Ok(patch)
         };
         let project = self.update(change).await?;
+        self.lift_block(&project, &subject).await?;
         Ok((user, roles_of(&project.spec.base, &subject).join(","), code))
     }
 
-    /// Removes a member. Returns its full name, and the earlier Project.
-    pub async fn remove(&self, subject: &AccessSubject) -> anyhow::Result<(AccessSubject, ExtendedProject)> {
-        let project = self.get().await?;
-        let subject = resolve(&project, subject);
+    /// Removes the member with exactly this name. [`crate::offboarding`] also ends a person's other access.
+    pub(crate) async fn remove(&self, subject: &AccessSubject) -> anyhow::Result<()> {
         let change = |spec: &ProjectSpec| {
             let team = self.name;
             ensure!(
-                !roles_of(spec, &subject).is_empty(),
+                !roles_of(spec, subject).is_empty(),
                 "{subject} is not in team {team}; run `allot team members {team}`"
             );
-            let members: Vec<_> =
-                spec.members.iter().filter(|member| !is(&member.subject, &subject)).cloned().collect();
-            self.render_members(spec, &subject, &members)
+            let members: Vec<_> = spec.members.iter().filter(|member| !is(&member.subject, subject)).cloned().collect();
+            self.render_members(spec, subject, &members)
         };
         self.update(change).await?;
-        Ok((subject, project))
+        Ok(())
+    }
+
+    /// A role would have no effect while the team blocks its user.
+    async fn lift_block(&self, project: &ExtendedProject, subject: &AccessSubject) -> anyhow::Result<bool> {
+        let namespace = project.clone().fold().namespace_name();
+        // Without the right to list blocks, the change of the role fails too, or admission warns of the block.
+        let blocked = blocks::list(self.platform, &namespace).await.unwrap_or_default();
+        if subject.kind != SubjectKind::User || !blocked.contains(&subject.name) {
+            return Ok(false);
+        }
+        blocks::lift(self.platform, &namespace, &subject.name).await
     }
 
     /// Merges a patch into the Project's spec.
@@ -139,7 +158,7 @@ impl Team<'_> {
             match self.api().patch(self.name, &PatchParams::default(), &Patch::Merge(&patch)).await {
                 Err(kube::Error::Api(status)) if status.code == 409 => {}
                 Err(kube::Error::Api(status)) if status.code == 403 && status.message.contains("cannot patch") => {
-                    let helper = match patch["spec"].get("quota") {
+                    let helper = match patch["spec"].get("quota").or(patch["spec"].get("defaultPurpose")) {
                         Some(_) => "an operator".to_owned(),
                         None => format!("an owner from `allot team members {}`", self.name),
                     };
@@ -199,51 +218,35 @@ pub fn resolve(project: &ExtendedProject, subject: &AccessSubject) -> AccessSubj
 
 /// Like [`resolve`], but returns nothing for a stranger.
 pub fn find_member(project: &ExtendedProject, subject: &AccessSubject) -> Option<AccessSubject> {
-    let all = project.spec.base.members.iter().map(|member| &member.subject).chain(&project.spec.base.owner);
-    let names: std::collections::BTreeSet<_> =
-        all.filter(|it| it.kind == subject.kind.as_str()).map(|it| &it.name).collect();
-    let suffix = format!(":{}", subject.name.to_lowercase());
-    let ending: Vec<_> = names.iter().filter(|name| name.to_lowercase().ends_with(&suffix)).collect();
-    let found = names.get(&subject.name).or(ending.first().copied().filter(|_| ending.len() == 1));
-    found.map(|name| AccessSubject::new(subject.kind, *name))
+    complete_name(&member_names(project, subject.kind), subject)
 }
 
-/// Describes what a removed member may still use: the credentials in the team's namespace, and the access that it gave.
-pub async fn shared_credentials(scope: &Scope, removed: &AccessSubject) -> kube::Result<Vec<String>> {
-    let (all, namespace, mut lines) = (ListParams::default(), &scope.namespace, Vec::new());
-    for access in scope.api::<ExtendedAccessRequest>().list(&all).await? {
-        let author = access.spec.base.requested_by.clone().unwrap_or_default();
-        let what = match &access.spec.extensions.subject {
-            None => "the token in its Secret".to_owned(),
-            Some(subject) if subject.name != author.username && removed.includes(&author.username, &author.groups) => {
-                format!("the access that they gave to {subject}")
-            }
-            Some(subject) if subject.name != author.username && access.metadata.generation > Some(1) => {
-                format!("the access of {subject}, which they may have changed")
-            }
-            Some(_) => continue,
-        };
-        lines.push(format!("allot delete access {} -n {namespace}   # {what}", access.name_any()));
+/// Returns the subject if `names` has its name, or else the only name that ends with it.
+pub(crate) fn complete_name(names: &BTreeSet<String>, subject: &AccessSubject) -> Option<AccessSubject> {
+    if names.contains(&subject.name) {
+        return Some(subject.clone());
     }
-    let is_of_platform = |owners: &[k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference]| {
-        owners.iter().any(|owner| owner.api_version.starts_with(GROUP))
-    };
-    let accounts = scope.api::<ServiceAccount>().list_metadata(&all).await?;
-    let accounts = accounts.iter().filter(|it| it.name_any() != "default" && !is_of_platform(it.owner_references()));
-    lines.extend(
-        accounts.map(|it| format!("kubectl delete serviceaccount {} -n {namespace}   # its tokens", it.name_any())),
-    );
-    let secrets = scope.api::<Secret>().list_metadata(&all).await?;
-    let secrets = secrets.iter().filter(|it| !is_of_platform(it.owner_references()));
-    lines.extend(secrets.map(|it| format!("kubectl edit secret {} -n {namespace}   # its values", it.name_any())));
-    Ok(lines)
+    let suffix = format!(":{}", subject.name.to_lowercase());
+    let ending: Vec<&String> = names.iter().filter(|name| name.to_lowercase().ends_with(&suffix)).collect();
+    let [only] = ending[..] else { return None };
+    Some(AccessSubject::new(subject.kind, only))
+}
+
+pub(crate) fn member_names(project: &ExtendedProject, kind: SubjectKind) -> BTreeSet<String> {
+    let all = project.spec.base.members.iter().map(|member| &member.subject).chain(&project.spec.base.owner);
+    all.filter(|it| it.kind == kind.as_str()).map(|it| it.name.clone()).collect()
+}
+
+/// Returns whether a role manages all clusters of a team, and reads its Secrets.
+pub fn is_admin(role: &str) -> bool {
+    role == Role::Owner.as_str() || role == Role::Admin.as_str()
 }
 
 /// Returns the roles that a Project gives to exactly this user or group.
 pub fn roles_of<'a>(spec: &'a ProjectSpec, subject: &AccessSubject) -> Vec<&'a str> {
     let listed = spec.members.iter().filter(|member| is(&member.subject, subject)).flat_map(Member::role_names);
     let owner = spec.owner.iter().filter(|owner| is(owner, subject)).map(|_| "owner");
-    listed.chain(owner).collect::<std::collections::BTreeSet<_>>().into_iter().collect()
+    listed.chain(owner).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 fn with_member(spec: &ProjectSpec, subject: &AccessSubject, role: &str) -> Vec<Member> {
@@ -256,6 +259,10 @@ fn subject_of(subject: &AccessSubject) -> Subject {
     Subject { api_group, kind: subject.kind.as_str().to_owned(), name: subject.name.clone(), namespace: None }
 }
 
+/// A ServiceAccount goes by its user name.
 fn is(member: &Subject, subject: &AccessSubject) -> bool {
-    member.kind == subject.kind.as_str() && member.name == subject.name
+    match subject.kind {
+        SubjectKind::User => member.includes(&subject.name, &[]),
+        _ => member.kind == subject.kind.as_str() && member.name == subject.name,
+    }
 }

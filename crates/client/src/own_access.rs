@@ -7,6 +7,7 @@ use allotment_api::names::access_secret;
 use allotment_api::requests::{AccessSubject, ExtendedClusterRequest, SubjectKind};
 use allotment_api::tenancy::login::{AccessName, PersonalAccess, Token};
 use allotment_api::traits::VIRTUAL;
+use allotment_core::access::people::OWN_TOKEN_SUFFIX;
 use allotment_pki::login::digest;
 use allotment_pki::{Kubeconfig, KubeconfigUser};
 use allotment_system::net::is_loopback;
@@ -79,16 +80,19 @@ pub fn download_name(platform: &PlatformClient, user: Option<&str>, cluster: &st
 
 /// Returns the name of a user's AccessRequest for a token in a Secret.
 pub fn token_name(cluster: &str, user: &str) -> String {
-    personal_name(cluster, &AccessSubject::new(SubjectKind::User, user)) + "-token"
+    personal_name(cluster, &AccessSubject::new(SubjectKind::User, user)) + OWN_TOKEN_SUFFIX
 }
 
 /// Returns the user's personal access to each cluster. Of several for one cluster, it is that with the highest role.
 pub async fn personal(login: &mut Login) -> anyhow::Result<Vec<PersonalAccess>> {
-    let mut all = login.personal_access().await?;
+    Ok(highest_per_cluster(login.personal_access().await?))
+}
+
+pub(crate) fn highest_per_cluster(mut all: Vec<PersonalAccess>) -> Vec<PersonalAccess> {
     let key = |it: &PersonalAccess| (it.cluster.namespace.clone(), it.cluster.name.clone());
     all.sort_by_cached_key(|it| (key(it), std::cmp::Reverse(roles::role_of(&it.permissions, &it.prefix))));
     all.dedup_by_key(|it| key(it));
-    Ok(all)
+    all
 }
 
 /// Returns the user's personal token for a ClusterRequest of the platform at `url`.

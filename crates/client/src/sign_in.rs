@@ -26,7 +26,12 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 pub async fn run(sign_in: SignIn, namespace: Option<String>) -> anyhow::Result<(Login, String)> {
     let (mut login, platform) = sign_in.store().await?;
     let client = PlatformClient::connect(&login.target()).await?;
-    let user = match wait_for_user(&client).await {
+    let signed_in = async {
+        let user = wait_for_user(&client).await?;
+        let token = login.platform_token().await?;
+        login.report_sign_in(&token).await.map(|()| user)
+    };
+    let user = match signed_in.await {
         Err(error) if !login.is_invited() => {
             let cause = login.diagnose().await.unwrap_or(error);
             // The cause matters more than a failure to revoke.

@@ -8,7 +8,8 @@ use std::time::Duration;
 use allotment_api::catalog::GROUP;
 use allotment_api::names::IDLE_SINCE;
 use allotment_api::requests::{Cluster, DeletionPolicy};
-use allotment_api::tenancy::Project;
+use allotment_api::tenancy::names::PROJECT_NAMESPACE_PREFIX;
+use allotment_api::tenancy::{ExtendedProject, Project};
 use allotment_core::requests::is_retained;
 use allotment_machinery::names::dns1123_subdomain;
 use allotment_machinery::text::join_truncated;
@@ -24,6 +25,7 @@ use crate::deletion::reported_volumes;
 use crate::listing::{ListError, NotServed, PAGE_SIZE};
 use crate::nouns::Noun;
 use crate::reader::{Object, Reader};
+use crate::request_spec::DEFAULT_PURPOSE;
 use crate::{errors, rules};
 
 /// Maximum number of concurrent reads. A user can create 100 Projects.
@@ -70,6 +72,29 @@ pub async fn list_own<K: Object + Into<TeamSummary>>(platform: &PlatformClient) 
         }
     }
     Ok(teams)
+}
+
+/// Returns the Project that has a namespace, if the user can read it.
+pub async fn of_namespace(platform: &PlatformClient, namespace: &str) -> Option<ExtendedProject> {
+    let read = async |name: &str| {
+        let project = platform.get::<ExtendedProject>(None, name).await.ok()?;
+        (project.clone().fold().namespace_name() == namespace).then_some(project)
+    };
+    // Most teams have the default namespace, which saves a list.
+    if let Some(name) = namespace.strip_prefix(PROJECT_NAMESPACE_PREFIX)
+        && dns1123_subdomain(name).is_empty()
+        && let Some(project) = read(name).await
+    {
+        return Some(project);
+    }
+    let all = list::<ExtendedProject>(platform).await.ok()?;
+    read(&all.iter().find(|team| team.namespace == namespace)?.name).await
+}
+
+/// Returns the Purpose of a request that names none.
+pub async fn default_purpose(platform: &PlatformClient, namespace: &str) -> String {
+    let of_team = of_namespace(platform, namespace).await.and_then(|team| team.spec.extensions.default_purpose);
+    of_team.unwrap_or_else(|| DEFAULT_PURPOSE.to_owned())
 }
 
 /// Returns whether the user is in a Project.

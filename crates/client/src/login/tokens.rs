@@ -1,6 +1,7 @@
 //! Renews and caches the tokens of a login: that of the platform API, and the personal ones of clusters.
 
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use allotment_api::tenancy::login::{
     ACCESS_PATH, AccessName, ClusterToken, LoginIssuer, PersonalAccess, RENEW_PATH, REVOKE_PATH, Token,
@@ -22,6 +23,8 @@ const RETRY_DELAY: SignedDuration = SignedDuration::from_secs(30);
 /// The percentage of its lifetime for which a personal token is reused, about a minute. Streams end with their token,
 /// and a token stays invalid after its access was revoked and granted again.
 const CLUSTER_TOKEN_REUSE: i32 = 2;
+/// An outage of the controllers must not hold up commands that need only an external API server.
+const SIGN_IN_REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Cached {
@@ -127,6 +130,19 @@ impl Login {
         }
     }
 
+    /// Shows the platform that the issuer still knows the user, which keeps their tokens in clusters active. It fails
+    /// only if the platform refuses the user.
+    pub(crate) async fn report_sign_in(&self, token: &Token) -> anyhow::Result<()> {
+        if self.is_invited() {
+            return Ok(());
+        }
+        let report = call::<Vec<PersonalAccess>>(&self.state.server, ACCESS_PATH, Some(&token.token), None);
+        match tokio::time::timeout(SIGN_IN_REPORT_TIMEOUT, report).await {
+            Ok(Err(error)) if error.is::<Refused>() => Err(error),
+            _ => Ok(()),
+        }
+    }
+
     /// Ends the login at the platform or at the issuer.
     pub async fn revoke(&self) -> anyhow::Result<()> {
         match &self.state.source {
@@ -164,6 +180,10 @@ impl Login {
             return Ok(token);
         }
         let renewed = self.renew().await.map(|token| Cached::new(token, 66));
+        if let Ok(renewed) = &renewed {
+            // The token still works for the platform API if this fails.
+            let _ = self.report_sign_in(&renewed.token).await;
+        }
         // The platform accepts an ID token until it expires, whatever the issuer says.
         let cached = Cached::or_old(renewed, self.state.token.take(), !self.is_invited());
         self.state.token = cached.as_ref().ok().cloned();

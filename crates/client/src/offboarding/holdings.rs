@@ -1,0 +1,193 @@
+//! The members and AccessRequests of one namespace, and whose they are.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use allotment_api::names::FOR_MEMBER;
+use allotment_api::requests::{AccessSubject, ExtendedAccessRequest, SubjectKind};
+use allotment_api::tenancy::ExtendedProject;
+use allotment_core::access::people::{has_signed_in, holder_of, known_groups};
+use allotment_core::tenancy::Team;
+use kube::ResourceExt as _;
+
+use super::is_granted;
+use crate::connection::PlatformClient;
+use crate::listing::{ListError, PAGE_SIZE};
+use crate::members::{is_admin, member_names, roles_of};
+use crate::reader::Reader as _;
+
+pub(super) struct Holdings {
+    pub(super) namespace: String,
+    pub(super) project: Option<ExtendedProject>,
+    /// `None` if the caller may not list them.
+    pub(super) access: Option<Vec<Access>>,
+}
+
+pub(super) struct Access {
+    pub(super) request: ExtendedAccessRequest,
+    /// The user or group with whom the access ends.
+    pub(super) holder: Option<AccessSubject>,
+}
+
+/// Access that ends for a subject.
+pub(super) struct Held<'a> {
+    pub(super) description: String,
+    /// The request, unless others keep using it.
+    pub(super) revoked: Option<&'a ExtendedAccessRequest>,
+}
+
+impl Holdings {
+    pub(super) async fn of_team(platform: &PlatformClient, project: ExtendedProject) -> anyhow::Result<Self> {
+        let namespace = project.clone().fold().namespace_name();
+        let access = match platform.list::<ExtendedAccessRequest>(Some(&namespace), PAGE_SIZE).await {
+            Ok(all) => Some(all.into_iter().map(Access::new).collect()),
+            Err(ListError::Forbidden(_)) => None,
+            Err(error) => return Err(error.into()),
+        };
+        Ok(Holdings { namespace, project: Some(project), access })
+    }
+
+    /// Returns every namespace that has a team or an AccessRequest.
+    pub(super) async fn of_platform(platform: &PlatformClient) -> anyhow::Result<Vec<Self>> {
+        let for_operators = |error: ListError| match error {
+            ListError::Forbidden(_) => anyhow::anyhow!(
+                "only an operator can block a user on the whole platform; for your team, run `allot team remove`"
+            ),
+            error => error.into(),
+        };
+        let projects = platform.list::<ExtendedProject>(None, PAGE_SIZE).await.map_err(for_operators)?;
+        let requests = platform.list::<ExtendedAccessRequest>(None, PAGE_SIZE).await.map_err(for_operators)?;
+        let empty = |namespace: &String| Holdings { namespace: namespace.clone(), project: None, access: Some(vec![]) };
+        let mut all = BTreeMap::new();
+        for project in projects {
+            let namespace = project.clone().fold().namespace_name();
+            all.entry(namespace).or_insert_with_key(empty).project = Some(project);
+        }
+        for request in requests {
+            let holdings = all.entry(request.namespace().unwrap_or_default()).or_insert_with_key(empty);
+            holdings.access.get_or_insert_default().push(Access::new(request));
+        }
+        Ok(all.into_values().collect())
+    }
+
+    /// Returns the names of the members, holders and requesters of one kind.
+    pub(super) fn names(&self, kind: SubjectKind) -> BTreeSet<String> {
+        let mut names = self.project.as_ref().map(|project| member_names(project, kind)).unwrap_or_default();
+        for access in self.all_access() {
+            names.extend(access.holder.iter().filter(|it| it.kind == kind).map(|it| it.name.clone()));
+            if kind == SubjectKind::User {
+                names.extend(access.request.spec.base.requested_by.iter().map(|it| it.username.clone()));
+            }
+        }
+        names
+    }
+
+    /// Returns whether the subject has left any trace here.
+    pub(super) fn knows(&self, subject: &AccessSubject) -> bool {
+        self.names(subject.kind).contains(&subject.name) || !self.held_by(subject).is_empty()
+    }
+
+    /// Returns the granted access that ends when the subject leaves.
+    pub(super) fn held_by(&self, subject: &AccessSubject) -> Vec<Held<'_>> {
+        let mut held = Vec::new();
+        for access in self.all_access().filter(|access| is_granted(&access.request)) {
+            let Some(holder) = &access.holder else { continue };
+            let what = format!("{} ({}/{})", access.target(), self.namespace, access.request.name_any());
+            let revoked = Some(&access.request);
+            if holder == subject {
+                held.push(Held { description: format!("their access to {what}"), revoked });
+            } else if subject.kind == SubjectKind::Group && self.rests_on_group(access, holder, &subject.name) {
+                held.push(Held { description: format!("the access of {holder} to {what}"), revoked });
+            } else if subject.kind == SubjectKind::User && access.has_signed_in(&subject.name) {
+                held.push(Held {
+                    description: format!("their use of the access of {holder} to {what}"),
+                    revoked: None,
+                });
+            }
+        }
+        held
+    }
+
+    /// Returns the team's groups that have a role for which `has_role` is true.
+    pub(super) fn member_groups(&self, has_role: impl Fn(&str) -> bool) -> BTreeSet<String> {
+        let Some(project) = &self.project else { return BTreeSet::new() };
+        let mut groups = member_names(project, SubjectKind::Group);
+        groups.retain(|group| {
+            roles_of(&project.spec.base, &AccessSubject::new(SubjectKind::Group, group)).into_iter().any(&has_role)
+        });
+        groups
+    }
+
+    pub(super) fn admin_groups(&self) -> BTreeSet<String> {
+        self.member_groups(is_admin)
+    }
+
+    /// Returns the admin groups that a user had when they were last seen, or `None` if they never were.
+    pub(super) fn admin_groups_of(&self, user: &str) -> Option<BTreeSet<String>> {
+        Some(&self.groups_of(user)? & &self.admin_groups())
+    }
+
+    /// Returns the roles that the subject has or may have, by name or through a group.
+    pub(super) fn possible_roles(&self, subject: &AccessSubject) -> BTreeSet<String> {
+        let Some(project) = self.project.clone().map(ExtendedProject::fold) else { return BTreeSet::new() };
+        let (user, groups) = match subject.kind {
+            SubjectKind::Group => ("", BTreeSet::from([subject.name.clone()])),
+            _ if allotment_api::tenancy::names::team_of_invited(&subject.name).is_some() => {
+                (subject.name.as_str(), BTreeSet::new())
+            }
+            _ => (subject.name.as_str(), self.groups_of(&subject.name).unwrap_or_else(|| self.member_groups(|_| true))),
+        };
+        let roles = Team::from(&project).roles_of(user, &Vec::from_iter(groups));
+        roles.into_iter().map(str::to_owned).collect()
+    }
+
+    pub(super) fn all_access(&self) -> impl Iterator<Item = &Access> {
+        self.access.iter().flatten()
+    }
+
+    fn groups_of(&self, user: &str) -> Option<BTreeSet<String>> {
+        let subject = AccessSubject::new(SubjectKind::User, user);
+        let mut groups: Option<BTreeSet<String>> = None;
+        for access in self.all_access() {
+            if let Some(requester) = access.request.spec.base.requested_by.as_ref().filter(|it| it.username == user) {
+                groups.get_or_insert_default().extend(requester.groups.iter().cloned());
+            }
+            if access.holder.as_ref() == Some(&subject) && access.has_signed_in(user) {
+                groups.get_or_insert_default().extend(known_groups(&access.request.clone().fold(), &subject));
+            }
+        }
+        groups
+    }
+
+    /// Returns whether a user's access ends because only this group makes them a member.
+    fn rests_on_group(&self, access: &Access, holder: &AccessSubject, group: &str) -> bool {
+        let Some(project) = self.project.clone().map(ExtendedProject::fold) else { return false };
+        let mut groups = known_groups(&access.request.clone().fold(), holder);
+        let was_in_group = groups.iter().any(|it| it == group);
+        groups.retain(|it| it != group);
+        was_in_group && access.is_for_member() && Team::from(&project).roles_of(&holder.name, &groups).is_empty()
+    }
+}
+
+impl Access {
+    fn new(request: ExtendedAccessRequest) -> Self {
+        Access { holder: holder_of(&request.clone().fold(), request.spec.extensions.subject.as_ref()), request }
+    }
+
+    /// Returns the name of the ClusterRequest or Cluster.
+    pub(super) fn cluster(&self) -> &str {
+        let spec = &self.request.spec.base;
+        spec.request_ref.as_ref().or(spec.cluster_ref.as_ref()).map_or("", |target| &target.name)
+    }
+
+    pub(super) fn target(&self) -> String {
+        format!("cluster {}", self.cluster())
+    }
+
+    pub(super) fn is_for_member(&self) -> bool {
+        self.request.annotations().contains_key(FOR_MEMBER)
+    }
+
+    pub(super) fn has_signed_in(&self, user: &str) -> bool {
+        has_signed_in(&self.request.clone().fold(), user)
+    }
+}
