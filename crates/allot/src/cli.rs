@@ -53,7 +53,9 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use self::envtest::EtcdStandIn;
 use self::serve::Service;
-pub(crate) use self::teams::{CreateTeam, Invite, Login, Logout, QuotaCommand, TeamCommand, Whoami};
+pub(crate) use self::teams::{
+    Block, CreateTeam, Invite, Login, Logout, QuotaCommand, RemovalArgs, TeamCommand, TeamSettings, Unblock, Whoami,
+};
 
 pub(crate) use assets::{
     AssetsCommand, AssetsInstall, AssetsList, ChannelsCommand, ChannelsExport, CpTemplates, mirror,
@@ -188,9 +190,13 @@ pub(crate) enum Command {
     Whoami(Whoami),
     /// Add a person to a team, and print their login command
     Invite(Invite),
-    /// Add, list and remove the members of a team
+    /// Manage the members and settings of a team
     #[command(subcommand)]
     Team(TeamCommand),
+    /// End all access of a user to the platform
+    Block(Block),
+    /// Lift the block of a user
+    Unblock(Unblock),
     /// Show or change the quota of a team or a cluster
     #[command(subcommand)]
     Quota(QuotaCommand),

@@ -8,7 +8,7 @@ use super::Cli;
 const GROUPS: [(&str, &str); 9] = [
     ("Clusters", "create get explain share run delete console"),
     ("Lifecycle", "extend upgrade sleep wake undelete"),
-    ("Teams", "login logout whoami invite team quota"),
+    ("Teams", "login logout whoami invite team block unblock quota"),
     ("Setup", "demo doctor uninstall completion version help"),
     ("Platform", "up down status logs top tree simulate backup restore"),
     ("Compute", "host host-name node load controlplane certs assets channels"),

@@ -111,6 +111,9 @@ pub(crate) struct Access {
     /// Skip the confirmation prompt of --merge
     #[arg(long, requires = "merge")]
     pub(crate) yes: bool,
+    /// End the request's tokens, and request the same access in your name. It prints no kubeconfig
+    #[arg(long, conflicts_with_all = ["merge", "static_token"])]
+    pub(crate) replace: bool,
 }
 
 /// `allot credential`

@@ -10,7 +10,7 @@ use clap::{Args, Subcommand};
 
 use super::{Format, ObjectArgs, namespace, object_name, url};
 
-const ROLES: [&str; 4] = ["owner", "admin", "viewer", "uam"];
+const ROLES: [&str; 5] = ["owner", "admin", "creator", "viewer", "uam"];
 
 /// Arguments of `allot login`.
 #[derive(Clone, Debug, Args)]
@@ -80,6 +80,9 @@ pub(crate) struct CreateTeam {
     /// User who owns the team [default: you]
     #[arg(long, value_name = "USER")]
     pub(crate) owner: Option<String>,
+    /// Purpose of the team's clusters that name none
+    #[arg(long, value_name = "PURPOSE", value_parser = object_name)]
+    pub(crate) default_purpose: Option<String>,
     #[command(flatten)]
     pub(crate) quota: TeamLimits,
     /// Maximum time to wait
@@ -117,13 +120,27 @@ pub(crate) enum TeamCommand {
     Add {
         #[command(flatten)]
         member: MemberArgs,
-        /// Role in the team. Owners and `uam` manage members, owners and admins manage clusters, and viewers read
+        /// Role in the team. Owners and `uam` manage members, owners and admins manage all clusters, creators manage
+        /// their own, and viewers read
         #[arg(long, default_value = "admin", value_parser = ROLES)]
         role: String,
     },
-    /// Remove a member, end their personal access, and list the credentials to replace
-    #[command(after_help = "Examples:\n  allot team remove shop --user jane")]
-    Remove(MemberArgs),
+    /// End all access of a user or a group to a team, and list what they have set up for others
+    #[command(after_help = "\
+Examples:
+  allot team remove shop --user jane --dry-run
+  allot team remove shop --user oidc:omar@example.com --cascade
+
+The user can also be a guest, or come through a group. They stay blocked until `allot team add` or `allot unblock`.")]
+    Remove {
+        #[command(flatten)]
+        member: MemberArgs,
+        #[command(flatten)]
+        removal: RemovalArgs,
+    },
+    /// Show or change the default Purpose and the sign-in timeout of a team
+    #[command(after_help = "Examples:\n  allot team set shop --default-purpose preview --sign-in-timeout 8h")]
+    Set(TeamSettings),
     /// List the members of a team
     #[command(after_help = "Examples:\n  allot team members shop")]
     Members {
@@ -134,6 +151,65 @@ pub(crate) enum TeamCommand {
         #[arg(short, long, value_name = "FORMAT", value_enum)]
         output: Option<Format>,
     },
+}
+
+/// Arguments of `allot team set`.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct TeamSettings {
+    /// Name of the team
+    #[arg(value_parser = object_name)]
+    pub(crate) team: String,
+    /// Purpose of the team's clusters that name none, or `none`. Only an operator can change it
+    #[arg(long, value_name = "PURPOSE", value_parser = object_name)]
+    pub(crate) default_purpose: Option<String>,
+    /// Time after a person's last sign-in at which their tokens in clusters are suspended, or `default`
+    #[arg(long, value_name = "DURATION", value_parser = sign_in_timeout)]
+    pub(crate) sign_in_timeout: Option<SignInTimeout>,
+}
+
+/// `None` restores the platform's default.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SignInTimeout(pub(crate) Option<Duration>);
+
+/// Arguments of `allot block`.
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot block oidc:omar@example.com --dry-run
+  allot block oidc:omar@example.com --cascade
+
+The block holds until `allot unblock`, even against a valid ID token. For one team, run `allot team remove`.")]
+pub(crate) struct Block {
+    /// The user, as `allot whoami` shows it
+    pub(crate) user: String,
+    #[command(flatten)]
+    pub(crate) removal: RemovalArgs,
+}
+
+/// Arguments of `allot unblock`.
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot unblock oidc:omar@example.com
+  allot unblock oidc:omar@example.com --team shop
+
+The user's groups give them access again. Their own roles do not come back.")]
+pub(crate) struct Unblock {
+    /// The user's full name
+    pub(crate) user: String,
+    /// Team whose block to lift [default: the block of the whole platform]
+    #[arg(long, value_name = "TEAM", value_parser = object_name)]
+    pub(crate) team: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct RemovalArgs {
+    /// List what would end and what would keep working, and change nothing
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Also end the access, policies and ServiceAccount members that they have set up for others
+    #[arg(long)]
+    pub(crate) cascade: bool,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -234,4 +310,11 @@ fn limit(text: &str) -> Result<Limit, &'static str> {
     let amount = (text != "none").then(|| Amount::new(text));
     let is_valid = amount.as_ref().is_none_or(|amount| amount.quantity().is_some());
     is_valid.then_some(Limit(amount)).ok_or("expected a quantity, such as 20, 500m or 64Gi, or none")
+}
+
+fn sign_in_timeout(text: &str) -> Result<SignInTimeout, String> {
+    match text {
+        "default" => Ok(SignInTimeout(None)),
+        _ => duration::parse(text).map(|timeout| SignInTimeout(Some(timeout))),
+    }
 }

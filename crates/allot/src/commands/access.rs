@@ -11,6 +11,8 @@ use allotment_client::access::{
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::errors;
 use allotment_client::merge;
+use allotment_client::offboarding::replace_access;
+use allotment_client::scope::Scope;
 use allotment_system::exit::{Code, Failure, Outcome};
 use anyhow::anyhow;
 use k8s_openapi::api::core::v1::Secret;
@@ -29,6 +31,9 @@ pub(crate) async fn run(target: &Target, arguments: Access) -> Outcome {
     let platform = PlatformClient::connect(target).await?;
     let namespace = arguments.object.namespace.clone().unwrap_or_else(|| platform.namespace.clone());
     let name = arguments.object.name.as_str();
+    if arguments.replace {
+        return replace(&Scope::new(platform, Some(&namespace), arguments.waiting.timeout), name).await;
+    }
     let requests = Api::<ExtendedAccessRequest>::namespaced(platform.client.clone(), &namespace);
     let hint =
         format!("hint: to request access and get a kubeconfig, run `allot create cluster {name} -n {namespace}`");
@@ -62,6 +67,16 @@ pub(crate) async fn run(target: &Target, arguments: Access) -> Outcome {
         return merge::run(&entry, arguments.yes);
     }
     output::credential(&text)
+}
+
+async fn replace(scope: &Scope, name: &str) -> Outcome {
+    replace_access(scope, name).await?;
+    let successor = wait_for_decision(&scope.platform, &scope.namespace, name, scope.remaining()).await?;
+    if let Some(denied) = successor.status.filter(|status| status.status == Some(Verdict::Denied)) {
+        return Err(Failure::new(Code::Denied, format!("the new AccessRequest {name} was denied: {}", denied.message)));
+    }
+    output::note(&format!("Replaced AccessRequest {}/{name}. Its earlier tokens have ended.", scope.namespace));
+    Ok(())
 }
 
 /// Builds the kubeconfig to print or merge.

@@ -5,30 +5,33 @@ use std::time::Duration;
 use allotment_api::requests::{AccessSubject, SubjectKind};
 use allotment_api::tenancy::login::LoginInfo;
 use allotment_api::tenancy::names::team_of_invited;
-use allotment_api::tenancy::{ExtendedProject, InvitationState, TeamQuota};
-use allotment_client::connection::{self, PlatformClient, Target};
+use allotment_api::tenancy::{ExtendedProject, TeamQuota};
+use allotment_client::connection::{self, Target};
 use allotment_client::login::login_command;
-use allotment_client::members::{RoleChange, Team, find_member, roles_of, shared_credentials};
-use allotment_client::scope::Scope;
+use allotment_client::members::{RoleChange, Team, find_member, is_admin, roles_of};
+use allotment_client::offboarding::leftovers_of;
 use allotment_client::sign_in::login_info;
+use allotment_client::{blocks, errors};
+use allotment_core::lifetime;
 use allotment_machinery::printable::sanitize;
 use allotment_system::exit::Outcome;
 use allotment_system::net::is_loopback;
-use allotment_system::shell::quote;
 use allotment_views::team;
 use anyhow::Context as _;
 use jiff::Timestamp;
-use kube::ResourceExt as _;
+use serde_json::json;
 
-use super::local;
-use crate::cli::{CreateTeam, Invite, TeamCommand};
+use super::{local, offboarding};
+use crate::cli::{CreateTeam, Invite, TeamCommand, TeamSettings};
 use crate::output::{self, note};
 
 pub(super) async fn create_team(target: &Target, arguments: CreateTeam) -> Outcome {
     let (platform, name) = (&local::connect_or_start(target).await?, arguments.name.as_str());
     let quota: TeamQuota = serde_json::from_value(arguments.quota.patch().into()).context("the quota is invalid")?;
     let quota = Some(quota).filter(|quota| *quota != TeamQuota::default());
-    let namespace = Team { platform, name }.create(arguments.owner.as_deref(), quota, arguments.timeout).await?;
+    let team = Team { platform, name };
+    let namespace =
+        team.create(arguments.owner.as_deref(), quota, arguments.default_purpose, arguments.timeout).await?;
     note(&format!("Created team {name} with the namespace {namespace}."));
     note(&match login_info(platform).await.ok().and_then(|info| info.issuer) {
         Some(_) => format!("\n  allot team add {name} --group GROUP"),
@@ -53,57 +56,81 @@ pub(super) async fn run(target: &Target, command: TeamCommand) -> Outcome {
     match command {
         TeamCommand::Add { member, role } => {
             let subject = member.subject.subject().context("pass --user or --group")?;
-            let RoleChange { subject, before, after } =
-                Team { platform, name: &member.team }.add(&subject, &role).await?;
-            let old = roles_of(&before.spec.base, &subject);
-            let new = roles_of(&after.spec.base, &subject);
-            if !old.is_empty() && old != new {
-                let from = old.join(",");
-                let to = new.join(",");
-                note(&format!("Changed the role of {subject} in team {} from {from} to {to}.", member.team));
-                warn_of_groups(&after, &subject, &new);
-                let is_demoted = old.iter().any(|role| is_admin(role)) && !new.iter().any(|role| is_admin(role));
-                return if is_demoted { list_remaining(platform, before, &subject).await } else { Ok(()) };
-            }
-            note(&format!("Added {subject} to team {} as {}.", member.team, new.join(",")));
-            if let Some(namesake) = find_member(&before, &subject).filter(|found| *found != subject) {
-                note(&format!("warning: {namesake} is another member, whose role has not changed"));
-            }
-            match login_info(platform).await {
-                Ok(info) if info.issuer.is_some() => {
-                    note("Members sign in with this command:");
-                    warn_of_loopback(&info);
-                    output::data(&login_command(&info))?;
-                }
-                _ if subject.kind == SubjectKind::User && team_of_invited(&subject.name).is_none() => {
-                    note(&format!(
-                        "If that user has no login, run `allot invite USER --team {}` instead.",
-                        member.team
-                    ));
-                }
-                _ => {}
+            add(&Team { platform, name: &member.team }, &subject, &role).await
+        }
+        TeamCommand::Remove { member, removal } => {
+            let subject = member.subject.subject().context("pass --user or --group")?;
+            offboarding::remove(platform, &member.team, &subject, removal).await
+        }
+        TeamCommand::Set(settings) => set(&Team { platform, name: &settings.team }, &settings).await,
+        TeamCommand::Members { team, output } => {
+            let project = Team { platform, name: &team }.get().await?;
+            let members = team::members(&project, Timestamp::now());
+            let print = |_| output::data(&team::member_table(&members));
+            output::list(output, &members, |member| &member.name, "The team has no members.", print)?;
+            let blocked = blocks::list(platform, &project.fold().namespace_name()).await.unwrap_or_default();
+            if !blocked.is_empty() {
+                note(&format!("Blocked users: {}", sanitize(&blocked.join(", "))));
             }
             Ok(())
-        }
-        TeamCommand::Remove(member) => {
-            let subject = member.subject.subject().context("pass --user or --group")?;
-            let (subject, earlier) = Team { platform, name: &member.team }.remove(&subject).await?;
-            note(&format!(
-                "Removed {subject} from team {}. Their personal access has ended, unless a group gives it.",
-                member.team
-            ));
-            list_remaining(platform, earlier, &subject).await
-        }
-        TeamCommand::Members { team, output } => {
-            let members = team::members(&Team { platform, name: &team }.get().await?, Timestamp::now());
-            let print = |_| output::data(&team::member_table(&members));
-            output::list(output, &members, |member| &member.name, "The team has no members.", print)
         }
     }
 }
 
-fn is_admin(role: &str) -> bool {
-    matches!(role, "owner" | "admin")
+async fn add(team: &Team<'_>, subject: &AccessSubject, role: &str) -> Outcome {
+    let Team { platform, name } = *team;
+    let RoleChange { subject, before, after, was_blocked } = team.add(subject, role).await?;
+    if was_blocked {
+        note(&format!("Lifted the block of {subject} in team {name}."));
+    }
+    let old = roles_of(&before.spec.base, &subject);
+    let new = roles_of(&after.spec.base, &subject);
+    if !old.is_empty() && old != new {
+        note(&format!("Changed the role of {subject} in team {name} from {} to {}.", old.join(","), new.join(",")));
+        warn_of_groups(&after, &subject, &new);
+        let is_demoted = old.iter().any(|role| is_admin(role)) && !new.iter().any(|role| is_admin(role));
+        if !is_demoted {
+            return Ok(());
+        }
+        match leftovers_of(platform, before, &subject).await {
+            Ok(leftovers) => offboarding::print_leftovers(&leftovers)?,
+            Err(error) => note(&format!("warning: {}", errors::describe(&error))),
+        }
+        note(offboarding::IN_CLUSTERS);
+        return Ok(());
+    }
+    note(&format!("Added {subject} to team {name} as {}.", new.join(",")));
+    if let Some(namesake) = find_member(&before, &subject).filter(|found| *found != subject) {
+        note(&format!("warning: {namesake} is another member, whose role has not changed"));
+    }
+    match login_info(platform).await {
+        Ok(info) if info.issuer.is_some() => {
+            note("Members sign in with this command:");
+            warn_of_loopback(&info);
+            output::data(&login_command(&info))?;
+        }
+        _ if subject.kind == SubjectKind::User && team_of_invited(&subject.name).is_none() => {
+            note(&format!("If that user has no login, run `allot invite USER --team {name}` instead."));
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
+/// Writes the settings that the flags name, and prints those that the platform has stored.
+async fn set(team: &Team<'_>, settings: &TeamSettings) -> Outcome {
+    let mut patch = serde_json::Map::new();
+    if let Some(purpose) = &settings.default_purpose {
+        patch.insert("defaultPurpose".to_owned(), json!(Some(purpose).filter(|purpose| *purpose != "none")));
+    }
+    if let Some(timeout) = settings.sign_in_timeout {
+        patch.insert("signInTimeout".to_owned(), json!(timeout.0.map(lifetime::format)));
+    }
+    let project = if patch.is_empty() { team.get().await? } else { team.update(|_| Ok(json!(patch))).await? };
+    let stored = &project.spec.extensions;
+    let [purpose, timeout] = [&stored.default_purpose, &stored.sign_in_timeout]
+        .map(|setting| sanitize(setting.as_deref().unwrap_or("the platform's default")));
+    output::data(&format!("Default Purpose:  {purpose}\nSign-in timeout:  {timeout}"))
 }
 
 /// Names the groups through which a user can have more than `roles`. Only the issuer knows their members.
@@ -117,30 +144,6 @@ fn warn_of_groups(project: &ExtendedProject, subject: &AccessSubject, roles: &[&
             note(&format!("warning: if they are in {group}, they still have the role {role}"));
         }
     }
-}
-
-/// Prints what a former admin or member of a team may still use.
-async fn list_remaining(platform: &PlatformClient, project: ExtendedProject, subject: &AccessSubject) -> Outcome {
-    let invitations = project.spec.extensions.invitations.iter();
-    let invited = invitations.filter(|it| it.invited_by == subject.name && it.state == InvitationState::Accepted);
-    let remove = |user: &String| {
-        let user = quote(&sanitize(user));
-        format!("allot team remove {} --user {user}   # if they used this invitation themselves", project.name_any())
-    };
-    let mut lines: Vec<_> = invited.map(|it| remove(&it.user)).collect();
-    let namespace = project.fold().namespace_name();
-    match shared_credentials(&Scope::new(platform.clone(), Some(&namespace), Duration::ZERO), subject).await {
-        Ok(credentials) => lines.extend(credentials),
-        Err(_) => {
-            note(&format!("warning: ask an admin of the team to replace the credentials in namespace {namespace}"))
-        }
-    }
-    if !lines.is_empty() {
-        note("They may still have these shared credentials. Replace each one:");
-        output::data(&lines.join("\n"))?;
-    }
-    note("In the clusters, also replace the Secrets that they could read, and review the role bindings and Pods.");
-    Ok(())
 }
 
 fn warn_of_loopback(info: &LoginInfo) {

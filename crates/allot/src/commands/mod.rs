@@ -24,6 +24,7 @@ mod local;
 mod login;
 mod members;
 mod objects;
+mod offboarding;
 mod orphans;
 mod placement;
 mod purposes;
@@ -95,6 +96,8 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         Command::Create(Create::Team(arguments)) => Box::pin(members::create_team(target, arguments)),
         Command::Invite(arguments) => Box::pin(members::invite(target, arguments)),
         Command::Team(command) => Box::pin(members::run(target, command)),
+        Command::Block(arguments) => Box::pin(offboarding::block(target, arguments)),
+        Command::Unblock(arguments) => Box::pin(offboarding::unblock(target, arguments)),
         Command::Quota(command) => Box::pin(quotas::run(target, command)),
         Command::Login(arguments) => Box::pin(login::login(arguments)),
         Command::Logout(arguments) => Box::pin(login::logout(arguments)),

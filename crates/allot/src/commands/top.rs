@@ -33,6 +33,13 @@ pub(crate) async fn run(target: &Target, arguments: Top) -> Outcome {
             snapshot.omissions.clear();
             true
         }
+        Some(Section::Pods) if snapshot.clusters.is_some() => {
+            // This table needs only the Clusters, and a team's members can list no others.
+            let is_limited = snapshot.partial && arguments.namespace.is_none();
+            let limit = format!("the clusters outside namespace {}; select another with -n", platform.namespace);
+            snapshot.omissions = Vec::from_iter(is_limited.then_some(limit));
+            true
+        }
         Some(Section::Purposes) if snapshot.purposes.is_some() => true,
         _ => !snapshot.is_all_forbidden(),
     };

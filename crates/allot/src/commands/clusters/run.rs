@@ -12,9 +12,9 @@ use allotment_client::connection::Target;
 use allotment_client::creation::wait_with_hint;
 use allotment_client::lifetime::{Extension, extend, limits};
 use allotment_client::own_access::Entrance;
-use allotment_client::request_spec::DEFAULT_PURPOSE;
 use allotment_client::requests::NoRoom;
 use allotment_client::scope::Scope;
+use allotment_client::teams::default_purpose;
 use allotment_client::wait::with_timeout;
 use allotment_client::{connection, evidence};
 use allotment_client::{deletion, errors};
@@ -63,7 +63,7 @@ pub(crate) async fn run(target: &Target, arguments: Run) -> Outcome {
         let (scope, installation) = create::prepare(target, arguments.namespace.as_deref(), &arguments.flags).await?;
         let mut purposes = request_spec::spec(&arguments.flags.spec_args).purposes;
         if purposes.is_empty() {
-            purposes.push(DEFAULT_PURPOSE.to_owned());
+            purposes.push(default_purpose(&scope.platform, &scope.namespace).await);
         }
         let max = limits(&scope, &purposes).await.max;
         Ok::<_, Failure>((scope, installation, max))

@@ -2,9 +2,8 @@
 
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{AccessSubject, ExtendedAccessRequest, ExtendedClusterRequest, SubjectKind};
-use allotment_api::tenancy::ExtendedProject;
 use allotment_client::login::Login;
-use allotment_client::members::{Team, find_grantee, resolve, resolve_for_grant, roles_of};
+use allotment_client::members::{find_grantee, is_admin, resolve, resolve_for_grant, roles_of};
 use allotment_client::own_access::{is_logical, personal_name, token_name};
 use allotment_client::role_access::RoleAccess;
 use allotment_client::roles::Role;
@@ -28,7 +27,8 @@ pub(super) async fn subject(
 ) -> Option<AccessSubject> {
     if let Some(subject) = arguments.subject.subject() {
         let resolve = if arguments.revoke { resolve } else { resolve_for_grant };
-        return Some(project(scope).await.map_or(subject.clone(), |project| resolve(&project, &subject)));
+        let team = teams::of_namespace(&scope.platform, &scope.namespace).await;
+        return Some(team.map_or(subject.clone(), |project| resolve(&project, &subject)));
     }
     let wants_file = arguments.static_token || arguments.write_kubeconfig.is_some();
     let person = arguments
@@ -38,7 +38,8 @@ pub(super) async fn subject(
     let name = format!("{}.{}", request.name_any(), allotment_client::person::encode(person));
     // Access that was shared as a file stays that.
     scope.get::<ExtendedAccessRequest>(&name).await.ok()?.is_none().then_some(())?;
-    find_grantee(&project(scope).await?, &AccessSubject::new(SubjectKind::User, person))
+    let team = teams::of_namespace(&scope.platform, &scope.namespace).await?;
+    find_grantee(&team, &AccessSubject::new(SubjectKind::User, person))
 }
 
 pub(super) async fn run(
@@ -50,7 +51,7 @@ pub(super) async fn run(
     let (cluster, namespace) = (request.name_any(), &scope.namespace);
     let (name, selector) = (personal_name(&cluster, subject), scope.arguments(&cluster));
     let existing = scope.get::<ExtendedAccessRequest>(&name).await?;
-    let team = project(scope).await;
+    let team = teams::of_namespace(&scope.platform, &scope.namespace).await;
     let roles = team.as_ref().map(|team| roles_of(&team.spec.base, subject)).unwrap_or_default();
     if arguments.revoke {
         let token = scope.get::<ExtendedAccessRequest>(&token_name(&cluster, &subject.name)).await?;
@@ -62,7 +63,7 @@ pub(super) async fn run(
             scope.delete(access).await?;
         }
         note(&format!("Revoked the access of {subject} to cluster {cluster}."));
-        if roles.iter().any(|role| matches!(*role, "owner" | "admin")) {
+        if roles.iter().any(|role| is_admin(role)) {
             note(
                 "warning: as an admin of the team, they can get access again; to prevent that, run `allot team remove`",
             );
@@ -96,11 +97,4 @@ pub(super) async fn run(
     let flag = format!("--{} {}", subject.kind.as_str().to_lowercase(), quote(&subject.name));
     note(&format!("To end the access, run `allot share cluster {selector} {flag} --revoke`."));
     Ok(())
-}
-
-/// Returns the Project that has the namespace, if the user can read it.
-async fn project(scope: &Scope) -> Option<ExtendedProject> {
-    let all = teams::list::<ExtendedProject>(&scope.platform).await.ok()?;
-    let name = &all.iter().find(|team| team.namespace == scope.namespace)?.name;
-    Team { platform: &scope.platform, name }.get().await.ok()
 }

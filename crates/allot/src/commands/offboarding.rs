@@ -1,0 +1,123 @@
+//! `allot team remove`, `allot block` and `allot unblock`.
+
+use allotment_api::names::SYSTEM_NAMESPACE;
+use allotment_api::requests::{AccessSubject, SubjectKind};
+use allotment_client::blocks;
+use allotment_client::connection::{self, PlatformClient, Target};
+use allotment_client::members::Team;
+use allotment_client::offboarding::{Leftover, Plan};
+use allotment_machinery::printable::sanitize;
+use allotment_system::exit::Outcome;
+use allotment_system::shell::quote;
+use anyhow::anyhow;
+
+use crate::cli::{Block, RemovalArgs, Unblock};
+use crate::output::{self, note};
+
+/// The platform cannot tell which objects in a cluster a person has read or written.
+pub(super) const IN_CLUSTERS: &str =
+    "In the clusters, also replace the Secrets that they could read, and review the role bindings and Pods.";
+
+pub(super) async fn remove(
+    platform: &PlatformClient,
+    team: &str,
+    subject: &AccessSubject,
+    removal: RemovalArgs,
+) -> Outcome {
+    let plan = Plan::for_team(platform, team, subject).await?;
+    let mut summary = format!("Removed {} from team {team}.", plan.subject);
+    if plan.blocks() {
+        summary += &format!(" They stay blocked until you run `allot unblock {} --team {team}`.", argument(&plan));
+    }
+    carry_out(plan, removal, &summary).await
+}
+
+pub(super) async fn block(target: &Target, arguments: Block) -> Outcome {
+    let platform = connection::discover_strictly(target).await?.connect().await?;
+    let plan = Plan::for_platform(&platform, &arguments.user).await?;
+    let summary = format!("Blocked {} until you run `allot unblock {}`.", plan.subject, argument(&plan));
+    carry_out(plan, arguments.removal, &summary).await
+}
+
+pub(super) async fn unblock(target: &Target, arguments: Unblock) -> Outcome {
+    let platform = &connection::discover_strictly(target).await?.connect().await?;
+    let user = AccessSubject::new(SubjectKind::User, &arguments.user);
+    let (namespace, place) = match &arguments.team {
+        Some(name) => (Team { platform, name }.get().await?.fold().namespace_name(), format!("in team {name}")),
+        None => (SYSTEM_NAMESPACE.to_owned(), "on the platform".to_owned()),
+    };
+    if !blocks::lift(platform, &namespace, &user.name).await? {
+        let fix = "for the full names, run `kubectl get userblocks -A` or `allot team members TEAM`";
+        return Err(anyhow!("{user} is not blocked {place}; {fix}").into());
+    }
+    note(&format!("Lifted the block of {user} {place}."));
+    Ok(())
+}
+
+/// Prints the commands that replace what a former admin or member may still use.
+pub(super) fn print_leftovers(leftovers: &[Leftover]) -> Outcome {
+    if leftovers.is_empty() {
+        return Ok(());
+    }
+    note("Their access has not fully ended, because these keep working. Each command replaces or ends one:");
+    output::data(&leftovers.iter().map(Leftover::to_string).collect::<Vec<_>>().join("\n"))
+}
+
+async fn carry_out(mut plan: Plan, removal: RemovalArgs, summary: &str) -> Outcome {
+    if removal.dry_run {
+        return print_dry_run(&plan, removal.cascade);
+    }
+    plan.apply().await?;
+    note(summary);
+    if removal.cascade {
+        let ended = plan.cascade().await?;
+        plan.ends.extend(ended);
+    }
+    for text in [section("This has ended:", &plan.ends), section("This has stopped:", &plan.stops)].iter().flatten() {
+        note(text);
+    }
+    print_warnings(&plan);
+    print_leftovers(&plan.leftovers)?;
+    if plan.leftovers.iter().any(Leftover::cascades) {
+        note("To end what they have set up without replacing it, run this command again with --cascade.");
+    }
+    note(IN_CLUSTERS);
+    Ok(())
+}
+
+fn print_dry_run(plan: &Plan, cascade: bool) -> Outcome {
+    let describe = |cascades: bool| -> Vec<String> {
+        plan.leftovers.iter().filter(|it| it.cascades() == cascades).map(Leftover::to_string).collect()
+    };
+    let set_up = match cascade {
+        true => "They have set these up for others, and --cascade would end them:",
+        false => "They have set these up for others. They would keep working, unless you pass --cascade:",
+    };
+    let blocked = plan.blocks().then(|| "They would be blocked, even with a valid ID token.".to_owned());
+    let sections = [
+        Some(format!("Dry run for {}. Nothing has changed.", plan.subject)),
+        blocked,
+        section("This would end, with the tokens and streams that they got from it:", &plan.ends),
+        section("This would stop:", &plan.stops),
+        section(set_up, &describe(true)),
+        section("They may know these credentials, which would keep working:", &describe(false)),
+    ];
+    print_warnings(plan);
+    output::data(&sections.into_iter().flatten().collect::<Vec<_>>().join("\n"))
+}
+
+fn print_warnings(plan: &Plan) {
+    for warning in &plan.warnings {
+        note(&format!("warning: {}", sanitize(warning)));
+    }
+}
+
+fn section(heading: &str, lines: &[String]) -> Option<String> {
+    let indented: String = lines.iter().map(|line| format!("\n  {}", sanitize(line))).collect();
+    (!lines.is_empty()).then(|| format!("{heading}{indented}"))
+}
+
+/// Returns the subject's name as an argument of a printed command.
+fn argument(plan: &Plan) -> String {
+    sanitize(&quote(&plan.subject.name)).into_owned()
+}
