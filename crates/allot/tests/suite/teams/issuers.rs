@@ -13,16 +13,11 @@ fn entry(issuer: &Issuer, prefix: &str) -> Value {
         "claimMappings": {"username": {"claim": "sub", "prefix": prefix}, "groups": {"claim": "groups", "prefix": prefix}}})
 }
 
-#[tokio::test]
-#[ignore = "needs Node.js"]
-async fn people_and_jobs_log_in_at_their_issuers() {
-    let (mut env, elsewhere) = (TestEnv::new(), TestEnv::new());
-    let (people, jobs) = (Issuer::start(&env), Issuer::start(&elsewhere));
-    let mut of_jobs = entry(&jobs, "ci:");
-    of_jobs["claimValidationRules"] =
-        json!([{"expression": "claims.sub.startsWith('shop')", "message": "foreign job"}]);
+/// Starts a platform that trusts these issuers. People sign in at the first.
+pub(super) async fn start_trusting(mut env: TestEnv, people: &Issuer, others: &[Value]) -> Fixture {
+    let issuers = [&[entry(people, "oidc:")], others].concat();
     let config = json!({"apiVersion": "apiserver.config.k8s.io/v1beta1", "kind": "AuthenticationConfiguration",
-        "jwt": [entry(&people, "oidc:"), of_jobs]});
+        "jwt": issuers});
     let path = env.path().join("authentication.json");
     std::fs::write(&path, config.to_string()).expect("a file");
     let mut flags = vec![format!("--authentication-config={}", path.display())];
@@ -31,7 +26,18 @@ async fn people_and_jobs_log_in_at_their_issuers() {
         let own = vec![format!("--oidc-issuer-url={}", people.url), "--oidc-client-id=allot".to_owned(), ca];
         env.kubernetes_flags = std::mem::replace(&mut flags, own);
     }
-    let fixture = Fixture::start(env, &flags.iter().map(String::as_str).collect::<Vec<_>>()).await;
+    Fixture::start(env, &flags.iter().map(String::as_str).collect::<Vec<_>>()).await
+}
+
+#[tokio::test]
+#[ignore = "needs Node.js"]
+async fn people_and_jobs_log_in_at_their_issuers() {
+    let (env, elsewhere) = (TestEnv::new(), TestEnv::new());
+    let (people, jobs) = (Issuer::start(&env), Issuer::start(&elsewhere));
+    let mut of_jobs = entry(&jobs, "ci:");
+    of_jobs["claimValidationRules"] =
+        json!([{"expression": "claims.sub.startsWith('shop')", "message": "foreign job"}]);
+    let fixture = start_trusting(env, &people, &[of_jobs]).await;
     let printed = fixture.operate("team add shop --group oidc:team-a", "Members sign in with this command");
     fixture.operate("team add shop --user ci:shop-main", "Added");
     let login = arguments_of(&printed);

@@ -1,7 +1,11 @@
 //! Teams whose members log in: invitations, issuers, personal access and quotas.
 
+mod audit;
+mod creators;
 mod invitations;
 mod issuers;
+mod leaving;
+mod leftovers;
 mod personal;
 mod quotas;
 mod roles;
@@ -18,7 +22,7 @@ use kube::{Api, Client, ResourceExt as _};
 use serde_json::{Value, json};
 
 use crate::create_cluster::check_command;
-use crate::harness::{Server, TestEnv, allot, client, client_from, code, eventually};
+use crate::harness::{Server, TestEnv, allot, client, client_from, code, eventually, isolated};
 
 /// A platform with the team `shop`.
 pub(crate) struct Fixture {
@@ -130,6 +134,17 @@ impl Person<'_> {
         .await;
     }
 
+    /// Runs a line in a shell that has `allot`, `kubectl` and the login. Returns whether it succeeded, and its output.
+    fn shell(&self, line: &str) -> (bool, String) {
+        let kubectl = PathBuf::from(std::env::var_os("KUBECTL").expect("KUBECTL is set"));
+        let script = format!("kubectl() {{ \"$KUBECTL\" \"$@\"; }}; allot() {{ \"$ALLOT\" \"$@\"; }}; {line}");
+        let mut command = isolated(self.env, "sh");
+        command.env("HOME", &self.home).env("KUBECONFIG", self.kubeconfig()).current_dir(&self.home);
+        command.env("KUBECTL", kubectl).env("ALLOT", env!("CARGO_BIN_EXE_allot"));
+        let output = command.args(["-c", &script]).output().expect("the shell runs");
+        (output.status.success(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+    }
+
     /// Returns the path of the login's kubeconfig.
     pub(crate) fn kubeconfig(&self) -> PathBuf {
         let whoami: Value = serde_json::from_str(&self.can("whoami -o json", "")).expect("JSON");
@@ -190,4 +205,11 @@ async fn wait_for_rejection(cluster: &Client) {
         code => Err(code),
     })
     .await;
+}
+
+/// Returns an AccessRequest for the ConfigMaps of a cluster, as a CI job would get it.
+fn job_access(name: &str, cluster: &str) -> Value {
+    let rule = json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list"]});
+    json!({"apiVersion": allotment_api::names::API_VERSION, "kind": "AccessRequest", "metadata": {"name": name},
+        "spec": {"requestRef": {"name": cluster}, "permissions": [{"rules": [rule]}]}})
 }

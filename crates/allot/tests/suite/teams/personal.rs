@@ -6,7 +6,7 @@ use kube::api::{ListParams, PostParams, WatchParams};
 use kube::{Api, Client};
 use serde_json::Value;
 
-use super::{Fixture, arguments_of, name_in, read, wait_for_rejection};
+use super::{Fixture, name_in, read, wait_for_rejection};
 use crate::harness::{TIMEOUT, TestEnv, client, client_from, client_with_token, code, eventually, external_in_soak};
 
 async fn write(cluster: &Client, name: &str) -> u16 {
@@ -48,12 +48,12 @@ async fn teammates_have_their_own_names_and_roles_until_they_are_removed() {
     let shared = omar.cluster("dev --static --role view").await;
     let maps = Api::<ConfigMap>::default_namespaced(as_omar.clone());
     let watch = maps.watch(&WatchParams::default(), "0").await.expect("a watch");
-    let to_replace = fixture.operate("team remove shop --user omar", "# the token in its Secret");
+    let to_replace = fixture.operate("team remove shop --user omar", "their access to cluster dev");
+    assert_eq!(to_replace, "");
     tokio::time::timeout(TIMEOUT, watch.count()).await.expect("the removal ends the watch");
     wait_for_rejection(&as_omar).await;
     omar.sees("get clusters", "the login has ended").await;
     assert_eq!(read(&as_jane).await, 200);
-    fixture.operate(arguments_of(to_replace.split('#').next().expect("a command")), "");
     wait_for_rejection(&shared).await;
 }
 

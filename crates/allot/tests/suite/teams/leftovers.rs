@@ -1,0 +1,99 @@
+//! What a removed member has set up for others, and the commands that replace it.
+
+use allotment_api::requests::{AccessPolicy, ExtendedAccessRequest};
+use k8s_openapi::api::rbac::v1::RoleBinding;
+use kube::Api;
+use serde_json::json;
+
+use super::{Fixture, job_access, read, wait_for_rejection};
+use crate::harness::{client, client_from, create, external_in_soak};
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs kubectl"]
+async fn printed_commands_replace_what_a_removed_owner_has_set_up() {
+    external_in_soak!();
+    let fixture = Fixture::new().await;
+    let [boss, jane] = ["boss", "jane"].map(|name| fixture.member(name, "--team shop --role owner"));
+    fixture.member("viewer", "--team shop --role viewer");
+    boss.can("create cluster dev", "Created");
+    let platform = client(&boss.kubeconfig()).await;
+    create(&Api::<ExtendedAccessRequest>::namespaced(platform.clone(), "garden-shop"), job_access("job", "dev")).await;
+    let of_job = client_from(&boss.can("access job --wait --static", "")).await;
+    boss.can("share cluster dev --user viewer --role edit", "Shared");
+    boss.can("share cluster dev --with bob@example.com --static", "Shared");
+    let policy = json!({"metadata": {"name": "door"}, "spec": {"from": [{"namespace": "garden-blog"}]}});
+    create(&Api::<AccessPolicy>::namespaced(platform, "garden-shop"), policy).await;
+    boss.can("team add shop --user system:serviceaccount:garden-shop:default", "Added");
+    let (is_created, output) = boss.shell("kubectl create serviceaccount deployer");
+    assert!(is_created, "{output}");
+
+    let listed = jane.can("team remove shop --user boss", "Their access has not fully ended");
+    assert_eq!(read(&of_job).await, 200, "a job outlasts its author");
+    let expected = [
+        "allot access job -n garden-shop --replace",
+        "--replace   # the access to cluster dev that they gave to user invited:shop:viewer",
+        "allot access dev.bob--at-example.com -n garden-shop --replace",
+        "kubectl edit accesspolicy door -n garden-shop   # they created this policy, which admits the namespaces garden-blog",
+        "allot team remove shop --user system:serviceaccount:garden-shop:default",
+        "kubectl get serviceaccount deployer ",
+    ];
+    assert!(expected.iter().all(|text| listed.contains(text)), "{listed}");
+    for line in listed.lines().filter(|line| !line.starts_with("kubectl edit")) {
+        let (has_run, output) = jane.shell(line);
+        assert!(has_run, "{line}: {output}");
+    }
+    wait_for_rejection(&of_job).await;
+    assert_eq!(read(&client_from(&jane.can("access job --wait --static", "")).await).await, 200);
+    let (_, requesters) = jane.shell("kubectl get accessrequests job -o jsonpath={.spec.requestedBy.username}");
+    assert_eq!(requesters, "invited:shop:jane");
+    assert!(!jane.can("team members shop", "").contains("serviceaccount"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn cascade_ends_policies_and_account_members_but_not_a_teammates_access() {
+    external_in_soak!();
+    let fixture = Fixture::new().await;
+    let [boss, jane] = ["boss", "jane"].map(|name| fixture.member(name, "--team shop --role owner"));
+    let of_jane = jane.cluster("dev --static").await;
+    let policies = Api::<AccessPolicy>::namespaced(client(&boss.kubeconfig()).await, "garden-shop");
+    create(&policies, json!({"metadata": {"name": "door"}, "spec": {"from": [{"namespace": "garden-blog"}]}})).await;
+    boss.can("team add shop --user system:serviceaccount:ci:deployer", "Added");
+
+    let binding = json!({"metadata": {"name": "extra"}, "subjects": [{"kind": "User", "name": "invited:shop:boss"}],
+        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "admin"}});
+    create(&Api::<RoleBinding>::namespaced(client(&fixture.env.kubeconfig()).await, "garden-shop"), binding).await;
+    fixture.operate("team remove shop --user boss --dry-run", "kubectl edit rolebinding extra");
+
+    let listed = jane.can("team remove shop --user boss --cascade", "AccessPolicy garden-shop/door");
+    assert!(listed.contains("that they could read") && listed.lines().count() == 1, "{listed}");
+    let policies = Api::<AccessPolicy>::namespaced(client(&jane.kubeconfig()).await, "garden-shop");
+    assert_eq!(policies.get_opt("door").await.expect("a read"), None);
+    assert!(!jane.can("team members shop", "").contains("deployer"));
+    assert_eq!(read(&of_jane).await, 200);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn guest_is_blocked_until_the_team_adds_them_and_only_operators_block_everywhere() {
+    external_in_soak!();
+    let fixture = Fixture::new().await;
+    fixture.operate("create team blog", "Created");
+    let (jane, guest) = (fixture.member("jane", "--team shop --role owner"), fixture.member("guest", "--team blog"));
+    jane.can("create cluster dev", "Created");
+    jane.can("share cluster dev --user invited:blog:guest", "Shared");
+    let shared = client_from(&guest.can("get kubeconfig dev -n garden-shop", "")).await;
+    let at_home = guest.cluster("home").await;
+
+    jane.cannot("team remove shop --user nobody", "is not in team shop");
+    jane.cannot("block invited:blog:guest", "only an operator");
+    jane.can("team remove shop --user guest", "allot unblock invited:blog:guest --team shop");
+    wait_for_rejection(&shared).await;
+    assert_eq!(read(&at_home).await, 200, "a team's block ends nothing in another team");
+    jane.can("team members shop", "Blocked users: invited:blog:guest");
+    guest.cannot("unblock invited:blog:guest --team shop", "");
+
+    jane.can("team add shop --user invited:blog:guest --role viewer", "Lifted the block");
+    guest.sees("get kubeconfig dev -n garden-shop", "--login").await;
+    jane.cannot("unblock invited:blog:guest --team shop", "is not blocked in team shop");
+    fixture.operate("block guest", "the login and invitations of team blog");
+    wait_for_rejection(&at_home).await;
+}
