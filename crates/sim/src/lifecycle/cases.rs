@@ -1,7 +1,7 @@
 //! Short scripts, each of which has shown a fault.
 
 use super::HOSTS;
-use super::script::{COPY, Consent, DEV, Quota, Script, Step};
+use super::script::{COPY, Consent, DEV, Quota, Removal, Script, Step};
 
 /// Enough time for a move, a sleep or a takeover.
 const SETTLE: Step = Step::Wait(20_000);
@@ -31,11 +31,13 @@ pub enum Case {
     Undelete,
     /// A cluster is deleted on a restored platform that waits for its takeover, so its data stays for a week.
     DeleteBeforeTakeover,
+    /// A member is removed while their cluster is deleted, and the cluster is then given back.
+    RemovalWhileDeleted,
 }
 
 impl Case {
     /// All cases.
-    pub const ALL: [Case; 11] = [
+    pub const ALL: [Case; 12] = [
         Case::MoveBack,
         Case::OlderVolumeAccepted,
         Case::RestoreBeforeMove,
@@ -47,6 +49,7 @@ impl Case {
         Case::RestoreAfterExpiry,
         Case::Undelete,
         Case::DeleteBeforeTakeover,
+        Case::RemovalWhileDeleted,
     ];
 
     /// Returns the steps. The cluster starts on the first host.
@@ -73,6 +76,16 @@ impl Case {
             }
             Case::Undelete => &[Delete(DEV), SETTLE, Undelete(DEV), Wait(400_000), Expect(DEV, first)],
             Case::DeleteBeforeTakeover => &[Backup, Restore, SETTLE, Delete(DEV), SETTLE, TakeOver, SETTLE],
+            Case::RemovalWhileDeleted => &[
+                Admit(DEV),
+                SETTLE,
+                ExpectMember(DEV),
+                Delete(DEV),
+                Remove(DEV, Removal::FromTeam),
+                SETTLE,
+                Undelete(DEV),
+                SETTLE,
+            ],
         };
         Script { seed: 1, has_faults: false, steps: [&[Create(DEV), Wait(10_000)], steps].concat() }
     }

@@ -8,6 +8,7 @@ mod bugs;
 mod cases;
 mod history;
 mod invariants;
+mod members;
 mod script;
 mod steady_state;
 mod steps;

@@ -8,6 +8,8 @@ use crate::virtual_clusters::HostName;
 
 /// Random stream of the scripts.
 const STREAM: u64 = 15;
+/// Random stream of the changes of members, which happen beside the other steps.
+const MEMBER_STREAM: u64 = 115;
 const MIN_ACTIONS: usize = 4;
 const MAX_ACTIONS: usize = 24;
 /// Maximum number of store steps and host requests before a scheduled crash.
@@ -60,6 +62,9 @@ pub(super) enum Step {
     SetQuota(&'static str, Quota),
     /// Lets a team's SeedBinding permit these of the [`ZONES`].
     Restrict(&'static str, &'static [&'static str]),
+    /// Adds a member to the cluster's team, and gives them personal access to the cluster.
+    Admit(Name),
+    Remove(Name, Removal),
     /// Drains one host, and uncordons the other.
     Drain(HostName, Consent),
     /// Disconnects a host, and declares it lost.
@@ -80,6 +85,15 @@ pub(super) enum Step {
     Wait(usize),
     /// Fails unless the cluster is on this host. A case would otherwise pass although its steps had no effect.
     Expect(Name, HostName),
+    /// Fails unless the member has an account in the cluster.
+    ExpectMember(Name),
+}
+
+/// How far a member's removal goes.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Removal {
+    FromTeam,
+    FromPlatform,
 }
 
 /// The quota of a team.
@@ -112,12 +126,14 @@ impl Script {
     /// Returns the random script of a seed.
     pub fn of_seed(seed: u64) -> Self {
         let mut rng = Rng::new(seed, STREAM);
-        let mut steps = vec![Step::Create(DEV), Step::Wait(5_000)];
+        let mut member_rng = Rng::new(seed, MEMBER_STREAM);
+        let mut steps = vec![Step::Create(DEV), Step::Admit(DEV), Step::Wait(5_000)];
         for _ in 0..MIN_ACTIONS + rng.below(MAX_ACTIONS - MIN_ACTIONS) {
             if rng.per_mille(150) {
                 steps.push(Step::Crash(rng.below(MAX_CRASH_STEPS)));
             }
             steps.push(random_action(&mut rng));
+            steps.extend(random_member_change(&mut member_rng));
             let longest = *rng.pick(&[200, 3_000, 20_000, 20_000, 120_000]);
             steps.push(Step::Wait(rng.below(longest)));
         }
@@ -177,6 +193,16 @@ fn random_action(rng: &mut Rng) -> Step {
         94..98 => Step::TakeOver,
         98 => Step::Outage(rng.below(120_000)),
         _ => Step::LongOutage,
+    }
+}
+
+fn random_member_change(rng: &mut Rng) -> Option<Step> {
+    let name = *rng.pick(&NAMES);
+    match rng.below(100) {
+        0..6 => Some(Step::Admit(name)),
+        6..14 => Some(Step::Remove(name, Removal::FromTeam)),
+        14..17 => Some(Step::Remove(name, Removal::FromPlatform)),
+        _ => None,
     }
 }
 

@@ -23,7 +23,7 @@ use crate::virtual_clusters::client::{JsonClient, manifests};
 use crate::virtual_clusters::model::{CLAIM, CLUSTER_ID};
 use crate::virtual_clusters::{HostName, WORK_IMAGE, add_host, configs_path};
 
-const PROJECTS_PATH: &str = "/apis/core.gardener.cloud/v1beta1/projects";
+pub(super) const PROJECTS_PATH: &str = "/apis/core.gardener.cloud/v1beta1/projects";
 const ZONE_LABEL: &str = "example.com/zone";
 const ACCEPT_VOLUME: &str = "virtual.allotment.dev/accept-volume-from";
 pub(super) const CRON_JOB: &str = "report";
@@ -39,7 +39,7 @@ pub(super) struct Actors<'a> {
     bug: Option<LifecycleBug>,
     backup: Option<Backup>,
     /// The number of steps so far, which makes names unique.
-    serial: u64,
+    pub(super) serial: u64,
 }
 
 impl<'a> Actors<'a> {
@@ -115,6 +115,8 @@ impl<'a> Actors<'a> {
                 let path = format!("{}/{team}", bindings_path(team));
                 self.admin().send(Method::PATCH, &path, render_binding(team, zones)).await;
             }
+            Step::Admit(name) => self.admit(name).await,
+            Step::Remove(name, removal) => self.remove(name, removal).await,
             Step::Drain(host, consent) => self.drain(host, consent, false).await,
             Step::LoseHost(host) => {
                 self.platform.host(host).set_reachable(false);
@@ -140,6 +142,12 @@ impl<'a> Actors<'a> {
                 self.platform.enable_faults(self.has_faults);
             }
             Step::Wait(millis) => self.wait(Duration::from_millis(millis as u64)).await,
+            Step::ExpectMember(name) => {
+                if self.find_account(name).await.is_none() {
+                    let violation = format!("the member has no account in cluster {}", key(name));
+                    self.platform.checker.report().violations.push(violation);
+                }
+            }
             Step::Expect(name, host) => {
                 if self.host_of(name) != Some(host) {
                     let violation = format!("cluster {} is not on host {}", key(name), host.config);
@@ -277,7 +285,7 @@ impl<'a> Actors<'a> {
         edit(self.platform.checker.report().model.lifecycle.as_mut().expect("the scenario has a history"))
     }
 
-    fn admin(&self) -> JsonClient {
+    pub(super) fn admin(&self) -> JsonClient {
         JsonClient(self.platform.admin())
     }
 
@@ -304,7 +312,7 @@ pub(super) fn key(name: Name) -> ObjectKey {
     ObjectKey::new(format!("garden-{}", name.team), name.cluster)
 }
 
-fn path(name: Name, resource: &str) -> String {
+pub(super) fn path(name: Name, resource: &str) -> String {
     format!("/apis/{API_VERSION}/namespaces/{}/{resource}", key(name).namespace)
 }
 

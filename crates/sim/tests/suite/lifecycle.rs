@@ -3,12 +3,13 @@
 use allotment_sim::{Case, LifecycleBug, Script, simulate_lifecycle};
 
 /// The cases that no end-to-end test repeats. The soak run has the others too.
-const REGULAR_CASES: [Case; 5] = [
+const REGULAR_CASES: [Case; 6] = [
     Case::RestoreBeforeMove,
     Case::CronJobBeforeTakeover,
     Case::WakeWhileStopping,
     Case::ResultDuringOutage,
     Case::DeleteBeforeTakeover,
+    Case::RemovalWhileDeleted,
 ];
 const SEEDS: [u64; 2] = [1, 2];
 
