@@ -1,8 +1,9 @@
 //! What a personal token costs: the time of the credential plugin, and the throughput relative to a ServiceAccount's token.
+//! Also the time in which a removal ends a token.
 
 use std::path::Path;
 use std::process::Command;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use kube::config::Kubeconfig;
@@ -19,6 +20,8 @@ use crate::scale::scaled;
 const ROUNDS: usize = 7;
 const COUNT: usize = 10_000;
 const PLUGIN_RUNS: usize = 200;
+const REMOVALS: usize = 9;
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::main(flavor = "current_thread")]
 pub(crate) async fn run(binary: &Path) -> Result<()> {
@@ -66,6 +69,25 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
             .versus("a token from a Secret", sides[1][index], Ratio::AtLeast(0.95))
             .report()?;
     }
+
+    allot("create cluster last --write-kubeconfig=-")?;
+    let mut times = Vec::new();
+    for number in 0..REMOVALS {
+        let invitation = allot(&format!("invite leaver{number} --team shop {operator}"))?;
+        allot(invitation.trim_start_matches("allot"))?;
+        let kubeconfig = Kubeconfig::from_yaml(&allot("create cluster last --static --write-kubeconfig=-")?)?;
+        let cluster = client(kubeconfig).await?;
+        fetch(&cluster, CONFIG_MAPS_PATH).await?;
+        let started = Instant::now();
+        allot(&format!("team remove shop --user leaver{number} {operator}"))?;
+        while fetch(&cluster, CONFIG_MAPS_PATH).await.is_ok() {
+            ensure!(started.elapsed() < REMOVAL_TIMEOUT, "the token of a removed member still works");
+        }
+        times.push(started.elapsed());
+    }
+    Row::new(format!("From the start of `team remove` until a token is refused, p50 of {REMOVALS}"), p50(&times))
+        .under(millis(1000))
+        .report()?;
     Ok(())
 }
 
