@@ -2,6 +2,9 @@
 
 mod access;
 mod form;
+mod members;
+mod personal;
+mod removal;
 mod reply;
 mod requests;
 
@@ -25,6 +28,16 @@ use crate::ui;
 const ACTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) async fn perform(console: &Console, action: &str, form: &Form) -> Result<Reply, Problem> {
+    let reply = dispatch(console, action, form).await;
+    // No watch reports a change of the user's own roles or personal access.
+    if !action.starts_with("preview-") {
+        console.permissions.clear();
+        console.personal.clear();
+    }
+    reply
+}
+
+async fn dispatch(console: &Console, action: &str, form: &Form) -> Result<Reply, Problem> {
     let cx = console.context(Location::default());
     let scope = Scope::new(cx.platform.clone(), Some(form.get("namespace")), ACTION_TIMEOUT);
     match action {
@@ -41,12 +54,13 @@ pub(crate) async fn perform(console: &Console, action: &str, form: &Form) -> Res
             Ok(Reply::html(form.request_command().map(render).unwrap_or_default()))
         }
         "access" => {
-            access::submit(&scope, &form.object(&cx).await?, &cx.own_access(form.name()?), form.access_terms()?).await
+            let request = form.object(&cx).await?;
+            access::submit(&scope, &request, &cx.own_access(&request).await?, form.access_terms()?).await
         }
-        "kubeconfig" => {
-            access::grant(&scope, &form.object(&cx).await?, &cx.own_access(form.name()?), form.access_terms()?).await
-        }
-        "share" => access::share(&scope, &form.object(&cx).await?, form).await,
+        "kubeconfig" => access::grant_own(&cx, &scope, &form.object(&cx).await?, form).await,
+        "personal-kubeconfig" => personal::download(&cx, &scope, form).await,
+        "share" if form.get("kind").is_empty() => access::share(&scope, &form.object(&cx).await?, form).await,
+        "share" => personal::share(&scope, &form.object(&cx).await?, form).await,
         "download" => access::download(&scope, &form.object(&cx).await?).await,
         "revoke" => {
             let access: ExtendedAccessRequest = form.object(&cx).await?;
@@ -61,6 +75,11 @@ pub(crate) async fn perform(console: &Console, action: &str, form: &Form) -> Res
             scope.delete(&form.object::<ClusterSnapshot>(&cx).await?).await?;
             Ok(Reply::message(format!("Deleted snapshot {}.", form.name()?)).open(url(&["snapshots"], &[])))
         }
+        "set-role" => members::set_role(&cx, form).await,
+        "invite" => members::invite(&cx, form).await,
+        "unblock" => members::unblock(&cx, form).await,
+        "preview-removal" => removal::preview(&cx, form).await,
+        "remove-member" => removal::remove(&cx, form).await,
         "cordon" | "uncordon" => {
             hosts::set_cordoned(&scope, form.name()?, action == "cordon").await?;
             Ok(Reply::message(format!("Host {} is {action}ed.", form.name()?)))

@@ -3,15 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use allotment_api::requests::{AccessSubject, ExtendedClusterRequest, SubjectKind};
+use allotment_api::tenancy::ExtendedProject;
 use allotment_client::connection::PlatformClient;
+use allotment_client::own_access::{self, OwnAccess};
+use allotment_client::teams;
 use allotment_machinery::names::dns1123_label;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_system::env;
 use futures::future::{join_all, select_all};
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::jiff::Timestamp;
-use kube::Resource;
 use kube::core::PartialObjectMeta;
+use kube::{Resource, ResourceExt as _};
 
 use crate::cache::store::{Items, Store};
 use crate::cache::{Cache, Cached, Kind, MAX_NAMESPACES, Objects};
@@ -19,6 +23,7 @@ use crate::certificates::Certificates;
 use crate::location::{Location, url};
 use crate::navigation::Navigation;
 use crate::permissions::{Action, Permissions};
+use crate::personal::{Listing, Personal};
 use crate::problem::Problem;
 use crate::shell::Shell;
 use crate::state::Console;
@@ -30,10 +35,13 @@ pub(crate) struct Context {
     pub(crate) location: Location,
     pub(crate) now: Timestamp,
     pub(crate) user: Option<String>,
-    pub(crate) clusters_url: Option<String>,
+    /// Whether the browser can be on a machine that has no login.
+    pub(crate) is_shared: bool,
+    clusters_url: Option<String>,
     pub(crate) navigation: Arc<Navigation>,
     pub(crate) shell: Arc<Shell>,
     pub(crate) certificates: Arc<Certificates>,
+    pub(crate) personal: Arc<Personal>,
     cache: Arc<Cache>,
     permissions: Arc<Permissions>,
     /// The refused actions in each namespace that the view has reviewed.
@@ -70,10 +78,12 @@ impl Context {
             location,
             now: env::now(),
             user: console.user.clone(),
+            is_shared: console.is_shared,
             clusters_url: console.clusters_url.clone(),
             navigation: console.navigation.clone(),
             shell: console.shell.clone(),
             certificates: console.certificates.clone(),
+            personal: console.personal.clone(),
             cache: console.cache.clone(),
             permissions: console.permissions.clone(),
             refused: Mutex::default(),
@@ -86,9 +96,44 @@ impl Context {
         self.location.param(name)
     }
 
-    /// Returns the name of the user's own AccessRequest for a cluster.
-    pub(crate) fn own_access(&self, cluster: &str) -> String {
-        allotment_client::own_access::download_name(&self.platform, self.user.as_deref(), cluster)
+    /// Returns the only URLs below which the console sends tokens.
+    pub(crate) fn trusted_urls(&self) -> Vec<&str> {
+        self.clusters_url.iter().chain([&self.platform.server]).map(String::as_str).collect()
+    }
+
+    /// Returns the clusters to which the user has personal access. The result can be a few seconds old.
+    pub(crate) async fn personal_access(&self) -> Arc<Listing> {
+        self.personal.listing(&self.platform, &self.trusted_urls()).await
+    }
+
+    /// Returns the user's own AccessRequest for a granted cluster. It is personal if the user and the cluster allow.
+    pub(crate) async fn own_access(&self, request: &ExtendedClusterRequest) -> Result<OwnAccess, Problem> {
+        let cluster = request.name_any();
+        let user = self.user.as_deref();
+        let token = OwnAccess { name: own_access::download_name(&self.platform, user, &cluster), subject: None };
+        // A cluster has users with these names itself.
+        let Some(user) = user.filter(|name| !name.starts_with("system:")) else { return Ok(token) };
+        if !own_access::is_logical(request) {
+            return Ok(token);
+        }
+        let listing = self.personal_access().await;
+        // A passing failure must not turn personal access into a token.
+        if let Some(problem) = &listing.problem {
+            return Err(problem.clone());
+        }
+        if !listing.has_login() {
+            return Ok(token);
+        }
+        let subject = AccessSubject::new(SubjectKind::User, user);
+        Ok(OwnAccess { name: own_access::personal_name(&cluster, &subject), subject: Some(subject) })
+    }
+
+    /// Returns the team that has a namespace, if the user can read it.
+    pub(crate) async fn team_in(&self, namespace: &str) -> Option<ExtendedProject> {
+        let Ok(all) = self.list_all::<ExtendedProject>().await else {
+            return teams::of_namespace(&self.platform, namespace).await;
+        };
+        all.iter().find(|project| crate::pages::members::namespace_of(project) == namespace).cloned()
     }
 
     /// Returns all objects of a kind. If that is forbidden, returns those in the namespaces that the user can read.
@@ -170,6 +215,20 @@ impl Context {
     /// Returns whether to offer an action, according to [`Context::review`].
     pub(crate) fn may(&self, action: Action, namespace: &str) -> bool {
         self.refused.lock().ignore_poison().get(namespace).is_none_or(|refused| !refused.contains(&action))
+    }
+
+    /// Returns whether the user may manage only the clusters that they have created, like a team's creator.
+    pub(crate) fn manages_only_own(&self, namespace: &str) -> bool {
+        self.may(Action::MANAGE_OWN, namespace) && !self.may(Action::MANAGE_ALL, namespace)
+    }
+
+    /// Returns whether the user's actions in the namespace apply to a cluster with this creator.
+    pub(crate) fn manages(&self, namespace: &str, creator: Option<&str>) -> bool {
+        !self.manages_only_own(namespace) || creator.is_some_and(|creator| self.is_user(creator))
+    }
+
+    pub(crate) fn is_user(&self, name: &str) -> bool {
+        self.user.as_deref() == Some(name)
     }
 
     /// Returns whether the user may have a namespace in which to request a cluster.

@@ -62,6 +62,7 @@ pub(crate) fn frame(login_url: Option<&str>) -> Markup {
                 }
                 div id="toast" role="status" {}
                 (shortcuts())
+                (report())
                 template id="locked" { (account::locked(login_url)) }
             }
         }
@@ -134,6 +135,18 @@ fn shortcuts() -> Markup {
     }
 }
 
+/// Renders the dialog for the result of an action. The action's own dialog can vanish with its row.
+fn report() -> Markup {
+    html! {
+        dialog id="report" aria-labelledby="report-title" {
+            div.stack {
+                div.stack id="report-content" {}
+                div.row { button type="button" data-close { "Close" } }
+            }
+        }
+    }
+}
+
 fn icon(path: &str) -> Markup {
     html! { svg.icon viewBox="0 0 24 24" aria-hidden="true" { path d=(path) {} } }
 }
@@ -158,9 +171,10 @@ pub(crate) fn update(console: &Console, location: &Location, rendered: Rendered,
             }
             div.row { (page.actions) }
         }
-        @if !rejected { (account::namespace_notice(console)) }
+        @if !rejected && !page.serves_guests { (account::namespace_notice(console)) }
         (notices(reads))
         div.stack id="view" { (page.body) }
+        @if page.serves_guests { (account::namespace_notice(console)) }
         @if !reads.only_namespaces.is_empty() {
             div.muted.small id="scope" {
                 "Your permissions cover only some namespaces. This page covers " (coverage(&reads.only_namespaces))

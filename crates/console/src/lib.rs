@@ -16,6 +16,7 @@ mod location;
 mod navigation;
 mod pages;
 mod permissions;
+mod personal;
 mod problem;
 mod response;
 mod routes;

@@ -7,6 +7,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use allotment_api::names::GROUP;
+use allotment_api::tenancy::names::MANAGE_OWN;
 use allotment_client::rules;
 use allotment_machinery::sync::IgnorePoison as _;
 use k8s_openapi::api::authorization::v1::SubjectRulesReviewStatus;
@@ -32,8 +33,12 @@ impl Action {
     pub(crate) const DOWNLOAD: Action = Action("get", "", "secrets");
     pub(crate) const SNAPSHOT: Action = Action("create", GROUP, "clustersnapshots");
     pub(crate) const DELETE_SNAPSHOT: Action = Action("delete", GROUP, "clustersnapshots");
+    pub(crate) const MANAGE_MEMBERS: Action = Action("create", GROUP, "userblocks");
+    /// Limits the user to the clusters that they have created, unless they also have [`Self::MANAGE_ALL`].
+    pub(crate) const MANAGE_OWN: Action = Action(MANAGE_OWN, GROUP, "clusterrequests");
+    pub(crate) const MANAGE_ALL: Action = Action("deletecollection", GROUP, "clusterrequests");
 
-    const ALL: [Action; 9] = [
+    const ALL: [Action; 12] = [
         Self::REQUEST,
         Self::EDIT,
         Self::PATCH,
@@ -43,6 +48,9 @@ impl Action {
         Self::DOWNLOAD,
         Self::SNAPSHOT,
         Self::DELETE_SNAPSHOT,
+        Self::MANAGE_MEMBERS,
+        Self::MANAGE_OWN,
+        Self::MANAGE_ALL,
     ];
 }
 
@@ -60,6 +68,10 @@ impl Permissions {
         let refused = review.ok().and_then(Result::ok).as_ref().map(refused_by).unwrap_or_default();
         self.0.lock().ignore_poison().insert(namespace.to_owned(), (Instant::now(), refused.clone()));
         refused
+    }
+
+    pub(crate) fn clear(&self) {
+        self.0.lock().ignore_poison().clear();
     }
 
     fn recent(&self, namespace: &str) -> Option<Vec<Action>> {

@@ -16,7 +16,7 @@ use crate::context::Context;
 use crate::navigation::Section;
 use crate::pages::object::{self, Subject};
 use crate::pages::{
-    cluster, clusters, control_plane, control_planes, hosts, nodes, overview, placement, pod, profile, profiles,
+    cluster, clusters, control_plane, control_planes, guest, hosts, nodes, overview, placement, pod, profile, profiles,
     providers, releases, request, request_form, requests, search, seeds, shoot, snapshots, teams,
 };
 use crate::problem::Problem;
@@ -40,7 +40,10 @@ fn route(cx: &Context) -> LocalBoxFuture<'_, View> {
         ["overview"] => Box::pin(overview::show(cx)),
         ["requests"] => Box::pin(requests::list(cx)),
         ["requests", "new"] => Box::pin(request_form::show(cx)),
-        ["requests", ns, name] => tabs::<ExtendedClusterRequest>(cx, ns, name, request::show(cx, ns, name)),
+        ["requests", ns, name] => {
+            let page = tabs::<ExtendedClusterRequest>(cx, ns, name, request::show(cx, ns, name));
+            Box::pin(guest::show_or(cx, ns, name, page))
+        }
         ["requests", ns, name, "edit"] => Box::pin(request_form::edit(cx, ns, name)),
         ["requests", ns, name, "pods", pod_ns, pod] => Box::pin(pod::show(cx, [ns, name], pod_ns, pod)),
         ["teams"] => Box::pin(teams::list(cx)),

@@ -17,6 +17,7 @@ use crate::certificates::Certificates;
 use crate::cpu::CpuShare;
 use crate::navigation::Navigation;
 use crate::permissions::Permissions;
+use crate::personal::Personal;
 use crate::problem::Problem;
 use crate::shell::Shell;
 
@@ -40,6 +41,7 @@ pub(crate) struct Console {
     pub(crate) certificates: Arc<Certificates>,
     pub(crate) navigation: Arc<Navigation>,
     pub(crate) permissions: Arc<Permissions>,
+    pub(crate) personal: Arc<Personal>,
     /// The URL below which the platform serves clusters, if that is not the URL of its API server.
     pub(crate) clusters_url: Option<String>,
     pub(crate) shell: Arc<Shell>,
@@ -65,6 +67,7 @@ impl Console {
             certificates: Arc::default(),
             navigation: Arc::default(),
             permissions: Arc::default(),
+            personal: Arc::default(),
             clusters_url: None,
             shell: Arc::new(shell),
             dry_run: Mutex::new(DryRun::new(&platform)?),

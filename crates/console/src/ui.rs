@@ -34,6 +34,8 @@ pub(crate) struct Page {
     pub(crate) badges: Markup,
     pub(crate) actions: Markup,
     pub(crate) body: Markup,
+    /// Whether the page is of use without a namespace.
+    pub(crate) serves_guests: bool,
 }
 
 impl Page {
@@ -49,6 +51,11 @@ impl Page {
     /// Sets the badges next to the title.
     pub(crate) fn badges(self, badges: Markup) -> Self {
         Page { badges, ..self }
+    }
+
+    /// Moves the advice for a user without a namespace below the body.
+    pub(crate) fn serving_guests(self) -> Self {
+        Page { serves_guests: true, ..self }
     }
 
     /// Sets the buttons at the end of the header.

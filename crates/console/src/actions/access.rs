@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{ExtendedAccessRequest, ExtendedClusterRequest};
+use allotment_client::own_access::OwnAccess;
 use allotment_client::role_access::{RoleAccess, refers_to};
 use allotment_client::scope::Scope;
 use allotment_client::{access, person, sharing};
@@ -12,23 +13,27 @@ use allotment_views::lifetime::remaining;
 use kube::ResourceExt as _;
 
 use super::form::{AccessTerms, Form, invalid};
+use super::personal;
 use super::reply::Reply;
 use crate::context::Context;
 use crate::problem::Problem;
 
 /// The time that an action waits for credentials. Later ones can be downloaded from the cluster's page.
 const GRANT_TIMEOUT: Duration = Duration::from_secs(10);
+const UNDECIDED: &str = "Requested access. Once it is granted, select Download kubeconfig.";
 
-/// Creates or changes the AccessRequest `name`, without waiting for the decision.
+/// Creates or changes an AccessRequest, without waiting for the decision.
 pub(super) async fn submit(
     scope: &Scope,
     request: &ExtendedClusterRequest,
-    name: &str,
+    target: &OwnAccess,
     terms: AccessTerms,
 ) -> Result<Reply, Problem> {
     let AccessTerms { role, ttl } = terms;
+    let name = target.name.as_str();
+    let subject = target.subject.as_ref();
     let (_, previous) =
-        RoleAccess { name, request, role: Some(role), default_role: role, ttl, subject: None }.submit(scope).await?;
+        RoleAccess { name, request, role: Some(role), default_role: role, ttl, subject }.submit(scope).await?;
     // A shared kubeconfig for access that has ended must not read its successor.
     if let Some(previous) = previous
         && scope.get::<ExtendedAccessRequest>(name).await?.is_none_or(|current| current.uid() != previous.uid())
@@ -38,18 +43,32 @@ pub(super) async fn submit(
     Ok(Reply::message(format!("Requested access to cluster {}.", request.name_any())))
 }
 
-/// Submits the AccessRequest `name`, and returns its kubeconfig if that is issued soon.
-pub(super) async fn grant(
+/// Requests the user's own access, and returns its kubeconfig if that is issued soon.
+pub(super) async fn grant_own(
+    cx: &Context,
     scope: &Scope,
     request: &ExtendedClusterRequest,
-    name: &str,
-    terms: AccessTerms,
+    form: &Form,
 ) -> Result<Reply, Problem> {
-    submit(scope, request, name, terms).await?;
-    match access::wait_for_decision(&scope.platform, &scope.namespace, name, GRANT_TIMEOUT).await {
-        Ok(access) => download(scope, &access).await,
-        Err(_) => Ok(Reply::message("Requested access. Once it is granted, select Download kubeconfig.".to_owned())),
+    let own = cx.own_access(request).await?;
+    match submit_and_wait(scope, request, &own, form).await? {
+        Some(access) if own.subject.is_some() => {
+            personal::download_decided(cx, scope, &request.name_any(), &access, form.credential()).await
+        }
+        Some(access) => download(scope, &access).await,
+        None => Ok(Reply::message(UNDECIDED.to_owned())),
     }
+}
+
+/// Returns the AccessRequest if the platform decides it soon.
+async fn submit_and_wait(
+    scope: &Scope,
+    request: &ExtendedClusterRequest,
+    target: &OwnAccess,
+    form: &Form,
+) -> Result<Option<ExtendedAccessRequest>, Problem> {
+    submit(scope, request, target, form.access_terms()?).await?;
+    Ok(access::wait_for_decision(&scope.platform, &scope.namespace, &target.name, GRANT_TIMEOUT).await.ok())
 }
 
 /// Gives a colleague separate access, with the name that `allot share cluster` uses.
@@ -61,7 +80,10 @@ pub(super) async fn share(scope: &Scope, request: &ExtendedClusterRequest, form:
         let cause = format!("{colleague} already has access. Download its kubeconfig again, or revoke it first.");
         return Err(invalid("Colleague", &cause));
     }
-    grant(scope, request, &name, form.access_terms()?).await
+    match submit_and_wait(scope, request, &OwnAccess { name, subject: None }, form).await? {
+        Some(access) => download(scope, &access).await,
+        None => Ok(Reply::message(UNDECIDED.to_owned())),
+    }
 }
 
 fn is_current(access: &ExtendedAccessRequest) -> bool {

@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use allotment_api::requests::{ClusterRequestSpec, KubernetesVersion};
+use allotment_api::requests::{AccessSubject, ClusterRequestSpec, KubernetesVersion, SubjectKind};
+use allotment_api::tenancy::ExtendedProject;
 use allotment_api::traits::TraitEntry;
+use allotment_client::login_server::Credential;
 use allotment_client::request_spec;
 use allotment_client::role_access::{Ttl, parse_ttl};
 use allotment_client::roles::Role;
@@ -66,6 +68,48 @@ impl Form {
     pub(super) fn access_terms(&self) -> Result<AccessTerms, Problem> {
         let role = Role::from_name(self.get("role")).map_err(|cause| invalid("Role", &cause))?;
         Ok(AccessTerms { role, ttl: self.parse("ttl", "Duration", parse_ttl)? })
+    }
+
+    pub(super) fn credential(&self) -> Credential {
+        if self.get("token") == "true" { Credential::Token } else { Credential::Login }
+    }
+
+    /// Returns the name of a user or group that was typed into a field.
+    pub(super) fn person(&self, field: &str, label: &str) -> Result<&str, Problem> {
+        let name = self.get(field);
+        if name.is_empty() || name.contains(needs_escape) {
+            return Err(invalid(label, "enter a name without control characters"));
+        }
+        Ok(name)
+    }
+
+    /// Returns the user or group with the name in `field`, and the kind in the field `kind`.
+    pub(super) fn subject(&self, field: &str, label: &str) -> Result<AccessSubject, Problem> {
+        Ok(AccessSubject::new(self.subject_kind()?, self.person(field, label)?))
+    }
+
+    /// Returns the member in whose row the dialog is, or else the one whose name was typed.
+    pub(super) fn member(&self) -> Result<AccessSubject, Problem> {
+        match self.0.get("member") {
+            // Trimming a stored name could select another member.
+            Some(stored) => Ok(AccessSubject::new(self.subject_kind()?, stored)),
+            None => self.subject("person", "Name"),
+        }
+    }
+
+    fn subject_kind(&self) -> Result<SubjectKind, Problem> {
+        let kind = [SubjectKind::User, SubjectKind::Group].into_iter().find(|kind| kind.as_str() == self.get("kind"));
+        kind.ok_or_else(|| invalid("Kind", "select a user or a group"))
+    }
+
+    /// Reads the team that the user saw, and never a later one with the same name.
+    pub(super) async fn team(&self, cx: &Context) -> Result<ExtendedProject, Problem> {
+        let name = self.object_name("team", "Team")?;
+        let project: ExtendedProject = cx.fetch("", name).await?;
+        if project.metadata.uid.as_deref() != Some(self.get("uid")) {
+            return Err(Problem::Invalid(format!("Team {name} was replaced. Review it and try again.")));
+        }
+        Ok(project)
     }
 
     /// Reads the object that the user saw, and never a later one with the same name.

@@ -1,6 +1,6 @@
 //! The result of an action.
 
-use maud::Markup;
+use maud::{Markup, html};
 use serde::Serialize;
 
 use crate::problem::Problem;
@@ -13,6 +13,8 @@ pub(crate) struct Reply {
     html: Option<String>,
     /// A short confirmation.
     message: Option<String>,
+    /// A result that stays in a dialog of its own until the user closes it.
+    report: Option<String>,
     /// The view to open.
     location: Option<String>,
     download: Option<Download>,
@@ -27,6 +29,11 @@ struct Download {
 impl Reply {
     pub(super) fn html(html: Markup) -> Self {
         Reply { html: Some(html.into_string()), ..Reply::default() }
+    }
+
+    pub(super) fn report(title: &str, body: Markup) -> Self {
+        let report = html! { h2 id="report-title" { (title) } (body) };
+        Reply { report: Some(report.into_string()), ..Reply::default() }
     }
 
     pub(super) fn with_file(self, name: String, text: String) -> Self {

@@ -54,7 +54,9 @@ pub(super) async fn request(cx: &Context, scope: &Scope, form: &Form) -> Result<
 
 /// Creates or corrects the request. If it is granted, also requests access and returns the kubeconfig.
 pub(super) async fn create_cluster(cx: &Context, scope: &Scope, form: &Form) -> Result<Reply, Problem> {
-    let (namespace, name, terms) = (form.namespace()?, form.name()?, form.access_terms()?);
+    let (namespace, name) = (form.namespace()?, form.name()?);
+    // An invalid role or duration must fail before the cluster exists.
+    form.access_terms()?;
     let (api, desired) = (scope.api::<ExtendedClusterRequest>(), desired(cx, form, correctable(cx, form).await?)?);
     let stored = match desired.metadata.uid {
         // The resource version protects a request that was granted in the meantime.
@@ -71,7 +73,7 @@ pub(super) async fn create_cluster(cx: &Context, scope: &Scope, form: &Form) -> 
         // The page's forms start with the same role and duration.
         return Ok(Reply::default().open(url(&path, &[("role", form.get("role")), ("ttl", form.get("ttl"))])));
     }
-    let reply = access::grant(scope, &request, &cx.own_access(name), terms).await;
+    let reply = access::grant_own(cx, scope, &request, form).await;
     let without_access = |problem| Reply::message(format!("Created cluster {name}, but got no kubeconfig: {problem}"));
     Ok(reply.unwrap_or_else(without_access).open(url(&path, &[])))
 }

@@ -4,14 +4,15 @@
 //   data-key      identifies an element across updates
 //   data-keep     marks an element whose content this script owns
 //   data-param    binds an input to a query parameter
-//   data-reload   copies a form field to its query parameter, because the other fields depend on it
+//   data-reload   copies an edited form field to its query parameter, because the other fields depend on it
 //   data-action   posts a form to an action
 //   data-preview  posts the form to an action on every edit, and shows the result in its `.preview`
 //   data-dialog, data-close, data-copy, data-shortcut
 
 /** @typedef {Record<"title" | "html" | "identity" | "sections" | "keys", string> & Health} Update */
 /** @typedef {{stale: boolean, rejected: boolean}} Health */
-/** @typedef {{html?: string, message?: string, location?: string, download?: {name: string, text: string}}} Reply */
+/** @typedef {Partial<Record<"html" | "message" | "report" | "location", string>> & {download?: Download}} Reply */
+/** @typedef {{name: string, text: string}} Download */
 
 const RETRY_INTERVAL_MS = 1000;
 const TYPING_DELAY_MS = 150;
@@ -27,6 +28,7 @@ const REFUSALS = {
 const main = element("#main", HTMLElement);
 const search = element("#search", HTMLInputElement);
 const menu = element("#menu", HTMLButtonElement);
+const report = element("#report", HTMLDialogElement);
 // The server escapes all text. This policy is the only way from a string to markup.
 const policy = window.trustedTypes?.createPolicy("console", { createHTML: (html) => html });
 
@@ -36,6 +38,8 @@ let previewRequest = new AbortController();
 let shownPath = null;
 /** @type {Map<string, number>} */
 const timers = new Map();
+/** The fields that the user has changed. The others follow the defaults of the server. @type {WeakSet<Element>} */
+const edited = new WeakSet();
 
 /**
  * Returns an element that must exist.
@@ -228,6 +232,7 @@ function currentPath() {
 
 function lock() {
   shownPath = null;
+  report.close();
   main.replaceChildren(element("#locked", HTMLTemplateElement).content.cloneNode(true));
   const link = main.querySelector("#sign-in");
   if (link instanceof HTMLAnchorElement) link.search = `${new URLSearchParams({ return: currentPath() })}`;
@@ -292,7 +297,10 @@ async function submit(form) {
     form.closest("dialog")?.close();
     if (reply.download) save(reply.download);
     if (reply.message) toast(reply.message);
+    if (reply.report) showReport(reply.report);
+    // The server does not watch everything that an action changes.
     if (reply.location) navigate(reply.location);
+    else void watch();
   } catch (error) {
     outcome.textContent = (error instanceof Error && REFUSALS[Number(error.cause)]) || NO_RESPONSE;
   } finally {
@@ -300,7 +308,13 @@ async function submit(form) {
   }
 }
 
-/** @param {{name: string, text: string}} file */
+/** @param {string} html */
+function showReport(html) {
+  element("#report-content", HTMLElement).replaceChildren(parse(html));
+  report.showModal();
+}
+
+/** @param {Download} file */
 function save(file) {
   const href = URL.createObjectURL(new Blob([file.text], { type: "application/octet-stream" }));
   Object.assign(document.createElement("a"), { href, download: file.name }).click();
@@ -348,8 +362,8 @@ function setParameter(input) {
 /** @param {HTMLFormElement} form */
 function reload(form) {
   const [url, fields] = [new URL(location.href), fieldsOf(form)];
-  for (const { name, dataset } of form.querySelectorAll("input")) {
-    if ("reload" in dataset) url.searchParams.set(name, fields[name] ?? "");
+  for (const input of form.querySelectorAll("input")) {
+    if ("reload" in input.dataset && edited.has(input)) url.searchParams.set(input.name, fields[input.name] ?? "");
   }
   navigate(url, true);
 }
@@ -419,12 +433,16 @@ document.addEventListener("input", ({ target }) => {
   } else if (target instanceof HTMLInputElement && target.dataset.param) {
     debounce("filter", TYPING_DELAY_MS, () => setParameter(target));
   } else if (target instanceof Element) {
+    edited.add(target);
     target.closest("form")?.querySelector(".outcome")?.replaceChildren();
     const form = target.closest("[data-preview]")?.closest("form");
     if (form && target.matches("[data-reload]")) debounce("reload", TYPING_DELAY_MS, () => reload(form));
     else if (form) debounce("preview", TYPING_DELAY_MS, () => preview(form));
   }
 });
+
+// A report can contain the code of an invitation.
+report.addEventListener("close", () => element("#report-content", HTMLElement).replaceChildren());
 
 document.addEventListener("submit", (event) => {
   event.preventDefault();

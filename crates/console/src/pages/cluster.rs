@@ -6,6 +6,7 @@ use allotment_core::quota::{FULL_PERCENT, QuotaUsage};
 use allotment_core::write::ObjectKey;
 use allotment_views::format;
 use allotment_views::overview::ClusterSummary;
+use allotment_views::team::TeamSummary;
 use kube::ResourceExt as _;
 use maud::{Markup, html};
 
@@ -40,8 +41,8 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         ("Created", ui::time(cx, summary.created)),
         ("Deletion", deletion),
     ];
-    let details = ui::facts(facts.into_iter().chain(hosts::urls(&summary.urls)).chain(ui::labels(cluster.labels())));
-    let usage = usage(cx, &summary).await;
+    let details = ui::facts(facts.into_iter().chain(ui::labels(cluster.labels())));
+    let usage = usage(cx, &summary, None).await;
     let conditions = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
     let is_current = |access: &AccessRow| access.live_in.as_ref().is_none_or(|uid| *uid == summary.uid);
     let named = access.iter().flat_map(Objects::entries).filter(|(_, access)| access.cluster.as_ref() == Some(&key));
@@ -49,16 +50,17 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
     access::review(cx, &rows).await;
     let runs_pods = runs_pods(cx, &key, &summary).await;
     let pods = if summary.health == "Ready" {
-        pods::card(cx, runs_pods, &rows).await
+        pods::cards(cx, runs_pods, &rows).await
     } else {
         html! {}
     };
     let body = html! {
         @if !message.is_empty() { (ui::notice(summaries::tone(summary.health), "This cluster is not ready", ui::sentence(&message))) }
         (ui::card("Details", details))
+        (hosts::urls(&summary.urls))
         (ui::card("Tenants", tenants(cx, &cluster)))
         (ui::card("Access", ui::or_problem(&access, |all| {
-            let table = access::table(cx, &rows, "Tenants request access on the pages of their requests.");
+            let table = access::table(cx, &rows, None, "Tenants request access on the pages of their requests.");
             html! {
                 @if !all.is_complete { p.pad.muted { "There may be other access in namespaces that you cannot read." } }
                 @if all.is_complete || !rows.is_empty() { (table) }
@@ -73,13 +75,13 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         .badges(clusters::badges(&summary, runs_pods)))
 }
 
-/// Renders what a Cluster uses of its host's quota and of the platform's storage.
-pub(super) async fn usage(cx: &Context, cluster: &ClusterSummary) -> Markup {
+/// Renders what a Cluster uses of the platform's storage, and of its host's quota or that of its `team`.
+pub(super) async fn usage(cx: &Context, cluster: &ClusterSummary, team: Option<&TeamSummary>) -> Markup {
     let report = overview::read_storage(&cx.platform.client).await;
     let quotas = report.iter().flatten().flat_map(|report| &report.quotas);
     let quotas: Vec<&QuotaUsage> = quotas.filter(|quota| quota.cluster == cluster.name).collect();
     html! {
-        @if let Some(usage) = &cluster.host_usage { (hosts::quota(usage)) }
+        (super::usage::of_cluster(cluster.host_usage.as_deref(), team))
         @if !quotas.is_empty() { (ui::card("Storage", storage_usage(cx, &quotas))) }
     }
 }

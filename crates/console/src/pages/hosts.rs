@@ -1,9 +1,9 @@
-//! The hosts of virtual clusters with their checks, and a cluster's quota on its host.
+//! The hosts of virtual clusters with their checks, and a cluster's URLs.
 
 use allotment_api::hosts::HostConfig;
 use allotment_controllers::framework::ObjectKey;
 use allotment_machinery::quantity::Quantity;
-use allotment_views::host::{ADD_HOST, Check, HostSummary, HostUsage};
+use allotment_views::host::{ADD_HOST, Check, HostSummary};
 use allotment_views::overview::ClusterSummary;
 use allotment_views::team::Amounts;
 use maud::{Markup, html};
@@ -145,22 +145,13 @@ fn result(check: &Check) -> Markup {
     }
 }
 
-/// Returns the fact that lists a virtual cluster's URLs, if it has any. A browser can open only some of them.
-pub(super) fn urls(urls: &[String]) -> Option<(&'static str, Markup)> {
+/// Renders a virtual cluster's URLs, if it has any. A browser can open only some of them.
+pub(super) fn urls(urls: &[String]) -> Markup {
     let is_link = |url: &str| (url.starts_with("http://") || url.starts_with("https://")) && !url.contains('*');
     let list = html! {
         @for url in urls {
             div { @if is_link(url) { a href=(url) target="_blank" rel="noopener noreferrer" { (url) } } @else { (url) } }
         }
     };
-    (!urls.is_empty()).then_some(("URLs", list))
-}
-
-/// Renders each limit of a virtual cluster with its use.
-pub(super) fn quota(usage: &HostUsage) -> Markup {
-    let rows = usage.hard.keys().map(|resource| cells![resource, usage.ratio(resource)]);
-    html! {
-        (usage::card("Usage", "Against the cluster's quota on its host", &usage.amounts()))
-        (ui::folded("Quota", ui::table(&["Resource", "Used of limit"], rows)))
-    }
+    html! { @if !urls.is_empty() { (ui::card("URLs", html! { div.pad { (list) } })) } }
 }

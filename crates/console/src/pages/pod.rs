@@ -8,6 +8,7 @@ use maud::{Markup, html};
 
 use super::pods;
 use super::summaries::AccessRow;
+use crate::cache::Objects;
 use crate::context::Context;
 use crate::links;
 use crate::problem::Problem;
@@ -18,10 +19,17 @@ const MAX_CONTAINERS: usize = 8;
 
 /// `cluster` is the namespace and the name of the ClusterRequest.
 pub(crate) async fn show(cx: &Context, cluster: [&str; 2], namespace: &str, name: &str) -> View {
-    let (all, request) = (cx.list::<AccessRow>().await?, ObjectKey::new(cluster[0], cluster[1]));
-    let access: Vec<_> = all.entries().filter(|(_, access)| access.request.as_ref() == Some(&request)).collect();
-    let (pods, _) = pods::connect(cx, &access).await.map_err(Problem::NotFound)?;
+    let request = ObjectKey::new(cluster[0], cluster[1]);
+    // A guest can list no access.
+    let all = cx.list::<AccessRow>().await;
+    let visible = all.iter().flat_map(Objects::entries);
+    let access: Vec<_> = visible.filter(|(_, access)| access.request.as_ref() == Some(&request)).collect();
+    let entry = pods::Entry::find(cx, Some(&request), &access).await;
+    let pods = pods::connect(cx, entry.as_ref()).await.map_err(Problem::NotFound)?;
     let (pod, events) = tokio::join!(pods.pod(namespace, name), pods.events(namespace, name));
+    if events.is_err() {
+        cx.personal.disconnect();
+    }
     let pod = pod.map_err(|error| Problem::NotFound(errors::describe(&error)))?;
     let (spec, status) = (pod.spec.unwrap_or_default(), pod.status.unwrap_or_default());
     let containers: Vec<_> =

@@ -4,14 +4,17 @@ use allotment_api::reasons::{ConditionType, Verdict};
 use allotment_api::requests::{ClusterRequestGrant, ExtendedClusterRequest};
 use allotment_api::traits::LOCAL_NODES;
 use allotment_api::traits::VIRTUAL;
+use allotment_client::own_access::is_logical;
 use allotment_core::conditions;
 use allotment_core::write::ObjectKey;
 use allotment_views::denial::Denial;
 use allotment_views::rejection::Rejections;
 use allotment_views::request::lifecycle_state;
+use allotment_views::team::{TeamSummary, usage_without_pods};
 use kube::ResourceExt as _;
 use maud::{Markup, html};
 
+use super::request_actions::Sharing;
 use super::summaries::{self, AccessRow, ClusterRow, RequestRow, describe_trait};
 use super::{access, decision, pods, request_actions};
 use crate::cache::{Cached as _, Objects};
@@ -32,47 +35,65 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         Err(Problem::NotFound(_)) => return missing(cx, &ObjectKey::new(namespace, name)).await,
         read => read?,
     };
-    let own_name = cx.own_access(name);
-    let (grant, clusters, access, own_access) = tokio::join!(
+    let (grant, clusters, access, own, listing) = tokio::join!(
         cx.fetch::<ClusterRequestGrant>(namespace, name),
         cx.list::<ClusterRow>(),
         list_access(cx, namespace),
-        cx.get::<AccessRow>(namespace, &own_name),
+        cx.own_access(&request),
+        cx.personal_access(),
     );
     let (key, row, grant) = (ObjectKey::new(namespace, name), RequestRow::from_object(request.clone()), grant.ok());
     let (status, is_granted) = (request.status.clone().unwrap_or_default(), row.not_granted.is_none());
+    let has_trait = |wanted| status.extensions.granted.iter().flat_map(|it| &it.traits).any(|name| name == wanted);
     let is_for_request = |access: &AccessRow| access.request.as_ref() == Some(&key);
-    let own_access = own_access.ok().filter(|own| is_for_request(own));
+    let own_access = match &own {
+        Ok(own) => cx.get::<AccessRow>(namespace, &own.name).await.ok().filter(|own| is_for_request(own)),
+        Err(_) => None,
+    };
     let rows: Vec<_> = access.iter().flat_map(Objects::entries).filter(|(_, access)| is_for_request(access)).collect();
 
     cx.review([namespace].into()).await;
     access::review(cx, &rows).await;
-    let may = |action| cx.may(action, namespace);
+    let creator = row.creator.as_deref();
+    let may = |action| cx.may(action, namespace) && cx.manages(namespace, creator);
     let offers_access = is_granted && may(Action::ACCESS);
     let hint =
         if offers_access { "Request access to get a kubeconfig." } else { "Your roles do not let you request access." };
+    let is_personal = own.is_ok_and(|own| own.subject.is_some());
+    // The listing lags behind the watch, but also has the access of the user's groups.
+    let has_personal = listing.clusters.contains_key(&key)
+        || (is_personal && own_access.as_deref().is_some_and(AccessRow::is_granted));
+    let access_buttons = html! {
+        @if has_personal { (access::download_personal(cx, &key, &listing)) }
+        @if offers_access {
+            @let choices = html! { @if is_personal { (access::credential_choice(cx, &listing)) } };
+            (access::request(cx, &key, &row.uid, own_access.as_deref(), choices))
+        }
+    };
 
     let notices = notices(cx, &request, &row.state).await;
     let pods = if matches!(row.state.as_str(), "Ready" | "Waking" | "Upgrading") {
-        pods::card(cx, row.runs_pods, &rows).await
+        pods::cards(cx, row.runs_pods, &rows).await
     } else {
         html! {}
     };
     let cluster =
         row.cluster.as_ref().zip(clusters.as_ref().ok()).and_then(|(key, all)| all.get(&key.namespace, &key.name));
     let usage = match cluster.as_ref().filter(|it| it.summary.dedicated) {
-        Some(cluster) => super::cluster::usage(cx, &cluster.summary).await,
+        Some(cluster) => {
+            // A team's quota covers only virtual clusters. One whose first Pod is blocked has no usage yet.
+            let is_virtual = has_trait(VIRTUAL) || cluster.summary.host_usage.is_some();
+            let team = if is_virtual { team_of(cx, namespace).await } else { None };
+            super::cluster::usage(cx, &cluster.summary, team.as_ref()).await
+        }
         None => html! {},
     };
     let body = html! {
         (notices)
         (ui::card("Details", details(cx, &request, &row, grant.as_ref(), clusters.as_ref().ok())))
+        @if let Some(cluster) = &cluster { (super::hosts::urls(&cluster.summary.urls)) }
         @if is_granted || !rows.is_empty() {
-            (ui::card_with(
-                "Access",
-                html! { @if offers_access { (access::request(cx, &key, &row.uid, own_access.as_deref())) } },
-                ui::or_problem(&access, |_| access::table(cx, &rows, hint)),
-            ))
+            (ui::card_with("Access", access_buttons, ui::or_problem(&access, |_| access::table(cx, &rows, creator, hint))))
         }
         (pods)
         (usage)
@@ -80,10 +101,14 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         @if !status.base.conditions.is_empty() { (ui::folded("Conditions", ui::conditions(cx, &status.base.conditions))) }
         (ui::command(cx, &["allot", "explain", "cluster", name, "-n", namespace]))
     };
-    let has_trait = |wanted| status.extensions.granted.iter().flat_map(|it| &it.traits).any(|name| name == wanted);
+    let sharing = Sharing {
+        has_local_nodes: has_trait(LOCAL_NODES),
+        can_be_personal: is_logical(&request),
+        prefers_personal: is_personal,
+    };
     let is_dedicated = grant.map(|grant| grant.spec.resolved.dedicated);
     let actions = html! {
-        @if offers_access { (request_actions::share(cx, &key, &row.uid, has_trait(LOCAL_NODES))) }
+        @if offers_access { (request_actions::share(cx, &key, &row.uid, &sharing)) }
         @if !is_granted && may(Action::EDIT) { (request_actions::edit(cx, &key)) }
         @if is_dedicated == Some(true) && may(Action::SNAPSHOT) { (request_actions::copy(cx, &key, &row.uid)) }
         @if is_dedicated == Some(true) && may(Action::PATCH) { (request_actions::upgrade(cx, &key, &row.uid)) }
@@ -91,7 +116,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
             (request_actions::sleep_or_wake(cx, &key, &row.uid, matches!(row.state.as_str(), "Stopping" | "Sleeping")))
         }
         @if row.deadline.is_some() && may(Action::PATCH) { (request_actions::extend(cx, &key, &row.uid)) }
-        @if may(Action::DELETE) { (request_actions::delete(cx, &key, &row.uid, is_dedicated == Some(false))) }
+        @if may(Action::DELETE) { (request_actions::delete(cx, &key, &row, is_dedicated == Some(false))) }
     };
     Ok(Page::new(name, body)
         .subtitle(format!("ClusterRequest in namespace {namespace}"))
@@ -110,8 +135,15 @@ async fn missing(cx: &Context, key: &ObjectKey) -> View {
         return Err(problem);
     }
     access::review(cx, &rows).await;
-    let card = ui::card("Access that waits for a cluster with this name", access::table(cx, &rows, ""));
+    let card = ui::card("Access that waits for a cluster with this name", access::table(cx, &rows, None, ""));
     Ok(Page::new(problem.title(), html! { div.card { (problem) } (card) }))
+}
+
+async fn team_of(cx: &Context, namespace: &str) -> Option<TeamSummary> {
+    let mut team = TeamSummary::from(cx.team_in(namespace).await?);
+    // The platform reports no usage until the team has a Pod or a claim.
+    team.usage.get_or_insert_with(|| usage_without_pods(0));
+    Some(team)
 }
 
 /// Lists the visible access. Fails unless that includes `namespace`, so that unreadable access is not shown as none.
@@ -184,7 +216,6 @@ fn details(
         Some(it) => ("Runs on", html! { (it.summary.provider) "/" (it.summary.profile) " as " (key.name) }),
         None => ("Cluster", summaries::cluster_link(clusters, key)),
     }));
-    facts.extend(cluster.and_then(|cluster| super::hosts::urls(&cluster.summary.urls)));
     facts.extend(
         (!traits.is_empty()).then(|| (label, html! { div.row { @for it in &traits { code.label { (it) } } } })),
     );

@@ -4,33 +4,73 @@ use allotment_core::write::ObjectKey;
 use maud::{Markup, html};
 
 use super::access::{self, identify};
+use super::summaries::RequestRow;
 use crate::context::Context;
 use crate::location::url;
 use crate::ui::{self, Button, Tone};
+
+/// The ways in which a cluster can be shared.
+pub(super) struct Sharing {
+    pub(super) has_local_nodes: bool,
+    /// Whether the cluster accepts personal tokens.
+    pub(super) can_be_personal: bool,
+    /// Whether the user's own access is personal, so that their colleagues probably have logins too.
+    pub(super) prefers_personal: bool,
+}
 
 pub(super) fn edit(cx: &Context, key: &ObjectKey) -> Markup {
     let query = ["role", "ttl"].map(|name| (name, cx.param(name)));
     html! { a.button href=(url(&["requests", &key.namespace, &key.name, "edit"], &query)) { "Edit and retry" } }
 }
 
-pub(super) fn share(cx: &Context, key: &ObjectKey, uid: &str, has_local_nodes: bool) -> Markup {
+pub(super) fn share(cx: &Context, key: &ObjectKey, uid: &str, sharing: &Sharing) -> Markup {
     let fields = identify(key, uid);
     let button = Button { label: "Share", action: "share", fields: &fields, is_destructive: false };
+    let name_hint = match sharing.can_be_personal {
+        true => "For a user or a group, the exact name that allot whoami shows. For a file, any name or email address.",
+        false => "A name or an email address.",
+    };
+    let command = |flag| ui::command(cx, &["allot", "share", "cluster", &key.name, "-n", &key.namespace, flag, "NAME"]);
     let body = html! {
-        p { "Your colleague gets separate access, which you can revoke. Send the downloaded kubeconfig privately." }
-        @if has_local_nodes {
+        p { "Your colleague gets separate access, which you can revoke." }
+        @if sharing.has_local_nodes {
             @let risk = "With any role that can create Pods, your colleague is root on the platform's machine.";
             (ui::notice(Tone::Warning, "This cluster has local nodes", risk))
         }
-        (ui::field("with", "Colleague", "A name or an email address.", html! { input id="with" name="with" required; }))
+        @if sharing.can_be_personal { (recipients(sharing.prefers_personal)) }
+        (ui::field("with", "Colleague", name_hint, html! { input id="with" name="with" required spellcheck="false"; }))
         (access::terms("share", "view", access::DEFAULT_TTL))
-        p.small.muted {
-            "The file's token lasts at most a day. With the role admin in this namespace, this command writes a file "
-            "that renews it:"
+        @if sharing.prefers_personal {
+            (command("--user"))
+        } @else {
+            p.small.muted {
+                "Send the downloaded file privately. Its token lasts at most a day. With the role admin in this "
+                "namespace, this command writes a file that renews it:"
+            }
+            (command("--with"))
         }
-        (ui::command(cx, &["allot", "share", "cluster", &key.name, "-n", &key.namespace, "--with", "NAME"]))
     };
     ui::dialog("share", &button, &format!("Share cluster {key}"), body)
+}
+
+fn recipients(prefers_personal: bool) -> Markup {
+    let selected = if prefers_personal { "User" } else { "" };
+    let choices = [
+        ("User", "A user", "They sign in, and find the cluster under My clusters."),
+        ("Group", "A group", "Each of its users signs in under their own name."),
+        ("", "A file", "For someone without a login. Anyone who has the file can use it for up to a day."),
+    ];
+    html! {
+        fieldset {
+            legend { "Give the access to" }
+            @for (kind, label, hint) in choices {
+                label.choice {
+                    input type="radio" name="kind" value=(kind) checked[kind == selected];
+                    span { strong { (label) } span.small.muted { (hint) } }
+                }
+            }
+        }
+    }
 }
 
 pub(super) fn copy(cx: &Context, key: &ObjectKey, uid: &str) -> Markup {
@@ -87,10 +127,14 @@ pub(super) fn sleep_or_wake(cx: &Context, key: &ObjectKey, uid: &str, is_asleep:
     ui::dialog(action, &button, &format!("{label}: cluster {key}"), body)
 }
 
-pub(super) fn delete(cx: &Context, key: &ObjectKey, uid: &str, is_shared: bool) -> Markup {
-    let fields = identify(key, uid);
+pub(super) fn delete(cx: &Context, key: &ObjectKey, request: &RequestRow, is_shared: bool) -> Markup {
+    let fields = identify(key, &request.uid);
     let button = Button { label: "Delete", action: "delete", fields: &fields, is_destructive: true };
     let body = html! {
+        @if let Some(creator) = request.creator.as_ref().filter(|creator| !cx.is_user(creator)) {
+            @let warning = html! { p { "It was created by " strong { (creator) } ", who may still need it." } };
+            (ui::notice(Tone::Warning, "This is a teammate's cluster", warning))
+        }
         p {
             "This revokes the access to the cluster and releases it. "
             @if is_shared {

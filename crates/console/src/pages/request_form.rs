@@ -51,10 +51,16 @@ pub(crate) async fn edit(cx: &Context, namespace: &str, name: &str) -> View {
 
 async fn render(cx: &Context, title: &str, draft: &Draft<'_>) -> View {
     let reader = CacheReader::new(cx);
-    let (offers, snapshots, namespaces) =
-        tokio::join!(offers::list(&reader, draft.namespace), cx.list::<ClusterSnapshot>(), cx.namespaces());
+    let (offers, snapshots, namespaces, team, listing) = tokio::join!(
+        offers::list(&reader, draft.namespace),
+        cx.list::<ClusterSnapshot>(),
+        cx.namespaces(),
+        cx.team_in(draft.namespace),
+        cx.personal_access(),
+    );
     let offers = offers?;
-    let purpose = selected_purpose(cx, draft, &offers);
+    let team_default = team.and_then(|team| team.spec.extensions.default_purpose);
+    let purpose = selected_purpose(cx, draft, &offers, team_default.as_deref().unwrap_or(DEFAULT_PURPOSE));
     let offer = offers.iter().find(|offer| purpose.split(',').any(|name| name == offer.name));
     let mut limits = Limits::default();
     for offer in offers.iter().filter(|offer| purpose.split(',').any(|name| name == offer.name)) {
@@ -66,12 +72,13 @@ async fn render(cx: &Context, title: &str, draft: &Draft<'_>) -> View {
                 p.muted { "A request does not store the role and the duration. Choose them again." }
             }
             (access::own_terms(cx, None))
+            (access::credential_choice(cx, &listing))
         }
     };
     let cluster = html! {
         div.pad.stack {
             (names(draft, &namespaces))
-            (purposes(&offers, &purpose))
+            (purposes(&offers, &purpose, team_default.as_deref()))
             (pods(draft, offer, &offers))
             div.fields { (version(draft, offer)) (lifetime(draft, &limits)) (source(draft, snapshots.as_ref().ok())) }
             (more_options(draft, offer))
@@ -102,11 +109,11 @@ async fn render(cx: &Context, title: &str, draft: &Draft<'_>) -> View {
 }
 
 /// Returns the selected Purpose, or several with commas between them.
-fn selected_purpose(cx: &Context, draft: &Draft<'_>, offers: &[PurposeOffer]) -> String {
+fn selected_purpose(cx: &Context, draft: &Draft<'_>, offers: &[PurposeOffer], default: &str) -> String {
     let named = [cx.param("purpose").to_owned(), draft.spec.base.purposes.join(",")];
     let best = offers.iter().min_by_key(|offer| {
         let lacks_pods = needs_pods(draft) && offer.traits_for_pods().is_empty();
-        (offer.unavailable.is_some(), lacks_pods, offer.name != DEFAULT_PURPOSE, !offer.dedicated)
+        (offer.unavailable.is_some(), lacks_pods, offer.name != default, !offer.dedicated)
     });
     named.into_iter().chain(best.map(|offer| offer.name.clone())).find(|name| !name.is_empty()).unwrap_or_default()
 }
@@ -133,17 +140,21 @@ fn names(draft: &Draft<'_>, namespaces: &[String]) -> Markup {
     }
 }
 
-fn purposes(offers: &[PurposeOffer], selected: &str) -> Markup {
+fn purposes(offers: &[PurposeOffer], selected: &str, team_default: Option<&str>) -> Markup {
     let choice = |name: &str, details: Markup| {
         html! {
             label.choice data-key=(name) {
                 input type="radio" name="purpose" value=(name) checked[name == selected] required data-reload;
-                span { strong { (name) } " " (details) }
+                span {
+                    strong { (name) } " "
+                    @if team_default == Some(name) { (ui::badge(Tone::Reserved, "Team default")) " " }
+                    (details)
+                }
             }
         }
     };
     let mut sorted: Vec<_> = offers.iter().collect();
-    sorted.sort_by_key(|offer| (offer.unavailable.is_some(), offer.name != DEFAULT_PURPOSE));
+    sorted.sort_by_key(|offer| (offer.unavailable.is_some(), offer.name != team_default.unwrap_or(DEFAULT_PURPOSE)));
     html! {
         fieldset {
             legend { "Purpose" }
@@ -258,7 +269,7 @@ fn select(name: &str, label: &str, choices: &[(&str, &str)], selected: &str) -> 
     ui::field(name, label, "", html! { select id=(name) name=(name) { (ui::options(choices, selected)) } })
 }
 
-pub(super) fn checkbox(name: &str, value: &str, is_checked: bool, label: &str, hint: &str) -> Markup {
+pub(crate) fn checkbox(name: &str, value: &str, is_checked: bool, label: &str, hint: &str) -> Markup {
     html! {
         label.choice {
             input type="checkbox" name=(name) value=(value) checked[is_checked];

@@ -4,15 +4,28 @@ use allotment_api::reasons::Verdict;
 use allotment_core::write::ObjectKey;
 use maud::{Markup, html};
 
-use super::request_actions;
 use super::summaries::RequestRow;
+use super::{guest, lists, request_actions};
 use crate::context::Context;
 use crate::links;
 use crate::permissions::Action;
-use crate::ui::{self, Page, View, cells};
+use crate::problem::Problem;
+use crate::ui::{self, Page, Tone, View, cells};
 
 pub(crate) async fn list(cx: &Context) -> View {
-    let requests = cx.list::<RequestRow>().await?;
+    let (requests, listing) = tokio::join!(cx.list::<RequestRow>(), cx.personal_access());
+    let requests = match requests {
+        // A guest has no team.
+        Err(Problem::Forbidden(_)) if !listing.clusters.is_empty() => {
+            let shared = guest::card(cx, &listing.clusters.iter().collect::<Vec<_>>());
+            return Ok(Page::new("My clusters", shared)
+                .subtitle("Open a cluster to get its kubeconfig")
+                .serving_guests());
+        }
+        requests => requests?,
+    };
+    let shared: Vec<_> =
+        listing.clusters.iter().filter(|(key, _)| requests.get(&key.namespace, &key.name).is_none()).collect();
     let mut found: Vec<_> = requests.entries().filter(|(key, request)| matches(cx, key, request)).collect();
     let count = |verdict: Verdict| found.iter().filter(|(_, request)| request.verdict() == verdict.as_str()).count();
     let mut tabs = vec![("", "All", found.len())];
@@ -28,16 +41,22 @@ pub(crate) async fn list(cx: &Context) -> View {
             (request.badges())
             @if let Some(it) = &request.not_granted { div.small { (ui::explained(&it.message, &it.reason)) } }
         };
+        let may_extend =
+            cx.may(Action::PATCH, &key.namespace) && cx.manages(&key.namespace, request.creator.as_deref());
         let expiry = html! {
             div.row.unbroken {
                 (request.expiry(cx))
-                @if request.deadline.is_some() && cx.may(Action::PATCH, &key.namespace) {
+                @if request.deadline.is_some() && may_extend {
                     (request_actions::extend(cx, key, &request.uid))
                 }
             }
         };
         let (name, version) = (links::request(&key.namespace, &key.name), ui::text(&request.version));
-        cells![name, state, request.purposes.join(", "), version, expiry, ui::time(cx, request.created)]
+        let creator = match &request.creator {
+            Some(creator) if cx.is_user(creator) => html! { "You" },
+            creator => lists::optional(creator.as_ref()),
+        };
+        cells![name, state, creator, request.purposes.join(", "), version, expiry, ui::time(cx, request.created)]
     });
     let (title, subtitle, noun) = match requests.is_complete {
         true => ("Requests", "The clusters that teams have asked for", "requests"),
@@ -55,17 +74,22 @@ pub(crate) async fn list(cx: &Context) -> View {
             } @else if page.is_empty() {
                 (ui::empty(&format!("No {noun} match"), "Change the filter or select another status."))
             } @else {
-                (ui::table(&["Name", "Status", "Purposes", "Version", "Expires", "Created"], rows))
+                (ui::table(&["Name", "Status", "Creator", "Purposes", "Version", "Expires", "Created"], rows))
                 (pager)
             }
+        }
+        @if !shared.is_empty() { (guest::card(cx, &shared)) }
+        @if let Some(problem) = &listing.problem {
+            (ui::notice(Tone::Warning, "Clusters that are shared with you may be missing", ui::sentence(&problem.to_string())))
         }
     };
     Ok(Page::new(title, body).subtitle(subtitle).actions(button))
 }
 
 pub(super) fn matches(cx: &Context, key: &ObjectKey, request: &RequestRow) -> bool {
+    let creator = request.creator.as_deref().unwrap_or_default();
     cx.param("q").is_empty()
-        || ui::matches(cx, &[&key.to_string(), &request.state, request.reason(), &request.purposes.join(" ")])
+        || ui::matches(cx, &[&key.to_string(), creator, &request.state, request.reason(), &request.purposes.join(" ")])
 }
 
 pub(super) async fn new_button(cx: &Context) -> Markup {

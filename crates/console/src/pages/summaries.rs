@@ -9,6 +9,7 @@ use allotment_api::requests::{
 };
 use allotment_api::traits::TraitEntry;
 use allotment_client::roles;
+use allotment_core::access::people::holder_of;
 use allotment_core::catalog::IndexedCloudProfile;
 use allotment_core::write::ObjectKey;
 use allotment_core::{conditions, lifetime};
@@ -128,6 +129,8 @@ pub(super) struct AccessRow {
     pub(super) requested_by: String,
     /// The person or group of personal access.
     pub(super) subject: Option<AccessSubject>,
+    /// The person or group with whom the access ends.
+    pub(super) holder: Option<AccessSubject>,
     /// The name of a default role, or `custom`.
     pub(super) role: &'static str,
     /// The namespace of each permission, or `None` for a cluster-wide one.
@@ -164,6 +167,7 @@ impl Cached for AccessRow {
             live_in: annotation(names::LIVE_IN).cloned(),
             requested_by: spec.requested_by.as_ref().map(|user| user.username.clone()).unwrap_or_default(),
             subject: access.spec.extensions.subject.clone(),
+            holder: holder_of(&access.clone().fold(), access.spec.extensions.subject.as_ref()),
             role: roles::name_of(&spec.permissions, prefix.unwrap_or_default()),
             namespaces,
             state: match access.metadata.deletion_timestamp {

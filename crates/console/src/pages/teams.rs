@@ -6,7 +6,7 @@ use allotment_views::team::{self, Amounts, TeamSummary};
 use maud::{Markup, html};
 
 use super::summaries::RequestRow;
-use super::{lists, usage};
+use super::{lists, members, usage};
 use crate::context::Context;
 use crate::links;
 use crate::ui::{self, Page, View, cells};
@@ -33,9 +33,7 @@ pub(crate) async fn show(cx: &Context, name: &str) -> View {
     let project = cx.get::<ExtendedProject>("", name).await?;
     let mut summary = TeamSummary::from(ExtendedProject::clone(&project));
     count_clusters(cx, std::slice::from_mut(&mut summary)).await;
-    let members = team::members(&project, jiff::Timestamp::now());
-    let member = |it: &team::MemberSummary| cells![it.name, it.kind, it.roles.join(", "), lists::optional(it.login)];
-    let members = lists::table(cx, "members", &members, &["Name", "Kind", "Roles", "Login"], member, html! {});
+    let members = members::cards(cx, &project).await;
     let clusters = ui::or_problem(&cx.list_in::<RequestRow>(&summary.namespace).await, |all| {
         let own: Vec<_> = all.entries().filter(|(key, _)| key.namespace == summary.namespace).collect();
         let row = |(key, request): &(&allotment_controllers::framework::ObjectKey, &RequestRow)| {
@@ -47,9 +45,9 @@ pub(crate) async fn show(cx: &Context, name: &str) -> View {
     });
     let body = html! {
         (amounts(&summary.amounts()))
-        (ui::card("Members", members))
+        (members)
         (ui::card("Clusters", clusters))
-        (ui::command(cx, &["allot", "invite", "USER", "--team", name]))
+        (ui::command(cx, &["allot", "team", "members", name]))
     };
     Ok(Page::new(name, body).subtitle(format!("Team with the namespace {}", summary.namespace)))
 }

@@ -79,6 +79,7 @@ impl Drop for Session {
         // A client that does not read its stream keeps the console alive, but not the token or the watches.
         self.token.discard();
         self.console.cache.clear();
+        self.console.personal.clear();
     }
 }
 

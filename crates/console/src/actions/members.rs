@@ -1,0 +1,83 @@
+//! The actions that add, invite and unblock a team's members, and change their roles.
+
+use allotment_client::blocks;
+use allotment_client::login::login_command;
+use allotment_client::members::{RoleChange, Team, find_member, roles_of};
+use allotment_client::sign_in::login_info;
+use allotment_machinery::printable::sanitize;
+use jiff::{SignedDuration, Timestamp};
+use kube::ResourceExt as _;
+use maud::html;
+
+use super::form::{Form, invalid};
+use super::reply::Reply;
+use crate::context::Context;
+use crate::pages::members::{ROLES, namespace_of};
+use crate::problem::Problem;
+use crate::ui::{self, Tone};
+
+/// The default of `allot invite`.
+const INVITATION_LIFETIME: SignedDuration = SignedDuration::from_hours(72);
+
+/// Adds a member or changes their role, and reports the roles that the stored team gives them.
+pub(super) async fn set_role(cx: &Context, form: &Form) -> Result<Reply, Problem> {
+    let project = form.team(cx).await?;
+    let name = project.name_any();
+    let team = Team { platform: &cx.platform, name: &name };
+    let RoleChange { subject, before, after, was_blocked } = team.add(&form.member()?, role(form)?).await?;
+
+    let old = roles_of(&before.spec.base, &subject).join(", ");
+    let new = roles_of(&after.spec.base, &subject).join(", ");
+    let summary = if old.is_empty() {
+        format!("Added {subject} to team {name} as {new}.")
+    } else if old == new {
+        format!("The role of {subject} remains {new}.")
+    } else {
+        format!("Changed the role of {subject} from {old} to {new}.")
+    };
+    let mut warnings = Vec::new();
+    if let Some(namesake) = find_member(&before, &subject).filter(|found| *found != subject) {
+        warnings.push(format!("The team also has {namesake}, whose role has not changed."));
+    }
+    if was_blocked {
+        warnings.push("The team had blocked this user. The block is lifted.".to_owned());
+    }
+    if warnings.is_empty() {
+        return Ok(Reply::message(summary));
+    }
+    let list = html! { @for warning in &warnings { p { (warning) } } };
+    Ok(Reply::report("The team has changed", html! { p { (summary) } (ui::notice(Tone::Warning, "Note", list)) }))
+}
+
+/// Invites a person, and shows the command that contains the invitation's code.
+pub(super) async fn invite(cx: &Context, form: &Form) -> Result<Reply, Problem> {
+    let project = form.team(cx).await?;
+    let name = project.name_any();
+    let person = form.person("person", "Name")?;
+    // An invitation is useless without the address at which it is accepted.
+    let info = login_info(&cx.platform).await?;
+    let now = Timestamp::from_second(cx.now.as_second()).unwrap_or(cx.now);
+    let expiry = now.saturating_add(INVITATION_LIFETIME).unwrap_or(now);
+    let team = Team { platform: &cx.platform, name: &name };
+    let (user, roles, code) = team.invite(person, Some(role(form)?), expiry).await?;
+
+    let body = html! {
+        p { "Invited " strong { (user) } " as " (roles) ". Send this command privately, because anyone can use it." }
+        (ui::copyable(format!("{} --invitation {}", login_command(&info), *code)))
+        p.small.muted { "It works once, and expires " (ui::time(cx, Some(expiry))) ". You cannot display it again." }
+    };
+    Ok(Reply::report("Send the invitation", body))
+}
+
+pub(super) async fn unblock(cx: &Context, form: &Form) -> Result<Reply, Problem> {
+    let project = form.team(cx).await?;
+    let user = form.member()?.name;
+    let was_blocked = blocks::lift(&cx.platform, &namespace_of(&project), &user).await?;
+    let user = sanitize(&user);
+    Ok(Reply::message(if was_blocked { format!("Unblocked {user}.") } else { format!("{user} was not blocked.") }))
+}
+
+fn role(form: &Form) -> Result<&str, Problem> {
+    let role = form.get("role");
+    if ROLES.iter().any(|(name, _)| *name == role) { Ok(role) } else { Err(invalid("Role", "select one of the roles")) }
+}
