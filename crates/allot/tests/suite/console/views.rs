@@ -25,7 +25,7 @@ struct Session<'a> {
 }
 
 /// One rendering of a view.
-struct Page {
+pub(super) struct Page {
     html: String,
 }
 
@@ -62,7 +62,7 @@ impl<'a> Session<'a> {
 }
 
 impl Page {
-    async fn next(events: &mut Events, text: &str) -> Self {
+    pub(super) async fn next(events: &mut Events, text: &str) -> Self {
         let event: Value = serde_json::from_str(&events.wait_for(text).await["data: ".len()..]).expect("JSON");
         let html = event["html"].as_str().expect("HTML").to_owned();
         assert!(!html.contains("<script") && !html.contains(" style="), "{html}");
@@ -71,14 +71,14 @@ impl Page {
 
     /// Asserts that the page has the text, in escaped form. Code counts as text between backticks.
     #[track_caller]
-    fn has(&self, text: &str) -> &Self {
+    pub(super) fn has(&self, text: &str) -> &Self {
         let html = self.html.replace("<code>", "`").replace("</code>", "`");
         assert!(html.contains(&maud::html! { (text) }.into_string()), "expected {text:?} in {}", self.html);
         self
     }
 
     #[track_caller]
-    fn lacks(&self, text: &str) -> &Self {
+    pub(super) fn lacks(&self, text: &str) -> &Self {
         assert!(!self.html.contains(text), "unexpected {text:?} in {}", self.html);
         self
     }
@@ -95,7 +95,7 @@ impl Page {
 
     /// Returns the element `tag` that contains `text`.
     #[track_caller]
-    fn part(&self, tag: &str, text: &str) -> Page {
+    pub(super) fn part(&self, tag: &str, text: &str) -> Page {
         let (start, end) = (format!("<{tag}"), format!("</{tag}>"));
         let mut parts = self.html.split(&start).filter_map(|part| Some(part.split_once(&end)?.0));
         let part = parts.find(|part| part.contains(text));

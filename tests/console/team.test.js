@@ -1,0 +1,342 @@
+// Drives the shared console as the members of a team, none of whom is an administrator. The tests run in order.
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { mkdir, readFile } from "node:fs/promises";
+import path from "node:path";
+import { after, afterEach, before, test } from "node:test";
+import { promisify } from "node:util";
+
+import { eventually, launchBrowser, Platform, program, TIMEOUT_MS } from "./harness.js";
+import { inspect, see } from "./inspect.js";
+import { addImportedProfile } from "./landscape.js";
+import { Site } from "./site.js";
+
+/** @typedef {import("playwright-core").Page} Page */
+/** @typedef {import("playwright-core").Locator} Locator */
+
+const HOSTILE = `</td><img/src=x/onerror=alert(1)>"'$(id)`;
+/** The buttons that act on the object of a page. */
+const ACTIONS = ":is(.page-header, #view) [data-dialog]";
+
+const platform = await Platform.create();
+const site = new Site(platform);
+const browser = await launchBrowser();
+/** @type {Map<string, Page>} */
+const pages = new Map();
+/** @type {string[]} */
+const errors = [];
+/** The kubeconfig that the member jane has downloaded for the cluster dev. */
+let janesKubeconfig = "";
+
+/** @param {string} line */
+const operate = (line) => platform.run("ALLOT", line.split(" "));
+
+before(async () => {
+  await site.start();
+  await platform.apply("Purpose", "preview", { dedicated: true });
+  await operate("create team shop --owner olga@example.com --cpu 500m --pods 90 --default-purpose preview");
+  await operate("team add shop --user jane@example.com");
+});
+
+afterEach(() => assert.deepEqual(errors.splice(0), []));
+
+after(() => Promise.all([browser.close(), site.destroy()]));
+
+/**
+ * Opens a view as a user, who signs in the first time.
+ * @param {string} user
+ * @param {string} view
+ */
+async function open(user, view) {
+  const page = pages.get(user) ?? (await signIn(user));
+  await page.goto(site.url + view);
+  await page.locator("main:not([aria-busy])").waitFor();
+  return page;
+}
+
+/** @param {string} user */
+async function signIn(user) {
+  const context = await browser.newContext({ ignoreHTTPSErrors: true, viewport: { width: 1280, height: 900 } });
+  context.setDefaultTimeout(TIMEOUT_MS);
+  // The issuer's pages refer to a web font.
+  const isRemote = (/** @type {URL} */ url) => !["localhost", "127.0.0.1"].includes(url.hostname);
+  await context.route(isRemote, (route) => route.abort());
+  const page = await context.newPage();
+  await page.goto(`${site.url}/auth/login`);
+  await page.fill("[name=login]", user);
+  await page.fill("[name=password]", "any");
+  await page.click("[type=submit]");
+  await page.getByRole("button", { name: "Continue" }).click();
+  await page.waitForURL((url) => url.origin === site.url);
+  page.on("pageerror", (error) => errors.push(error.message));
+  pages.set(user, page);
+  return page;
+}
+
+/**
+ * Opens a dialog, and returns it.
+ * @param {Page} page
+ * @param {string} label
+ * @param {Page | Locator} scope
+ */
+async function openDialog(page, label, scope = page) {
+  await scope.getByRole("button", { name: label, exact: true }).click();
+  return page.getByRole("dialog");
+}
+
+/** @param {Locator} dialog */
+function submit(dialog) {
+  return dialog.locator("[type=submit]").click();
+}
+
+/**
+ * Waits for the result of an action, and closes it.
+ * @param {Page} page
+ * @param {string | RegExp} text
+ * @param {string} [screenshot]
+ */
+async function closeReport(page, text, screenshot) {
+  const report = page.locator("#report");
+  await see(report, text);
+  if (screenshot) await inspect(page, screenshot);
+  const content = await report.innerText();
+  await report.getByRole("button", { name: "Close" }).click();
+  return content;
+}
+
+/**
+ * @param {Page} page
+ * @param {string} card
+ * @param {string} text
+ */
+function row(page, card, text) {
+  const first = page.locator("td:first-child", { hasText: text });
+  return page.locator(`[data-key="${card}"] tr`).filter({ has: first });
+}
+
+/**
+ * Submits the visible form, and returns the path of the downloaded file.
+ * @param {Page} page
+ * @param {string} name
+ */
+async function download(page, name) {
+  const button = page.locator("main [type=submit]:visible");
+  const [file] = await Promise.all([page.waitForEvent("download"), button.click()]);
+  await file.saveAs(site.file(name));
+  return site.file(name);
+}
+
+/**
+ * @param {string} kubeconfig
+ * @param {string} line
+ */
+function kubectl(kubeconfig, line) {
+  return platform.kubectl("--kubeconfig", kubeconfig, ...line.split(" "));
+}
+
+/**
+ * Runs a shell command on the machine of a user, which has allot and kubectl.
+ * @param {string} user
+ * @param {string} script
+ */
+async function shell(user, script) {
+  const HOME = site.file(`home-${user}`);
+  await mkdir(HOME, { recursive: true });
+  const PATH = `${path.dirname(program("ALLOT"))}:${process.env.PATH}`;
+  const env = { HOME, PATH, KUBECTL: program("KUBECTL") };
+  return (await promisify(execFile)("bash", ["-ec", script], { env })).stdout;
+}
+
+test("a member gets the team's default Purpose, and a kubeconfig with their own name", async () => {
+  const page = await open("jane", "/requests/new");
+  assert.equal(await page.locator("[name=purpose]:checked").inputValue(), "preview");
+  await page.getByLabel("Name", { exact: true }).fill("dev");
+  await page.getByLabel("Include a token for one hour").check();
+  await see(page, "This request would be granted");
+  await inspect(page, "member-request");
+  janesKubeconfig = await download(page, "jane-dev");
+  assert.match(await kubectl(janesKubeconfig, "auth whoami"), /Username\s+jane@example\.com/);
+  await see(row(page, "Access", "jane@example.com"), "Personal");
+
+  await openDialog(page, "Download kubeconfig");
+  await inspect(page, "member-kubeconfig");
+  const text = await readFile(await download(page, "jane-login"), "utf8");
+  assert.match(text.replace(/[^\w:/.-]+(- )?/g, " "), /credential dev -n garden-shop --platform https:/);
+  assert.doesNotMatch(text, /token|--kubeconfig/);
+});
+
+test("an owner invites a person, whose login makes the downloaded kubeconfig work", async () => {
+  const page = await open("olga", "/teams/shop");
+  const dialog = await openDialog(page, "Invite");
+  await dialog.getByLabel("Name").fill("ivan");
+  await submit(dialog);
+  const report = await closeReport(page, "invited:shop:ivan", "team-invitation");
+  await eventually(async () => assert.doesNotMatch(await page.content(), /--invitation/));
+  await shell("ivan", /allot login .*/.exec(report)?.[0] ?? "false");
+  await see(row(page, "Members", "ivan"), "logged in");
+
+  // The file names only the cluster, so it works for everyone who has personal access.
+  const whoami = `"$KUBECTL" --kubeconfig ${site.file("jane-login")} auth whoami`;
+  await assert.rejects(shell("ivan", whoami), /has no access to cluster/);
+  const jane = await open("jane", "/requests/garden-shop/dev");
+  const share = await openDialog(jane, "Share");
+  await share.getByLabel("Colleague").fill("ivan");
+  await inspect(jane, "member-share");
+  await submit(share);
+  await see(row(jane, "Access", "invited:shop:ivan"), "Granted");
+  assert.match(await eventually(() => shell("ivan", whoami)), /invited:shop:ivan/);
+});
+
+test("a guest finds a cluster that is shared with their group", async () => {
+  const jane = await open("jane", "/requests/garden-shop/dev");
+  const share = await openDialog(jane, "Share");
+  await share.getByRole("radio", { name: /^A group/ }).check();
+  await share.getByLabel("Colleague").fill("oidc:team-a");
+  await submit(share);
+  await closeReport(jane, "does not list group oidc:team-a");
+  await kubectl(janesKubeconfig, "create ingress web --rule shop.example.com/*=web:80");
+
+  const page = await open("gus", "/");
+  await see(row(page, "Shared with you", "dev"), "jane@example.com");
+  await inspect(page, "guest-clusters");
+  await page.getByRole("link", { name: "garden-shop/dev" }).click();
+  await see(page, "shop.example.com");
+  await inspect(page, "guest-cluster");
+  await openDialog(page, "Download kubeconfig");
+  await page.getByLabel("Include a token for one hour").check();
+  const kubeconfig = await download(page, "gus-dev");
+  assert.match(await kubectl(kubeconfig, "auth whoami"), /gus@example\.com/);
+  await assert.rejects(kubectl(kubeconfig, "get secrets"), /Forbidden/);
+
+  const olga = await open("olga", "/teams/shop");
+  const block = await openDialog(olga, "Block a user");
+  await block.getByLabel("Name").fill("gus@example.com");
+  await see(block, "This ends for user gus@example.com");
+  await submit(block);
+  await closeReport(olga, "Removed user gus@example.com");
+  await eventually(() => assert.rejects(kubectl(kubeconfig, "get namespaces")));
+  await see(page, "You do not have access");
+  await submit(await openDialog(olga, "Unblock"));
+  await see(olga, "No blocked users");
+  await see(page, "shop.example.com");
+});
+
+test("a cluster's page shows its URLs, and the quota with the least room", async () => {
+  const template = "jsonpath={.status.clusterRef.name}";
+  const name = await platform.kubectl("get", "clusterrequest", "dev", "-n", "garden-shop", "-o", template);
+  const usage = { hard: { pods: "50", "requests.cpu": "8" }, used: { pods: "0", "requests.cpu": "0" } };
+  const urls = "virtual.allotment.dev/urls=https://shop.example.com javascript:alert(1)";
+  const annotations = [urls, `cluster.openmcp.cloud/host-usage=${JSON.stringify(usage)}`];
+  await platform.kubectl("annotate", "clusters.cluster.openmcp.cloud", name, "-n", "garden-shop", ...annotations);
+  const page = await open("jane", "/requests/garden-shop/dev");
+  await see(page.locator("[data-key=Usage]"), "0 of 500m");
+  await see(page.locator("[data-key=Usage]"), /^0 of 50$/);
+  assert.deepEqual(await page.locator("[data-key=URLs] a").allTextContents(), ["https://shop.example.com"]);
+  await inspect(page, "member-cluster");
+});
+
+test("a creator gets an own token where access cannot be personal, and manages only their own clusters", async () => {
+  await addImportedProfile(platform);
+  const olga = await open("olga", "/teams/shop");
+  const add = await openDialog(olga, "Add member");
+  await add.getByLabel("Name").fill("carl@example.com");
+  await add.getByLabel("Role").selectOption("creator");
+  await inspect(olga, "team-add");
+  await submit(add);
+  await see(row(olga, "Members", "carl"), /^creator$/);
+
+  await eventually(() => platform.kubectl("get", "--as=carl@example.com", "clusterrequests", "-n", "garden-shop"));
+  const page = await open("carl", "/requests/new?pods=true&name=ci&purpose=mcp");
+  await page.getByLabel("Role", { exact: true }).selectOption("cluster-admin");
+  await see(page, "This request would be granted");
+  const kubeconfig = await download(page, "carl-ci");
+  await see(row(page, "Access", "carl@example.com"), "Own token");
+
+  // The cluster has no controllers, so the test reports the failure.
+  for (const name of ["api", "web"]) await kubectl(kubeconfig, `create deployment ${name} --image ${name}`);
+  const message = `pods "web-1" is forbidden: exceeded quota: team shop, requested: cpu=600m ${HOSTILE}`;
+  const status = JSON.stringify({ status: { conditions: [{ type: "ReplicaFailure", status: "True", message }] } });
+  const patch = ["patch", "deployment", "web", "--subresource=status", "--type=merge", "-p", status];
+  await platform.kubectl("--kubeconfig", kubeconfig, ...patch);
+  await see(row(page, "Workloads", "web"), message);
+  await inspect(page, "creator-cluster");
+
+  await open("carl", "/requests");
+  await see(page.locator("tr", { hasText: "garden-shop/dev" }), "jane@example.com");
+  await see(page.locator("tr", { hasText: "garden-shop/ci" }), /^You$/);
+  await inspect(page, "member-clusters");
+  await open("carl", "/requests/garden-shop/dev");
+  assert.deepEqual(await page.locator(ACTIONS).allTextContents(), ["Download kubeconfig"]);
+  await open("carl", "/teams/shop");
+  await see(page, "olga@example.com");
+  assert.equal(await page.locator(`${ACTIONS}, .problem`).count(), 0);
+
+  const jane = await open("jane", "/requests/garden-shop/ci");
+  assert.equal(await jane.getByRole("button", { name: "Download kubeconfig" }).count(), 0);
+  await see(await openDialog(jane, "Delete"), "It was created by carl@example.com");
+  await inspect(jane, "member-delete");
+  await open("jane", "/requests/garden-shop/dev");
+  assert.doesNotMatch(await (await openDialog(jane, "Delete")).innerText(), /teammate/);
+});
+
+test("an owner changes roles, and a member's name stays text", async () => {
+  const page = await open("olga", "/teams/shop");
+  const add = await openDialog(page, "Add member");
+  await add.getByLabel("Kind").selectOption("Group");
+  await add.getByLabel("Name").fill(HOSTILE);
+  await submit(add);
+  const change = await openDialog(page, "Change role", row(page, "Members", HOSTILE));
+  await change.getByLabel("Role").selectOption("viewer");
+  await submit(change);
+  await see(page.locator("#toast"), "from admin to viewer");
+  await see(row(page, "Members", HOSTILE), /^viewer$/);
+  await inspect(page, "team-owner");
+
+  const removal = await openDialog(page, "Remove", row(page, "Members", HOSTILE));
+  await see(removal, "the role viewer in team shop");
+  await submit(removal);
+  await see(page.locator("#report"), HOSTILE);
+  assert.equal(await page.locator("main img, #report img").count(), 0);
+  await closeReport(page, "Access has ended");
+
+  const own = await openDialog(page, "Change role", row(page, "Members", "olga"));
+  await own.getByLabel("Role").selectOption("viewer");
+  await submit(own);
+  await see(own, "is the only owner");
+});
+
+test("a removal shows its plan, ends the member's kubeconfig, and says what remains", async () => {
+  const jane = await open("jane", "/requests/garden-shop/dev");
+  const share = await openDialog(jane, "Share");
+  await share.getByRole("radio", { name: /^A file/ }).check();
+  await share.getByLabel("Colleague").fill("pipeline");
+  const pipeline = await download(jane, "pipeline");
+
+  const page = await open("olga", "/teams/shop");
+  const unplanned = { team: "shop", uid: await page.locator("[name=uid]").first().inputValue() };
+  const data = { ...unplanned, kind: "User", member: "jane@example.com" };
+  const refused = await page.request.post(`${site.url}/api/actions/remove-member`, { data, headers: { origin: site.url } });
+  assert.match(await refused.text(), /Wait for the plan/);
+  const removal = await openDialog(page, "Remove", row(page, "Members", "jane"));
+  await see(removal, "the role admin in team shop");
+  await see(removal, "dev.pipeline");
+  await inspect(page, "team-removal");
+  await kubectl(janesKubeconfig, "get configmaps");
+  await submit(removal);
+  assert.match(await closeReport(page, "Access has not fully ended", "team-removed"), /dev\.pipeline/);
+  await eventually(() => assert.rejects(kubectl(janesKubeconfig, "get configmaps")));
+  await kubectl(pipeline, "get configmaps");
+  await see(page.locator('[data-key="Blocked users"]'), "jane@example.com");
+  await inspect(page, "team-blocked");
+
+  const add = await openDialog(page, "Add member");
+  await add.getByLabel("Name").fill("jane@example.com");
+  await submit(add);
+  await closeReport(page, "The block is lifted");
+  const again = await openDialog(page, "Remove", row(page, "Members", "jane"));
+  await again.getByLabel("Also end what they set up").check();
+  await submit(again);
+  await closeReport(page, "This has also ended");
+  await eventually(() => assert.rejects(kubectl(pipeline, "get configmaps")));
+});
