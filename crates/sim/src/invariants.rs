@@ -105,6 +105,9 @@ fn check_write(model: &mut Model, event: &Event, now: Timestamp, violations: &mu
     check_credentials(event, violations);
     lifecycle::check_platform_write(model, event, now, violations);
     let resource = event.entry.resource.as_str();
+    if resource == "accessrequests.cluster.openmcp.cloud" {
+        model.personal.extend(uid_if_personal(event));
+    }
     let outcome =
         match resource {
             "clusters.cluster.openmcp.cloud" => change::<Cluster>(&mut model.clusters, event)
@@ -316,6 +319,13 @@ fn check_grant(model: &mut Model, change: &Change<ClusterRequestGrant>, violatio
     }
 }
 
+/// The model's type has no field for the subject.
+fn uid_if_personal(event: &Event) -> Option<String> {
+    let access: Value = serde_json::from_slice(&event.entry.body()).ok()?;
+    access["spec"].get("subject")?;
+    Some(access["metadata"]["uid"].as_str()?.to_owned())
+}
+
 fn check_access(model: &mut Model, change: &Change<AccessRequest>, now: Timestamp, violations: &mut Vec<String>) {
     let key = &change.key;
     let Some(after) = &change.after else {
@@ -402,6 +412,10 @@ fn check_remote(model: &Model, event: &Event, object: &Value, violations: &mut V
     if resource.contains("bindings.") && event.kind != EventKind::Deleted {
         let subjects = object["subjects"].as_array().cloned().unwrap_or_default();
         let own = |subject: &Value| {
+            if model.personal.contains(uid) {
+                let group = format!("{}:{}", names::ACCESS_NAMESPACE, event.entry.name);
+                return subject["kind"] == "Group" && subject["name"] == group;
+            }
             subject["kind"] == "ServiceAccount"
                 && subject["name"] == *event.entry.name
                 && subject["namespace"] == names::ACCESS_NAMESPACE

@@ -49,6 +49,8 @@ pub(crate) struct Model {
     pub(crate) tenancies: BTreeSet<(String, String)>,
     /// The UID of every AccessRequest that has been Granted.
     pub(crate) ever_granted: BTreeSet<String>,
+    /// The UID of every AccessRequest with `spec.subject`.
+    pub(crate) personal: BTreeSet<String>,
     /// Every permission that each AccessRequest has requested, by its UID.
     pub(crate) requested: BTreeMap<String, Vec<Permission>>,
     /// Cluster UID and grant time of each granted AccessRequest, by its UID.

@@ -87,6 +87,13 @@ fn check_access(model: &Model, key: &ObjectKey, access: &AccessRequest, violatio
     let secrets: BTreeSet<&ObjectKey> = secrets.map(|(key, _)| key).collect();
     let name = format!("access-{access_uid}");
     let remote: Vec<_> = model.remote.keys().filter(|location| location.key.name == name).collect();
+    let account = remote.iter().any(|location| location.resource == "serviceaccounts");
+    if model.personal.contains(access_uid) && status.status == Some(Verdict::Granted) {
+        if !secrets.is_empty() || !account {
+            violations.push(format!("personal AccessRequest {key} is Granted and has {secrets:?} and {remote:?}"));
+        }
+        return;
+    }
     let Some(info) = status.access.as_ref().filter(|_| status.status == Some(Verdict::Granted)) else {
         if !secrets.is_empty() || !remote.is_empty() {
             violations.push(format!("AccessRequest {key} is {:?} and has {secrets:?} and {remote:?}", status.reason));
@@ -94,7 +101,6 @@ fn check_access(model: &Model, key: &ObjectKey, access: &AccessRequest, violatio
         return;
     };
     let storage_tenant = model.storage_tenant(&info.cluster_uid);
-    let account = remote.iter().any(|location| location.resource == "serviceaccounts");
     let elsewhere = remote.iter().any(|location| Some(&location.tenant) != storage_tenant.as_ref());
     let bound = |permission: &Permission| {
         let namespace = permission.namespace.clone().unwrap_or_default();
