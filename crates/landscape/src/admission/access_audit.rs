@@ -40,21 +40,23 @@ impl InProcessAdmission for AccessAudit {
         let changes = match request.resource {
             USER_BLOCKS if new.is_null() => vec![format!("unblocked User {}", old.text("spec.user"))],
             USER_BLOCKS => vec![format!("blocked User {}", new.text("spec.user"))],
-            ACCESS_REQUESTS => Vec::from_iter(describe_access(old, new)),
+            ACCESS_REQUESTS => vec![describe_access(old, new)],
             _ => describe_members(&spec_of(old), &spec_of(new)),
         };
         if changes.is_empty() { Vec::new() } else { vec![(ACCESS_CHANGE, changes.join("; "))] }
     }
 }
 
-fn describe_access(old: &Value, new: &Value) -> Option<String> {
+fn describe_access(old: &Value, new: &Value) -> String {
     let (verb, access) = match (old.is_null(), new.is_null()) {
         (true, _) => ("requested", new),
         (_, true) => ("revoked", old),
         _ => ("changed", new),
     };
-    let subject = access.at(&["spec", "subject"])?;
-    Some(format!("{verb} the access of {} {}", subject.text("kind"), subject.text("name")))
+    match access.at(&["spec", "subject"]) {
+        Some(subject) => format!("{verb} the access of {} {}", subject.text("kind"), subject.text("name")),
+        None => format!("{verb} the token {}", access.text("metadata.name")),
+    }
 }
 
 /// A ProjectGroup has the same fields for its members.

@@ -10,6 +10,7 @@ use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProces
 use allotment_apiserver::status::ApiError;
 use allotment_core::requests::DELETE_RELEASED;
 use allotment_machinery::json::Value;
+use allotment_machinery::names::dns1123_subdomain;
 use allotment_macros::async_impl;
 use allotment_workloads::Fields as _;
 use kube::{Api, ResourceExt as _};
@@ -42,6 +43,12 @@ impl InProcessAdmission for OwnClusters {
         let deny = |message: String| Err(denial_error(Denial::Forbidden(message), request));
         if self.lacks_mark(request).await? {
             return deny(format!("the platform maintains the annotation {OWN_CLUSTERS_ONLY}; retry the request"));
+        }
+        if with_timeout(self.names_teammates_cluster(request)).await? {
+            return deny(format!(
+                "the role {CREATOR} gives access only to your own clusters, and this one is a teammate's; ask them to \
+                 share it, or choose another name for a new cluster"
+            ));
         }
         // Most writes concern the caller's own objects, and need no review of permissions.
         let Some(action) = foreign_action(request) else { return Ok(Vec::new()) };
@@ -98,18 +105,38 @@ impl OwnClusters {
         }
     }
 
-    /// Returns whether the caller deletes a teammate's access to a cluster that the caller has created.
-    async fn revokes_from_own_cluster(&self, request: &AdmissionRequest<'_>) -> Result<bool, LookupError> {
-        let target = request.old.text("spec.requestRef.name");
-        let is_local = ["", request.namespace].contains(&request.old.text("spec.requestRef.namespace"));
-        if request.operation != AdmissionOperation::Delete || target.is_empty() || !is_local {
+    /// Returns whether a creator requests access that the controller would deny. It would occupy a teammate's name.
+    async fn names_teammates_cluster(&self, request: &AdmissionRequest<'_>) -> Result<bool, LookupError> {
+        let is_confined = annotation(request.object, OWN_CLUSTERS_ONLY).is_some();
+        if request.resource != ACCESS_REQUESTS || request.operation != AdmissionOperation::Create || !is_confined {
             return Ok(false);
         }
+        Ok(self.has_created_target(request, request.object).await? == Some(false))
+    }
+
+    /// Returns whether the caller deletes a teammate's access to a cluster that the caller has created.
+    async fn revokes_from_own_cluster(&self, request: &AdmissionRequest<'_>) -> Result<bool, LookupError> {
+        if request.operation != AdmissionOperation::Delete {
+            return Ok(false);
+        }
+        Ok(self.has_created_target(request, request.old).await? == Some(true))
+    }
+
+    /// Returns `None` unless an AccessRequest names an existing ClusterRequest in its own namespace.
+    async fn has_created_target(
+        &self,
+        request: &AdmissionRequest<'_>,
+        access: &Value,
+    ) -> Result<Option<bool>, LookupError> {
+        let target = access.text("spec.requestRef.name");
+        let is_local = ["", request.namespace].contains(&access.text("spec.requestRef.namespace"));
+        if !is_local || !dns1123_subdomain(target).is_empty() {
+            return Ok(None);
+        }
         let client = self.0.client().ok_or(LookupError::NoClient)?;
-        let cluster =
-            Api::<ClusterRequest>::namespaced(client.clone(), request.namespace).get_metadata_opt(target).await;
-        let cluster = cluster.map_err(failed(format!("ClusterRequest {target}")))?;
-        Ok(cluster.is_some_and(|it| it.annotations().get(CREATED_BY) == Some(&request.user.name)))
+        let clusters = Api::<ClusterRequest>::namespaced(client.clone(), request.namespace);
+        let cluster = clusters.get_metadata_opt(target).await.map_err(failed(format!("ClusterRequest {target}")))?;
+        Ok(cluster.map(|it| it.annotations().get(CREATED_BY) == Some(&request.user.name)))
     }
 }
 

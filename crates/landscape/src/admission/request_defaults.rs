@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use allotment_api::catalog;
 use allotment_api::names::{CREATED_BY, GROUP};
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
@@ -15,6 +16,7 @@ use super::Context;
 use super::local_nodes::{annotation, set_annotation};
 use super::request_limits::writes_object;
 use super::team_requests::is_move;
+use crate::blocks::PROJECTS;
 
 const CLUSTER_REQUESTS: &str = "clusterrequests";
 
@@ -24,11 +26,11 @@ pub(crate) struct RequestDefaults(pub(crate) Arc<Context>);
 #[async_impl]
 impl InProcessAdmission for RequestDefaults {
     fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
-        group == GROUP && matches!(resource, CLUSTER_REQUESTS | "accesspolicies")
+        matches!((group, resource), (GROUP, CLUSTER_REQUESTS | "accesspolicies") | (catalog::GROUP, PROJECTS))
     }
 
     async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
-        if !writes_object(request) || is_move(&self.0, request) {
+        if request.resource == PROJECTS || !writes_object(request) || is_move(&self.0, request) {
             return Ok(Vec::new());
         }
         let creator = match request.operation {
@@ -45,8 +47,15 @@ impl InProcessAdmission for RequestDefaults {
         Ok(Vec::new())
     }
 
-    async fn validate(&self, _request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
-        Ok(Vec::new())
+    async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        let purpose = request.object.text("spec.defaultPurpose");
+        if request.resource != PROJECTS || purpose.is_empty() || purpose == request.old.text("spec.defaultPurpose") {
+            return Ok(Vec::new());
+        }
+        let controllers = self.0.controllers.with_complete_snapshot();
+        let is_missing = controllers.is_some_and(|it| it.with_snapshot(|snapshot| snapshot.purpose(purpose).is_none()));
+        let warning = format!("spec.defaultPurpose: Purpose {purpose:?} does not exist, so plain requests are denied");
+        Ok(Vec::from_iter(is_missing.then_some(warning)))
     }
 }
 
