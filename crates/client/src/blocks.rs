@@ -1,10 +1,13 @@
 //! Creates, lists and lifts UserBlocks.
 
+use std::collections::BTreeMap;
+
 use allotment_api::requests::{UserBlock, UserBlockSpec};
 use allotment_controllers::framework::{is_conflict, is_not_found};
 use allotment_machinery::printable::sanitize;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_pki::login::block_name;
+use jiff::Timestamp;
 use kube::api::{DeleteParams, ListParams, PostParams};
 use kube::{Api, ResourceExt as _};
 
@@ -22,10 +25,17 @@ pub(crate) fn render(namespace: &str, user: &str, groups: Vec<String>) -> UserBl
 
 /// Returns the users who are blocked in a namespace.
 pub async fn list(platform: &PlatformClient, namespace: &str) -> kube::Result<Vec<String>> {
+    Ok(creation_times(platform, namespace).await?.into_keys().collect())
+}
+
+/// Returns since when each user is blocked in a namespace.
+pub(crate) async fn creation_times(
+    platform: &PlatformClient,
+    namespace: &str,
+) -> kube::Result<BTreeMap<String, Timestamp>> {
     let blocks = api(platform, namespace).list(&ListParams::default()).await?;
-    let mut users: Vec<String> = blocks.into_iter().map(|block| block.spec.user).collect();
-    users.sort();
-    Ok(users)
+    let entry = |block: UserBlock| Some((block.spec.user, block.metadata.creation_timestamp?.0));
+    Ok(blocks.into_iter().filter_map(entry).collect())
 }
 
 /// Deletes a user's block. Returns whether there was one.

@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use allotment_api::hosts::HAS_VOLUMES;
+use allotment_api::names::GROUP;
 use allotment_api::requests::{
     Cluster, ClusterRequestGrant, DeletionPolicy, ExtendedAccessRequest, ExtendedClusterRequest, Tenant,
 };
+use allotment_api::tenancy::names::MANAGE_OWN;
 use allotment_api::traits::VIRTUAL;
 use allotment_core::requests::{SKIP_IDLE_GRACE, is_forced, waives_idle_grace};
 use allotment_views::request::granted;
@@ -20,6 +22,7 @@ use crate::hosts::force_patch;
 use crate::listing::{self, ListError};
 use crate::request_status;
 use crate::role_access::is_owned_by;
+use crate::rules;
 use crate::scope::{Object, Scope};
 
 /// The time in which the platform reports whether a released cluster has volumes.
@@ -114,7 +117,8 @@ async fn release(
         return Ok(format!("Released cluster {name}. {}", describe_shared(policy, grace, is_last)));
     }
     let caveat = "\nwarning: ServiceAccounts that you created in it keep working while it exists";
-    let undelete = format!("`allot undelete cluster {}`", scope.arguments(&name));
+    let actor = if is_creator(scope).await { "an admin's " } else { "" };
+    let undelete = format!("{actor}`allot undelete cluster {}`", scope.arguments(&name));
     if policy != Some(DeletionPolicy::WhenIdle) {
         let hint = format!("Its Pods keep running. If it is logical or virtual, {undelete} gives it back.");
         return Ok(format!("Released cluster {name}. Its deletion policy retains it and its data. {hint}{caveat}"));
@@ -141,6 +145,13 @@ async fn release(
         return Ok(format!("{released} Until then, it remains. If it is a logical cluster, {undelete} gives it back."));
     }
     Ok(format!("{released} Until then, it remains, and so do its Pods if it runs any.{caveat}"))
+}
+
+/// Returns whether the user manages only their own clusters, and so cannot undelete one.
+async fn is_creator(scope: &Scope) -> bool {
+    let Ok(review) = rules::review(&scope.platform.client, &scope.namespace).await else { return false };
+    let may = |verb: &str| review.resource_rules.iter().any(|rule| rules::covers(rule, verb, GROUP, "clusterrequests"));
+    may(MANAGE_OWN) && !may("deletecollection")
 }
 
 /// Returns whether a released Cluster may have volumes, which get the idle grace whoever deletes the cluster.

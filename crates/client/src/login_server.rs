@@ -85,8 +85,7 @@ impl LoginServer {
         credential: Credential,
     ) -> anyhow::Result<PersonalKubeconfig> {
         // Only the exchange reveals the cluster's path.
-        let exchanged: ClusterToken =
-            call(&self.called, ACCESS_PATH, Some(&self.token), Some(json!(target.access))).await?;
+        let exchanged = self.exchange(target.access).await?;
         let expires_at = (credential == Credential::Token).then_some(exchanged.token.expires_at);
         let user = match credential {
             Credential::Login => self.plugin(target.cluster),
@@ -101,6 +100,17 @@ impl LoginServer {
             user,
         };
         Ok(PersonalKubeconfig { yaml: kubeconfig.to_yaml(), expires_at })
+    }
+
+    /// Returns the address at which this process reaches a cluster, and a personal token. It caches nothing.
+    pub(crate) async fn connect(&self, access: &AccessName) -> anyhow::Result<(Endpoint, String)> {
+        let exchanged = self.exchange(access).await?;
+        let url = format!("{}{}", self.called.url, exchanged.path);
+        Ok((Endpoint { url, ca: self.called.ca.clone() }, exchanged.token.token))
+    }
+
+    async fn exchange(&self, access: &AccessName) -> anyhow::Result<ClusterToken> {
+        call(&self.called, ACCESS_PATH, Some(&self.token), Some(json!(access))).await
     }
 
     /// Names no file, because the kubeconfig can be used on another machine.

@@ -123,22 +123,33 @@ impl Team<'_> {
 
     /// Removes the member with exactly this name. [`crate::offboarding`] also ends a person's other access.
     pub(crate) async fn remove(&self, subject: &AccessSubject) -> anyhow::Result<()> {
-        let change = |spec: &ProjectSpec| {
-            let team = self.name;
-            ensure!(
-                !roles_of(spec, subject).is_empty(),
-                "{subject} is not in team {team}; run `allot team members {team}`"
-            );
-            let members: Vec<_> = spec.members.iter().filter(|member| !is(&member.subject, subject)).cloned().collect();
-            self.render_members(spec, subject, &members)
-        };
-        self.update(change).await?;
-        Ok(())
+        self.submit_removal(&PatchParams::default(), subject).await
+    }
+
+    /// Fails if the removal would.
+    pub(crate) async fn check_removal(&self, subject: &AccessSubject) -> anyhow::Result<()> {
+        self.submit_removal(&PatchParams::default().dry_run(), subject).await
+    }
+
+    async fn submit_removal(&self, params: &PatchParams, subject: &AccessSubject) -> anyhow::Result<()> {
+        // Admission warns that a login ends, which is the purpose of this write.
+        let platform = &self.platform.with_warnings(Box::new(|_| {}))?;
+        Team { platform, name: self.name }.patch(params, |spec| self.render_removal(spec, subject)).await.map(drop)
+    }
+
+    fn render_removal(&self, spec: &ProjectSpec, subject: &AccessSubject) -> anyhow::Result<Value> {
+        let team = self.name;
+        ensure!(
+            !roles_of(spec, subject).is_empty(),
+            "{subject} is not in team {team}; run `allot team members {team}`"
+        );
+        let others: Vec<Member> = spec.members.iter().filter(|member| !is(&member.subject, subject)).cloned().collect();
+        self.render_members(spec, subject, &others)
     }
 
     /// A role would have no effect while the team blocks its user.
     async fn lift_block(&self, project: &ExtendedProject, subject: &AccessSubject) -> anyhow::Result<bool> {
-        let namespace = project.clone().fold().namespace_name();
+        let namespace = crate::teams::namespace_of(project);
         // Without the right to list blocks, the change of the role fails too, or admission warns of the block.
         let blocked = blocks::list(self.platform, &namespace).await.unwrap_or_default();
         if subject.kind != SubjectKind::User || !blocked.contains(&subject.name) {
@@ -152,10 +163,18 @@ impl Team<'_> {
         &self,
         change: impl Fn(&ProjectSpec) -> anyhow::Result<Value>,
     ) -> anyhow::Result<ExtendedProject> {
+        self.patch(&PatchParams::default(), change).await
+    }
+
+    async fn patch(
+        &self,
+        params: &PatchParams,
+        change: impl Fn(&ProjectSpec) -> anyhow::Result<Value>,
+    ) -> anyhow::Result<ExtendedProject> {
         for _ in 0..MAX_ATTEMPTS {
             let project = self.get().await?;
             let patch = json!({"metadata": {"resourceVersion": project.resource_version()}, "spec": change(&project.spec.base)?});
-            match self.api().patch(self.name, &PatchParams::default(), &Patch::Merge(&patch)).await {
+            match self.api().patch(self.name, params, &Patch::Merge(&patch)).await {
                 Err(kube::Error::Api(status)) if status.code == 409 => {}
                 Err(kube::Error::Api(status)) if status.code == 403 && status.message.contains("cannot patch") => {
                     let helper = match patch["spec"].get("quota").or(patch["spec"].get("defaultPurpose")) {
@@ -222,7 +241,7 @@ pub fn find_member(project: &ExtendedProject, subject: &AccessSubject) -> Option
 }
 
 /// Returns the subject if `names` has its name, or else the only name that ends with it.
-pub(crate) fn complete_name(names: &BTreeSet<String>, subject: &AccessSubject) -> Option<AccessSubject> {
+pub fn complete_name(names: &BTreeSet<String>, subject: &AccessSubject) -> Option<AccessSubject> {
     if names.contains(&subject.name) {
         return Some(subject.clone());
     }

@@ -5,7 +5,7 @@ mod holdings;
 mod leftovers;
 mod replacement;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use allotment_api::names::SYSTEM_NAMESPACE;
@@ -13,7 +13,10 @@ use allotment_api::reasons::Verdict;
 use allotment_api::requests::{AccessSubject, ExtendedAccessRequest, SubjectKind, UserBlock};
 use allotment_api::tenancy::ExtendedProject;
 use allotment_api::tenancy::names::team_of_invited;
+use allotment_machinery::printable::sanitize;
+use allotment_system::terminal::note;
 use anyhow::{anyhow, bail, ensure};
+use jiff::Timestamp;
 use kube::{Api, ResourceExt as _};
 use tokio::time::Instant;
 
@@ -43,58 +46,67 @@ pub struct Plan {
     /// The teams that list the subject as a member.
     teams: Vec<String>,
     block: Option<UserBlock>,
+    /// When an earlier removal blocked the user.
+    blocked_at: Option<Timestamp>,
     ending: Vec<ExtendedAccessRequest>,
+    /// Whether the platform has any record of the subject.
+    is_known: bool,
+    /// Whether the caller could search every namespace for leftovers.
+    is_complete: bool,
 }
 
 impl Plan {
-    /// Plans the removal of a user or group from one team. It changes nothing.
-    pub async fn for_team(platform: &PlatformClient, team: &str, subject: &AccessSubject) -> anyhow::Result<Plan> {
-        let project = Team { platform, name: team }.get().await?;
-        let holdings = Holdings::of_team(platform, project).await?;
-        let mut plan = Plan::new(platform, subject, std::slice::from_ref(&holdings));
-        let stranger = anyhow!("{} is not in team {team}; run `allot team members {team}`", plan.subject);
+    /// Plans the removal of a user or group from one team. It changes nothing, and can follow an earlier removal.
+    pub async fn for_team(platform: &PlatformClient, name: &str, subject: &AccessSubject) -> anyhow::Result<Plan> {
+        let team = Team { platform, name };
+        let all = [Holdings::of_team(platform, team.get().await?).await?];
+        let [holdings] = &all;
+        let mut plan = Plan::new(platform, subject, &all, &holdings.namespace).await?;
         let is_member = !plan.teams.is_empty();
-        let is_user = plan.subject.kind == SubjectKind::User;
-        let is_known = is_member || !plan.ends.is_empty();
         let user = plan.subject.name.clone();
-        if !is_user || !signs_in_elsewhere(&user, team) {
-            return if is_member { Ok(plan.with_leftovers(&[holdings]).await) } else { Err(stranger) };
+        let can_sign_in = plan.subject.kind == SubjectKind::User && signs_in_elsewhere(&user, name);
+        let may_come_through_group = can_sign_in && !holdings.member_groups(|_| true).is_empty();
+        if is_member {
+            team.check_removal(&plan.subject).await?;
         }
-        if !is_known && holdings.member_groups(|_| true).is_empty() {
-            return Err(stranger);
-        }
-        if !is_known {
-            plan.warnings.push(format!("the team has no record of {}; check the name", plan.subject));
-        }
-        if is_caller(platform, &user).await {
-            ensure!(is_member, "you cannot block yourself; ask another owner of team {team}");
-            return Ok(plan.with_leftovers(&[holdings]).await);
-        }
-        let groups = holdings.admin_groups_of(&user).unwrap_or_else(|| holdings.admin_groups());
-        match plan.add_block(&holdings.namespace, groups).await {
-            Err(error) if !is_member => return Err(error),
-            Err(error) => {
-                plan.warnings.push(format!("a group can still give them access: {}", errors::describe(&error)))
+        ensure!(
+            plan.is_known || may_come_through_group,
+            "{} is not in team {name}; run `allot team members {name}`",
+            plan.subject
+        );
+        if can_sign_in && is_caller(platform, &user).await {
+            ensure!(is_member, "you cannot block yourself; ask another owner of team {name}");
+        } else if can_sign_in {
+            let groups = holdings.admin_groups_of(&user).unwrap_or_else(|| holdings.admin_groups());
+            match plan.add_block(&holdings.namespace, groups).await {
+                Err(error) if !is_member => return Err(error),
+                Err(error) => {
+                    plan.warnings.push(format!("a group can still give them access: {}", errors::describe(&error)));
+                }
+                Ok(()) => {}
             }
-            Ok(()) => {}
         }
-        Ok(plan.with_leftovers(&[holdings]).await)
+        Ok(plan.with_leftovers(&all).await)
     }
 
     /// Plans the end of a user's access to the whole platform. It changes nothing.
     pub async fn for_platform(platform: &PlatformClient, user: &str) -> anyhow::Result<Plan> {
         let all = Holdings::of_platform(platform).await?;
-        let mut plan = Plan::new(platform, &AccessSubject::new(SubjectKind::User, user), &all);
+        let subject = AccessSubject::new(SubjectKind::User, user);
+        let mut plan = Plan::new(platform, &subject, &all, SYSTEM_NAMESPACE).await?;
         let user = plan.subject.name.clone();
         ensure!(!is_caller(platform, &user).await, "you cannot block yourself; ask another operator");
-        if plan.ends.is_empty() {
-            plan.warnings.push(format!("the platform has no record of {}; check the name", plan.subject));
-        }
         // A mistyped name must not take the Secrets from the groups of every team.
         let groups = all.iter().filter_map(|holdings| holdings.admin_groups_of(&user)).flatten().collect();
         plan.add_block(SYSTEM_NAMESPACE, groups).await?;
         let related: Vec<Holdings> = all.into_iter().filter(|holdings| holdings.knows(&plan.subject)).collect();
         Ok(plan.with_leftovers(&related).await)
+    }
+
+    /// Fails if a cascade would miss something.
+    pub fn check_cascade(&self) -> anyhow::Result<()> {
+        ensure!(self.is_complete, "your role cannot read what they have set up for others; ask an owner of the team");
+        Ok(())
     }
 
     /// Returns whether the plan blocks the user.
@@ -105,14 +117,14 @@ impl Plan {
     /// Removes the member, blocks the user, and waits until the access has ended.
     pub async fn apply(&self) -> anyhow::Result<()> {
         let (platform, subject) = (&self.platform, &self.subject);
-        match &self.block {
+        match self.block.as_ref().filter(|_| self.blocked_at.is_none()) {
             // The block must hold even if a team cannot lose its only owner.
             Some(block) if block.namespace().as_deref() == Some(SYSTEM_NAMESPACE) => {
                 blocks::ensure(platform, block).await?;
                 for name in &self.teams {
                     if let Err(error) = (Team { platform, name }).remove(subject).await {
                         let cause = errors::describe(&error);
-                        allotment_system::terminal::note(&format!("warning: team {name} still lists them: {cause}"));
+                        note(&format!("warning: team {name} still lists them: {cause}"));
                     }
                 }
             }
@@ -131,6 +143,7 @@ impl Plan {
 
     /// Ends the leftovers that the subject has set up, and describes them. The others stay in `leftovers`.
     pub async fn cascade(&mut self) -> anyhow::Result<Vec<String>> {
+        self.check_cascade()?;
         let mut ended = Vec::new();
         for leftover in &self.leftovers {
             ended.extend(leftover.end(&self.platform).await?);
@@ -139,10 +152,29 @@ impl Plan {
         Ok(ended)
     }
 
-    fn new(platform: &PlatformClient, subject: &AccessSubject, all: &[Holdings]) -> Plan {
-        let known: BTreeSet<String> = all.iter().flat_map(|holdings| holdings.names(subject.kind)).collect();
+    /// A block of the subject would be in `namespace`.
+    async fn new(
+        platform: &PlatformClient,
+        subject: &AccessSubject,
+        all: &[Holdings],
+        namespace: &str,
+    ) -> anyhow::Result<Plan> {
+        let mut known: BTreeSet<String> = all.iter().flat_map(|holdings| holdings.names(subject.kind)).collect();
+        let blocked = match subject.kind {
+            SubjectKind::User => blocks::creation_times(platform, namespace).await.unwrap_or_default(),
+            _ => BTreeMap::new(),
+        };
+        known.extend(blocked.keys().cloned());
+        let subject = complete_name(&known, subject).unwrap_or_else(|| subject.clone());
+        let is_known = known.contains(&subject.name) || all.iter().any(|holdings| holdings.knows(&subject));
+        if !is_known {
+            reject_short_name(&known, &subject)?;
+        }
         let mut plan = Plan {
-            subject: complete_name(&known, subject).unwrap_or_else(|| subject.clone()),
+            blocked_at: blocked.get(&subject.name).copied(),
+            is_known,
+            is_complete: true,
+            subject,
             ends: Vec::new(),
             stops: Vec::new(),
             leftovers: Vec::new(),
@@ -159,7 +191,10 @@ impl Plan {
                 plan.ending.extend(held.revoked.cloned());
             }
         }
-        plan
+        if !is_known {
+            plan.warnings.push(format!("there is no record of {}; check the name", plan.subject));
+        }
+        Ok(plan)
     }
 
     fn add_memberships(&mut self, holdings: &Holdings) {
@@ -171,7 +206,7 @@ impl Plan {
         let team = project.name_any();
         self.ends.push(format!("the role {} in team {team}", roles.join(",")));
         if team_of_invited(&self.subject.name) == Some(&team) {
-            self.ends.push(format!("the login and invitations of team {team}"));
+            self.ends.push(format!("the login and invitations of team {team}, and with them any role in another team"));
         }
         self.teams.push(team);
     }
@@ -200,9 +235,12 @@ impl Plan {
             self.preview_without_block(all).await;
         }
         for holdings in all {
-            match leftovers::find(&self.platform, holdings, &self.subject).await {
+            match leftovers::find(&self.platform, holdings, &self.subject, self.blocked_at).await {
                 Some(found) => self.leftovers.extend(found),
-                None => self.warnings.push(describe_unreadable(&holdings.namespace)),
+                None => {
+                    self.is_complete = false;
+                    self.warnings.push(describe_unreadable(&holdings.namespace));
+                }
             }
         }
         self
@@ -245,8 +283,19 @@ pub async fn leftovers_of(
     subject: &AccessSubject,
 ) -> anyhow::Result<Vec<Leftover>> {
     let holdings = Holdings::of_team(platform, project).await?;
-    let found = leftovers::find(platform, &holdings, subject).await;
+    let found = leftovers::find(platform, &holdings, subject, None).await;
     found.ok_or_else(|| anyhow!(describe_unreadable(&holdings.namespace)))
+}
+
+/// Fails if an unknown name is a part of known ones. Blocking it would have no effect on them.
+fn reject_short_name(known: &BTreeSet<String>, subject: &AccessSubject) -> anyhow::Result<()> {
+    let is_meant = |name: &&String| {
+        let last = name.rsplit(':').next().unwrap_or_default();
+        [last, last.split('@').next().unwrap_or_default()].iter().any(|part| part.eq_ignore_ascii_case(&subject.name))
+    };
+    let meant: Vec<&str> = known.iter().filter(is_meant).map(String::as_str).collect();
+    ensure!(meant.is_empty(), "there is no {subject}; pass the full name: {}", sanitize(&meant.join(" or ")));
+    Ok(())
 }
 
 /// Returns whether a user can still authenticate after leaving the team. A ServiceAccount has no group to come through.
@@ -271,6 +320,6 @@ fn describe_external_gap(block: &UserBlock) -> String {
     if block.spec.groups.is_empty() {
         return gap.to_owned();
     }
-    let groups = allotment_machinery::printable::sanitize(&block.spec.groups.join(", ")).into_owned();
+    let groups = sanitize(&block.spec.groups.join(", ")).into_owned();
     format!("{gap}. Therefore nobody gets the team's Secrets through {groups} until you run `allot unblock`")
 }

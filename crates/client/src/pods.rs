@@ -18,7 +18,8 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::connection::PlatformClient;
-use crate::{access, connection, errors, sign_in};
+use crate::login_server::LoginServer;
+use crate::{access, connection, errors};
 
 /// Maximum number of Pods to read, which is one page of the console.
 const MAX_PODS: usize = 50;
@@ -65,8 +66,9 @@ impl Pods {
         platform: &PlatformClient,
         access: &AccessName,
     ) -> anyhow::Result<Option<Self>> {
-        let exchanged = sign_in::exchange_once(platform, trusted_urls, access).await?;
-        exchanged.map(|(server, token)| Pods::new(server, token)).transpose()
+        let Some(logins) = LoginServer::of(platform, trusted_urls).await? else { return Ok(None) };
+        let (server, token) = logins.connect(access).await?;
+        Pods::new(server, token).map(Some)
     }
 
     fn new(Endpoint { url, ca }: Endpoint, token: String) -> anyhow::Result<Self> {

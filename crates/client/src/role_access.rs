@@ -121,8 +121,15 @@ impl RoleAccess<'_> {
             let access =
                 access::wait_for_decision(&scope.platform, &scope.namespace, self.name, scope.remaining()).await?;
             if let Some(status) = access.status.as_ref().filter(|status| status.status == Some(Verdict::Denied)) {
+                // The message of this reason names its own fix.
+                let is_not_allowed = status.reason == AccessReason::NotAllowed.as_str();
+                let hint = if is_not_allowed {
+                    ""
+                } else {
+                    "\nhint: to change it, run this command again with --role or --ttl"
+                };
                 let message = format!(
-                    "AccessRequest {}/{} is Denied: {}: {}\nhint: to change it, run this command again with --role or --ttl",
+                    "AccessRequest {}/{} is Denied: {}: {}{hint}",
                     scope.namespace, self.name, status.reason, status.message
                 );
                 return Err(Failure::new(Code::Denied, message));
@@ -206,7 +213,10 @@ impl RoleAccess<'_> {
     /// Returns whether the access is ending, or belongs to an earlier cluster with this name.
     fn is_obsolete(&self, access: &ExtendedAccessRequest) -> bool {
         let has_owner = access.owner_references().iter().any(|owner| owner.kind == ExtendedClusterRequest::kind(&()));
-        (has_owner && !is_owned_by(access, self.request)) || access.metadata.deletion_timestamp.is_some()
+        // A creator's refused request must not pass its role and its limits on to a teammate.
+        let is_refused = access.annotations().contains_key(allotment_api::names::OWN_CLUSTERS_ONLY)
+            && access.status.as_ref().is_some_and(|it| it.reason == AccessReason::NotAllowed.as_str());
+        is_refused || (has_owner && !is_owned_by(access, self.request)) || access.metadata.deletion_timestamp.is_some()
     }
 
     fn custom_permissions_error(&self, scope: &Scope) -> anyhow::Error {

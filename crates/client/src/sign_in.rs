@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use allotment_api::names::SYSTEM_NAMESPACE;
-use allotment_api::tenancy::login::{
-    ACCESS_PATH, AccessName, ClusterToken, Endpoint, INFO_CONFIG_MAP, INFO_KEY, INFO_PATH, LoginInfo,
-};
+use allotment_api::tenancy::login::{INFO_CONFIG_MAP, INFO_KEY, INFO_PATH, LoginInfo};
 use allotment_api::tenancy::{ExtendedProject, names};
 use allotment_system::terminal::note;
 use anyhow::Context as _;
@@ -15,7 +13,7 @@ use kube::Api;
 use kube::api::PostParams;
 
 use crate::connection::PlatformClient;
-use crate::login::{Login, SignIn, call};
+use crate::login::{Login, SignIn};
 use crate::{errors, teams};
 
 /// An API server needs a moment to see the roles of a new login.
@@ -63,28 +61,6 @@ pub async fn login_info(platform: &PlatformClient) -> anyhow::Result<LoginInfo> 
     let published = Api::<ConfigMap>::namespaced(platform.client.clone(), SYSTEM_NAMESPACE).get(INFO_CONFIG_MAP).await;
     let info = published.ok().and_then(|it| serde_json::from_str(it.data?.get(INFO_KEY)?).ok());
     info.context("this platform has no logins; upgrade it, and check that its controllers run")
-}
-
-/// Returns the address of a cluster and a personal token, without caching it. A forwarded token goes only to a trusted
-/// URL.
-pub(crate) async fn exchange_once(
-    platform: &PlatformClient,
-    trusted_urls: &[&str],
-    access: &AccessName,
-) -> anyhow::Result<Option<(Endpoint, String)>> {
-    let (server, token) = if let Some(mut login) = Login::of(platform) {
-        (login.server().clone(), login.platform_token().await?.token)
-    } else {
-        let LoginInfo { mut server, platform: other, .. } = login_info(platform).await?;
-        if other.is_none() {
-            server.url.clone_from(&platform.server);
-        }
-        let is_trusted = trusted_urls.iter().any(|url| url.trim_end_matches('/') == server.url);
-        let Some(token) = platform.forwarded_token().filter(|_| is_trusted) else { return Ok(None) };
-        (server, token)
-    };
-    let exchanged: ClusterToken = call(&server, ACCESS_PATH, Some(&token), Some(serde_json::json!(access))).await?;
-    Ok(Some((Endpoint { url: server.url + &exchanged.path, ca: server.ca }, exchanged.token.token)))
 }
 
 /// Asks the platform API who the user is.

@@ -1,7 +1,7 @@
 //! Lists, takes and deletes ClusterSnapshots.
 
 use allotment_api::reasons::SnapshotReason;
-use allotment_api::requests::{ClusterSnapshot, ExtendedClusterRequest, ObjectRef, SnapshotContent};
+use allotment_api::requests::{ClusterSnapshot, ExtendedClusterRequest, ExtendedPurpose, ObjectRef, SnapshotContent};
 use allotment_controllers::framework::is_conflict;
 use allotment_core::requests::named_snapshot;
 use allotment_machinery::names::{dns1123_label, dns1123_subdomain};
@@ -115,5 +115,13 @@ pub async fn delete(scope: &Scope, name: &str) -> anyhow::Result<String> {
         return Ok(format!("Snapshot {name} does not exist in namespace {}.", scope.namespace));
     };
     scope.delete(&snapshot).await?;
-    Ok(format!("Deleted snapshot {name}. Its copies are not affected."))
+    let mut message = format!("Deleted snapshot {name}. Its copies are not affected.");
+    let purposes = scope.platform.list::<ExtendedPurpose>(None, PAGE_SIZE).await.unwrap_or_default();
+    for purpose in purposes {
+        let source = purpose.spec.extensions.snapshot_ref.as_ref();
+        if source.is_some_and(|it| it.name == name && it.namespace.as_ref() == Some(&scope.namespace)) {
+            message += &format!("\nwarning: Purpose {} uses it, so its new requests are denied", purpose.name_any());
+        }
+    }
+    Ok(message)
 }

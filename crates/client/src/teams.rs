@@ -74,11 +74,15 @@ pub async fn list_own<K: Object + Into<TeamSummary>>(platform: &PlatformClient) 
     Ok(teams)
 }
 
+pub fn namespace_of(project: &ExtendedProject) -> String {
+    project.clone().fold().namespace_name()
+}
+
 /// Returns the Project that has a namespace, if the user can read it.
 pub async fn of_namespace(platform: &PlatformClient, namespace: &str) -> Option<ExtendedProject> {
     let read = async |name: &str| {
         let project = platform.get::<ExtendedProject>(None, name).await.ok()?;
-        (project.clone().fold().namespace_name() == namespace).then_some(project)
+        (namespace_of(&project) == namespace).then_some(project)
     };
     // Most teams have the default namespace, which saves a list.
     if let Some(name) = namespace.strip_prefix(PROJECT_NAMESPACE_PREFIX)

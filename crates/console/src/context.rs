@@ -133,7 +133,7 @@ impl Context {
         let Ok(all) = self.list_all::<ExtendedProject>().await else {
             return teams::of_namespace(&self.platform, namespace).await;
         };
-        all.iter().find(|project| crate::pages::members::namespace_of(project) == namespace).cloned()
+        all.iter().find(|project| allotment_client::teams::namespace_of(project) == namespace).cloned()
     }
 
     /// Returns all objects of a kind. If that is forbidden, returns those in the namespaces that the user can read.

@@ -195,7 +195,7 @@ Examples:
 
 The user's groups give them access again. Their own roles do not come back.")]
 pub(crate) struct Unblock {
-    /// The user's full name
+    /// The blocked user
     pub(crate) user: String,
     /// Team whose block to lift [default: the block of the whole platform]
     #[arg(long, value_name = "TEAM", value_parser = object_name)]

@@ -72,10 +72,13 @@ pub(crate) async fn run(target: &Target, arguments: Access) -> Outcome {
 async fn replace(scope: &Scope, name: &str) -> Outcome {
     replace_access(scope, name).await?;
     let successor = wait_for_decision(&scope.platform, &scope.namespace, name, scope.remaining()).await?;
-    if let Some(denied) = successor.status.filter(|status| status.status == Some(Verdict::Denied)) {
+    if let Some(denied) = successor.status.as_ref().filter(|status| status.status == Some(Verdict::Denied)) {
         return Err(Failure::new(Code::Denied, format!("the new AccessRequest {name} was denied: {}", denied.message)));
     }
     output::note(&format!("Replaced AccessRequest {}/{name}. Its earlier tokens have ended.", scope.namespace));
+    if successor.spec.extensions.subject.is_none() {
+        output::note(&format!("For a new kubeconfig, run `allot access {} --static`.", scope.arguments(name)));
+    }
     Ok(())
 }
 

@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
+use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::requests::{AccessSubject, SubjectKind};
 use allotment_api::tenancy::login::LoginInfo;
 use allotment_api::tenancy::names::team_of_invited;
 use allotment_api::tenancy::{ExtendedProject, TeamQuota};
-use allotment_client::connection::{self, Target};
+use allotment_client::connection::{self, PlatformClient, Target};
 use allotment_client::login::login_command;
 use allotment_client::members::{RoleChange, Team, find_member, is_admin, roles_of};
 use allotment_client::offboarding::leftovers_of;
 use allotment_client::sign_in::login_info;
-use allotment_client::{blocks, errors};
+use allotment_client::{blocks, errors, offers, teams};
 use allotment_core::lifetime;
 use allotment_machinery::printable::sanitize;
 use allotment_system::exit::Outcome;
@@ -72,6 +73,10 @@ pub(super) async fn run(target: &Target, command: TeamCommand) -> Outcome {
             if !blocked.is_empty() {
                 note(&format!("Blocked users: {}", sanitize(&blocked.join(", "))));
             }
+            let everywhere = blocks::list(platform, SYSTEM_NAMESPACE).await.unwrap_or_default();
+            if !everywhere.is_empty() {
+                note(&format!("Blocked on the platform: {}", sanitize(&everywhere.join(", "))));
+            }
             Ok(())
         }
     }
@@ -100,6 +105,10 @@ async fn add(team: &Team<'_>, subject: &AccessSubject, role: &str) -> Outcome {
         return Ok(());
     }
     note(&format!("Added {subject} to team {name} as {}.", new.join(",")));
+    warn_of_groups(&after, &subject, &new);
+    if let Some(other) = team_of_invited(&subject.name).filter(|other| *other != name) {
+        note(&format!("warning: their login belongs to team {other}, so it ends if that team removes them"));
+    }
     if let Some(namesake) = find_member(&before, &subject).filter(|found| *found != subject) {
         note(&format!("warning: {namesake} is another member, whose role has not changed"));
     }
@@ -128,9 +137,20 @@ async fn set(team: &Team<'_>, settings: &TeamSettings) -> Outcome {
     }
     let project = if patch.is_empty() { team.get().await? } else { team.update(|_| Ok(json!(patch))).await? };
     let stored = &project.spec.extensions;
+    if let Some(purpose) = &stored.default_purpose {
+        warn_if_unavailable(team.platform, &teams::namespace_of(&project), purpose).await;
+    }
     let [purpose, timeout] = [&stored.default_purpose, &stored.sign_in_timeout]
         .map(|setting| sanitize(setting.as_deref().unwrap_or("the platform's default")));
     output::data(&format!("Default Purpose:  {purpose}\nSign-in timeout:  {timeout}"))
+}
+
+/// Admission warns only of a Purpose that does not exist.
+async fn warn_if_unavailable(platform: &PlatformClient, namespace: &str, purpose: &str) {
+    let offers = offers::list(platform, namespace).await.unwrap_or_default();
+    if let Some(cause) = offers.into_iter().find(|offer| offer.name == purpose).and_then(|offer| offer.unavailable) {
+        note(&format!("warning: the team gets no cluster of Purpose {purpose}: {}", sanitize(&cause)));
+    }
 }
 
 /// Names the groups through which a user can have more than `roles`. Only the issuer knows their members.

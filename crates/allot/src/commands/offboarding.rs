@@ -2,10 +2,10 @@
 
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::requests::{AccessSubject, SubjectKind};
-use allotment_client::blocks;
 use allotment_client::connection::{self, PlatformClient, Target};
-use allotment_client::members::Team;
+use allotment_client::members::{Team, complete_name};
 use allotment_client::offboarding::{Leftover, Plan};
+use allotment_client::{blocks, errors};
 use allotment_machinery::printable::sanitize;
 use allotment_system::exit::Outcome;
 use allotment_system::shell::quote;
@@ -41,16 +41,24 @@ pub(super) async fn block(target: &Target, arguments: Block) -> Outcome {
 
 pub(super) async fn unblock(target: &Target, arguments: Unblock) -> Outcome {
     let platform = &connection::discover_strictly(target).await?.connect().await?;
-    let user = AccessSubject::new(SubjectKind::User, &arguments.user);
     let (namespace, place) = match &arguments.team {
         Some(name) => (Team { platform, name }.get().await?.fold().namespace_name(), format!("in team {name}")),
         None => (SYSTEM_NAMESPACE.to_owned(), "on the platform".to_owned()),
     };
-    if !blocks::lift(platform, &namespace, &user.name).await? {
-        let fix = "for the full names, run `kubectl get userblocks -A` or `allot team members TEAM`";
-        return Err(anyhow!("{user} is not blocked {place}; {fix}").into());
-    }
+    let blocked = blocks::list(platform, &namespace).await.map_err(|error| match (&error, &arguments.team) {
+        (kube::Error::Api(status), None) if status.code == 403 => {
+            anyhow!("only an operator can lift a block of the whole platform; for your team, pass --team")
+        }
+        _ => errors::about("cannot list the blocked users", &error),
+    })?;
+    let given = AccessSubject::new(SubjectKind::User, &arguments.user);
+    let Some(user) = complete_name(&blocked.iter().cloned().collect(), &given) else {
+        let others = if blocked.is_empty() { "nobody is".to_owned() } else { format!("only {}", blocked.join(", ")) };
+        return Err(anyhow!("{given} is not blocked {place}; {}", sanitize(&others)).into());
+    };
+    blocks::lift(platform, &namespace, &user.name).await?;
     note(&format!("Lifted the block of {user} {place}."));
+    note("Their kubeconfigs can get 401 for two more minutes, until they renew their tokens.");
     Ok(())
 }
 
@@ -60,10 +68,17 @@ pub(super) fn print_leftovers(leftovers: &[Leftover]) -> Outcome {
         return Ok(());
     }
     note("Their access has not fully ended, because these keep working. Each command replaces or ends one:");
-    output::data(&leftovers.iter().map(Leftover::to_string).collect::<Vec<_>>().join("\n"))
+    output::data(&leftovers.iter().map(Leftover::to_string).collect::<Vec<_>>().join("\n"))?;
+    if leftovers.iter().any(|leftover| leftover.command.starts_with("kubectl")) {
+        note("kubectl needs the platform's kubeconfig, whose path `allot whoami` prints.");
+    }
+    Ok(())
 }
 
 async fn carry_out(mut plan: Plan, removal: RemovalArgs, summary: &str) -> Outcome {
+    if removal.cascade {
+        plan.check_cascade()?;
+    }
     if removal.dry_run {
         return print_dry_run(&plan, removal.cascade);
     }
@@ -78,8 +93,10 @@ async fn carry_out(mut plan: Plan, removal: RemovalArgs, summary: &str) -> Outco
     }
     print_warnings(&plan);
     print_leftovers(&plan.leftovers)?;
-    if plan.leftovers.iter().any(Leftover::cascades) {
-        note("To end what they have set up without replacing it, run this command again with --cascade.");
+    if plan.leftovers.iter().any(Leftover::cascades_later) {
+        note(
+            "To end their AccessRequests and AccessPolicies without replacing them, run this command again with --cascade.",
+        );
     }
     note(IN_CLUSTERS);
     Ok(())

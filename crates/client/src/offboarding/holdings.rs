@@ -3,17 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::names::FOR_MEMBER;
+use allotment_api::reasons::{AccessReason, Verdict};
 use allotment_api::requests::{AccessSubject, ExtendedAccessRequest, SubjectKind};
 use allotment_api::tenancy::ExtendedProject;
+use allotment_api::tenancy::names::{CREATOR, team_of_invited};
 use allotment_core::access::people::{has_signed_in, holder_of, known_groups};
 use allotment_core::tenancy::Team;
 use kube::ResourceExt as _;
 
-use super::is_granted;
 use crate::connection::PlatformClient;
 use crate::listing::{ListError, PAGE_SIZE};
 use crate::members::{is_admin, member_names, roles_of};
 use crate::reader::Reader as _;
+use crate::teams::namespace_of;
 
 pub(super) struct Holdings {
     pub(super) namespace: String,
@@ -37,7 +39,7 @@ pub(super) struct Held<'a> {
 
 impl Holdings {
     pub(super) async fn of_team(platform: &PlatformClient, project: ExtendedProject) -> anyhow::Result<Self> {
-        let namespace = project.clone().fold().namespace_name();
+        let namespace = namespace_of(&project);
         let access = match platform.list::<ExtendedAccessRequest>(Some(&namespace), PAGE_SIZE).await {
             Ok(all) => Some(all.into_iter().map(Access::new).collect()),
             Err(ListError::Forbidden(_)) => None,
@@ -59,7 +61,7 @@ impl Holdings {
         let empty = |namespace: &String| Holdings { namespace: namespace.clone(), project: None, access: Some(vec![]) };
         let mut all = BTreeMap::new();
         for project in projects {
-            let namespace = project.clone().fold().namespace_name();
+            let namespace = namespace_of(&project);
             all.entry(namespace).or_insert_with_key(empty).project = Some(project);
         }
         for request in requests {
@@ -69,9 +71,15 @@ impl Holdings {
         Ok(all.into_values().collect())
     }
 
-    /// Returns the names of the members, holders and requesters of one kind.
+    /// Returns the names of the members, invited users, holders and requesters of one kind.
     pub(super) fn names(&self, kind: SubjectKind) -> BTreeSet<String> {
-        let mut names = self.project.as_ref().map(|project| member_names(project, kind)).unwrap_or_default();
+        let mut names = BTreeSet::new();
+        if let Some(project) = &self.project {
+            names = member_names(project, kind);
+            // An invitation keeps the name of a former member.
+            let invited = project.spec.extensions.invitations.iter().filter(|_| kind == SubjectKind::User);
+            names.extend(invited.map(|invitation| invitation.user.clone()));
+        }
         for access in self.all_access() {
             names.extend(access.holder.iter().filter(|it| it.kind == kind).map(|it| it.name.clone()));
             if kind == SubjectKind::User {
@@ -83,13 +91,19 @@ impl Holdings {
 
     /// Returns whether the subject has left any trace here.
     pub(super) fn knows(&self, subject: &AccessSubject) -> bool {
-        self.names(subject.kind).contains(&subject.name) || !self.held_by(subject).is_empty()
+        let has_requested = |access: &Access| {
+            let requester = access.request.spec.base.requested_by.as_ref();
+            requester.is_some_and(|it| subject.includes(&it.username, &it.groups))
+        };
+        self.names(subject.kind).contains(&subject.name)
+            || self.all_access().any(has_requested)
+            || !self.held_by(subject).is_empty()
     }
 
-    /// Returns the granted access that ends when the subject leaves.
+    /// Returns the access that ends when the subject leaves.
     pub(super) fn held_by(&self, subject: &AccessSubject) -> Vec<Held<'_>> {
         let mut held = Vec::new();
-        for access in self.all_access().filter(|access| is_granted(&access.request)) {
+        for access in self.all_access().filter(|access| !access.is_denied()) {
             let Some(holder) = &access.holder else { continue };
             let what = format!("{} ({}/{})", access.target(), self.namespace, access.request.name_any());
             let revoked = Some(&access.request);
@@ -131,9 +145,7 @@ impl Holdings {
         let Some(project) = self.project.clone().map(ExtendedProject::fold) else { return BTreeSet::new() };
         let (user, groups) = match subject.kind {
             SubjectKind::Group => ("", BTreeSet::from([subject.name.clone()])),
-            _ if allotment_api::tenancy::names::team_of_invited(&subject.name).is_some() => {
-                (subject.name.as_str(), BTreeSet::new())
-            }
+            _ if team_of_invited(&subject.name).is_some() => (subject.name.as_str(), BTreeSet::new()),
             _ => (subject.name.as_str(), self.groups_of(&subject.name).unwrap_or_else(|| self.member_groups(|_| true))),
         };
         let roles = Team::from(&project).roles_of(user, &Vec::from_iter(groups));
@@ -158,13 +170,17 @@ impl Holdings {
         groups
     }
 
-    /// Returns whether a user's access ends because only this group makes them a member.
+    /// Returns whether a user's access ends because only this group gives them the role for it.
     fn rests_on_group(&self, access: &Access, holder: &AccessSubject, group: &str) -> bool {
         let Some(project) = self.project.clone().map(ExtendedProject::fold) else { return false };
         let mut groups = known_groups(&access.request.clone().fold(), holder);
         let was_in_group = groups.iter().any(|it| it == group);
         groups.retain(|it| it != group);
-        was_in_group && access.is_for_member() && Team::from(&project).roles_of(&holder.name, &groups).is_empty()
+        let remaining = Team::from(&project).roles_of(&holder.name, &groups);
+        // Requesting one's own access needs more than receiving it.
+        let is_own = access.request.spec.base.requested_by.as_ref().is_some_and(|it| it.username == holder.name);
+        let is_still_covered = remaining.iter().any(|role| !is_own || is_admin(role) || *role == CREATOR);
+        was_in_group && access.is_for_member() && !is_still_covered
     }
 }
 
@@ -181,6 +197,15 @@ impl Access {
 
     pub(super) fn target(&self) -> String {
         format!("cluster {}", self.cluster())
+    }
+
+    fn is_denied(&self) -> bool {
+        self.request.status.as_ref().is_some_and(|status| status.status == Some(Verdict::Denied))
+    }
+
+    /// Any other request can still be granted, such as after an undelete of its cluster.
+    pub(super) fn has_expired(&self) -> bool {
+        self.request.status.as_ref().is_some_and(|status| status.reason == AccessReason::Expired.as_str())
     }
 
     pub(super) fn is_for_member(&self) -> bool {

@@ -10,6 +10,7 @@ use allotment_api::tenancy::names::{MEMBER_RBAC, team_of_invited};
 use allotment_api::tenancy::{ExtendedProject, InvitationState};
 use allotment_machinery::printable::sanitize;
 use allotment_system::shell::quote;
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Secret, ServiceAccount};
 use k8s_openapi::api::rbac::v1::RoleBinding;
 use kube::ResourceExt as _;
@@ -46,8 +47,9 @@ struct Search<'a> {
     subject: &'a AccessSubject,
     could_read_secrets: bool,
     could_add_members: bool,
-    /// The names of the namespace's ServiceAccounts, and whether the platform owns each.
-    accounts: Vec<(String, bool)>,
+    /// When an earlier removal blocked the user.
+    blocked_at: Option<Timestamp>,
+    accounts: Vec<ObjectMeta>,
 }
 
 impl Leftover {
@@ -58,6 +60,11 @@ impl Leftover {
     /// Returns whether a cascade ends it.
     pub fn cascades(&self) -> bool {
         self.target.is_some()
+    }
+
+    /// Returns whether a second removal still finds it. The platform then no longer knows the subject's roles.
+    pub fn cascades_later(&self) -> bool {
+        matches!(self.target, Some(Target::Access(_) | Target::Policy(_)))
     }
 
     /// Ends it if it cascades, and then returns what has ended.
@@ -98,6 +105,7 @@ pub(super) async fn find(
     platform: &PlatformClient,
     holdings: &Holdings,
     subject: &AccessSubject,
+    blocked_at: Option<Timestamp>,
 ) -> Option<Vec<Leftover>> {
     holdings.access.as_ref()?;
     let scope = Scope::new(platform.clone(), Some(&holdings.namespace), Duration::ZERO);
@@ -108,7 +116,8 @@ pub(super) async fn find(
         subject,
         could_read_secrets: roles.iter().any(|role| is_admin(role)),
         could_add_members: roles.contains("owner") || roles.contains("uam"),
-        accounts: accounts.iter().map(|it| (it.name.clone().unwrap_or_default(), is_of_platform(it))).collect(),
+        blocked_at,
+        accounts,
     };
     let mut found: Vec<Leftover> = holdings.all_access().filter_map(|access| search.of_access(access)).collect();
     let policies = scope.api::<AccessPolicy>().list(&ListParams::default()).await.ok()?;
@@ -134,25 +143,34 @@ impl Search<'_> {
         let requester = request.spec.base.requested_by.clone().unwrap_or_default();
         let is_requesters_own = access.holder.as_ref().is_some_and(|holder| holder.name == requester.username);
         let is_theirs = self.subject.includes(&requester.username, &requester.groups);
-        if !is_granted(request) || access.holder.as_ref() == Some(self.subject) || (is_theirs && is_requesters_own) {
+        if access.has_expired() || access.holder.as_ref() == Some(self.subject) || (is_theirs && is_requesters_own) {
             return None;
         }
         let cluster = access.target();
-        let (reason, cascades) = match &request.spec.extensions.subject {
-            None if is_theirs => (format!("the token for {cluster} that they requested"), true),
-            Some(guest) if is_theirs => (format!("the access to {cluster} that they gave to {guest}"), true),
+        let target = || Some(Target::Access(Box::new(request.clone())));
+        let (reason, target) = match &request.spec.extensions.subject {
+            None if is_theirs => (format!("the token for {cluster} that they requested"), target()),
+            Some(guest) if is_theirs => (format!("the access to {cluster} that they gave to {guest}"), target()),
             Some(guest) if self.may_be_in_group(access, guest) => {
-                (format!("the access of {guest}, who has not used it and may be in the group"), true)
+                let reason = format!("the access of {guest}, who has not used it and may be in the group");
+                return Some(Leftover::new(self.deletion_of(access), reason, target()));
             }
-            _ if !self.could_read_secrets => return None,
-            None => (format!("a token for {cluster} that they could read"), false),
+            _ if !is_granted(request) || !self.could_read(&request.metadata) => return None,
+            None => (format!("a token for {cluster} that they could read"), None),
             Some(guest) if !is_requesters_own && request.metadata.generation > Some(1) => {
-                (format!("the access of {guest}, which they may have changed"), false)
+                (format!("the access of {guest}, which they may have changed"), None)
             }
             Some(_) => return None,
         };
-        let target = cascades.then(|| Target::Access(Box::new(request.clone())));
-        Some(Leftover::new(self.replacement_of(access, is_requesters_own), reason, target))
+        // Only its holder can request such access again, which their next command does.
+        let command = if is_requesters_own { self.deletion_of(access) } else { self.replacement_of(access) };
+        Some(Leftover::new(command, reason, target))
+    }
+
+    /// What has replaced a credential since an earlier removal is safe.
+    fn could_read(&self, object: &ObjectMeta) -> bool {
+        let created_at = object.creation_timestamp.as_ref().map(|time| time.0);
+        self.could_read_secrets && self.blocked_at.is_none_or(|blocked_at| created_at <= Some(blocked_at))
     }
 
     /// The platform learns a person's groups only when they sign in.
@@ -164,16 +182,16 @@ impl Search<'_> {
             && !access.has_signed_in(&guest.name)
     }
 
-    fn replacement_of(&self, access: &Access, is_requesters_own: bool) -> String {
+    fn deletion_of(&self, access: &Access) -> String {
+        format!("allot delete access {} -n {}", access.request.name_any(), self.holdings.namespace)
+    }
+
+    fn replacement_of(&self, access: &Access) -> String {
         let (name, namespace) = (access.request.name_any(), &self.holdings.namespace);
-        // Only its holder can request such access again, which their next command does.
-        if is_requesters_own {
-            return format!("allot delete access {name} -n {namespace}");
-        }
         let replace = format!("allot access {name} -n {namespace} --replace");
         // A kubeconfig that renews its token ends with the request, so its recipient needs a new one.
         let account = format!("{SHARE_ACCOUNT_PREFIX}{}", access.request.uid().unwrap_or_default());
-        let has_account = self.accounts.iter().any(|(name, _)| *name == account);
+        let has_account = self.accounts.iter().any(|it| it.name.as_ref() == Some(&account));
         match name.strip_prefix(&format!("{}.", access.cluster())).filter(|_| has_account) {
             Some(encoded) => {
                 let (cluster, person) = (quote(access.cluster()), quote(&person::decode(encoded)));
@@ -257,8 +275,9 @@ impl Search<'_> {
     fn of_accounts(&self) -> impl Iterator<Item = Leftover> {
         let namespace = &self.holdings.namespace;
         // Without a role, the tokens of `default` give no access. As a member, it is listed.
-        let own = self.accounts.iter().filter(|(name, is_of_platform)| name != "default" && !is_of_platform);
-        own.map(move |(name, _)| {
+        let known = self.accounts.iter().filter(|account| !is_of_platform(account) && self.could_read(account));
+        let names = known.filter_map(|account| account.name.as_deref()).filter(|name| *name != "default");
+        names.map(move |name| {
             // Its tokens end with its UID.
             let command =
                 format!("kubectl get serviceaccount {name} -n {namespace} -o json | kubectl replace --force -f -");
@@ -270,7 +289,7 @@ impl Search<'_> {
         let (name, namespace) = (secret.name.as_deref()?, &self.holdings.namespace);
         let account = secret.annotations.as_ref().and_then(|annotations| annotations.get(ACCOUNT_OF_TOKEN));
         let (verb, reason) = match account {
-            _ if is_of_platform(secret) => return None,
+            _ if is_of_platform(secret) || !self.could_read(secret) => return None,
             Some(account) => ("delete", format!("a token of ServiceAccount {account}")),
             None => ("edit", "its values".to_owned()),
         };

@@ -4,6 +4,7 @@ use allotment_client::blocks;
 use allotment_client::login::login_command;
 use allotment_client::members::{RoleChange, Team, find_member, roles_of};
 use allotment_client::sign_in::login_info;
+use allotment_client::teams::namespace_of;
 use allotment_machinery::printable::sanitize;
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
@@ -12,7 +13,7 @@ use maud::html;
 use super::form::{Form, invalid};
 use super::reply::Reply;
 use crate::context::Context;
-use crate::pages::members::{ROLES, namespace_of};
+use crate::pages::members::ROLES;
 use crate::problem::Problem;
 use crate::ui::{self, Tone};
 

@@ -3,6 +3,7 @@
 use allotment_api::requests::SubjectKind;
 use allotment_api::tenancy::ExtendedProject;
 use allotment_client::blocks;
+use allotment_client::teams::namespace_of;
 use allotment_machinery::printable::{needs_escape, sanitize};
 use allotment_pki::login::digest;
 use allotment_views::team::{self, MemberSummary};
@@ -62,10 +63,6 @@ pub(super) async fn cards(cx: &Context, project: &ExtendedProject) -> Markup {
         (ui::card_with("Members", html! { (dialogs.add()) (dialogs.invite()) }, table))
         (ui::card_with("Blocked users", dialogs.block(), ui::or_problem(&blocked, |users| dialogs.blocked(users))))
     }
-}
-
-pub(crate) fn namespace_of(project: &ExtendedProject) -> String {
-    project.clone().fold().namespace_name()
 }
 
 impl Dialogs<'_> {

@@ -77,7 +77,7 @@ fn describe_tokens(are_invalidated: bool, is_external: bool) -> &'static str {
         (true, false) => {
             "With --invalidate-access, earlier ServiceAccount tokens and shared kubeconfigs no longer work. \
              AccessRequests get new tokens, so delete those that were revoked. Invitations and their logins have ended, \
-             so invite the members again who should stay, and remove the others."
+             so invite the members again who should stay, and remove the others. Repeat each later `allot block`."
         }
         // Shared kubeconfigs authenticate with ServiceAccounts of the external API server.
         (true, true) => {
@@ -86,7 +86,7 @@ fn describe_tokens(are_invalidated: bool, is_external: bool) -> &'static str {
         }
         (false, _) => {
             "warning: the earlier tokens and shared kubeconfigs of this access work again; repeat every revocation, or \
-             restore with --invalidate-access"
+             restore with --invalidate-access. Also repeat each later `allot block` and `allot team remove`."
         }
     }
 }

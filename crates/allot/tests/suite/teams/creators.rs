@@ -68,13 +68,16 @@ async fn creator_manages_their_own_clusters_and_reaches_no_teammates() {
     let (_, cluster) = jane.shell("kubectl get clusterrequestgrant dev -o jsonpath={.spec.clusterRef.name}");
     let mut by_cluster = job_access("by-cluster", "");
     by_cluster["spec"] = json!({"clusterRef": {"name": cluster}, "permissions": by_cluster["spec"]["permissions"]});
-    for access in [job_access("by-request", "dev"), by_cluster, job_access("early", "later")] {
+    job.cannot("create cluster dev", "choose another name");
+    let (is_created, output) = kubectl_create(&job, &job_access("by-request", "dev"));
+    assert!(!is_created && output.contains("this one is a teammate's"), "{output}");
+    for access in [by_cluster, job_access("early", "later")] {
         let (is_created, output) = kubectl_create(&job, &access);
         assert!(is_created, "{output}");
     }
     jane.can("create cluster later", "Created");
     job.shell("kubectl annotate accessrequest early allotment.dev/own-clusters-only-");
-    for name in ["by-request", "by-cluster", "early"] {
+    for name in ["by-cluster", "early"] {
         job.sees(&format!("access {name} --wait"), "the role creator gives access only").await;
     }
     job.cannot("delete cluster dev", "the role creator cannot");
@@ -82,7 +85,7 @@ async fn creator_manages_their_own_clusters_and_reaches_no_teammates() {
 
     let (is_changed, output) = job.shell("kubectl label clusterrequest preview branch=main");
     assert!(is_changed, "{output}");
-    job.can("delete cluster preview", "");
+    job.can("delete cluster preview", "an admin's `allot undelete");
     let token = job.cluster("next --static").await;
     fixture.operate("team remove shop --user job", "Removed");
     wait_for_rejection(&token).await;
@@ -103,6 +106,7 @@ async fn plain_request_gets_the_snapshot_and_lifetime_of_the_teams_default_purpo
     create(&Api::<ExtendedPurpose>::all(operator.clone()), object("Purpose", "preview", spec)).await;
 
     owner.cannot("team set shop --default-purpose preview", "only an operator");
+    fixture.operate("team set shop --default-purpose previw", "does not exist, so plain requests are denied");
     fixture.operate("team set shop --default-purpose preview", "Default Purpose:  preview");
     let preview = job.cluster("preview").await;
     maps(preview).get("add-on").await.expect("the snapshot's object");
@@ -116,6 +120,7 @@ async fn plain_request_gets_the_snapshot_and_lifetime_of_the_teams_default_purpo
     assert_eq!(applied.data["spec"]["purposes"], json!(["preview"]));
     owner.can("create cluster base", "");
 
+    fixture.operate("delete snapshot add-ons -n garden-shop", "Purpose preview uses it");
     fixture.operate("team set shop --default-purpose none", "Default Purpose:  the platform's default");
     job.can("create cluster plain", "Created");
     assert_eq!(requests.get("plain").await.expect("the request").spec.base.purposes, ["mcp"]);

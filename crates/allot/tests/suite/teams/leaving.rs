@@ -121,6 +121,10 @@ async fn every_credential_ends_with_every_way_of_leaving() {
             Leaving::TeamDeletion => {}
             _ => assert!(listed.contains("allot access job ") && listed.contains("allot access own.bob "), "{listed}"),
         }
+        if leaving == Leaving::GroupRemoval {
+            fixture.operate(&format!("team remove {} --group {GROUP} --cascade", case.team), "AccessRequest garden-");
+            case.expect("after the cascade", |_| false).await;
+        }
         if membership == Membership::ThroughGroup && matches!(leaving, Leaving::Removal | Leaving::PlatformBlock) {
             case.check_block(leaving, platform).await;
         }

@@ -91,9 +91,36 @@ async fn guest_is_blocked_until_the_team_adds_them_and_only_operators_block_ever
     jane.can("team members shop", "Blocked users: invited:blog:guest");
     guest.cannot("unblock invited:blog:guest --team shop", "");
 
-    jane.can("team add shop --user invited:blog:guest --role viewer", "Lifted the block");
+    jane.cannot("unblock guest", "for your team, pass --team");
+    jane.can("unblock guest --team shop", "Lifted the block of user invited:blog:guest");
+    jane.can("team remove shop --user guest", "Removed");
+    jane.can("team add shop --user invited:blog:guest --role viewer", "their login belongs to team blog");
     guest.sees("get kubeconfig dev -n garden-shop", "--login").await;
     jane.cannot("unblock invited:blog:guest --team shop", "is not blocked in team shop");
+    fixture.member("twin", "--team shop");
+    fixture.operate("invite twin --team blog", "Invited");
+    fixture.operate_until("block twin", 1, "invited:blog:twin or invited:shop:twin").await;
     fixture.operate("block guest", "the login and invitations of team blog");
     wait_for_rejection(&at_home).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn second_removal_cascades_also_to_a_deleted_cluster_and_a_dry_run_refuses_like_the_first() {
+    external_in_soak!();
+    let fixture = Fixture::new().await;
+    let (owner, manager) =
+        (fixture.member("boss", "--team shop --role owner"), fixture.member("hr", "--team shop --role uam"));
+    let fay = fixture.member("fay", "--team shop");
+    fay.can("create cluster dev", "Created");
+    let of_job = client_from(&fay.can("share cluster dev --with job --static --write-kubeconfig -", "")).await;
+    let requests = Api::<ExtendedAccessRequest>::namespaced(client(&fay.kubeconfig()).await, "garden-shop");
+    create(&requests, job_access("waiting", "deleted")).await;
+
+    fay.cannot("team remove shop --user hr --dry-run", "does not allow this change");
+    manager.cannot("team remove shop --user fay --cascade", "ask an owner");
+    fay.can("whoami", "invited:shop:fay");
+    owner.can("team remove shop --user fay", "run this command again with --cascade");
+    assert_eq!(read(&of_job).await, 200);
+    owner.can("team remove shop --user fay --cascade", "AccessRequest garden-shop/waiting");
+    wait_for_rejection(&of_job).await;
 }
