@@ -21,6 +21,7 @@ use zeroize::Zeroizing;
 use crate::connection::PlatformClient;
 use crate::login::Login;
 use crate::scope::post_params;
+use crate::teams::namespace_of;
 use crate::wait::{self, WaitStatus};
 use crate::{blocks, errors};
 
@@ -91,8 +92,13 @@ impl Team<'_> {
     pub async fn add(&self, subject: &AccessSubject, role: &str) -> anyhow::Result<RoleChange> {
         let before = self.get().await?;
         let subject = resolve_for_grant(&before, subject);
-        let was_blocked = self.lift_block(&before, &subject).await?;
-        let after = self.update(|spec| self.render_role(spec, &subject, role)).await?;
+        let change = |spec: &ProjectSpec| self.render_role(spec, &subject, role);
+        // A refused change must leave the block. Admission would warn of a block that is about to be lifted.
+        let after = match self.is_blocked(&before, &subject).await {
+            true => self.patch_quietly(&PatchParams::default(), change).await?,
+            false => self.update(change).await?,
+        };
+        let was_blocked = self.lift_block(&after, &subject).await?;
         Ok(RoleChange { subject, before, after, was_blocked })
     }
 
@@ -123,18 +129,23 @@ impl Team<'_> {
 
     /// Removes the member with exactly this name. [`crate::offboarding`] also ends a person's other access.
     pub(crate) async fn remove(&self, subject: &AccessSubject) -> anyhow::Result<()> {
-        self.submit_removal(&PatchParams::default(), subject).await
+        // Admission warns that a login ends, which is the purpose of this write.
+        self.patch_quietly(&PatchParams::default(), |spec| self.render_removal(spec, subject)).await.map(drop)
     }
 
     /// Fails if the removal would.
     pub(crate) async fn check_removal(&self, subject: &AccessSubject) -> anyhow::Result<()> {
-        self.submit_removal(&PatchParams::default().dry_run(), subject).await
+        self.patch_quietly(&PatchParams::default().dry_run(), |spec| self.render_removal(spec, subject)).await.map(drop)
     }
 
-    async fn submit_removal(&self, params: &PatchParams, subject: &AccessSubject) -> anyhow::Result<()> {
-        // Admission warns that a login ends, which is the purpose of this write.
+    /// Drops the API server's warnings.
+    async fn patch_quietly(
+        &self,
+        params: &PatchParams,
+        change: impl Fn(&ProjectSpec) -> anyhow::Result<Value>,
+    ) -> anyhow::Result<ExtendedProject> {
         let platform = &self.platform.with_warnings(Box::new(|_| {}))?;
-        Team { platform, name: self.name }.patch(params, |spec| self.render_removal(spec, subject)).await.map(drop)
+        Team { platform, name: self.name }.patch(params, change).await
     }
 
     fn render_removal(&self, spec: &ProjectSpec, subject: &AccessSubject) -> anyhow::Result<Value> {
@@ -149,13 +160,16 @@ impl Team<'_> {
 
     /// A role would have no effect while the team blocks its user.
     async fn lift_block(&self, project: &ExtendedProject, subject: &AccessSubject) -> anyhow::Result<bool> {
-        let namespace = crate::teams::namespace_of(project);
-        // Without the right to list blocks, the change of the role fails too, or admission warns of the block.
-        let blocked = blocks::list(self.platform, &namespace).await.unwrap_or_default();
-        if subject.kind != SubjectKind::User || !blocked.contains(&subject.name) {
+        if !self.is_blocked(project, subject).await {
             return Ok(false);
         }
-        blocks::lift(self.platform, &namespace, &subject.name).await
+        blocks::lift(self.platform, &namespace_of(project), &subject.name).await
+    }
+
+    async fn is_blocked(&self, project: &ExtendedProject, subject: &AccessSubject) -> bool {
+        // Without the right to list blocks, the change of the role fails too, or admission warns of the block.
+        let blocked = blocks::list(self.platform, &namespace_of(project)).await.unwrap_or_default();
+        subject.kind == SubjectKind::User && blocked.contains(&subject.name)
     }
 
     /// Merges a patch into the Project's spec.

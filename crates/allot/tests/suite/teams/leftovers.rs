@@ -91,6 +91,7 @@ async fn guest_is_blocked_until_the_team_adds_them_and_only_operators_block_ever
     jane.can("team members shop", "Blocked users: invited:blog:guest");
     guest.cannot("unblock invited:blog:guest --team shop", "");
 
+    fixture.member("hr", "--team shop --role uam").cannot("team add shop --user invited:blog:guest --role owner", "");
     jane.cannot("unblock guest", "for your team, pass --team");
     jane.can("unblock guest --team shop", "Lifted the block of user invited:blog:guest");
     jane.can("team remove shop --user guest", "Removed");
