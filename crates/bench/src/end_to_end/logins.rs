@@ -74,6 +74,7 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
     let mut times = Vec::new();
     for number in 0..REMOVALS {
         let invitation = allot(&format!("invite leaver{number} --team shop {operator}"))?;
+        allot("logout --yes")?;
         allot(invitation.trim_start_matches("allot"))?;
         let kubeconfig = Kubeconfig::from_yaml(&allot("create cluster last --static --write-kubeconfig=-")?)?;
         let cluster = client(kubeconfig).await?;
