@@ -18,9 +18,10 @@ use allotment_controllers::providers::AdmissionCheck;
 use allotment_controllers::runtimes::logical::{SnapshotError, SnapshotInfo, SnapshotRequest, Snapshots};
 use allotment_core::requests::is_spare;
 use allotment_core::snapshots::signatures::copy_message;
+use allotment_machinery::object::Encoded;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_macros::async_impl;
-use allotment_store::{Entry, Expect, LockGuard, LockMode, Store, StoreError, Template, Tenant, Write};
+use allotment_store::{Entry, Expect, Key, LockGuard, LockMode, Store, StoreError, Template, Tenant, Write};
 use allotment_syncer::is_virtual;
 use futures::stream::{FuturesUnordered, TryStreamExt as _};
 use tokio::sync::{Notify, Semaphore};
@@ -41,6 +42,10 @@ const MAX_BATCH_OBJECTS: usize = 128;
 const MAX_BATCH_BYTES: usize = 2 << 20;
 /// Maximum batches in flight, which bounds the memory for rendered objects. Namespaces take turns, batch by batch.
 const MAX_BATCHES: usize = 4;
+/// Maximum attempts to write one object. A failure discards the whole base, so without retries a large snapshot would
+/// never finish on a store that fails now and then.
+const MAX_PUT_ATTEMPTS: usize = 3;
+const PUT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The snapshots in the store of an API server.
 #[derive(Debug)]
@@ -274,9 +279,24 @@ impl StoredSnapshots {
             let Entry { namespace, name, .. } = &**entry;
             SnapshotError::Unreadable(format!("{resource} {namespace}/{name} of the source is damaged; delete it"))
         })?;
-        let write = Write::Put { key: entry.key(base), expect: Expect::Absent, body };
-        let committed = self.store().commit(write).await.map_err(unavailable)?;
-        Ok(committed.entry.map(|stored| (entry.clone(), stored)))
+        let stored = self.create_with_retries(entry.key(base), body).await.map_err(unavailable)?;
+        Ok(stored.map(|stored| (entry.clone(), stored)))
+    }
+
+    async fn create_with_retries(&self, key: Key, body: Encoded) -> Result<Option<Arc<Entry>>, StoreError> {
+        let mut attempt = 1;
+        loop {
+            let write = Write::Put { key: key.clone(), expect: Expect::Absent, body: body.clone() };
+            match self.store().commit(write).await {
+                Ok(committed) => return Ok(committed.entry),
+                // The base started empty and has one writer, so an earlier attempt was applied without an answer.
+                Err(StoreError::Conflict { current: Some(stored) }) if attempt > 1 => return Ok(Some(stored)),
+                Err(StoreError::Unknown { .. } | StoreError::Unavailable { .. }) if attempt < MAX_PUT_ATTEMPTS => {}
+                Err(error) => return Err(error),
+            }
+            attempt += 1;
+            tokio::time::sleep(PUT_RETRY_DELAY).await;
+        }
     }
 }
 

@@ -3,7 +3,6 @@
 use allotment_apiserver::auth::{AccessConfig, GROUP_MASTERS, UserInfo};
 use allotment_apiserver::server::{TenantConfig, bootstrap_template};
 use allotment_core::quota::TenantLimits;
-use allotment_machinery::object::Encoded;
 use allotment_store::{Faults, Memory};
 use kube::client::Body;
 use serde_json::{Value, json};
@@ -209,4 +208,25 @@ async fn sweep_continues_after_busy_and_failing_namespaces() {
     store.set_faults(Faults::default());
     assert_eq!(snapshots.sweep_all().await.unwrap(), SWEEP_INTERVAL);
     assert!(store.bases().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn large_snapshot_finishes_although_some_writes_fail() {
+    let fixture = Fixture::new().await;
+    for index in 0..500 {
+        fixture.send("source", CONFIG_MAPS, json!({"metadata": {"name": format!("c{index}")}})).await;
+    }
+    let expected = fixture.take("without-faults").await.unwrap().objects;
+
+    fixture.store.set_faults(Faults { unavailable: 10, lost_requests: 10, lost_replies: 10, ..Faults::default() });
+    // The few steps around the objects can still fail, and the controller then starts again.
+    for _ in 0..5 {
+        if fixture.take("s").await.is_ok() {
+            break;
+        }
+    }
+    fixture.store.set_faults(Faults::default());
+
+    let info = fixture.snapshots.describe("s").await.unwrap().expect("the snapshot is finished");
+    assert_eq!(info.objects, expected);
 }
