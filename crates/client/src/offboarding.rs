@@ -53,6 +53,8 @@ pub struct Plan {
     is_known: bool,
     /// Whether the caller could search every namespace for leftovers.
     is_complete: bool,
+    /// Whether the subject is the caller, or one of their groups.
+    includes_caller: bool,
 }
 
 impl Plan {
@@ -178,7 +180,9 @@ impl Plan {
         if !is_known {
             reject_short_name(&known, &subject)?;
         }
+        let includes_caller = includes_caller(platform, &subject).await;
         let mut plan = Plan {
+            includes_caller,
             blocked_at: blocked.get(&subject.name).copied(),
             is_known,
             is_complete: true,
@@ -283,7 +287,7 @@ impl Plan {
             let namespace = access.namespace().unwrap_or_default();
             let name = access.name_any();
             let api = Api::<ExtendedAccessRequest>::namespaced(self.platform.client.clone(), &namespace);
-            while let Some(doubt) = revocation_doubt(api.get(&name).await) {
+            while let Some(doubt) = revocation_doubt(api.get(&name).await, self.includes_caller) {
                 if Instant::now() > deadline {
                     bail!(
                         "{} was removed, but AccessRequest {namespace}/{name} {doubt}; check that the controllers \
@@ -299,12 +303,13 @@ impl Plan {
 }
 
 /// Returns why a read of an AccessRequest does not show that its access has ended.
-fn revocation_doubt(read: kube::Result<ExtendedAccessRequest>) -> Option<String> {
+fn revocation_doubt(read: kube::Result<ExtendedAccessRequest>, has_removed_caller: bool) -> Option<String> {
     match read {
         Ok(access) if is_granted(&access) => Some("is still granted".to_owned()),
         Ok(_) => None,
+        Err(kube::Error::Api(status)) if status.code == 404 => None,
         // A caller who has removed themselves can no longer read it, and an invited one can no longer sign in.
-        Err(kube::Error::Api(status)) if matches!(status.code, 401 | 403 | 404) => None,
+        Err(kube::Error::Api(status)) if has_removed_caller && matches!(status.code, 401 | 403) => None,
         Err(error) => Some(format!("may still be granted: {}", errors::explain(&error))),
     }
 }
@@ -340,6 +345,13 @@ async fn is_caller(platform: &PlatformClient, user: &str) -> bool {
     sign_in::whoami(platform).await.is_ok_and(|caller| caller.username.as_deref() == Some(user))
 }
 
+async fn includes_caller(platform: &PlatformClient, subject: &AccessSubject) -> bool {
+    let Ok(caller) = sign_in::whoami(platform).await else { return false };
+    let name = caller.username.unwrap_or_default();
+    let groups = caller.groups.unwrap_or_default();
+    subject.includes(&name, &groups)
+}
+
 fn is_granted(access: &ExtendedAccessRequest) -> bool {
     access.status.as_ref().is_some_and(|status| status.status == Some(Verdict::Granted))
 }
@@ -361,15 +373,24 @@ fn describe_external_gap(block: &UserBlock) -> String {
 mod tests {
     use super::*;
 
+    fn doubt(code: u16, has_removed_caller: bool) -> Option<String> {
+        let status = kube::core::Status { code, message: "failure".to_owned(), ..Default::default() };
+        revocation_doubt(Err(kube::Error::Api(Box::new(status))), has_removed_caller)
+    }
+
     #[test]
     fn outage_is_no_proof_that_access_has_ended() {
-        let doubt = |code| {
-            let status = kube::core::Status { code, message: "failure".to_owned(), ..Default::default() };
-            revocation_doubt(Err(kube::Error::Api(Box::new(status))))
-        };
-        assert_eq!([doubt(401), doubt(403), doubt(404)], [None, None, None]);
+        assert_eq!(doubt(404, false), None);
         for code in [429, 500, 503] {
-            assert_eq!(doubt(code).as_deref(), Some("may still be granted: failure"));
+            assert_eq!(doubt(code, true).as_deref(), Some("may still be granted: failure"));
+        }
+    }
+
+    #[test]
+    fn refusal_is_proof_only_for_a_caller_who_has_removed_themselves() {
+        for code in [401, 403] {
+            assert_eq!(doubt(code, true), None);
+            assert!(doubt(code, false).is_some(), "{code}");
         }
     }
 }
