@@ -106,14 +106,17 @@ impl Holdings {
 
     /// Returns the access that ends when the subject leaves.
     pub(super) fn held_by(&self, subject: &AccessSubject) -> Vec<Held<'_>> {
+        let project = self.project.clone().map(ExtendedProject::fold);
+        let team = project.as_ref().map(Team::from);
         let mut held = Vec::new();
         for access in self.all_access().filter(|access| !access.is_denied()) {
             let Some(holder) = &access.holder else { continue };
             let what = format!("{} ({}/{})", access.target(), self.namespace, access.request.name_any());
             let revoked = Some(&access.request);
+            let rests_on_subject = |team: &Team| access.rests_on_group(team, holder, &subject.name);
             if holder == subject {
                 held.push(Held { description: format!("their access to {what}"), revoked });
-            } else if subject.kind == SubjectKind::Group && self.rests_on_group(access, holder, &subject.name) {
+            } else if subject.kind == SubjectKind::Group && team.as_ref().is_some_and(rests_on_subject) {
                 held.push(Held { description: format!("the access of {holder} to {what}"), revoked });
             } else if subject.kind == SubjectKind::User && access.has_signed_in(&subject.name) {
                 held.push(Held {
@@ -173,19 +176,6 @@ impl Holdings {
         }
         groups
     }
-
-    /// Returns whether a user's access ends because only this group gives them the role for it.
-    fn rests_on_group(&self, access: &Access, holder: &AccessSubject, group: &str) -> bool {
-        let Some(project) = self.project.clone().map(ExtendedProject::fold) else { return false };
-        let mut groups = known_groups(&access.folded, holder);
-        let was_in_group = groups.iter().any(|it| it == group);
-        groups.retain(|it| it != group);
-        let remaining = Team::from(&project).roles_of(&holder.name, &groups);
-        // Requesting one's own access needs more than receiving it.
-        let is_own = access.request.spec.base.requested_by.as_ref().is_some_and(|it| it.username == holder.name);
-        let is_still_covered = remaining.iter().any(|role| !is_own || is_admin(role) || *role == CREATOR);
-        was_in_group && access.is_for_member() && !is_still_covered
-    }
 }
 
 impl Access {
@@ -220,5 +210,17 @@ impl Access {
 
     pub(super) fn has_signed_in(&self, user: &str) -> bool {
         has_signed_in(&self.folded, user)
+    }
+
+    /// Returns whether a user's access ends because only this group gives them the role for it.
+    fn rests_on_group(&self, team: &Team, holder: &AccessSubject, group: &str) -> bool {
+        let mut groups = known_groups(&self.folded, holder);
+        let was_in_group = groups.iter().any(|it| it == group);
+        groups.retain(|it| it != group);
+        let remaining = team.roles_of(&holder.name, &groups);
+        // Requesting one's own access needs more than receiving it.
+        let is_own = self.request.spec.base.requested_by.as_ref().is_some_and(|it| it.username == holder.name);
+        let is_still_covered = remaining.iter().any(|role| !is_own || is_admin(role) || *role == CREATOR);
+        was_in_group && self.is_for_member() && !is_still_covered
     }
 }
