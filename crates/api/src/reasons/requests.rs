@@ -85,6 +85,7 @@ string_enums! {
         /// does not cover the cluster.
         NotAllowed,
         /// Denied: a rule exceeds the permission ceiling of the Cluster's Purposes. The message names the rule.
+        /// Also: `spec.roleRefs` is set, and the ceiling does not allow everything.
         ExceedsCeiling,
         /// Denied: the Cluster's profile does not support `spec.type`. The message lists the supported types.
         AccessTypeNotSupported,

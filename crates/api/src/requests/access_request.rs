@@ -41,7 +41,7 @@ pub struct AccessRequestSpec {
     /// The ClusterRequest whose Cluster to access. Exactly one of `clusterRef` and `requestRef` must be set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_ref: Option<ObjectRef>,
-    /// Requested permissions. The identity receives exactly these.
+    /// Requested permissions. The identity receives exactly these, and those of `roleRefs`.
     #[serde(default)]
     #[schemars(length(max = 64))]
     pub permissions: Vec<Permission>,
@@ -69,6 +69,47 @@ pub struct Permission {
     #[serde(default)]
     #[schemars(length(max = 64))]
     pub rules: Vec<PolicyRule>,
+}
+
+/// A role in the target cluster that an AccessRequest binds by name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct AccessRoleRef {
+    /// `Role` or `ClusterRole`.
+    pub kind: RoleKind,
+    /// Name of the role. It need not exist yet.
+    #[schemars(length(min = 1, max = 253))]
+    pub name: String,
+    /// Namespace in which the role applies. A Role needs one. Without it, a ClusterRole applies cluster-wide.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63))]
+    pub namespace: Option<String>,
+}
+
+/// The kind of a role: `Role` or `ClusterRole`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub enum RoleKind {
+    /// A role of one namespace.
+    Role,
+    /// A cluster-scoped role.
+    ClusterRole,
+}
+
+impl RoleKind {
+    /// Returns the string used in the API.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            RoleKind::Role => "Role",
+            RoleKind::ClusterRole => "ClusterRole",
+        }
+    }
+}
+
+impl std::fmt::Display for AccessRoleRef {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "{} {:?}", self.kind.as_str(), self.name)
+    }
 }
 
 /// Type of credential: a ServiceAccount token (`Token`, the default) or an OpenID Connect login (`OIDC`).

@@ -218,6 +218,11 @@ folding! {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct AccessExtensions {
+    /// Roles in the target cluster to bind by name, so that their later changes apply. A role can gain any permission,
+    /// so this needs a dedicated Cluster whose permission ceilings allow everything.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub role_refs: Vec<super::AccessRoleRef>,
     /// The GitOps tool that reads the Secret. The Secret gets that tool's keys and labels in addition to the usual
     /// ones. It needs the type `Token`, and the permission to create Secrets in this namespace. It cannot be changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -28,7 +28,8 @@ use crate::crds::{also_served_as_v1, crd, extended_crd};
 
 pub use access_policy::{AccessPolicy, AccessPolicySpec, PolicyPeer};
 pub use access_request::{
-    AccessInfo, AccessRequest, AccessRequestSpec, AccessRequestStatus, AccessType, Permission, RequestedBy, SecretRef,
+    AccessInfo, AccessRequest, AccessRequestSpec, AccessRequestStatus, AccessRoleRef, AccessType, Permission,
+    RequestedBy, RoleKind, SecretRef,
 };
 pub use cluster::{
     Cluster, ClusterCeiling, ClusterConfigRef, ClusterPhase, ClusterProviderRef, ClusterSpec, ClusterStatus, Leftover,
