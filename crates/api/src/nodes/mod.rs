@@ -13,9 +13,13 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use crate::crds::{crd, without_defaults};
 
 pub use extensions::{ExtendedNestedConfig, ExtendedNestedConfigSpec};
-pub use pool::{NodePool, NodePoolSpec, NodePoolStatus, NodeTaint, PoolAddOns, PoolNetwork, PoolTemplate};
+pub use pool::{
+    MachineSettings, NodePool, NodePoolSpec, NodePoolStatus, NodeTaint, PoolAddOns, PoolNetwork, PoolTemplate,
+};
 pub use scheduler::{NestedScheduler, NestedSchedulerSpec};
-pub use source::{ClusterApiSource, InfrastructureRef, LocalSource, MachineSource, ManualSource, SourceKind};
+pub use source::{
+    ClusterApiSource, InfrastructureRef, LocalSource, MachineSource, ManualSource, ProviderImage, SourceKind,
+};
 
 /// Returns the CRDs of this area, in installation order.
 pub fn crds() -> Vec<CustomResourceDefinition> {

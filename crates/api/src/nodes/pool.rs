@@ -63,6 +63,31 @@ pub struct PoolTemplate {
     /// The cluster's add-ons. All pools of a control plane that set this must agree.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub add_ons: Option<PoolAddOns>,
+    /// The values of the placeholders in `source.clusterAPI.machineFields`. A change replaces the machines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine: Option<MachineSettings>,
+}
+
+/// The machine type, image and root volume of a pool.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct MachineSettings {
+    /// The machine type, for `${MACHINE_TYPE}`.
+    #[serde(default, rename = "type", skip_serializing_if = "Option::is_none")]
+    pub type_: Option<String>,
+    /// Name of the image, for `${IMAGE_NAME}` and `${IMAGE_ID}`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image_name: Option<String>,
+    /// Version of the image, for `${IMAGE_VERSION}` and `${IMAGE_ID}`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image_version: Option<String>,
+    /// Type of the root volume, for `${VOLUME_TYPE}`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volume_type: Option<String>,
+    /// Size of the root volume, such as `50Gi`. `${VOLUME_SIZE_GIB}` rounds it up to whole GiB.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volume_size: Option<String>,
 }
 
 /// A taint of a Node.
@@ -142,7 +167,7 @@ pub struct NodePoolStatus {
     /// The generation that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// `Ready`, `UpToDate` and `AddOnsReady`, and further conditions for local nodes.
+    /// `Ready`, `UpToDate` and `AddOnsReady`, and further conditions that depend on the source.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions_schema")]
     pub conditions: Vec<Condition>,

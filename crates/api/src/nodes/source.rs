@@ -1,5 +1,7 @@
 //! The sources from which a NodePool gets its machines.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -52,6 +54,40 @@ pub struct ClusterApiSource {
     /// The template of the infrastructure cluster, if the provider needs one. It requires `templateNamespace`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_template: Option<InfrastructureRef>,
+    /// The fields that get a pool's values in its copy of the machine template. A key is a path below
+    /// `spec.template.spec`, such as `rootVolume.size`. A value is text with the placeholders `${MACHINE_TYPE}`,
+    /// `${IMAGE_NAME}`, `${IMAGE_VERSION}`, `${IMAGE_ID}`, `${VOLUME_TYPE}`, `${VOLUME_SIZE_GIB}`, `${CLUSTER_NAME}` and
+    /// `${KUBERNETES_VERSION}`. It requires `templateNamespace`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub machine_fields: BTreeMap<String, String>,
+    /// The values of `${IMAGE_ID}`. A pool gets the first entry that matches it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 1000))]
+    pub images: Vec<ProviderImage>,
+}
+
+/// The ID that an infrastructure provider has for a machine image.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct ProviderImage {
+    /// Name of the image.
+    #[schemars(length(min = 1, max = 253))]
+    pub name: String,
+    /// Version of the image, exactly as a pool names it. An entry without one matches the pools that name none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub version: Option<String>,
+    /// Version of the kubelet in the image, such as `1.36.3`. By default, the entry matches every version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub kubernetes_version: Option<String>,
+    /// The machine types that can run the image, such as those of one architecture. By default, all can.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub machine_types: Vec<String>,
+    /// The provider's ID, such as that of an AMI.
+    #[schemars(length(min = 1, max = 1024))]
+    pub id: String,
 }
 
 /// A reference to a template of an infrastructure provider.

@@ -27,7 +27,7 @@ pub struct ExtendedSeedSpec {
 #[non_exhaustive]
 pub struct SeedMachines {
     /// Where the machines come from. Set exactly one field. While the Seed hosts Shoots, only the machine and
-    /// bootstrap templates can change.
+    /// bootstrap templates, `machineFields` and `images` can change.
     pub source: MachineSource,
     /// The network of each Shoot.
     #[serde(default, skip_serializing_if = "Option::is_none")]

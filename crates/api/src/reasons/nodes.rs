@@ -29,6 +29,8 @@ string_enums! {
         NodesConnected,
         /// Since the local machines last started, their nodes have become ready, and each add-on runs or is reported to fail.
         Started,
+        /// Shoot or NodePool: the machines have the pools' machine types, images and volumes. It does not affect readiness.
+        MachineSettingsApplied,
     }
 
     /// Reasons for the conditions and Events of worker nodes.
@@ -59,7 +61,7 @@ string_enums! {
         WaitingForNodes,
         /// The version is newer than the API server's, or too old for it.
         VersionSkew,
-        /// Some nodes have another version than the pool.
+        /// Some nodes have another version or machine template than the pool.
         Outdated,
         /// The platform evicts the Pods of a node.
         Draining,
@@ -95,5 +97,17 @@ string_enums! {
         ImagePullFailed,
         /// Local nodes and their add-ons are starting without an error.
         Starting,
+        /// The Seed has local or manual machines, whose type, image and volume the platform does not choose.
+        FixedMachines,
+        /// No entry of `machineFields` has a placeholder for one of a pool's values.
+        NoPlaceholder,
+        /// An entry of `machineFields` needs a value that the pool does not set, such as the version of its image.
+        ValueMissing,
+        /// `images` has no ID for a pool's image. The pool keeps its machines.
+        ImageNotListed,
+        /// A pool's value is invalid, or the infrastructure provider rejects or drops it. The pool keeps its machines.
+        ValueRejected,
+        /// The Seed runs its own controllers, from a release that does not support `machineFields`.
+        SeedOutdated,
     }
 }
