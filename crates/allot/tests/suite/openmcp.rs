@@ -219,9 +219,11 @@ async fn provider_has_the_limits_of_a_tenant() {
     let within = json!({"token": {"permissions": [{"rules": ceiling}]}});
     access.request_access("admin", json!({"token": {"roleRefs": role("cluster-admin")}})).await;
     access.wait("admin", "Denied", "ExceedsCeiling").await;
-    access.request_access("people", json!({"oidc": {"issuer": "https://id.invalid", "clientID": "a"}})).await;
+    let untrusted = json!({"name": "people", "issuer": "https://id.invalid", "clientID": "a", "roleBindings": []});
+    access.request_access("people", json!({"oidc": untrusted})).await;
     access.wait("people", "Denied", "IssuerNotTrusted").await;
-    access.request_access("verbless", json!({"token": {"permissions": [{"rules": [{"resources": ["a"]}]}]}})).await;
+    let verbless = json!([{"resources": ["a"], "verbs": []}]);
+    access.request_access("verbless", json!({"token": {"permissions": [{"rules": verbless}]}})).await;
     access.wait("verbless", "Denied", "verbs").await;
     let foreign = Objects::new(&admin, "AccessRequest", "other");
     foreign.request_access("foreign", within.clone()).await;
