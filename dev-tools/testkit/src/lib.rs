@@ -19,6 +19,7 @@ pub mod issuer;
 mod known_differences;
 pub mod kubernetes;
 pub mod neighbor;
+pub mod openmcp;
 pub mod payload;
 pub mod platform;
 pub mod ports;
