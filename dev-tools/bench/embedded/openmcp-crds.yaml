@@ -1,1 +1,0 @@
-../../../examples/openmcp/crds.yaml
