@@ -13,6 +13,7 @@ mod date;
 mod digest;
 mod lifecycle;
 pub(crate) mod limits;
+mod maintenance;
 mod namespaced_cloud_profile;
 mod private_cloud_profile;
 mod schemas;
@@ -25,7 +26,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 
-use crate::crds::{accepting_exported_status, crd, without_defaults};
+use crate::crds::{accepting_exported_status, crd, extended_crd, without_defaults};
 
 pub use amount::Amount;
 pub use cached::{CachedNamespacedProfile, CachedProfile, CachedStatus};
@@ -38,6 +39,9 @@ pub use cloud_profile::{
 pub use date::Date;
 pub use digest::Digest;
 pub use lifecycle::{Lifecycle, LifecycleStage};
+pub use maintenance::{
+    ExtendedCloudProfile, ExtendedCloudProfileSpec, MAINTENANCE_DEFAULTS, MAINTENANCE_REQUESTED, OPERATION_ANNOTATION,
+};
 pub use namespaced_cloud_profile::{
     NamespacedCloudProfile, NamespacedCloudProfileSpec, NamespacedCloudProfileStatus, NamespacedParent,
 };
@@ -66,7 +70,8 @@ pub const REMOVED_VERSIONS: &str = "allotment.dev/removed-versions";
 pub const REMOVE_EXPIRED_VERSIONS: &str = "allotment.dev/remove-expired-versions";
 /// CloudProfile annotation. If `"true"`, admission accepts updates that invalidate private profiles.
 pub const ACCEPT_CHILD_ERRORS: &str = "allotment.dev/accept-child-errors";
-/// CloudProfile annotation. If `"true"`, the platform upgrades Shoots according to their `spec.maintenance`.
+/// CloudProfile annotation. If `"true"`, the platform upgrades the Kubernetes version of Shoots according to their
+/// `spec.maintenance`.
 pub const AUTOMATIC_UPGRADES: &str = "allotment.dev/automatic-upgrades";
 /// Finalizer that blocks the deletion of a profile while it has dependents. Every profile has it from creation, because
 /// admission rejects new dependents only once deletion has started.
@@ -82,7 +87,8 @@ pub type Other = BTreeMap<String, serde_json::Value>;
 
 /// Returns the CRDs of this area, in installation order. An external API server may already serve these kinds.
 pub fn crds() -> Vec<CustomResourceDefinition> {
-    let [profile, shoot] = [crd::<CloudProfile>(), crd::<Shoot>()].map(accepting_exported_status);
+    let profile = accepting_exported_status(extended_crd::<CloudProfile, ExtendedCloudProfile>());
+    let shoot = accepting_exported_status(crd::<Shoot>());
     [profile, crd::<PrivateCloudProfile>(), crd::<NamespacedCloudProfile>(), shoot].map(without_defaults).into()
 }
 

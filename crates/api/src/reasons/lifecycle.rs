@@ -48,4 +48,32 @@ string_enums! {
         /// Denied: the cluster in `spec.undelete` is gone, or today's rules do not permit it. The message says which.
         NotUndeletable,
     }
+
+    /// Values of `status.conditions[].type` for the maintenance of a Shoot. Each change also causes an Event.
+    MaintenanceCondition [non_exhaustive] {
+        /// The machine image version of a worker pool has expired. Present from 14 days before that.
+        MachineImageExpired,
+        /// The maintenance settings and the operation `maintain` are valid. Present only when false.
+        MaintenanceValid,
+    }
+
+    /// Reasons for those conditions, and for the Events of a Shoot's maintenance.
+    MaintenanceReason [non_exhaustive] {
+        /// A pool's image version expires soon. Raise it, or extend it in a private profile.
+        MachineImageExpiresSoon,
+        /// A pool's image version has expired. Raise it.
+        MachineImageExpired,
+        /// The platform has raised a pool's image version, which replaces its machines.
+        MachineImageUpdated,
+        /// The Shoot gets no maintenance until you correct the field that the message names.
+        InvalidMaintenance,
+        /// The time window still applies, but is shorter than 30 minutes or longer than 6 hours. Change it.
+        WindowOutsideLimits,
+        /// The operation `maintain` comes from an earlier release or an export. Remove it, and add it again to run it.
+        OperationNotConfirmed,
+        /// The operation `maintain` changed nothing. The message says why.
+        MaintenanceSkipped,
+        /// The API server rejected the new versions. The message says why.
+        MaintenanceFailed,
+    }
 }

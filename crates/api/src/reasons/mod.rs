@@ -72,7 +72,7 @@ pub use common::{AdmissionReason, ConditionType, EventReason};
 pub use controlplanes::{ControlPlanePhase, ControlPlaneReason};
 pub use delivery::DeliveryReason;
 pub use hosts::{HostCondition, HostReason, NetworkPolicyMode};
-pub use lifecycle::{LifecycleCondition, LifecycleReason};
+pub use lifecycle::{LifecycleCondition, LifecycleReason, MaintenanceCondition, MaintenanceReason};
 pub use lifetimes::LifetimeReason;
 pub use nodes::{NodeCondition, NodeReason};
 pub use placement::{
