@@ -6,7 +6,7 @@ use allotment_api::names::ACCESS_NAMESPACE;
 use allotment_apiserver::server::{AdmissionGuard, AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::Controllers;
-use allotment_core::access::OBJECT_PREFIX;
+use allotment_core::access::uid_in_object_name;
 use allotment_macros::async_impl;
 
 use crate::controllers::CurrentControllers;
@@ -41,7 +41,7 @@ impl InProcessAdmission for AccessDrift {
         if is_own || !is_change || request.dry_run || request.tenant.is_platform() {
             return Ok(None);
         }
-        let Some(uid) = request.name.strip_prefix(OBJECT_PREFIX).map(str::to_owned) else { return Ok(None) };
+        let Some(uid) = uid_in_object_name(request.name).map(str::to_owned) else { return Ok(None) };
         let Some(controllers) = self.0.get() else { return Ok(None) };
         Ok(Some(Box::new(PendingCheck { controllers, uid })))
     }

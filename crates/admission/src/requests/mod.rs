@@ -10,6 +10,7 @@ mod report;
 mod request;
 mod requested_by;
 mod review;
+mod role_refs;
 mod selectors;
 mod subjects;
 mod traits;

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use allotment_api::names::{ALL_FINDINGS, MAX_REQUESTS_PER_NAMESPACE, OPERATOR_CREATED, UNLIMITED};
 use allotment_api::requests::{
-    AccessPolicySpec, AccessRequest, AccessRequestSpec, CeilingRule, CeilingScope, ClusterProviderSpec,
-    ClusterRequestSpec, ClusterSpec, ExtendedClusterRequest, Permission, Profile, PurposeSpec, TraitEquivalenceSpec,
+    AccessPolicySpec, AccessRequestSpec, CeilingRule, CeilingScope, ClusterProviderSpec, ClusterRequestSpec,
+    ClusterSpec, ExtendedAccessRequest, ExtendedClusterRequest, Permission, Profile, PurposeSpec, TraitEquivalenceSpec,
 };
 use allotment_core::access::{DENY_NODE_PORTS, exceeded_ceiling};
 use allotment_core::providers::PackageRef;
@@ -67,6 +67,7 @@ pub(crate) fn check(request: &Request<'_>, object: &Value, snapshot: Option<&Sna
         }
         "AccessRequest" => {
             with_spec(object, report, access_request);
+            with_spec(object, report, super::role_refs::check);
             super::subjects::check(object, request.old_object, report);
             report.warnings.extend(snapshot.and_then(|snapshot| preview_access(request, object, snapshot)));
         }
@@ -446,7 +447,7 @@ fn preview_access(request: &Request<'_>, object: &Value, snapshot: &Snapshot) ->
     if !request.dry_run || request.operation != Operation::Update {
         return None;
     }
-    let cause = exceeded_ceiling(snapshot, &AccessRequest::deserialize(object).ok()?, request.now)?;
+    let cause = exceeded_ceiling(snapshot, &ExtendedAccessRequest::deserialize(object).ok()?.fold(), request.now)?;
     Some(format!("would be denied: ExceedsCeiling: {cause}"))
 }
 

@@ -43,12 +43,14 @@ pub(super) fn add_format(
     secret.data.get_or_insert_default().extend(entries);
 }
 
-/// Returns the entries that depend on `spec.permissions`. If `namespaces` is empty, Argo CD watches the whole cluster.
+/// Returns the entries that depend on the permissions. If `namespaces` is empty, Argo CD watches the whole cluster.
 pub(super) fn scope(request: &AccessRequest) -> Vec<(&'static str, String)> {
-    if AccessExtensions::of(request).secret_format != Some(SecretFormat::ArgoCd) {
+    let extensions = AccessExtensions::of(request);
+    if extensions.secret_format != Some(SecretFormat::ArgoCd) {
         return Vec::new();
     }
     let mut namespaces: BTreeSet<_> = request.spec.permissions.iter().map(|it| it.namespace.as_deref()).collect();
+    namespaces.extend(extensions.role_refs.iter().map(|role| role.namespace.as_deref()));
     let is_cluster_wide = namespaces.remove(&None);
     let namespaces: Vec<&str> = namespaces.into_iter().flatten().collect();
     vec![("namespaces", namespaces.join(",")), ("clusterResources", is_cluster_wide.to_string())]

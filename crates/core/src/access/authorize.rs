@@ -13,6 +13,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use super::method::{AccessMethod, select_method};
 use super::plan::TargetCluster;
 use super::reserved_rules::{creator_groups, is_open_to};
+use super::role_refs;
 use super::sign_ins::{account_users, suspension_time};
 use super::status::is_approved;
 use crate::api_groups::{CRD_RESOURCE, Holdings};
@@ -97,6 +98,7 @@ pub(crate) fn authorize(snapshot: &Snapshot, request: &AccessRequest, now: Times
     check_ceilings(snapshot, request, cluster, &prefix)?;
     let is_active = annotation(request, names::LIVE_IN) == Some(uid.as_str());
     let method = select_method(snapshot, request, cluster, &prefix, is_active)?;
+    role_refs::check(snapshot, request, cluster, &method)?;
     // Access that an earlier version approved continues until its spec changes.
     let was_approved = is_active && is_approved(request);
     let is_delegated = matches!(method, AccessMethod::Provider(_));
@@ -238,12 +240,15 @@ fn check_access_policies(snapshot: &Snapshot, request: &AccessRequest, reference
         .map(|(_, policy)| policy.as_ref())
         .filter(|policy| policy_applies(snapshot, policy, own_namespace, &target.name))
         .collect();
-    for permission in &request.spec.permissions {
+    let find_missing = |permission: &Permission| {
         // A cluster-wide permission of a policy also covers each namespace.
         let in_scope = |allowed: &&Permission| allowed.namespace.is_none() || allowed.namespace == permission.namespace;
         let allowed = policies.iter().flat_map(|policy| &policy.spec.permissions).filter(in_scope);
         let permitted: Vec<PolicyRule> = allowed.flat_map(|allowed| allowed.rules.iter().map(rule)).collect();
-        if let Some(missing) = first_uncovered(&permitted, permission) {
+        first_uncovered(&permitted, permission)
+    };
+    for permission in &request.spec.permissions {
+        if let Some(missing) = find_missing(permission) {
             let message = format!(
                 "no AccessPolicy in namespace {:?} allows namespace {own_namespace:?} to request {missing}; ask the \
                  target's owner to add or extend one",
@@ -252,7 +257,19 @@ fn check_access_policies(snapshot: &Snapshot, request: &AccessRequest, reference
             return Err(Refused::new(AccessReason::NotAllowed, message));
         }
     }
-    // A request without permissions passes the loop, but still yields a credential.
+    for role in &snapshot.extensions.access.of(request).role_refs {
+        if find_missing(&full_access(role.namespace.clone())).is_some() {
+            let message = format!(
+                "{}, but no AccessPolicy in namespace {:?} allows namespace {own_namespace:?} everything; {}, or ask \
+                 the target's owner to add or extend one",
+                role_refs::risk(role),
+                target.namespace,
+                role_refs::LIST_RULES
+            );
+            return Err(Refused::new(AccessReason::NotAllowed, message));
+        }
+    }
+    // A request without permissions passes the loops, but still yields a credential.
     if policies.is_empty() {
         let message = format!(
             "no AccessPolicy in namespace {:?} allows access from namespace {own_namespace:?}; ask the target's \
@@ -355,9 +372,7 @@ fn check_ceilings(
 
 /// Returns a Purpose whose ceiling keeps a user in `groups` from some resources of a dedicated Cluster.
 pub(crate) fn withholding_full_access(snapshot: &Snapshot, cluster: &Cluster, groups: &[String]) -> Option<String> {
-    let all = || vec!["*".to_owned()];
-    let everything = ApiRule { api_groups: Some(all()), resources: Some(all()), verbs: all(), ..ApiRule::default() };
-    let permission = Permission { namespace: None, rules: vec![everything] };
+    let permission = full_access(None);
     for ClusterCeiling { purpose, rules } in ceilings_of(snapshot, cluster) {
         let open = rules.iter().filter(|rule| is_open_to(rule, groups));
         let permitted: Vec<PolicyRule> = open.map(ceiling_rule).collect();
@@ -366,6 +381,13 @@ pub(crate) fn withholding_full_access(snapshot: &Snapshot, cluster: &Cluster, gr
         }
     }
     None
+}
+
+/// Returns the permission for all resources of a namespace, or of the cluster.
+fn full_access(namespace: Option<String>) -> Permission {
+    let all = || vec!["*".to_owned()];
+    let everything = ApiRule { api_groups: Some(all()), resources: Some(all()), verbs: all(), ..ApiRule::default() };
+    Permission { namespace, rules: vec![everything] }
 }
 
 /// Lists the rules of a ceiling that the requester can use, and counts those that do not fit in a message.

@@ -194,7 +194,7 @@ fn existing_user(observed: &AccessObserved<'_>, allowed: &Allowed, state: &Remot
     let name = match remote_objects::sole_user(state) {
         Some(name) => name,
         // Without permissions there are no bindings, and no user name is needed.
-        None if observed.request.spec.permissions.is_empty() => String::new(),
+        None if !remote_objects::needs_bindings(observed.request) => String::new(),
         None => return None,
     };
     Some(OidcUser {
@@ -307,7 +307,7 @@ fn report_granted(
     let again = next_check(observed.now, secret_deadline(secret, ttl_end(request)));
     // Without permissions there is no binding, so the status names no user.
     let user = match user {
-        Some(user) if !request.spec.permissions.is_empty() => Some(user.name.as_str()),
+        Some(user) if remote_objects::needs_bindings(request) => Some(user.name.as_str()),
         _ => None,
     };
     let access = access_info(request, secret, &allowed.target);

@@ -30,6 +30,7 @@ pub mod released;
 mod remote_objects;
 pub mod reserved_rules;
 mod revocation;
+mod role_refs;
 mod secret_reader;
 mod sign_ins;
 mod status;
@@ -52,7 +53,7 @@ pub use plan::{
     RemoteObservation, RemoteState, TargetCluster,
 };
 pub use rbac_isolation::ClusterScopedWrite;
-pub use remote_objects::OBJECT_PREFIX;
+pub use remote_objects::{OBJECT_PREFIX, uid_in_object_name};
 
 /// The rules for the access of people.
 #[doc(hidden)]

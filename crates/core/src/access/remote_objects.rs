@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::names;
-use allotment_api::requests::AccessRequest;
+use allotment_api::requests::{AccessExtensions, AccessRequest, Extensions as _};
 use allotment_fields::Fields as _;
 use allotment_machinery::rbac::{PolicyRule, compact, uncovered};
 use k8s_openapi::api::rbac::v1::PolicyRule as ApiRule;
@@ -25,12 +25,21 @@ const RBAC: &str = "rbac.authorization.k8s.io/v1";
 #[doc(hidden)]
 pub const OBJECT_PREFIX: &str = "access-";
 
+/// The separator before the role in the name of a binding for `spec.roleRefs`. A UID does not contain it.
+const ROLE_SEPARATOR: char = ':';
+
 /// The end of a ServiceAccount's epoch while it loses permissions.
 const LOWERING: &str = "-lowering";
 
-/// Returns the name shared by all of an AccessRequest's objects in the target cluster.
+/// Returns the name of an AccessRequest's objects in the target cluster. The bindings for `spec.roleRefs` add a suffix.
 pub(crate) fn object_name(uid: &str) -> String {
     format!("{OBJECT_PREFIX}{uid}")
+}
+
+/// Returns the UID of the AccessRequest that an object in a target cluster is named after.
+#[doc(hidden)]
+pub fn uid_in_object_name(name: &str) -> Option<&str> {
+    name.strip_prefix(OBJECT_PREFIX)?.split(ROLE_SEPARATOR).next()
 }
 
 /// Returns the key of an AccessRequest's ServiceAccount.
@@ -51,15 +60,24 @@ pub(crate) enum Subject<'a> {
 
 /// Returns the namespaces to observe: the requested ones and the ServiceAccount's.
 pub(crate) fn namespaces(request: &AccessRequest) -> BTreeSet<String> {
-    let requested = request.spec.permissions.iter().filter_map(|permission| permission.namespace.clone());
-    requested.chain([names::ACCESS_NAMESPACE.to_owned()]).collect()
+    requested_namespaces(request).chain([names::ACCESS_NAMESPACE.to_owned()]).collect()
+}
+
+fn requested_namespaces(request: &AccessRequest) -> impl Iterator<Item = String> {
+    let of_rules = request.spec.permissions.iter().filter_map(|permission| permission.namespace.clone());
+    let of_roles = AccessExtensions::of(request).role_refs.into_iter().filter_map(|role| role.namespace);
+    of_rules.chain(of_roles)
+}
+
+/// Returns whether the request asks for any rules or roles.
+pub(crate) fn needs_bindings(request: &AccessRequest) -> bool {
+    !request.spec.permissions.is_empty() || !AccessExtensions::of(request).role_refs.is_empty()
 }
 
 /// Returns a requested namespace that does not exist and must not be created.
 pub(crate) fn missing_namespace(request: &AccessRequest, allowed: &Allowed, state: &RemoteState) -> Option<String> {
     let can_create = |namespace: &str| allowed.dedicated || owns(&allowed.prefix, namespace);
-    let mut requested = request.spec.permissions.iter().filter_map(|permission| permission.namespace.as_ref());
-    requested.find(|name| !state.namespaces.contains(*name) && !can_create(name)).cloned()
+    requested_namespaces(request).find(|name| !state.namespaces.contains(name) && !can_create(name))
 }
 
 /// Returns the desired objects, excluding namespaces.
@@ -99,6 +117,18 @@ pub(crate) fn desired(request: &AccessRequest, uid: &str, subject: Subject<'_>) 
         objects.push(json!({
             "apiVersion": RBAC, "kind": binding, "metadata": metadata(namespace),
             "roleRef": { "apiGroup": "rbac.authorization.k8s.io", "kind": role, "name": name },
+            "subjects": [subject],
+        }));
+    }
+    for role in AccessExtensions::of(request).role_refs {
+        let binding = if role.namespace.is_some() { "RoleBinding" } else { "ClusterRoleBinding" };
+        let kind = role.kind.as_str();
+        let mut metadata = metadata(role.namespace.as_deref());
+        // The name does not depend on the position in the list, so that an edit leaves the other bindings alone.
+        metadata.set("name", format!("{name}{ROLE_SEPARATOR}{kind}{ROLE_SEPARATOR}{}", role.name));
+        objects.push(json!({
+            "apiVersion": RBAC, "kind": binding, "metadata": metadata,
+            "roleRef": { "apiGroup": "rbac.authorization.k8s.io", "kind": kind, "name": role.name },
             "subjects": [subject],
         }));
     }
@@ -225,7 +255,9 @@ impl<'a> Difference<'a> {
     }
 
     fn loses_rules(&self) -> bool {
-        !self.narrowed.is_empty() || self.obsolete.iter().any(|object| !rules(object).is_empty())
+        // The rules of a role that is bound by name are unknown, so the loss of its binding always counts.
+        let gives_rules = |object: &&Value| binds_named_role(object) || !rules(object).is_empty();
+        !self.narrowed.is_empty() || self.obsolete.iter().any(gives_rules)
     }
 }
 
@@ -236,7 +268,7 @@ fn new_namespaces(request: &AccessRequest, uid: &str, subject: Subject<'_>, stat
         let is_needed = match subject {
             Subject::ServiceAccount | Subject::Personal(_) => true,
             // An OIDC user needs no namespace for a ServiceAccount.
-            Subject::User(_) => request.spec.permissions.iter().any(|it| it.namespace.as_ref() == Some(&name)),
+            Subject::User(_) => requested_namespaces(request).any(|requested| requested == name),
         };
         if !is_needed || state.namespaces.contains(&name) {
             continue;
@@ -328,6 +360,11 @@ fn with_epoch(account: &Value, epoch: String) -> Value {
 
 fn is_binding(object: &Value) -> bool {
     matches!(object.text("kind"), "RoleBinding" | "ClusterRoleBinding")
+}
+
+/// Returns whether the object is a binding for an entry of `spec.roleRefs`.
+fn binds_named_role(object: &Value) -> bool {
+    is_binding(object) && object.text("metadata.name").contains(ROLE_SEPARATOR)
 }
 
 fn rules(object: &Value) -> Vec<PolicyRule> {

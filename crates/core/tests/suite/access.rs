@@ -8,6 +8,7 @@ mod fixture;
 mod lifetimes;
 mod oidc;
 mod prefix_ownership;
+mod role_refs;
 
 use allotment_api::reasons::AccessReason;
 use allotment_core::access::prefix_policy::table;

@@ -26,6 +26,9 @@ use serde_json::{Value, json};
 use crate::admission_key::AdmissionKey;
 
 pub(crate) const ACCESS_REQUESTS: &str = "accessrequests";
+/// Annotation with the signature of an AccessRequest's `spec.roleRefs`. It is separate from the request's own
+/// signature, which the last release must be able to verify.
+pub(super) const ROLE_REFS_SIGNATURE: &str = "allotment.dev/role-refs-signature";
 /// The signed kinds in Gardener's API group.
 pub(crate) const SIGNED_KINDS: [SignedKind; 6] = [
     (catalog::API_VERSION, "projects", "Project", "the owner, members, invitations, quota or toleration whitelist"),
@@ -150,6 +153,12 @@ pub(super) fn message_of(resource: &str, namespace: &str, object: &Value) -> Opt
 pub(crate) fn is_signed(key: &AdmissionKey, resource: &str, object: &Value) -> bool {
     let signature = object.entry("metadata.annotations", ADMISSION_SIGNATURE).unwrap_or_default();
     let namespace = object.text("metadata.namespace");
+    if let Some(text) = role_refs_message_of(resource, namespace, object) {
+        let signature = object.entry("metadata.annotations", ROLE_REFS_SIGNATURE).unwrap_or_default();
+        if !key.mac.verify(&text, signature) {
+            return false;
+        }
+    }
     let prefix = object.text("metadata.generateName");
     let verify =
         |object: &Value| message_of(resource, namespace, object).is_none_or(|text| key.mac.verify(&text, signature));
@@ -174,7 +183,13 @@ pub(crate) fn was_admitted(key: &AdmissionKey, request: &AccessRequest) -> bool 
     let namespace = request.metadata.namespace.as_deref().unwrap_or_default();
     let annotations = request.annotations();
     let verify = |text: Option<String>, signature: &str| text.is_some_and(|text| key.mac.verify(&text, signature));
-    let text = extended_message(namespace, &request.spec, &AccessExtensions::of(request));
+    let extensions = AccessExtensions::of(request);
+    if let Some(text) = role_refs_message(namespace, &request.spec, &extensions)
+        && !annotations.get(ROLE_REFS_SIGNATURE).is_some_and(|signature| key.mac.verify(&text, signature))
+    {
+        return false;
+    }
+    let text = extended_message(namespace, &request.spec, &extensions);
     annotations.get(ADMISSION_SIGNATURE).is_some_and(|it| verify(text, it))
         && annotations
             .get(MAY_USE_LOCAL_NODES)
@@ -185,6 +200,28 @@ pub(crate) fn was_admitted(key: &AdmissionKey, request: &AccessRequest) -> bool 
 /// signature, which replicas of an earlier version must be able to verify.
 pub(super) fn local_nodes_message(namespace: &str, spec: &AccessRequestSpec) -> Option<String> {
     Some(format!("local-nodes/{}", message(namespace, spec)?))
+}
+
+/// Returns the text that [`ROLE_REFS_SIGNATURE`] signs, if the object is an AccessRequest with `spec.roleRefs`.
+pub(super) fn role_refs_message_of(resource: &str, namespace: &str, object: &Value) -> Option<String> {
+    if resource != ACCESS_REQUESTS || object.list("spec.roleRefs").is_empty() {
+        return None;
+    }
+    let spec = object.field("spec");
+    role_refs_message(
+        namespace,
+        &AccessRequestSpec::deserialize(spec).ok()?,
+        &AccessExtensions::deserialize(spec).ok()?,
+    )
+}
+
+fn role_refs_message(namespace: &str, spec: &AccessRequestSpec, extensions: &AccessExtensions) -> Option<String> {
+    if extensions.role_refs.is_empty() {
+        return None;
+    }
+    let mut fields = json!([extensions.role_refs, extensions.subject]);
+    fields.sort_all_objects();
+    Some(format!("role-refs/{}/{fields}", message(namespace, spec)?))
 }
 
 pub(super) fn predates(key: &AdmissionKey, created: Timestamp) -> bool {
@@ -243,6 +280,24 @@ mod tests {
             marked.annotations_mut().insert(MAY_USE_LOCAL_NODES.to_owned(), mark);
             assert_eq!(was_admitted(&key, &marked), expected);
         }
+    }
+
+    #[test]
+    fn role_refs_need_their_own_signature() {
+        let key = key();
+        let signature = key.mac.sign(&message("team", &request(0, "team", "dev", "").spec).unwrap());
+        let bound = |name: &str| {
+            AccessExtensions::deserialize(&json!({"roleRefs": [{"kind": "ClusterRole", "name": name}]})).unwrap()
+        };
+        let mut access = request(101, "team", "dev", &signature);
+        bound("reader").attach(&mut access.metadata);
+        assert!(!was_admitted(&key, &access));
+
+        let text = role_refs_message("team", &access.spec, &bound("reader")).unwrap();
+        access.annotations_mut().insert(ROLE_REFS_SIGNATURE.to_owned(), key.mac.sign(&text));
+        assert!(was_admitted(&key, &access));
+        bound("cluster-admin").attach(&mut access.metadata);
+        assert!(!was_admitted(&key, &access));
     }
 
     #[test]

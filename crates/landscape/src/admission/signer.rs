@@ -19,8 +19,8 @@ use super::context::Context;
 use super::local_nodes::changes_spec;
 use super::lookup::{LookupError, Permission, is_allowed, with_timeout};
 use super::signatures::{
-    ACCESS_REQUESTS, LOCAL_NODE_KINDS, SIGNED_KINDS, is_enforced, is_local_node_resource, is_signed, message_of,
-    predates, signed_fields,
+    ACCESS_REQUESTS, LOCAL_NODE_KINDS, ROLE_REFS_SIGNATURE, SIGNED_KINDS, is_enforced, is_local_node_resource,
+    is_signed, message_of, predates, role_refs_message_of, signed_fields,
 };
 use crate::admission_key::{AdmissionKey, CurrentKey};
 
@@ -68,6 +68,7 @@ impl InProcessAdmission for Signer {
         }
         let message = |object: &serde_json::Value| message_of(request.resource, request.namespace, object);
         let Some(text) = message(&new) else { return Ok(Vec::new()) };
+        let role_refs = role_refs_message_of(request.resource, request.namespace, &new);
         let needs_review = match (request.operation, request.resource) {
             (AdmissionOperation::Create, ACCESS_REQUESTS) => false,
             // This webhook has already removed the mark if the author of the spec lacks the verb.
@@ -79,7 +80,10 @@ impl InProcessAdmission for Signer {
             (AdmissionOperation::Create, resource) => {
                 signed_fields(resource, &new) != signed_fields(resource, &serde_json::Value::Null)
             }
-            _ => message(&old).as_ref() != Some(&text),
+            _ => {
+                let old_role_refs = role_refs_message_of(request.resource, request.namespace, &old);
+                message(&old).as_ref() != Some(&text) || old_role_refs != role_refs
+            }
         };
         // The validating webhook denies such a write with the cause, but it may be the missing one.
         let is_own = self.context.config.platform_users.contains(&request.user.name);
@@ -90,6 +94,9 @@ impl InProcessAdmission for Signer {
             let mut annotations: Map =
                 metadata.get("annotations").and_then(Value::as_object).cloned().unwrap_or_default();
             annotations.insert(ADMISSION_SIGNATURE, key.mac.sign(&text));
+            if let Some(text) = role_refs {
+                annotations.insert(ROLE_REFS_SIGNATURE, key.mac.sign(&text));
+            }
             metadata.insert("annotations", Value::Object(annotations));
         }
         Ok(Vec::new())
