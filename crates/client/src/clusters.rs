@@ -162,7 +162,7 @@ impl Related {
         let own = user.map_or(key.clone(), |user| own_access::token_name(&key, user));
         let access = self.access.get(&own).filter(|access| refers_to(access, request)).and_then(|access| {
             match is_granted(access) {
-                true => Some(roles::name_of(&access.spec.base.permissions, &prefix).to_owned()),
+                true => Some(roles::name_of_access(access, &prefix).to_owned()),
                 false => access.status.as_ref().map(|status| status.reason.clone()),
             }
         });

@@ -190,6 +190,8 @@ impl RoleAccess<'_> {
             desired.spec.extensions.clone_from(&existing.spec.extensions);
             if self.role.is_none() {
                 spec.permissions.clone_from(&existing.spec.base.permissions);
+            } else {
+                desired.spec.extensions.role_refs.clear();
             }
             if self.ttl.is_none() {
                 spec.ttl = requested_ttl(&existing).map(str::to_owned);
@@ -203,7 +205,7 @@ impl RoleAccess<'_> {
             return self.update(scope, &existing, spec).await;
         }
         // The caller becomes the requester, and may have a higher ceiling than the author of these permissions.
-        if !is_obsolete && self.role.is_none() && roles::name_of(&spec.permissions, prefix) == "custom" {
+        if !is_obsolete && self.role.is_none() && roles::role_of_access(&existing, prefix).is_none() {
             return Err(self.custom_permissions_error(scope));
         }
         scope.delete(&existing).await?;
@@ -233,6 +235,10 @@ impl RoleAccess<'_> {
         let mut patch = json!({});
         if desired.permissions != existing.spec.base.permissions {
             patch["spec"]["permissions"] = json!(desired.permissions);
+        }
+        // A role replaces all permissions, also those of roles that are bound by name.
+        if self.role.is_some() && !existing.spec.extensions.role_refs.is_empty() {
+            patch["spec"]["roleRefs"] = json!(null);
         }
         if let Some(ttl) = self.ttl.filter(|_| desired.ttl.as_deref() != requested_ttl(existing)) {
             let (total, requested) = match ttl {
@@ -285,7 +291,7 @@ struct DeniedChange(String);
 
 impl Granted {
     pub fn role(&self) -> &'static str {
-        roles::name_of(&self.access.spec.base.permissions, &self.grant.spec.prefix)
+        roles::name_of_access(&self.access, &self.grant.spec.prefix)
     }
 
     /// Returns the earlier AccessRequest, if it had ended and this one replaces it.
@@ -295,8 +301,7 @@ impl Granted {
 
     /// Returns whether the command changed the access to a role that may have fewer permissions.
     pub fn is_lowered(&self) -> bool {
-        let role =
-            |access: &ExtendedAccessRequest| roles::role_of(&access.spec.base.permissions, &self.grant.spec.prefix);
+        let role = |access: &ExtendedAccessRequest| roles::role_of_access(access, &self.grant.spec.prefix);
         let previous = self.previous.as_ref().filter(|previous| previous.uid() == self.access.uid());
         previous.zip(role(&self.access)).is_some_and(|(previous, new)| role(previous).is_none_or(|old| new < old))
     }

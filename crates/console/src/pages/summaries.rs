@@ -155,7 +155,9 @@ impl Cached for AccessRow {
         let target = |target: &ObjectRef| resolve(target, access.namespace());
         let spec = &access.spec.base;
         let status = access.status.clone().unwrap_or_default();
-        let namespaces: Vec<_> = spec.permissions.iter().map(|permission| permission.namespace.clone()).collect();
+        let of_rules = spec.permissions.iter().map(|permission| permission.namespace.clone());
+        let of_roles = access.spec.extensions.role_refs.iter().map(|role| role.namespace.clone());
+        let namespaces: Vec<_> = of_rules.chain(of_roles).collect();
         // On a shared Cluster, a default role applies in the namespace `PREFIX-default`.
         let prefix = namespaces.iter().flatten().find_map(|namespace| namespace.strip_suffix("default"));
         let has_expired = status.reason == AccessReason::Expired.as_str();
@@ -169,7 +171,7 @@ impl Cached for AccessRow {
             requested_by: spec.requested_by.as_ref().map(|user| user.username.clone()).unwrap_or_default(),
             subject: access.spec.extensions.subject.clone(),
             holder: holder_of(&access.clone().fold(), access.spec.extensions.subject.as_ref()),
-            role: roles::name_of(&spec.permissions, prefix.unwrap_or_default()),
+            role: roles::name_of_access(&access, prefix.unwrap_or_default()),
             namespaces,
             state: match access.metadata.deletion_timestamp {
                 Some(_) => "Revoking",
