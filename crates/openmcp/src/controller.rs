@@ -15,11 +15,12 @@ use http::HeaderValue;
 use kube::api::{DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions, Request};
 use kube::client::Body;
 use kube::runtime::watcher::{Config, Event};
-use kube::{Api, Client, Resource as _};
+use kube::{Api, Client, Resource as _, ResourceExt as _};
 use tokio::sync::Notify;
 use tracing::{info, warn};
 
 use crate::kind::Kind;
+use crate::mapping;
 use crate::names::{MANAGED_LABEL, TENANT};
 use crate::settings::Settings;
 use crate::state::{Node, State, is_relevant};
@@ -47,6 +48,12 @@ pub fn start(tasks: &Tasks, client: &Client, env: &Env, settings: Settings) {
         throttle: LogThrottle::default(),
     });
     for kind in Kind::ALL {
+        if kind == Kind::Namespace && !provider.settings.maps_by_label() {
+            // No decision reads this cache, so it is complete while it is empty.
+            provider.apply_event(kind, Event::Init);
+            provider.apply_event(kind, Event::InitDone);
+            continue;
+        }
         tasks.spawn(provider.clone().watch(kind));
     }
     let workers = tasks.clone();
@@ -106,7 +113,7 @@ impl Provider {
                 format!("{MANAGED_LABEL}={}", self.settings.provider)
             }
             Kind::NativeSecret => ACCESS_REQUEST.to_owned(),
-            Kind::Profile | Kind::Cluster | Kind::Access | Kind::Purpose => String::new(),
+            Kind::Profile | Kind::Cluster | Kind::Access | Kind::Purpose | Kind::Namespace => String::new(),
         };
         let api = Api::<DynamicObject>::all_with(self.platform.clone(), &kind.resource());
         let mut events = watch_events(api, Config::default().labels(&labels));
@@ -173,6 +180,19 @@ impl Provider {
         translate::decide(&input, kind, key)
     }
 
+    /// Returns whether `write` would give the Cluster at `key` to a team that its namespace's labels no longer select.
+    async fn uses_stale_labels(&self, key: &ObjectKey, write: &Write) -> Result<bool, kube::Error> {
+        // Only this write is final: a cluster never moves to another team.
+        let chooses_team = write.kind == Kind::NativeRequest && matches!(write.action, Action::Create(_));
+        if !chooses_team || !self.settings.maps_by_label() {
+            return Ok(false);
+        }
+        let namespaces = Api::<DynamicObject>::all_with(self.platform.clone(), &Kind::Namespace.resource());
+        let namespace = namespaces.get(&key.namespace).await?;
+        let current = mapping::select(&self.settings.namespaces, &key.namespace, namespace.labels());
+        Ok(current != Ok(write.key.namespace.as_str()))
+    }
+
     /// Sends a write and caches its result, so that the next decision sees it.
     async fn apply(&self, write: &Write) -> Result<(), kube::Error> {
         let written = self.send(write).await?;
@@ -234,6 +254,9 @@ impl Reconcile for Controller {
                 Plan::Done(None) => return Ok(Next::Change),
                 Plan::Done(Some(time)) => return Ok(Next::After(provider.env.until(time))),
             };
+            if provider.uses_stale_labels(key, &write).await? {
+                break;
+            }
             // A decision that plans a rejected write again cannot report it, so a second rejection is an error.
             let is_repeated = rejections.iter().any(|rejection| rejection.concerns(&write));
             match provider.apply(&write).await {

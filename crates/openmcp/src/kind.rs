@@ -14,18 +14,21 @@ pub(crate) enum Kind {
     /// The Secret that the provider delivers for an [`Kind::Access`].
     Secret,
     Purpose,
+    /// It is watched only if a mapping has a label.
+    Namespace,
     NativeRequest,
     NativeAccess,
     NativeSecret,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Kind; 8] = [
+    pub(crate) const ALL: [Kind; 9] = [
         Kind::Profile,
         Kind::Cluster,
         Kind::Access,
         Kind::Secret,
         Kind::Purpose,
+        Kind::Namespace,
         Kind::NativeRequest,
         Kind::NativeAccess,
         Kind::NativeSecret,
@@ -38,6 +41,7 @@ impl Kind {
             Kind::Access | Kind::NativeAccess => "AccessRequest",
             Kind::Secret | Kind::NativeSecret => "Secret",
             Kind::Purpose => "Purpose",
+            Kind::Namespace => "Namespace",
             Kind::NativeRequest => "ClusterRequest",
         }
     }
@@ -45,7 +49,7 @@ impl Kind {
     pub(crate) fn api_version(self) -> &'static str {
         match self {
             Kind::Profile | Kind::Cluster | Kind::Access => OPENMCP_API_VERSION,
-            Kind::Secret | Kind::NativeSecret => "v1",
+            Kind::Secret | Kind::NativeSecret | Kind::Namespace => "v1",
             Kind::Purpose | Kind::NativeRequest | Kind::NativeAccess => API_VERSION,
         }
     }

@@ -5,6 +5,7 @@
 
 mod controller;
 mod kind;
+mod mapping;
 mod names;
 mod settings;
 mod state;
@@ -12,4 +13,5 @@ mod translate;
 mod views;
 
 pub use controller::start;
-pub use settings::{Claims, Issuer, NamespaceMapping, Settings};
+pub use mapping::NamespaceMapping;
+pub use settings::{Claims, Issuer, Settings};

@@ -21,6 +21,10 @@ pub(crate) const PROVIDER_LABEL: &str = "clusters.openmcp.cloud/provider";
 pub(crate) const PROFILE_LABEL: &str = "clusters.openmcp.cloud/profile";
 pub(crate) const VERSION_LABEL: &str = "clusters.openmcp.cloud/k8sversion";
 pub(crate) const INFO_ANNOTATION: &str = "clusters.openmcp.cloud/providerinfo";
+/// Label on OpenMCP's objects: the controller that wrote them.
+pub(crate) const MANAGED_BY_LABEL: &str = "openmcp.cloud/managed-by";
+/// The value of [`MANAGED_BY_LABEL`] on the AccessRequests of a ControlPlane.
+pub(crate) const CONTROL_PLANE_CONTROLLER: &str = "ManagedControlPlane";
 pub(crate) const OPERATION_ANNOTATION: &str = "openmcp.cloud/operation";
 
 /// Maximum characters of an OpenMCP object's name in a native name. The longest native name is then a DNS label.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use allotment_controllers::framework::{Change, ObjectCache};
 use allotment_core::write::ObjectKey;
+use kube::ResourceExt as _;
 use kube::api::DynamicObject;
 
 use crate::kind::Kind;
@@ -73,13 +74,33 @@ impl State {
             // A profile outlasts its Purpose only while a Cluster uses it.
             Kind::Cluster if has_other_parent => parents.into_iter().chain([node]).collect(),
             Kind::Profile | Kind::Cluster | Kind::Access | Kind::Purpose => vec![node],
+            Kind::Namespace => self.relabeled(change),
             Kind::Secret | Kind::NativeRequest | Kind::NativeAccess => parents,
             // Its parent is a native AccessRequest, whose own parent is the OpenMCP object.
             Kind::NativeSecret => parents.iter().filter_map(|access| self.parent_of(access)).collect(),
         };
-        let dependents = self.dependents(kind, &affected);
-        affected.extend(dependents);
+        if kind != Kind::Cluster || concerns_access(change) {
+            let dependents = self.dependents(kind, &affected);
+            affected.extend(dependents);
+        }
+        if kind == Kind::Access {
+            affected.extend(reporting_clusters(change));
+        }
         affected
+    }
+
+    /// Returns the OpenMCP objects in a namespace whose labels have changed.
+    fn relabeled(&self, change: &Change<DynamicObject>) -> Vec<Node> {
+        let mut nodes = Vec::new();
+        if change.before.as_ref().map(|it| it.labels()) == change.after.as_ref().map(|it| it.labels()) {
+            return nodes;
+        }
+        for kind in [Kind::Cluster, Kind::Access] {
+            for (key, _) in self.caches[kind as usize].in_namespace(&change.key.name) {
+                nodes.push(Node { kind, key: key.clone() });
+            }
+        }
+        nodes
     }
 
     fn parent_of(&self, node: &Node) -> Option<Node> {
@@ -104,15 +125,36 @@ impl State {
     }
 }
 
+/// Returns whether the change of a Cluster can change the decisions for its AccessRequests.
+///
+/// A shared Cluster gets a finalizer for each user, so reconciling all of them each time would take quadratic time.
+fn concerns_access(change: &Change<DynamicObject>) -> bool {
+    let (Some(before), Some(after)) = (&change.before, &change.after) else { return true };
+    Cluster(before).recorded_request() != Cluster(after).recorded_request()
+}
+
+/// Returns the Clusters that report the denial of an AccessRequest, before or after its change.
+fn reporting_clusters(change: &Change<DynamicObject>) -> Vec<Node> {
+    let mut clusters = Vec::new();
+    for access in change.before.iter().chain(&change.after) {
+        let access = Access(access);
+        if access.control_plane_denial().is_some() {
+            clusters.extend(access.cluster().map(|key| Node { kind: Kind::Cluster, key }));
+        }
+    }
+    clusters
+}
+
 /// Returns whether the provider caches the object. It ignores native objects that it has not caused.
 pub(crate) fn is_relevant(kind: Kind, object: &DynamicObject) -> bool {
-    matches!(kind, Kind::Profile | Kind::Cluster | Kind::Access | Kind::Purpose) || parent(kind, object).is_some()
+    matches!(kind, Kind::Profile | Kind::Cluster | Kind::Access | Kind::Purpose | Kind::Namespace)
+        || parent(kind, object).is_some()
 }
 
 /// Returns the object that this one refers to, or was created for.
 fn parent(kind: Kind, object: &DynamicObject) -> Option<Node> {
     match kind {
-        Kind::Profile | Kind::Purpose => None,
+        Kind::Profile | Kind::Purpose | Kind::Namespace => None,
         Kind::Cluster => Some(Node { kind: Kind::Profile, key: ObjectKey::cluster_wide(Cluster(object).profile()) }),
         Kind::Access => Some(Node { kind: Kind::Cluster, key: Access(object).cluster()? }),
         Kind::Secret => Some(Node { kind: Kind::Access, key: first_owner(object)? }),

@@ -8,8 +8,9 @@ use super::namespace;
 /// OpenMCP settings shared by `allot up` and `allot controllers`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct OpenMcpFlags {
-    /// Serve OpenMCP's Clusters and AccessRequests in namespace FROM through requests in namespace TO. FROM can end in
-    /// `*`. Repeatable, and the first match applies
+    /// Serve OpenMCP's Clusters and AccessRequests in namespace FROM through requests in namespace TO. FROM is NAME, or
+    /// `NAME[KEY=VALUE]` to require a label of the namespace. NAME and VALUE can end in `*`. Repeatable, and the first
+    /// match applies
     #[arg(long, value_name = "FROM=TO")]
     openmcp_namespace: Vec<NamespaceMapping>,
     /// Name of this cluster provider in OpenMCP [default: allotment]

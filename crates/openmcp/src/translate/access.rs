@@ -8,7 +8,7 @@ use super::grants::{self, Grants};
 use super::native::Owner;
 use super::plan::{Input, Step, ensure_metadata, remove_finalizer};
 use super::status::{Output, Problem, Report, ensure_status};
-use super::{cluster, native, secret};
+use super::{cluster, namespaces, native, secret};
 use crate::kind::Kind;
 use crate::views::{Access, Cluster, NativeAccess, NativeRequest, Status, has_finalizer, is_terminating};
 
@@ -143,21 +143,24 @@ fn secret_data(
 }
 
 fn target<'a>(input: &Input<'a>, key: &ObjectKey, access: Access<'_>) -> Result<Target<'a>, Problem> {
-    let map = |namespace: &str| input.settings.map(namespace).ok_or_else(|| Problem::not_mapped(namespace));
-    let namespace = map(&key.namespace)?;
+    let mut namespace = namespaces::map(input, &key.namespace)?;
     let Some(cluster_key) = access.cluster() else {
         let message = "spec.clusterRef is not set; set it, or wait until openmcp-operator resolves spec.requestRef";
         return Err(Problem::new("ClusterNotFound", message.to_owned()));
     };
     // The Cluster can be in another namespace, which the provider must serve too.
-    map(&cluster_key.namespace)?;
+    namespaces::map(input, &cluster_key.namespace)?;
     let Some(cluster) = input.state.get(Kind::Cluster, &cluster_key).map(Cluster) else {
         return Err(Problem::new("ClusterNotFound", format!("spec.clusterRef: Cluster {cluster_key} does not exist")));
     };
-    match native::request_of(input, cluster) {
-        Some(request) if !is_terminating(request.0) => Ok(Target { namespace, cluster: cluster_key, request }),
-        _ => Err(Problem::new("ClusterNotReady", format!("Cluster {cluster_key} is not ready; see its conditions"))),
+    let Some(request) = native::request_of(input, cluster).filter(|request| !is_terminating(request.0)) else {
+        return Err(Problem::new("ClusterNotReady", format!("Cluster {cluster_key} is not ready; see its conditions")));
+    };
+    // A cluster stays with its team when a label or a mapping changes, and so does the access from its own namespace.
+    if cluster_key.namespace == key.namespace {
+        namespace = request.namespace();
     }
+    Ok(Target { namespace, cluster: cluster_key, request })
 }
 
 /// Deletes the native AccessRequests and the Secret. Returns whether the identities no longer exist.

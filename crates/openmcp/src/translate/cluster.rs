@@ -8,12 +8,12 @@ use serde_json::{Value, json};
 
 use super::native::{self, Grant, Owner};
 use super::plan::{Input, Step, create, delete, ensure_metadata, patch, remove_finalizer};
-use super::profile;
-use super::status::{Output, Problem, Report, ensure_status};
+use super::status::{ClusterOutput, Output, Problem, Report, ensure_status};
+use super::{namespaces, profile};
 use crate::kind::Kind;
 use crate::names::{INFO_ANNOTATION, PROVIDER_LABEL, REQUEST_ANNOTATION, VERSION_LABEL, native_name};
 use crate::views::{
-    Cluster, NativeAccess, NativeRequest, Secret, Status, has_finalizer, is_terminating, other_finalizers,
+    Access, Cluster, NativeAccess, NativeRequest, Secret, Status, has_finalizer, is_terminating, other_finalizers,
 };
 
 /// The result of serving a Cluster that is not terminating.
@@ -25,6 +25,8 @@ struct Outcome {
     applied: Option<Problem>,
     /// The URL of the API server.
     host: Option<String>,
+    /// The message of `Ready=True`.
+    notice: Option<String>,
 }
 
 pub(super) fn decide(input: &Input<'_>, key: &ObjectKey, cluster: Option<Cluster<'_>>) -> Step {
@@ -40,23 +42,30 @@ pub(super) fn decide(input: &Input<'_>, key: &ObjectKey, cluster: Option<Cluster
 
     let request = native::request_of(input, cluster);
     ensure_labels(input, cluster, request)?;
-    let outcome = match (input.settings.map(&key.namespace), request) {
-        (None, _) => {
+    let outcome = match (namespaces::map(input, &key.namespace), request) {
+        (Err(problem), _) => {
             native::revoke(input, Kind::Cluster, key)?;
-            Outcome { ready: Some(Problem::not_mapped(&key.namespace)), ..Outcome::default() }
+            Outcome { ready: Some(problem), ..Outcome::default() }
         }
-        (Some(namespace), None) => {
+        (Ok(namespace), None) => {
             native::revoke(input, Kind::Cluster, key)?;
             let problem = create_request(input, key, cluster, namespace, purpose)?;
             Outcome { ready: Some(problem), ..Outcome::default() }
         }
-        (Some(_), Some(request)) => serve(input, key, cluster, request, purpose)?,
+        (Ok(namespace), Some(request)) => {
+            let outcome = serve(input, key, cluster, request, purpose)?;
+            Outcome { notice: describe_earlier_team(request, namespace), ..outcome }
+        }
     };
 
     let ready = outcome.ready;
     let applied = outcome.applied.or_else(|| ignored_configs(cluster));
     let phase = if ready.is_none() && applied.is_none() { "Ready" } else { "Progressing" };
-    let output = Output::Endpoints(render_endpoints(outcome.host.as_deref()));
+    let output = Output::Cluster(ClusterOutput {
+        endpoints: render_endpoints(outcome.host.as_deref()),
+        denial: access_denial(input, key, cluster),
+        notice: outcome.notice,
+    });
     ensure_status(input, Kind::Cluster, cluster.0, Report { phase, ready, applied, output })
 }
 
@@ -80,15 +89,46 @@ fn serve(
     let applied = ensure_spec(input, cluster, request, purpose)?;
 
     // Only a Secret tells a tenant the cluster's address, so the provider requests access without permissions.
-    let namespace = request.0.metadata.namespace.as_deref().unwrap_or_default();
-    let owner = Owner { kind: Kind::Cluster, object: cluster.0, namespace, request: request.key() };
+    let owner =
+        Owner { kind: Kind::Cluster, object: cluster.0, namespace: request.namespace(), request: request.key() };
     let access = native::ensure_access(input, &owner, &[Grant::default()])?;
     let endpoint = endpoint(input, key);
     let host = endpoint.as_ref().ok().and_then(|secret| secret.decoded(HOST));
 
     // Each of the three waits for the one before it, so the first problem is the cause.
     let ready = native::problem(Kind::NativeRequest, request.0).or(access.err()).or(endpoint.err());
-    Ok(Outcome { ready, applied, host })
+    Ok(Outcome { ready, applied, host, notice: None })
+}
+
+/// Says that the request is not in the namespace `mapped`, which the current labels and mappings select.
+fn describe_earlier_team(request: NativeRequest<'_>, mapped: &str) -> Option<String> {
+    let actual = request.namespace();
+    if actual == mapped {
+        return None;
+    }
+    Some(format!(
+        "the cluster stays in namespace {actual:?}, although the mapping now selects {mapped:?}; to get a new, empty \
+         cluster there, re-create the Cluster or its ControlPlane"
+    ))
+}
+
+/// Returns why an AccessRequest of the Cluster's ControlPlane is denied.
+///
+/// The ControlPlane's author cannot read the AccessRequest, but the ControlPlane repeats its Cluster's conditions.
+fn access_denial(input: &Input<'_>, key: &ObjectKey, cluster: Cluster<'_>) -> Option<Problem> {
+    // A false condition keeps a ControlPlane from becoming ready, so the requests of others must not cause one.
+    if cluster.is_shared() {
+        return None;
+    }
+    for access in input.state.children(Kind::Cluster, key, Kind::Access) {
+        let access_key = ObjectKey::of(&access.metadata);
+        if access_key.namespace == key.namespace
+            && let Some(cause) = Access(access).control_plane_denial()
+        {
+            return Some(native::quote(&format!("AccessRequest {access_key} is denied"), cause));
+        }
+    }
+    None
 }
 
 fn ignored_configs(cluster: Cluster<'_>) -> Option<Problem> {
@@ -193,8 +233,8 @@ fn decide_deletion(input: &Input<'_>, key: &ObjectKey, cluster: Cluster<'_>) -> 
         return Ok(());
     }
     let report = |problem: Option<Problem>, endpoints: Value| {
-        let report =
-            Report { phase: "Terminating", ready: problem, applied: None, output: Output::Endpoints(endpoints) };
+        let output = Output::Cluster(ClusterOutput { endpoints, ..ClusterOutput::default() });
+        let report = Report { phase: "Terminating", ready: problem, applied: None, output };
         ensure_status(input, Kind::Cluster, cluster.0, report)
     };
 

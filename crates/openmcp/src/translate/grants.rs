@@ -1,6 +1,9 @@
-//! Translates the `token` or `oidc` of an AccessRequest to subjects and rules. Native requests list rules instead of
-//! roles, so that permission ceilings can be checked.
+//! Translates the `token` or `oidc` of an AccessRequest to subjects, rules and roles.
+//!
+//! A role whose rules are known becomes those rules, so that it can fit under a permission ceiling. Any other role is
+//! bound by name.
 
+use allotment_api::reasons::AccessReason;
 use allotment_fields::Fields as _;
 use allotment_machinery::duration::Duration;
 use k8s_openapi::api::rbac::v1::PolicyRule;
@@ -67,8 +70,7 @@ fn for_token(settings: &Settings, token: &TokenConfig) -> Result<Grants, Problem
         add_permission(&mut grant, &role.namespace, &role.rules);
     }
     for (index, reference) in token.role_refs.iter().enumerate() {
-        let rules = resolve(settings, &token.permissions, reference, &format!("spec.token.roleRefs[{index}]"))?;
-        add_permission(&mut grant, &reference.namespace, rules);
+        add_role(&mut grant, settings, &token.permissions, reference, &format!("spec.token.roleRefs[{index}]"))?;
     }
     let mut ignored = Vec::from_iter(ignored_creation_switch("spec.token.permissions", &token.permissions));
     if let Some(index) = token.permissions.iter().position(|role| !role.name.is_empty()) {
@@ -88,8 +90,7 @@ fn for_oidc(settings: &Settings, oidc: &OidcConfig) -> Result<Grants, Problem> {
             let subject = platform_subject(issuer, oidc, subject, &format!("{path}.subjects[{index}]"))?;
             let grant = grant_for(&mut grants, subject)?;
             for (index, reference) in binding.role_refs.iter().enumerate() {
-                let rules = resolve(settings, &oidc.roles, reference, &format!("{path}.roleRefs[{index}]"))?;
-                add_permission(grant, &reference.namespace, rules);
+                add_role(grant, settings, &oidc.roles, reference, &format!("{path}.roleRefs[{index}]"))?;
             }
         }
     }
@@ -105,7 +106,7 @@ fn grant_for(grants: &mut Vec<Grant>, subject: Value) -> Result<&mut Grant, Prob
     if position == MAX_SUBJECTS {
         return Err(invalid(format!("spec.oidc.roleBindings has over {MAX_SUBJECTS} subjects; bind a group")));
     }
-    grants.push(Grant { subject, permissions: Vec::new() });
+    grants.push(Grant { subject, ..Grant::default() });
     Ok(&mut grants[position])
 }
 
@@ -196,31 +197,49 @@ impl<'a> Naming<'a> {
     }
 }
 
-/// Returns the rules of a role that the request defines, or of a default ClusterRole.
-fn resolve<'a>(
-    settings: &'a Settings,
-    roles: &'a [Role],
+/// Adds the role that `reference` names to a grant. The request defines the `roles`.
+fn add_role(
+    grant: &mut Grant,
+    settings: &Settings,
+    roles: &[Role],
     reference: &Reference,
     path: &str,
-) -> Result<&'a [PolicyRule], Problem> {
+) -> Result<(), Problem> {
     let Reference { kind, name, namespace } = reference;
     let is_cluster_role = namespace.is_empty();
     let expected_kind = if is_cluster_role { "ClusterRole" } else { "Role" };
     if kind != expected_kind {
         return Err(invalid(format!("{path}: use the kind Role with a namespace, or ClusterRole without one")));
     }
+    if name.is_empty() {
+        return Err(invalid(format!("{path}.name is empty; name a role")));
+    }
     if let Some(role) = roles.iter().find(|role| role.name == *name && role.namespace == *namespace) {
-        return Ok(&role.rules);
+        add_permission(grant, namespace, &role.rules);
+        return Ok(());
     }
     if is_cluster_role && let Some(rules) = settings.cluster_roles.get(name) {
-        return Ok(rules);
+        add_permission(grant, namespace, rules);
+        return Ok(());
+    }
+    let mut role = json!({"kind": kind, "name": name});
+    if !is_cluster_role {
+        role.set("namespace", namespace.as_str());
+    }
+    if !grant.role_refs.contains(&role) {
+        grant.role_refs.push(role);
+    }
+    Ok(())
+}
+
+/// Adds the alternatives that OpenMCP's users have, if a ceiling has denied a grant with roles that are bound by name.
+pub(super) fn explain_roles(settings: &Settings, grant: &Grant, problem: Problem) -> Problem {
+    if grant.role_refs.is_empty() || problem.reason != AccessReason::ExceedsCeiling.as_str() {
+        return problem;
     }
     let known = Vec::from_iter(settings.cluster_roles.keys().map(String::as_str)).join(", ");
-    let message = format!(
-        "{path}: the platform cannot check {kind} {name:?} against a permission ceiling; list its rules in the \
-         request, or refer to one of the ClusterRoles {known}"
-    );
-    Err(Problem::denial("RoleNotSupported", message))
+    let message = format!("{}; the ClusterRoles {known} need only their own rules in the ceiling", problem.message);
+    Problem::denial("RoleNotSupported", message)
 }
 
 fn add_permission(grant: &mut Grant, namespace: &str, rules: &[PolicyRule]) {

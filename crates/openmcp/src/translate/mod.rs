@@ -3,6 +3,7 @@
 mod access;
 mod cluster;
 mod grants;
+mod namespaces;
 mod native;
 mod plan;
 mod profile;

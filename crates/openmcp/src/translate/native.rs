@@ -7,6 +7,7 @@ use allotment_pki::login::digest;
 use kube::api::DynamicObject;
 use serde_json::{Value, json};
 
+use super::grants::explain_roles;
 use super::plan::{Input, Step, create, delete, patch};
 use super::status::Problem;
 use crate::kind::Kind;
@@ -19,6 +20,7 @@ pub(super) struct Grant {
     /// The native `spec.subject`, or null.
     pub(super) subject: Value,
     pub(super) permissions: Vec<Value>,
+    pub(super) role_refs: Vec<Value>,
 }
 
 /// An OpenMCP object that needs access, and the place of its native AccessRequests.
@@ -90,7 +92,7 @@ pub(super) fn ensure_access<'a>(
             problems.push(Problem::rejected(rejection));
         }
         if let Some(access) = existing {
-            problems.extend(problem(Kind::NativeAccess, access.0));
+            problems.extend(problem(Kind::NativeAccess, access.0).map(|it| explain_roles(input.settings, grant, it)));
             granted.push(access);
         }
     }
@@ -108,10 +110,15 @@ pub(super) fn ensure_access<'a>(
 }
 
 fn ensure_permissions(access: NativeAccess<'_>, grant: &Grant) -> Step {
-    if is_terminating(access.0) || access.permissions() == grant.permissions {
+    let is_current = access.permissions() == grant.permissions && access.role_refs() == grant.role_refs;
+    if is_terminating(access.0) || is_current {
         return Ok(());
     }
-    patch(Kind::NativeAccess, access.0, json!({"spec": {"permissions": grant.permissions}}))
+    patch(
+        Kind::NativeAccess,
+        access.0,
+        json!({"spec": {"permissions": grant.permissions, "roleRefs": grant.role_refs}}),
+    )
 }
 
 fn create_access(input: &Input<'_>, owner: &Owner<'_>, key: &ObjectKey, grant: &Grant) -> Step {
@@ -120,6 +127,9 @@ fn create_access(input: &Input<'_>, owner: &Owner<'_>, key: &ObjectKey, grant: &
         "requestRef": {"name": owner.request.name, "namespace": owner.request.namespace},
     });
     spec.set("subject", grant.subject.clone());
+    if !grant.role_refs.is_empty() {
+        spec.set("roleRefs", grant.role_refs.clone());
+    }
     create(Kind::NativeAccess, key, render(input, owner.kind, &owner.key(), spec))
 }
 

@@ -37,14 +37,6 @@ impl Problem {
         Problem::new("FieldIgnored", message)
     }
 
-    pub(super) fn not_mapped(namespace: &str) -> Self {
-        let message = format!(
-            "the provider does not serve namespace {namespace:?}; ask an operator to pass \
-             --openmcp-namespace {namespace}=TO together with the existing mappings"
-        );
-        Problem::new("NamespaceNotMapped", message)
-    }
-
     pub(super) fn rejected(Rejection { write, code, message }: &Rejection) -> Self {
         let fix = match code {
             403 if write.kind != Kind::Secret => {
@@ -72,10 +64,20 @@ pub(super) struct Report<'a> {
     pub(super) output: Output,
 }
 
-/// The status field that only one kind has. Null removes the field.
+/// The part of the status that only one kind has. Null removes a field.
 pub(super) enum Output {
-    Endpoints(Value),
+    Cluster(ClusterOutput),
     SecretRef(Value),
+}
+
+/// The part of the status that only a Cluster has.
+#[derive(Default)]
+pub(super) struct ClusterOutput {
+    pub(super) endpoints: Value,
+    /// The cause of `AccessAccepted=False`.
+    pub(super) denial: Option<Problem>,
+    /// The message of `Ready=True`.
+    pub(super) notice: Option<String>,
 }
 
 /// Writes the status, and keeps the conditions of other controllers.
@@ -83,17 +85,29 @@ pub(super) fn ensure_status(input: &Input<'_>, kind: Kind, object: &DynamicObjec
     let stored = Status(object);
     let generation = object.metadata.generation.unwrap_or_default();
     let mut conditions = stored.conditions().to_vec();
-    set_condition(&mut conditions, render_condition("Ready", report.ready, generation, input.now));
-    set_condition(&mut conditions, render_condition("SpecApplied", report.applied, generation, input.now));
+    let mut ready = render_condition("Ready", report.ready, generation, input.now);
+    let mut others = vec![render_condition("SpecApplied", report.applied, generation, input.now)];
 
     let mut status = stored.json().clone();
+    match report.output {
+        Output::Cluster(ClusterOutput { endpoints, denial, notice }) => {
+            status.set("endpoints", endpoints);
+            others.push(render_condition("AccessAccepted", denial, generation, input.now));
+            if let Some(notice) = notice
+                && Condition(&ready).is_true()
+            {
+                ready.set("message", notice);
+            }
+        }
+        Output::SecretRef(reference) => status.set("secretRef", reference),
+    }
+    set_condition(&mut conditions, ready);
+    for condition in others {
+        set_condition(&mut conditions, condition);
+    }
     status.set("phase", report.phase);
     status.set("observedGeneration", generation);
     status.set("conditions", conditions);
-    match report.output {
-        Output::Endpoints(endpoints) => status.set("endpoints", endpoints),
-        Output::SecretRef(reference) => status.set("secretRef", reference),
-    }
     ensure_field(kind, object, "status", &status)
 }
 

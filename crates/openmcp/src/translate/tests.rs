@@ -203,6 +203,33 @@ fn subjects_get_the_platforms_names() {
 }
 
 #[test]
+fn only_roles_with_unknown_rules_are_bound_by_name() {
+    let own = json!({"kind": "ClusterRole", "name": "own"});
+    let namespaced = json!({"kind": "Role", "name": "view", "namespace": "a"});
+    let references = json!([own, {"kind": "ClusterRole", "name": "view"}, namespaced, own]);
+    let bindings = json!([{"subjects": [{"kind": "User", "name": "jane"}], "roleRefs": references}]);
+    for spec in [json!({"token": {"roleRefs": references}}), oidc(json!({"roleBindings": bindings}))] {
+        let grants = grants::translate(&settings(), AccessSpec(&spec)).unwrap().grants;
+        assert_eq!(grants[0].role_refs, [own.clone(), namespaced.clone()]);
+        assert_eq!(grants[0].permissions.len(), 1);
+    }
+}
+
+#[test]
+fn new_user_of_a_shared_cluster_does_not_reconcile_the_others() {
+    let mut state = State::default();
+    let mut apply = |(kind, object): (Kind, Value)| {
+        let change = state.cache(kind).apply(serde_json::from_value(object).unwrap()).unwrap();
+        state.index(kind, &change).iter().filter(|node| node.kind == Kind::Access).count()
+    };
+    apply(access(json!({})));
+    assert_eq!(apply(cluster(json!({"metadata": {"resourceVersion": "1"}}))), 1);
+    assert_eq!(apply(cluster(json!({"metadata": {"resourceVersion": "2", "finalizers": ["a/b"]}}))), 0);
+    let granted = json!({"metadata": {"resourceVersion": "3", "annotations": {REQUEST_ANNOTATION: "shop/a"}}});
+    assert_eq!(apply(cluster(granted)), 1);
+}
+
+#[test]
 fn denials_and_ignored_fields_name_the_field() {
     let reference = |reference: Value| json!({"token": {"roleRefs": [reference]}});
     let bound = |subjects: Value| oidc(json!({"roleBindings": [{"subjects": subjects}]}));
@@ -213,10 +240,7 @@ fn denials_and_ignored_fields_name_the_field() {
         (json!({"token": {}, "ttl": "1d"}), "InvalidSpec: spec.ttl"),
         (json!({"token": {"permissions": 1}}), "InvalidSpec: spec.token"),
         (reference(json!({"kind": "Role", "name": "a"})), "InvalidSpec: spec.token.roleRefs[0]"),
-        (
-            reference(json!({"kind": "Role", "name": "view", "namespace": "a"})),
-            "RoleNotSupported: spec.token.roleRefs[0]",
-        ),
+        (reference(json!({"kind": "ClusterRole"})), "InvalidSpec: spec.token.roleRefs[0].name"),
         (oidc(json!({"issuer": "https://other"})), "IssuerNotTrusted"),
         (oidc(json!({"clientID": "other"})), "IssuerNotTrusted"),
         (oidc(json!({"usernameClaim": "email"})), "InvalidSpec: spec.oidc.usernameClaim"),

@@ -30,6 +30,10 @@ impl<'a> NativeRequest<'a> {
         ObjectKey::of(&self.0.metadata)
     }
 
+    pub(crate) fn namespace(self) -> &'a str {
+        self.0.metadata.namespace.as_deref().unwrap_or_default()
+    }
+
     pub(crate) fn creator(self) -> Option<&'a str> {
         annotation(self.0, CREATED_BY)
     }
@@ -64,6 +68,10 @@ impl<'a> NativeAccess<'a> {
 
     pub(crate) fn permissions(self) -> &'a [Value] {
         self.0.data.list("spec.permissions")
+    }
+
+    pub(crate) fn role_refs(self) -> &'a [Value] {
+        self.0.data.list("spec.roleRefs")
     }
 
     pub(crate) fn secret(self) -> ObjectKey {

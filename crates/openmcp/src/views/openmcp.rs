@@ -7,9 +7,9 @@ use jiff::{SignedDuration, Timestamp};
 use kube::api::DynamicObject;
 use serde_json::Value;
 
-use super::AccessSpec;
 use super::metadata::{annotation, label, sibling};
-use crate::names::{PROFILE_LABEL, PROVIDER_LABEL, REQUEST_ANNOTATION};
+use super::{AccessSpec, Cause, Condition, Status};
+use crate::names::{CONTROL_PLANE_CONTROLLER, MANAGED_BY_LABEL, PROFILE_LABEL, PROVIDER_LABEL, REQUEST_ANNOTATION};
 
 /// A ClusterProfile.
 #[derive(Clone, Copy)]
@@ -32,6 +32,10 @@ impl<'a> Cluster<'a> {
 
     pub(crate) fn version(self) -> &'a str {
         self.0.data.text("spec.kubernetes.version")
+    }
+
+    pub(crate) fn is_shared(self) -> bool {
+        self.0.data.text("spec.tenancy") == "Shared"
     }
 
     pub(crate) fn has_cluster_configs(self) -> bool {
@@ -59,6 +63,14 @@ impl<'a> Access<'a> {
 
     pub(crate) fn phase(self) -> &'a str {
         self.0.data.text("status.phase")
+    }
+
+    /// Returns why the request is denied, if a ControlPlane has caused it.
+    pub(crate) fn control_plane_denial(self) -> Option<Cause<'a>> {
+        if self.phase() != "Denied" || label(self.0, MANAGED_BY_LABEL) != Some(CONTROL_PLANE_CONTROLLER) {
+            return None;
+        }
+        Status(self.0).condition("Ready").map(Condition::cause)
     }
 
     /// Returns whether the request has the two labels with which openmcp-operator assigns it to `provider`.
