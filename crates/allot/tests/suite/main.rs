@@ -64,6 +64,7 @@ mod namespaced_profiles;
 mod offers;
 mod oidc;
 mod openmcp;
+mod openmcp_teams;
 mod operators;
 mod payloads;
 mod permissions;
