@@ -13,7 +13,8 @@ use allotment_api::requests::Cluster;
 use allotment_core::agent::workers::{selected_source, selects_local_nodes};
 use allotment_core::providers::gardener::machines::template_spec;
 use allotment_core::providers::gardener::{
-    Placeholders, is_version_confirmed, quote_garden, render_shoot, shoot_health, shoot_removal, without_workers,
+    Placeholders, is_version_confirmed, keep_image_versions, quote_garden, render_shoot, shoot_health, shoot_removal,
+    without_workers,
 };
 use allotment_core::providers::served_version;
 use allotment_core::requests::{LOCAL_NODES_DENIAL, SupportedVersions, Version, is_provisioned};
@@ -218,7 +219,8 @@ impl Gardener {
         let received = last_received(shoot, &record.sent, record.update.as_ref());
         let version = received["spec"]["kubernetes"]["version"].as_str();
         let desired = self.render(context, cluster, &record.template, version)?;
-        let Some(patch) = update_patch(received, &desired) else { return Ok(()) };
+        let Some(mut patch) = update_patch(received, &desired) else { return Ok(()) };
+        keep_image_versions(&mut patch, received, &shoot.data);
         let record = Record { sent: received.clone(), update: Some(desired), ..record.clone() };
         self.save(context, Some(secret), &record).await?;
         garden.patch(shoot, patch).await.map(drop).map_err(|error| garden.fault(&error))

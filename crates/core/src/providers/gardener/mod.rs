@@ -10,4 +10,4 @@ mod template;
 
 pub use health::{is_version_confirmed, quote_garden, shoot_health, shoot_removal};
 pub use profiles::{CloudProfileSource, WORKERLESS_SUFFIX, offered_versions, profiles};
-pub use template::{Placeholders, render_shoot, shoot_name, without_workers};
+pub use template::{Placeholders, keep_image_versions, render_shoot, shoot_name, without_workers};

@@ -4,6 +4,7 @@ use allotment_api::catalog::API_VERSION;
 use allotment_api::gardener::{ClusterConfigSpec, ShootTemplate};
 use allotment_api::names::CLUSTER_UID;
 use allotment_api::placement::MACHINES_LABEL;
+use allotment_fields::Fields as _;
 use serde_json::{Value, json};
 
 use crate::write::{ObjectKey, merge_apply};
@@ -76,6 +77,24 @@ pub fn render_shoot(template: &ShootTemplate, config: Option<&ClusterConfigSpec>
     shoot
 }
 
+/// Keeps the image versions that the maintenance has set in the `stored` Shoot, unless `patch` changes a pool's image
+/// from the one that was `sent`. A merge patch replaces all pools, so it would otherwise revert them.
+#[doc(hidden)]
+pub fn keep_image_versions(patch: &mut Value, sent: &Value, stored: &Value) {
+    let Some(pools) = patch.pointer_mut("/spec/provider/workers").and_then(Value::as_array_mut) else { return };
+    for pool in pools {
+        let image_in = |shoot: &Value| {
+            let mut pools = shoot.list("spec.provider.workers").iter();
+            pools.find(|other| other["name"] == pool["name"]).map(|other| other.field("machine.image").clone())
+        };
+        let Some(current) = image_in(stored) else { continue };
+        let image = pool.field("machine.image");
+        if image_in(sent).as_ref() == Some(image) && current["name"] == image["name"] && current.has("version") {
+            pool.set("machine.image.version", current["version"].clone());
+        }
+    }
+}
+
 fn substitute(value: &mut Value, values: &Placeholders<'_>) {
     match value {
         Value::String(text) if text.contains("${") => {
@@ -88,5 +107,24 @@ fn substitute(value: &mut Value, values: &Placeholders<'_>) {
         Value::Array(items) => items.iter_mut().for_each(|item| substitute(item, values)),
         Value::Object(fields) => fields.values_mut().for_each(|field| substitute(field, values)),
         _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn patch_keeps_an_updated_image_unless_it_changes_the_image() {
+        let shoot = |version: &str, maximum: u32| {
+            let pool =
+                json!({"name": "a", "maximum": maximum, "machine": {"image": {"name": "os", "version": version}}});
+            json!({"spec": {"provider": {"workers": [pool]}}})
+        };
+        for (patched, expected) in [("1.0.0", "1.0.1"), ("2.0.0", "2.0.0")] {
+            let mut patch = shoot(patched, 5);
+            keep_image_versions(&mut patch, &shoot("1.0.0", 3), &shoot("1.0.1", 3));
+            assert_eq!(patch, shoot(expected, 5));
+        }
     }
 }
