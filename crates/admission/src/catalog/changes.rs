@@ -7,6 +7,8 @@ use allotment_core::catalog::{PrivateKind, VersionKey};
 use allotment_machinery::apply::{Managers, disown_absent, set_managers};
 use allotment_machinery::json::{Map, Value};
 
+use super::maintenance::MaintenanceChanges;
+
 /// Paths of the fields that contain versions.
 const VERSIONS: [&[&str]; 2] = [&["spec", "kubernetes"], &["spec", "machineImages"]];
 
@@ -25,6 +27,7 @@ pub struct Changes {
     keeps_strategies: bool,
     /// New values of `spec.cloudProfile` and `spec.cloudProfileName`.
     pub(super) reference: Option<(CloudProfileReference, Option<String>)>,
+    pub(super) maintenance: MaintenanceChanges,
     /// New value of `metadata.managedFields`.
     pub(super) managers: Option<Managers>,
     /// Warnings for the caller about these mutations.
@@ -49,6 +52,7 @@ impl Changes {
 
     /// Applies the mutations. Skips fields of the wrong type, which schema validation rejects later.
     pub fn apply(&self, object: &mut Value) {
+        self.maintenance.apply(object);
         let Some(object) = object.as_object_mut() else { return };
         if let Some(metadata) = object.object_mut("metadata") {
             self.edit_metadata(metadata);

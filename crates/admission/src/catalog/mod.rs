@@ -18,6 +18,7 @@ mod deprecated;
 mod formatting;
 mod locks;
 mod lookups;
+mod maintenance;
 mod messages;
 mod ownership;
 mod private;

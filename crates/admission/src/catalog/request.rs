@@ -12,6 +12,7 @@ use allotment_machinery::json::Value;
 use super::changes::Changes;
 use super::context::{RequestContext, Specs};
 use super::lookups::{Lookup, LookupResults};
+use super::maintenance::{MaintenanceChanges, changes_operations};
 use super::private::{self, Private};
 use super::{cloud, ownership, shoot};
 use crate::mistakes::misspelled_fields;
@@ -111,6 +112,8 @@ impl<'a> ParsedRequest<'a> {
         let is_terminating = write.old.at(&["metadata", "deletionTimestamp"]).is_some();
         let subject = match write.operation {
             Operation::Delete => Subject::Deletion,
+            // The effect of an operation depends on the profile.
+            Operation::Update if write.kind == "Shoot" && changes_operations(write) => parse(write),
             Operation::Update if write.object.get("spec") == write.old.get("spec") => Subject::Unchanged,
             Operation::Create | Operation::Update => parse(write),
         };
@@ -205,6 +208,7 @@ impl<'a> ParsedRequest<'a> {
         }
         if self.context.write.kind == "Shoot" {
             changes.managers = ownership::desired_managers(self.context.write.object, changes.reference.as_ref());
+            changes.maintenance = MaintenanceChanges::of(self.context.write);
         }
         if let Subject::Private(Ok(private)) = &self.subject {
             private.drop_expired(&self.context, results, &mut changes);

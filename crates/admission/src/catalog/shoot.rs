@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use allotment_api::catalog::{AUTOMATIC_UPGRADES, CloudProfileSpec, ShootSpec};
+use allotment_api::catalog::{CloudProfileSpec, ShootSpec};
 use allotment_core::agent::version_fault;
-use allotment_core::catalog::maintenance::Window;
+use allotment_core::catalog::maintenance::Automation;
 use allotment_core::catalog::{
     ProfileKind, Reference, TerminatingProfile, check_switch, check_switch_usage, check_usage, node_limit_warnings,
     reference, render, used_profile,
@@ -14,6 +14,7 @@ use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
 
 use super::context::{RequestContext, Specs};
 use super::lookups::{Lookup, LookupResults};
+use super::maintenance;
 use crate::warnings::bounded;
 use crate::{Denial, Operation};
 
@@ -51,7 +52,7 @@ struct Target<'a> {
     spec: Cow<'a, CloudProfileSpec>,
     /// Set if the profile or its parent is terminating.
     terminating: Option<TerminatingProfile>,
-    upgrades_automatically: bool,
+    automation: Automation,
 }
 
 /// Resolves and renders the referenced profile. The error is a message for the user.
@@ -67,8 +68,8 @@ fn target<'a>(
         ProfileKind::CloudProfile => {
             let profile = results.profile(&reference.name).ok_or("there is no CloudProfile of that name")?;
             let terminating = TerminatingProfile::of(reference, None, profile);
-            let upgrades_automatically = profile.is_annotation_true(AUTOMATIC_UPGRADES);
-            Ok(Target { spec: Cow::Borrowed(profile.parent.spec()), terminating, upgrades_automatically })
+            let automation = Automation::of(profile);
+            Ok(Target { spec: Cow::Borrowed(profile.parent.spec()), terminating, automation })
         }
         ProfileKind::PrivateCloudProfile => {
             let namespace = request.write.namespace;
@@ -83,12 +84,8 @@ fn target<'a>(
             let profile =
                 results.profile(parent).ok_or_else(|| format!("its parent CloudProfile {parent:?} does not exist"))?;
             let terminating = TerminatingProfile::of(reference, Some(&private.metadata), profile);
-            let upgrades_automatically = profile.is_annotation_true(AUTOMATIC_UPGRADES);
-            Ok(Target {
-                spec: Cow::Owned(render(&profile.parent, &private.spec).spec),
-                terminating,
-                upgrades_automatically,
-            })
+            let automation = Automation::of(profile);
+            Ok(Target { spec: Cow::Owned(render(&profile.parent, &private.spec).spec), terminating, automation })
         }
     }
 }
@@ -107,28 +104,16 @@ pub(super) fn validate(
         check_new_profile(request, specs, previous.as_ref(), &desired, target.as_ref(), results)
     };
     errors.extend(check_upgrade(request, specs));
-    let has_new_maintenance =
-        maintenance(&specs.new).is_some_and(|new| Some(new) != specs.old.as_ref().and_then(maintenance));
-    if has_new_maintenance && let Err(error) = Window::of(&specs.new) {
-        let path = Path::new("spec").child("maintenance").child("timeWindow");
-        errors.push(FieldError::invalid_omitted(&path, error.to_string()));
-    }
+    errors.extend(maintenance::check(request, specs));
     if !errors.is_empty() {
         return Err(Denial::Invalid(errors));
     }
     let mut warnings = Vec::from_iter(finalizer_warning(request));
-    if has_new_maintenance && target.as_ref().is_ok_and(|target| !target.upgrades_automatically) {
-        let fix = format!("an operator sets the annotation {AUTOMATIC_UPGRADES}=true on the CloudProfile");
-        warnings.push(format!("spec.maintenance: no effect until {fix}"));
-    }
+    warnings.extend(maintenance::warnings(request.write, target.as_ref().ok().map(|target| target.automation)));
     if let Ok(target) = &target {
         warnings.extend(node_limit_warnings(&specs.new, specs.old.as_ref(), &target.spec, &desired));
     }
     Ok(bounded(warnings, 0, ""))
-}
-
-fn maintenance(spec: &ShootSpec) -> Option<&serde_json::Value> {
-    spec.other.get("maintenance")
 }
 
 /// Rejects a new version that the running control plane cannot get.

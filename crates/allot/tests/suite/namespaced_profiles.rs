@@ -122,6 +122,7 @@ async fn project_member_uses_a_profile_next_to_a_private_one_of_the_same_name() 
     admin
         .can(Merge(json!({"metadata": {"annotations": {"allotment.dev/automatic-upgrades": "true"}}})), &central)
         .await;
+    jane.can(Merge(json!({"metadata": {"annotations": {"gardener.cloud/operation": "maintain"}}})), &web).await;
     jane.wait_for(&web, |it| it["spec"]["kubernetes"]["version"] == "1.36.3").await;
     assert_eq!(jane.can(Get, &profile).await["spec"]["kubernetes"], expiring(PAST)["spec"]["kubernetes"]);
     admin.can(Merge(json!({"spec": {"kubernetes": versions(PAST)}})), &central).await;

@@ -186,10 +186,8 @@ impl Cached<State> for Entry<IndexedCloudProfile> {
     fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
         log_decode_error(change);
         let catalog = &state.catalog;
-        let maintenance_inputs = |side| {
-            offer(side).map(|it| (it.parent.spec().kubernetes.as_ref(), it.is_annotation_true(AUTOMATIC_UPGRADES)))
-        };
-        if maintenance_inputs(&change.before) != maintenance_inputs(&change.after) {
+        let upgrades_shoots = |side| offer(side).map(|it| it.is_annotation_true(AUTOMATIC_UPGRADES));
+        if affects_children(change) || upgrades_shoots(&change.before) != upgrades_shoots(&change.after) {
             for (shoot, _) in catalog.dependent_shoots(&change.key.name) {
                 queues.maintenance.add(shoot.clone());
             }

@@ -1,10 +1,11 @@
-//! Reports the expiration of each Shoot's Kubernetes version, and upgrades Shoots in their maintenance window.
+//! Reports the expiration of each Shoot's Kubernetes and image versions, and updates them in its maintenance window.
 
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-use allotment_api::catalog::Shoot;
-use allotment_api::reasons::LifecycleReason;
+use allotment_api::catalog::{CloudProfile, Shoot};
+use allotment_api::reasons::MaintenanceReason;
 use allotment_core::catalog::CachedShoot;
 use allotment_core::catalog::maintenance::MaintenancePlan;
 use allotment_macros::async_impl;
@@ -16,6 +17,8 @@ use crate::framework::{Env, Next, ObjectKey, Operation, Reconcile, ReconcileErro
 const MANAGER: &str = "allot-maintenance";
 /// The longest wait for a date, so that a window is not missed after the clock was set or the machine slept.
 const MAX_DELAY: Duration = Duration::from_secs(600);
+/// The wait for a change of a CloudProfile to reach the cache.
+const CACHE_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) struct MaintenanceController {
     pub(super) client: Client,
@@ -32,6 +35,10 @@ impl Reconcile for MaintenanceController {
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
         let Some(cached) = self.cache.with(|catalog| catalog.shoot(key).cloned()) else { return Ok(Next::Change) };
         let Some(plan) = self.plan(&cached) else { return Ok(Next::Change) };
+        // The operation runs only once, so it must see a version or a setting that was added just before it.
+        if plan.consumes_operation && !self.is_profile_current(&cached).await? {
+            return Ok(Next::After(CACHE_RETRY_INTERVAL));
+        }
         // The cache lacks most fields, so a write starts from the stored Shoot.
         if cached.maintenance().is_some_and(|it| !it.follows(&plan))
             && let Some(shoot) =
@@ -49,23 +56,54 @@ impl MaintenanceController {
         self.cache.with(|catalog| catalog.plan_maintenance(shoot, self.env.now()))
     }
 
-    /// Makes one write. Its watch event causes the next reconcile.
+    /// Returns whether the cache has the stored version of the Shoot's CloudProfile.
+    async fn is_profile_current(&self, shoot: &CachedShoot) -> Result<bool, kube::Error> {
+        let cached = self.cache.with(|catalog| catalog.maintenance_profiles(shoot).map(|it| it.0.metadata.clone()));
+        let Some(cached) = cached else { return Ok(false) };
+        let profiles = Api::<CloudProfile>::all(self.client.clone());
+        let stored = with_timeout(profiles.get_metadata_opt(cached.name.as_deref().unwrap_or_default())).await?;
+        Ok(stored.is_some_and(|stored| stored.metadata.resource_version == cached.resource_version))
+    }
+
+    /// Changes either the conditions or the rest of the Shoot. The watch event causes the next reconcile.
     async fn apply(&self, key: &ObjectKey, shoot: &Shoot, plan: &MaintenancePlan) -> Result<(), kube::Error> {
         let mut desired = shoot.clone();
-        plan.set_condition(&mut desired.status.get_or_insert_default().conditions, self.env.now());
-        if desired.status != Some(shoot.status.clone().unwrap_or_default()) {
-            // The Event comes first, because only the missing condition shows that it is still due.
-            if let Some((reason, message)) = &plan.condition {
-                self.report(shoot, "Warning", *reason, message).await?;
-            }
-            return self.write(key, Operation::update_status(shoot, &desired)?).await;
+        let changed = plan.set_conditions(&mut desired.status.get_or_insert_default().conditions, self.env.now());
+        if desired.status == Some(shoot.status.clone().unwrap_or_default()) {
+            return self.maintain(key, shoot, plan).await;
         }
-        let Some(version) = &plan.upgrade else { return Ok(()) };
-        let mut desired = shoot.clone();
-        let old = desired.spec.kubernetes.get_or_insert_default().version.replace(version.clone()).unwrap_or_default();
-        self.write(key, Operation::update(shoot, &desired)?).await?;
-        let message = format!("the maintenance has raised spec.kubernetes.version from {old} to {version}");
-        self.report(shoot, "Normal", LifecycleReason::UpgradedAutomatically, &message).await
+        // The Events come first, because only a missing condition shows that its Event is still due.
+        for notice in changed {
+            self.report(shoot, "Warning", notice.reason, &notice.message).await?;
+        }
+        self.write(key, Operation::update_status(shoot, &desired)?).await
+    }
+
+    /// Sets the new versions and removes the operation. One write does both, so a crash neither loses nor repeats it.
+    async fn maintain(&self, key: &ObjectKey, shoot: &Shoot, plan: &MaintenancePlan) -> Result<(), kube::Error> {
+        if let Some(cause) = &plan.skipped {
+            self.report(shoot, "Warning", MaintenanceReason::MaintenanceSkipped, cause).await?;
+        }
+        let mut without_operation = shoot.clone();
+        plan.consume_operation(&mut without_operation.metadata);
+        let mut desired = without_operation.clone();
+        let updates = plan.set_versions(&mut desired);
+
+        let result = self.write(key, Operation::update(shoot, &desired)?).await;
+        if let Err(kube::Error::Api(status)) = &result
+            && matches!(status.code, 400 | 403 | 422)
+            && plan.has_updates()
+        {
+            let message = format!("the maintenance cannot update the Shoot: {}", status.message);
+            self.report(shoot, "Warning", MaintenanceReason::MaintenanceFailed, &message).await?;
+            // An operation that stayed would update the Shoot whenever the obstacle disappears.
+            self.write(key, Operation::update(shoot, &without_operation)?).await?;
+        }
+        result?;
+        for update in updates {
+            self.report(shoot, "Normal", update.reason, &update.message).await?;
+        }
+        Ok(())
     }
 
     async fn write(&self, key: &ObjectKey, operation: Option<Operation<'_>>) -> Result<(), kube::Error> {
@@ -73,14 +111,8 @@ impl MaintenanceController {
         operation.send::<Shoot>(&self.client, MANAGER, key).await.map(drop)
     }
 
-    async fn report(
-        &self,
-        shoot: &Shoot,
-        type_: &str,
-        reason: LifecycleReason,
-        message: &str,
-    ) -> Result<(), kube::Error> {
-        with_timeout(emit(&self.client, &new_event(self.env.now(), shoot.object_ref(&()), type_, reason, message)))
-            .await
+    async fn report(&self, shoot: &Shoot, type_: &str, reason: impl Display, message: &str) -> Result<(), kube::Error> {
+        let event = new_event(self.env.now(), shoot.object_ref(&()), type_, reason, message);
+        with_timeout(emit(&self.client, &event)).await
     }
 }

@@ -8,15 +8,13 @@ use std::fmt;
 use std::sync::Arc;
 
 use allotment_api::catalog::{
-    AUTOMATIC_UPGRADES, CachedProfile, CachedStatus, CloudProfile, CloudProfileStatus, Shoot, ShootSpec, Stored,
-    Undecodable,
+    CachedProfile, CachedStatus, CloudProfile, CloudProfileStatus, Shoot, ShootSpec, Stored, Undecodable,
 };
 use allotment_api::reasons::{AdmissionReason, CatalogReason, ConditionType};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use k8s_openapi::jiff::Timestamp;
 
 use super::image_request::Prefix;
-use super::maintenance::{Maintenance, MaintenancePlan, effective_versions};
+use super::maintenance::Maintenance;
 use super::parent::Parent;
 use super::parts::{Part, used_parts};
 use super::private_kind::PrivateKind;
@@ -361,21 +359,6 @@ fn regroup<K: Ord>(groups: &mut BTreeMap<K, BTreeSet<ObjectKey>>, from: Option<&
 }
 
 impl Catalog {
-    /// Plans the maintenance of a Shoot. Returns `None` if it is terminating, or its profile cannot be used.
-    #[doc(hidden)]
-    pub fn plan_maintenance(&self, shoot: &CachedShoot, now: Timestamp) -> Option<MaintenancePlan> {
-        let (root, private) = match shoot.profile.as_ref().filter(|_| shoot.metadata.deletion_timestamp.is_none())? {
-            ProfileKey::Cloud(name) => (self.profile(name)?, None),
-            // Dates that bypassed admission must neither postpone nor cause an upgrade.
-            ProfileKey::Private(key) => {
-                let private = self.private(key).filter(|_| !self.unadmitted.contains(key))?;
-                (self.profile(&private.spec.parent.name)?, Some(&private.spec))
-            }
-        };
-        let versions = effective_versions(&root.parent, private);
-        Some(shoot.maintenance()?.decide(&versions, root.is_annotation_true(AUTOMATIC_UPGRADES), now))
-    }
-
     /// Inserts or replaces a CloudProfile. `None` removes it.
     pub fn set_profile(&mut self, name: &str, profile: Option<Arc<IndexedCloudProfile>>) {
         match profile {
