@@ -2,16 +2,19 @@
 //!
 //! The operator of an externally managed Seed may implement any field, so only the scheduler's gaps are reported there.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use allotment_api::catalog::{Other, Shoot, ShootSpec};
 use allotment_api::gardener::{ClusterConfig, GardenerConfig};
 use allotment_api::placement::{DEFAULT_SCHEDULER, EMERGENCY_STOP_ANNOTATION, Seed};
 use allotment_core::agent::workers::{selected_source, workers};
+use allotment_core::catalog::maintenance::Settings;
 use allotment_core::placement::Policy;
 use allotment_core::providers::gardener::machines::template_spec;
 use allotment_core::tenancy::is_binding_key;
 use allotment_fields::Fields as _;
+use allotment_machinery::field::{FieldErrorKind, Path};
 use allotment_machinery::version::Version;
 use serde_json::{Value, json};
 
@@ -38,7 +41,7 @@ pub fn ignored_settings(write: &Write<'_>, policy: &Policy) -> Vec<String> {
 
 /// The ignored values of one object, by cause and path.
 #[derive(Default)]
-struct Ignored(BTreeMap<(&'static str, String), Value>);
+struct Ignored(BTreeMap<(Cow<'static, str>, String), Value>);
 
 impl Ignored {
     fn find(write: &Write<'_>, object: &allotment_machinery::json::Value, policy: &Policy) -> Option<Self> {
@@ -98,6 +101,7 @@ impl Ignored {
         let at = "spec.shootTemplate.spec";
         let spec = template_spec(&config.shoot_template);
         self.shoot(at, &spec, &config.shoot_template.metadata.namespace, policy);
+        self.maintenance(&spec, |_| true);
         if selected_source(&spec).is_none() {
             return;
         }
@@ -127,6 +131,22 @@ impl Ignored {
         self.add("spec.shootTemplate.spec.kubernetes.version", patch.field("spec.kubernetes.version"), cause);
         if let Ok(spec) = serde_json::from_value(patch.field("spec").clone()) {
             self.shoot("spec.shootTemplate.spec", &spec, namespace, policy);
+            // The template can supply what the patch lacks.
+            self.maintenance(&spec, |kind| *kind != FieldErrorKind::Required);
+        }
+    }
+
+    /// Adds what the catalog's admission reports for a Shoot, because the author of a template never sees that.
+    fn maintenance(&mut self, spec: &ShootSpec, is_relevant: fn(&FieldErrorKind) -> bool) {
+        let at = "spec.shootTemplate.spec";
+        let maintenance = field(&spec.other, "maintenance");
+        for error in Settings::at(&Path::new(at), spec).errors().filter(|error| is_relevant(&error.kind)) {
+            self.add(error.path.to_string(), &json!(true), error.body());
+        }
+        for name in ["autoRotation", "confineSpecUpdateRollout"] {
+            if maintenance[name] != false {
+                self.add(format!("{at}.maintenance.{name}"), &maintenance[name], "no effect in the platform's garden");
+            }
         }
     }
 
@@ -149,17 +169,6 @@ impl Ignored {
         let cause = "each component has one replica on a Seed that the platform manages";
         self.add(format!("{at}.controlPlane.highAvailability"), &json!(plane.high_availability), cause);
         self.add_unknown(at, &spec.other, &["maintenance"]);
-        let maintenance = field(&spec.other, "maintenance");
-        for (parent, fields, used) in [
-            ("maintenance", maintenance, &["autoUpdate", "timeWindow"][..]),
-            ("maintenance.autoUpdate", &maintenance["autoUpdate"], &["kubernetesVersion"]),
-        ] {
-            for (name, value) in fields.as_object().into_iter().flatten() {
-                if !used.contains(&name.as_str()) && *value != false {
-                    self.add(format!("{at}.{parent}.{name}"), value, NOT_IMPLEMENTED);
-                }
-            }
-        }
         self.add_unknown(&format!("{at}.controlPlane"), &plane.other, &["zones"]);
         if let Some(kubernetes) = &spec.kubernetes {
             self.add_unknown(&format!("{at}.kubernetes"), &kubernetes.other, &[]);
@@ -177,9 +186,9 @@ impl Ignored {
     }
 
     /// Adds a setting, unless it asks for nothing.
-    fn add(&mut self, path: impl Into<String>, value: &Value, cause: &'static str) {
+    fn add(&mut self, path: impl Into<String>, value: &Value, cause: impl Into<Cow<'static, str>>) {
         if !value.is_null() && ![json!({}), json!([]), json!({"enabled": false})].contains(value) {
-            self.0.insert((cause, path.into()), value.clone());
+            self.0.insert((cause.into(), path.into()), value.clone());
         }
     }
 }
