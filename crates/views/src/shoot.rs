@@ -1,6 +1,7 @@
 //! How a Shoot fits its profile and the Seeds, and the profiles that it could change to.
 
 use allotment_api::catalog::Shoot;
+use allotment_core::catalog::maintenance::{Automation, CONDITION_TYPES, Maintenance, Window};
 use allotment_core::catalog::{
     Candidate, Dates, IndexedCloudProfile, ProfileKind, Reference, TerminatingProfile, UsedEntry, Verdict,
 };
@@ -68,6 +69,20 @@ impl ShootReport {
         Some(format!("{subject} is being deleted{hint}"))
     }
 
+    /// Returns the window in which the platform updates the Shoot, if it does.
+    fn maintenance_window(&self) -> Option<Window> {
+        if !self.is_stored || !Automation::of(self.root.as_ref()?).is_on() {
+            return None;
+        }
+        Maintenance::of(&self.shoot).window()
+    }
+
+    /// Returns the messages of the conditions about expirations and maintenance settings.
+    fn maintenance_notices(&self) -> Vec<&str> {
+        let conditions = self.shoot.status.iter().flat_map(|status| &status.conditions);
+        conditions.filter(|it| CONDITION_TYPES.contains(&it.type_.as_str())).map(|it| it.message.as_str()).collect()
+    }
+
     /// Returns the `summary` value of the JSON and YAML output. Scripts may compare it, so its wording is fixed.
     fn stable_summary(&self) -> String {
         if let (Some(terminating), false) = (&self.terminating, self.is_stored) {
@@ -103,6 +118,10 @@ impl ShootReport {
             "uses": self.used,
             "couldChangeTo": self.candidates,
             "placement": self.placement,
+            "maintenance": {
+                "window": self.maintenance_window().map(|it| json!({"begin": it.begin(), "end": it.end()})),
+                "notices": self.maintenance_notices(),
+            },
             "unseen": self.omissions,
         })
     }
@@ -129,6 +148,8 @@ impl ShootReport {
         }
         lines.push(format!("  verdict    {}", self.verdict()));
         lines.extend(self.placement.iter().flat_map(PlacementReport::summary));
+        lines.extend(self.maintenance_window().map(|window| format!("  updates    daily, from {window}")));
+        lines.extend(self.maintenance_notices().iter().map(|notice| format!("  notice     {notice}")));
         let mut text = format::lines(&lines);
         if !self.used.is_empty() {
             let rows: Vec<Vec<String>> = self.used.iter().map(usage_row).collect();
