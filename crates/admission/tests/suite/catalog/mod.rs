@@ -2,6 +2,7 @@
 
 mod cloud;
 mod fixture;
+mod maintenance;
 mod private;
 mod shoot;
 mod undecodable;
