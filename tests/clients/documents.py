@@ -56,7 +56,7 @@ GROUPS = {
                  "docs/tasks/use-private-profiles.md": 33, "docs/tasks/restrict-to-a-region.md": 14,
                  "docs/tasks/reserve-a-seed.md": 15, "docs/tasks/copy-a-cluster.md": 11,
                  "docs/tasks/set-up-a-team.md": 10, "docs/tasks/remove-a-person.md": 10,
-                 "docs/tasks/upgrade-a-cluster.md": 7,
+                 "docs/tasks/upgrade-a-cluster.md": 7, "docs/tasks/maintain-shoots.md": 24,
                  "docs/concepts/overview.md": 3, "docs/concepts/requests.md": 5, "docs/concepts/access.md": 5,
                  "docs/concepts/security-model.md": 4,
                  "docs/tasks/install-crds-on-a-shared-cluster.md": 20},
