@@ -16,7 +16,7 @@ use http::request::Parts;
 use jiff::Timestamp;
 
 use super::openid::in_cluster_url;
-use super::origin::{self, ORIGIN, PresentedToken};
+use super::origin::{self, LONG_LIVED, ORIGIN, PresentedToken};
 use super::stored_object::StoredObject;
 use super::user::{EXTRA_ORIGIN, GROUP_AUTHENTICATED};
 use super::{PeerCertificates, ServiceAccountIssuer, UserInfo, oidc};
@@ -82,6 +82,7 @@ pub(super) struct CredentialCache {
 struct VerifiedClaims {
     claims: Claims,
     origin: Option<BoundObject>,
+    is_long_lived: bool,
     person: Option<super::Person>,
 }
 
@@ -278,7 +279,8 @@ async fn authenticate_service_account(
     is_from_pod: bool,
 ) -> Result<AuthenticatedToken, TokenRejection> {
     let issuer = tenant.access.service_account_issuer().ok_or(TokenRejection::Unknown)?;
-    let VerifiedClaims { mut claims, origin: claimed, person } = verified_claims(tenant, &issuer, token)?;
+    let VerifiedClaims { mut claims, origin: claimed, is_long_lived, person } =
+        verified_claims(tenant, &issuer, token)?;
     // Legacy tokens have no audience and are valid for the API audiences.
     let token_audiences = if claims.aud.is_empty() { issuer.api_audiences() } else { claims.aud.clone() };
     let matching: Vec<String> =
@@ -296,6 +298,7 @@ async fn authenticate_service_account(
     let presented = PresentedToken {
         claims: &claims,
         claimed,
+        is_long_lived,
         person: person.as_ref(),
         account: &account,
         secret: secret.as_ref(),
@@ -346,8 +349,10 @@ fn verified_claims(
         return Err(TokenRejection::Invalid("the subject of the token is not its service account".to_owned()));
     }
     let origin = claimed_origin(token);
-    let person = payload(token).as_ref().and_then(super::Person::of_token);
-    let claims = VerifiedClaims { claims, origin, person };
+    let payload = payload(token).unwrap_or_default();
+    let is_long_lived = payload.get(LONG_LIVED).and_then(Value::as_bool) == Some(true);
+    let person = super::Person::of_token(&payload);
+    let claims = VerifiedClaims { claims, origin, is_long_lived, person };
     cache_insert(verified, key, claims.clone());
     Ok(claims)
 }

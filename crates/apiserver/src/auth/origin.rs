@@ -36,9 +36,11 @@ use crate::webhook::Target;
 
 /// The annotation and the token claim that name an origin.
 pub(crate) const ORIGIN: &str = "allotment.dev/access";
-/// Maximum lifetime of a managed account's token. The platform has never asked for more, so it did not obtain a token
-/// that lasts longer.
+/// Maximum lifetime of a managed account's token without the claim [`LONG_LIVED`]. The platform has never asked for a
+/// longer one without it, so a user obtained such a token under an earlier release.
 pub(super) const MAX_MANAGED_LIFETIME_SECS: i64 = 24 * 3600;
+/// The claim that lifts [`MAX_MANAGED_LIFETIME_SECS`]. Only callers in the server's process can obtain it.
+pub(super) const LONG_LIVED: &str = "allotment.dev/long-lived";
 
 /// The name of the Pod account, after the prefix of managed accounts.
 const POD_ACCOUNT: &str = "pods";
@@ -82,6 +84,8 @@ pub(super) struct PresentedToken<'a> {
     pub(super) claims: &'a Claims,
     /// The origin that the token names.
     pub(super) claimed: Option<BoundObject>,
+    /// Whether the token has the claim [`LONG_LIVED`].
+    pub(super) is_long_lived: bool,
     pub(super) person: Option<&'a Person>,
     pub(super) account: &'a StoredObject,
     pub(super) secret: Option<&'a StoredObject>,
@@ -167,6 +171,13 @@ pub(super) async fn of_new_token(cx: &Context, is_for_pod: bool) -> Result<Optio
     Ok(Some(BoundObject { name: current_origin(&name, &account), uid: account.uid }))
 }
 
+/// Returns the origin that a long-lived token of the managed account `name` names: the account itself.
+///
+/// This release ignores it. After a rollback, it keeps the token valid until the account's epoch changes.
+pub(super) fn of_long_lived_token(name: &str, account: &StoredObject) -> BoundObject {
+    BoundObject { name: current_origin(name, account), uid: account.uid.clone() }
+}
+
 /// Returns the origin `name` of a token Secret for `account`, if the Secret's token can hold it instead.
 pub(crate) async fn of_token_secret(
     cx: &Context,
@@ -222,7 +233,8 @@ pub(super) async fn of_token(
     let Some(managed) = server.managed_accounts(tenant) else { return Ok(None) };
     let now = server.clock().now().as_second();
     let bound = &token.claims.kubernetes;
-    if token.claimed.is_none() && managed.matches(&bound.namespace, &bound.serviceaccount.name) {
+    let is_accounts_own = token.claimed.is_none() || token.is_long_lived;
+    if is_accounts_own && managed.matches(&bound.namespace, &bound.serviceaccount.name) {
         return of_managed_token(&token, now).map(Some);
     }
     // A legacy token may have its origin in its Secret. Every other token has it in a claim.
@@ -253,7 +265,7 @@ pub(super) async fn of_token(
 /// Returns the origin of a managed account's own token.
 fn of_managed_token(token: &PresentedToken<'_>, now: i64) -> Result<BoundObject, TokenRejection> {
     let PresentedToken { claims, account, .. } = token;
-    if claims.exp.saturating_sub(claims.iat) > MAX_MANAGED_LIFETIME_SECS {
+    if !token.is_long_lived && claims.exp.saturating_sub(claims.iat) > MAX_MANAGED_LIFETIME_SECS {
         return Err(invalid("was not obtained by the platform"));
     }
     let person = token.person.filter(|person| person.shares_account).map(|person| person.name.as_str());

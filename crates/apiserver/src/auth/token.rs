@@ -12,7 +12,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::ServiceAccountIssuer;
 use super::authenticate::{TokenRejection, get_object};
 use super::openid::published_issuer;
-use super::origin::{self, MAX_MANAGED_LIFETIME_SECS, ORIGIN};
+use super::origin::{self, LONG_LIVED, MAX_MANAGED_LIFETIME_SECS, ORIGIN};
 use super::stored_object::StoredObject;
 use super::user::service_account_user;
 use crate::registry::Connect;
@@ -50,11 +50,13 @@ impl Connect for TokenRequest {
         let mut lifetime = object.int("spec.expirationSeconds").unwrap_or(DEFAULT_LIFETIME_SECS);
         let min_lifetime = if cx.user.is_in_process() { 1 } else { MIN_LIFETIME_SECS };
         check_lifetime(lifetime, min_lifetime)?;
-        // Authentication rejects a managed account's token that lasts longer.
-        if is_managed {
+        let reference = object.field("spec.boundObjectRef");
+        // The tokens of Pods are requested in this process too, but for a lifetime that a user chose. They are bound.
+        let is_for_platform = cx.user.is_in_process() && reference.is_null();
+        // Authentication rejects a managed account's token that lasts longer without the claim.
+        if is_managed && !is_for_platform {
             lifetime = lifetime.min(MAX_MANAGED_LIFETIME_SECS);
         }
-        let reference = object.field("spec.boundObjectRef");
         let mut bound = KubernetesClaims {
             namespace: namespace.to_owned(),
             node: None,
@@ -65,7 +67,12 @@ impl Connect for TokenRequest {
         if !reference.is_null() {
             bind(cx, reference, &mut bound).await?;
         }
-        let origin = origin::of_new_token(cx, bound.pod.is_some()).await?;
+        let mut origin = origin::of_new_token(cx, bound.pod.is_some()).await?;
+        let mut payload = Payload::new();
+        if is_managed && lifetime > MAX_MANAGED_LIFETIME_SECS {
+            payload.insert(LONG_LIVED.to_owned(), true.into());
+            origin = Some(origin::of_long_lived_token(name, &account));
+        }
         let is_extended = lifetime == DEFAULT_VOLUME_LIFETIME_SECS
             && bound.pod.is_some()
             && !is_managed
@@ -74,7 +81,7 @@ impl Connect for TokenRequest {
         // Kubeconfigs must keep working after a downgrade, and release 0.3 accepts no other issuer.
         let issuer_name = if is_managed { issuer.issuer.clone() } else { published_issuer(cx, &issuer) };
         let claims = new_claims(&cx.server, issuer_name, bound, audiences.clone(), validity);
-        let minted = mint(&issuer, &claims, origin, Payload::new())?;
+        let minted = mint(&issuer, &claims, origin, payload)?;
         let audiences: Vec<Value> = audiences.into_iter().map(Value::from).collect();
         let expires = format_time(minted.issued + SignedDuration::from_secs(lifetime));
         Ok(json!({

@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 
-use allotment_apiserver::auth::{TokenSpec, mint_service_account_token};
+use allotment_apiserver::auth::{GROUP_MASTERS, TokenSpec, UserInfo, claimed_origin, mint_service_account_token};
 use allotment_apiserver::service::ApiService;
 use allotment_fields::Fields as _;
 use allotment_machinery::json;
@@ -148,10 +148,6 @@ async fn only_the_platform_uses_managed_accounts() {
     let response = cluster.fixture.execute(request(&cluster.bob, "GET", SECRETS, &Value::Null, &as_owner)).await;
     assert_fails(&response, 403, "only the platform can impersonate it");
 
-    let issued = cluster.fixture.create(&format!("{owner}/token"), for_a_year()).await;
-    assert_eq!(issued.body.at(&["spec", "expirationSeconds"]).and_then(Value::as_i64), Some(24 * 3600));
-    assert_eq!(cluster.code(&issued.text("status.token")).await, 200);
-
     // Deleting an account does not free its name, which still has the account's permissions.
     let binding = json!({"metadata": {"name": "access-owner"}, "roleRef": {"kind": "ClusterRole", "name": "view"}});
     cluster.fixture.create("/clusters/a/apis/rbac.authorization.k8s.io/v1/clusterrolebindings", binding).await;
@@ -159,6 +155,56 @@ async fn only_the_platform_uses_managed_accounts() {
     assert_fails(&cluster.send(&cluster.bob, "POST", MANAGED, &named("access-owner")).await, 403, "can create it");
     let response = cluster.fixture.execute(request(&cluster.bob, "GET", SECRETS, &Value::Null, &as_owner)).await;
     assert_fails(&response, 403, "only the platform can impersonate it");
+}
+
+#[tokio::test]
+async fn only_an_unbound_request_in_the_process_gets_a_long_lived_token() {
+    let cluster = Cluster::new().await;
+    let fixture = &cluster.fixture;
+    let path = format!("{MANAGED}/access-bob/token");
+    let lifetime = |response: &JsonResponse| response.body.int("spec.expirationSeconds");
+    let long_lived = fixture.create(&path, for_a_year()).await;
+    assert_eq!(lifetime(&long_lived), Some(365 * 24 * 3600));
+
+    // The admin certificate of a logical control plane has this identity.
+    let mut from_admin = fixture.request("POST", &path, &for_a_year());
+    let admin = UserInfo { name: "admin".to_owned(), groups: vec![GROUP_MASTERS.to_owned()], ..UserInfo::default() };
+    from_admin.extensions_mut().insert(admin);
+    // A Pod's host sends this request, with the lifetime in the Pod's spec.
+    let spec = json!({"serviceAccountName": "access-bob", "containers": [{"name": "c", "image": "i"}]});
+    fixture.create(&format!("{NAMESPACES}/managed/pods"), json!({"metadata": {"name": "p"}, "spec": spec})).await;
+    let mut for_pod = for_a_year();
+    for_pod.set("spec.boundObjectRef", json!({"apiVersion": "v1", "kind": "Pod", "name": "p"}));
+    for limited in [fixture.execute(from_admin).await, fixture.create(&path, for_pod).await] {
+        assert_eq!(lifetime(&limited), Some(24 * 3600), "{}", limited.body);
+        assert_eq!(cluster.code(&limited.text("status.token")).await, 200);
+    }
+
+    // The holder can neither get another one nor pass for the process.
+    let token = long_lived.text("status.token");
+    assert_fails(&cluster.send(&token, "POST", &path, &for_a_year()).await, 403, "only the platform can");
+    let as_process = [AS_MASTERS[0], AS_MASTERS[1], ("impersonate-extra-allotment.dev%2fin-process", "true")];
+    let response = fixture.execute(request(&token, "POST", &path, &for_a_year(), &as_process)).await;
+    assert_fails(&response, 400, "cannot be impersonated");
+}
+
+#[tokio::test]
+async fn long_lived_token_outlasts_an_epoch_and_ends_with_its_account() {
+    let cluster = Cluster::new().await;
+    let account = format!("{MANAGED}/access-bob");
+    let token = cluster.fixture.create(&format!("{account}/token"), for_a_year()).await.text("status.token");
+    let derived = cluster.token(&token, DEFAULT).await;
+    // Release 0.4 accepts a lasting token only with this claim.
+    assert_eq!(claimed_origin(&token).expect("an origin").name, "access-bob");
+
+    let lowered = json!({"metadata": {"annotations": {"allotment.dev/access-epoch": "second"}}});
+    assert_eq!(cluster.fixture.patch(&account, &lowered).await.code, 200);
+    assert_eq!([cluster.code(&token).await, cluster.code(&derived).await], [200, 401]);
+
+    cluster.revoke_bob().await;
+    assert_eq!(cluster.code(&token).await, 401);
+    cluster.fixture.create(MANAGED, named("access-bob")).await;
+    assert_eq!(cluster.code(&token).await, 401, "a new account of the same name does not revive it");
 }
 
 #[tokio::test]
