@@ -18,6 +18,7 @@ use super::plan::{
     AccessObserved, AccessPlan, ObservedSecret, PrefixScan, RemoteObservation, RemoteState, TargetCluster,
 };
 use super::remote_objects::{Changes, Subject};
+use super::renewal::renew_after;
 use super::revocation::{delete_secret, finish_deletion, refuse, refuse_platform_access, revoke};
 use super::status::{self, Outcome};
 use super::{delegated, holders, remote_objects, secret_reader};
@@ -26,8 +27,6 @@ use crate::providers::one_line;
 use crate::requests::Snapshot;
 use crate::write::{Kind, ObjectKey, Write};
 
-/// Percentage of a token's lifetime after which it is renewed.
-const RENEW_AT_PERCENT: i64 = 80;
 /// Maximum length of an error cause in a status message.
 const MAX_CAUSE_BYTES: usize = 300;
 /// Poll interval for a missing namespace. The target cluster's namespaces are not watched.
@@ -270,7 +269,7 @@ fn deliver(
         if secret.holds.is_some_and(|type_| type_ != access_type(Some(subject))) {
             return delete_secret(request, secret);
         }
-        let is_fresh = is_current(secret, &allowed.target, Some(subject), observed.now, ttl_end(request));
+        let is_fresh = is_current(request, secret, &allowed.target, Some(subject), observed.now);
         // A Cluster's address and CA can change at any time without an event.
         let has_endpoint = secret.endpoint == state.endpoint;
         // A token does not work for a ServiceAccount that was recreated under the same name.
@@ -304,7 +303,7 @@ fn report_granted(
     user: Option<&OidcUser>,
 ) -> AccessPlan {
     let request = observed.request;
-    let again = next_check(observed.now, secret_deadline(secret, ttl_end(request)));
+    let again = next_check(observed.now, secret_deadline(request, secret));
     // Without permissions there is no binding, so the status names no user.
     let user = match user {
         Some(user) if remote_objects::needs_bindings(request) => Some(user.name.as_str()),
@@ -375,19 +374,18 @@ fn requeue_if_current(
     if last_check.generation != request.metadata.generation || next_check(last_check.at, None) <= observed.now {
         return None;
     }
-    let end = ttl_end(request);
     // Personal access has no Secret.
     if matches!(subject, Some(Subject::Personal(_))) {
-        return Some(next_check(last_check.at, end));
+        return Some(next_check(last_check.at, ttl_end(request)));
     }
     let secret = observed.secret?;
-    if !is_current(secret, &allowed.target, subject, observed.now, end) {
+    if !is_current(request, secret, &allowed.target, subject, observed.now) {
         return None;
     }
     if status.access != Some(access_info(request, secret, &allowed.target)) {
         return None;
     }
-    Some(next_check(last_check.at, secret_deadline(secret, end)))
+    Some(next_check(last_check.at, secret_deadline(request, secret)))
 }
 
 fn observes_current(request: &AccessRequest) -> bool {
@@ -404,27 +402,23 @@ pub(super) fn is_granted(request: &AccessRequest) -> bool {
     request.status.as_ref().is_some_and(|status| status.status == Some(Verdict::Granted))
 }
 
-/// Returns when the token should be renewed.
-fn renew_after(secret: &ObservedSecret) -> Timestamp {
-    let lifetime = secret.expires_at.as_second().saturating_sub(secret.issued_at.as_second());
-    let part = SignedDuration::from_secs(lifetime.saturating_mul(RENEW_AT_PERCENT) / 100);
-    secret.issued_at.saturating_add(part).unwrap_or(secret.expires_at)
-}
-
-/// Returns whether the Secret belongs to this access and needs no renewal. `end` is the end of `spec.ttl`.
+/// Returns whether the Secret belongs to this access and needs no renewal.
 fn is_current(
+    request: &AccessRequest,
     secret: &ObservedSecret,
     target: &TargetCluster,
     subject: Option<Subject<'_>>,
     now: Timestamp,
-    end: Option<Timestamp>,
 ) -> bool {
     if !secret.owned || secret.cluster_uid != target.uid || secret.holds != Some(access_type(subject)) {
         return false;
     }
     match subject {
-        // A token that lasts until the end of `spec.ttl` needs no renewal.
-        Some(Subject::ServiceAccount) => end.is_some_and(|end| end <= secret.expires_at) || now < renew_after(secret),
+        Some(Subject::ServiceAccount) => {
+            // A token that lasts until the end of `spec.ttl` needs no renewal.
+            let lasts_until_end = ttl_end(request).is_some_and(|end| end <= secret.expires_at);
+            lasts_until_end || now < renew_after(request, secret)
+        }
         None | Some(Subject::Personal(_)) => true,
         Some(Subject::User(user)) => {
             let Some((issuer, client_id)) = &secret.issuer else { return false };
@@ -436,14 +430,15 @@ fn is_current(
 }
 
 /// Returns when the Secret must be renewed or revoked.
-fn secret_deadline(secret: &ObservedSecret, end: Option<Timestamp>) -> Option<Timestamp> {
+fn secret_deadline(request: &AccessRequest, secret: &ObservedSecret) -> Option<Timestamp> {
+    let end = ttl_end(request);
     // An OIDC Secret holds no token, so nothing in it expires.
     if secret.holds == Some(AccessType::Oidc) {
         return end;
     }
     match end {
         Some(end) if end <= secret.expires_at => Some(end),
-        _ => Some(renew_after(secret)),
+        _ => Some(renew_after(request, secret)),
     }
 }
 
@@ -522,7 +517,7 @@ fn access_info(request: &AccessRequest, secret: &ObservedSecret, target: &Target
         let not_after = end.map_or(secret.expires_at, |end| end.min(secret.expires_at));
         access.type_ = AccessType::Token;
         access.not_after = Some(stored(not_after));
-        access.renew_after = Some(stored(renew_after(secret)));
+        access.renew_after = Some(stored(renew_after(request, secret)));
     }
     access
 }

@@ -28,6 +28,7 @@ mod rbac_isolation;
 pub mod redact;
 pub mod released;
 mod remote_objects;
+mod renewal;
 pub mod reserved_rules;
 mod revocation;
 mod role_refs;
@@ -54,6 +55,8 @@ pub use plan::{
 };
 pub use rbac_isolation::ClusterScopedWrite;
 pub use remote_objects::{OBJECT_PREFIX, uid_in_object_name};
+#[doc(hidden)]
+pub use renewal::OPENMCP_USER;
 
 /// The rules for the access of people.
 #[doc(hidden)]

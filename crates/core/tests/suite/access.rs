@@ -8,6 +8,7 @@ mod fixture;
 mod lifetimes;
 mod oidc;
 mod prefix_ownership;
+mod renewal;
 mod role_refs;
 
 use allotment_api::reasons::AccessReason;
