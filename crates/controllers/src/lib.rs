@@ -33,6 +33,8 @@ mod setup;
 #[doc(hidden)]
 pub mod strict_defaults;
 mod tenancy;
+#[doc(hidden)]
+pub mod tokens;
 
 pub use agent::{AdminKubeconfig, AdminKubeconfigError, shoot_control_plane_uid};
 pub use contract::records::shoot_name_of;

@@ -20,6 +20,7 @@ use allotment_controllers::providers::existing::Existing;
 use allotment_controllers::providers::kind::{Kind, Programs};
 use allotment_controllers::providers::local::Local;
 use allotment_controllers::runtimes::logical::{LogicalRuntime, NestedLogicalRuntime, NestedTenants};
+use allotment_controllers::tokens::TokenLifetimes;
 use allotment_controllers::{Controllers, ControllersBuilder, FleetOptions, Settings};
 use allotment_core::access::OBJECT_PREFIX;
 use allotment_core::placement::Strategy;
@@ -81,6 +82,7 @@ pub struct LogicalClusters {
     pod_listeners: OnceLock<Arc<PodListeners>>,
     pub(crate) metrics: Arc<ControllerMetrics>,
     fleets: OnceLock<FleetOptions>,
+    token_lifetimes: OnceLock<Arc<dyn TokenLifetimes>>,
     tenants: Arc<LogicalTenants>,
     /// Set if other replicas use the same store.
     shared: Option<Arc<SharedTenants>>,
@@ -194,6 +196,7 @@ impl LogicalClusters {
             pod_listeners: OnceLock::new(),
             metrics,
             fleets: OnceLock::new(),
+            token_lifetimes: OnceLock::new(),
             tenants,
             shared,
             nested,
@@ -213,6 +216,12 @@ impl LogicalClusters {
     /// Sets the options of fleets. Call it once, before the controllers start.
     pub fn set_fleet_options(&self, options: FleetOptions) {
         self.fleets.get_or_init(|| options);
+    }
+
+    /// Gives the tokens of some AccessRequests their own lifetime. Call it once, before the controllers start.
+    #[doc(hidden)]
+    pub fn set_token_lifetimes(&self, lifetimes: Arc<dyn TokenLifetimes>) {
+        self.token_lifetimes.get_or_init(|| lifetimes);
     }
 
     /// Sets the listener's certificates, to which nested control planes add their own. Call it once, before the
@@ -282,6 +291,7 @@ impl LogicalClusters {
         let runtime = Arc::new(LogicalRuntime::new(platform, self.backend(), self.keys.clone(), self.env.clone()));
         ProviderRegistry::new(vec![Arc::new(existing), Arc::new(kind), Arc::new(Local::new(runtime.clone()))])
             .with_snapshots(runtime)
+            .with_token_lifetimes(self.token_lifetimes.get().cloned())
             .with_instance(self.instance.clone())
             .with_fleets(self.fleets.get().cloned().unwrap_or_default())
     }

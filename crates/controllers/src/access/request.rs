@@ -1,6 +1,7 @@
 //! Reconciles an AccessRequest: observes the target cluster, decides, and applies one step at a time.
 
 mod delivery;
+mod lifetime;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -49,7 +50,8 @@ const MIN_RETRY_INTERVAL: Duration = Duration::from_millis(25);
 /// The most by which a drift check is early.
 const DRIFT_CHECK_SPREAD_MILLIS: i64 = 120_000;
 
-/// The digest of an endpoint that rejects the Secret's token. It matches no Secret, so the token is replaced.
+/// The digest of an endpoint that rejects the Secret's token, or soon will. It matches no Secret, so the token is
+/// replaced.
 const REJECTING_ENDPOINT: &str = "rejecting";
 
 pub(crate) struct AccessController {
@@ -197,7 +199,7 @@ impl AccessController {
             secret: facts.as_ref(),
             looked,
             now: self.env.now(),
-            token_lifetime_secs: self.token_lifetime_secs,
+            token_lifetime_secs: self.lifetime_secs_of(&request),
         };
         let plan = if self.providers.was_admitted(&request) {
             decide_access(&state.snapshot, &observed)
@@ -260,7 +262,7 @@ impl AccessController {
         let uid = request.uid().unwrap_or_default();
         let attempt = async {
             let Some(admin) = self.admin(target).await? else { return Ok(Observation::Gone) };
-            let endpoint = secret::digest(request, &admin.endpoint);
+            let endpoint = self.digest(request, &admin.endpoint);
             let state = rbac::read(&admin.client, &uid, namespaces, endpoint).await?;
             Ok::<_, ReconcileError>(Observation::Read(state))
         };
@@ -472,7 +474,7 @@ impl AccessController {
                 }
                 AccessPlan::Observe { cluster, namespaces } => {
                     observation = self.observe(&request, &cluster, &namespaces).await;
-                    if matches!(observation, Observation::Read(_)) && self.has_invalid_token(&request, &cluster).await {
+                    if matches!(observation, Observation::Read(_)) && self.has_stale_token(&request, &cluster).await {
                         observation.set_endpoint(Some(REJECTING_ENDPOINT.to_owned()));
                     }
                 }

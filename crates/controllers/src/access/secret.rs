@@ -1,6 +1,7 @@
 //! Renders the Secret that delivers an AccessRequest's credentials.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use allotment_api::names::{ACCESS_REQUEST, ENDPOINT, LIVE_IN, OIDC_SCOPES, access_secret};
 use allotment_api::requests::{AccessRequest, OidcIssuer};
@@ -18,12 +19,15 @@ use super::gitops;
 use crate::contract::Endpoint;
 use crate::requests::cache::OPAQUE;
 
-/// Returns a digest of an endpoint's address and TLS settings, and of the scope that a GitOps tool gets.
-pub(super) fn digest(request: &AccessRequest, endpoint: &Endpoint) -> String {
+/// Returns a digest of the settings whose change replaces a Secret's content: the endpoint's address and TLS settings,
+/// the scope that a GitOps tool gets, and the tokens' lifetime unless it is the ordinary one.
+pub(super) fn digest(request: &AccessRequest, endpoint: &Endpoint, own_lifetime: Option<Duration>) -> String {
     let Endpoint { server, certificate_authority, tls_server_name } = endpoint;
     let scope = gitops::scope(request);
     let mut parts = vec![server.as_str(), certificate_authority, tls_server_name.as_deref().unwrap_or_default()];
     parts.extend(scope.iter().map(|(_, value)| value.as_str()));
+    let seconds = own_lifetime.map(|lifetime| lifetime.as_secs().to_string());
+    parts.extend(seconds.as_deref());
     // No part contains NUL, so the joined string is unambiguous.
     URL_SAFE_NO_PAD.encode(sha256(parts.join("\0").as_bytes()))
 }
@@ -52,13 +56,14 @@ pub(super) fn empty(request: &AccessRequest, name: &str, cluster: &TargetCluster
     }
 }
 
-/// Returns the complete Secret for `request`.
+/// Returns the complete Secret for `request`. `digest` is the result of [`digest`].
 pub(super) fn render(
     request: &AccessRequest,
     name: &str,
     cluster: &TargetCluster,
     endpoint: &Endpoint,
     credential: &Credential<'_>,
+    digest: &str,
 ) -> Secret {
     let kubeconfig = Kubeconfig {
         name: format!("{}-{}", request.namespace().unwrap_or_default(), request.name_any()),
@@ -90,7 +95,7 @@ pub(super) fn render(
     }
     let data = entries.into_iter().map(|(key, text)| (key.to_owned(), ByteString(text.as_bytes().to_vec())));
     let mut secret = Secret { data: Some(data.collect()), ..empty(request, name, cluster) };
-    secret.annotations_mut().insert(ENDPOINT.to_owned(), digest(request, endpoint));
+    secret.annotations_mut().insert(ENDPOINT.to_owned(), digest.to_owned());
     if let Credential::Token(token, _) = credential {
         gitops::add_format(&mut secret, request, endpoint, token, &kubeconfig);
     }

@@ -1,6 +1,7 @@
 //! Finds the provider of a Cluster. Clusters without a built-in provider belong to an external one.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use allotment_api::names::is_platform_finalizer;
 use allotment_api::nodes::ExtendedNestedConfig;
@@ -18,6 +19,7 @@ use crate::framework::{ConcurrencyKey, ObjectKey, Registry};
 use crate::instance::CurrentInstance;
 use crate::requests::cache::{KIND, NESTED, RequestsCache};
 use crate::runtimes::logical::LogicalRuntime;
+use crate::tokens::TokenLifetimes;
 
 /// The built-in providers, and the runner for external ones.
 #[derive(Debug)]
@@ -30,6 +32,7 @@ pub struct ProviderRegistry {
     has_gardener: bool,
     logical_runtime: Option<Arc<LogicalRuntime>>,
     admission_check: Option<Arc<dyn AdmissionCheck>>,
+    token_lifetimes: Option<Arc<dyn TokenLifetimes>>,
     pub(crate) instance: CurrentInstance,
     /// Set when the controllers start.
     external: Option<Arc<ExternalProviders>>,
@@ -51,6 +54,7 @@ impl ProviderRegistry {
             has_gardener: false,
             logical_runtime: None,
             admission_check: None,
+            token_lifetimes: None,
             instance: CurrentInstance::default(),
             external: None,
         }
@@ -100,6 +104,18 @@ impl ProviderRegistry {
 
     pub(crate) fn was_admitted(&self, request: &AccessRequest) -> bool {
         self.admission_check.as_ref().is_none_or(|check| check.was_admitted(request))
+    }
+
+    /// Gives the tokens of some AccessRequests their own lifetime.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_token_lifetimes(self, token_lifetimes: Option<Arc<dyn TokenLifetimes>>) -> Self {
+        ProviderRegistry { token_lifetimes, ..self }
+    }
+
+    /// Returns the lifetime of a request's tokens, unless it is the ordinary one.
+    pub(crate) fn own_token_lifetime(&self, request: &AccessRequest) -> Option<Duration> {
+        self.token_lifetimes.as_ref()?.lifetime_of(request)
     }
 
     /// Sets the options for the releases of the built-in providers' Clusters.

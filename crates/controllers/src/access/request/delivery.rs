@@ -40,7 +40,8 @@ impl AccessController {
         let issued = async {
             let Some(admin) = self.admin(target).await? else { return Ok(None) };
             let lifetime_secs = lifetime_secs.max(admin.shortest_token_secs);
-            let token = rbac::issue_token(&admin.client, account, lifetime_secs).await?;
+            let token =
+                rbac::issue_token(&self.issuing_client(request, target, &admin), account, lifetime_secs).await?;
             Ok::<_, ReconcileError>(Some((admin, token)))
         };
         let issued = tokio::time::timeout(CLUSTER_TIMEOUT, issued).await;
@@ -50,14 +51,16 @@ impl AccessController {
             return Ok(TokenDelivery::Rejected(admin.endpoint.server));
         }
         let credential = Credential::Token(&token.token, token.expires);
-        self.write_secret(request, secret::render(request, name, target, &admin.endpoint, &credential)).await?;
-        Ok(TokenDelivery::Written(secret::digest(request, &admin.endpoint)))
+        let digest = self.digest(request, &admin.endpoint);
+        let desired = secret::render(request, name, target, &admin.endpoint, &credential, &digest);
+        self.write_secret(request, desired).await?;
+        Ok(TokenDelivery::Written(digest))
     }
 
-    /// Returns whether the cluster no longer accepts the delivered token, as after a second rotation of its signing key.
-    /// A failed check counts as accepted, because it must not delay a revocation.
-    pub(super) async fn has_invalid_token(&self, request: &AccessRequest, target: &TargetCluster) -> bool {
-        let review = async {
+    /// Returns whether the cluster no longer accepts the delivered token, as after a second rotation of its signing
+    /// key, or will drop the token's key. A failed check counts as accepted, because it must not delay a revocation.
+    pub(super) async fn has_stale_token(&self, request: &AccessRequest, target: &TargetCluster) -> bool {
+        let is_stale = async {
             let access = request.status.as_ref()?.access.as_ref()?;
             // The signing key of a `local` cluster never changes.
             let is_local = self.providers.keeps_prefixes(&self.cache, self.cluster(target)?.as_ref());
@@ -67,12 +70,16 @@ impl AccessController {
             let secrets = Api::<Secret>::namespaced(self.client.clone(), &request.namespace()?);
             let secret = secrets.get(&access.secret_ref.name).await.ok()?;
             let token = records::entry(&secret, access_secret::TOKEN)?.to_owned();
+            let admin = self.admin(target).await.ok()??;
+            if self.has_replaced_key(request, &admin, &token).await {
+                return Some(true);
+            }
             let spec = TokenReviewSpec { token, ..TokenReviewSpec::default() };
-            let reviews = Api::<TokenReview>::all(self.admin(target).await.ok()??.client);
-            reviews.create(&PostParams::default(), &TokenReview { spec, ..TokenReview::default() }).await.ok()?.status
+            let review = TokenReview { spec, ..TokenReview::default() };
+            let response = Api::<TokenReview>::all(admin.client).create(&PostParams::default(), &review).await.ok()?;
+            Some(response.status?.authenticated != Some(true))
         };
-        let status = tokio::time::timeout(CLUSTER_TIMEOUT, review).await.ok().flatten();
-        status.is_some_and(|status| status.authenticated != Some(true))
+        tokio::time::timeout(CLUSTER_TIMEOUT, is_stale).await == Ok(Some(true))
     }
 
     /// Writes the OIDC issuer to the Secret. Returns the digest of the endpoint in the Secret.
@@ -87,8 +94,10 @@ impl AccessController {
         let admin = admin.map_err(|_| ReconcileError::Slow { cluster: target.key.clone() })??;
         let Some(admin) = admin else { return Ok(None) };
         let credential = Credential::Issuer(issuer);
-        self.write_secret(request, secret::render(request, name, target, &admin.endpoint, &credential)).await?;
-        Ok(Some(secret::digest(request, &admin.endpoint)))
+        let digest = self.digest(request, &admin.endpoint);
+        let desired = secret::render(request, name, target, &admin.endpoint, &credential, &digest);
+        self.write_secret(request, desired).await?;
+        Ok(Some(digest))
     }
 
     /// Creates or replaces the Secret. Uses the fallback name if an unrelated Secret has the preferred one.

@@ -5,9 +5,6 @@ use std::borrow::Cow;
 use allotment_api::names::{ENDPOINT, LIVE_IN, OIDC_SCOPES, access_secret};
 use allotment_api::requests::AccessType;
 use allotment_core::access::ObservedSecret;
-use allotment_pki::Claims;
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::ObjectMeta;
@@ -15,6 +12,7 @@ use kube::{Resource, ResourceExt};
 
 use super::kubeconfig::kubeconfig_fault;
 use crate::framework::ObjectKey;
+use crate::tokens::TokenFacts;
 
 pub(crate) const OPAQUE: &str = "Opaque";
 
@@ -29,13 +27,6 @@ pub struct AccessSecret {
     fault: Option<String>,
     issuer: Option<(String, String)>,
     claims: Option<TokenFacts>,
-}
-
-#[derive(Clone, Debug)]
-struct TokenFacts {
-    service_account_uid: String,
-    issued_at: Timestamp,
-    expires_at: Timestamp,
 }
 
 impl AccessSecret {
@@ -66,7 +57,7 @@ impl AccessSecret {
             holds,
             fault: kubeconfig_fault(secret),
             issuer: issuer.map(|(issuer, client_id)| (issuer.to_owned(), client_id.to_owned())),
-            claims: token.and_then(read_claims),
+            claims: token.and_then(TokenFacts::read),
         }
     }
 
@@ -107,16 +98,6 @@ impl AccessSecret {
             expires_at: claims.expires_at,
         }
     }
-}
-
-fn read_claims(token: &str) -> Option<TokenFacts> {
-    let payload = token.split('.').nth(1)?;
-    let claims: Claims = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(payload).ok()?).ok()?;
-    Some(TokenFacts {
-        service_account_uid: claims.kubernetes.serviceaccount.uid,
-        issued_at: Timestamp::from_second(claims.iat).ok()?,
-        expires_at: Timestamp::from_second(claims.exp).ok()?,
-    })
 }
 
 impl Resource for AccessSecret {
