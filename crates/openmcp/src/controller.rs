@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use allotment_api::names::ACCESS_REQUEST;
 use allotment_controllers::framework::{
-    Change, Env, LogThrottle, Next, ObjectKey, Queue, Reconcile, ReconcileError, Tasks, error_chain, is_not_found,
-    run_controller, watch_events,
+    Change, Env, LogThrottle, Next, ObjectKey, Queue, Reconcile, ReconcileError, Tasks, emit, error_chain,
+    is_not_found, run_controller, watch_events,
 };
 use allotment_machinery::backoff::exponential;
 use async_trait::async_trait;
 use futures::StreamExt as _;
 use http::HeaderValue;
+use jiff::Timestamp;
 use kube::api::{DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions, Request};
 use kube::client::Body;
 use kube::runtime::watcher::{Config, Event};
@@ -193,6 +194,18 @@ impl Provider {
         Ok(current != Ok(write.key.namespace.as_str()))
     }
 
+    /// Emits the Events about the tokens of an AccessRequest. Returns when the next ones are due.
+    async fn warn_of_tokens(&self, key: &ObjectKey) -> Option<Timestamp> {
+        let warnings = translate::warnings(&self.settings, &self.state(), key, self.env.now());
+        for event in &warnings.events {
+            // The Event is repeated anyway, and the backoff of a failed reconcile could delay the end of `spec.ttl`.
+            if let Err(error) = emit(&self.platform, event).await {
+                warn!(request = %key, error = %error_chain(&error), "failed to emit a warning about OpenMCP's token");
+            }
+        }
+        warnings.again
+    }
+
     /// Sends a write and caches its result, so that the next decision sees it.
     async fn apply(&self, write: &Write) -> Result<(), kube::Error> {
         let written = self.send(write).await?;
@@ -251,8 +264,12 @@ impl Reconcile for Controller {
                 Plan::Write(write) => write,
                 // Nothing reports that a rejected write would now succeed.
                 Plan::Done(_) if !rejections.is_empty() => break,
-                Plan::Done(None) => return Ok(Next::Change),
-                Plan::Done(Some(time)) => return Ok(Next::After(provider.env.until(time))),
+                Plan::Done(deadline) => {
+                    let next_warning =
+                        if self.kind == Kind::Access { provider.warn_of_tokens(key).await } else { None };
+                    let again = deadline.into_iter().chain(next_warning).min();
+                    return Ok(again.map_or(Next::Change, |time| Next::After(provider.env.until(time))));
+                }
             };
             if provider.uses_stale_labels(key, &write).await? {
                 break;

@@ -5,6 +5,7 @@
 
 mod controller;
 mod kind;
+mod lifetime;
 mod mapping;
 mod names;
 mod settings;
@@ -13,5 +14,6 @@ mod translate;
 mod views;
 
 pub use controller::start;
+pub use lifetime::token_lifetimes;
 pub use mapping::NamespaceMapping;
 pub use settings::{Claims, Issuer, Settings};

@@ -6,7 +6,7 @@ use allotment_pki::login::digest;
 use crate::kind::Kind;
 
 /// The user who writes the native requests. It has only the permissions that an operator gives it.
-pub(crate) const TENANT: &str = "allotment:openmcp";
+pub(crate) const TENANT: &str = allotment_core::access::OPENMCP_USER;
 pub(crate) const FINALIZER: &str = "allotment.dev/openmcp";
 /// Label on the native requests and the delivered Secrets: the provider's name.
 pub(crate) const MANAGED_LABEL: &str = "allotment.dev/openmcp-provider";
@@ -14,6 +14,8 @@ pub(crate) const MANAGED_LABEL: &str = "allotment.dev/openmcp-provider";
 pub(crate) const SOURCE_ANNOTATION: &str = "allotment.dev/openmcp-source";
 /// Annotation on a Cluster: `namespace/name` of its native request, once that is granted.
 pub(crate) const REQUEST_ANNOTATION: &str = "allotment.dev/openmcp-request";
+/// Annotation on a delivered Secret: the JSON record of its superseded tokens.
+pub(crate) const TOKENS_ANNOTATION: &str = "allotment.dev/openmcp-tokens";
 /// The start of the name of every native request.
 pub(crate) const NAME_PREFIX: &str = "openmcp-";
 

@@ -1,6 +1,7 @@
 //! The operator's settings of the provider.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use k8s_openapi::api::rbac::v1::PolicyRule;
 
@@ -13,6 +14,8 @@ pub struct Settings {
     pub provider: String,
     /// The served namespaces. The first match applies.
     pub namespaces: Vec<NamespaceMapping>,
+    /// The lifetime to request for the tokens that OpenMCP gets.
+    pub token_lifetime: Duration,
     /// The issuer at which the platform's users log in.
     pub issuer: Option<Issuer>,
     /// The rules of the ClusterRoles that a request can refer to under any ceiling, by name.

@@ -3,6 +3,7 @@
 use allotment_api::tenancy::login::LoginInfo;
 use allotment_apiserver::auth::{OidcAuthenticator, bootstrap_policy};
 use allotment_controllers::framework::Tasks;
+use allotment_landscape::LogicalClusters;
 use allotment_openmcp::{Claims, Issuer};
 pub use allotment_openmcp::{NamespaceMapping, Settings};
 use k8s_openapi::api::rbac::v1::ClusterRole;
@@ -14,6 +15,13 @@ use crate::env::system_env;
 const CLUSTER_ROLES: [&str; 4] = ["view", "edit", "admin", "cluster-admin"];
 
 type Start = Box<dyn Fn(&Tasks, &Client) + Send + Sync>;
+
+/// Gives the provider's tokens their lifetime, if it has settings. Call it before the controllers start.
+pub(crate) fn set_token_lifetime(clusters: &LogicalClusters, settings: Option<&Settings>) {
+    if let Some(settings) = settings {
+        clusters.set_token_lifetimes(allotment_openmcp::token_lifetimes(settings));
+    }
+}
 
 /// Returns the function that starts the provider in embedded mode.
 pub(crate) fn embedded(settings: Option<Settings>, oidc: Option<&OidcAuthenticator>) -> Option<Start> {

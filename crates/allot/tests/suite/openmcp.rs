@@ -19,34 +19,34 @@ const CRDS: &str = include_str!("../../../../examples/openmcp/crds.yaml");
 const RBAC: &str = include_str!("../../../../deploy/openmcp/rbac.yaml");
 const GROUP: &str = "clusters.openmcp.cloud";
 /// The namespace of the OpenMCP objects, and that of their native requests.
-const SOURCE: &str = "mcp--shop";
-const TARGET: &str = "shop";
-const MAPPINGS: [&str; 2] = ["--openmcp-namespace=mcp--*=shop", "--openmcp-namespace=other=other"];
+pub(crate) const SOURCE: &str = "mcp--shop";
+pub(crate) const TARGET: &str = "shop";
+pub(crate) const MAPPINGS: [&str; 2] = ["--openmcp-namespace=mcp--*=shop", "--openmcp-namespace=other=other"];
 
 /// The objects of one kind of OpenMCP in one namespace.
-struct Objects(Api<DynamicObject>, &'static str);
+pub(crate) struct Objects(pub(crate) Api<DynamicObject>, &'static str);
 
 impl Objects {
-    fn new(admin: &Client, kind: &'static str, namespace: &str) -> Self {
+    pub(crate) fn new(admin: &Client, kind: &'static str, namespace: &str) -> Self {
         Objects(api(admin, &format!("{GROUP}/v1alpha1"), kind, namespace), kind)
     }
 
-    async fn create(&self, metadata: Value, spec: Value) {
+    pub(crate) async fn create(&self, metadata: Value, spec: Value) {
         let api_version = format!("{GROUP}/v1alpha1");
         create(&self.0, json!({"apiVersion": api_version, "kind": self.1, "metadata": metadata, "spec": spec})).await;
     }
 
-    async fn patch(&self, name: &str, patch: Value) -> DynamicObject {
+    pub(crate) async fn patch(&self, name: &str, patch: Value) -> DynamicObject {
         self.0.patch(name, &PatchParams::default(), &Patch::Merge(patch)).await.expect("a write")
     }
 
-    async fn set_status(&self, name: &str, status: Value) {
+    pub(crate) async fn set_status(&self, name: &str, status: Value) {
         let patch = Patch::Merge(json!({"status": status}));
         self.0.patch_status(name, &PatchParams::default(), &patch).await.expect("a write");
     }
 
     /// Creates an AccessRequest for the Cluster `dev`, and hands it to the provider.
-    async fn request_access(&self, name: &str, mut spec: Value) {
+    pub(crate) async fn request_access(&self, name: &str, mut spec: Value) {
         spec["clusterRef"] = json!({"name": "dev", "namespace": SOURCE});
         let labels = json!({format!("{GROUP}/provider"): "allotment", format!("{GROUP}/profile"): "allotment.mcp"});
         self.create(json!({"name": name, "labels": labels}), spec).await;
@@ -54,7 +54,7 @@ impl Objects {
     }
 
     /// Waits for a current phase, and for a text in the status.
-    async fn wait(&self, name: &str, phase: &str, text: &str) -> DynamicObject {
+    pub(crate) async fn wait(&self, name: &str, phase: &str, text: &str) -> DynamicObject {
         eventually(async || {
             let object = self.0.get(name).await.map_err(|error| error.to_string())?;
             let status = object.data["status"].clone();
@@ -80,7 +80,7 @@ fn api(admin: &Client, api_version: &str, kind: &str, namespace: &str) -> Api<Dy
 }
 
 /// Installs the CRDs and the namespaces, and waits for the provider.
-async fn install(env: &TestEnv) -> Client {
+pub(crate) async fn install(env: &TestEnv) -> Client {
     let admin = client(&env.kubeconfig()).await;
     for document in [RBAC, CRDS].into_iter().flat_map(|text| yaml::parse_stream(text).expect("YAML")) {
         let object: Value = serde_json::from_slice(&document.value.to_vec()).expect("an object");
@@ -99,7 +99,7 @@ async fn install(env: &TestEnv) -> Client {
     admin
 }
 
-async fn allow_provider(admin: &Client, namespace: &str) {
+pub(crate) async fn allow_provider(admin: &Client, namespace: &str) {
     let binding = json!({
         "metadata": {"name": "openmcp"}, "subjects": [{"kind": "User", "name": "allotment:openmcp"}],
         "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "allotment:requests-edit"},
@@ -107,26 +107,26 @@ async fn allow_provider(admin: &Client, namespace: &str) {
     create(&Api::<RoleBinding>::namespaced(admin.clone(), namespace), binding).await;
 }
 
-fn cluster_spec(purpose: &str) -> Value {
+pub(crate) fn cluster_spec(purpose: &str) -> Value {
     json!({"profile": format!("allotment.{purpose}"), "purposes": ["mcp"], "tenancy": "Exclusive"})
 }
 
-fn role(name: &str) -> Value {
+pub(crate) fn role(name: &str) -> Value {
     json!([{"kind": "ClusterRole", "name": name}])
 }
 
 /// Returns an entry of an AccessRequest's Secret.
-async fn entry(admin: &Client, access: &str, key: &str) -> String {
+pub(crate) async fn entry(admin: &Client, access: &str, key: &str) -> String {
     let secret = Api::<Secret>::namespaced(admin.clone(), SOURCE).get(&format!("{access}.kubeconfig")).await;
     let value = secret.expect("a Secret").data.unwrap_or_default().remove(key).unwrap_or_default();
     String::from_utf8(value.0).expect("text")
 }
 
-async fn read(cluster: &Client) -> u16 {
+pub(crate) async fn read(cluster: &Client) -> u16 {
     code(Api::<ConfigMap>::namespaced(cluster.clone(), "default").list(&ListParams::default()).await)
 }
 
-async fn wait_for_code(cluster: &Client, expected: u16) {
+pub(crate) async fn wait_for_code(cluster: &Client, expected: u16) {
     eventually(async || Some(read(cluster).await).filter(|code| *code != expected).map_or(Ok(()), Err)).await;
 }
 
@@ -138,7 +138,7 @@ async fn native_requests(admin: &Client) -> Vec<DynamicObject> {
 #[tokio::test]
 async fn cluster_gets_a_kubeconfig_that_is_renewed_and_revoked() {
     let env = TestEnv::new();
-    let server = Server::start_with(&env, &[MAPPINGS[0], "--access-token-lifetime=5s"]).await;
+    let server = Server::start_with(&env, &[MAPPINGS[0], "--openmcp-token-lifetime=5s"]).await;
     let admin = install(&env).await;
     allow_provider(&admin, TARGET).await;
     let (clusters, access) = (Objects::new(&admin, "Cluster", SOURCE), Objects::new(&admin, "AccessRequest", SOURCE));

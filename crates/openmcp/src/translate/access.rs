@@ -37,8 +37,8 @@ pub(super) fn decide(input: &Input<'_>, key: &ObjectKey, access: Option<Access<'
         revoke(input, key)?;
         return Ok(None);
     }
-    if !is_responsible(access) {
-        return Ok(None);
+    if !is_responsible(input, access) {
+        return enforce_ttl(input, key, Some(access));
     }
 
     ensure_metadata(Kind::Access, access.0, &[], &[])?;
@@ -54,12 +54,8 @@ pub(super) fn decide(input: &Input<'_>, key: &ObjectKey, access: Option<Access<'
     Ok(access.expiry())
 }
 
-/// Leaves a suspended request alone, except that its access still ends with `spec.ttl`.
-pub(super) fn decide_suspended(
-    input: &Input<'_>,
-    key: &ObjectKey,
-    access: Option<Access<'_>>,
-) -> Step<Option<Timestamp>> {
+/// Leaves a request alone, except that its access still ends with `spec.ttl`.
+pub(super) fn enforce_ttl(input: &Input<'_>, key: &ObjectKey, access: Option<Access<'_>>) -> Step<Option<Timestamp>> {
     let expiry = access.and_then(Access::expiry);
     if expiry.is_some_and(|expiry| expiry <= input.now) {
         revoke(input, key)?;
@@ -69,10 +65,12 @@ pub(super) fn decide_suspended(
 }
 
 /// Returns whether the provider acts next, and not openmcp-operator.
-fn is_responsible(access: Access<'_>) -> bool {
+fn is_responsible(input: &Input<'_>, access: Access<'_>) -> bool {
+    let has_expired = access.expiry().is_some_and(|expiry| expiry <= input.now);
     match access.phase() {
         "Pending" => true,
-        "Granted" => Status(access.0).is_current(),
+        // After an edit, openmcp-operator acts first. It may be down, and an expired request must not stay `Granted`.
+        "Granted" => Status(access.0).is_current() || has_expired,
         // openmcp-operator does not notice a wiped status.
         "" => has_finalizer(access.0),
         _ => false,
@@ -136,7 +134,7 @@ fn secret_data(
         && let Some(&token) = granted.first()
     {
         let native_secret = native::secret_of(input, token)?;
-        return Ok(secret::for_token(input, &key, native_secret, access.expiry()));
+        return Ok(secret::for_token(input, access, token, native_secret));
     }
     let endpoint = cluster::endpoint(input, &target.cluster)?;
     secret::for_login(&key, endpoint, target.request, grants.client_id.as_deref().unwrap_or_default())

@@ -11,10 +11,12 @@ mod secret;
 mod status;
 #[cfg(test)]
 mod tests;
+mod tokens;
 
 use allotment_core::write::ObjectKey;
 
 pub(crate) use self::plan::{Action, Input, Plan, Rejection, Write};
+pub(crate) use self::tokens::warnings;
 use crate::kind::Kind;
 use crate::views::{Access, Cluster, is_suspended};
 
@@ -23,7 +25,7 @@ pub(crate) fn decide(input: &Input<'_>, kind: Kind, key: &ObjectKey) -> Plan {
     let object = input.state.get(kind, key);
     let is_suspended = object.is_some_and(is_suspended);
     let step = match kind {
-        Kind::Access if is_suspended => access::decide_suspended(input, key, object.map(Access)),
+        Kind::Access if is_suspended => access::enforce_ttl(input, key, object.map(Access)),
         _ if is_suspended => Ok(None),
         Kind::Profile => profile::decide(input, key, object).map(|()| None),
         Kind::Cluster => cluster::decide(input, key, object.map(Cluster)).map(|()| None),

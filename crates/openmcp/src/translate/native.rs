@@ -12,7 +12,7 @@ use super::plan::{Input, Step, create, delete, patch};
 use super::status::Problem;
 use crate::kind::Kind;
 use crate::names::{MANAGED_LABEL, SOURCE_ANNOTATION, native_name, source};
-use crate::views::{Cause, Cluster, NativeAccess, NativeRequest, Secret, Status, is_owned_by, is_terminating};
+use crate::views::{Access, Cause, Cluster, NativeAccess, NativeRequest, Secret, Status, is_owned_by, is_terminating};
 
 /// One native AccessRequest: a token, or personal access for a subject.
 #[derive(Debug, Default, PartialEq)]
@@ -36,6 +36,17 @@ pub(super) struct Owner<'a> {
 impl Owner<'_> {
     fn key(&self) -> ObjectKey {
         ObjectKey::of(&self.object.metadata)
+    }
+
+    /// Returns the `spec.ttl` of the native AccessRequests, or null.
+    ///
+    /// It counts from the grant, so the provider's revocation comes first. It limits the token itself, which matters on
+    /// a cluster that the platform cannot reach at that time.
+    fn ttl(&self) -> &Value {
+        match self.kind {
+            Kind::Access => Access(self.object).spec().ttl(),
+            _ => &Value::Null,
+        }
     }
 
     /// Returns the key of the native AccessRequest for a grant.
@@ -85,7 +96,7 @@ pub(super) fn ensure_access<'a>(
     for (grant, key) in grants.iter().zip(&keys) {
         let existing = input.state.get(Kind::NativeAccess, key).map(NativeAccess);
         let step = match existing {
-            Some(access) => ensure_permissions(access, grant),
+            Some(access) => ensure_permissions(access, grant).and_then(|()| ensure_ttl(access, owner.ttl())),
             None => create_access(input, owner, key, grant),
         };
         if let Some(rejection) = input.attempt(step)? {
@@ -121,6 +132,13 @@ fn ensure_permissions(access: NativeAccess<'_>, grant: &Grant) -> Step {
     )
 }
 
+fn ensure_ttl(access: NativeAccess<'_>, ttl: &Value) -> Step {
+    if is_terminating(access.0) || access.ttl() == ttl {
+        return Ok(());
+    }
+    patch(Kind::NativeAccess, access.0, json!({"spec": {"ttl": ttl}}))
+}
+
 fn create_access(input: &Input<'_>, owner: &Owner<'_>, key: &ObjectKey, grant: &Grant) -> Step {
     let mut spec = json!({
         "permissions": grant.permissions,
@@ -130,6 +148,7 @@ fn create_access(input: &Input<'_>, owner: &Owner<'_>, key: &ObjectKey, grant: &
     if !grant.role_refs.is_empty() {
         spec.set("roleRefs", grant.role_refs.clone());
     }
+    spec.set("ttl", owner.ttl().clone());
     create(Kind::NativeAccess, key, render(input, owner.kind, &owner.key(), spec))
 }
 

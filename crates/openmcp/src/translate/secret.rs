@@ -1,18 +1,20 @@
 //! Renders and writes the Secret of an AccessRequest.
 
 use allotment_api::names::access_secret::{CA_CRT, CLIENT_ID, EXPIRATION, HOST, KUBECONFIG, TOKEN};
-use allotment_core::write::ObjectKey;
+use allotment_core::write::{ObjectKey, merge_diff};
+use allotment_fields::Fields as _;
 use allotment_pki::{Kubeconfig, KubeconfigUser};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::plan::{Input, Step, create, delete, ensure_field};
+use super::plan::{Input, Step, create, delete, patch};
 use super::status::Problem;
+use super::tokens;
 use crate::kind::Kind;
-use crate::names::MANAGED_LABEL;
-use crate::views::{Access, NativeRequest, Secret, is_owned_by};
+use crate::names::{MANAGED_LABEL, TOKENS_ANNOTATION};
+use crate::views::{Access, NativeAccess, NativeRequest, Secret, is_owned_by};
 
 const CREATION: &str = "creationTimestamp";
 
@@ -21,15 +23,16 @@ pub(super) fn key(access: &ObjectKey) -> ObjectKey {
     ObjectKey::new(&access.namespace, format!("{}.kubeconfig", access.name))
 }
 
-/// Returns the data for a token that works at most until `end`. OpenMCP's timestamps are Unix seconds.
-pub(super) fn for_token(input: &Input<'_>, access: &ObjectKey, native: Secret<'_>, end: Option<Timestamp>) -> Value {
+/// Returns the data for the token of the native request `granted`. OpenMCP's timestamps are Unix seconds.
+pub(super) fn for_token(input: &Input<'_>, access: Access<'_>, granted: NativeAccess<'_>, native: Secret<'_>) -> Value {
     let mut data = copy(native, &[KUBECONFIG, HOST, CA_CRT, TOKEN]);
     let expiration = native.decoded(EXPIRATION).and_then(|text| text.parse::<Timestamp>().ok());
-    let Some(expiration) = expiration else { return data };
-    let expiration = end.map_or(expiration, |end| end.min(expiration));
+    // A provider that manages access may report the expiry only in the status.
+    let Some(expiration) = expiration.or(granted.not_after()) else { return data };
+    let expiration = access.expiry().map_or(expiration, |end| end.min(expiration));
 
     // The time of creation changes only with the token. Otherwise, every reconcile would write the Secret.
-    let delivered = input.state.get(Kind::Secret, &key(access)).map(Secret);
+    let delivered = input.state.get(Kind::Secret, &key(&ObjectKey::of(&access.0.metadata))).map(Secret);
     let unchanged = delivered.filter(|secret| secret.encoded(KUBECONFIG) == native.encoded(KUBECONFIG));
     let creation = unchanged.and_then(|secret| secret.decoded(CREATION));
     let creation = creation.unwrap_or_else(|| input.now.as_second().to_string());
@@ -73,7 +76,13 @@ pub(super) fn ensure(input: &Input<'_>, Access(access): Access<'_>, data: &Value
     let key = key(&ObjectKey::of(&access.metadata));
     if let Some(secret) = input.state.get(Kind::Secret, &key) {
         if is_owned_by(secret, access) {
-            return ensure_field(Kind::Secret, secret, "data", data);
+            let Some(change) = merge_diff(secret.data.field("data"), data) else { return Ok(()) };
+            let mut body = json!({"data": change});
+            // One write replaces the token and records the former one, so that a crash loses no warning.
+            if let Some(record) = tokens::record(input, Access(access), Some(Secret(secret)), data) {
+                body.set_entry("metadata.annotations", TOKENS_ANNOTATION, record);
+            }
+            return patch(Kind::Secret, secret, body);
         }
         // An earlier AccessRequest with the same name can have left it.
         delete(Kind::Secret, secret)?;
@@ -85,7 +94,10 @@ pub(super) fn ensure(input: &Input<'_>, Access(access): Access<'_>, data: &Value
         "uid": access.metadata.uid,
         "controller": true,
     });
-    let metadata = json!({"labels": {MANAGED_LABEL: input.settings.provider}, "ownerReferences": [owner]});
+    let mut metadata = json!({"labels": {MANAGED_LABEL: input.settings.provider}, "ownerReferences": [owner]});
+    if let Some(record) = tokens::record(input, Access(access), None, data) {
+        metadata.set_entry("annotations", TOKENS_ANNOTATION, record);
+    }
     create(Kind::Secret, &key, json!({"metadata": metadata, "type": "Opaque", "data": data}))
 }
 

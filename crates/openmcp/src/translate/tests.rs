@@ -28,6 +28,7 @@ fn settings() -> Settings {
     Settings {
         provider: "allotment".to_owned(),
         namespaces: vec!["mcp=shop".parse().unwrap()],
+        token_lifetime: std::time::Duration::from_secs(30 * 24 * 3600),
         issuer: Some(Issuer { url: "https://id".to_owned(), client_id: "allot".to_owned(), claims: Some(claims) }),
         cluster_roles: [("view".to_owned(), vec![PolicyRule { verbs: vec!["get".to_owned()], ..Default::default() }])]
             .into(),
@@ -142,6 +143,9 @@ fn access_steps() {
     let suspended = |ttl: &str| {
         access(json!({"metadata": {"annotations": {OPERATION_ANNOTATION: "ignore"}}, "spec": {"ttl": ttl}}))
     };
+    let edited = |phase: &str, ttl: &str| {
+        access(json!({"spec": {"ttl": ttl}, "status": {"phase": phase, "observedGeneration": 1}}))
+    };
     let deleted = || access(json!({"metadata": {"deletionTimestamp": EPOCH}}));
     let terminating = native(Kind::NativeAccess, Kind::Access, json!({"metadata": {"deletionTimestamp": EPOCH}}));
     for (objects, expected) in [
@@ -151,7 +155,10 @@ fn access_steps() {
         (with_cluster(json!({"status": null, "metadata": {"finalizers": null}})), "done"),
         (with_cluster(json!({"metadata": {"labels": {PROVIDER_LABEL: "kind"}}})), "done"),
         (with_cluster(json!({"metadata": {"labels": {PROFILE_LABEL: null}}})), "done"),
-        (with_cluster(json!({"spec": {"ttl": "61s"}})), "create NativeAccess"),
+        (with_cluster(json!({"spec": {"ttl": "61s"}})), r#""ttl":"61s""#),
+        (vec![edited("Granted", "61s"), issued()], "done"),
+        (vec![edited("Granted", "1m"), issued()], "Expired"),
+        (vec![edited("Unknown", "1m"), issued()], "delete NativeAccess"),
         (with_cluster(json!({"spec": {"ttl": "1m"}})), "Expired"),
         (with_cluster(json!({"spec": {"clusterRef": {"namespace": "a"}}})), "NamespaceNotMapped"),
         (vec![access(json!({}))], "ClusterNotFound"),

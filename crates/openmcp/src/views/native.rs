@@ -3,6 +3,7 @@
 use allotment_api::names::CREATED_BY;
 use allotment_core::write::ObjectKey;
 use allotment_fields::Fields as _;
+use jiff::Timestamp;
 use kube::api::DynamicObject;
 use serde_json::Value;
 
@@ -72,6 +73,14 @@ impl<'a> NativeAccess<'a> {
 
     pub(crate) fn role_refs(self) -> &'a [Value] {
         self.0.data.list("spec.roleRefs")
+    }
+
+    pub(crate) fn ttl(self) -> &'a Value {
+        self.0.data.field("spec.ttl")
+    }
+
+    pub(crate) fn not_after(self) -> Option<Timestamp> {
+        self.0.data.time("status.access.notAfter")
     }
 
     pub(crate) fn secret(self) -> ObjectKey {

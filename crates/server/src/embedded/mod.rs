@@ -229,6 +229,7 @@ impl PlatformServer {
             environment: options.environment,
             tasks: tasks.clone(),
         });
+        openmcp::set_token_lifetime(landscape.clusters(), options.openmcp.as_ref());
         let landscape = landscape
             .with_runner(Arc::new(children))
             .with_control_planes(control_planes)

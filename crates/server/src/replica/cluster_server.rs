@@ -77,6 +77,7 @@ impl Replica {
         };
         let clusters = LogicalClusters::serve(config, None, Vec::new());
         clusters.serve_logins(login.clone(), self.token_lifetime);
+        crate::openmcp::set_token_lifetime(&clusters, self.openmcp.as_ref());
         clusters.set_tenant_limits(self.tenant_limits);
         clusters.server().set_share_limits(self.share_limits);
         clusters.set_simulate_rollouts(self.simulate_rollouts);
