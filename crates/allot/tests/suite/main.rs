@@ -65,6 +65,7 @@ mod offers;
 mod oidc;
 mod openmcp;
 mod openmcp_teams;
+mod openmcp_tokens;
 mod operators;
 mod payloads;
 mod permissions;
