@@ -7,7 +7,7 @@ use allotment_api::requests::{Cluster, Tenant};
 use serde::{Deserialize, Serialize};
 
 use super::Obstacle;
-use crate::metadata::{annotate, annotation};
+use crate::metadata::annotate;
 use crate::state::{self, DamagedState};
 use crate::write::{Kind, Write};
 
@@ -54,11 +54,6 @@ impl Claims {
     /// Reads the claims of a Cluster.
     pub fn of(cluster: &Cluster) -> Result<Self, DamagedState> {
         state::read(&cluster.metadata, CLAIMS).map(Claims)
-    }
-
-    /// Returns whether the tenant may have a claim. It is cheaper than reading all claims.
-    pub(super) fn may_include(cluster: &Cluster, tenant: &Tenant) -> bool {
-        annotation(&cluster.metadata, CLAIMS).is_some_and(|text| text.contains(&format!("\"{}\"", tenant.prefix)))
     }
 
     /// Returns whether there are no claims.

@@ -13,7 +13,7 @@ use allotment_api::requests::Cluster;
 use allotment_machinery::json::Value;
 use serde_json::json;
 
-use super::claims::{Claims, State};
+use super::claims::State;
 use super::permission;
 use crate::requests::Snapshot;
 
@@ -75,16 +75,16 @@ impl GroupOwners {
     /// Returns the current and former owners on a shared Cluster.
     pub fn of(snapshot: &Snapshot, cluster: &Cluster) -> Self {
         // With damaged claims, no tenant gets the exceptions of an owner. Their requests report the damage.
-        let Ok(claims) = Claims::of(cluster) else { return GroupOwners(BTreeMap::new()) };
-        let owned = claims.0.into_iter().filter(|(_, claim)| claim.state == State::Owned);
+        let Ok(claims) = snapshot.claims(cluster) else { return GroupOwners(BTreeMap::new()) };
+        let owned = claims.0.iter().filter(|(_, claim)| claim.state == State::Owned);
         let owners = owned.map(|(group, claim)| {
             let is_active = claim.tenant(cluster).is_some_and(|tenant| !tenant.released);
-            let reach = match permission(snapshot, &cluster.spec.purposes, &group) {
+            let reach = match permission(snapshot, &cluster.spec.purposes, group) {
                 Ok(None) if is_active => Reach::All,
                 Ok(Some(_)) if is_active => Reach::Own,
                 _ => Reach::None,
             };
-            (group, (claim.prefix, reach))
+            (group.clone(), (claim.prefix.clone(), reach))
         });
         GroupOwners(owners.collect())
     }

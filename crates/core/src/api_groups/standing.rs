@@ -30,10 +30,7 @@ impl<'a> Holdings<'a> {
     }
 
     fn of(snapshot: &Snapshot, cluster: &'a Cluster, tenant: &Tenant, requested: &[String]) -> Self {
-        if requested.is_empty() && !Claims::may_include(cluster, tenant) {
-            return Holdings::default();
-        }
-        let claims = match Claims::of(cluster) {
+        let claims = match snapshot.claims(cluster) {
             Ok(claims) => claims,
             Err(damage) => {
                 let obstacle = (Reason::StateDamaged, damage.to_string());
@@ -117,8 +114,8 @@ pub(crate) fn placement_obstacle(snapshot: &Snapshot, cluster: &Cluster, groups:
     if groups.is_empty() || cluster.spec.dedicated != Some(false) {
         return None;
     }
-    let mut claims = match Claims::of(cluster) {
-        Ok(claims) => claims,
+    let mut claims = match snapshot.claims(cluster) {
+        Ok(claims) => Claims::clone(&claims),
         Err(damage) => return Some((Reason::StateDamaged, damage.to_string())),
     };
     groups.iter().find_map(|group| {
@@ -150,22 +147,22 @@ pub(crate) fn claim_requested(snapshot: &Snapshot, request: &ClusterRequest, clu
 fn desired_claims(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster, tenant: &Tenant) -> Option<Claims> {
     let extensions = snapshot.extensions.request.of(request);
     let requested = &extensions.api_groups;
-    if tenant.prefix.is_empty()
-        || (requested.is_empty() && !Claims::may_include(cluster, tenant))
-        || is_accessed_by_provider(snapshot, cluster)
-    {
+    if tenant.prefix.is_empty() || is_accessed_by_provider(snapshot, cluster) {
         return None;
     }
     // A write would replace the claims of the other tenants.
-    let stored = Claims::of(cluster).ok()?;
-    let mut claims = stored.clone();
+    let stored = snapshot.claims(cluster).ok()?;
+    if requested.is_empty() && stored.groups_of(tenant).next().is_none() {
+        return None;
+    }
+    let mut claims = Claims::clone(&stored);
     claims.0.retain(|group, claim| !claim.is_of(tenant) || claim.state == State::Owned || requested.contains(group));
     for group in requested.iter().filter(|group| permission(snapshot, &cluster.spec.purposes, group).is_ok()) {
         if claims.obstacle(cluster, group, claims.groups_of(tenant).count()).is_none() {
             claims.add(group, tenant);
         }
     }
-    (claims != stored).then_some(claims)
+    (claims != *stored).then_some(claims)
 }
 
 /// Returns the `APIGroupsOwned` condition of a granted request, if it asks for a group or has one.
@@ -182,7 +179,7 @@ pub(crate) fn condition(
         Some(build(type_, Some(is_owned), reason.as_str(), message, old, request.metadata.generation, now))
     };
     // A tenant keeps a group that it no longer lists, so the damage can concern any tenant.
-    if let Err(damage) = Claims::of(cluster) {
+    if let Err(damage) = snapshot.claims(cluster) {
         return report(false, Reason::StateDamaged, &damage.to_string());
     }
     let Holdings(groups) = Holdings::of(snapshot, cluster, tenant, &snapshot.extensions.request.of(request).api_groups);

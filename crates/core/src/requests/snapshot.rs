@@ -6,6 +6,7 @@
 
 mod batch_queue;
 mod change;
+mod claims;
 mod cluster_classes;
 mod clusters;
 mod extensions;
@@ -119,6 +120,8 @@ pub struct Snapshot {
     pub(crate) access: BTreeMap<ObjectKey, Arc<AccessRequest>>,
     pub(crate) policies: BTreeMap<ObjectKey, Arc<AccessPolicy>>,
     pub(crate) extensions: ParsedExtensions,
+    /// By Cluster.
+    parsed_claims: KeyMap<ObjectKey, claims::ParsedClaims>,
     /// By provider, then profile.
     pub(crate) profiles: BTreeMap<String, BTreeMap<String, ProfileEntry>>,
     /// Shared Clusters that accept requests and have capacity.
@@ -208,6 +211,7 @@ impl Snapshot {
             access: BTreeMap::new(),
             policies: BTreeMap::new(),
             extensions: ParsedExtensions::default(),
+            parsed_claims: KeyMap::new(),
             profiles: BTreeMap::new(),
             shared: BTreeMap::new(),
             spares: BTreeMap::new(),

@@ -34,6 +34,7 @@ impl Snapshot {
     pub(super) fn set_cluster(&mut self, key: ObjectKey, cluster: Option<Arc<Cluster>>) {
         let old = self.clusters.remove(&key);
         let new = cluster;
+        self.index_claims(&key, new.as_deref());
         let change = Change::between(old.as_deref(), new.as_deref());
         self.index(&key, &change);
         self.record_deletion(&change);
