@@ -118,3 +118,19 @@ async fn the_author_of_a_policy_must_be_able_to_read_its_params() {
         assert_eq!(response.code, code, "{object}: {}", response.body);
     }
 }
+
+#[tokio::test]
+async fn policies_apply_to_webhook_configurations_but_not_to_policies() {
+    let fixture = Fixture::new().await;
+    let policies = format!("{GROUP}/validatingadmissionpolicies");
+    let validations = json!([{"expression": "false", "message": "refused", "reason": "Forbidden"}]);
+    let spec = json!({"matchConstraints": {"resourceRules": [(rule("*"))]}, "validations": validations});
+    fixture.create(&policies, json!({"metadata": {"name": "all"}, "spec": spec})).await;
+    let binding = json!({"metadata": {"name": "all"}, "spec": {"policyName": "all", "validationActions": ["Deny"]}});
+    fixture.create(&format!("{GROUP}/validatingadmissionpolicybindings"), binding).await;
+    for phase in ["mutating", "validating"] {
+        let path = format!("{GROUP}/{phase}webhookconfigurations");
+        assert_fails(&fixture.client("POST", &path, &json!({"metadata": {"name": "c"}})).await, 403, "refused");
+    }
+    assert_eq!(fixture.client("DELETE", &format!("{policies}/all"), &Value::Null).await.code, 200);
+}

@@ -5,8 +5,9 @@
 //! runs the validating policies and then the validating webhooks, after the kind's own validation.
 //!
 //! # Guarantees
-//! - Writes of in-process users, writes that an in-process plugin exempts and writes of the configurations themselves
-//!   are never intercepted. A tenant therefore cannot block the platform or lock itself out.
+//! - Writes of in-process users, writes that an in-process plugin exempts and writes of policies and bindings are never
+//!   intercepted. A tenant therefore cannot block the platform or lock itself out.
+//! - As in Kubernetes, policies apply to webhook configurations, and webhooks do not.
 //! - In-process plugins see the mutated object, so a mutation cannot undo or evade them.
 //! - A tenant without configurations pays for one cache lookup in each phase.
 
@@ -117,7 +118,8 @@ async fn configuration(admission: &Admission<'_>) -> Result<Option<Arc<Configura
     let Admission { cx, resource, namespace, name, .. } = *admission;
     let group = &resource.kind.group;
     let plural = &resource.kind.plural;
-    if cx.user.is_in_process() || group == GROUP {
+    let is_policy = group == GROUP && !plural.ends_with("webhookconfigurations");
+    if cx.user.is_in_process() || is_policy {
         return Ok(None);
     }
     let configuration = cx.tenant.admission.get(cx).await?;

@@ -16,6 +16,7 @@ use super::request::{Request, View};
 use super::review::{self, Response};
 use crate::auth::origin;
 use crate::builtin::accessors::{int, items, object, string, strings};
+use crate::builtin::admissionregistration::GROUP;
 use crate::builtin::admissionregistration::client_config::REVIEW_VERSIONS;
 use crate::builtin::admissionregistration::expressions::{Compiler, Expression};
 use crate::server::Context;
@@ -114,6 +115,9 @@ impl Webhook {
 
     /// Returns the webhook's view of the write, or `None` if the webhook does not match it.
     async fn view<'v>(&self, request: &'v Request<'_>, object: &'v Value) -> Result<Option<View<'v>>, ApiError> {
+        if request.resource.kind.group == GROUP {
+            return Ok(None);
+        }
         let Some(resource) = self.matcher.matches(request, object).await? else { return Ok(None) };
         let view = request.view(resource, object).await?;
         if self.conditions.is_empty() {
