@@ -291,7 +291,7 @@ async fn call(cx: &Context, resource: &RegisteredResource, objects: &[Map], to: 
     }
     let uid = cx.server.entropy().uid();
     let review = || webhook.review(&uid, objects, to);
-    let review = webhook::call(cx, &webhook.target, review, CALL_TIMEOUT).await;
+    let review = webhook::call(cx, kind, &webhook.target, review, CALL_TIMEOUT).await;
     let review = review.map_err(|error| match error {
         CallError::Aborted(error) => error,
         error => failed(format!("failed: {error}")),

@@ -73,6 +73,16 @@ impl Context {
         }
     }
 
+    /// Returns whether the request is for a logical cluster that has tenants with name prefixes.
+    pub(crate) fn is_in_shared_cluster(&self) -> bool {
+        if self.tenant.tenant.is_platform() {
+            return false;
+        }
+        let policy = self.server.shared.quota_policy.get();
+        let quota = policy.and_then(|policy| policy.quota(&self.tenant.tenant, None));
+        quota.is_some_and(|quota| matches!(quota.scope, QuotaScope::AllExcept(prefixes) if !prefixes.is_empty()))
+    }
+
     /// Adds a warning to the response, unless the warning limit is reached.
     pub fn warn(&self, text: impl Into<String>) {
         self.warnings.lock().ignore_poison().push(text.into());

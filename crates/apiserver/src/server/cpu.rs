@@ -21,7 +21,7 @@ mod ledger;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -89,7 +89,7 @@ pub(crate) struct Meter {
     wants_slice: AtomicBool,
     /// The start of the running slice.
     slice: Mutex<Option<Instant>>,
-    ticket: OnceLock<Ticket>,
+    ticket: Mutex<Option<Ticket>>,
 }
 
 impl Default for Meter {
@@ -100,7 +100,7 @@ impl Default for Meter {
             refill: None,
             wants_slice: AtomicBool::new(false),
             slice: Mutex::default(),
-            ticket: OnceLock::new(),
+            ticket: Mutex::default(),
         }
     }
 }
@@ -125,6 +125,16 @@ impl Meter {
     /// Declares work that is too expensive to run inline, or whose cost is unknown.
     pub(crate) async fn spend_all(&self) {
         self.spend(usize::MAX).await;
+    }
+
+    /// Returns whether the request counts toward the limit on expensive requests.
+    pub(crate) fn has_ticket(&self) -> bool {
+        self.ticket.lock().ignore_poison().is_some()
+    }
+
+    /// Stops counting the request toward that limit, until it next needs a slice.
+    pub(crate) fn release_ticket(&self) {
+        *self.ticket.lock().ignore_poison() = None;
     }
 }
 
@@ -186,12 +196,12 @@ impl Context {
         let cpu = &self.server.shared.cpu;
         let meter = &self.meter;
         let holder = match meter.refill {
-            Some(_) => Some(self.user.name.as_str()),
+            Some(_) => Some(self.user.name.clone()),
             None if self.user.is_in_process() => None,
-            None => Some(self.ticket()?.holder()),
+            None => Some(self.ensure_ticket()?),
         };
         let _seat = match holder {
-            Some(holder) => Some(cpu.seats.acquire(&self.tenant.tenant, holder).await?),
+            Some(holder) => Some(cpu.seats.acquire(&self.tenant.tenant, &holder).await?),
             None => None,
         };
         let slice = poll_fn(|task| {
@@ -207,15 +217,16 @@ impl Context {
         Ok(slice.await)
     }
 
-    /// Returns the request's ticket. The first call exchanges the flow control seat for it, so that waiting requests
-    /// keep no seat from cheap ones.
-    fn ticket(&self) -> Result<&Ticket, ApiError> {
-        if let Some(ticket) = self.meter.ticket.get() {
-            return Ok(ticket);
+    /// Takes a ticket unless the request has one, and returns its holder. The ticket replaces the flow control seat, so
+    /// that waiting requests keep no seat from cheap ones.
+    fn ensure_ticket(&self) -> Result<String, ApiError> {
+        let mut held = self.meter.ticket.lock().ignore_poison();
+        if let Some(ticket) = held.as_ref() {
+            return Ok(ticket.holder().to_owned());
         }
         let ticket = self.tenant.cpu.admit(self.holder(), self.user.is_in(GROUP_MASTERS))?;
         self.slot.hold(None);
-        Ok(self.meter.ticket.get_or_init(|| ticket))
+        Ok(held.insert(ticket).holder().to_owned())
     }
 
     /// Names the tenant of a shared cluster that a request counts against, or else its user. A tenant therefore gains

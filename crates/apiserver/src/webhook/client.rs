@@ -14,8 +14,9 @@ use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
 use super::address::{self, BlockedAddress};
-use super::limits::{CONNECTION_LIFETIME, Connection};
+use super::limits::{CONNECTION_LIFETIME, CallLimits, Connection};
 use super::target::{Peer, Target, host};
+use crate::registry::Kind;
 use crate::server::{ByteStream, Context};
 use crate::shares::json_cost;
 use crate::status::ApiError;
@@ -42,26 +43,35 @@ pub(crate) enum CallError {
     Aborted(ApiError),
 }
 
-/// Posts a review to a webhook and returns the parsed response. `timeout` is at most 30 seconds.
+/// Posts a review of objects of `kind` to a webhook and returns the parsed response. `timeout` is at most 30 seconds.
 ///
 /// A review contains copies of the objects, so `review` runs only once the call may start.
 pub(crate) async fn call(
     cx: &Context,
+    kind: &Kind,
     target: &Target,
     review: impl FnOnce() -> Value,
     timeout: Duration,
 ) -> Result<Value, CallError> {
-    let tenant = cx.tenant.webhook_calls();
+    // The groups of a shared cluster have different owners, whose webhooks must not wait for each other.
+    let group = (kind.custom && cx.is_in_shared_cluster()).then_some(kind.group.as_str());
+    let limits = cx.tenant.webhook_calls().limits(group);
     let overloaded = || {
-        let message = "too many requests in this cluster are waiting for webhooks; retry later";
-        CallError::Aborted(ApiError::too_many_requests(message))
+        let scope = group.map_or_else(|| "in this cluster".to_owned(), |group| format!("for API group {group:?}"));
+        let message = format!("too many requests {scope} are waiting for webhooks; retry later");
+        CallError::Aborted(ApiError::too_many_requests(&message))
     };
-    if !cx.slot.release_seat(tenant) {
-        return Err(overloaded());
+    // A waiting request must hold nothing that others need: neither a seat, nor its place among the expensive requests.
+    // A watch keeps that place, because it would hold the permit until its end.
+    if cx.slot.has_seat() || (cx.meter.has_ticket() && cx.info.verb != "watch") {
+        if !cx.slot.take_permit(&limits) {
+            return Err(overloaded());
+        }
+        cx.meter.release_ticket();
     }
     // The wait has its own timeout, so that a flood of requests cannot make a webhook fail open.
-    let _permit = tokio::time::timeout(timeout, tenant.calls.acquire()).await.map_err(|_| overloaded())?;
-    let call = Call { cx, target, url: format!("{}?timeout={}s", target.url, timeout.as_secs()) };
+    let _permit = tokio::time::timeout(timeout, limits.calls.acquire()).await.map_err(|_| overloaded())?;
+    let call = Call { cx, limits: &limits, target, url: format!("{}?timeout={}s", target.url, timeout.as_secs()) };
     let body = Bytes::from(review().to_vec());
     // A shutdown closes the connection, which must not count as a failure of the webhook.
     tokio::select! {
@@ -77,6 +87,7 @@ pub(crate) async fn call(
 
 struct Call<'a> {
     cx: &'a Context,
+    limits: &'a CallLimits,
     target: &'a Target,
     url: String,
 }
@@ -102,7 +113,7 @@ impl Call<'_> {
 
     /// Resolves the target. Only the returned addresses are dialed, so a name cannot change after the check.
     async fn permitted_addresses(&self, uri: &Uri) -> Result<Vec<Peer>, CallError> {
-        let mut addresses = self.target.resolve(self.cx, uri).await.map_err(|cause| self.failed(cause))?;
+        let mut addresses = self.target.resolve(self.cx, self.limits, uri).await.map_err(|cause| self.failed(cause))?;
         addresses.truncate(MAX_ADDRESSES);
         let allowed = self.cx.server.webhook_allowed_addresses();
         let mut blocked = None;

@@ -1,5 +1,6 @@
-//! Per-tenant limits on webhook calls, and the connections that calls reuse.
+//! The limits on the webhook calls of a tenant or of its API groups, and the connections that calls reuse.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
@@ -18,6 +19,9 @@ use crate::server::Seat;
 const MAX_REQUESTS: usize = 256;
 /// Maximum calls of a tenant in flight. Each needs a connection.
 const MAX_CALLS: usize = 32;
+/// The same limits for each custom API group of a shared cluster. They are lower, because a team can own many groups.
+const MAX_GROUP_REQUESTS: usize = 64;
+const MAX_GROUP_CALLS: usize = 8;
 /// Maximum idle connections of a tenant.
 const MAX_IDLE_CONNECTIONS: usize = 16;
 /// Age at which a connection is closed, so that a quiet tenant holds none.
@@ -28,11 +32,19 @@ const MAX_REUSE_AGE: Duration = Duration::from_secs(25);
 /// The webhook calls of one tenant.
 #[derive(Debug)]
 pub(crate) struct TenantCalls {
+    common: CallLimits,
+    /// The limits of the API groups that have their own, while they are in use.
+    by_group: Mutex<BTreeMap<String, CallLimits>>,
+    idle: Mutex<Vec<Connection>>,
+}
+
+/// The limits that some calls have in common. Clones share their permits.
+#[derive(Clone, Debug)]
+pub(super) struct CallLimits {
     requests: Arc<Semaphore>,
-    pub(super) calls: Semaphore,
+    pub(super) calls: Arc<Semaphore>,
     /// Limits name lookups. Each blocks a thread, even after its call has timed out.
     pub(super) lookups: Arc<Semaphore>,
-    idle: Mutex<Vec<Connection>>,
 }
 
 /// An open connection to a webhook.
@@ -47,13 +59,33 @@ pub(super) struct Connection {
 
 impl Default for TenantCalls {
     fn default() -> Self {
-        let requests = Arc::new(Semaphore::new(MAX_REQUESTS));
-        let lookups = Arc::new(Semaphore::new(MAX_CALLS));
-        TenantCalls { requests, calls: Semaphore::new(MAX_CALLS), lookups, idle: Mutex::default() }
+        let common = CallLimits::new(MAX_REQUESTS, MAX_CALLS);
+        TenantCalls { common, by_group: Mutex::default(), idle: Mutex::default() }
+    }
+}
+
+impl CallLimits {
+    fn new(requests: usize, calls: usize) -> Self {
+        let semaphore = |permits| Arc::new(Semaphore::new(permits));
+        CallLimits { requests: semaphore(requests), calls: semaphore(calls), lookups: semaphore(calls) }
+    }
+
+    /// Returns whether a clone or a permit exists.
+    fn is_in_use(&self) -> bool {
+        [&self.requests, &self.calls, &self.lookups].into_iter().any(|semaphore| Arc::strong_count(semaphore) > 1)
     }
 }
 
 impl TenantCalls {
+    /// Returns the limits of an API group that has its own, or else those of all other calls.
+    pub(super) fn limits(&self, group: Option<&str>) -> CallLimits {
+        let Some(group) = group else { return self.common.clone() };
+        let mut by_group = self.by_group.lock().ignore_poison();
+        by_group.retain(|_, limits| limits.is_in_use());
+        let limits = by_group.entry(group.to_owned());
+        limits.or_insert_with(|| CallLimits::new(MAX_GROUP_REQUESTS, MAX_GROUP_CALLS)).clone()
+    }
+
     /// Removes and returns an idle connection to one of `addresses`.
     pub(super) fn take_idle(&self, identity: &[u8; 32], addresses: &[Peer]) -> Option<Connection> {
         let mut idle = self.lock();
@@ -78,8 +110,8 @@ impl TenantCalls {
     }
 }
 
-/// A request's share of the server: a flow control seat until its first webhook call, and then one of its tenant's
-/// permits.
+/// A request's share of the server: a flow control seat until its first webhook call, and then a permit of its
+/// [`CallLimits`].
 #[derive(Default)]
 pub(crate) struct RequestSlot {
     seat: Mutex<Option<Seat>>,
@@ -92,14 +124,17 @@ impl RequestSlot {
         *self.seat.lock().ignore_poison() = seat;
     }
 
-    /// Exchanges the seat, if there is one, for a permit. Returns false if the tenant has no permit left.
-    pub(super) fn release_seat(&self, tenant: &TenantCalls) -> bool {
-        let mut seat = self.seat.lock().ignore_poison();
-        if seat.is_some() {
-            let Ok(permit) = Arc::clone(&tenant.requests).try_acquire_owned() else { return false };
+    pub(super) fn has_seat(&self) -> bool {
+        self.seat.lock().ignore_poison().is_some()
+    }
+
+    /// Takes a permit, unless the request has one, and releases its seat. Returns false if no permit is left.
+    pub(super) fn take_permit(&self, limits: &CallLimits) -> bool {
+        if self.permit.get().is_none() {
+            let Ok(permit) = Arc::clone(&limits.requests).try_acquire_owned() else { return false };
             self.permit.get_or_init(|| permit);
-            *seat = None;
         }
+        self.hold(None);
         true
     }
 }

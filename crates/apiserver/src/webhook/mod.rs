@@ -5,6 +5,7 @@
 //!   In a tenant that runs Pods, it reaches the Pods of a Service through their host instead.
 //! - A call sends no credentials, follows no redirect and uses no proxy. Its duration and response size are limited.
 //! - A request that waits for a webhook holds no flow control seat, so slow webhooks delay only their own tenant.
+//!   In a shared cluster, those of a custom API group delay only that group.
 
 mod address;
 mod client;

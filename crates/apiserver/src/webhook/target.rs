@@ -12,6 +12,7 @@ use base64::engine::general_purpose::STANDARD;
 use http::Uri;
 use rustls::ClientConfig;
 
+use super::limits::CallLimits;
 use super::tls;
 use crate::builtin::accessors::{int, items, object, object_at, string, strings};
 use crate::proxy::{Backend, ServicePort};
@@ -108,16 +109,16 @@ impl Target {
 
     /// Returns the addresses of the webhook at `uri`. A Service resolves to its ready Pods if the tenant runs
     /// Pods, and otherwise to its ready endpoints.
-    pub(super) async fn resolve(&self, cx: &Context, uri: &Uri) -> Result<Vec<Peer>, String> {
+    pub(super) async fn resolve(&self, cx: &Context, limits: &CallLimits, uri: &Uri) -> Result<Vec<Peer>, String> {
         let port = uri.port_u16().unwrap_or(HTTPS_PORT);
-        let Some(reference) = &self.service else { return lookup(cx, host(uri), port).await };
+        let Some(reference) = &self.service else { return lookup(limits, host(uri), port).await };
         let name = &reference.name;
         let not_found = || format!("service {name:?} not found");
         let service = reference.read(cx).await.map_err(|error| error.to_string())?;
         let service = service.ok_or_else(not_found)?;
         let spec = service.map("spec").ok_or_else(not_found)?;
         if string(spec, "type") == "ExternalName" {
-            return lookup(cx, string(spec, "externalName"), port).await;
+            return lookup(limits, string(spec, "externalName"), port).await;
         }
         if cx.server.pod_host(&cx.tenant.tenant).is_some() {
             let pods = Backend::of_service(cx, &service, ServicePort::Number(port)).await;
@@ -152,12 +153,12 @@ pub(super) fn host(uri: &Uri) -> &str {
 }
 
 /// Resolves a host. A lookup cannot be cancelled and all tenants share the blocking threads, so the thread holds one of
-/// the tenant's permits until it is done.
-async fn lookup(cx: &Context, host: &str, port: u16) -> Result<Vec<Peer>, String> {
+/// the permits until it is done.
+async fn lookup(limits: &CallLimits, host: &str, port: u16) -> Result<Vec<Peer>, String> {
     if let Ok(address) = host.parse::<IpAddr>() {
         return Ok(vec![Peer::Address(SocketAddr::new(address, port))]);
     }
-    let permit = Arc::clone(&cx.tenant.webhook_calls().lookups).acquire_owned().await;
+    let permit = Arc::clone(&limits.lookups).acquire_owned().await;
     let target = (host.to_owned(), port);
     let task = tokio::task::spawn_blocking(move || {
         let _permit = permit;

@@ -1,11 +1,13 @@
 //! Matches a write against the rules and selectors of a webhook, a policy or a binding.
 
+use std::collections::BTreeSet;
+
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::selector::LabelSelector;
 
 use super::request::Request;
 use crate::builtin::accessors::{items, object, string, strings};
-use crate::registry::RegisteredResource;
+use crate::registry::{Kind, RegisteredResource};
 use crate::status::ApiError;
 
 /// The rules and selectors that a write must match.
@@ -14,6 +16,8 @@ pub(super) struct Matcher {
     /// `None` matches every resource.
     rules: Option<Vec<Rule>>,
     excluded: Vec<Rule>,
+    /// The groups that the rules name, if all of them are custom groups.
+    custom_groups: Option<BTreeSet<String>>,
     /// Whether rules also match through the other versions of a resource.
     is_equivalent: bool,
     namespaces: LabelSelector,
@@ -60,7 +64,21 @@ impl Matcher {
         let terms = [&namespaces, &objects].into_iter().flat_map(LabelSelector::requirements);
         let items: usize = lists.map(Vec::len).chain(terms.map(|term| 1 + term.values().len())).sum();
         let is_equivalent = string(parent, "matchPolicy") != "Exact";
-        Matcher { rules: included, excluded, is_equivalent, namespaces, objects, steps: 100 + items * 10 }
+        let custom_groups = included.as_deref().and_then(custom_groups);
+        Matcher {
+            rules: included,
+            excluded,
+            custom_groups,
+            is_equivalent,
+            namespaces,
+            objects,
+            steps: 100 + items * 10,
+        }
+    }
+
+    /// Returns false if no write of the kind matches. Its cost does not grow with the rules.
+    pub(super) fn may_match(&self, kind: &Kind) -> bool {
+        self.custom_groups.as_ref().is_none_or(|groups| groups.contains(&kind.group))
     }
 
     /// Returns the resource as which the write matches, if it does.
@@ -137,6 +155,14 @@ fn rules(parent: &Map, field: &str) -> Vec<Rule> {
         }
     };
     items(parent, field).map(read).collect()
+}
+
+/// Returns the groups of the rules, unless one is a wildcard or may be built in. A built-in resource can have an
+/// equivalent in another group.
+fn custom_groups(rules: &[Rule]) -> Option<BTreeSet<String>> {
+    let groups = || rules.iter().flat_map(|rule| &rule.groups);
+    let is_custom = |group: &String| group.contains('.') && !group.ends_with(".k8s.io");
+    groups().all(is_custom).then(|| groups().cloned().collect())
 }
 
 fn includes(list: &[String], value: &str) -> bool {

@@ -115,7 +115,9 @@ impl Webhook {
 
     /// Returns the webhook's view of the write, or `None` if the webhook does not match it.
     async fn view<'v>(&self, request: &'v Request<'_>, object: &'v Value) -> Result<Option<View<'v>>, ApiError> {
-        if request.resource.kind.group == GROUP {
+        let kind = &request.resource.kind;
+        // Matching is charged to the request, which must not pay for the webhooks of other groups.
+        if kind.group == GROUP || !self.matcher.may_match(kind) {
             return Ok(None);
         }
         let Some(resource) = self.matcher.matches(request, object).await? else { return Ok(None) };
@@ -141,7 +143,7 @@ impl Webhook {
         }
         let uid = cx.server.entropy().uid();
         let review = || review::request(&self.review_version, &uid, view);
-        let review = match webhook::call(cx, &self.target, review, self.timeout).await {
+        let review = match webhook::call(cx, &view.resource.kind, &self.target, review, self.timeout).await {
             Ok(review) => review,
             Err(CallError::Aborted(error)) => return Err(error),
             // This failure is permanent and particular to this server, so it must not go unnoticed.
