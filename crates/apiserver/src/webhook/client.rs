@@ -53,13 +53,10 @@ pub(crate) async fn call(
     review: impl FnOnce() -> Value,
     timeout: Duration,
 ) -> Result<Value, CallError> {
-    // The groups of a shared cluster have different owners, whose webhooks must not wait for each other.
-    let group = (kind.custom && cx.is_in_shared_cluster()).then_some(kind.group.as_str());
-    let limits = cx.tenant.webhook_calls().limits(group);
+    let limits = cx.tenant.webhook_calls().limits(cx, kind);
     let overloaded = || {
-        let scope = group.map_or_else(|| "in this cluster".to_owned(), |group| format!("for API group {group:?}"));
-        let message = format!("too many requests {scope} are waiting for webhooks; retry later");
-        CallError::Aborted(ApiError::too_many_requests(&message))
+        let message = "too many requests in this cluster are waiting for webhooks; retry later";
+        CallError::Aborted(ApiError::too_many_requests(message))
     };
     // A waiting request must hold nothing that others need: neither a seat, nor its place among the expensive requests.
     // A watch keeps that place, because it would hold the permit until its end.

@@ -13,7 +13,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 use super::target::Peer;
-use crate::server::Seat;
+use crate::registry::Kind;
+use crate::server::{Context, Seat};
 
 /// Maximum requests of a tenant that call webhooks at the same time. Each holds an object of up to 3 MiB.
 const MAX_REQUESTS: usize = 256;
@@ -77,13 +78,21 @@ impl CallLimits {
 }
 
 impl TenantCalls {
-    /// Returns the limits of an API group that has its own, or else those of all other calls.
-    pub(super) fn limits(&self, group: Option<&str>) -> CallLimits {
-        let Some(group) = group else { return self.common.clone() };
+    /// Returns the limits for the calls about objects of a kind.
+    pub(super) fn limits(&self, cx: &Context, kind: &Kind) -> CallLimits {
+        // Custom groups can have different owners, whose webhooks must not wait for each other. The platform tenant may
+        // be a shared cluster of another server.
+        let is_platform = cx.tenant.tenant.is_platform();
+        if !kind.custom || !(is_platform || cx.is_in_shared_cluster()) {
+            return self.common.clone();
+        }
+        let new = || match is_platform {
+            true => CallLimits::new(MAX_REQUESTS, MAX_CALLS),
+            false => CallLimits::new(MAX_GROUP_REQUESTS, MAX_GROUP_CALLS),
+        };
         let mut by_group = self.by_group.lock().ignore_poison();
         by_group.retain(|_, limits| limits.is_in_use());
-        let limits = by_group.entry(group.to_owned());
-        limits.or_insert_with(|| CallLimits::new(MAX_GROUP_REQUESTS, MAX_GROUP_CALLS)).clone()
+        by_group.entry(kind.group.clone()).or_insert_with(new).clone()
     }
 
     /// Removes and returns an idle connection to one of `addresses`.
