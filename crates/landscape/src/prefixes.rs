@@ -1,8 +1,10 @@
 //! Enforces the name prefix policy in logical clusters. `allotment-core` decides which identities it applies to.
 //!
-//! It also keeps tenants from configuring webhooks and admission policies, and keeps those from blocking revocation.
+//! It also keeps tenants from configuring admission policies, or webhooks outside the API groups that they own, and keeps
+//! both from blocking revocation.
 
 mod owned_crds;
+mod owned_webhooks;
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -15,7 +17,7 @@ use allotment_apiserver::status::{ApiError, ErrorSubject};
 use allotment_controllers::{Controllers, has_cluster_id};
 use allotment_core::access::prefix_policy::POLICY_NAME;
 use allotment_core::access::{ClusterScopedWrite, NamesAllowed, is_access_object, names_allowed};
-use allotment_core::api_groups::{CRD_RESOURCE, GroupOwners, TenantWrite};
+use allotment_core::api_groups::{CRD_RESOURCE, GroupOwners, TenantWrite, WEBHOOK_RESOURCES};
 use allotment_core::requests::owns;
 use allotment_core::write::ObjectKey;
 use allotment_machinery::json::Value;
@@ -87,7 +89,7 @@ impl PrefixPolicy {
         let Some((cluster, _)) = self.index.get(id) else { return cached };
         // An identity keeps its prefix, and a dedicated Cluster never becomes shared. The owners of API groups change.
         let is_final = match cached {
-            NamesAllowed::Prefix { .. } => resource != CRD_RESOURCE,
+            NamesAllowed::Prefix { .. } => resource != CRD_RESOURCE && !WEBHOOK_RESOURCES.contains(&resource),
             NamesAllowed::Any => self.read_cluster(&cluster, |cluster| cluster.spec.dedicated) == Some(true),
             NamesAllowed::Unknown => false,
         };
@@ -137,10 +139,13 @@ impl PrefixPolicy {
         let has_prefix = owns(prefix, named.name);
         let unknown =
             || ApiError::unavailable("the owners of API groups are unknown while the controllers restart; retry");
-        let owners = match has_prefix && !named.is_crd() {
+        let owners = match has_prefix && !named.is_crd() && !named.is_webhook_configuration() {
             true => GroupOwners::default(),
             false => self.group_owners(request.tenant.as_str()).ok_or_else(unknown)?,
         };
+        if owners.confines_webhooks(&named) {
+            return Ok(owners.webhook_refusal(&named));
+        }
         if let Some(message) = owners.refusal(&named) {
             return Ok(Some(message.to_owned()));
         }
@@ -156,13 +161,17 @@ impl PrefixPolicy {
             None if owners.is_own_crd(&named) => {
                 Box::pin(owned_crds::refusal(self.store.as_ref(), request.tenant, &owners, &named)).await
             }
+            None if named.is_webhook_configuration() => {
+                let hint = ", or own the webhooks' API groups with spec.apiGroups";
+                Ok(write.interception_refusal().map(|message| message + hint))
+            }
             refusal => Ok(refusal.or_else(|| write.interception_refusal())),
         }
     }
 
     /// Returns the denial message for a write to a nested cluster that is shared. The platform's
-    /// ValidatingAdmissionPolicy enforces the prefixes there, but no policy applies to policies and webhooks. The
-    /// tenants of such a cluster are not known here, so every ServiceAccount counts as one.
+    /// ValidatingAdmissionPolicy enforces the prefixes there, but no policy applies to policies. The tenants of such a
+    /// cluster are not known here, so every ServiceAccount counts as one, and the owners of API groups have no webhooks.
     async fn nested_refusal(
         &self,
         request: &AdmissionRequest<'_>,
@@ -209,7 +218,11 @@ impl InProcessAdmission for PrefixPolicy {
         match self.allowed_on_any_replica(request.tenant.as_str(), request.user.account(), resource).await {
             NamesAllowed::Any => verdict(self.nested_refusal(request, write).await?),
             NamesAllowed::Prefix { prefix, request: tenant } => {
-                verdict(self.tenant_refusal(request, write, &prefix, &tenant).await?)
+                verdict(self.tenant_refusal(request, write, &prefix, &tenant).await?)?;
+                if group != ADMISSION_GROUP {
+                    return Ok(Vec::new());
+                }
+                Box::pin(owned_webhooks::warnings(self.store.as_ref(), request.tenant, write.object)).await
             }
             NamesAllowed::Unknown => {
                 let message = "this cluster may be shared, and the name prefix of this identity is not known yet; retry the \

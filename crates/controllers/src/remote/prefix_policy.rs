@@ -14,12 +14,14 @@ use std::time::Duration;
 use allotment_api::names::ACCESS_NAMESPACE;
 use allotment_api::reasons::AccessReason;
 use allotment_core::access::prefix_policy::{
-    CapacityError, Isolation, POLICY_NAME, Policy, Table, enforced_stamp, probe, stamp_of, table,
+    CapacityError, Isolation, POLICY_NAME, Policy, Table, enforced_stamp, probe, stamp_of, table, webhook_probe,
 };
 use allotment_machinery::sync::IgnorePoison;
 use futures::StreamExt;
 use jiff::Timestamp;
-use k8s_openapi::api::admissionregistration::v1::{ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding};
+use k8s_openapi::api::admissionregistration::v1::{
+    ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding, ValidatingWebhookConfiguration,
+};
 use k8s_openapi::api::authorization::v1::SelfSubjectAccessReview;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{ApiResource, DeleteParams, DynamicObject, PostParams};
@@ -70,6 +72,12 @@ pub(crate) enum PolicyError {
         limit = ENFORCEMENT_TIMEOUT.as_secs()
     )]
     NotEnforced(&'static str),
+    /// The API server exempts webhook configurations from policies, as that of Allotment 0.4 does.
+    #[error(
+        "the cluster does not apply admission policies to webhook configurations, so it cannot confine a tenant's \
+         webhooks; upgrade its API server, remove those from spec.permissions, or request a dedicated cluster"
+    )]
+    WebhooksNotConfined,
     /// A request to the cluster failed.
     #[error("failed to install the name prefix policy")]
     Api(#[from] kube::Error),
@@ -181,10 +189,12 @@ impl PrefixPolicies {
         admin: &Client,
         access_uid: &str,
     ) -> Result<(), PolicyError> {
-        match self.ensure(key, uid, admin).await? {
-            Some(table) => Ok(table.check_capacity(access_uid)?),
-            None => Ok(()),
+        let Some(table) = self.ensure(key, uid, admin).await? else { return Ok(()) };
+        table.check_capacity(access_uid)?;
+        if table.confines_webhooks_of(access_uid) {
+            Box::pin(check_webhooks_confined(admin)).await?;
         }
+        Ok(())
     }
 
     /// Waits until the cluster enforces the prefixes of all known tenants that fit in the table. Returns the table, or
@@ -433,6 +443,17 @@ async fn wait_until_enforced(admin: &Client, stamp: &str, settle: Duration) -> R
             }
         };
         tokio::time::sleep(pause).await;
+    }
+}
+
+/// Checks with a dry run that the enforced policy also sees the writes of webhook configurations.
+async fn check_webhooks_confined(admin: &Client) -> Result<(), PolicyError> {
+    let probe: DynamicObject = serde_json::from_value(webhook_probe()).map_err(kube::Error::SerdeError)?;
+    let params = PostParams { dry_run: true, ..params() };
+    match dynamic_api::<ValidatingWebhookConfiguration>(admin).create(&params, &probe).await {
+        Ok(_) => Err(PolicyError::WebhooksNotConfined),
+        Err(kube::Error::Api(status)) if enforced_stamp(&status.message).is_some() => Ok(()),
+        Err(error) => Err(error.into()),
     }
 }
 

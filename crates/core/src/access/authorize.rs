@@ -16,7 +16,7 @@ use super::reserved_rules::{creator_groups, is_open_to};
 use super::role_refs;
 use super::sign_ins::{account_users, suspension_time};
 use super::status::is_approved;
-use crate::api_groups::{CRD_RESOURCE, Holdings};
+use crate::api_groups::{CRD_RESOURCE, Holdings, WEBHOOK_RESOURCES};
 use crate::fleet;
 use crate::lifetimes::{ACCESS_ENDED, has_access_ended};
 use crate::requests::{
@@ -338,7 +338,7 @@ fn check_ceilings(
     for ClusterCeiling { purpose, mut rules } in ceilings_of(snapshot, cluster) {
         // The groups are those of the creator. `reserved_rules` keeps other users from borrowing them.
         rules.retain(|rule| is_open_to(rule, creator_groups(&request.spec)));
-        rules.extend(holdings.ceiling_rules());
+        rules.extend(holdings.ceiling_rules(prefix));
         for permission in &request.spec.permissions {
             // A dedicated Cluster has no other tenant, so all of it counts as the tenant's.
             let is_in_own_namespace = permission.namespace.as_ref().is_some_and(|namespace| owns(prefix, namespace));
@@ -348,7 +348,7 @@ fn check_ceilings(
             };
             let permitted: Vec<PolicyRule> = rules.iter().filter(applies).map(ceiling_rule).collect();
             let Some(missing) = first_uncovered(&permitted, permission) else { continue };
-            if let Some((reason, message)) = holdings.explain(&missing) {
+            if let Some((reason, message)) = holdings.explain(prefix, &missing) {
                 return Err(Refused::new(reason, message));
             }
             let scope = match &permission.namespace {
@@ -363,6 +363,9 @@ fn check_ceilings(
             );
             if !prefix.is_empty() && missing.resources.iter().any(|resource| resource == CRD_RESOURCE) {
                 message += "; to install CRDs, list their groups in spec.apiGroups of the ClusterRequest";
+            }
+            if !prefix.is_empty() && missing.resources.iter().any(|it| WEBHOOK_RESOURCES.contains(&it.as_str())) {
+                message += "; to configure webhooks, list their groups in spec.apiGroups of the ClusterRequest";
             }
             return Err(Refused::new(AccessReason::ExceedsCeiling, message));
         }

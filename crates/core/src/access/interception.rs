@@ -2,12 +2,16 @@
 //!
 //! Both apply to a whole cluster whatever their names are, so a name prefix does not confine them. On a shared cluster,
 //! they would let one tenant read and block the objects of the others. On any cluster, they could block revocation.
+//! The owner of an API group has an exception for its webhooks (see `api_groups`).
 
 use allotment_api::names;
+use allotment_api::requests::AccessRequest;
 use allotment_fields::Fields as _;
 
 use super::ClusterScopedWrite;
+use super::authorize::rule;
 use super::remote_objects::object_name;
+use crate::api_groups::configures_webhooks;
 
 const ADMISSION: &str = "admissionregistration.k8s.io";
 
@@ -28,6 +32,13 @@ impl ClusterScopedWrite<'_> {
              tenants; request a dedicated Cluster"
         ))
     }
+}
+
+/// Returns whether an AccessRequest of the tenant with this prefix asks for a permission to write its webhooks.
+pub(crate) fn asks_for_webhooks(access: &AccessRequest, prefix: &str) -> bool {
+    let cluster_wide = access.spec.permissions.iter().filter(|permission| permission.namespace.is_none());
+    let mut rules = cluster_wide.flat_map(|permission| &permission.rules);
+    rules.any(|requested| configures_webhooks(&rule(requested), prefix))
 }
 
 /// Returns whether an object in a target cluster is one with which the platform grants and revokes access.

@@ -42,6 +42,7 @@ pub use decide::{decide_access, decide_unadmitted_access, fallback_secret_name};
 pub(crate) use default_ceiling::default_ceiling;
 pub use delegated::secret_rbac;
 pub use deprecated::*;
+pub(crate) use interception::asks_for_webhooks;
 pub use interception::is_access_object;
 pub(crate) use leftovers::provider_leftovers;
 pub use leftovers::{active_uids, owner_uids, prune_leftovers, removal_of_leftovers};

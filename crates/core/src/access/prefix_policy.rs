@@ -14,7 +14,7 @@
 //!   identities. A replica with no policy enforces nothing, so the controller waits briefly after it creates the
 //!   policy. It cannot confirm that every replica has loaded it.
 //! - A tenant cannot grant cluster-wide permissions to identities outside its prefix (see `rbac_isolation`).
-//! - The owner of an API group has exceptions and further rules for its CRDs (see `api_groups`).
+//! - The owner of an API group has exceptions and further rules for its CRDs and webhooks (see `api_groups`).
 //! - The policy checks each object's actual name, including generated names and the items of a deleted collection.
 //!
 //! # Caveats
@@ -79,7 +79,7 @@ impl Policy<'_> {
         let mut rules = vec![rule(&["*"], &["CREATE", "UPDATE", "DELETE"], "Cluster")];
         let mut condition = format!("({IS_SERVICE_ACCOUNT}) || ({})", is_probe());
         let mut variables = self.variables();
-        let mut validations = validations(self.stamp, !self.table.groups.is_empty());
+        let mut validations = validations(self.stamp, maps(&self.table.groups).len());
         if self.table.denies_node_ports() {
             let is_service = node_ports::IS_SERVICE;
             rules.push(node_ports::resource_rule());
@@ -174,6 +174,11 @@ pub fn probe() -> Value {
     json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": POLICY_NAME}})
 }
 
+/// Returns an object like [`probe`], which shows whether the server applies policies to webhook configurations.
+pub fn webhook_probe() -> Value {
+    json!({"apiVersion": API_VERSION, "kind": "ValidatingWebhookConfiguration", "metadata": {"name": POLICY_NAME}})
+}
+
 /// Extracts the stamp from the probe's error message. Returns `None` if the error is not from this policy.
 ///
 /// The message comes from the target cluster's API server, which quotes the policy that this or a released version
@@ -197,8 +202,8 @@ const IS_SERVICE_ACCOUNT: &str = "request.userInfo.username.startsWith('system:s
 
 fn is_probe() -> String {
     format!(
-        "request.operation == 'CREATE' && request.resource.resource == 'namespaces' && request.name == '{POLICY_NAME}' \
-         && has(request.dryRun) && request.dryRun"
+        "request.operation == 'CREATE' && request.resource.resource in ['namespaces', 'validatingwebhookconfigurations'] \
+         && request.name == '{POLICY_NAME}' && has(request.dryRun) && request.dryRun"
     )
 }
 
@@ -239,7 +244,9 @@ fn quoted(text: &str) -> String {
     quoted
 }
 
-fn validations(stamp: &str, has_groups: bool) -> Vec<Value> {
+/// Returns the validations of a policy whose table of API groups has `group_maps` parts.
+fn validations(stamp: &str, group_maps: usize) -> Vec<Value> {
+    let has_groups = group_maps > 0;
     let unknown = "this cluster is shared, and no prefix is known of this identity; try again";
     let requirement = "this cluster is shared: names of objects outside namespaces have to begin with";
     let exempt = format!("variables.prefix in ['', '{ANY}']");
@@ -254,7 +261,9 @@ fn validations(stamp: &str, has_groups: bool) -> Vec<Value> {
     ];
     if has_groups {
         // The first failure is reported, and these explain more than the rule for names.
-        validations.splice(2..2, api_groups::policy_validations(&exempt));
+        let mut of_groups = api_groups::policy_validations(&exempt);
+        of_groups.extend(api_groups::webhook_validations(&|key| look_up("groups", group_maps, key)));
+        validations.splice(2..2, of_groups);
     }
     let mut further = Vec::from_iter(rbac_isolation::expressions(&exempt));
     further.push(crd_names::expression(&exempt));

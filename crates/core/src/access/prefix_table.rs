@@ -12,6 +12,7 @@ use allotment_api::requests::{AccessRequest, Cluster};
 use k8s_openapi::jiff::Timestamp;
 
 use super::decide::is_granted;
+use super::interception::asks_for_webhooks;
 use super::names::{NamesAllowed, is_enforced, names_for_access_request};
 use super::node_ports;
 use super::prefix_policy::{MAX_TABLE_BYTES, entry, maps};
@@ -63,6 +64,8 @@ pub struct Table {
     has_strict_defaults: bool,
     /// The ServiceAccounts that did not fit.
     omitted: BTreeMap<String, CapacityError>,
+    /// The ServiceAccounts whose permission to write webhooks relies on the policy.
+    webhook_authors: BTreeSet<String>,
 }
 
 /// The reason why an identity is omitted from the table.
@@ -130,6 +133,11 @@ impl Table {
         self.omitted.get(&object_name(access_uid)).map_or(Ok(()), |error| Err(*error))
     }
 
+    /// Returns whether the AccessRequest's permissions are safe only if the policy applies to webhook configurations.
+    pub fn confines_webhooks_of(&self, access_uid: &str) -> bool {
+        self.webhook_authors.contains(&object_name(access_uid))
+    }
+
     /// Adds as many identities as fit: granted ones first, then the oldest.
     fn add_identities(&mut self, mut identities: Vec<Identity<'_>>) {
         identities.sort_by(|a, b| a.rank().cmp(&b.rank()));
@@ -186,8 +194,15 @@ fn shared_table(snapshot: &Snapshot, cluster: &Cluster, cluster_uid: &str) -> Ta
     let mut table = Table { tenants: tenants.collect(), groups, denies_node_ports, ..Table::default() };
     let active: BTreeSet<_> = snapshot.live_access.get(cluster_uid).into_iter().flatten().collect();
     let active = active.into_iter().filter_map(|key| snapshot.access.get(key));
-    let identities = active.filter_map(|access| identity(snapshot, cluster, access));
-    table.add_identities(identities.collect());
+    let mut identities = Vec::new();
+    for access in active {
+        let Some(identity) = identity(snapshot, cluster, access) else { continue };
+        if table.groups.contains_key(&identity.prefix) && asks_for_webhooks(access, &identity.prefix) {
+            table.webhook_authors.insert(identity.account.clone());
+        }
+        identities.push(identity);
+    }
+    table.add_identities(identities);
     table
 }
 

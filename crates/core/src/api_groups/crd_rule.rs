@@ -7,14 +7,14 @@
 //!
 //! An admission policy cannot list objects, so it denies every deletion. The owner sets [`DELETE_CRD`] instead.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::requests::Cluster;
 use allotment_machinery::json::Value;
 use serde_json::json;
 
 use super::claims::State;
-use super::permission;
+use super::{permission, webhook_rule};
 use crate::requests::Snapshot;
 
 /// The API group of CRDs.
@@ -36,11 +36,17 @@ const OWNERS: &str = "this cluster is shared: the garbage collector would delete
 
 /// The owners of a Cluster's API groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct GroupOwners(BTreeMap<String, (String, Reach)>);
+pub struct GroupOwners {
+    /// The prefix and the reach of each group's owner.
+    groups: BTreeMap<String, (String, Reach)>,
+    /// The prefixes with a claim in any state. Their webhooks are confined before they get the permission to write any,
+    /// and while it is being revoked.
+    pub(super) claimants: BTreeSet<String>,
+}
 
 /// The objects of its group that an owner can reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Reach {
+pub(super) enum Reach {
     /// The tenant has left, or the Purposes no longer permit the group.
     None,
     Own,
@@ -75,7 +81,10 @@ impl GroupOwners {
     /// Returns the current and former owners on a shared Cluster.
     pub fn of(snapshot: &Snapshot, cluster: &Cluster) -> Self {
         // With damaged claims, no tenant gets the exceptions of an owner. Their requests report the damage.
-        let Ok(claims) = snapshot.claims(cluster) else { return GroupOwners(BTreeMap::new()) };
+        let Ok(claims) = snapshot.claims(cluster) else {
+            let claimants = cluster.spec.tenants.iter().map(|tenant| tenant.prefix.clone()).collect();
+            return GroupOwners { groups: BTreeMap::new(), claimants };
+        };
         let owned = claims.0.iter().filter(|(_, claim)| claim.state == State::Owned);
         let owners = owned.map(|(group, claim)| {
             let is_active = claim.tenant(cluster).is_some_and(|tenant| !tenant.released);
@@ -86,7 +95,8 @@ impl GroupOwners {
             };
             (group.clone(), (claim.prefix.clone(), reach))
         });
-        GroupOwners(owners.collect())
+        let claimants = claims.0.values().map(|claim| claim.prefix.clone()).collect();
+        GroupOwners { groups: owners.collect(), claimants }
     }
 
     /// Returns whether the object is a CRD in one of the tenant's groups.
@@ -111,8 +121,9 @@ impl GroupOwners {
         let group = group_of_crd(write.name);
         let reach = self.reach(write.prefix, group);
         if write.old.is_null() && matches!(reach, None | Some(Reach::None)) {
-            let has_groups = self.0.values().any(|(prefix, reach)| prefix == write.prefix && *reach != Reach::None);
-            return if self.0.contains_key(group) { Some(TAKEN) } else { has_groups.then_some(OUTSIDE) };
+            let has_groups =
+                self.groups.values().any(|(prefix, reach)| prefix == write.prefix && *reach != Reach::None);
+            return if self.groups.contains_key(group) { Some(TAKEN) } else { has_groups.then_some(OUTSIDE) };
         }
         let conversion = write.object.at(&["spec", "conversion"]);
         let sets_webhook = write.object.at(&["spec", "conversion", "strategy"]).and_then(Value::as_str)
@@ -125,11 +136,14 @@ impl GroupOwners {
         owners.is_some_and(|owners| !owners.is_empty()).then_some(OWNERS)
     }
 
-    /// Returns the entries of the policy's table: `PREFIX` and the reach for each group, and one for each owner's prefix.
+    /// Returns the entries of the policy's table: `PREFIX` and the reach for each group, and one for each claimant.
     /// A group cannot equal a prefix, because only a prefix ends with a hyphen.
     pub(crate) fn entries(&self) -> BTreeMap<String, String> {
         let mut entries = BTreeMap::new();
-        for (group, (prefix, reach)) in &self.0 {
+        for prefix in &self.claimants {
+            entries.insert(prefix.clone(), "claimant".to_owned());
+        }
+        for (group, (prefix, reach)) in &self.groups {
             let suffix = match reach {
                 Reach::None => "none",
                 Reach::Own => "own",
@@ -143,8 +157,8 @@ impl GroupOwners {
         entries
     }
 
-    fn reach(&self, prefix: &str, group: &str) -> Option<Reach> {
-        self.0.get(group).filter(|(owner, _)| owner == prefix).map(|(_, reach)| *reach)
+    pub(super) fn reach(&self, prefix: &str, group: &str) -> Option<Reach> {
+        self.groups.get(group).filter(|(owner, _)| owner == prefix).map(|(_, reach)| *reach)
     }
 }
 
@@ -173,8 +187,9 @@ pub(crate) fn policy_variables(look_up: &dyn Fn(&str) -> String) -> Vec<(&'stati
         ("isCRD", format!("request.resource.group == '{CRD_GROUP}' && request.resource.resource == '{CRD_RESOURCE}'")),
         ("apiGroup", group.to_owned()),
         ("owner", look_up("variables.apiGroup")),
-        ("hasGroups", format!("({}) != ''", look_up("variables.prefix"))),
+        ("hasGroups", format!("({}) == 'owner'", look_up("variables.prefix"))),
         ("reach", reach.to_owned()),
+        webhook_rule::policy_variable(look_up),
     ]
 }
 

@@ -9,12 +9,15 @@
 //! - A Cluster has at most one claim on a group, because every change of its claims is a conditional write.
 //! - A claim outlasts its tenant while the group has CRDs, unless they are labeled for another tenant.
 //! - No tenant can delete a CRD of its group, or have it deleted, while others have objects of that kind.
+//! - An owner's admission webhooks match only the objects that it can reach. They are removed before its claim ends.
 
 mod claims;
 mod crd_rule;
 mod permission;
 mod review;
 mod standing;
+mod webhook_review;
+mod webhook_rule;
 
 pub use claims::{CLAIMS, Claims, MAX_GROUPS_PER_TENANT};
 pub use crd_rule::{CRD_GROUP, CRD_RESOURCE, DELETE_CRD, GroupOwners, TenantWrite, group_of_crd};
@@ -23,6 +26,9 @@ pub(crate) use permission::permission;
 pub use permission::{is_pattern, name_error};
 pub use review::{ObservedCrd, crds_to_delete, deletion_refusal, review_claims};
 pub(crate) use standing::{Holdings, claim_requested, condition, initial_claims, placement_obstacle};
+pub use webhook_review::{WEBHOOKS_REMOVED, WebhookOwners, WebhookRemoval};
+pub use webhook_rule::{WEBHOOK_GROUP, WEBHOOK_RESOURCES, webhook_configuration_name, webhook_permissions};
+pub(crate) use webhook_rule::{configures_webhooks, webhook_validations};
 
 use allotment_api::reasons::ApiGroupReason;
 

@@ -10,6 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 
 use super::claims::{Claims, State};
+use super::webhook_rule::{WEBHOOK_RESOURCES, webhook_configuration_name, webhook_permissions};
 use super::{CRD_GROUP, CRD_RESOURCE, Obstacle, permission};
 use crate::access::is_accessed_by_provider;
 use crate::conditions::build;
@@ -66,8 +67,8 @@ impl<'a> Holdings<'a> {
         Holdings(groups.into_iter().map(|group| (group.clone(), standing(group))).collect())
     }
 
-    /// Returns the rules that ownership adds to each permission ceiling.
-    pub(crate) fn ceiling_rules(&self) -> Vec<CeilingRule> {
+    /// Returns the rules that ownership adds to each permission ceiling of the tenant with this prefix.
+    pub(crate) fn ceiling_rules(&self, prefix: &str) -> Vec<CeilingRule> {
         let rule = |group: &str, resources: &[&str], verbs: &[&str], scope| CeilingRule {
             api_groups: vec![group.to_owned()],
             resources: resources.iter().map(|resource| (*resource).to_owned()).collect(),
@@ -83,15 +84,29 @@ impl<'a> Holdings<'a> {
         if !rules.is_empty() {
             let verbs = ["get", "list", "watch", "create", "update", "patch", "delete"];
             rules.push(rule(CRD_GROUP, &[CRD_RESOURCE, "customresourcedefinitions/status"], &verbs, None));
+            for PolicyRule { api_groups, resources, resource_names, verbs, .. } in webhook_permissions(prefix) {
+                rules.push(CeilingRule { api_groups, resources, resource_names, verbs, ..CeilingRule::default() });
+            }
         }
         rules
     }
 
     /// Explains a permission that exceeds a ceiling because of one of these groups.
-    pub(crate) fn explain(&self, missing: &PolicyRule) -> Option<(AccessReason, String)> {
-        let lacks_crds = missing.resources.iter().any(|resource| resource.starts_with(CRD_RESOURCE))
-            && self.0.iter().all(|(_, standing)| standing.is_err());
-        let (group, standing) = self.0.iter().find(|(group, _)| lacks_crds || missing.api_groups.contains(group))?;
+    pub(crate) fn explain(&self, prefix: &str, missing: &PolicyRule) -> Option<(AccessReason, String)> {
+        let is_owner = self.0.iter().any(|(_, standing)| standing.is_ok());
+        let lacks_crds = missing.resources.iter().any(|resource| resource.starts_with(CRD_RESOURCE));
+        let lacks_webhooks = missing.resources.iter().any(|resource| WEBHOOK_RESOURCES.contains(&resource.as_str()));
+        if lacks_webhooks && is_owner {
+            let message = format!(
+                "the owner of an API group can manage only its own webhook configurations; in spec.permissions, request \
+                 create in one rule, and get, list, watch, update, patch or delete with resourceNames: [{}] in another",
+                webhook_configuration_name(prefix)
+            );
+            return Some((AccessReason::ExceedsCeiling, message));
+        }
+        let needs_any_group = (lacks_crds || lacks_webhooks) && !is_owner;
+        let (group, standing) =
+            self.0.iter().find(|(group, _)| needs_any_group || missing.api_groups.contains(group))?;
         Some(match standing {
             Ok(limited_by) => {
                 let message = format!(
@@ -196,7 +211,11 @@ pub(crate) fn condition(
                 format!("{group} in {} namespaces", if matches!(standing, Ok(None)) { "all" } else { "its own" })
             };
             let list = groups.iter().map(describe).collect::<Vec<_>>().join(", ");
-            (true, Reason::Owned, format!("the tenant owns the CRDs and can reach the objects of {list}"))
+            let message = format!(
+                "the tenant owns the CRDs and can reach the objects of {list}; name its webhook configurations {}",
+                webhook_configuration_name(&tenant.prefix)
+            );
+            (true, Reason::Owned, message)
         }
     };
     report(is_owned, reason, &message)

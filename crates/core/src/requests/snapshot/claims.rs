@@ -27,6 +27,13 @@ impl Snapshot {
         }
     }
 
+    /// Returns the Clusters of a Purpose on which API groups are claimed.
+    #[doc(hidden)]
+    pub fn clusters_with_claims(&self, purpose: &str) -> impl Iterator<Item = &ObjectKey> {
+        let clusters = self.by_purpose.get(purpose).into_iter().flatten();
+        clusters.filter(|key| self.parsed_claims.contains_key(key))
+    }
+
     /// Records that a Cluster was added, replaced or removed.
     pub(super) fn index_claims(&mut self, key: &ObjectKey, cluster: Option<&Cluster>) {
         let parsed = cluster.and_then(|cluster| {

@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 
 use allotment_api::requests::Cluster;
-use allotment_core::api_groups::{CLAIMS, Claims, ObservedCrd, crds_to_delete, review_claims};
+use allotment_core::access::prefix_policy::table;
+use allotment_core::api_groups::{
+    CLAIMS, Claims, ObservedCrd, WebhookOwners, WebhookRemoval, crds_to_delete, review_claims,
+};
 use allotment_core::fleet::check_prefixes;
 use allotment_core::releases::ObjectId;
 use allotment_core::requests::end_quarantine;
@@ -260,4 +263,58 @@ fn platform_deletes_only_crds_that_their_owner_gives_up() {
     assert_eq!(selected(&cluster, &["own-"]), ["as.a.example.com", "ds.a.example.com"]);
     cluster.metadata.annotations.get_or_insert_default().remove(CLAIMS);
     assert!(selected(&cluster, &["own-"]).is_empty());
+}
+
+/// Returns a fixture in which the owner has the access `team/hooks` to its webhooks, in all namespaces.
+fn with_webhook_access() -> Fixture {
+    let mut fixture = claimed();
+    review(&mut fixture, &[], &[], &[]);
+    edit_purpose(&mut fixture, json!({"tenantAPIGroups": [{"group": "*", "allNamespaces": true}]}));
+    let rule = json!({"apiGroups": ["admissionregistration.k8s.io"], "resources": ["mutatingwebhookconfigurations"],
+        "verbs": ["create"]});
+    for (name, tenant) in [("hooks", "owner"), ("stranger", "shared")] {
+        let spec = json!({"requestRef": {"name": tenant}, "permissions": [{"rules": [rule]}]});
+        fixture.store.put(access("team", name, spec));
+    }
+    fixture.expect("team", "hooks", ("Granted", "Success"));
+    fixture.expect("team", "stranger", ("Denied", "ExceedsCeiling"));
+    fixture
+}
+
+fn removal(fixture: &mut Fixture, name: &str) -> Option<WebhookRemoval> {
+    fixture.converge_requests();
+    let configuration = json!({"metadata": {"name": name}, "webhooks": [{"rules": [{"apiGroups": [GROUP]}]}]});
+    let owners = WebhookOwners::of(&fixture.scheduler.snapshot, &cluster(fixture));
+    owners.decide_removal(&configuration, fixture.store.time())
+}
+
+#[test]
+fn webhooks_end_with_the_owners_access_or_request_but_not_with_a_status() {
+    let name = "own-tenant-webhooks";
+    let mut fixture = with_webhook_access();
+    assert_eq!(removal(&mut fixture, name), None);
+    fixture.store.edit("AccessRequest", "team", "hooks", &json!({"status": null}));
+    assert_eq!(removal(&mut fixture, name), None);
+    fixture.store.edit("AccessRequest", "team", "hooks", &json!({"spec": {"permissions": []}}));
+    assert!(removal(&mut fixture, name).is_some_and(|removal| !removal.deletes));
+
+    fixture.store.delete(&("AccessRequest".to_owned(), ObjectKey::new("team", "hooks")));
+    fixture.run("team", "hooks");
+    release(&mut fixture);
+    assert!(removal(&mut fixture, name).is_some_and(|removal| removal.deletes));
+    for others in ["own-by-an-administrator", "foo-tenant-webhooks"] {
+        assert_eq!(removal(&mut fixture, others), None, "{others}");
+    }
+}
+
+#[test]
+fn damaged_claims_remove_no_webhook_and_keep_them_confined() {
+    let mut fixture = with_webhook_access();
+    let metadata = cluster(&fixture).metadata;
+    let key = ObjectKey::of(&metadata);
+    fixture.store.edit("Cluster", &key.namespace, &key.name, &json!({"metadata": {"annotations": {CLAIMS: "{"}}}));
+    assert_eq!(removal(&mut fixture, "own-tenant-webhooks"), None);
+    let table = table(&fixture.scheduler.snapshot, &key, &metadata.uid.unwrap()).table().unwrap();
+    let access = fixture.store.get("AccessRequest", "team", "hooks").unwrap();
+    assert!(table.confines_webhooks_of(access["metadata"]["uid"].as_str().unwrap()));
 }
