@@ -1,6 +1,7 @@
 //! Operations on target clusters, shared by the access controller, the Cluster controllers and the providers.
 
 pub(crate) mod owned_crds;
+pub(crate) mod owned_webhooks;
 mod policy_watch;
 pub(crate) mod prefix_policy;
 pub(crate) mod prefix_scan;

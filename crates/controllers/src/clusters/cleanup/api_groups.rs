@@ -1,10 +1,12 @@
-//! Confirms and ends the claims on a shared Cluster's API groups, and deletes the CRDs that their owners give up.
+//! Confirms and ends the claims on a shared Cluster's API groups, deletes the CRDs that their owners give up, and
+//! removes the webhooks that they may no longer have.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use allotment_api::requests::Cluster;
-use allotment_core::api_groups::{Claims, crds_to_delete, review_claims};
+use allotment_core::api_groups::{Claims, WebhookOwners, crds_to_delete, review_claims};
+use allotment_fields::Fields as _;
 use futures::StreamExt as _;
 use jiff::Timestamp;
 use kube::{Client, ResourceExt};
@@ -12,7 +14,7 @@ use tracing::{debug, info};
 
 use super::{CLUSTER_TIMEOUT, CleanupController, RETRY_INTERVAL, writable_prefixes};
 use crate::framework::{Next, ObjectKey, ReconcileError, error_chain};
-use crate::remote::{owned_crds, prefix_scan};
+use crate::remote::{owned_crds, owned_webhooks, prefix_scan};
 
 /// Interval between the lists of a cluster's CRDs, which no watch covers. An owner waits this long for a deletion.
 const CRD_POLL_INTERVAL: Duration = Duration::from_secs(10);
@@ -28,6 +30,7 @@ pub(super) struct Inputs {
     revoked: BTreeSet<String>,
     /// The prefixes of the former tenants whose team has asked to delete their data.
     to_delete: BTreeSet<String>,
+    webhook_owners: WebhookOwners,
 }
 
 impl CleanupController {
@@ -41,7 +44,8 @@ impl CleanupController {
         }
         let revoked = self.revoked_prefixes(cluster, uid);
         let to_delete = &self.prefixes_to_delete(key, cluster) & &revoked;
-        let inputs = Inputs { are_settled: claims.are_settled(cluster), claims, revoked, to_delete };
+        let webhook_owners = WebhookOwners::of(&self.cache.read().snapshot, cluster);
+        let inputs = Inputs { are_settled: claims.are_settled(cluster), claims, revoked, to_delete, webhook_owners };
         let due = self.history().reviews.get(uid).filter(|(last, _)| *last == inputs).map(|(_, due)| *due);
         if let Some(due) = due.filter(|due| self.env.now() < *due) {
             return Next::After(self.env.until(due));
@@ -71,6 +75,25 @@ impl CleanupController {
         }
     }
 
+    async fn remove_ended_webhooks(&self, key: &ObjectKey, uid: &str, cluster: &Client) -> Result<(), kube::Error> {
+        let configurations = owned_webhooks::list(cluster).await?;
+        // An older state could lack the group or the access with which a listed configuration was written.
+        let owners = self.webhook_owners(key, uid);
+        for configuration in &configurations {
+            let Some(removal) = owners.decide_removal(configuration, self.env.now()) else { continue };
+            owned_webhooks::remove(cluster, configuration, &removal).await?;
+            let name = configuration.text("metadata.name");
+            info!(cluster = %key, name, "removed the webhooks of a tenant that has lost its API group or its access");
+        }
+        Ok(())
+    }
+
+    fn webhook_owners(&self, key: &ObjectKey, uid: &str) -> WebhookOwners {
+        let state = self.cache.read();
+        let current = state.snapshot.cluster(key).filter(|cluster| cluster.metadata.uid.as_deref() == Some(uid));
+        current.map(|cluster| WebhookOwners::of(&state.snapshot, cluster)).unwrap_or_default()
+    }
+
     async fn review(
         &self,
         key: &ObjectKey,
@@ -79,6 +102,8 @@ impl CleanupController {
         inputs: &Inputs,
     ) -> Result<(), ReconcileError> {
         let admin = self.providers.admin_access(&self.cache, cluster).await?;
+        // This comes first, so that a group's next owner never meets the webhooks of the last one.
+        self.remove_ended_webhooks(key, uid, &admin.client).await?;
         let crds = owned_crds::list(&admin.client, inputs.are_settled).await?;
         if !inputs.are_settled {
             let apis = prefix_scan::aggregated_apis(&admin.client).await?;

@@ -144,6 +144,11 @@ impl Cached<State> for Purpose {
         if idle_time(&change.before) != idle_time(&change.after) {
             state.snapshot.virtual_clusters().for_each(|(key, ..)| queues.provisioning.add(key.clone()));
         }
+        // The webhooks of the groups' owners can end, although their Clusters do not change.
+        let groups = |side: &Option<Arc<Self>>| Some(PurposeExtensions::of(side.as_deref()?).tenant_api_groups);
+        if groups(&change.before) != groups(&change.after) {
+            state.snapshot.clusters_with_claims(&change.key.name).for_each(|key| queues.cleanup.add(key.clone()));
+        }
     }
 }
 
