@@ -151,7 +151,9 @@ impl RoleAccess<'_> {
         let role = self.role.unwrap_or(self.default_role);
         let mut permissions = roles::permissions(role, &grant.spec.prefix, !has_ceiling(scope, grant).await);
         let has_groups = !grant.spec.prefix.is_empty() && !self.request.spec.extensions.api_groups.is_empty();
-        permissions.extend((has_groups && role == Role::ClusterAdmin).then(roles::crd_permission));
+        if has_groups && role == Role::ClusterAdmin {
+            permissions.extend([roles::crd_permission(), roles::webhook_permission(&grant.spec.prefix)]);
+        }
         let spec = AccessRequestSpec {
             request_ref: Some(ObjectRef { name: self.request.name_any(), namespace: None }),
             permissions,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use allotment_api::requests::{ExtendedAccessRequest, Permission};
-use allotment_core::api_groups::{CRD_GROUP, CRD_RESOURCE};
+use allotment_core::api_groups::{self, CRD_GROUP, CRD_RESOURCE};
 use allotment_core::requests::owns;
 use k8s_openapi::api::rbac::v1::PolicyRule;
 
@@ -33,6 +33,18 @@ pub(crate) fn crd_permission() -> Permission {
         ..PolicyRule::default()
     };
     Permission { namespace: None, rules: vec![rule] }
+}
+
+/// Returns the permission with which `cluster-admin` also configures the webhooks of those groups.
+pub(crate) fn webhook_permission(prefix: &str) -> Permission {
+    let rules = api_groups::webhook_permissions(prefix).into_iter().map(|rule| PolicyRule {
+        api_groups: Some(rule.api_groups),
+        resources: Some(rule.resources),
+        resource_names: (!rule.resource_names.is_empty()).then_some(rule.resource_names),
+        verbs: rule.verbs,
+        ..PolicyRule::default()
+    });
+    Permission { namespace: None, rules: rules.collect() }
 }
 
 /// Gives a tenant's role in further namespaces. A name without the tenant's prefix gets it.
@@ -72,10 +84,12 @@ pub(crate) fn role_of_access(access: &ExtendedAccessRequest, prefix: &str) -> Op
 pub(crate) fn role_of(granted: &[Permission], prefix: &str) -> Option<Role> {
     let (first, others) = granted.split_at_checked(1)?;
     let is_own = |other: &Permission| other.namespace.as_ref().is_some_and(|name| owns(prefix, name));
-    let installs_crds = |other: &Permission| {
-        !prefix.is_empty() && *other == crd_permission() && first[0].rules == resource_rules(Role::ClusterAdmin)
+    let is_for_groups = |other: &Permission| {
+        !prefix.is_empty()
+            && (*other == crd_permission() || *other == webhook_permission(prefix))
+            && first[0].rules == resource_rules(Role::ClusterAdmin)
     };
-    if !others.iter().all(|other| (is_own(other) && other.rules == first[0].rules) || installs_crds(other)) {
+    if !others.iter().all(|other| (is_own(other) && other.rules == first[0].rules) || is_for_groups(other)) {
         return None;
     }
     let matches = |role: &Role| [true, false].into_iter().any(|urls| permissions(*role, prefix, urls) == first);
