@@ -1,5 +1,8 @@
 //! API groups that the tenants of a shared cluster own. Logical clusters and kube-apiserver must enforce the same rules.
 
+mod webhook_server;
+mod webhooks;
+
 use allotment_api::names::{API_VERSION, TENANT};
 use allotment_core::api_groups::DELETE_CRD;
 use allotment_core::requests::DELETE_RELEASED;
