@@ -42,6 +42,7 @@ GROUPS = {
         "docs/tasks/create-a-cluster.md": 14,
         "docs/tasks/use-the-command-line.md": 7,
         "docs/operations/settings.md": 6,
+        "docs/tasks/add-webhooks-on-a-shared-cluster.md": 18,
         "docs/tasks/provide-clusters-to-openmcp.md": 14,
         "docs/operations/apply-releases.md": 7,
     },
