@@ -1,7 +1,7 @@
 //! Enforces the name prefix policy in logical clusters. `allotment-core` decides which identities it applies to.
 //!
-//! It also keeps tenants from configuring admission policies, or webhooks outside the API groups that they own, and keeps
-//! both from blocking revocation.
+//! It also keeps tenants from configuring admission policies, or webhooks outside the API groups that they own, and
+//! keeps both from blocking revocation.
 
 mod owned_crds;
 mod owned_webhooks;
@@ -171,7 +171,7 @@ impl PrefixPolicy {
 
     /// Returns the denial message for a write to a nested cluster that is shared. The platform's
     /// ValidatingAdmissionPolicy enforces the prefixes there, but no policy applies to policies. The tenants of such a
-    /// cluster are not known here, so every ServiceAccount counts as one, and the owners of API groups have no webhooks.
+    /// cluster are not known here, so every ServiceAccount counts as one, and owners of API groups have no webhooks.
     async fn nested_refusal(
         &self,
         request: &AdmissionRequest<'_>,

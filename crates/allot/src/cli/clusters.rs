@@ -154,7 +154,7 @@ pub(crate) struct ClusterFlags {
     pub(crate) nodes: Option<i32>,
     #[command(flatten)]
     pub(crate) access: AccessFlags,
-    /// On a shared cluster, own this API group, so that the role cluster-admin can install its CRDs and webhooks (repeatable)
+    /// On a shared cluster, own this API group, so that cluster-admin can install its CRDs and webhooks (repeatable)
     #[arg(long = "api-group", value_name = "GROUP")]
     pub(crate) api_groups: Vec<String>,
     /// For --nodes or --pods, set up this machine without asking: download programs, and restart the local platform

@@ -202,7 +202,8 @@ const IS_SERVICE_ACCOUNT: &str = "request.userInfo.username.startsWith('system:s
 
 fn is_probe() -> String {
     format!(
-        "request.operation == 'CREATE' && request.resource.resource in ['namespaces', 'validatingwebhookconfigurations'] \
+        "request.operation == 'CREATE' \
+         && request.resource.resource in ['namespaces', 'validatingwebhookconfigurations'] \
          && request.name == '{POLICY_NAME}' && has(request.dryRun) && request.dryRun"
     )
 }

@@ -98,8 +98,9 @@ impl<'a> Holdings<'a> {
         let lacks_webhooks = missing.resources.iter().any(|resource| WEBHOOK_RESOURCES.contains(&resource.as_str()));
         if lacks_webhooks && is_owner {
             let message = format!(
-                "the owner of an API group can manage only its own webhook configurations; in spec.permissions, request \
-                 create in one rule, and get, list, watch, update, patch or delete with resourceNames: [{}] in another",
+                "the owner of an API group can manage only its own webhook configurations; in spec.permissions, \
+                 request create in one rule, and get, list, watch, update, patch or delete with resourceNames: [{}] \
+                 in another",
                 webhook_configuration_name(prefix)
             );
             return Some((AccessReason::ExceedsCeiling, message));

@@ -61,7 +61,7 @@ impl WebhookOwners {
         WebhookOwners { groups, tenants }
     }
 
-    /// Returns the removal of a configuration's webhooks, if one is due. The state must be newer than the configuration.
+    /// Returns the removal of a configuration's webhooks, if one is due. `self` must be newer than the configuration.
     ///
     /// It removes all of them, because a logical cluster would take the platform for the author of those that remain.
     pub fn decide_removal(&self, configuration: &Value, now: Timestamp) -> Option<WebhookRemoval> {

@@ -1,4 +1,4 @@
-//! Confines the admission webhooks of an API group's owner, in Rust for logical clusters and in CEL for other API servers.
+//! Confines the admission webhooks of an API group's owner: in Rust for logical clusters, and in CEL for others.
 //!
 //! # Guarantees
 //! - An owner has one configuration of each kind, and its permissions name that object. It cannot read those of others,
@@ -7,8 +7,8 @@
 //! - Its Services are in its namespaces.
 //! - Its match conditions are short, and cannot ask for the permissions of other users.
 //!
-//! The CEL form has three more rules, for what only Allotment's own API server does by itself: it checks a URL's address,
-//! limits the calls of each group, and hides the writes of the built-in controllers.
+//! The CEL form has three more rules, for what only Allotment's own API server does by itself: it checks a URL's
+//! address, limits the calls of each group, and hides the writes of the built-in controllers.
 
 use allotment_fields::Fields;
 use allotment_machinery::rbac::{PolicyRule, ResourceRequest};
@@ -32,7 +32,7 @@ const MAX_CONDITION_LENGTH: usize = 512;
 const MAX_TIMEOUT_SECS: u32 = 10;
 /// The label with which every Namespace has its name. API servers do not let it change.
 const NAME_LABEL: &str = "kubernetes.io/metadata.name";
-/// The match condition that keeps a webhook from holding the workers of the garbage collector and the namespace controller.
+/// The match condition that keeps a webhook from holding up the garbage collector and the namespace controller.
 const SKIP_CONTROLLERS: &str =
     "!request.userInfo.username.matches('^system:(kube-controller-manager|serviceaccount:kube-system:.*)$')";
 
@@ -49,7 +49,7 @@ pub(super) enum Violation {
 }
 
 impl Violation {
-    /// Returns the field within a webhook, the cause and the fix. The text is also stored in the policies on target clusters.
+    /// Returns the field within a webhook, the cause and the fix. The policies on target clusters also store it.
     pub(super) fn message(self) -> String {
         match self {
             Violation::Groups => "rules[*].apiGroups can name only API groups that you own; remove the other groups \

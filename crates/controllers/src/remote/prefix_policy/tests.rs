@@ -232,7 +232,7 @@ async fn waits_until_enforcement_is_stable() {
 
 #[tokio::test]
 async fn webhooks_count_as_confined_only_if_the_policy_rejects_their_probe() {
-    let denial = |message: &str| json!({"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": 403, "message": message});
+    let denial = |message: &str| json!({"kind": "Status", "status": "Failure", "code": 403, "message": message});
     let (enforcing, _) = server(403, denial("denied request: prefixes are enforced as of 1;"));
     check_webhooks_confined(&enforcing).await.expect("the policy saw the probe");
     let (exempting, _) = server(201, webhook_probe());
