@@ -64,7 +64,7 @@ spec:
                 type: object
               permissions:
                 default: []
-                description: Requested permissions. The identity receives exactly these.
+                description: Requested permissions. The identity receives exactly these, and those of `roleRefs`.
                 items:
                   description: RBAC rules for one namespace or for the entire cluster.
                   properties:
@@ -150,6 +150,34 @@ spec:
                     maxLength: 1024
                     type: string
                 type: object
+              roleRefs:
+                description: Roles in the target cluster to bind by name, so that their later changes apply. A role can gain any permission, so this needs a dedicated Cluster whose permission ceilings allow everything.
+                items:
+                  description: A role in the target cluster that an AccessRequest binds by name.
+                  properties:
+                    kind:
+                      description: '`Role` or `ClusterRole`.'
+                      enum:
+                      - Role
+                      - ClusterRole
+                      type: string
+                    name:
+                      description: Name of the role. It need not exist yet.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    namespace:
+                      description: Namespace in which the role applies. A Role needs one. Without it, a ClusterRole applies cluster-wide.
+                      maxLength: 63
+                      minLength: 1
+                      nullable: true
+                      type: string
+                  required:
+                  - kind
+                  - name
+                  type: object
+                maxItems: 64
+                type: array
               secretFormat:
                 description: 'The GitOps tool that reads a Secret: `ArgoCD` or `Flux`.'
                 enum:
@@ -348,7 +376,7 @@ spec:
                 type: object
               permissions:
                 default: []
-                description: Requested permissions. The identity receives exactly these.
+                description: Requested permissions. The identity receives exactly these, and those of `roleRefs`.
                 items:
                   description: RBAC rules for one namespace or for the entire cluster.
                   properties:
@@ -434,6 +462,34 @@ spec:
                     maxLength: 1024
                     type: string
                 type: object
+              roleRefs:
+                description: Roles in the target cluster to bind by name, so that their later changes apply. A role can gain any permission, so this needs a dedicated Cluster whose permission ceilings allow everything.
+                items:
+                  description: A role in the target cluster that an AccessRequest binds by name.
+                  properties:
+                    kind:
+                      description: '`Role` or `ClusterRole`.'
+                      enum:
+                      - Role
+                      - ClusterRole
+                      type: string
+                    name:
+                      description: Name of the role. It need not exist yet.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    namespace:
+                      description: Namespace in which the role applies. A Role needs one. Without it, a ClusterRole applies cluster-wide.
+                      maxLength: 63
+                      minLength: 1
+                      nullable: true
+                      type: string
+                  required:
+                  - kind
+                  - name
+                  type: object
+                maxItems: 64
+                type: array
               secretFormat:
                 description: 'The GitOps tool that reads a Secret: `ArgoCD` or `Flux`.'
                 enum:

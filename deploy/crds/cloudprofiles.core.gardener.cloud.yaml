@@ -28,6 +28,10 @@ spec:
           spec:
             description: The versions and infrastructure that Shoots can use.
             properties:
+              automaticImageUpdates:
+                description: Whether the platform updates the machine images of Shoots in their maintenance windows, which replaces their machines. It also applies to the Shoots of private profiles. Defaults to false.
+                nullable: true
+                type: boolean
               bastion:
                 description: Machine settings for bastion hosts.
                 nullable: true

@@ -119,7 +119,7 @@ spec:
                         type: boolean
                     type: object
                   source:
-                    description: Where the machines come from. Set exactly one field. While the Seed hosts Shoots, only the machine and bootstrap templates can change.
+                    description: Where the machines come from. Set exactly one field. While the Seed hosts Shoots, only the machine and bootstrap templates, `machineFields` and `images` can change.
                     properties:
                       clusterAPI:
                         description: A MachineDeployment of the Cluster API Cluster that owns the control plane.
@@ -149,6 +149,43 @@ spec:
                             - kind
                             - name
                             type: object
+                          images:
+                            description: The values of `${IMAGE_ID}`. A pool gets the first entry that matches it.
+                            items:
+                              description: The ID that an infrastructure provider has for a machine image.
+                              properties:
+                                id:
+                                  description: The provider's ID, such as that of an AMI.
+                                  maxLength: 1024
+                                  minLength: 1
+                                  type: string
+                                kubernetesVersion:
+                                  description: Version of the kubelet in the image, such as `1.36.3`. By default, the entry matches every version.
+                                  maxLength: 64
+                                  nullable: true
+                                  type: string
+                                machineTypes:
+                                  description: The machine types that can run the image, such as those of one architecture. By default, all can.
+                                  items:
+                                    type: string
+                                  type: array
+                                name:
+                                  description: Name of the image.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                                version:
+                                  description: Version of the image, exactly as a pool names it. An entry without one matches the pools that name none.
+                                  maxLength: 253
+                                  minLength: 1
+                                  nullable: true
+                                  type: string
+                              required:
+                              - id
+                              - name
+                              type: object
+                            maxItems: 1000
+                            type: array
                           infrastructureRef:
                             description: The infrastructure provider's machine template.
                             properties:
@@ -165,6 +202,11 @@ spec:
                             - apiGroup
                             - kind
                             - name
+                            type: object
+                          machineFields:
+                            additionalProperties:
+                              type: string
+                            description: The fields that get a pool's values in its copy of the machine template. A key is a path below `spec.template.spec`, such as `rootVolume.size`. A value is text with the placeholders `${MACHINE_TYPE}`, `${IMAGE_NAME}`, `${IMAGE_VERSION}`, `${IMAGE_ID}`, `${VOLUME_TYPE}`, `${VOLUME_SIZE_GIB}`, `${CLUSTER_NAME}` and `${KUBERNETES_VERSION}`. It requires `templateNamespace`.
                             type: object
                           templateNamespace:
                             description: The namespace of the templates. If set, the platform copies them, and creates and deletes the Cluster API Cluster. Otherwise, you create the templates and that Cluster in the pool's namespace.
