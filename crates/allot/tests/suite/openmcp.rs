@@ -1,7 +1,7 @@
-//! The cluster provider for OpenMCP. The tests play openmcp-operator's part.
+//! The cluster provider for OpenMCP. The tests write the Clusters, so that they can choose each field.
 
-use allotment_machinery::yaml;
 use allotment_testkit::issuer::Issuer;
+use allotment_testkit::openmcp::{self, route_access};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use k8s_openapi::api::rbac::v1::RoleBinding;
 use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams};
@@ -15,11 +15,9 @@ use crate::harness::{
     external_in_soak, is_external,
 };
 
-const CRDS: &str = include_str!("../../../../examples/openmcp/crds.yaml");
-const RBAC: &str = include_str!("../../../../deploy/openmcp/rbac.yaml");
 const GROUP: &str = "clusters.openmcp.cloud";
 /// The namespace of the OpenMCP objects, and that of their native requests.
-pub(crate) const SOURCE: &str = "mcp--shop";
+pub(crate) const SOURCE: &str = "mcp--c28ee059-0dd6-85ca-889c-f31e1d41f727";
 pub(crate) const TARGET: &str = "shop";
 pub(crate) const MAPPINGS: [&str; 2] = ["--openmcp-namespace=mcp--*=shop", "--openmcp-namespace=other=other"];
 
@@ -48,9 +46,18 @@ impl Objects {
     /// Creates an AccessRequest for the Cluster `dev`, and hands it to the provider.
     pub(crate) async fn request_access(&self, name: &str, mut spec: Value) {
         spec["clusterRef"] = json!({"name": "dev", "namespace": SOURCE});
-        let labels = json!({format!("{GROUP}/provider"): "allotment", format!("{GROUP}/profile"): "allotment.mcp"});
-        self.create(json!({"name": name, "labels": labels}), spec).await;
-        self.set_status(name, json!({"phase": "Pending", "observedGeneration": 1})).await;
+        self.create(json!({"name": name}), spec).await;
+        self.route(name).await;
+    }
+
+    /// Changes an AccessRequest's spec, and hands it to the provider again.
+    pub(crate) async fn edit(&self, name: &str, patch: Value) {
+        self.patch(name, patch).await;
+        self.route(name).await;
+    }
+
+    async fn route(&self, name: &str) {
+        hand_over(&self.0.clone().into_client(), self.0.namespace().expect("a namespace"), name).await;
     }
 
     /// Waits for a current phase, and for a text in the status.
@@ -70,7 +77,12 @@ impl Objects {
     }
 }
 
-fn api(admin: &Client, api_version: &str, kind: &str, namespace: &str) -> Api<DynamicObject> {
+/// Lets the stand-in for openmcp-operator route an AccessRequest. It retries until the Cluster's profile is published.
+pub(crate) async fn hand_over(admin: &Client, namespace: &str, name: &str) {
+    eventually(async || route_access(admin, namespace, name).await).await;
+}
+
+pub(crate) fn api(admin: &Client, api_version: &str, kind: &str, namespace: &str) -> Api<DynamicObject> {
     let (group, version) = api_version.split_once('/').expect("a group");
     let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
     match namespace {
@@ -82,11 +94,7 @@ fn api(admin: &Client, api_version: &str, kind: &str, namespace: &str) -> Api<Dy
 /// Installs the CRDs and the namespaces, and waits for the provider.
 pub(crate) async fn install(env: &TestEnv) -> Client {
     let admin = client(&env.kubeconfig()).await;
-    for document in [RBAC, CRDS].into_iter().flat_map(|text| yaml::parse_stream(text).expect("YAML")) {
-        let object: Value = serde_json::from_slice(&document.value.to_vec()).expect("an object");
-        let [api_version, kind] = ["apiVersion", "kind"].map(|field| object[field].as_str().expect(field));
-        create(&api(&admin, api_version, kind, ""), object.clone()).await;
-    }
+    openmcp::install(&admin).await.expect("the set-up applies");
     for namespace in [SOURCE, TARGET, "other", "unmapped"] {
         create_namespace(&admin, namespace).await;
     }
@@ -166,8 +174,7 @@ async fn cluster_gets_a_kubeconfig_that_is_renewed_and_revoked() {
     wait_for_code(&granted, 200).await;
 
     let rules = json!([{"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}]);
-    access.patch("ci", json!({"spec": {"token": {"roleRefs": null, "permissions": [{"rules": rules}]}}})).await;
-    access.set_status("ci", json!({"phase": "Pending"})).await;
+    access.edit("ci", json!({"spec": {"token": {"roleRefs": null, "permissions": [{"rules": rules}]}}})).await;
     access.wait("ci", "Granted", "").await;
     wait_for_code(&granted, 403).await;
 
@@ -291,8 +298,7 @@ async fn oidc_kubeconfig_works_only_for_its_subjects() {
     assert_eq!(read(&jane).await, 200);
     assert_eq!(code(Api::<Secret>::all(jane.clone()).list(&ListParams::default()).await), 403);
 
-    access.patch("people", json!({"spec": {"oidc": {"roleBindings": bindings("bob")}}})).await;
-    access.set_status("people", json!({"phase": "Pending"})).await;
+    access.edit("people", json!({"spec": {"oidc": {"roleBindings": bindings("bob")}}})).await;
     access.wait("people", "Granted", "").await;
     wait_for_code(&jane, 401).await;
 }

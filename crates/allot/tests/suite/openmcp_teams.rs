@@ -1,12 +1,9 @@
 //! How the provider for OpenMCP separates teams, and binds the roles that ControlPlanes name.
 
-use allotment_machinery::yaml;
 use allotment_testkit::issuer::Issuer;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Secret};
-use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBinding};
-use kube::api::{
-    ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams, PostParams,
-};
+use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role};
+use kube::api::{DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::config::Kubeconfig;
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::{Value, json};
@@ -16,9 +13,8 @@ use crate::harness::{
     Server, TestEnv, allot, client, client_from, client_with_token, code, create, create_namespace, eventually,
     external_in_soak, is_external,
 };
+use crate::openmcp::{self, allow_provider, api, hand_over};
 
-const CRDS: &str = include_str!("../../../../examples/openmcp/crds.yaml");
-const RBAC: &str = include_str!("../../../../deploy/openmcp/rbac.yaml");
 const OPENMCP: &str = "clusters.openmcp.cloud/v1alpha1";
 const NATIVE: &str = "cluster.openmcp.cloud/v1alpha1";
 /// The label in which openmcp-operator records a ControlPlane's namespace on the onboarding cluster.
@@ -59,20 +55,14 @@ impl ControlPlane {
     /// Creates an AccessRequest for the Cluster in `target`, and hands it to the provider.
     async fn request_access(&self, name: &str, target: &str, mut spec: Value) {
         spec["clusterRef"] = json!({"name": "dev", "namespace": target});
-        let labels = json!({
-            "clusters.openmcp.cloud/provider": "allotment",
-            "clusters.openmcp.cloud/profile": "allotment.mcp",
-            "openmcp.cloud/managed-by": "ManagedControlPlane",
-        });
-        let metadata = json!({"name": name, "labels": labels});
+        let metadata = json!({"name": name, "labels": {"openmcp.cloud/managed-by": "ManagedControlPlane"}});
         let access = json!({"apiVersion": OPENMCP, "kind": "AccessRequest", "metadata": metadata, "spec": spec});
         create(&self.api("AccessRequest"), access).await;
         self.hand_over(name).await;
     }
 
     async fn hand_over(&self, name: &str) {
-        let status = Patch::Merge(json!({"status": {"phase": "Pending", "observedGeneration": 1}}));
-        self.api("AccessRequest").patch_status(name, &PatchParams::default(), &status).await.expect("a write");
+        hand_over(&self.admin, self.namespace, name).await;
     }
 
     /// Waits for a current phase, and for a text in the status.
@@ -109,38 +99,18 @@ impl ControlPlane {
     }
 }
 
-fn api(admin: &Client, api_version: &str, kind: &str, namespace: &str) -> Api<DynamicObject> {
-    let (group, version) = api_version.split_once('/').expect("a group");
-    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
-    match namespace {
-        "" => Api::all_with(admin.clone(), &resource),
-        _ => Api::namespaced_with(admin.clone(), namespace, &resource),
-    }
-}
-
 async fn patch(api: &Api<DynamicObject>, name: &str, patch: Value) {
     api.patch(name, &PatchParams::default(), &Patch::Merge(patch)).await.expect("a write");
 }
 
 /// Installs the CRDs and the teams' namespaces, and waits for the provider.
 async fn install(env: &TestEnv) -> Client {
-    let admin = client(&env.kubeconfig()).await;
-    for document in [RBAC, CRDS].into_iter().flat_map(|text| yaml::parse_stream(text).expect("YAML")) {
-        let object: Value = serde_json::from_slice(&document.value.to_vec()).expect("an object");
-        let [api_version, kind] = ["apiVersion", "kind"].map(|field| object[field].as_str().expect(field));
-        create(&api(&admin, api_version, kind, ""), object.clone()).await;
-    }
-    let role = "allotment:requests-edit";
-    for team in ["shop", "bank", "others"] {
+    let admin = openmcp::install(env).await;
+    allow_provider(&admin, openmcp::TARGET).await;
+    for team in ["bank", "others"] {
         create_namespace(&admin, team).await;
-        let binding = json!({
-            "metadata": {"name": "openmcp"}, "subjects": [{"kind": "User", "name": "allotment:openmcp"}],
-            "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": role},
-        });
-        create(&Api::<RoleBinding>::namespaced(admin.clone(), team), binding).await;
+        allow_provider(&admin, team).await;
     }
-    let profiles = api(&admin, OPENMCP, "ClusterProfile", "");
-    eventually(async || profiles.get("allotment.mcp").await.map_err(|error| error.to_string())).await;
     admin
 }
 

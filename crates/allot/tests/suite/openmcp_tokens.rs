@@ -97,8 +97,7 @@ async fn only_openmcp_gets_long_tokens_and_all_of_them_end_with_the_access() {
 
     let rules = json!([{"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}]);
     let lowered = json!({"spec": {"token": {"roleRefs": null, "permissions": [{"rules": rules}]}}});
-    requests(&admin).patch("ci", lowered).await;
-    requests(&admin).set_status("ci", json!({"phase": "Pending"})).await;
+    requests(&admin).edit("ci", lowered).await;
     wait_for_code(&current, 403).await;
     assert_eq!(read(&superseded).await, 403);
 
