@@ -64,6 +64,7 @@ mod namespaced_profiles;
 mod offers;
 mod oidc;
 mod openmcp;
+mod openmcp_landscape;
 mod openmcp_teams;
 mod openmcp_tokens;
 mod operators;
