@@ -6,3 +6,4 @@ mod clean;
 mod controlplanes;
 mod injected_bugs;
 mod lifecycle;
+mod openmcp;
