@@ -7,10 +7,13 @@ rules:
 - apiGroups: [cluster.x-k8s.io]
   resources: [clusters]
   verbs: [create, patch, delete]
+- apiGroups: [cluster.x-k8s.io]
+  resources: [machinesets]
+  verbs: [list]
 # Add your provider's API group if it has another one.
 - apiGroups: [infrastructure.cluster.x-k8s.io]
   resources: ["*"]
-  verbs: [get, create]
+  verbs: [get, list, create, delete]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

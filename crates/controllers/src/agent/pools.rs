@@ -2,10 +2,12 @@
 
 use allotment_api::catalog::Shoot;
 use allotment_api::nodes::NodePool;
+use allotment_api::placement::SeedMachines;
 use allotment_core::agent::Record;
-use allotment_core::agent::workers::{PoolPlan, decide_pools};
-use kube::Api;
+use allotment_core::agent::workers::{PoolPlan, decide_pools, decide_pools_of_outdated_seed};
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{DeleteParams, ListParams};
+use kube::{Api, CustomResourceExt as _};
 use serde_json::json;
 
 use super::cache::AgentCache;
@@ -14,6 +16,9 @@ use super::shoots::ShootController;
 use super::{FIELD_MANAGER, SHOOT_UID_LABEL, records};
 use crate::controlplanes::RuntimeError;
 use crate::framework::{ObjectKey, Operation, is_not_found, with_timeout};
+
+/// The schema of a NodePool's `spec.machine`, which came in the same release as `machineFields`.
+const MACHINE_SCHEMA: &str = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/machine";
 
 /// A Shoot's NodePools, and the plan for them.
 pub(super) struct Pools {
@@ -26,7 +31,26 @@ impl ShootController {
         let host = self.host(&record.site)?;
         let machines = self.cache.read().machines(&record.site.seed);
         let existing = if machines.is_some() { host.pools(record).await? } else { Vec::new() };
-        Ok(Pools { plan: decide_pools(&shoot.spec, record, machines.as_ref(), &existing), existing })
+        let plan = match machines {
+            Some(machines) if self.drops_machine_fields(&record.site.seed, &machines).await? => {
+                decide_pools_of_outdated_seed(&shoot.spec, record, machines, &existing)
+            }
+            machines => decide_pools(&shoot.spec, record, machines.as_ref(), &existing),
+        };
+        Ok(Pools { existing, plan })
+    }
+
+    /// Returns whether the Seed's own installation has a NodePool CRD without `machineFields`, which its source sets.
+    /// The agent would otherwise write each pool again and again.
+    async fn drops_machine_fields(&self, seed: &str, machines: &SeedMachines) -> Result<bool, RuntimeError> {
+        let has_fields = machines.source.cluster_api.as_ref().is_some_and(|source| !source.machine_fields.is_empty());
+        let (host, hosting) = self.cache.read().reach(seed).map_err(RuntimeError::other)?;
+        if !has_fields || !hosting.runs_controllers {
+            return Ok(false);
+        }
+        let crds = Api::<CustomResourceDefinition>::all(host.client.clone());
+        let crd = json!(with_timeout(crds.get_opt(NodePool::crd_name())).await?);
+        Ok(crd.pointer(MACHINE_SCHEMA).is_none())
     }
 }
 

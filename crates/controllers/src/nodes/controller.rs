@@ -5,7 +5,7 @@
 //! each pool's machines and Nodes, applies the add-ons, checks each node and writes the statuses. No step waits for a
 //! node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -69,6 +69,8 @@ pub(super) struct Pass<'a> {
     /// All pools, oldest first.
     pub(super) pools: &'a [NodePool],
     pub(super) machines: Vec<Machine>,
+    /// The names of the copies of templates that the pools want, even if no MachineDeployment uses them yet.
+    pub(super) copies: BTreeSet<String>,
     requeue: Duration,
 }
 
@@ -158,8 +160,15 @@ impl Reconcile for PoolController {
             return Ok(Next::After(BUSY_INTERVAL));
         }
         self.record_outage(&plane, &mut pools).await?;
-        let mut pass =
-            Pass { controller: self, ncp: &ncp, plane, pools: &pools, machines: Vec::new(), requeue: RESYNC_INTERVAL };
+        let mut pass = Pass {
+            controller: self,
+            ncp: &ncp,
+            plane,
+            pools: &pools,
+            machines: Vec::new(),
+            copies: BTreeSet::new(),
+            requeue: RESYNC_INTERVAL,
+        };
         let result = tokio::time::timeout(PASS_TIMEOUT, Box::pin(pass.converge())).await;
         let slow = |_| Err(NodeProblem::new(NodeReason::ClusterUnreachable, "the cluster responds too slowly"));
         let result = result.unwrap_or_else(slow);
@@ -241,6 +250,7 @@ impl Pass<'_> {
             });
         }
         self.remove_orphaned_machines().await?;
+        self.delete_unused_copies().await;
         let mut report = self.ensure_add_ons(&cluster, &valid).await;
         self.check_nodes(&cluster, &valid, &mut report).await;
         Ok((outcomes, report))

@@ -13,6 +13,7 @@ mod pools;
 mod rest;
 mod rollout;
 mod templates;
+mod unused_copies;
 
 pub use certificates::list_requests;
 pub(crate) use confirmation::Confirmations;

@@ -43,10 +43,14 @@ impl Pass<'_> {
         for action in observed.decide(&kept) {
             result = result.and(self.apply(cluster, &observed, action).await);
         }
+        let mut refusal = None;
         if let Some(problem) = problems.into_iter().next() {
             result = result.and(Err(problem));
         } else if pool.metadata.deletion_timestamp.is_none() {
-            result = result.and(self.ensure_machine_deployment(cluster, &observed).await);
+            match self.ensure_machine_deployment(cluster, &observed).await {
+                Ok(deployment) => refusal = deployment.refusal,
+                Err(problem) => result = result.and(Err(problem)),
+            }
         } else {
             self.hurry();
             let is_empty = observed.nodes.is_empty() && observed.machines.is_empty();
@@ -61,7 +65,9 @@ impl Pass<'_> {
             self.poll();
         }
         let problem = version.as_ref().err().cloned().or(result.err());
-        Outcome::Report(PoolReport::new(&observed, &cluster.settings.version, problem).into())
+        let mut report = PoolReport::new(&observed, &cluster.settings.version, problem);
+        report.refusal = refusal;
+        Outcome::Report(report.into())
     }
 
     fn select_version(&self, pool: &NodePool, api_version: &Version) -> Result<Version, NodeProblem> {

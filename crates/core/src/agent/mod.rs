@@ -1,5 +1,7 @@
 //! Decisions of the seed agent, which runs the control planes of Shoots on Seeds.
 
+#[doc(hidden)]
+pub mod machine_settings;
 mod migration;
 mod plan;
 mod protection;

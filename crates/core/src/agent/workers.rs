@@ -10,6 +10,7 @@ use allotment_machinery::names;
 use k8s_openapi::jiff::Timestamp;
 use serde::Deserialize;
 
+use super::machine_settings::{add_settings, check_settings, report_settings};
 use super::status::MAX_MESSAGE_BYTES;
 use super::{Outcome, Record};
 use crate::conditions;
@@ -40,6 +41,8 @@ pub struct PoolPlan {
     pub is_managed: bool,
     /// The condition `EveryNodeReady`, which a workerless Shoot lacks.
     pub readiness: Option<Result<(), NodeProblem>>,
+    /// The condition `MachineSettingsApplied`, which a workerless Shoot lacks. It delays no operation.
+    pub settings: Option<Result<(), NodeProblem>>,
 }
 
 /// Returns the worker pools of a Shoot.
@@ -101,6 +104,7 @@ pub fn pool_spec(index: usize, worker: &Worker, machines: &SeedMachines) -> Resu
     spec.template.taints = untyped_field(worker, &path, "taints")?;
     spec.template.labels = untyped_field(worker, &path, "labels")?;
     spec.template.labels.insert(POOL_LABEL.to_owned(), worker.name.clone());
+    add_settings(&mut spec.template, worker);
     validate_template(&path, &spec.template).into_iter().next().map_or(Ok(spec), Err)
 }
 
@@ -112,7 +116,9 @@ pub fn decide_pools(
     existing: &[NodePool],
 ) -> PoolPlan {
     let mut plan = PoolPlan { is_managed: !existing.is_empty(), ..PoolPlan::default() };
-    let (desired, mut problems) = match desired_pools(shoot, record, machines) {
+    let desired = desired_pools(shoot, record, machines);
+    plan.settings = desired.as_ref().err().cloned().map(Err);
+    let (desired, mut problems) = match desired {
         Ok(desired) => (desired, Vec::new()),
         Err(problem) if problem.reason == NodeReason::NoMachineSource => (Vec::new(), vec![problem]),
         Err(problem) => return PoolPlan { readiness: Some(Err(problem)), ..plan },
@@ -133,6 +139,35 @@ pub fn decide_pools(
     }
     let worst = problems.into_iter().min_by_key(|problem| is_transient(problem.reason));
     plan.readiness = worst.map(Err).or(plan.is_managed.then_some(Ok(())));
+    if let Some(machines) = machines
+        && plan.settings.is_none()
+        && !workers(shoot).is_empty()
+    {
+        plan.settings = Some(check_settings(workers(shoot), &record.site.seed, machines, existing, plan.has_writes()));
+    }
+    plan
+}
+
+/// Decides like [`decide_pools`], for a Seed whose own release would drop `machineFields` from each NodePool.
+pub fn decide_pools_of_outdated_seed(
+    shoot: &ShootSpec,
+    record: &Record,
+    mut machines: SeedMachines,
+    existing: &[NodePool],
+) -> PoolPlan {
+    if let Some(source) = &mut machines.source.cluster_api {
+        source.machine_fields.clear();
+        source.images.clear();
+    }
+    let mut plan = decide_pools(shoot, record, Some(&machines), existing);
+    if let Some(settings) = &mut plan.settings {
+        let message = format!(
+            "Seed {} runs a release of Allotment that cannot apply a worker pool's machine and volume; ask an \
+             administrator to upgrade it",
+            record.site.seed
+        );
+        *settings = Err(NodeProblem::new(NodeReason::SeedOutdated, message));
+    }
     plan
 }
 
@@ -154,11 +189,12 @@ impl PoolPlan {
     }
 }
 
-/// Sets `workers` and the condition `EveryNodeReady`. There is no `plan` if the NodePools could not be read.
+/// Sets `workers` and the conditions of the pools. There is no `plan` if the NodePools could not be read.
 pub fn report_pools(status: &mut ShootStatus, plan: Option<&PoolPlan>, now: Timestamp) {
     let kind = NodeCondition::EveryNodeReady.as_str();
     if let Some(plan) = plan {
         status.workers = Some(if plan.is_managed { MANAGED } else { NOT_MANAGED }.to_owned());
+        report_settings(status, plan.settings.as_ref(), now);
     }
     let (value, reason, message) = match plan.map(|plan| &plan.readiness) {
         None if status.workers.as_deref() != Some(MANAGED) => return,
@@ -221,7 +257,7 @@ fn pool_problem(pool: &NodePool) -> Option<NodeProblem> {
     }
 }
 
-fn is_transient(reason: NodeReason) -> bool {
+pub(super) fn is_transient(reason: NodeReason) -> bool {
     use NodeReason::{Draining, Outdated, WaitingForControlPlane, WaitingForNodes};
     matches!(reason, WaitingForControlPlane | WaitingForNodes | Outdated | Draining)
 }

@@ -71,6 +71,23 @@ pub fn replaces_machines(live: &Value, desired: &Value) -> bool {
     !live.is_null() && !contains(live.field("spec.template.spec"), desired.field("spec.template.spec"))
 }
 
+/// Returns whether a MachineSet still has Machines from another machine template than the `desired` MachineDeployment.
+///
+/// It ignores those of another version, because their Nodes show that they are outdated.
+pub fn has_outdated_machines(set: &Value, desired: &Value) -> bool {
+    let has_machines = set.int("spec.replicas") > Some(0) || set.int("status.replicas") > Some(0);
+    let own = set.field("spec.template.spec");
+    let wanted = desired.field("spec.template.spec");
+    let has_template = contains(own.field("infrastructureRef"), wanted.field("infrastructureRef"));
+    has_machines && own.field("version") == wanted.field("version") && !has_template
+}
+
+/// Returns whether a MachineDeployment or a MachineSet names a template.
+pub fn uses_template(object: &Value, name: &str) -> bool {
+    let machine = object.field("spec.template.spec");
+    machine.text("infrastructureRef.name") == name || machine.text("bootstrap.configRef.name") == name
+}
+
 /// Returns whether `live` has every field of `desired`, so that applying it would change nothing.
 pub fn contains(live: &Value, desired: &Value) -> bool {
     match desired {

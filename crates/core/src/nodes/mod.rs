@@ -9,6 +9,7 @@ pub mod images;
 mod ingress_aliases;
 mod load_balancers;
 mod machine;
+pub mod machine_fields;
 mod network;
 mod node;
 pub mod pins;

@@ -18,6 +18,8 @@ pub struct PoolReport {
     version: Option<String>,
     ready: Result<(), NodeProblem>,
     up_to_date: Result<(), NodeProblem>,
+    /// Why the pool keeps its previous machine template. The pool still works, so only one condition reports it.
+    pub refusal: Option<NodeProblem>,
 }
 
 /// What a reconcile found out about the cluster of all pools.
@@ -44,7 +46,14 @@ impl PoolReport {
         let NodePoolStatus { replicas, version, .. } = pool.status.clone().unwrap_or_default();
         let ready = Err(problem.clone());
         let up_to_date = Err(problem.clone());
-        PoolReport { joined: replicas.try_into().unwrap_or_default(), ready_nodes: 0, version, ready, up_to_date }
+        PoolReport {
+            joined: replicas.try_into().unwrap_or_default(),
+            ready_nodes: 0,
+            version,
+            ready,
+            up_to_date,
+            refusal: None,
+        }
     }
 
     /// Reports the nodes. `problem` is what keeps the pool from changing them.
@@ -57,7 +66,7 @@ impl PoolReport {
             if has_enough { Ok(()) } else { Err(problem.clone().unwrap_or_else(|| waiting(observed, ready_nodes))) };
         let up_to_date = problem.map_or_else(|| check_nodes(observed, api_version), Err).and(ready.clone());
         let version = versions().min().map(Version::to_string);
-        PoolReport { joined: versions().count(), ready_nodes, version, ready, up_to_date }
+        PoolReport { joined: versions().count(), ready_nodes, version, ready, up_to_date, refusal: None }
     }
 
     pub fn status(&self, pool: &NodePool, cluster: &ClusterReport, now: Timestamp) -> NodePoolStatus {
@@ -79,6 +88,11 @@ impl PoolReport {
         if runs_pods_unaided(&pool.spec.template) {
             let started = cluster.start.decide(pool, &self.ready, &cluster.add_ons, cluster.awaited.as_deref(), now);
             further.push((NodeCondition::Started, started.map(|()| "the nodes and their add-ons have started")));
+        }
+        if pool.spec.template.machine.is_some() {
+            let applied = self.refusal.clone().map_or_else(|| self.up_to_date.clone(), Err);
+            further
+                .push((NodeCondition::MachineSettingsApplied, applied.map(|()| "the machines have the pool's values")));
         }
         let further = further
             .iter()

@@ -13,6 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use serde_json::{Value, json};
 
 use super::cluster_api::{BOOTSTRAP_API, CORE_API};
+use super::machine_fields::MachineValues;
 use super::{NodeNetwork, NodeProblem, SERVICE_DOMAIN};
 use crate::controlplanes::ControlPlane;
 use crate::write::merge_apply;
@@ -36,26 +37,31 @@ impl Templates<'_> {
     /// Returns the text whose hash names a copy. Another name makes Cluster API replace the machines.
     ///
     /// It omits the template's content, which also changes when a provider's upgrade adds a default.
-    pub fn identity(&self, kind: &str, namespace: &str, name: &str) -> String {
+    pub fn identity(&self, kind: &str, namespace: &str, name: &str, values: &MachineValues) -> String {
         let endpoint = if kind == BOOTSTRAP_KIND { self.network.endpoint() } else { String::new() };
-        format!("{kind} {namespace}/{name} {} {endpoint}", self.version)
+        format!("{kind} {namespace}/{name} {} {endpoint}{}", self.version, values.identity())
     }
 
     /// Returns a copy of a machine or bootstrap template.
-    pub fn render_copy(&self, template: &Value, name: &str) -> Value {
+    ///
+    /// # Errors
+    /// Fails if the template has no place for one of the `values`.
+    pub fn render_copy(&self, template: &Value, name: &str, values: &MachineValues) -> Result<Value, NodeProblem> {
         let mut copy = json!({
             "apiVersion": template.field("apiVersion"),
             "kind": template.field("kind"),
             "spec": template.field("spec"),
         });
         self.substitute(&mut copy);
+        // The values come second, so that a variable in one of them stays text.
+        values.write_to(&mut copy)?;
         let discovery = copy.field("spec.template.spec.joinConfiguration.discovery");
         if copy.text("kind") == BOOTSTRAP_KIND && !discovery.has("file") {
             let join = json!({"discovery": {"bootstrapToken": {"apiServerEndpoint": self.network.endpoint()}}});
             merge_apply(&mut copy, &json!({"spec": {"template": {"spec": {"joinConfiguration": join}}}}));
         }
         copy.set("metadata", self.metadata(name));
-        copy
+        Ok(copy)
     }
 
     /// Returns the object that a cluster template describes. Its endpoint tells the provider that the API server exists.

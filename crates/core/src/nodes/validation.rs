@@ -13,6 +13,7 @@ use ipnet::Ipv4Net;
 
 use super::MAX_LOCAL_NODES;
 use super::images::{ADD_ONS, LOAD_BALANCERS, OPTIONAL_ADD_ONS, VOLUME_HELPER};
+use super::machine_fields::validate_machine_fields;
 use crate::requests::Version;
 
 /// Maximum length of a pool's name. A local Node is named `POOL-N`, which must be a DNS label too.
@@ -55,6 +56,11 @@ pub fn validate_template(at: &Path, template: &PoolTemplate) -> Vec<FieldError> 
     }
     if let Some(source) = &template.source.cluster_api {
         errors.extend(validate_cluster_api(&at.child("source").child("clusterAPI"), source));
+    }
+    let has_fields = template.source.cluster_api.as_ref().is_some_and(|source| !source.machine_fields.is_empty());
+    if template.machine.is_some() && !has_fields {
+        let detail = "has no effect without source.clusterAPI.machineFields; set those, or remove this field";
+        errors.push(FieldError::forbidden(&at.child("machine"), detail));
     }
     if template.replicas() < 0 {
         errors.push(FieldError::invalid(&at.child("replicas"), i64::from(template.replicas()), "must not be negative"));
@@ -120,6 +126,8 @@ pub fn immutable_part(source: &MachineSource) -> MachineSource {
     let mut source = source.clone();
     if let Some(source) = &mut source.cluster_api {
         (source.infrastructure_ref, source.bootstrap_template) = Default::default();
+        source.machine_fields.clear();
+        source.images.clear();
     }
     source
 }
@@ -146,7 +154,7 @@ fn differ<T: PartialEq>(first: Option<T>, second: Option<T>) -> bool {
     first.zip(second).is_some_and(|(first, second)| first != second)
 }
 
-fn is_kubelet_version(text: &str) -> bool {
+pub(super) fn is_kubelet_version(text: &str) -> bool {
     text.starts_with("1.")
         && text.chars().all(|c| c.is_ascii_alphanumeric() || ".-+".contains(c))
         && Version::parse(text).is_some_and(|version| version.components() == 3)
@@ -219,6 +227,7 @@ fn validate_cluster_api(at: &Path, source: &ClusterApiSource) -> Vec<FieldError>
             errors.push(FieldError::forbidden(&at, "set templateNamespace, so that the platform creates the Cluster"));
         }
     }
+    errors.extend(validate_machine_fields(at, source));
     errors
 }
 
@@ -376,6 +385,7 @@ mod tests {
             (cloud(Some("a.b"), "AWSClusterTemplate"), "spec.source.clusterAPI.templateNamespace"),
             (cloud(Some("templates"), "AWSCluster"), "spec.source.clusterAPI.clusterTemplate.kind"),
             (cloud(None, "AWSClusterTemplate"), "spec.source.clusterAPI.clusterTemplate"),
+            (json!({"machine": {"type": "large"}}), "spec.machine"),
             (json!({"labels": {"a": "b c"}}), "spec.labels[a]"),
             (json!({"labels": {"kubernetes.io/os": "linux"}}), "spec.labels[kubernetes.io/os]"),
             (json!({"taints": [{"key": "a", "effect": "Never"}]}), "spec.taints[0].effect"),

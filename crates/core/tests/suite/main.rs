@@ -9,6 +9,7 @@ mod copies;
 mod enqueue;
 mod fleet;
 mod limits;
+mod machine_settings;
 mod offers;
 mod opt_in;
 mod payloads;

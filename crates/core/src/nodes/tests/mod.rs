@@ -3,6 +3,7 @@
 mod add_ons;
 mod certificates;
 mod health;
+mod machine_fields;
 mod pod_failure;
 mod pools;
 mod rollout;

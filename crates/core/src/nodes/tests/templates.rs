@@ -3,17 +3,19 @@
 use allotment_api::controlplanes::RuntimeKind;
 use serde_json::{Value, from_value, json};
 
-use super::network;
+use super::{network, pool};
 use crate::controlplanes::ControlPlane;
 use crate::nodes::NodeNetwork;
+use crate::nodes::cluster_api::render_machine_deployment;
+use crate::nodes::machine_fields::MachineValues;
 use crate::nodes::templates::{BOOTSTRAP_KIND, Templates, check_cluster, contract_version, is_generated};
 
-fn with_templates<T>(version: &str, network: &NodeNetwork, run: impl Fn(Templates<'_>) -> T) -> T {
+pub(super) fn with_templates<T>(version: &str, network: &NodeNetwork, run: impl Fn(Templates<'_>) -> T) -> T {
     let ncp = from_value(json!({"metadata": {"name": "demo", "uid": "u"}, "spec": {}})).unwrap();
     run(Templates { plane: &ControlPlane::of(&ncp, RuntimeKind::Process), cluster: "web", version, network })
 }
 
-fn template(kind: &str, content: &Value) -> Value {
+pub(super) fn template(kind: &str, content: &Value) -> Value {
     let metadata = json!({"name": "t", "namespace": "templates", "uid": "t", "finalizers": ["a"]});
     json!({"apiVersion": "example.com/v1", "kind": kind, "metadata": metadata, "spec": {"template": content}})
 }
@@ -31,17 +33,52 @@ fn a_copy_has_the_variables_and_the_endpoint_of_its_cluster() {
         (BOOTSTRAP_KIND, file.clone(), file),
     ] {
         let original = template(kind, &json!({"spec": spec}));
-        let copy = with_templates("v1.36.3", &network(), |it| it.render_copy(&original, "copy"));
+        let copy =
+            with_templates("v1.36.3", &network(), |it| it.render_copy(&original, "copy", &MachineValues::default()))
+                .unwrap();
         assert_eq!(copy["spec"]["template"]["spec"], expected);
         assert!(is_generated(&copy) && copy["metadata"]["finalizers"].is_null() && copy["metadata"]["uid"].is_null());
     }
+}
+
+/// Any difference would make Cluster API replace all machines after an upgrade of the platform.
+#[test]
+fn a_pool_without_machine_fields_gets_the_objects_of_release_0_4() {
+    let none = MachineValues::default();
+    with_templates("v1.36.3", &network(), |templates| {
+        assert_eq!(templates.identity("TestMachineTemplate", "n", "t", &none), "TestMachineTemplate n/t v1.36.3 ");
+        assert_eq!(
+            templates.identity(BOOTSTRAP_KIND, "n", "t", &none),
+            "KubeadmConfigTemplate n/t v1.36.3 192.0.2.1:6443"
+        );
+
+        let original = template("TestMachineTemplate", &json!({"spec": {"a": "${MACHINE_TYPE} ${CLUSTER_NAME}"}}));
+        let labels = json!({"cluster.x-k8s.io/cluster-name": "web", "controlplane.allotment.dev/generated-for": "web"});
+        let owner = json!({"apiVersion": "controlplane.cluster.x-k8s.io/v1alpha4", "kind": "NestedControlPlane",
+            "name": "demo", "uid": "u"});
+        let released = json!({"apiVersion": "example.com/v1", "kind": "TestMachineTemplate",
+            "metadata": {"name": "copy", "labels": labels, "ownerReferences": [owner]},
+            "spec": {"template": {"spec": {"a": "${MACHINE_TYPE} web"}}}});
+        assert_eq!(templates.render_copy(&original, "copy", &none), Ok(released));
+    });
+
+    let pool = pool("a", "clusterAPI", json!({}));
+    let source = pool.spec.template.source.cluster_api.as_ref().unwrap();
+    let labels = json!({"cluster.x-k8s.io/cluster-name": "web", "node-restriction.kubernetes.io/pool": "a"});
+    let released = json!({"metadata": {"labels": labels}, "spec": {"clusterName": "web", "version": "v1.36.3",
+        "bootstrap": {"configRef": {"apiGroup": "bootstrap.cluster.x-k8s.io", "kind": BOOTSTRAP_KIND, "name": "a"}},
+        "infrastructureRef": {"apiGroup": "infrastructure.cluster.x-k8s.io", "kind": "TestMachineTemplate",
+            "name": "small"}}});
+    assert_eq!(render_machine_deployment(&pool, source, "web", "v1.36.3")["spec"]["template"], released);
 }
 
 #[test]
 fn an_upgrade_or_another_address_needs_other_copies() {
     let moved = NodeNetwork { api_server: "192.0.2.2:6443".parse().unwrap(), ..network() };
     for (kind, follows_address) in [("TestMachineTemplate", false), (BOOTSTRAP_KIND, true)] {
-        let identity = |version, network: &_| with_templates(version, network, |it| it.identity(kind, "n", "t"));
+        let identity = |version, network: &_| {
+            with_templates(version, network, |it| it.identity(kind, "n", "t", &MachineValues::default()))
+        };
         assert_ne!(identity("v1.35.4", &network()), identity("v1.36.3", &network()));
         assert_eq!(identity("v1.36.3", &network()) != identity("v1.36.3", &moved), follows_address);
     }
