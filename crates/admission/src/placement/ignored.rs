@@ -105,9 +105,11 @@ impl Ignored {
         if selected_source(&spec).is_none() {
             return;
         }
+        let namespace = &config.shoot_template.metadata.namespace;
+        let machines = managed_candidates(&spec, namespace, policy).find_map(|(_, seed)| seed.spec.machines());
         for (index, worker) in workers(&spec).iter().enumerate() {
             // The cloud profile requires a machine.
-            for name in unused_fields(worker).into_iter().filter(|name| name != "machine") {
+            for name in unused_fields(worker, machines.as_ref()).into_iter().filter(|name| name != "machine") {
                 self.add(format!("{at}.provider.workers[{index}].{name}"), &json!(worker), NOT_IMPLEMENTED);
             }
         }

@@ -3,11 +3,13 @@
 use allotment_api::catalog::{Shoot, ShootSpec, Worker};
 use allotment_api::controlplanes::RuntimeKind;
 use allotment_api::gardener::GardenerConfig;
-use allotment_api::nodes::SourceKind;
-use allotment_api::placement::{MACHINES_LABEL, Seed};
+use allotment_api::nodes::{ClusterApiSource, SourceKind};
+use allotment_api::placement::{MACHINES_LABEL, Seed, SeedMachines};
+use allotment_core::agent::machine_settings::settings_of;
 use allotment_core::agent::workers::{
     NODES_CANNOT_MOVE, machines_for, pool_spec, reports_pools, selected_source, selects_local_nodes, workers,
 };
+use allotment_core::nodes::machine_fields::{INVALID_SIZE, Setting, has_placeholder, size_in_gib, unapplied_settings};
 use allotment_core::nodes::validation::{immutable_part, validate_template};
 use allotment_core::placement::{Policy, selects};
 use allotment_core::providers::gardener::machines::template_spec;
@@ -48,11 +50,11 @@ pub fn validate_seed(write: &Write<'_>, results: &LookupResults) -> Result<Vec<S
     if old.as_ref().and_then(fixed).is_some_and(|old| Some(old) != fixed(&new))
         && results.answer(Lookup::HostsShoots(write.name.to_owned()))?
     {
-        let detail = "podCIDR and the source, except for its machine and bootstrap templates, are immutable while the \
-                      Seed hosts Shoots; create another Seed";
+        let detail = "podCIDR and the source, except for its machine and bootstrap templates, machineFields and \
+                      images, are immutable while the Seed hosts Shoots; create another Seed";
         return Err(Denial::Invalid(vec![FieldError::forbidden(&path, detail)]).into());
     }
-    if old.is_some_and(|old| old.spec == new.spec) {
+    if old.as_ref().is_some_and(|old| old.spec == new.spec) {
         return Ok(Vec::new());
     }
     let Some(machines) = new.spec.machines() else { return Ok(Vec::new()) };
@@ -74,10 +76,26 @@ pub fn validate_seed(write: &Write<'_>, results: &LookupResults) -> Result<Vec<S
         _ => Some("set spec.settings.controlPlaneRuntime to process or kubernetes, which nodes can join"),
     };
     deny_if_any(Vec::from_iter(fault.map(|detail| FieldError::forbidden(&path, detail))))?;
-    let warning = "spec.machines.source.clusterAPI: set templateNamespace, or else create the templates and a Cluster API \
-                   Cluster in each Shoot's namespace on the Seed";
-    let is_manual = machines.source.cluster_api.is_some_and(|source| source.template_namespace.is_none());
-    Ok(Vec::from_iter(is_manual.then(|| warning.to_owned())))
+    let Some(source) = machines.source.cluster_api else { return Ok(Vec::new()) };
+    let old_source = old.and_then(|old| old.spec.machines()?.source.cluster_api);
+    Ok(Vec::from_iter(source_warning(&source, old_source.as_ref()).map(str::to_owned)))
+}
+
+/// Returns what the administrator must know about a Seed's new or changed Cluster API source.
+fn source_warning(source: &ClusterApiSource, old: Option<&ClusterApiSource>) -> Option<&'static str> {
+    if source.template_namespace.is_none() {
+        return Some(
+            "spec.machines.source.clusterAPI: set templateNamespace, or else create the templates and a Cluster API \
+             Cluster in each Shoot's namespace on the Seed",
+        );
+    }
+    let old = old?;
+    // The first matching image wins, so only an entry at the end changes no working pool.
+    let changes_values = source.machine_fields != old.machine_fields || !source.images.starts_with(&old.images);
+    changes_values.then_some(
+        "spec.machines.source.clusterAPI: each worker pool that gets other values from machineFields or images now \
+         replaces its machines",
+    )
 }
 
 /// Validates a Shoot's worker pools against the Seeds that can host it, and returns warnings.
@@ -117,8 +135,12 @@ pub fn validate_shoot(write: &Write<'_>, policy: &Policy) -> Result<Vec<String>,
     for (index, worker) in changed {
         let Some(machines) = &machines else { break };
         pool_spec(index, worker, machines).map_err(|error| Denial::Invalid(vec![error]))?;
-        let fields = unused_fields(worker).join(", ");
-        warnings.push(format!("spec.provider.workers[{index}]: these settings have no effect on the nodes: {fields}"));
+        check_volume_size(index, worker, &old, machines)?;
+        let fields = unused_fields(worker, Some(machines)).join(", ");
+        if !fields.is_empty() {
+            warnings
+                .push(format!("spec.provider.workers[{index}]: these settings have no effect on the nodes: {fields}"));
+        }
     }
     Ok(warnings::bounded(warnings, 0, ""))
 }
@@ -136,6 +158,19 @@ pub fn validate_config(write: &Write<'_>) -> Result<Vec<String>, Denial> {
     let is_own = new.spec.garden_kubeconfig_ref.is_none();
     let lacks_source = old.is_none() && is_own && !workers(&spec).is_empty() && selected_source(&spec).is_none();
     Ok(Vec::from_iter(lacks_source.then(|| format!("{path} lacks {MACHINES_LABEL}, so the profile promises no nodes"))))
+}
+
+/// Denies a new volume size that the Seed cannot convert. A stored one must not block other changes of its pool.
+fn check_volume_size(index: usize, worker: &Worker, old: &ShootSpec, machines: &SeedMachines) -> Result<(), Denial> {
+    let Some(size) = settings_of(worker).volume_size else { return Ok(()) };
+    let is_used =
+        machines.source.cluster_api.as_ref().is_some_and(|source| has_placeholder(source, Setting::VolumeSize));
+    let is_stored = workers(old).iter().any(|old| old.name == worker.name && old.volume == worker.volume);
+    if !is_used || is_stored || size_in_gib(&size).is_some() {
+        return Ok(());
+    }
+    let path = Path::new("spec").child("provider").child("workers").index(index).child("volume").child("size");
+    Err(Denial::Invalid(vec![FieldError::invalid(&path, &size, INVALID_SIZE)]))
 }
 
 /// Denies a change that would strand a Shoot's nodes, or hide that they are local.
@@ -180,12 +215,15 @@ pub(super) fn managed_candidates<'a>(
     managed.filter(is_candidate)
 }
 
-/// Lists the settings of a worker pool that its NodePool lacks. The Seed's source decides what the machines are.
-pub(super) fn unused_fields(worker: &Worker) -> Vec<String> {
+/// Lists the settings of a worker pool that have no effect on a Seed with these `machines`.
+pub(super) fn unused_fields(worker: &Worker, machines: Option<&SeedMachines>) -> Vec<String> {
+    let source = machines.and_then(|machines| machines.source.cluster_api.as_ref());
+    let source = source.filter(|source| !source.machine_fields.is_empty());
+    let machine = source.map(|source| unused_machine_fields(worker, source)).unwrap_or_default();
     let typed = [
-        ("machine", true),
+        ("machine", source.is_none()),
         ("maximum", worker.maximum > worker.minimum),
-        ("volume", worker.volume.is_some()),
+        ("volume", worker.volume.is_some() && source.is_none()),
         ("dataVolumes", !worker.data_volumes.is_empty()),
         ("zones", !worker.zones.is_empty()),
         ("cri", worker.cri.is_some()),
@@ -193,5 +231,19 @@ pub(super) fn unused_fields(worker: &Worker) -> Vec<String> {
     let typed = typed.into_iter().filter(|(_, is_set)| *is_set).map(|(name, _)| name.to_owned());
     let kubelet = worker.kubernetes.iter().flat_map(|it| it.other.keys()).map(|name| format!("kubernetes.{name}"));
     let untyped = worker.other.keys().filter(|name| !matches!(name.as_str(), "labels" | "taints"));
-    typed.chain(kubelet).chain(untyped.cloned()).collect()
+    machine.into_iter().chain(typed).chain(kubelet).chain(untyped.cloned()).collect()
+}
+
+/// Lists the parts of a worker pool's `machine` and `volume` that reach no field of its machine template.
+fn unused_machine_fields(worker: &Worker, source: &ClusterApiSource) -> Vec<String> {
+    let unapplied = unapplied_settings(source, &settings_of(worker));
+    let mut fields: Vec<String> = unapplied.iter().map(|gap| gap.setting.worker_field().to_owned()).collect();
+    fields.extend(worker.machine.other.keys().map(|name| format!("machine.{name}")));
+    if let Some(image) = &worker.machine.image {
+        fields.extend(image.other.keys().map(|name| format!("machine.image.{name}")));
+    }
+    if let Some(volume) = &worker.volume {
+        fields.extend(volume.other.keys().map(|name| format!("volume.{name}")));
+    }
+    fields
 }
