@@ -1,12 +1,14 @@
 //! How a Shoot fits its profile and the Seeds, and the profiles that it could change to.
 
 use allotment_api::catalog::Shoot;
+use allotment_api::reasons::NodeCondition;
 use allotment_core::catalog::maintenance::{Automation, CONDITION_TYPES, Maintenance, Window};
 use allotment_core::catalog::{
     Candidate, Dates, IndexedCloudProfile, ProfileKind, Reference, TerminatingProfile, UsedEntry, Verdict,
 };
 use allotment_machinery::printable;
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
@@ -83,6 +85,15 @@ impl ShootReport {
         conditions.filter(|it| CONDITION_TYPES.contains(&it.type_.as_str())).map(|it| it.message.as_str()).collect()
     }
 
+    /// Returns the condition that says whether the machines have the worker pools' values. A file's status is ignored.
+    fn machine_settings(&self) -> Option<&Condition> {
+        if !self.is_stored {
+            return None;
+        }
+        let mut conditions = self.shoot.status.as_ref()?.conditions.iter();
+        conditions.find(|condition| condition.type_ == NodeCondition::MachineSettingsApplied.as_str())
+    }
+
     /// Returns the `summary` value of the JSON and YAML output. Scripts may compare it, so its wording is fixed.
     fn stable_summary(&self) -> String {
         if let (Some(terminating), false) = (&self.terminating, self.is_stored) {
@@ -122,6 +133,7 @@ impl ShootReport {
                 "window": self.maintenance_window().map(|it| json!({"begin": it.begin(), "end": it.end()})),
                 "notices": self.maintenance_notices(),
             },
+            "machineSettings": self.machine_settings(),
             "unseen": self.omissions,
         })
     }
@@ -150,6 +162,7 @@ impl ShootReport {
         lines.extend(self.placement.iter().flat_map(PlacementReport::summary));
         lines.extend(self.maintenance_window().map(|window| format!("  updates    daily, from {window}")));
         lines.extend(self.maintenance_notices().iter().map(|notice| format!("  notice     {notice}")));
+        lines.extend(self.machine_settings().map(|condition| format!("  machines   {}", condition.message)));
         let mut text = format::lines(&lines);
         if !self.used.is_empty() {
             let rows: Vec<Vec<String>> = self.used.iter().map(usage_row).collect();
