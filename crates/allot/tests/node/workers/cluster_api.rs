@@ -1,6 +1,7 @@
 //! A pool whose machines come from Cluster API's real core and kubeadm bootstrap controllers.
 
 mod infrastructure;
+mod settings;
 mod templates;
 
 use std::fs::{self, File};

@@ -4,6 +4,7 @@ mod bypass;
 mod certificates;
 pub(crate) mod fixture;
 mod locations;
+mod machines;
 mod migration;
 mod provider;
 mod seeds;

@@ -46,6 +46,7 @@ async fn worker_pools_become_node_pools_once_the_seed_has_machines() {
     let created = pools.get(&a).await.expect("the pool precedes the control plane").spec.template;
     assert_eq!((created.replicas(), &*created.labels["tier"], &*created.taints[0].key), (2, "web", "web"));
     wait_for(&shoots, "web", |it| condition(it, "EveryNodeReady", "message").starts_with("worker pool a")).await;
+    wait_for(&shoots, "web", |it| condition(it, "MachineSettingsApplied", "reason") == "FixedMachines").await;
 
     let set = async |worker| patch(&shoots, "web", json!({"provider": {"workers": [worker]}})).await;
     assert_denied(set(worker("name-of-many-letters", 1)).await, "workers[0].name");
@@ -117,6 +118,7 @@ async fn check_without_machines(garden: &Garden) {
     assert!(warnings.contains("vault has no source") && warnings.contains("spec.hibernation"), "{warnings}");
     let bare = wait_until_on(&garden.shoots("blog"), "bare", "vault").await;
     assert_eq!(["status", "reason"].map(|it| condition(&bare, "EveryNodeReady", it)), ["False", "NoMachineSource"]);
+    assert_eq!(condition(&bare, "MachineSettingsApplied", "reason"), "NoMachineSource");
 }
 
 /// Gives the Seed manual machines. Only then does the profile that selects them get the compute trait.
@@ -138,7 +140,7 @@ async fn add_machines(garden: &Garden) {
     wait_for(&providers, "gardener", |it| with_trait(it, COMPUTE) == ["manual"]).await;
 }
 
-async fn connect_to_seed(admin: &Client) -> Client {
+pub(super) async fn connect_to_seed(admin: &Client) -> Client {
     let requests = Api::<AccessRequest>::namespaced(admin.clone(), "allot-clusters");
     let rule =
         json!({"apiGroups": ["controlplane.cluster.x-k8s.io"], "resources": ["*"], "verbs": ["get", "list", "watch"]});
@@ -160,7 +162,7 @@ async fn grant(admin: &Client, name: &str, rule: Value) {
     apply(admin, binding).await;
 }
 
-async fn patch<K: Clone + std::fmt::Debug + DeserializeOwned>(
+pub(super) async fn patch<K: Clone + std::fmt::Debug + DeserializeOwned>(
     api: &Api<K>,
     name: &str,
     spec: Value,
@@ -169,7 +171,7 @@ async fn patch<K: Clone + std::fmt::Debug + DeserializeOwned>(
 }
 
 #[track_caller]
-fn assert_denied<T: std::fmt::Debug>(response: kube::Result<T>, expected: &str) {
+pub(super) fn assert_denied<T: std::fmt::Debug>(response: kube::Result<T>, expected: &str) {
     let error = response.expect_err(expected).to_string();
     assert!(error.contains(expected), "{expected}: {error}");
 }
@@ -179,13 +181,13 @@ fn with_trait<'a>(provider: &'a ClusterProvider, name: &str) -> Vec<&'a str> {
     profiles.filter(|it| it.supported_traits.iter().any(|it| it.key() == Some(name))).map(|it| &*it.name).collect()
 }
 
-fn shoot(name: &str, workers: &[Value]) -> Value {
+pub(super) fn shoot(name: &str, workers: &[Value]) -> Value {
     let mut shoot = example("shoot").remove(0);
     (shoot["metadata"]["name"], shoot["spec"]["provider"]["workers"]) = (json!(name), json!(workers));
     shoot
 }
 
-fn worker(name: &str, minimum: i32) -> Value {
+pub(super) fn worker(name: &str, minimum: i32) -> Value {
     let machine = json!({"type": "small", "image": {"name": "linux", "version": "1.0"}});
     json!({"name": name, "minimum": minimum, "maximum": 3, "machine": machine})
 }

@@ -1,6 +1,7 @@
 //! A Cluster API infrastructure provider. Each ExampleMachine is a [`Machine`] that runs its bootstrap data.
 //!
-//! Its `spec.image`, such as `node-v1.33.4`, selects the version of the kubelet. An ExampleCluster only has a finalizer.
+//! Its `spec.image`, such as `node-v1.33.4` or `node-v1.33.4-r2`, selects the version of the kubelet. An ExampleCluster
+//! only has a finalizer.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -62,7 +63,8 @@ impl Provider {
             self.patch(object, &finalizer)?;
             let machine = Machine::start(name);
             machine.run(&format!("echo KUBELET_EXTRA_ARGS=--provider-id={id} > /etc/default/kubelet"));
-            let version = object["spec"]["image"].as_str().map_or(VERSION, |image| image.trim_start_matches("node-v"));
+            let image = object["spec"]["image"].as_str().unwrap_or(VERSION);
+            let version = image.trim_start_matches("node-v").split('-').next()?;
             machine.run(&format!("PATH=$NODE_PROGRAMS/{version}:$PATH\n{}", render_script(&data)));
             self.machines.insert(name.to_owned(), machine);
         }
@@ -104,7 +106,9 @@ fn render_script(data: &Value) -> String {
 
 fn render_crd(kind: &str) -> Value {
     let plural = format!("{}s", kind.to_lowercase());
-    let schema = json!({"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}});
+    let any = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
+    let schema =
+        json!({"openAPIV3Schema": if kind == "ExampleMachineTemplate" { machine_template_schema() } else { any }});
     json!({
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
@@ -116,4 +120,15 @@ fn render_crd(kind: &str) -> Value {
             "versions": [{"name": "v1", "served": true, "storage": true, "schema": schema}],
         },
     })
+}
+
+/// Returns a schema like that of a real provider: typed, closed and immutable.
+fn machine_template_schema() -> Value {
+    let object = |properties: Value| json!({"type": "object", "properties": properties});
+    let text = json!({"type": "string"});
+    let volume = object(json!({"size": {"type": "integer", "minimum": 8}, "type": text}));
+    let machine = object(json!({"image": text, "instanceType": text, "rootVolume": volume}));
+    let mut spec = object(json!({"template": object(json!({"spec": machine}))}));
+    spec["x-kubernetes-validations"] = json!([{"rule": "self == oldSelf"}]);
+    object(json!({"spec": spec}))
 }

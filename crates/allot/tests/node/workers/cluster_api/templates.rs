@@ -1,14 +1,15 @@
 //! Requests and Shoots whose Cluster API objects the platform creates. The manifests and commands come from the guide.
 
 use std::fs;
+use std::sync::mpsc::Sender;
 
 use serde_json::{Value, json};
 
 use super::{FLAGS, parse_yaml, start_cluster_api};
-use crate::harness::{Kubectl, output};
+use crate::harness::{Kubectl, Process, output};
 use crate::workers::fixture::{ADDRESS, BUSYBOX, PlatformWithNodes, VERSION, is_external};
 
-const GUIDE: &str = include_str!("../../../../../../docs/tasks/use-cluster-api-machines.md");
+pub(super) const GUIDE: &str = include_str!("../../../../../../docs/tasks/use-cluster-api-machines.md");
 const LANDSCAPE: &str = include_str!("../../../../../../examples/gardener/landscape.yaml");
 const SHOOT: &str = include_str!("../../../../../../examples/gardener/shoot.yaml");
 const INSTANCES: &str =
@@ -61,13 +62,7 @@ fn request_gets_upgrades_and_deletes_its_machines() {
 fn shoot_gets_and_deletes_its_machines() {
     let Some(platform) = start_platform() else { return };
     let admin = platform.admin();
-    admin.try_run("apply --namespace= -f -", &LANDSCAPE.replace("1.35.4", VERSION)).expect("a valid landscape");
-    let kubeconfig = platform.home.join("seed");
-    fs::write(&kubeconfig, seed_kubeconfig(&admin)).expect("a file");
-    let (_cluster_api, seed) = (start_cluster_api(&platform, &kubeconfig), Kubectl::with_file(kubeconfig));
-    create_templates(&seed);
-    admin.run(&format!("patch seed vault --type=merge -p {}", parse_yaml(&manifest("controlPlaneRuntime"))[0]));
-    admin.wait_for("get seed vault -o jsonpath={.status.controlPlaneRuntime}", "process");
+    let (_cluster_api, seed) = start_seed(&platform);
 
     let mut shoot = parse_yaml(&SHOOT.replace("1.35.4", VERSION)).remove(0);
     let machine = json!({"type": "small", "image": {"name": "linux", "version": "1.0"}});
@@ -91,15 +86,29 @@ fn shoot_gets_and_deletes_its_machines() {
 }
 
 /// Starts a platform that has the guide's DNS name. Each machine gets a copy of the sandbox's own `/etc`.
-fn start_platform() -> Option<PlatformWithNodes> {
+pub(super) fn start_platform() -> Option<PlatformWithNodes> {
     let platform = PlatformWithNodes::start_with(FLAGS)?;
     let hosts = fs::read_to_string("/etc/hosts").unwrap_or_default();
     fs::write("/etc/hosts", format!("{hosts}\n{ADDRESS} platform.example.com\n")).expect("the sandbox's hosts");
     Some(platform)
 }
 
+/// Creates the example landscape, and gives its Seed the guide's source. Returns Cluster API and the Seed's cluster.
+pub(super) fn start_seed(platform: &PlatformWithNodes) -> ((Sender<()>, [Process; 2]), Kubectl) {
+    let admin = platform.admin();
+    admin.try_run("apply --namespace= -f -", &LANDSCAPE.replace("1.35.4", VERSION)).expect("a valid landscape");
+    let kubeconfig = platform.home.join("seed");
+    fs::write(&kubeconfig, seed_kubeconfig(&admin)).expect("a file");
+    let cluster_api = start_cluster_api(platform, &kubeconfig);
+    let seed = Kubectl::with_file(kubeconfig);
+    create_templates(&seed);
+    admin.run(&format!("patch seed vault --type=merge -p {}", parse_yaml(&manifest("controlPlaneRuntime"))[0]));
+    admin.wait_for("get seed vault -o jsonpath={.status.controlPlaneRuntime}", "process");
+    (cluster_api, seed)
+}
+
 /// Returns the guide's first YAML block that contains `text`.
-fn manifest(text: &str) -> String {
+pub(super) fn manifest(text: &str) -> String {
     let mut blocks = GUIDE.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next());
     let block = blocks.find(|block| block.contains(text)).expect(text);
     let indent = block.len() - block.trim_start().len();
