@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::webhook_server::{DENIAL, WebhookServer};
 use super::{Fixture, GROUP, OWNED, crd, custom, label, object};
-use crate::existing::{SHARED, apply_example, grant_access, kubernetes};
+use crate::existing::{SHARED, apply_example, kubernetes};
 use crate::garden::Verb::{Apply, Create, Delete, Get, List, Merge};
 use crate::garden::{User, builtin};
 use crate::harness::{Server, TestEnv, embedded_only, eventually, until};
@@ -325,17 +325,15 @@ async fn kube_apiserver_confines_the_webhooks_of_a_groups_owner() {
 
 #[tokio::test]
 async fn own_api_server_enforces_the_policys_rules_for_webhooks() {
-    embedded_only!("the imported cluster is a logical cluster in both modes");
+    embedded_only!("the imported cluster is the API of `allot up` in both modes");
     let env = TestEnv::new();
-    let _server = Server::start_with(&env, &FLAGS).await;
+    let imported = TestEnv::new();
+    let _servers = tokio::join!(Server::start(&env), Server::start_with(&imported, &FLAGS));
     let fixture = Fixture::new(&env, SHARED).await;
-    let dedicated = object(API_VERSION, "ClusterRequest", "team/imported", json!({"purposes": ["mcp"]}));
-    fixture.admin.can(Create, &dedicated).await;
-    let everything = json!([{"rules": [
-        {"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}, {"nonResourceURLs": ["*"], "verbs": ["*"]},
-    ]}]);
-    apply_example(&fixture.admin.0, &grant_access(&fixture.admin.0, "imported", "imported", everything).await).await;
+    apply_example(&fixture.admin.0, &std::fs::read_to_string(imported.kubeconfig()).expect("a kubeconfig")).await;
     let tenants = Tenants::new(fixture).await;
     tenants.check_rules().await;
     tenants.check_policy_rules().await;
+    tenants.check_all_namespaces().await;
+    tenants.check_held_calls().await;
 }
