@@ -24,7 +24,7 @@ pub(super) struct MaintenanceChanges {
     marks_defaults: bool,
     /// Whether the operation must be confirmed, if its annotation must change.
     confirmation: Option<bool>,
-    window: Option<Window>,
+    window: Option<Value>,
     updates_kubernetes: Option<bool>,
     updates_images: Option<bool>,
 }
@@ -43,7 +43,8 @@ impl MaintenanceChanges {
         changes
     }
 
-    /// Follows `SetDefaults_Shoot` and `SetDefaults_Maintenance` in Gardener.
+    /// Follows `SetDefaults_Shoot` and `SetDefaults_Maintenance` in Gardener, except that an update keeps the window and
+    /// the refusals that it omits. An incomplete manifest would otherwise start an update that its owner has ruled out.
     fn add_defaults(&mut self, write: &Write<'_>) {
         let maintenance = write.object.field("spec.maintenance");
         let updates = maintenance.field("autoUpdate");
@@ -52,18 +53,16 @@ impl MaintenanceChanges {
             return;
         }
         if !maintenance.has("timeWindow") {
-            let name = match write.object.text("metadata.name") {
-                "" => write.object.text("metadata.generateName"),
-                name => name,
-            };
-            self.window = Some(Window::default_for(write.namespace, name));
+            self.window = Some(stored_or_default_window(write));
         }
+        let stored = write.old.field("spec.maintenance.autoUpdate");
+        let was_refused = |field: &str| *stored.field(field) == Value::Bool(false);
         // In Gardener, this field is false if `autoUpdate` is present without it.
         if !updates.has("kubernetesVersion") {
-            self.updates_kubernetes = Some(updates.is_null());
+            self.updates_kubernetes = Some(updates.is_null() && !was_refused("kubernetesVersion"));
         }
         if !updates.has("machineImageVersion") && has_workers(write.object) {
-            self.updates_images = Some(true);
+            self.updates_images = Some(!was_refused("machineImageVersion"));
         }
     }
 
@@ -84,9 +83,8 @@ impl MaintenanceChanges {
         if object.get("spec").and_then(Value::as_object).is_none() {
             return;
         }
-        if let Some(window) = self.window {
-            object.set("spec.maintenance.timeWindow.begin", window.begin().as_str());
-            object.set("spec.maintenance.timeWindow.end", window.end().as_str());
+        if let Some(window) = &self.window {
+            object.set("spec.maintenance.timeWindow", window.clone());
         }
         if let Some(value) = self.updates_kubernetes {
             object.set("spec.maintenance.autoUpdate.kubernetesVersion", value);
@@ -95,6 +93,22 @@ impl MaintenanceChanges {
             object.set("spec.maintenance.autoUpdate.machineImageVersion", value);
         }
     }
+}
+
+fn stored_or_default_window(write: &Write<'_>) -> Value {
+    let stored = write.old.field("spec.maintenance.timeWindow");
+    if !stored.is_null() {
+        return stored.clone();
+    }
+    let name = match write.object.text("metadata.name") {
+        "" => write.object.text("metadata.generateName"),
+        name => name,
+    };
+    let default = Window::default_for(write.namespace, name);
+    let mut window = Value::Object(Map::new());
+    window.set("begin", default.begin().as_str());
+    window.set("end", default.end().as_str());
+    window
 }
 
 /// Returns whether a write changes an annotation that lists operations.

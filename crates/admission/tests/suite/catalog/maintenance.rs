@@ -46,6 +46,15 @@ fn new_shoot_gets_defaults_and_keeps_them_when_it_is_replaced() {
 }
 
 #[test]
+fn update_that_omits_the_settings_keeps_the_window_and_the_refusals() {
+    let refusals = json!({"kubernetesVersion": false, "machineImageVersion": false});
+    let cautious = with(&window("15", "16"), "spec.maintenance.autoUpdate", refusals);
+    let (created, _) = write("alice", &Value::Null, &cautious);
+    let (replaced, _) = write("alice", &created, &manifest());
+    assert_eq!(replaced.field("spec.maintenance"), cautious.field("spec.maintenance"));
+}
+
+#[test]
 fn stored_exported_and_templated_shoots_get_no_defaults() {
     let stored = annotated(&manifest(), OPERATION_ANNOTATION, "maintain");
     let forged = annotated(&stored, MAINTENANCE_REQUESTED, "true");
