@@ -86,6 +86,10 @@ fn rejects_only_new_mistakes() {
             "spec.maintenence: Forbidden: unknown field; use maintenance",
         ),
         (with(&manifest(), "spec.timeWindow", json!({})), "move it into maintenance"),
+        (with(&manifest(), "spec.maintenanceWindow", json!({})), "use maintenance"),
+        (with(&manifest(), "spec.provider.maintenance", json!({})), "correct its indentation"),
+        (with(&manifest(), "spec.kubernetes.maintenance", json!({})), "correct its indentation"),
+        (with(&manifest(), "spec.networking.maintenance", json!({})), "correct its indentation"),
         (with(&manifest(), "spec.maintenance.autoUpdate", json!(false)), "autoUpdate: Invalid value: false"),
     ] {
         fixture.assert_denied("alice", "Shoot", &Value::Null, &new, &[expected]);

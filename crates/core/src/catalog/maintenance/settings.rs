@@ -84,18 +84,40 @@ impl Settings {
         self.mistakes.iter().chain(&self.length_error)
     }
 
-    /// Finds the settings that a typing mistake has put next to `maintenance`.
+    /// Finds the settings that a typing mistake has put outside `maintenance`. The defaults would apply in their place.
     fn check_neighbors(&mut self, path: &Path, spec: &ShootSpec) {
-        for name in spec.other.keys() {
+        for (name, value) in &spec.other {
+            if name == "maintenance" {
+                continue;
+            }
+            self.check_misplaced(path, [name]);
+            self.check_misplaced(&path.child(name), value.as_object().into_iter().flat_map(|fields| fields.keys()));
+        }
+        if let Some(kubernetes) = &spec.kubernetes {
+            self.check_misplaced(&path.child("kubernetes"), kubernetes.other.keys());
+        }
+        if let Some(provider) = &spec.provider {
+            let path = path.child("provider");
+            self.check_misplaced(&path, provider.other.keys());
+            for (index, worker) in provider.workers.iter().enumerate() {
+                self.check_misplaced(&path.child("workers").index(index), worker.other.keys());
+            }
+        }
+    }
+
+    fn check_misplaced<'a>(&mut self, parent: &Path, names: impl IntoIterator<Item = &'a String>) {
+        for name in names {
             let fix = if ["autoUpdate", "timeWindow"].contains(&name.as_str()) {
                 "move it into maintenance"
-            } else if intended_name(name, &["maintenance"]).is_some() {
+            } else if name == "maintenance" {
+                "correct its indentation, because it is a field of spec"
+            } else if name.starts_with("maintenance") || intended_name(name, &["maintenance"]).is_some() {
                 "use maintenance"
             } else {
                 continue;
             };
             if self.mistakes.len() < MAX_UNKNOWN_FIELDS {
-                self.add_unknown(path, name, fix);
+                self.add_unknown(parent, name, fix);
             }
         }
     }
