@@ -116,15 +116,34 @@ pub(super) fn changes_operations(write: &Write<'_>) -> bool {
     [OPERATION_ANNOTATION, DEFERRED_OPERATION].iter().any(|name| new_annotation(write, name).is_some())
 }
 
-/// Returns the errors in `spec.maintenance` that the stored Shoot does not have.
+/// Returns the errors in `spec.maintenance` that deny the write.
 pub(super) fn check(request: &RequestContext<'_>, specs: &Specs<ShootSpec>) -> Vec<FieldError> {
-    // A stored ProviderConfig must still yield clusters. Their Shoots report the error in a condition.
-    if request.write.operation == Operation::Create && request.platform && is_templated(request.write.object) {
+    if tolerates_errors(request) {
         return Vec::new();
     }
     let stored = specs.old.as_ref().map(Settings::of).unwrap_or_default();
     let is_new = |error: &&FieldError| stored.errors().all(|known| known != *error);
     Settings::of(&specs.new).errors().filter(is_new).cloned().collect()
+}
+
+/// Returns a warning for each error that [`check`] tolerates in a new Shoot.
+pub(super) fn tolerated_errors(request: &RequestContext<'_>, specs: &Specs<ShootSpec>) -> Vec<String> {
+    if !tolerates_errors(request) {
+        return Vec::new();
+    }
+    Settings::of(&specs.new).errors().map(ToString::to_string).collect()
+}
+
+/// Returns whether a new Shoot comes from settings that an earlier release may have stored: an export, or the template
+/// of a ProviderConfig. The Shoot then reports its errors in a condition.
+fn tolerates_errors(request: &RequestContext<'_>) -> bool {
+    let object = request.write.object;
+    if request.write.operation != Operation::Create {
+        return false;
+    }
+    // Validation runs after the API server has reset the fields of an export, but only an export lacks the mark.
+    let is_imported = !is_marked(object, MAINTENANCE_DEFAULTS) && !is_templated(object);
+    is_imported || (request.platform && is_templated(object))
 }
 
 /// Returns a warning for each new setting or operation without effect. `automation` is `None` without a usable profile.

@@ -109,6 +109,7 @@ pub(super) fn validate(
         return Err(Denial::Invalid(errors));
     }
     let mut warnings = Vec::from_iter(finalizer_warning(request));
+    warnings.extend(maintenance::tolerated_errors(request, specs));
     warnings.extend(maintenance::warnings(request.write, target.as_ref().ok().map(|target| target.automation)));
     if let Ok(target) = &target {
         warnings.extend(node_limit_warnings(&specs.new, specs.old.as_ref(), &target.spec, &desired));

@@ -99,6 +99,13 @@ fn rejects_only_new_mistakes() {
 }
 
 #[test]
+fn export_with_a_stored_mistake_is_imported_with_a_warning() {
+    let exported = with(&window("00", "10"), "metadata.generation", json!(3));
+    let (_, warnings) = write("alice", &Value::Null, &exported);
+    assert!(warnings.contains("but lasts 10h00m"), "{warnings}");
+}
+
+#[test]
 fn confirms_a_new_operation_and_warns_about_what_has_no_effect() {
     let (requested, warnings) =
         write("alice", &manifest(), &annotated(&manifest(), OPERATION_ANNOTATION, "retry;maintain"));
