@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use allotment_api::catalog::{CloudProfileSpec, ShootSpec};
 use allotment_core::agent::version_fault;
-use allotment_core::catalog::maintenance::Automation;
+use allotment_core::catalog::maintenance::{Automation, forced_updates};
 use allotment_core::catalog::{
     ProfileKind, Reference, TerminatingProfile, check_switch, check_switch_usage, check_usage, node_limit_warnings,
     reference, render, used_profile,
@@ -113,8 +113,20 @@ pub(super) fn validate(
     warnings.extend(maintenance::warnings(request.write, target.as_ref().ok().map(|target| target.automation)));
     if let Ok(target) = &target {
         warnings.extend(node_limit_warnings(&specs.new, specs.old.as_ref(), &target.spec, &desired));
+        if previous.is_some_and(|previous| previous != desired) {
+            warnings.extend(switch_warnings(request, &specs.new, target));
+        }
     }
     Ok(bounded(warnings, 0, ""))
+}
+
+/// Warns about the updates that a Shoot gets because it leaves a profile that has postponed them.
+fn switch_warnings(request: &RequestContext<'_>, spec: &ShootSpec, target: &Target<'_>) -> Vec<String> {
+    let expired = forced_updates(spec, &target.spec, target.automation, request.write.now);
+    let warning = |version: &String| {
+        format!("spec.cloudProfile: {version} has expired in this profile, so the next maintenance updates it")
+    };
+    expired.iter().map(warning).collect()
 }
 
 /// Rejects a new version that the running control plane cannot get.

@@ -1,6 +1,7 @@
 //! Plans the maintenance of a Shoot: it reports expiring versions, and updates them in the Shoot's time window.
 
 mod expiration;
+mod forced;
 mod images;
 mod kubernetes;
 mod notices;
@@ -18,6 +19,7 @@ use allotment_machinery::version::Version;
 use k8s_openapi::jiff::Timestamp;
 
 use self::expiration::Expiration;
+pub use self::forced::forced_updates;
 use self::images::{Pool, PoolImage};
 use self::notices::Outlook;
 pub use self::plan::{CONDITION_TYPES, ImageUpdate, MaintenancePlan, Notice, Update};

@@ -243,3 +243,14 @@ fn image_condition_names_the_pool_and_keeps_other_conditions() {
     MaintenancePlan::default().set_conditions(&mut conditions, time("02-02T00"));
     assert_eq!(conditions, [foreign]);
 }
+
+#[test]
+fn lists_the_expired_versions_whose_updates_are_on() {
+    let profile = profile("major", &json!([{"version": "1.0.0", "expirationDate": PAST}, {"version": "1.1.0"}]));
+    let shoot = with_pool(shoot("1.33.1", false), "small", "1.0.0");
+    let spec = serde_json::from_value(shoot["spec"].clone()).unwrap();
+    let image = "machine image linux 1.0.0 of worker pool web";
+    assert_eq!(forced_updates(&spec, &profile, ON, time("01-01T00")), [image]);
+    assert_eq!(forced_updates(&spec, &profile, ON, time("02-01T00")), ["Kubernetes 1.33.1", image]);
+    assert!(forced_updates(&spec, &profile, OFF, time("02-01T00")).is_empty());
+}
