@@ -70,6 +70,7 @@ GROUPS = {
     "bootstrap": {"docs/tasks/bootstrap-a-landscape.md": 3},
     # These pages share one kube-apiserver and one directory, and each builds on those before it.
     "beside": {"docs/operations/run-on-kubernetes.md": 15, "docs/tasks/use-private-profiles.md": 33,
+               "docs/tasks/maintain-shoots.md": 24,
                "docs/tasks/restrict-to-a-region.md": 14, "docs/tasks/reserve-a-seed.md": 15},
 }
 # What has to run already where a document of the group `beside` begins.
