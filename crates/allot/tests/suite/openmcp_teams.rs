@@ -165,8 +165,9 @@ async fn label_of_the_namespace_selects_the_team() {
     assert_eq!(shop.team().await, "shop");
 
     shop.label(None).await;
-    shop.wait("AccessRequest", "viewer", "Pending", "NamespaceNotLabeled").await;
-    wait_for_code(&viewer, "default", 401).await;
+    let third = shop.token("third", json!([cluster_role("view")])).await;
+    wait_for_code(&third, "default", 200).await;
+    assert_eq!(read(&viewer, "default").await, 200);
 
     // openmcp-operator deletes the namespace without waiting for the Cluster. Its release needs no label.
     Api::<Namespace>::all(admin.clone()).delete(shop.namespace, &DeleteParams::default()).await.expect("a deletion");

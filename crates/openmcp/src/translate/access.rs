@@ -141,21 +141,25 @@ fn secret_data(
 }
 
 fn target<'a>(input: &Input<'a>, key: &ObjectKey, access: Access<'_>) -> Result<Target<'a>, Problem> {
-    let mut namespace = namespaces::map(input, &key.namespace)?;
     let Some(cluster_key) = access.cluster() else {
+        namespaces::map(input, &key.namespace, None)?;
         let message = "spec.clusterRef is not set; set it, or wait until openmcp-operator resolves spec.requestRef";
         return Err(Problem::new("ClusterNotFound", message.to_owned()));
     };
+    let cluster = input.state.get(Kind::Cluster, &cluster_key).map(Cluster);
+    let request = cluster.and_then(|cluster| native::request_of(input, cluster));
+    let is_local = cluster_key.namespace == key.namespace;
+    let mut namespace = namespaces::map(input, &key.namespace, if is_local { request } else { None })?;
     // The Cluster can be in another namespace, which the provider must serve too.
-    namespaces::map(input, &cluster_key.namespace)?;
-    let Some(cluster) = input.state.get(Kind::Cluster, &cluster_key).map(Cluster) else {
+    namespaces::map(input, &cluster_key.namespace, request)?;
+    if cluster.is_none() {
         return Err(Problem::new("ClusterNotFound", format!("spec.clusterRef: Cluster {cluster_key} does not exist")));
-    };
-    let Some(request) = native::request_of(input, cluster).filter(|request| !is_terminating(request.0)) else {
+    }
+    let Some(request) = request.filter(|request| !is_terminating(request.0)) else {
         return Err(Problem::new("ClusterNotReady", format!("Cluster {cluster_key} is not ready; see its conditions")));
     };
     // A cluster stays with its team when a label or a mapping changes, and so does the access from its own namespace.
-    if cluster_key.namespace == key.namespace {
+    if is_local {
         namespace = request.namespace();
     }
     Ok(Target { namespace, cluster: cluster_key, request })

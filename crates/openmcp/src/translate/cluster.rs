@@ -42,7 +42,7 @@ pub(super) fn decide(input: &Input<'_>, key: &ObjectKey, cluster: Option<Cluster
 
     let request = native::request_of(input, cluster);
     ensure_labels(input, cluster, request)?;
-    let outcome = match (namespaces::map(input, &key.namespace), request) {
+    let outcome = match (namespaces::map(input, &key.namespace, request), request) {
         (Err(problem), _) => {
             native::revoke(input, Kind::Cluster, key)?;
             Outcome { ready: Some(problem), ..Outcome::default() }

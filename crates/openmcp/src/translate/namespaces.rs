@@ -9,14 +9,28 @@ use super::plan::Input;
 use super::status::Problem;
 use crate::kind::Kind;
 use crate::mapping::{self, Unmapped};
+use crate::views::NativeRequest;
 
 /// Returns the namespace of the native requests for the OpenMCP objects in `namespace`.
-pub(super) fn map<'a>(input: &Input<'a>, namespace: &str) -> Result<&'a str, Problem> {
+///
+/// `existing` is the request of the Cluster in that namespace to which the objects belong.
+pub(super) fn map<'a>(
+    input: &Input<'a>,
+    namespace: &str,
+    existing: Option<NativeRequest<'a>>,
+) -> Result<&'a str, Problem> {
     let cached = input.state.get(Kind::Namespace, &ObjectKey::cluster_wide(namespace));
     // Without labels, a rule applies only if no label could change the result.
     let no_labels = BTreeMap::new();
     let labels = cached.map_or(&no_labels, |object| object.labels());
-    let problem = match mapping::select(&input.settings.namespaces, namespace, labels) {
+    let selected = mapping::select(&input.settings.namespaces, namespace, labels);
+    // A label only chooses the team of a new cluster. Without it, the tokens that OpenMCP has copied must keep working.
+    if let Some(request) = existing
+        && matches!(selected, Err(Unmapped::MissingLabel(_)))
+    {
+        return Ok(request.namespace());
+    }
+    let problem = match selected {
         Ok(to) => return Ok(to),
         Err(Unmapped::MissingLabel(_)) if cached.is_none() => {
             Problem::waiting_for(&format!("the labels of namespace {namespace:?}"))
