@@ -120,7 +120,7 @@ impl PoolInputs<'_> {
         let mut values = BTreeMap::new();
         for (path, text) in &self.source.machine_fields {
             let parts = parse(text).map_err(|detail| rejected(format!("machineFields[{path}]: {detail}")))?;
-            if missing_setting(&parts, self.source, self.machine).is_some() {
+            if missing_setting(&parts, self.machine).is_some() {
                 continue;
             }
             let value = if parts == [Part::Setting(Setting::VolumeSize)] {
@@ -214,7 +214,7 @@ pub fn unapplied_settings(source: &ClusterApiSource, machine: &MachineSettings) 
     let mut unapplied = Vec::new();
     for setting in Setting::ALL.into_iter().filter(|setting| setting.value(machine).is_some()) {
         let users = fields.iter().filter(|parts| parts.iter().any(|part| part.carries(setting)));
-        let needs: Vec<_> = users.map(|parts| missing_setting(parts, source, machine)).collect();
+        let needs: Vec<_> = users.map(|parts| missing_setting(parts, machine)).collect();
         if !needs.contains(&None) {
             unapplied.push(Unapplied { setting, needs: needs.first().copied().flatten() });
         }
@@ -306,12 +306,14 @@ fn parsed_fields(source: &ClusterApiSource) -> Vec<Vec<Part<'_>>> {
 }
 
 /// Returns a value that a field needs, and that the pool does not set.
-fn missing_setting(parts: &[Part<'_>], source: &ClusterApiSource, machine: &MachineSettings) -> Option<Setting> {
-    // An entry of `images` without a version needs none from the pool.
-    let is_listed = source.images.iter().any(|image| is_named(image, machine));
-    let needed = parts.iter().filter(|part| !(is_listed && **part == Part::ImageId));
+fn missing_setting(parts: &[Part<'_>], machine: &MachineSettings) -> Option<Setting> {
+    let is_needed_by = |setting: Setting, part: &Part<'_>| match part {
+        // An entry of `images` can lack a version. If none matches, the template's image must not take its place.
+        Part::ImageId => setting == Setting::ImageName,
+        _ => part.carries(setting),
+    };
     let mut unset = Setting::ALL.into_iter().filter(|setting| setting.value(machine).is_none());
-    unset.find(|setting| needed.clone().any(|part| part.carries(*setting)))
+    unset.find(|setting| parts.iter().any(|part| is_needed_by(*setting, part)))
 }
 
 fn path_fault(path: &str, source: &ClusterApiSource) -> Option<String> {

@@ -56,7 +56,6 @@ fn a_field_gets_the_pools_value_or_keeps_that_of_the_template() {
             json!({"instanceType": "arm", "ami": {"id": "ami-arm"}}),
         ),
         (json!({"imageName": "linux"}), json!({"ami": {"id": "ami-any"}})),
-        (json!({"imageName": "other"}), json!({})),
     ] {
         let mut expected = defaults.clone();
         merge(&mut expected, &change);
@@ -115,6 +114,7 @@ fn a_value_that_cannot_be_applied_names_the_cause() {
             NodeReason::ImageNotListed,
             "linux 1.1 for Kubernetes 1.36.3",
         ),
+        (json!({"imageName": "other"}), NodeReason::ImageNotListed, "other without a version"),
         (json!({"volumeSize": "50GB"}), rejected, "such as 50Gi"),
         (json!({"volumeSize": "-1Gi"}), rejected, "such as 50Gi"),
         (json!({"volumeType": "gp3"}), rejected, "machineFields[disks.1.type]"),
