@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{AccessRequest, Cluster, Tenant};
 use allotment_fields::Fields as _;
+use allotment_machinery::metadata::TOTAL_ANNOTATION_SIZE_LIMIT;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -82,9 +83,17 @@ impl WebhookOwners {
             None => return None,
         };
         let message = format!("at {}, because {cause}. Then apply the configuration again", whole_seconds(now));
-        metadata.set_entry("annotations", WEBHOOKS_REMOVED, message);
+        // The tenant's own annotations must not make the removal fail.
+        if annotation_bytes(configuration) + WEBHOOKS_REMOVED.len() + message.len() <= TOTAL_ANNOTATION_SIZE_LIMIT {
+            metadata.set_entry("annotations", WEBHOOKS_REMOVED, message);
+        }
         Some(WebhookRemoval { patch: json!({"metadata": metadata, "webhooks": null}), deletes: false })
     }
+}
+
+fn annotation_bytes(object: &Value) -> usize {
+    let annotations = object.field("metadata.annotations").as_object().into_iter().flatten();
+    annotations.map(|(key, value)| key.len() + value.as_str().map_or(0, str::len)).sum()
 }
 
 fn standing(snapshot: &Snapshot, tenant: &Tenant) -> Standing {

@@ -10,7 +10,7 @@ use allotment_fields::Fields as _;
 use futures::StreamExt as _;
 use jiff::Timestamp;
 use kube::{Client, ResourceExt};
-use tracing::{debug, info};
+use tracing::{debug, info, warn};
 
 use super::{CLUSTER_TIMEOUT, CleanupController, RETRY_INTERVAL, writable_prefixes};
 use crate::framework::{Next, ObjectKey, ReconcileError, error_chain};
@@ -79,13 +79,22 @@ impl CleanupController {
         let configurations = owned_webhooks::list(cluster).await?;
         // An older state could lack the group or the access with which a listed configuration was written.
         let owners = self.webhook_owners(key, uid);
+        // One failure must not keep the webhooks of the other tenants alive.
+        let mut result = Ok(());
         for configuration in &configurations {
             let Some(removal) = owners.decide_removal(configuration, self.env.now()) else { continue };
-            owned_webhooks::remove(cluster, configuration, &removal).await?;
             let name = configuration.text("metadata.name");
-            info!(cluster = %key, name, "removed the webhooks of a tenant that has lost its API group or its access");
+            match owned_webhooks::remove(cluster, configuration, &removal).await {
+                Ok(()) => {
+                    info!(cluster = %key, name, "removed the webhooks of a tenant without its API group or access")
+                }
+                Err(error) => {
+                    warn!(cluster = %key, name, error = %error_chain(&error), "failed to remove a tenant's webhooks");
+                    result = Err(error);
+                }
+            }
         }
-        Ok(())
+        result
     }
 
     fn webhook_owners(&self, key: &ObjectKey, uid: &str) -> WebhookOwners {

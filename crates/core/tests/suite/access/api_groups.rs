@@ -308,6 +308,20 @@ fn webhooks_end_with_the_owners_access_or_request_but_not_with_a_status() {
 }
 
 #[test]
+fn webhooks_end_although_their_annotations_leave_no_room_for_the_cause() {
+    let mut fixture = with_webhook_access();
+    fixture.store.edit("AccessRequest", "team", "hooks", &json!({"spec": {"permissions": []}}));
+    let with_room = removal(&mut fixture, "own-tenant-webhooks").unwrap();
+    assert!(with_room.patch["metadata"]["annotations"].is_object());
+
+    let metadata = json!({"name": "own-tenant-webhooks", "annotations": {"a": "x".repeat(256 * 1024 - 1)}});
+    let full = json!({"metadata": metadata, "webhooks": [{"rules": [{"apiGroups": [GROUP]}]}]});
+    let owners = WebhookOwners::of(&fixture.scheduler.snapshot, &cluster(&fixture));
+    let without_room = owners.decide_removal(&full, fixture.store.time()).unwrap();
+    assert_eq!(without_room.patch, json!({"metadata": {"resourceVersion": ""}, "webhooks": null}));
+}
+
+#[test]
 fn damaged_claims_remove_no_webhook_and_keep_them_confined() {
     let mut fixture = with_webhook_access();
     let metadata = cluster(&fixture).metadata;
