@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-use allotment_api::catalog::{CloudProfile, Shoot};
+use allotment_api::catalog::Shoot;
 use allotment_api::reasons::MaintenanceReason;
 use allotment_core::catalog::CachedShoot;
 use allotment_core::catalog::maintenance::MaintenancePlan;
@@ -12,6 +12,7 @@ use allotment_macros::async_impl;
 use kube::{Api, Client, Resource as _};
 
 use super::cache::CatalogCache;
+use super::refresh::refresh_profile;
 use crate::framework::{Env, Next, ObjectKey, Operation, Reconcile, ReconcileError, emit, new_event, with_timeout};
 
 const MANAGER: &str = "allot-maintenance";
@@ -35,8 +36,11 @@ impl Reconcile for MaintenanceController {
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
         let Some(cached) = self.cache.with(|catalog| catalog.shoot(key).cloned()) else { return Ok(Next::Change) };
         let Some(plan) = self.plan(&cached) else { return Ok(Next::Change) };
-        // The operation runs only once, so it must see a version or a setting that was added just before it.
-        if plan.consumes_operation && !self.is_profile_current(&cached).await? {
+        // The operation runs only once, so it must see a version or a date that was written just before it.
+        if plan.consumes_operation
+            && let Some(profile) = &cached.profile
+            && !with_timeout(refresh_profile(&self.client, &self.cache, profile)).await?
+        {
             return Ok(Next::After(CACHE_RETRY_INTERVAL));
         }
         // The cache lacks most fields, so a write starts from the stored Shoot.
@@ -54,15 +58,6 @@ impl Reconcile for MaintenanceController {
 impl MaintenanceController {
     fn plan(&self, shoot: &CachedShoot) -> Option<MaintenancePlan> {
         self.cache.with(|catalog| catalog.plan_maintenance(shoot, self.env.now()))
-    }
-
-    /// Returns whether the cache has the stored version of the Shoot's CloudProfile.
-    async fn is_profile_current(&self, shoot: &CachedShoot) -> Result<bool, kube::Error> {
-        let cached = self.cache.with(|catalog| catalog.maintenance_profiles(shoot).map(|it| it.0.metadata.clone()));
-        let Some(cached) = cached else { return Ok(false) };
-        let profiles = Api::<CloudProfile>::all(self.client.clone());
-        let stored = with_timeout(profiles.get_metadata_opt(cached.name.as_deref().unwrap_or_default())).await?;
-        Ok(stored.is_some_and(|stored| stored.metadata.resource_version == cached.resource_version))
     }
 
     /// Changes either the conditions or the rest of the Shoot. The watch event causes the next reconcile.

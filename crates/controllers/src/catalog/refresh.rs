@@ -1,4 +1,4 @@
-//! Refreshes cached dependents from the API server, before something that they might use is removed.
+//! Refreshes cached objects from the API server before a step that cannot be undone, such as a removal.
 
 use std::collections::BTreeSet;
 
@@ -53,12 +53,31 @@ pub(crate) async fn refresh_for_admission(
     // A Shoot can reach the cache before the profile that it uses.
     let unknown = cache.with(Catalog::missing_private_profiles);
     for key in possibly_stale.union(&unknown) {
-        match PrivateKind::split_key(key) {
-            (PrivateKind::Private, key) => refresh_private::<CachedProfile>(client, cache, &key).await?,
-            (_, key) => refresh_private::<CachedNamespacedProfile>(client, cache, &key).await?,
-        }
+        refresh_either_private(client, cache, key).await?;
     }
     Ok(refreshed)
+}
+
+/// Refreshes a profile and its parent. Returns false if the cache is still stale.
+pub(super) async fn refresh_profile(
+    client: &Client,
+    cache: &CatalogCache,
+    profile: &ProfileKey,
+) -> Result<bool, kube::Error> {
+    match profile {
+        ProfileKey::Cloud(name) => refresh_cloud_profile(client, cache, name).await,
+        ProfileKey::Private(key) => {
+            refresh_either_private(client, cache, key).await?;
+            refresh_parent(client, cache, key).await
+        }
+    }
+}
+
+async fn refresh_either_private(client: &Client, cache: &CatalogCache, key: &ObjectKey) -> Result<(), kube::Error> {
+    match PrivateKind::split_key(key) {
+        (PrivateKind::Private, key) => refresh_private::<CachedProfile>(client, cache, &key).await,
+        (_, key) => refresh_private::<CachedNamespacedProfile>(client, cache, &key).await,
+    }
 }
 
 async fn refresh_private<T: PrivateForm>(
@@ -87,14 +106,18 @@ where
 async fn refresh_parent(client: &Client, cache: &CatalogCache, key: &ObjectKey) -> Result<bool, kube::Error> {
     let name = cache.with(|catalog| Some(catalog.private(key)?.spec.parent.name.clone()));
     let Some(name) = name.filter(|name| dns1123_subdomain(name).is_empty()) else { return Ok(true) };
+    refresh_cloud_profile(client, cache, &name).await
+}
+
+async fn refresh_cloud_profile(client: &Client, cache: &CatalogCache, name: &str) -> Result<bool, kube::Error> {
     let api = Api::<Stored<CloudProfile>>::all(client.clone());
-    let Some(live) = api.get_metadata_opt(&name).await? else {
-        return Ok(cache.with(|catalog| catalog.profile(&name).is_none()));
+    let Some(live) = api.get_metadata_opt(name).await? else {
+        return Ok(cache.with(|catalog| catalog.profile(name).is_none()));
     };
     if cache.is_current::<IndexedCloudProfile>(&live.metadata) {
         return Ok(true);
     }
-    let Some(profile) = api.get_opt(&name).await? else { return Ok(false) };
+    let Some(profile) = api.get_opt(name).await? else { return Ok(false) };
     let metadata = profile.meta().clone();
     cache.apply_response(Entry::<IndexedCloudProfile>::new(profile));
     Ok(cache.is_current::<IndexedCloudProfile>(&metadata))
