@@ -1,7 +1,7 @@
 //! Exchanges a token of the platform API for a personal token of one cluster.
 
 use allotment_api::names::{ACCESS_NAMESPACE, GROUP};
-use allotment_api::requests::{AccessExtensions, AccessRequest, Extensions as _, SubjectKind};
+use allotment_api::requests::{self, AccessExtensions, AccessRequest, Extensions as _, SubjectKind};
 use allotment_api::tenancy::login::{AccessName, ClusterToken, PersonalAccess, Token};
 use allotment_api::tenancy::names::login_of_user;
 use allotment_apiserver::auth::{GROUP_AUTHENTICATED, Person, TokenSpec, UserInfo, mint_personal_token};
@@ -136,6 +136,11 @@ impl Logins {
 fn describe(access: &AccessRequest, prefix: String) -> Option<PersonalAccess> {
     let namespace = access.namespace()?;
     let target = access.spec.request_ref.as_ref()?;
+    let mut permissions = access.spec.permissions.clone();
+    // The rules of a role that is bound by name are unknown. An entry without rules makes clients show `custom`.
+    for role in AccessExtensions::of(access).role_refs {
+        permissions.push(requests::Permission { namespace: role.namespace, rules: Vec::new() });
+    }
     Some(PersonalAccess {
         cluster: AccessName {
             namespace: target.namespace.clone().unwrap_or(namespace.clone()),
@@ -144,6 +149,24 @@ fn describe(access: &AccessRequest, prefix: String) -> Option<PersonalAccess> {
         access: AccessName { namespace, name: access.name_any() },
         shared_by: access.spec.requested_by.as_ref()?.username.clone(),
         prefix,
-        permissions: access.spec.permissions.clone(),
+        permissions,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use allotment_api::requests::ExtendedAccessRequest;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn role_that_is_bound_by_name_is_listed_without_rules() {
+        let spec = json!({"requestRef": {"name": "dev"}, "requestedBy": {"username": "jane"},
+            "roleRefs": [{"kind": "Role", "name": "writer", "namespace": "app"}]});
+        let object = json!({"metadata": {"name": "guest", "namespace": "shop"}, "spec": spec});
+        let access: ExtendedAccessRequest = serde_json::from_value(object).unwrap();
+        let described = describe(&access.fold(), String::new()).unwrap();
+        assert_eq!(described.permissions, [requests::Permission { namespace: Some("app".into()), rules: Vec::new() }]);
+    }
 }
