@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use allotment_machinery::yaml;
 use allotment_testkit::kubernetes::{Kubernetes, Options};
@@ -87,6 +88,18 @@ async fn etcd_prefix_is_preserved_or_refused() {
     let before = etcd.dump().await;
     assert_refuses(&fixture, &up("127.0.0.1:0"), 12);
     assert!(etcd.dump().await == before, "the keys in etcd changed");
+}
+
+#[tokio::test]
+#[ignore = "soak(downgrade): needs the last release's binary"]
+async fn this_build_gets_an_api_group_from_the_last_release() {
+    let fixture = Fixture::new(LAST_RELEASE).switch_to(previous()).await.serve("up --data-dir new").await;
+    let arguments = "create cluster widgets --purpose onboarding --api-group widgets.example.com \
+                     --kubeconfig admin.kubeconfig --write-kubeconfig widgets.kubeconfig";
+    let mut command = Command::new(ALLOT);
+    command.args(arguments.split(' ')).current_dir(fixture.path("")).env("HOME", fixture.path(""));
+    let output = command.output().expect("allot runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
 #[tokio::test]
