@@ -216,6 +216,7 @@ async fn token_follows_its_named_roles_until_the_ceiling_is_lowered() {
     patch(&purposes, "mcp", json!({"spec": {"permissionCeiling": reader_role("")["rules"]}})).await;
     let denied = shop.wait("AccessRequest", "job", "Denied", "RoleNotSupported").await;
     assert!(denied.data["status"].to_string().contains("does not allow everything"), "{}", denied.data);
+    assert!(denied.data["status"].to_string().contains("operation=reconcile"), "{}", denied.data);
     wait_for_code(&job, "app", 401).await;
 
     // The ControlPlane repeats the conditions of its Cluster, so its author learns the cause.

@@ -10,7 +10,10 @@ use super::plan::{Input, Step, ensure_metadata, remove_finalizer};
 use super::status::{Output, Problem, Report, ensure_status};
 use super::{cluster, namespaces, native, secret};
 use crate::kind::Kind;
+use crate::names::OPERATION_ANNOTATION;
 use crate::views::{Access, Cluster, NativeAccess, NativeRequest, Status, has_finalizer, is_terminating};
+
+const EXPIRED: &str = "Expired";
 
 /// The cluster that an AccessRequest is for.
 struct Target<'a> {
@@ -81,7 +84,7 @@ fn current_grants(input: &Input<'_>, access: Access<'_>) -> Result<Grants, Probl
     if let Some(expiry) = access.expiry()
         && expiry <= input.now
     {
-        return Err(Problem::denial("Expired", format!("spec.ttl ended at {expiry}; create a new AccessRequest")));
+        return Err(Problem::denial(EXPIRED, format!("spec.ttl ended at {expiry}; create a new AccessRequest")));
     }
     grants::translate(input.settings, access.spec())
 }
@@ -93,9 +96,21 @@ fn render_report(key: &ObjectKey, ready: Option<Problem>, ignored: &[String]) ->
         Some(problem) if problem.is_denial => "Denied",
         Some(_) => "Pending",
     };
+    let ready = ready.map(with_next_step);
     let secret = if ready.is_none() { json!({"name": secret::key(key).name}) } else { Value::Null };
     let applied = if ignored.is_empty() { None } else { Some(Problem::field_ignored(ignored.join("; "))) };
     Report { phase, ready, applied, output: Output::SecretRef(secret) }
+}
+
+/// Adds what to do after the fix of a denial, because OpenMCP neither retries nor notices the new token by itself.
+fn with_next_step(mut problem: Problem) -> Problem {
+    if problem.is_denial && problem.reason != EXPIRED {
+        problem.message += &format!(
+            ". If the fix does not change the spec, then annotate the AccessRequest, and after it any ControlPlane that \
+             uses it, with {OPERATION_ANNOTATION}=reconcile"
+        );
+    }
+    problem
 }
 
 /// Requests the access and delivers its Secret. Returns why the access is not granted.
