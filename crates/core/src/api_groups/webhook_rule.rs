@@ -5,6 +5,7 @@
 //!   whose URLs can contain secrets.
 //! - Its rules name only its groups. Without `allNamespaces`, they match only in its namespaces.
 //! - Its Services are in its namespaces.
+//! - Its configurations have no owner references, which could block the deletion of another tenant's object.
 //! - Its match conditions are short, and cannot ask for the permissions of other users.
 //!
 //! The CEL form has three more rules, for what only Allotment's own API server does by itself: it checks a URL's
@@ -135,6 +136,9 @@ impl GroupOwners {
         if write.name != name {
             return Some(format!("{NAME_MESSAGE} {name}"));
         }
+        if !write.object.list("metadata.ownerReferences").is_empty() {
+            return Some(OWNERS_MESSAGE.to_owned());
+        }
         let webhooks = write.object.list("webhooks");
         if webhooks.len() > MAX_WEBHOOKS {
             return Some(count_message());
@@ -193,6 +197,9 @@ fn misuse(prefix: &str, webhook: &impl Fields) -> Option<Violation> {
 const NAME_MESSAGE: &str =
     "this cluster is shared: a tenant has one webhook configuration of each kind; set metadata.name to";
 
+const OWNERS_MESSAGE: &str = "this cluster is shared: a webhook configuration could block the deletion of its owner; \
+    remove metadata.ownerReferences";
+
 fn count_message() -> String {
     format!("this cluster is shared: webhooks can have {MAX_WEBHOOKS} entries; give one webhook several rules")
 }
@@ -221,7 +228,8 @@ pub(crate) fn webhook_validations(look_up: &dyn Fn(&str) -> String) -> Vec<serde
     name.set("messageExpression", format!("'{NAME_MESSAGE} ' + variables.prefix + '{NAME_SUFFIX}'"));
     let count =
         validation(&format!("!has(object.webhooks) || size(object.webhooks) <= {MAX_WEBHOOKS}"), &count_message());
-    let mut validations = vec![name, count];
+    let has_no_owners = "!has(object.metadata.ownerReferences) || size(object.metadata.ownerReferences) == 0";
+    let mut validations = vec![name, validation(has_no_owners, OWNERS_MESSAGE), count];
     for violation in [
         Violation::Groups,
         Violation::Namespaces,

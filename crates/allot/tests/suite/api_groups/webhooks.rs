@@ -155,6 +155,10 @@ impl Tenants {
         .await;
         let many = (0..65).map(|index| with(&valid, "name", json!(format!("h{index}.example.com"))));
         self.author.cannot(Merge(json!({"webhooks": Vec::from_iter(many)})), &own, &["can have 64 entries"]).await;
+        let mut dependent = configuration(MUTATING, "foo-tenant-webhooks", &self.webhook(GROUP, "foo-a"));
+        dependent["metadata"]["ownerReferences"] =
+            json!([{"apiVersion": "v1", "kind": "Namespace", "name": "bar-a", "uid": "1"}]);
+        self.author.cannot(Create, &dependent, &["remove metadata.ownerReferences"]).await;
         for name in ["foo-more", "bar-tenant-webhooks"] {
             let misnamed = configuration(MUTATING, name, &valid);
             self.author.cannot(Create, &misnamed, &["set metadata.name to foo-tenant-webhooks"]).await;
