@@ -50,8 +50,9 @@ impl AccessController {
     fn in_process_client(&self, endpoint: &Endpoint) -> Option<Client> {
         let runtime = self.providers.logical_runtime()?;
         let tenants = runtime.tenants();
-        let (_, id) = endpoint.server.rsplit_once('/')?;
-        if !tenants.is_served(id) || tenants.endpoint(id).server != endpoint.server {
+        // A logical control plane shares the platform's listener, and its TLS server name starts with its ID.
+        let (id, _) = endpoint.tls_server_name.as_deref()?.split_once('.')?;
+        if !tenants.is_served(id) || listener(&tenants.endpoint(id))? != listener(endpoint)? {
             return None;
         }
         Some(tenants.admin(id))
@@ -72,4 +73,10 @@ impl AccessController {
             Err(_) => false,
         }
     }
+}
+
+/// Returns `HOST:PORT` of an endpoint.
+fn listener(endpoint: &Endpoint) -> Option<String> {
+    let url: http::Uri = endpoint.server.parse().ok()?;
+    Some(format!("{}:{}", url.host()?, url.port_u16().unwrap_or(443)))
 }
