@@ -124,7 +124,8 @@ async fn token_of_tenants_copy(env: &TestEnv, admin: &Client, native: &AccessReq
     let params = PostParams::default();
     retry_forbidden(|| own.create(&params, &copy)).await;
 
-    let status = wait_for(&own, &name, is_granted).await.status.expect("a status");
+    let all = Api::<AccessRequest>::namespaced(admin.clone(), TARGET);
+    let status = wait_for(&all, &name, is_granted).await.status.expect("a status");
     let secrets = Api::<Secret>::namespaced(admin.clone(), TARGET);
     let secret = secrets.get(&status.access.expect("access").secret_ref.name).await.expect("a Secret");
     String::from_utf8(secret.data.expect("data")["token"].0.clone()).expect("text")
