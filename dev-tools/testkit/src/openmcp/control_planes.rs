@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use allotment_fields::Fields as _;
 use allotment_testutil::polling::{TIMEOUT, eventually};
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures::FutureExt as _;
@@ -114,17 +114,24 @@ impl Controller {
         let mut queue = Vec::from_iter(keys);
         let mut last_progress = Instant::now();
         loop {
+            // One round over many ControlPlanes can outlast the timeout, so only a whole round can be too late.
+            let is_last_chance = last_progress.elapsed() >= TIMEOUT;
+            let count = queue.len();
             let mut requeued = Vec::new();
+            let mut report = String::new();
             for key in queue {
-                let Some(obstacle) = self.reconcile(key).await? else {
-                    last_progress = Instant::now();
-                    continue;
-                };
-                ensure!(last_progress.elapsed() < TIMEOUT, "ControlPlane {key} is stuck: {obstacle}");
-                requeued.push(key);
+                if let Some(obstacle) = self.reconcile(key).await? {
+                    report = format!("ControlPlane {key} is stuck: {obstacle}");
+                    requeued.push(key);
+                }
             }
             if requeued.is_empty() {
                 return Ok(());
+            }
+            if requeued.len() < count {
+                last_progress = Instant::now();
+            } else if is_last_chance {
+                bail!(report);
             }
             queue = requeued;
             sleep(REQUEUE_INTERVAL).await;
