@@ -196,7 +196,8 @@ async fn shortened_token_has_its_true_expiry_and_a_warning() {
     let _server = Server::start_with(&env, &MAPPINGS).await;
     let admin = install(&env).await;
     existing::apply_example(&admin, &std::fs::read_to_string(imported.kubeconfig()).expect("a kubeconfig")).await;
-    let spec = json!({"dedicated": true, "profiles": ["existing/production"]});
+    // A preferred profile would not do: until it is published, the request would get a logical cluster.
+    let spec = json!({"dedicated": true, "traits": [{"trait": "infrastructure/vendor/example"}]});
     create(&Api::<Purpose>::all(admin.clone()), json!({"metadata": {"name": "imported"}, "spec": spec})).await;
     grant(&admin, "imported", with_role("view")).await;
 
