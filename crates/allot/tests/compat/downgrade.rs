@@ -93,9 +93,10 @@ async fn etcd_prefix_is_preserved_or_refused() {
 #[tokio::test]
 #[ignore = "soak(downgrade): needs the last release's binary"]
 async fn this_build_gets_an_api_group_from_the_last_release() {
-    let fixture = Fixture::new(LAST_RELEASE).switch_to(previous()).await.serve("up --data-dir new").await;
+    let fixture = Fixture::new(LAST_RELEASE).switch_to(previous()).await;
+    let fixture = fixture.serve("up --data-dir new --listen 127.0.0.1:0").await;
     let arguments = "create cluster widgets --purpose onboarding --api-group widgets.example.com \
-                     --kubeconfig admin.kubeconfig --write-kubeconfig widgets.kubeconfig";
+                     --kubeconfig new/kubeconfig --write-kubeconfig widgets.kubeconfig";
     let mut command = Command::new(ALLOT);
     command.args(arguments.split(' ')).current_dir(fixture.path("")).env("HOME", fixture.path(""));
     let output = command.output().expect("allot runs");
