@@ -57,8 +57,12 @@ async fn only_operators_weaken_a_locked_binding(garden: &Garden) {
 
     operator.can(Create, &locked("garden-ward/own", "true")).await;
     owner.cannot(Delete, &project, &["locked SeedBinding"]).await;
+    let namesake = binding("garden-ward/imposed", false, json!({}));
+    // The platform copies the group's binding to the project, and removes that copy a moment after the original.
+    garden.admin.wait_for(&namesake, Value::is_object).await;
     operator.can(Delete, &imposed).await;
-    owner.can(Create, &binding("garden-ward/imposed", false, json!({}))).await;
+    garden.admin.wait_for(&namesake, Value::is_null).await;
+    owner.can(Create, &namesake).await;
     owner.can(Delete, &group).await;
 }
 
