@@ -251,17 +251,23 @@ async fn provider_has_the_limits_of_a_tenant() {
     wait_for_code(&granted, 401).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn oidc_kubeconfig_works_only_for_its_subjects() {
-    external_in_soak!();
-    let (mut env, issuer) = (TestEnv::new(), Issuer::start("allot").await.expect("an issuer"));
+/// Starts a platform whose users log in at `issuer`, and get the prefix `people:`.
+pub(crate) async fn start_with_issuer(env: &mut TestEnv, issuer: &Issuer, mappings: &[&str]) -> Server {
     let mut flags = issuer.apiserver_flags(&env.path().join("issuer.crt"), "people:").expect("flags");
     if is_external() {
         env.kubernetes_flags = flags.clone();
         flags.truncate(3);
     }
-    let flags: Vec<&str> = flags.iter().map(String::as_str).chain(MAPPINGS).collect();
-    let _server = Server::start_with(&env, &flags).await;
+    let flags: Vec<&str> = flags.iter().map(String::as_str).chain(mappings.iter().copied()).collect();
+    Server::start_with(env, &flags).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn oidc_kubeconfig_works_only_for_its_subjects() {
+    external_in_soak!();
+    let mut env = TestEnv::new();
+    let issuer = Issuer::start("allot").await.expect("an issuer");
+    let _server = start_with_issuer(&mut env, &issuer, &MAPPINGS).await;
     let admin = install(&env).await;
     allow_provider(&admin, TARGET).await;
     Objects::new(&admin, "Cluster", SOURCE).create(json!({"name": "dev"}), cluster_spec("mcp")).await;

@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 use crate::create_cluster::check_command;
 use crate::harness::{
     Server, TestEnv, allot, client, client_from, client_with_token, code, create, create_namespace, eventually,
-    external_in_soak, is_external,
+    external_in_soak,
 };
-use crate::openmcp::{self, allow_provider, api, hand_over};
+use crate::openmcp::{self, allow_provider, api, hand_over, start_with_issuer};
 
 const OPENMCP: &str = "clusters.openmcp.cloud/v1alpha1";
 const NATIVE: &str = "cluster.openmcp.cloud/v1alpha1";
@@ -253,13 +253,7 @@ async fn person_follows_a_named_role() {
     external_in_soak!();
     let mut env = TestEnv::new();
     let issuer = Issuer::start("allot").await.expect("an issuer");
-    let mut flags = issuer.apiserver_flags(&env.path().join("issuer.crt"), "people:").expect("flags");
-    if is_external() {
-        env.kubernetes_flags = flags.clone();
-        flags.truncate(3);
-    }
-    let flags: Vec<&str> = flags.iter().map(String::as_str).chain(MAPPINGS).collect();
-    let _server = Server::start_with(&env, &flags).await;
+    let _server = start_with_issuer(&mut env, &issuer, &MAPPINGS).await;
     let admin = install(&env).await;
     let shop = ControlPlane::create(&admin, "mcp--1", Some("project-shop--ws-dev")).await;
     let owner = shop.token("admin", json!([cluster_role("cluster-admin")])).await;
