@@ -82,7 +82,8 @@ pub fn remaining_access<'a>(
     Box::pin(async move {
         let prefix = scope.grant(request).await.map(|grant| grant.spec.prefix).unwrap_or_default();
         // Changed access may have had a higher role before.
-        let role = Some(roles::name_of_access(access, &prefix)).filter(|_| access.metadata.generation == Some(1));
+        let is_unchanged = access.metadata.generation == Some(1);
+        let role = is_unchanged.then(|| roles::name_of_access(access, &prefix));
         let ClusterType { is_logical, may_be_virtual } = ClusterType::of(scope, request).await;
         let mut lines = describe_remaining(is_logical, role, prefix.is_empty());
         if role != Some("view") && may_be_virtual {
