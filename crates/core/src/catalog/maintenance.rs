@@ -47,7 +47,7 @@ pub struct Maintenance {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Operation {
     Absent,
-    /// Admission has not seen a user add it, so nobody expects an update now.
+    /// The operation comes from an export or an earlier release, so it starts no update.
     Unconfirmed,
     Requested,
 }

@@ -37,7 +37,7 @@ impl AccessController {
         admin: &AdminAccess,
     ) -> Client {
         let has_own_lifetime = self.providers.own_token_lifetime(request).is_some();
-        // An address that somebody else chose must not select a cluster of this process.
+        // An address that the platform did not assign must not select a cluster of this process.
         if has_own_lifetime
             && !self.providers.may_be_proxied(&self.cache, &target.key)
             && let Some(client) = self.in_process_client(&admin.endpoint)

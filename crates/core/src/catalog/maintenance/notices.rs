@@ -15,7 +15,7 @@ use super::settings::{Settings, Window};
 const MAX_IMAGES: usize = 4;
 const MAX_POOLS: usize = 10;
 
-/// What happens to a version that expires.
+/// The expiration of a version, and the update that replaces it.
 #[derive(Clone, Copy)]
 pub(super) struct Outlook<'a> {
     pub(super) expiration: Expiration,
