@@ -4,6 +4,7 @@
 
 mod features;
 mod inactive;
+mod owner;
 
 use std::collections::BTreeMap;
 
@@ -19,6 +20,7 @@ use crate::crds::{crd, without_defaults};
 use crate::requests::{KubeconfigRef, ObjectRef};
 pub use features::Feature;
 pub use inactive::{InactiveObject, Need};
+pub use owner::{Freedom, OwnerSettings};
 
 /// The API group of the provider's ProviderConfigs.
 pub const GROUP: &str = "virtual.cluster.openmcp.cloud";
@@ -143,7 +145,7 @@ pub struct HostConfigSpec {
     /// How the host publishes Ingresses and HTTPRoutes. By default, it publishes none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ingress: Option<IngressSettings>,
-    /// The annotations of Ingresses and LoadBalancer Services that reach the host, in addition to common harmless ones.
+    /// The annotations of Ingresses and Services that reach the host, in addition to common harmless ones.
     /// Each value is a regular expression that must match the whole annotation. An empty one removes a default.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub allowed_annotations: BTreeMap<String, String>,
@@ -157,6 +159,10 @@ pub struct HostConfigSpec {
     /// If true, all users get clusters even if the host does not enforce NetworkPolicies.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_unisolated: bool,
+    /// Gives the clusters the freedoms of the machine's owner. It needs a `host.clusterRef` with local nodes, and the
+    /// verb `use-local-nodes` on `nodepools`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<OwnerSettings>,
     /// The image of CoreDNS. Defaults to `registry.k8s.io/coredns/coredns:v1.13.1`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1024))]
@@ -287,6 +293,19 @@ pub struct IngressSettings {
     /// The namespaces of the ingress controllers and Gateways, whose Pods can reach the Pods of every cluster.
     #[schemars(length(min = 1, max = 64), inner(length(min = 1, max = 63)))]
     pub namespaces: Vec<String>,
+    /// CIDRs that can also reach the Pods of every cluster. A cloud load balancer that connects to Pods needs them, and
+    /// so does a controller on the nodes' network.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(min = 1, max = 64)))]
+    pub source_ranges: Vec<String>,
+    /// If true, the path of an Ingress or a route can be a pattern, such as a regular expression. Set it only if the
+    /// controllers treat a path as data, and never let a pattern change the paths of another host name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_path_patterns: bool,
+    /// If true, Pods can connect to the controllers, and so reach their own cluster's host names. This opens every route
+    /// of those controllers to the Pods of every cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reachable_from_pods: bool,
 }
 
 /// A Gateway of the host.

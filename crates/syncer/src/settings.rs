@@ -7,7 +7,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use allotment_api::catalog::Amount;
-use allotment_api::hosts::{HostConfigSpec, IngressSettings, PodSecurityLevel, ResourcePolicy, SharedService};
+use allotment_api::hosts::{
+    Freedom, HostConfigSpec, IngressSettings, OwnerSettings, PodSecurityLevel, ResourcePolicy, SharedService,
+};
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::reasons::HostCondition;
 use allotment_api::tenancy::Quota;
@@ -74,6 +76,7 @@ pub(crate) struct Settings {
     pub(crate) annotations: traffic::AllowedAnnotations,
     pub(crate) egress: Vec<String>,
     pub(crate) egress_ipv6: bool,
+    pub(crate) owner: Option<OwnerSettings>,
     pub(crate) dns_image: String,
     pub(crate) busybox_image: String,
     /// The optional features that have passed their checks.
@@ -110,6 +113,7 @@ impl Settings {
             annotations: traffic::AllowedAnnotations::new(&spec.allowed_annotations),
             egress: spec.egress.clone(),
             egress_ipv6: spec.egress_ipv6.unwrap_or(true),
+            owner: spec.owner.clone(),
             dns_image: spec.dns_image.clone().unwrap_or_else(|| pins::COREDNS.reference(pins::DEFAULT_REGISTRY)),
             busybox_image: spec
                 .busybox_image
@@ -155,6 +159,11 @@ impl Settings {
     /// Returns whether the host has an optional feature.
     pub(crate) fn offers(&self, feature: HostCondition) -> bool {
         self.features.contains(&feature)
+    }
+
+    /// Returns whether the host's clusters have one of the owner's freedoms.
+    pub(crate) fn allows(&self, freedom: Freedom) -> bool {
+        self.owner.as_ref().is_some_and(|owner| owner.allows(freedom))
     }
 
     /// Returns an entry of the quota that counts objects.

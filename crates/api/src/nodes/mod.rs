@@ -18,7 +18,7 @@ pub use pool::{
 };
 pub use scheduler::{NestedScheduler, NestedSchedulerSpec};
 pub use source::{
-    ClusterApiSource, InfrastructureRef, LocalSource, MachineSource, ManualSource, ProviderImage, SourceKind,
+    ClusterApiSource, InfrastructureRef, LocalSource, MachineSource, ManualSource, Mount, ProviderImage, SourceKind,
 };
 
 /// Returns the CRDs of this area, in installation order.

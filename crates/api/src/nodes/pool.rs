@@ -130,14 +130,18 @@ pub struct PoolNetwork {
     #[serde(default, rename = "ingressPort", skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1024, max = 65534))]
     pub ingress_port: Option<i32>,
+    /// The port of `localhost` at which the add-on `registry` serves, on the machine and on the nodes. Defaults to 5001.
+    #[serde(default, rename = "registryPort", skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1024, max = 65535))]
+    pub registry_port: Option<i32>,
 }
 
 /// The add-ons of a cluster with nodes. Every cluster has `kube-proxy`, `coredns` and `konnectivity-agent`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct PoolAddOns {
-    /// The optional add-ons of local nodes: `volumes`, `network-policies`, `metrics`, `ingress` and `load-balancers`.
-    /// Unless a ProviderConfig lists some, its new pools get all.
+    /// The optional add-ons of local nodes: `volumes`, `network-policies`, `metrics`, `ingress`, `load-balancers` and
+    /// `registry`. Unless a ProviderConfig lists some, its new pools get all except `registry`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub enabled: Vec<String>,

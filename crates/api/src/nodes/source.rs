@@ -33,6 +33,40 @@ pub struct LocalSource {
     /// If true, the nodes get no Pod network, so that you can install your own. It is immutable.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disable_pod_network: bool,
+    /// Directories of the platform's machine that the nodes have. A change restarts no node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256))]
+    pub mounts: Vec<Mount>,
+    /// If true, the cluster's node ports answer on the machine's loopback address.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub publish_node_ports: bool,
+    /// If true, nodes and Pods reach the machine's servers, including those on its loopback address, under the name
+    /// `host.allot.internal`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reach_machine: bool,
+}
+
+/// A directory of the platform's machine that `hostPath` volumes can use.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Mount {
+    /// The absolute path of the directory on the machine.
+    #[schemars(length(min = 1, max = 4096))]
+    pub directory: String,
+    /// The absolute path under which a `hostPath` volume finds the directory.
+    #[schemars(length(min = 1, max = 4096))]
+    pub path: String,
+    /// If true, Pods cannot change the directory.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub read_only: bool,
+}
+
+impl Mount {
+    /// Creates a writable mount.
+    pub fn new(directory: impl Into<String>, path: impl Into<String>) -> Self {
+        Mount { directory: directory.into(), path: path.into(), read_only: false }
+    }
 }
 
 /// The settings of nodes from Cluster API.

@@ -37,6 +37,8 @@ string_enums! {
         Shareable,
         /// The add-ons and the outbound access of the host's local nodes work. The condition exists only while it is false.
         AddOns,
+        /// The host's clusters have exactly the freedoms that `spec.owner` gives them. The condition needs that field.
+        Freedoms,
     }
 
     /// Values of the label `virtual.allotment.dev/network-policies` on the namespace `kube-system` of a virtual cluster.
@@ -87,5 +89,11 @@ string_enums! {
         NodesDegraded,
         /// The host's local nodes are starting without an error.
         Starting,
+        /// The host serves only the owner of the platform's machine, with every freedom.
+        OwnerOnly,
+        /// The host serves other people too, and has only the freedoms that its owner has kept. Also an Event.
+        ServesTenants,
+        /// The platform is still withdrawing freedoms from the host's clusters.
+        Withdrawing,
     }
 }

@@ -31,6 +31,8 @@ string_enums! {
         Started,
         /// Shoot or NodePool: the machines have the pools' machine types, images and volumes. It does not affect readiness.
         MachineSettingsApplied,
+        /// The local nodes have the directories in `spec.source.local.mounts`, and no others.
+        MountsAttached,
     }
 
     /// Reasons for the conditions and Events of worker nodes.
@@ -109,5 +111,7 @@ string_enums! {
         ValueRejected,
         /// The Seed runs its own controllers, from a release that does not support `machineFields`.
         SeedOutdated,
+        /// The directory of a mount is missing, or a node cannot attach it.
+        MountFailed,
     }
 }

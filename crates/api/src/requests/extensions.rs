@@ -22,6 +22,11 @@ pub struct RequestExtensions {
     /// it. It needs the verb `use-local-nodes` on `nodepools`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nodes: Option<i32>,
+    /// Directories of the platform's machine that the cluster's `hostPath` volumes can use. The cluster needs local
+    /// nodes, or an owner's host. It needs the verb `use-local-nodes` on `nodepools`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    pub mounts: Vec<crate::nodes::Mount>,
     /// The ClusterSnapshot whose objects the cluster starts with. The cluster is dedicated, and has the kind and
     /// version of the source. It needs the verb `use` on the snapshot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
