@@ -12,6 +12,7 @@ mod landscapes;
 mod laptop;
 mod local;
 mod manual;
+mod owner;
 mod pools;
 mod recorded_host;
 mod shoots;

@@ -1,0 +1,1 @@
+//! Each cluster runs the image that was loaded for it.

@@ -1,0 +1,1 @@
+//! Node ports answer on the machine, and Pods reach its servers.

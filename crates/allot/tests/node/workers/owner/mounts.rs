@@ -1,0 +1,1 @@
+//! Pods use a directory of the machine.

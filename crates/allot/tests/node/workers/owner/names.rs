@@ -1,0 +1,1 @@
+//! The first cluster that asks gets any host name.

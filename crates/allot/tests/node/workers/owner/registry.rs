@@ -1,0 +1,1 @@
+//! Pods run the images of the local registry.
