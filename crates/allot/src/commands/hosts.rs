@@ -107,6 +107,7 @@ fn settings(arguments: &HostAdd) -> Settings {
     } = it.traffic;
     Settings {
         allow_unisolated: it.allow_unisolated,
+        owner_only: None,
         platform_address: it.platform_address,
         listen_address: it.listen_address,
         max_drain_delay: it.max_drain_delay,

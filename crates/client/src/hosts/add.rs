@@ -56,6 +56,8 @@ pub enum Source {
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
     pub allow_unisolated: Option<bool>,
+    /// Whether the host serves only the owner of the platform's machine.
+    pub owner_only: Option<bool>,
     pub platform_address: Option<String>,
     pub listen_address: Option<String>,
     pub max_drain_delay: Option<String>,
@@ -249,6 +251,9 @@ impl Addition<'_> {
         }
         if let Some(is_allowed) = allow_unisolated {
             spec["allowUnisolated"] = json!(is_allowed.then_some(true));
+        }
+        if self.settings.owner_only == Some(true) {
+            spec["owner"] = json!({"servesTenants": null});
         }
         if !storage_classes.is_empty() {
             spec["storageClasses"] = json!(storage_classes);

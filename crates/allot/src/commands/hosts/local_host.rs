@@ -158,6 +158,9 @@ pub(crate) async fn prepare(scope: &Scope, settings: &mut hosts::Settings) -> Re
     if is_new && is_private && add_ons.is_enabled(LOAD_BALANCERS) {
         settings.traffic.load_balancers.get_or_insert(DEFAULT_LOAD_BALANCERS);
     }
+    if is_new && is_private && settings.allow_unisolated != Some(true) {
+        settings.owner_only.get_or_insert(true);
+    }
     Ok(Source::Cluster(cluster))
 }
 
