@@ -33,6 +33,8 @@ string_enums! {
         MachineSettingsApplied,
         /// The local nodes have the directories in `spec.source.local.mounts`, and no others.
         MountsAttached,
+        /// The add-on `registry` runs, and has its port of the platform's machine. The condition needs that add-on.
+        RegistryReady,
     }
 
     /// Reasons for the conditions and Events of worker nodes.
