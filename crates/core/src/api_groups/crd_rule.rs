@@ -99,6 +99,12 @@ impl GroupOwners {
         GroupOwners { groups: owners.collect(), claimants }
     }
 
+    /// Returns the groups that the tenant with this prefix owns.
+    pub(super) fn groups_of(&self, prefix: &str) -> Vec<&str> {
+        let owned = self.groups.iter().filter(|(_, (owner, _))| owner == prefix);
+        owned.map(|(group, _)| group.as_str()).collect()
+    }
+
     /// Returns whether the object is a CRD in one of the tenant's groups.
     pub fn is_own_crd(&self, write: &TenantWrite<'_>) -> bool {
         write.is_crd() && self.reach(write.prefix, group_of_crd(write.name)).is_some()

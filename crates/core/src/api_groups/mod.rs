@@ -13,6 +13,7 @@
 
 mod claims;
 mod crd_rule;
+mod flow_control;
 mod permission;
 mod review;
 mod standing;
@@ -22,6 +23,7 @@ mod webhook_rule;
 pub use claims::{CLAIMS, Claims, MAX_GROUPS_PER_TENANT};
 pub use crd_rule::{CRD_GROUP, CRD_RESOURCE, DELETE_CRD, GroupOwners, TenantWrite, group_of_crd};
 pub(crate) use crd_rule::{IS_OWN_NAME, policy_validations, policy_variables};
+pub use flow_control::FLOW_CONTROL_LABEL;
 pub(crate) use permission::permission;
 pub use permission::{is_pattern, name_error};
 pub use review::{ObservedCrd, crds_to_delete, deletion_refusal, review_claims};

@@ -10,6 +10,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::crd_rule::GroupOwners;
+use super::flow_control;
 use super::webhook_rule::NAME_SUFFIX;
 use crate::access::asks_for_webhooks;
 use crate::metadata::whole_seconds;
@@ -60,6 +61,18 @@ impl WebhookOwners {
             }
         }
         WebhookOwners { groups, tenants }
+    }
+
+    /// Returns the priority level and the FlowSchema of each owner that may configure webhooks.
+    pub fn flow_control_objects(&self) -> Vec<Value> {
+        let mut objects = Vec::new();
+        for (prefix, standing) in &self.tenants {
+            let groups = self.groups.groups_of(prefix);
+            if *standing == Standing::HasAccess && !groups.is_empty() {
+                objects.extend(flow_control::objects(prefix, &groups));
+            }
+        }
+        objects
     }
 
     /// Returns the removal of a configuration's webhooks, if one is due. `self` must be newer than the configuration.

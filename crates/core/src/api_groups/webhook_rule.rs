@@ -29,7 +29,7 @@ const MAX_WEBHOOKS: usize = 64;
 /// Limits on the match conditions of a webhook. The cluster's writes wait while a changed configuration is compiled.
 const MAX_CONDITIONS: usize = 4;
 const MAX_CONDITION_LENGTH: usize = 512;
-/// Maximum timeout on kube-apiserver, where a waiting request keeps its flow control seat. It is also the default.
+/// Maximum timeout on kube-apiserver, where a waiting request keeps one of its group's seats. It is also the default.
 const MAX_TIMEOUT_SECS: u32 = 10;
 /// The label with which every Namespace has its name. API servers do not let it change.
 const NAME_LABEL: &str = "kubernetes.io/metadata.name";
@@ -73,8 +73,8 @@ impl Violation {
                 a Service in one of your namespaces"
                 .to_owned(),
             Violation::Timeout => format!(
-                "timeoutSeconds can be at most {MAX_TIMEOUT_SECS}, because all tenants share the capacity for waiting \
-                 requests; lower it"
+                "timeoutSeconds can be at most {MAX_TIMEOUT_SECS}, because other writes to your API groups queue \
+                 behind a waiting request; lower it"
             ),
             Violation::Controllers => format!(
                 "matchConditions must exclude the built-in controllers, which clean up for all tenants; match only the \

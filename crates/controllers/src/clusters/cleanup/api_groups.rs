@@ -1,5 +1,5 @@
 //! Confirms and ends the claims on a shared Cluster's API groups, deletes the CRDs that their owners give up, and
-//! removes the webhooks that they may no longer have.
+//! removes the webhooks that they may no longer have. It also gives each owner of webhooks its own priority level.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use tracing::{debug, info, warn};
 
 use super::{CLUSTER_TIMEOUT, CleanupController, RETRY_INTERVAL, writable_prefixes};
 use crate::framework::{Next, ObjectKey, ReconcileError, error_chain};
-use crate::remote::{owned_crds, owned_webhooks, prefix_scan};
+use crate::remote::{flow_control, owned_crds, owned_webhooks, prefix_scan};
 
 /// Interval between the lists of a cluster's CRDs, which no watch covers. An owner waits this long for a deletion.
 const CRD_POLL_INTERVAL: Duration = Duration::from_secs(10);
@@ -97,6 +97,14 @@ impl CleanupController {
         result
     }
 
+    /// Only logs a failure, because the claims do not depend on it. The next review tries again.
+    async fn update_flow_control(&self, key: &ObjectKey, uid: &str, cluster: &Client) {
+        let objects = self.webhook_owners(key, uid).flow_control_objects();
+        if let Err(error) = flow_control::replace(cluster, &objects).await {
+            warn!(cluster = %key, error = %error_chain(&error), "failed to update the priority levels of webhooks");
+        }
+    }
+
     fn webhook_owners(&self, key: &ObjectKey, uid: &str) -> WebhookOwners {
         let state = self.cache.read();
         let current = state.snapshot.cluster(key).filter(|cluster| cluster.metadata.uid.as_deref() == Some(uid));
@@ -113,6 +121,10 @@ impl CleanupController {
         let admin = self.providers.admin_access(&self.cache, cluster).await?;
         // This comes first, so that a group's next owner never meets the webhooks of the last one.
         self.remove_ended_webhooks(key, uid, &admin.client).await?;
+        // A logical cluster limits the calls of each group itself.
+        if !self.providers.keeps_prefixes(&self.cache, cluster) {
+            self.update_flow_control(key, uid, &admin.client).await;
+        }
         let crds = owned_crds::list(&admin.client, inputs.are_settled).await?;
         if !inputs.are_settled {
             let apis = prefix_scan::aggregated_apis(&admin.client).await?;

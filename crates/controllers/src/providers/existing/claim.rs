@@ -147,6 +147,9 @@ async fn remove_platform_objects(
     if is_shared(object) || foreign.is_empty() {
         remote::remove_prefix_policy(cluster).await?;
     }
+    if is_shared(object) {
+        remote::flow_control::replace(cluster, &[]).await?;
+    }
     if foreign.iter().all(|object| object["metadata"]["namespace"] != ACCESS_NAMESPACE) {
         delete_own(Api::<Namespace>::all(cluster.clone()), ACCESS_NAMESPACE, context).await?;
     }
