@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 
 use super::webhook_server::{DENIAL, WebhookServer};
 use super::{Fixture, GROUP, OWNED, crd, custom, label, object};
-use crate::existing::{SHARED, apply_example, kubernetes};
+use crate::existing::{SHARED, apply_example, kubernetes_with};
 use crate::garden::Verb::{Apply, Create, Delete, Get, List, Merge};
 use crate::garden::{User, builtin};
-use crate::harness::{Server, TestEnv, embedded_only, eventually, until};
+use crate::harness::{Server, TestEnv, client, embedded_only, eventually, until};
 
 const FLAGS: [&str; 2] = ["--allow-webhook-address", "127.0.0.1/32"];
 const ADMISSION: &str = "admissionregistration.k8s.io";
@@ -28,6 +28,11 @@ const OTHER: &str = "other.example.com";
 /// More writes than a whole logical cluster may have calls, and the calls that one of its groups may have.
 const HELD_WRITES: usize = 40;
 const HELD_CALLS: usize = 8;
+
+/// Gives kube-apiserver fewer seats than the held writes would take.
+const FEW_SEATS: [&str; 3] =
+    ["--enable-priority-and-fairness=true", "--max-requests-inflight=20", "--max-mutating-requests-inflight=10"];
+const OWNERS_LEVEL: &str = "allot-foo-tenant-webhooks";
 
 /// A shared cluster on which `foo-` owns [`GROUP`] and `bar-` owns [`OTHER`], at first without `allNamespaces`.
 struct Tenants {
@@ -87,6 +92,20 @@ async fn wait_for_verdict(user: &User, object: &Value, is_denied: bool) {
         other => Err(format!("{other:?}")),
     })
     .await;
+}
+
+/// Returns the number of requests that wait or execute in the owner's priority level, if kube-apiserver has that level.
+async fn requests_in_owners_level(cluster: &kube::Client) -> Option<usize> {
+    let request = http::Request::get("/debug/api_priority_and_fairness/dump_priority_levels");
+    let table = cluster.request_text(request.body(Vec::new()).expect("a request")).await.expect("the levels");
+    let cells = |line: &str| Vec::from_iter(line.split(',').map(|cell| cell.trim().to_owned()));
+    let header = cells(table.lines().next().expect("a header"));
+    let row = table.lines().map(cells).find(|row| row[0] == OWNERS_LEVEL)?;
+    let count = |column: &str| {
+        let index = header.iter().position(|name| name == column).expect(column);
+        row[index].parse::<usize>().expect("a number")
+    };
+    Some(count("WaitingRequests") + count("ExecutingRequests"))
 }
 
 impl Tenants {
@@ -230,12 +249,17 @@ impl Tenants {
 
     /// Holds the owner's calls open while other groups are written. A call that timed out would fail its write.
     async fn check_held_calls(&self) {
+        let count = || self.server.seen("name").iter().filter(|name| name.starts_with("held")).count();
+        self.check_others_pass(async || count() >= HELD_CALLS).await;
+    }
+
+    /// Starts the owner's writes, and writes other groups once `are_held` is true.
+    async fn check_others_pass(&self, are_held: impl AsyncFn() -> bool) {
         wait_for_verdict(&self.neighbor, &other_thing("bar-a/t"), true).await;
         let widgets = Vec::from_iter((0..HELD_WRITES).map(|index| custom("Widget", &format!("bar-a/held{index}"))));
         let held = join_all(widgets.iter().map(|widget| self.neighbor.send(&Create, widget)));
         let others = async {
-            let count = || self.server.seen("name").iter().filter(|name| name.starts_with("held")).count();
-            until("the calls are held", async || count() >= HELD_CALLS).await;
+            until("the calls are held", async || are_held().await).await;
             self.neighbor.can(Create, &other_thing("bar-a/passes")).await;
             self.neighbor.can(Create, &builtin("ConfigMap", "bar-a/passes")).await;
             self.server.release_held_calls();
@@ -315,16 +339,20 @@ async fn logical_cluster_confines_the_webhooks_of_a_groups_owner() {
 async fn kube_apiserver_confines_the_webhooks_of_a_groups_owner() {
     embedded_only!("the imported cluster is a kube-apiserver in both modes");
     let env = TestEnv::new();
-    let (_server, kubernetes) = tokio::join!(Server::start(&env), kubernetes(&env));
+    let flags = FEW_SEATS.map(str::to_owned).into();
+    let (_server, kubernetes) = tokio::join!(Server::start(&env), kubernetes_with(&env, flags));
+    let cluster = client(&kubernetes.kubeconfig()).await;
     let fixture = Fixture::new(&env, SHARED).await;
     apply_example(&fixture.admin.0, &std::fs::read_to_string(kubernetes.kubeconfig()).expect("a kubeconfig")).await;
     let tenants = Tenants::new(fixture).await;
     tenants.check_rules().await;
     tenants.check_policy_rules().await;
     tenants.check_all_namespaces().await;
-    tenants.check_held_calls().await;
+    until("the owner has a priority level", async || requests_in_owners_level(&cluster).await.is_some()).await;
+    tenants.check_others_pass(async || requests_in_owners_level(&cluster).await == Some(HELD_WRITES)).await;
     tenants.check_namespace_deletion().await;
     tenants.check_endings().await;
+    until("the priority level is gone", async || requests_in_owners_level(&cluster).await.is_none()).await;
 }
 
 #[tokio::test]
