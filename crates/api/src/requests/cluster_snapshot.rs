@@ -1,5 +1,7 @@
 //! ClusterSnapshot: the objects of a cluster at one revision, from which new clusters are copied.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::CustomResource;
 use schemars::JsonSchema;
@@ -83,6 +85,9 @@ pub struct SnapshotContent {
     /// The ID of the stored objects, if it is not the snapshot's UID.
     #[serde(default, rename = "dataID", skip_serializing_if = "Option::is_none")]
     pub data_id: Option<String>,
+    /// The digest of each image that was loaded for the source, by the image's name. Copies run the same images.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub images: BTreeMap<String, String>,
 }
 
 impl ClusterSnapshot {
