@@ -156,11 +156,12 @@ pub struct HostConfigSpec {
     /// Whether Pods can reach public IPv6 addresses. Defaults to true. `allot create host` sets false on a new host.
     #[serde(default, rename = "egressIPv6", skip_serializing_if = "Option::is_none")]
     pub egress_ipv6: Option<bool>,
-    /// If true, all users get clusters even if the host does not enforce NetworkPolicies.
+    /// If true, all users get clusters even if the host does not enforce NetworkPolicies. It has no effect while the host
+    /// serves only its owner.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_unisolated: bool,
-    /// Gives the clusters the freedoms of the machine's owner. It needs a `host.clusterRef` with local nodes, and the
-    /// verb `use-local-nodes` on `nodepools`.
+    /// Gives the clusters the freedoms of the machine's owner. It needs `host.clusterRef`. Setting or widening it needs
+    /// the verb `use-local-nodes` on `nodepools`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<OwnerSettings>,
     /// The image of CoreDNS. Defaults to `registry.k8s.io/coredns/coredns:v1.13.1`.
@@ -201,9 +202,12 @@ impl HostConfigSpec {
         self.cordoned || self.drain.is_some()
     }
 
-    /// Returns whether the spec raises an entry of the quota whose default is zero.
+    /// Returns whether the spec raises an entry of the quota whose default is zero. `owner` raises each such default.
     pub fn has_quota(&self, entry: &str) -> bool {
-        self.quota.get(entry).is_some_and(|amount| amount.to_string().contains(|c| matches!(c, '1'..='9')))
+        match self.quota.get(entry) {
+            Some(amount) => amount.to_string().contains(|c| matches!(c, '1'..='9')),
+            None => self.owner.is_some(),
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use kube::ResourceExt as _;
 use serde::{Deserialize, Serialize};
 
-use super::{HostConfigSpec, INACTIVE, is_within};
+use super::{Freedom, HostConfigSpec, INACTIVE, is_within};
 use crate::requests::Cluster;
 
 /// An object of a virtual cluster that admits outside clients once the host offers what it needs.
@@ -39,7 +39,9 @@ impl InactiveObject {
 
     /// Returns whether a change of a host's spec can publish objects.
     pub fn may_publish(before: &HostConfigSpec, after: &HostConfigSpec) -> bool {
-        (after.ingress.is_some() && after.ingress != before.ingress) || after.quota != before.quota
+        (after.ingress.is_some() && after.ingress != before.ingress)
+            || after.quota != before.quota
+            || after.owner != before.owner
     }
 
     /// Describes the inactive objects of `cluster` that a change of the host `host` would publish. `label` returns the DNS
@@ -82,6 +84,7 @@ impl Need {
         match self {
             Need::IngressClass(name) => ingress.flat_map(|it| &it.classes).any(|it| name.is_empty() || it == name),
             Need::Gateway(names) => ingress.flat_map(|it| &it.gateways).any(|it| names.contains(&it.name)),
+            Need::HostName(_) if spec.allows(Freedom::HostNames) => spec.ingress.is_some(),
             Need::HostName(names) => names.iter().any(|name| domains.iter().any(|domain| is_within(name, domain))),
             Need::Quota(entry) => spec.has_quota(entry),
         }

@@ -97,7 +97,8 @@ string_enums! {
         RequestNotGranted,
         /// Pending: the referenced Cluster does not exist.
         ClusterNotFound,
-        /// Pending: the Cluster has not become ready yet.
+        /// Pending: the Cluster has not become ready yet. Also: the access is for another person, and the Cluster's host
+        /// is still withdrawing its owner's freedoms.
         ClusterNotReady,
         /// Pending: the granted Cluster no longer exists. Recreate the ClusterRequest.
         ClusterLost,
