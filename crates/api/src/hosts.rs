@@ -45,7 +45,7 @@ pub const HAS_VOLUMES: &str = "virtual.allotment.dev/has-volumes";
 pub const URLS: &str = "virtual.allotment.dev/urls";
 /// Annotation on a virtual Cluster: a JSON list of the [`InactiveObject`]s that a change of the host could publish.
 pub const INACTIVE: &str = "virtual.allotment.dev/inactive";
-/// Annotation on an Ingress or an HTTPRoute from a snapshot: the host names that it had there, separated by spaces.
+/// Annotation on an Ingress or a route from a snapshot: the host names that it had there, separated by spaces.
 pub const SOURCE_HOST_NAMES: &str = "virtual.allotment.dev/source-host-names";
 
 /// The host, and what each virtual cluster can use there. Changes apply to existing clusters, but not to running Pods.
@@ -142,7 +142,7 @@ pub struct HostConfigSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 253)))]
     pub storage_classes: Vec<String>,
-    /// How the host publishes Ingresses and HTTPRoutes. By default, it publishes none.
+    /// How the host publishes Ingresses, HTTPRoutes and GRPCRoutes. By default, it publishes none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ingress: Option<IngressSettings>,
     /// The annotations of Ingresses and Services that reach the host, in addition to common harmless ones.
@@ -267,7 +267,7 @@ pub struct SharedService {
     pub request_namespaces: Vec<String>,
 }
 
-/// The publication of Ingresses and HTTPRoutes.
+/// The publication of Ingresses, HTTPRoutes and GRPCRoutes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -275,7 +275,7 @@ pub struct IngressSettings {
     /// The offered IngressClasses. The first is the default. The list can be empty if the host offers Gateways.
     #[schemars(length(max = 64), inner(length(min = 1, max = 253)))]
     pub classes: Vec<String>,
-    /// The Gateways to which HTTPRoutes can attach.
+    /// The Gateways to which HTTPRoutes and GRPCRoutes can attach.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub gateways: Vec<OfferedGateway>,
@@ -302,8 +302,8 @@ pub struct IngressSettings {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(min = 1, max = 64)))]
     pub source_ranges: Vec<String>,
-    /// If true, the path of an Ingress or a route can be a pattern, such as a regular expression. Set it only if the
-    /// controllers treat a path as data, and never let a pattern change the paths of another host name.
+    /// If true, the path of an Ingress can be a regular expression, and ingress-nginx's `use-regex` and `rewrite-target`
+    /// reach the host. The controllers then run tenants' expressions, and a slow one can delay other clusters' requests.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_path_patterns: bool,
     /// If true, Pods can connect to the controllers, and so reach their own cluster's host names. This opens every route

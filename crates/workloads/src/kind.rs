@@ -32,6 +32,7 @@ kinds! {
     EndpointSlice "discovery.k8s.io/v1" "endpointslices" true,
     Endpoints "v1" "endpoints" true,
     Event "v1" "events" true,
+    GRPCRoute "gateway.networking.k8s.io/v1" "grpcroutes" true,
     Gateway "gateway.networking.k8s.io/v1" "gateways" true,
     HTTPRoute "gateway.networking.k8s.io/v1" "httproutes" true,
     HorizontalPodAutoscaler "autoscaling/v2" "horizontalpodautoscalers" true,
@@ -57,6 +58,9 @@ kinds! {
     ServiceCIDR "networking.k8s.io/v1" "servicecidrs" false,
     StatefulSet "apps/v1" "statefulsets" true,
     StorageClass "storage.k8s.io/v1" "storageclasses" false,
+    TCPRoute "gateway.networking.k8s.io/v1alpha2" "tcproutes" true,
+    TLSRoute "gateway.networking.k8s.io/v1" "tlsroutes" true,
+    UDPRoute "gateway.networking.k8s.io/v1alpha2" "udproutes" true,
 }
 
 impl Kind {

@@ -29,6 +29,8 @@ pub enum Need {
     HostName(Vec<String>),
     /// More than zero in this entry of the quota.
     Quota(String),
+    /// Permission for paths that are patterns.
+    PathPatterns,
 }
 
 impl InactiveObject {
@@ -87,6 +89,7 @@ impl Need {
             Need::HostName(_) if spec.allows(Freedom::HostNames) => spec.ingress.is_some(),
             Need::HostName(names) => names.iter().any(|name| domains.iter().any(|domain| is_within(name, domain))),
             Need::Quota(entry) => spec.has_quota(entry),
+            Need::PathPatterns => spec.allows_path_patterns(),
         }
     }
 }

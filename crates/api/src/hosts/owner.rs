@@ -92,6 +92,11 @@ impl HostConfigSpec {
         self.owner.as_ref().is_some_and(|owner| owner.allows(freedom))
     }
 
+    /// Returns whether the path of an Ingress can be a pattern.
+    pub fn allows_path_patterns(&self) -> bool {
+        self.allows(Freedom::HostNames) || self.ingress.as_ref().is_some_and(|ingress| ingress.allow_path_patterns)
+    }
+
     /// Returns whether the host serves only the owner of the platform's machine.
     pub fn serves_only_owner(&self) -> bool {
         self.owner.as_ref().is_some_and(|owner| !owner.serves_tenants)

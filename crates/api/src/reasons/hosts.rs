@@ -39,6 +39,8 @@ string_enums! {
         AddOns,
         /// The host's clusters have exactly the freedoms that `spec.owner` gives them. The condition needs that field.
         Freedoms,
+        /// The platform can attach GRPCRoutes to the host's Gateways. The condition needs a true `Routes`.
+        GrpcRoutes,
     }
 
     /// Values of the label `virtual.allotment.dev/network-policies` on the namespace `kube-system` of a virtual cluster.
