@@ -18,7 +18,8 @@ pub use pool::{
 };
 pub use scheduler::{NestedScheduler, NestedSchedulerSpec};
 pub use source::{
-    ClusterApiSource, InfrastructureRef, LocalSource, MachineSource, ManualSource, Mount, ProviderImage, SourceKind,
+    ClusterApiSource, InfrastructureRef, LocalSource, MachineFirewall, MachineSource, ManualSource, Mount,
+    ProviderImage, SourceKind,
 };
 
 /// Returns the CRDs of this area, in installation order.

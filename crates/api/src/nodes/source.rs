@@ -40,10 +40,29 @@ pub struct LocalSource {
     /// If true, the cluster's node ports answer on the machine's loopback address.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub publish_node_ports: bool,
-    /// If true, nodes and Pods reach the machine's servers, including those on its loopback address, under the name
+    /// If true, nodes and Pods reach the machine's TCP servers, including those on its loopback address, under the name
     /// `host.allot.internal`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reach_machine: bool,
+    /// If set, Pods cannot connect to the machine's own addresses, whatever the NetworkPolicies allow. The platform sets
+    /// it for an owner's host that has withdrawn the freedom `machine`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine_firewall: Option<MachineFirewall>,
+}
+
+/// The connections that Pods can still open to the platform's machine, in addition to those to their API server.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct MachineFirewall {
+    /// TCP ports that stay open at every address.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(range(min = 1, max = 65535)))]
+    pub allowed_ports: Vec<i32>,
+    /// IPv4 CIDRs in which every port stays open.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256), inner(length(min = 1, max = 64)))]
+    pub allowed_ranges: Vec<String>,
 }
 
 /// A directory of the platform's machine that `hostPath` volumes can use.

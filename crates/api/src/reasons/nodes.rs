@@ -87,6 +87,8 @@ string_enums! {
         NoCgroups,
         /// The platform does not run as root.
         Rootless,
+        /// An Event on a Service: a node port does not answer on the loopback address of the platform's machine.
+        NodePortUnreachable,
         /// A Cluster API template, or its infrastructure provider, is missing.
         TemplateMissing,
         /// The cluster's network differs from the `spec.clusterNetwork` of its Cluster API Cluster.
