@@ -39,7 +39,7 @@ struct Coverage {
     reason: Option<&'static str>,
 }
 
-const COVERAGE: [Coverage; 12] = [
+const COVERAGE: [Coverage; 13] = [
     Coverage::in_tour(list::KUBERNETES, Source::Go(&go::NODE_COMPONENTS)),
     Coverage::in_tour(list::ETCD, Source::Go(&go::ETCD)),
     Coverage::in_tour(list::CONTAINERD, Source::Go(&go::CONTAINERD))
@@ -59,6 +59,8 @@ const COVERAGE: [Coverage; 12] = [
         .because("The tests can download no later version as a Go module."),
     Coverage::in_tour(list::LOCAL_PATH_PROVISIONER.pin, Source::Go(&go::LOCAL_PATH_PROVISIONER)),
     Coverage::in_tour(list::TRAEFIK.pin, Source::Conda(node::TRAEFIK)),
+    Coverage::new(list::DISTRIBUTION.pin, Source::Debian, "tilt_deploys_through_the_registry")
+        .because("The tests already serve their images with Debian's package, so it stands in."),
 ];
 
 /// Prints the version of a pin, or the name of its image.

@@ -20,6 +20,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::controller::{Cluster, Pass, cannot};
+use super::registry::RegistryState;
 use super::rest::Rest;
 use crate::contract::records;
 use crate::releases;
@@ -48,10 +49,11 @@ impl Pass<'_> {
     }
 
     async fn converge_add_ons(&mut self, cluster: &Cluster, pools: &[&NodePool]) -> Result<ClusterReport, NodeProblem> {
-        let add_ons = self.render_add_ons(cluster, pools).await?;
+        let registry = self.publish_registry(cluster, pools).await?;
+        let add_ons = self.render_add_ons(cluster, pools, &registry).await?;
         if !self.awaits_dns(&cluster.client, &add_ons).await? {
             self.apply_add_ons(cluster, &add_ons).await?;
-            return Ok(self.check_add_ons(cluster, &add_ons).await);
+            return Ok(self.check_add_ons(cluster, &add_ons, &registry).await);
         }
         self.apply_add_ons(cluster, &add_ons.required()).await?;
         self.hurry();
@@ -82,7 +84,12 @@ impl Pass<'_> {
         Ok(true)
     }
 
-    async fn render_add_ons(&self, cluster: &Cluster, pools: &[&NodePool]) -> Result<AddOns, NodeProblem> {
+    async fn render_add_ons(
+        &self,
+        cluster: &Cluster,
+        pools: &[&NodePool],
+        registry: &RegistryState,
+    ) -> Result<AddOns, NodeProblem> {
         if pools.is_empty() {
             return Err(unavailable("the control plane has no valid pool".to_owned()));
         }
@@ -100,6 +107,7 @@ impl Pass<'_> {
             trust_digest: &STANDARD.encode(&trust[..12]),
             nodes: &cluster.nodes,
             serves_metrics: metrics.as_ref().is_some_and(is_available),
+            serves_registry: matches!(registry, RegistryState::Serving),
         }))
     }
 
@@ -115,11 +123,15 @@ impl Pass<'_> {
         Ok(())
     }
 
-    async fn check_add_ons(&mut self, cluster: &Cluster, add_ons: &AddOns) -> ClusterReport {
+    async fn check_add_ons(&mut self, cluster: &Cluster, add_ons: &AddOns, registry: &RegistryState) -> ClusterReport {
         let mut report = ClusterReport::from(Ok(()));
         let mut optional = Ok(());
         for workload in add_ons.workloads() {
-            let result = self.check(cluster, workload).await;
+            let mut result = self.check(cluster, workload).await;
+            if workload == AddOnWorkload::REGISTRY {
+                result = self.check_registry(registry, result);
+                report.further.push((NodeCondition::RegistryReady, result.clone().map(|()| "the registry serves")));
+            }
             if let Err(NodeProblem { reason: NodeReason::AddOnUnavailable, message }) = &result {
                 report.awaited.get_or_insert_with(|| message.clone());
             }
@@ -211,7 +223,7 @@ impl Pass<'_> {
     }
 }
 
-async fn read(
+pub(super) async fn read(
     client: &Client,
     AddOnWorkload { resource, name, .. }: AddOnWorkload,
 ) -> Result<Option<Value>, NodeProblem> {
@@ -261,10 +273,10 @@ async fn list_pods(client: &Client, selector: &str) -> Vec<Value> {
     Rest::new(client, PODS).list(ListParams::default().labels(selector)).await.unwrap_or_default()
 }
 
-fn is_available(deployment: &Value) -> bool {
+pub(super) fn is_available(deployment: &Value) -> bool {
     deployment.int("status.availableReplicas") > Some(0)
 }
 
-fn unavailable(message: String) -> NodeProblem {
+pub(super) fn unavailable(message: String) -> NodeProblem {
     NodeProblem::new(NodeReason::AddOnUnavailable, message)
 }

@@ -46,6 +46,15 @@ pub trait LocalMachines: Debug + Send + Sync + 'static {
     /// Replaces the loopback addresses that lead to the ingress controller.
     async fn publish_aliases(&self, plane: &ControlPlane, aliases: Option<&IngressAliases>) -> Result<(), NodeProblem>;
 
+    /// Serves the add-on `registry` at this port of 127.0.0.1, on the platform's machine and on each node, or at none.
+    /// A later call has the result for a new port.
+    async fn publish_registry(
+        &self,
+        plane: &ControlPlane,
+        network: &NodeNetwork,
+        port: Option<u16>,
+    ) -> Result<Listening, NodeProblem>;
+
     /// Returns whether an HTTP server responds at a published port of 127.0.0.1.
     async fn responds(&self, port: u16) -> bool;
 

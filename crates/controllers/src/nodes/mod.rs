@@ -10,6 +10,7 @@ mod health;
 mod load_balancers;
 mod machines;
 mod pools;
+mod registry;
 mod rest;
 mod rollout;
 mod templates;

@@ -9,8 +9,10 @@ use allotment_machinery::version::Version;
 use allotment_machinery::yaml;
 use serde_json::{Value, json};
 
-use super::images::{INGRESS, LOAD_BALANCERS, METRICS, NETWORK_POLICIES, OPTIONAL_ADD_ONS, VOLUME_HELPER, VOLUMES};
-use super::{Node, NodeNetwork, PoolSummary, images, pins};
+use super::images::{
+    INGRESS, LOAD_BALANCERS, METRICS, NETWORK_POLICIES, OPTIONAL_ADD_ONS, REGISTRY, VOLUME_HELPER, VOLUMES,
+};
+use super::{Node, NodeNetwork, PoolSummary, images, pins, registry};
 use crate::releases::{ClusterProfile, Payload};
 
 macro_rules! embed {
@@ -39,6 +41,8 @@ pub struct AddOnInput<'a> {
     pub nodes: &'a [Node],
     /// Whether metrics-server has a ready Pod.
     pub serves_metrics: bool,
+    /// Whether the add-on `registry` runs, and has its port.
+    pub serves_registry: bool,
 }
 
 /// The workload of an add-on, in `kube-system`.
@@ -49,7 +53,7 @@ pub struct AddOnWorkload {
     pub name: &'static str,
 }
 
-const WORKLOADS: [AddOnWorkload; 7] = [
+const WORKLOADS: [AddOnWorkload; 8] = [
     AddOnWorkload::PROXY,
     AddOnWorkload::DNS,
     AddOnWorkload::AGENT,
@@ -57,6 +61,7 @@ const WORKLOADS: [AddOnWorkload; 7] = [
     AddOnWorkload { add_on: VOLUMES, resource: "deployments", name: "allot-volumes" },
     AddOnWorkload { add_on: INGRESS, resource: "deployments", name: "allot-ingress" },
     AddOnWorkload::METRICS,
+    AddOnWorkload::REGISTRY,
 ];
 
 impl AddOnWorkload {
@@ -67,6 +72,7 @@ impl AddOnWorkload {
     pub const ON_EVERY_NODE: [Self; 2] = [Self::PROXY, Self::AGENT];
     pub const DNS: Self = AddOnWorkload { add_on: "coredns", resource: "deployments", name: "coredns" };
     pub const METRICS: Self = AddOnWorkload { add_on: METRICS, resource: "deployments", name: "allot-metrics" };
+    pub const REGISTRY: Self = AddOnWorkload { add_on: REGISTRY, resource: "deployments", name: "allot-registry" };
 
     /// Returns whether Pods run without the add-on.
     pub fn is_optional(&self) -> bool {
@@ -97,9 +103,15 @@ impl AddOns {
             (embed!("ingress"), is_enabled(INGRESS), Some(pins::TRAEFIK.reference(registry))),
             (embed!("metrics"), has_metrics, Some(pins::METRICS_SERVER.reference(registry))),
             (embed!("metrics-api"), has_metrics && input.serves_metrics, None),
+            (embed!("registry"), is_enabled(REGISTRY), Some(pins::DISTRIBUTION.reference(registry))),
+            (embed!("registry-hosting"), is_enabled(REGISTRY) && input.serves_registry, None),
             ((LOAD_BALANCERS, ""), is_enabled(LOAD_BALANCERS), None),
         ];
         let mut variables = variables(input);
+        // The registry belongs to the pool that has the settings.
+        if let Some(pool) = pools.iter().find(|pool| pool.spec.template.add_ons.is_some()) {
+            variables.extend(registry_variables(pool));
+        }
         let mut files = BTreeMap::new();
         let helper = settings.images.get(VOLUME_HELPER).cloned().unwrap_or_else(|| pins::BUSYBOX.reference(registry));
         variables.insert("HELPER_IMAGE", json!(helper).to_string());
@@ -183,6 +195,17 @@ fn variables(input: &AddOnInput<'_>) -> BTreeMap<&'static str, String> {
         ("MAX_UNAVAILABLE", max_unavailable(input).to_string()),
         ("POOLS", pools.iter().filter_map(summary).collect::<Value>().to_string()),
         ("TOLERATIONS", tolerations(input).to_string()),
+    ])
+}
+
+fn registry_variables(pool: &NodePool) -> BTreeMap<&'static str, String> {
+    let tolerations = pool.spec.template.taints.iter().map(|taint| json!({"key": taint.key, "operator": "Exists"}));
+    BTreeMap::from([
+        ("REGISTRY_DIRECTORY", registry::DIRECTORY.to_owned()),
+        ("REGISTRY_SOCKET", registry::SOCKET.to_owned()),
+        ("REGISTRY_NODE", json!(registry::node_of(pool)).to_string()),
+        ("REGISTRY_TOLERATIONS", tolerations.collect::<Value>().to_string()),
+        ("REGISTRY_HOSTING", json!(registry::hosting(registry::port_of(pool))).to_string()),
     ])
 }
 

@@ -11,8 +11,10 @@ pub const METRICS: &str = "metrics";
 pub const INGRESS: &str = "ingress";
 /// The platform itself serves these, so this add-on has no image.
 pub const LOAD_BALANCERS: &str = "load-balancers";
+/// The only optional add-on that a new pool does not get by default.
+pub const REGISTRY: &str = "registry";
 /// The add-ons that local nodes get on request.
-pub const OPTIONAL_ADD_ONS: [&str; 5] = [VOLUMES, NETWORK_POLICIES, METRICS, INGRESS, LOAD_BALANCERS];
+pub const OPTIONAL_ADD_ONS: [&str; 6] = [VOLUMES, NETWORK_POLICIES, METRICS, INGRESS, LOAD_BALANCERS, REGISTRY];
 /// The key in `spec.addOns.images` for the Pods that create and delete the directories of volumes.
 pub const VOLUME_HELPER: &str = "volume-helper";
 

@@ -17,6 +17,7 @@ mod pod_failure;
 mod pool;
 mod pool_status;
 mod problem;
+pub mod registry;
 pub mod rollout;
 mod start;
 pub mod templates;

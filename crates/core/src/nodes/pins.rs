@@ -76,11 +76,17 @@ pub const TRAEFIK: PinnedImage = PinnedImage {
     repository: "library/traefik",
     tag_prefix: "v",
 };
+pub const DISTRIBUTION: PinnedImage = PinnedImage {
+    pin: Pin { name: "distribution", version: "3.1.1" },
+    registry: DOCKER_HUB,
+    repository: "library/registry",
+    tag_prefix: "",
+};
 
 /// The pins that the set-up only downloads. It also downloads [`COREDNS`], to build that image.
 pub const PROGRAMS: [Pin; 5] = [KUBERNETES, ETCD, CONTAINERD, RUNC, CNI_PLUGINS];
-pub const IMAGES: [PinnedImage; 7] =
-    [COREDNS, KONNECTIVITY, METRICS_SERVER, BUSYBOX, KUBE_ROUTER, LOCAL_PATH_PROVISIONER, TRAEFIK];
+pub const IMAGES: [PinnedImage; 8] =
+    [COREDNS, KONNECTIVITY, METRICS_SERVER, BUSYBOX, KUBE_ROUTER, LOCAL_PATH_PROVISIONER, TRAEFIK, DISTRIBUTION];
 
 impl PinnedImage {
     /// Returns the image's name with its tag. `kubernetes_registry` is [`DEFAULT_REGISTRY`] or its mirror.

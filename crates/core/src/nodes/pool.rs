@@ -93,6 +93,8 @@ fn check_pool(pool: &NodePool, older: &[&NodePool], network: &NodeNetwork) -> Re
         && !older.is_empty()
     {
         "spec.network.ingressPort: the cluster has another port; set it in only one pool".to_owned()
+    } else if own.registry_port.is_some() && older.iter().any(|other| other.spec.template.add_ons.is_some()) {
+        "spec.network.registryPort: an older pool has spec.addOns; set the port there".to_owned()
     } else if template.add_ons.as_ref().zip(add_ons).is_some_and(|(own, other)| own != other) {
         "spec.addOns: an older pool has other settings; set them in only one pool".to_owned()
     } else {

@@ -271,6 +271,9 @@ fn validate_network(at: &Path, network: &PoolNetwork, is_local: bool) -> Vec<Fie
     if !is_local && network.ingress_port.is_some() {
         errors.push(FieldError::forbidden(&at.child("ingressPort"), "only local nodes have one; remove this field"));
     }
+    if !is_local && network.registry_port.is_some() {
+        errors.push(FieldError::forbidden(&at.child("registryPort"), "only local nodes have one; remove this field"));
+    }
     if is_local && network.tunnel == Some(true) {
         let detail = "the API server reaches local nodes directly; remove this field";
         errors.push(FieldError::forbidden(&at.child("tunnel"), detail));

@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 use super::Health;
 use super::nested::WORKERLESS_TRAIT;
 use crate::metadata::annotation;
-use crate::nodes::images::{INGRESS, OPTIONAL_ADD_ONS};
+use crate::nodes::images::{INGRESS, OPTIONAL_ADD_ONS, REGISTRY};
 use crate::nodes::validation::is_local;
-use crate::nodes::{NodeNetwork, NodeProblem};
+use crate::nodes::{NodeNetwork, NodeProblem, registry};
 use crate::requests::{LOCAL_NODES_DENIAL, has_trait, is_provisioned, requested_nodes};
 
 /// The key of the [`NodesSummary`] in a Cluster's `status.providerStatus`.
@@ -53,6 +53,10 @@ pub struct NodesSummary {
     pub pull_failure: Option<String>,
     /// The port of the platform's machine at which the add-on `ingress` serves HTTP.
     pub ingress_port: Option<u16>,
+    /// The port of `localhost` at which the add-on `registry` serves now.
+    pub registry_port: Option<u16>,
+    /// Why that add-on is turned on, but will not serve without help.
+    pub registry_failure: Option<String>,
     /// The oldest kubelet version, if the platform upgrades the nodes after the control plane.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
@@ -84,12 +88,18 @@ impl NodesSummary {
             status.conditions.iter().find(|it| it.type_ == NodeCondition::Started.as_str() && it.status == "False");
         let is_starting = |condition: &&Condition| condition.reason == NodeReason::Starting.as_str();
         let failed_pull = status.conditions.iter().find(|it| it.reason == NodeReason::ImagePullFailed.as_str());
+        let registry_ready = status.conditions.iter().find(|it| it.type_ == NodeCondition::RegistryReady.as_str());
+        let registry_failure =
+            registry_ready.filter(|it| it.status == "False" && it.reason != NodeReason::AddOnUnavailable.as_str());
+        let serves_registry = registry::is_enabled(pool) && registry_ready.is_some_and(|it| it.status == "True");
         NodesSummary {
             is_local: is_local(template),
             starting: unfinished.filter(is_starting).map(|it| it.message.clone()),
             start_failure: unfinished.filter(|it| !is_starting(it)).map(|it| it.message.clone()),
             pull_failure: failed_pull.map(|it| it.message.clone()),
             ingress_port: None,
+            registry_port: serves_registry.then(|| registry::port_of(pool)),
+            registry_failure: registry_failure.map(|it| it.message.clone()),
             requested: requested_nodes(&pool.metadata),
             ready_replicas: status.ready_replicas,
             problem: problem_of(NodeCondition::Ready).or_else(|| is_shrinking.then(shrinking)),
@@ -189,7 +199,9 @@ pub fn new_pool(
     (spec.control_plane, spec.template) = (metadata.name.clone().unwrap_or_default(), template.clone());
     if runs_pods_unaided(template) && template.add_ons.as_ref().is_none_or(|it| it.enabled.is_empty()) {
         let add_ons = spec.template.add_ons.get_or_insert_default();
-        let wanted = OPTIONAL_ADD_ONS.into_iter().filter(|name| !add_ons.disabled.iter().any(|it| it == name));
+        // The registry takes a fixed port of the machine, so a cluster gets it only on request.
+        let defaults = OPTIONAL_ADD_ONS.into_iter().filter(|name| *name != REGISTRY);
+        let wanted = defaults.filter(|name| !add_ons.disabled.iter().any(|it| it == name));
         add_ons.enabled = wanted.map(str::to_owned).collect();
     }
     let mut pool = NodePool::new("", spec);

@@ -30,6 +30,10 @@ pub(super) const PUBLISHED: &str = "published.json";
 pub(super) const ALIASES: &str = "aliases.json";
 /// The gateway's results for [`PUBLISHED`].
 pub(super) const LISTENING: &str = "listening.json";
+/// The gateway also follows this file, which holds the optional port of the add-on `registry`.
+pub(super) const REGISTRY_PORT: &str = "registry-port.json";
+/// The gateway's result for [`REGISTRY_PORT`].
+pub(super) const REGISTRY_LISTENING: &str = "registry-listening.json";
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// No Ingress can be meant by this name, so the ingress controller responds by itself.
 const PROBE_REQUEST: &[u8] = b"HEAD / HTTP/1.0\r\nHost: allot-probe.invalid\r\n\r\n";
@@ -66,7 +70,9 @@ pub(super) async fn ensure(cluster: &Path, router: &Router, network: &NodeNetwor
         running.stop().await;
     }
     layout::save(&cluster.join(SETTINGS), &settings)?;
-    [LISTENING, "gateway.log"].into_iter().try_for_each(|file| layout::delete(&cluster.join(file)))?;
+    [LISTENING, REGISTRY_LISTENING, "gateway.log"]
+        .into_iter()
+        .try_for_each(|file| layout::delete(&cluster.join(file)))?;
     let mut command = Child::command("env");
     command.args(router.as_root()).arg(executable).arg("local-gateway");
     command.envs(host::environment(&[])).env("TOKIO_WORKER_THREADS", "1");

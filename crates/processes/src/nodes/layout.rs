@@ -5,6 +5,7 @@
 //! - `router.pid`, `pasta.pid` and `gateway.pid`, with their logs: the processes of the network.
 //! - `resolvers`: the host's name servers when pasta started. `pasta.failed` has the reason why it keeps exiting.
 //! - `gateway.json`, `gateway.sock`, `published.json` and `listening.json`: the interface of the gateway.
+//! - `registry-port.json` and `registry-listening.json`: the gateway's interface for the add-on `registry`.
 //! - `images/`: the archives that every machine imports, in the order of their names.
 //! - `machines/<name>/`: the server's record `machine.json`, the machine's input `boot.json`, its PID file and log, the
 //!   list `cgroups.json`, and its root directory `root/`.

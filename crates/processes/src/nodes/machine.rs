@@ -72,6 +72,12 @@ impl MachineDir {
         Ok(Child::adopt(&self.0, PROCESS)?.is_some())
     }
 
+    /// Returns the path of a running machine's network namespace.
+    pub(super) fn network_namespace(&self) -> Option<String> {
+        let pid = Child::adopt(&self.0, PROCESS).ok()??.pid()?;
+        Some(format!("/proc/{pid}/ns/net"))
+    }
+
     pub(super) fn observe(&self, record: Record) -> Machine {
         let name = self.name();
         let root = self.root();

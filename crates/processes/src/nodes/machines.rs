@@ -218,6 +218,24 @@ impl NamespaceMachines {
         gateway::publish(&cluster, ranges, forwards)
     }
 
+    async fn publish_registry_port(
+        &self,
+        plane: &ControlPlane,
+        network: &NodeNetwork,
+        port: Option<u16>,
+    ) -> Result<Listening> {
+        let cluster = self.lock(plane).await?;
+        let Some(ranges) = layout::load::<Ranges>(&cluster.join(RANGES))? else { return Ok(Listening::new()) };
+        layout::save(&cluster.join(gateway::REGISTRY_PORT), &port)?;
+        if port.is_none() {
+            return Ok(Listening::new());
+        }
+        // Without a router, no gateway runs, and its last result is outdated.
+        let Some(router) = Router::adopt(&cluster, ranges)? else { return Ok(Listening::new()) };
+        gateway::ensure(&cluster, &router, network, self.executable()?).await?;
+        Ok(layout::load(&cluster.join(gateway::REGISTRY_LISTENING))?.unwrap_or_default())
+    }
+
     fn executable(&self) -> Result<&Path> {
         self.executable.as_deref().context("cannot find the path of this executable")
     }
@@ -304,6 +322,15 @@ impl LocalMachines for NamespaceMachines {
     async fn publish_aliases(&self, plane: &ControlPlane, aliases: Option<&IngressAliases>) -> Result<(), NodeProblem> {
         let cluster = self.lock(plane).await.map_err(problem)?;
         layout::save(&cluster.join(gateway::ALIASES), &aliases).map_err(problem)
+    }
+
+    async fn publish_registry(
+        &self,
+        plane: &ControlPlane,
+        network: &NodeNetwork,
+        port: Option<u16>,
+    ) -> Result<Listening, NodeProblem> {
+        self.publish_registry_port(plane, network, port).await.map_err(problem)
     }
 
     async fn responds(&self, port: u16) -> bool {

@@ -30,6 +30,7 @@ fn render_for(network: &NodeNetwork, version: &str, spec: Value, nodes: &[Node])
         trust_digest: "1",
         nodes,
         serves_metrics: version.minor > 35,
+        serves_registry: version.minor > 35,
     };
     let manifests = AddOns::render(&input).payload().unwrap().select(&Selector::default()).unwrap().manifests;
     manifests
@@ -76,10 +77,28 @@ fn local_nodes_get_the_optional_add_ons_that_they_ask_for_and_can_run() {
     let (all, limitless) =
         (json!({"enabled": OPTIONAL_ADD_ONS}), Some(Rootless { platform_port: 1, has_cgroups: false }));
     assert_eq!(names(None, "1.36.3", json!({})), "");
-    assert_eq!(names(None, "1.36.3", all.clone()), "v1beta1.metrics.k8s.io network-policies ingress metrics volumes");
-    assert_eq!(names(None, "1.35.4", all.clone()), "network-policies ingress metrics volumes", "not ready yet");
-    assert_eq!(names(limitless, "1.36.3", all), "network-policies ingress volumes");
+    let ready = "v1beta1.metrics.k8s.io network-policies ingress metrics registry volumes";
+    assert_eq!(names(None, "1.36.3", all.clone()), ready);
+    assert_eq!(
+        names(None, "1.35.4", all.clone()),
+        "network-policies ingress metrics registry volumes",
+        "not ready yet"
+    );
+    assert_eq!(names(limitless, "1.36.3", all), "network-policies ingress registry volumes");
     assert_eq!(names(None, "1.36.3", json!({"enabled": ["metrics", "volumes"], "disabled": ["metrics"]})), "volumes");
+}
+
+#[test]
+fn registry_stays_on_one_node_and_is_announced_only_while_it_serves() {
+    let local = NodeNetwork { is_local: true, tunnel: None, ..network() };
+    let spec = json!({"addOns": {"enabled": ["registry"]}, "network": {"registryPort": 5002}});
+    let announcement = "ConfigMap local-registry-hosting";
+    assert!(!render(&local, "1.35.4", spec.clone()).contains_key(announcement), "not ready yet");
+    assert!(!render(&local, "1.36.3", json!({})).contains_key(announcement));
+
+    let all = render(&local, "1.36.3", spec);
+    assert_eq!(all[announcement]["data"]["localRegistryHosting.v1"], "host: \"localhost:5002\"\n");
+    assert!(pod(&all["Deployment allot-registry"])["affinity"].to_string().contains(r#"["a-1"]"#));
 }
 
 #[test]

@@ -38,9 +38,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_PENDING_CONNECTIONS: u32 = 1024;
 const MAX_HEADER_BYTES: u64 = 8192;
 
-/// Creates sockets in the router.
+/// Creates sockets in a network namespace, such as the router's.
 #[derive(Clone)]
-struct Sockets(mpsc::Sender<oneshot::Sender<io::Result<TcpSocket>>>);
+pub(super) struct Sockets(mpsc::Sender<oneshot::Sender<io::Result<TcpSocket>>>);
 
 /// Runs the gateway of the working directory until a signal ends this process.
 ///
@@ -59,11 +59,12 @@ pub async fn run_gateway() -> Result<()> {
         directory::if_exists(std::fs::remove_file(GATEWAY_SOCKET))?;
         tasks.spawn(serve_api_server(UnixListener::bind(GATEWAY_SOCKET)?, sockets.clone(), Arc::new(settings)));
     }
+    tasks.spawn(super::registry::follow_port());
     follow_published(&sockets).await
 }
 
 impl Sockets {
-    fn open(namespace: &str) -> Result<Self> {
+    pub(super) fn open(namespace: &str) -> Result<Self> {
         let namespace = File::open(namespace).context("cannot open the router's network namespace")?;
         let (sender, requests) = mpsc::channel::<oneshot::Sender<_>>();
         std::thread::Builder::new().spawn(move || {
@@ -76,7 +77,7 @@ impl Sockets {
         Ok(Sockets(sender))
     }
 
-    async fn create(&self) -> io::Result<TcpSocket> {
+    pub(super) async fn create(&self) -> io::Result<TcpSocket> {
         let (reply, socket) = oneshot::channel();
         self.0.send(reply).map_err(|_| io::ErrorKind::BrokenPipe)?;
         socket.await.map_err(|_| io::ErrorKind::BrokenPipe)?

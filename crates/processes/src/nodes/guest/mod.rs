@@ -6,6 +6,7 @@ mod cgroup;
 mod containerd;
 mod gateway;
 mod mounts;
+mod registry;
 mod root;
 mod service;
 
