@@ -141,6 +141,7 @@ impl Connection {
             searches: Vec::new(),
             overhead: Default::default(),
             shared_services: Vec::new(),
+            registry_port: None,
         }
     }
 }

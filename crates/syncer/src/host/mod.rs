@@ -6,6 +6,7 @@ mod credentials;
 mod features;
 mod listener;
 mod probe;
+mod registry;
 mod shared_services;
 mod startup;
 mod status;
@@ -368,7 +369,7 @@ impl Hosts {
 
     /// Returns the state of the nodes of a host that is a Cluster of this platform.
     fn nodes_of(&self, config: &HostConfig) -> Option<NodesSummary> {
-        NodesSummary::of(&*self.cluster_of(config)?)
+        Some(registry::with_port_warning(&config.spec, NodesSummary::of(&*self.cluster_of(config)?)?))
     }
 
     /// Follows the add-on that enforces NetworkPolicies, and returns why the last probe says nothing about isolation.
@@ -533,6 +534,7 @@ impl Reconcile for Hosts {
                     optional_kinds: optional_kinds(&connection.settings),
                 };
                 let nodes = self.nodes_of(&config);
+                let registry_port = registry::announced_port(&config.spec, nodes.as_ref());
                 let plugin_problem = nodes.as_ref().and_then(|nodes| self.follow_plugin(&key.name, nodes));
                 // Until the add-ons run, the probe would find faults that the host does not have.
                 if observed.best_node == Some(NodeState::Schedulable) && start_progress.is_none() {
@@ -551,6 +553,7 @@ impl Reconcile for Hosts {
                 inputs.wiring.searches.clone_from(&status.searches);
                 inputs.wiring.overhead.clone_from(&status.overhead);
                 inputs.wiring.shared_services = shared_services;
+                inputs.wiring.registry_port = registry_port;
                 self.ensure_syncer(&key.name, connection.clone(), inputs);
                 status.set_kept_volumes(&self.syncer(&key.name).map(|it| it.kept_volumes()).unwrap_or_default());
             }

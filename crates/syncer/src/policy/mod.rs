@@ -6,6 +6,7 @@ pub(crate) mod network_policy;
 mod objects;
 mod pod;
 pub(crate) mod protection;
+pub(crate) mod registry;
 #[cfg(test)]
 mod tests;
 

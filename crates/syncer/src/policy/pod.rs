@@ -107,6 +107,7 @@ impl Policy<'_> {
     fn check_container(&self, container: Container<'_>, path: &Path, findings: &mut Findings) {
         findings.allow_only(container.0, path, &[CONTAINER_FIELDS], |_| UNSUPPORTED);
         check_name(container.name(), path, findings);
+        self.check_registry(container, path, findings);
         check_security_context(container.0, path, findings);
         self.check_resources(container.0, path, findings);
     }

@@ -19,6 +19,7 @@ const GROUPS: &[fn(&mut Cases)] = &[
     volumes,
     extended_resources_need_a_quota,
     no_pod_runs_beside_the_platforms_identities,
+    tenants_cannot_name_the_images_of_the_owners_registry,
     templates,
     services,
     claims,
@@ -175,6 +176,29 @@ fn no_pod_runs_beside_the_platforms_identities(cases: &mut Cases) {
     pod.set("metadata.namespace", "allot-access");
     let findings = cases.check_object("", None, Kind::Pod, &pod, &["metadata.namespace"]);
     assert!(findings.message().unwrap().starts_with("metadata.namespace: Forbidden: no Pod can run in allot-access"));
+}
+
+fn tenants_cannot_name_the_images_of_the_owners_registry(cases: &mut Cases) {
+    let pod = |list: &str, image: &str| format!("spec: {{{list}: [{{name: a, image: '{image}'}}]}}");
+    let withdrawn = "owner: {servesTenants: true}";
+    for image in [
+        "localhost:5001/web:1",
+        "LOCALHOST:05001/web",
+        "127.0.0.1:5001/team/web@sha256:0123",
+        "[::1]:5001/web",
+        "[::ffff:7f00:1]:5001/web",
+        "sha256:a",
+    ] {
+        for list in ["containers", "initContainers", "ephemeralContainers"] {
+            cases.check_with(withdrawn, Kind::Pod, &pod(list, image), &[&format!("spec.{list}[0].image")]);
+        }
+        for host in ["", "owner: {}", "owner: {servesTenants: true, keep: [registry]}"] {
+            cases.check_with(host, Kind::Pod, &pod("containers", image), &[]);
+        }
+    }
+    for image in ["localhost/busybox:allot", "localhost:5001", "registry.example:5001/web", "web@sha256:0123"] {
+        cases.check_with(withdrawn, Kind::Pod, &pod("containers", image), &[]);
+    }
 }
 
 fn templates(cases: &mut Cases) {

@@ -23,6 +23,7 @@ mod network_policies;
 mod objects;
 mod pods;
 mod protection;
+mod registry;
 mod rejections;
 mod results;
 mod shared_services;
@@ -314,6 +315,7 @@ impl Syncer {
             Work::Drains => return Box::pin(scope.sync_drains()).await,
             Work::NetworkPolicies => Box::pin(scope.sync_network_policies()).await,
             Work::SharedServices => return Box::pin(scope.sync_shared_services()).await,
+            Work::Announcement => return Box::pin(scope.sync_announcement()).await,
             Work::Nodes => Box::pin(scope.sync_nodes()).await,
             Work::Classes => Box::pin(scope.sync_classes()).await,
             Work::Object(source) => match source.kind {

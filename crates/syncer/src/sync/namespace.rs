@@ -30,6 +30,7 @@ impl Scope<'_> {
             .iter()
             .for_each(|work| self.enqueue(work));
         self.enqueue(&Work::SharedServices);
+        self.enqueue(&Work::Announcement);
         self.follow_request();
         self.schedule_traffic_report();
         let has_namespace = self.namespace().is_some();

@@ -3,6 +3,7 @@
 mod events;
 mod host_policies;
 mod network_policies;
+mod registry;
 mod restores;
 
 mod published;

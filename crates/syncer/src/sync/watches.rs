@@ -28,6 +28,7 @@ use crate::names::{HOST, PLATFORM, Source};
 use crate::replica::is_virtual;
 use crate::settings::{Settings, quantity};
 use crate::translate::environment::SERVICE_VARIABLES;
+use crate::translate::registry::announcement_source;
 use crate::translate::{dns, entries, mirror};
 use crate::views::Service;
 
@@ -246,6 +247,7 @@ impl Syncer {
     async fn follow_store(&self) -> Result<std::convert::Infallible, StoreError> {
         let store = &self.leader.replica.sources.0;
         let mut watch = store.watch(WatchScope::All, store.revision().await?).await?;
+        let announcement = announcement_source();
         self.enqueue_all(&Work::Resync);
         loop {
             let event = watch.next().await?;
@@ -272,6 +274,9 @@ impl Syncer {
             }
             if self.concerns_shared_service(&source) {
                 self.enqueue(&state, &Work::SharedServices);
+            }
+            if source == announcement {
+                self.enqueue(&state, &Work::Announcement);
             }
             if kind == Kind::EndpointSlice && state.memory().has_manual_endpoints {
                 self.enqueue(&state, &Work::Endpoints);

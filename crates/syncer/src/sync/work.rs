@@ -35,6 +35,8 @@ pub(super) enum Work {
     NetworkPolicies,
     /// The Services that the host shares with the cluster.
     SharedServices,
+    /// The ConfigMap that announces the owner's registry.
+    Announcement,
     Nodes,
     /// The StorageClasses and IngressClasses.
     Classes,
@@ -58,6 +60,7 @@ const NAMED: &[(&str, Work)] = &[
     ("drains", Work::Drains),
     ("network-policies", Work::NetworkPolicies),
     ("shared-services", Work::SharedServices),
+    ("announcement", Work::Announcement),
     ("nodes", Work::Nodes),
     ("classes", Work::Classes),
 ];

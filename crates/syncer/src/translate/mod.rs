@@ -10,6 +10,7 @@ pub(crate) mod namespace;
 pub(crate) mod network_policy;
 pub(crate) mod objects;
 pub(crate) mod pod;
+pub(crate) mod registry;
 pub(crate) mod reset;
 pub(crate) mod room;
 pub(crate) mod scheduling;

@@ -36,6 +36,8 @@ pub(crate) struct Wiring {
     pub(crate) searches: Vec<String>,
     pub(crate) overhead: Overhead,
     pub(crate) shared_services: Vec<SharedBackend>,
+    /// The port of `localhost` at which the owner's registry serves the clusters now.
+    pub(crate) registry_port: Option<u16>,
 }
 
 /// Returns the objects that give the platform a namespace in which it can create Pods.

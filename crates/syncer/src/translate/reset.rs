@@ -9,6 +9,7 @@ use allotment_workloads::Kind;
 
 use super::dns;
 use super::mirror::is_host_class;
+use super::registry::is_announcement;
 use super::stop::has_final_phase;
 use super::traffic::host_names;
 use super::{room, volume_history};
@@ -23,6 +24,7 @@ pub fn copy_rule(resource: &str) -> Option<Rule> {
         "nodes" | "persistentvolumes" => |_| false,
         "storageclasses.storage.k8s.io" | "ingressclasses.networking.k8s.io" => |class| !is_host_class(class),
         "endpoints" | "endpointslices.discovery.k8s.io" => |endpoints| !lists_pods(endpoints) && !is_shared(endpoints),
+        "configmaps" => |config_map| !is_announcement(config_map),
         "pods" => copy_pod,
         "services" => reset_service,
         "persistentvolumeclaims" => copy_claim,

@@ -38,6 +38,7 @@ pub(crate) fn wiring() -> Wiring {
         searches: Vec::new(),
         overhead: Default::default(),
         shared_services: Vec::new(),
+        registry_port: None,
     }
 }
 

@@ -1,0 +1,52 @@
+//! The rule that keeps tenants from the images of the owner's registry.
+//!
+//! The registry stops when its freedom is withdrawn, so nothing can be pulled from it. The nodes still have the images
+//! that they pulled before, and a Pod would find one by its name or by its ID.
+
+use std::net::IpAddr;
+
+use allotment_api::hosts::Freedom;
+use allotment_fields::Fields as _;
+use allotment_machinery::field::Path;
+
+use super::{Findings, Policy};
+use crate::settings::Settings;
+use crate::translate::pod::CONTAINER_LISTS;
+use crate::views::{Container, Pod};
+
+/// containerd takes a name with this prefix for an image's ID, of which one digit can be enough.
+const ID_PREFIX: &str = "sha256:";
+
+impl Policy<'_> {
+    pub(super) fn check_registry(&self, container: Container<'_>, path: &Path, findings: &mut Findings) {
+        if is_withdrawn(self.settings, container.0.text("image")) {
+            let detail = "the host serves other people, so a Pod cannot name an image of its owner's local registry, \
+                          or an image ID; use another registry, or ask the owner to keep the freedom `registry`";
+            findings.forbid(&path.child("image"), detail);
+        }
+    }
+}
+
+/// Returns an image that a Pod must no longer run.
+pub(crate) fn withdrawn_image<'a>(settings: &Settings, pod: Pod<'a>) -> Option<&'a str> {
+    let containers = CONTAINER_LISTS.into_iter().flat_map(|list| pod.spec().list(list));
+    containers.map(|container| container.text("image")).find(|image| is_withdrawn(settings, image))
+}
+
+fn is_withdrawn(settings: &Settings, image: &str) -> bool {
+    // On any other host, such as a kind cluster, `localhost` is a registry that its administrator has set up.
+    if settings.owner.is_none() || settings.allows(Freedom::Registry) {
+        return false;
+    }
+    image.starts_with(ID_PREFIX) || has_loopback_registry(image)
+}
+
+/// Returns whether an image names a port of the node itself. Every port counts, because the registry's can change.
+fn has_loopback_registry(image: &str) -> bool {
+    let Some((registry, _)) = image.split_once('/') else { return false };
+    // Podman names its own builds `localhost/NAME`, without a port.
+    let Some((host, _)) = registry.rsplit_once(':') else { return false };
+    // These are the hosts from which containerd pulls without TLS, which the registry lacks.
+    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|address| address.to_canonical().is_loopback())
+}
