@@ -9,6 +9,10 @@ use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _};
 
 use super::{Cli, overview};
 
+/// The advice for a user who passes kind's configuration file.
+pub(super) const KIND_CONFIG_TIP: &str = "allot does not read kind's configuration file; \
+    docs/get-started/coming-from-kind-or-vcluster.md has the equivalent of each field";
+
 /// A parsed command line.
 pub(crate) struct Line(ArgMatches);
 
@@ -22,7 +26,10 @@ impl Line {
             if let Some(index) = words.windows(2).position(|pair| pair[0] == "--dedicated" && !is_boolean(&pair[1])) {
                 words[index].push("=true");
             }
-            parse(&words).map_err(|_| with_noun_tip(error, &Line::partial(&words)))
+            parse(&words).map_err(|_| {
+                let line = Line::partial(&words);
+                with_config_tip(with_noun_tip(error, &line), &line)
+            })
         })
     }
 
@@ -109,6 +116,19 @@ fn with_noun_tip(mut error: clap::Error, line: &Line) -> clap::Error {
     error
 }
 
+/// Replaces clap's suggestion of `--kubeconfig` for the flag with which kind creates a cluster.
+fn with_config_tip(mut error: clap::Error, line: &Line) -> clap::Error {
+    let is_config =
+        matches!(error.get(ContextKind::InvalidArg), Some(ContextValue::String(flag)) if flag == "--config");
+    if is_config && matches!(line.path()[..], ["create", "cluster"] | ["run"]) {
+        error.remove(ContextKind::SuggestedArg);
+        // The usage would also show the suggested flag.
+        error.remove(ContextKind::Usage);
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![KIND_CONFIG_TIP.into()]));
+    }
+    error
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -128,6 +148,19 @@ mod tests {
         for words in ["dev --dedicated maybe", "--dedicated no"] {
             assert!(parse(&format!("create cluster {words}")).err().unwrap().contains("true, false"), "{words}");
         }
+    }
+
+    #[test]
+    fn config_flag_of_kind_points_to_the_manual() {
+        for line in [
+            "create cluster --config kind.yaml",
+            "create cluster dev --pods --config=kind.yaml",
+            "run --config kind.yaml -- true",
+        ] {
+            let error = parse(line).err().unwrap();
+            assert!(error.contains("coming-from-kind-or-vcluster.md") && !error.contains("--kubeconfig"), "{error}");
+        }
+        assert!(!parse("get clusters --config a").err().unwrap().contains("coming-from-kind"));
     }
 
     #[test]

@@ -10,6 +10,7 @@ use clap::ArgAction;
 use clap::error::ErrorKind;
 
 use super::flags::{find, parse_error, up_command, with_value};
+use crate::cli::line::KIND_CONFIG_TIP;
 
 /// Returns the file's settings as flags. The error names every invalid key.
 pub(super) fn read(path: &Path) -> anyhow::Result<Vec<String>> {
@@ -25,6 +26,8 @@ fn parse(text: &str, dir: &Path) -> anyhow::Result<Vec<String>> {
     let (Value::Object(settings), 1) = (&document.value, documents.len()) else {
         bail!("expected one mapping, with lines such as `audit-log-path: audit.log`");
     };
+    let api_version = settings.get("apiVersion").and_then(Value::as_str).unwrap_or_default();
+    ensure!(!api_version.starts_with("kind.x-k8s.io/"), KIND_CONFIG_TIP);
     let repeated = document.duplicates.iter().map(|duplicate| format!("{}: set twice; remove one", duplicate.key));
     let mut flags = Vec::new();
     let mut problems = repeated.collect::<Vec<_>>();
@@ -96,6 +99,7 @@ mod tests {
                 "environment:\nx: 1",
                 "2 problems:\n  environment: has no value; add one, or remove the key\n  x: unknown",
             ),
+            ("{kind: Cluster, apiVersion: kind.x-k8s.io/v1alpha4, nodes: []}", KIND_CONFIG_TIP),
             ("--simulate-rollouts", "expected one mapping"),
         ] {
             let error = parse(text, Path::new("/")).unwrap_err().to_string();
