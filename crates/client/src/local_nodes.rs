@@ -1,6 +1,7 @@
 //! Finds the control plane of a cluster with local nodes, and waits for those nodes.
 
 mod failures;
+pub mod registry;
 
 use std::time::Duration;
 

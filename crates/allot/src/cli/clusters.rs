@@ -152,6 +152,9 @@ pub(crate) struct ClusterFlags {
     /// Give the cluster this many nodes on the platform's machine, or scale it
     #[arg(long, value_name = "NUMBER", value_parser = node_count, allow_negative_numbers = true)]
     pub(crate) nodes: Option<i32>,
+    /// For --nodes or --pods, run a registry at localhost:5001 of the platform's machine, as Tilt and Skaffold use
+    #[arg(long)]
+    pub(crate) registry: bool,
     #[command(flatten)]
     pub(crate) access: AccessFlags,
     /// On a shared cluster, own this API group, so that cluster-admin can install its CRDs and webhooks (repeatable)

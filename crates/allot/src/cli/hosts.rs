@@ -136,6 +136,9 @@ pub(crate) struct HostAdd {
     /// Label that states the host's location for SeedBindings (repeatable). KEY- removes it
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = label)]
     pub(crate) labels: Vec<(String, Option<String>)>,
+    /// For the host `local`, run a registry at localhost:5001 of the platform's machine, as Tilt and Skaffold use
+    #[arg(long, conflicts_with = "host_kubeconfig")]
+    pub(crate) registry: bool,
     /// Print the manifests for the host, and change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,

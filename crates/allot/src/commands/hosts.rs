@@ -6,6 +6,7 @@ mod recovery;
 
 use allotment_client::connection::{self, Target};
 use allotment_client::hosts::{self, Added, Addition, HostTarget, MANIFESTS, Settings, Source, Traffic};
+use allotment_client::local_nodes::registry;
 use allotment_client::locations;
 use allotment_client::scope::Scope;
 use allotment_client::wait::STARTUP_TIMEOUT;
@@ -81,6 +82,10 @@ pub(crate) async fn add(target: &Target, arguments: HostAdd) -> Outcome {
     if let Some(failure) = host.failure() {
         let cause = if *failure == host.ready { &failure.message } else { &failure.reason };
         return Err(anyhow!("host {name} is not ready: {cause}; correct that, then run this command again").into());
+    }
+    if arguments.registry {
+        let port = Box::pin(registry::ensure_for_host(&scope, &name)).await?;
+        note(&format!("The registry serves at localhost:{port}."));
     }
     note(&format!("\n{features}\n"));
     warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));

@@ -6,6 +6,7 @@ use std::time::Duration;
 use allotment_api::requests::{ExtendedClusterRequest, RequestExtensions};
 use allotment_client::connection::{self, Target};
 use allotment_client::creation::{check_prefix, ensure_request, is_unfinished, wait_until_ready};
+use allotment_client::local_nodes::registry;
 use allotment_client::own_access::Entrance;
 use allotment_client::role_access::Granted;
 use allotment_client::roles::Role;
@@ -80,6 +81,7 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
     if !is_submitted && arguments.lifetime.is_some() && arguments.lifetime != stored_lifetime {
         note("warning: --lifetime applies only to a new cluster, so it has no effect.");
     }
+    ensure_registry(&scope, &request, &entrance, flags).await?;
     let url = urls::report(&scope, &request).await;
     let release = install(&scope, installation, &request, granted, &entrance).await?;
     kubeconfig_output::suggest_next(path.as_deref(), &scope.context_name(name), granted);
@@ -125,6 +127,9 @@ pub(super) async fn prepare(
         let message = "--payload is applied with your access, so it needs --role cluster-admin";
         return Err(Failure::new(Code::Usage, message));
     }
+    if flags.registry && !flags.spec_args.pods && flags.nodes.is_none() && flags.from.is_none() {
+        return Err(Failure::new(Code::Usage, "--registry needs a cluster that runs Pods; add --pods or --nodes 1"));
+    }
     let installation = Installation::prepare(&flags.install).await?;
     let platform = match flags.nodes {
         Some(_) => setup::connect_with_nodes(target, flags.yes).await?,
@@ -165,6 +170,22 @@ pub(super) async fn ensure_access(
         local_nodes::wait(scope, request).await?;
     }
     access::ensure(scope, request, &flags.access).await
+}
+
+/// Turns on the registry if the flags ask for it, and waits until the cluster announces it.
+pub(super) async fn ensure_registry(
+    scope: &Scope,
+    request: &ExtendedClusterRequest,
+    entrance: &Entrance,
+    flags: &ClusterFlags,
+) -> Outcome {
+    if !flags.registry {
+        return Ok(());
+    }
+    let port = Box::pin(registry::ensure_for_request(scope, request)).await?;
+    registry::wait_for_announcement(connection::from_text(&entrance.kubeconfig(true))?).await;
+    note(&format!("The registry serves at localhost:{port}. Push an image there, and use the same name in a Pod."));
+    Ok(())
 }
 
 /// Applies the payload, if there is one, and returns its report.

@@ -260,6 +260,7 @@ impl TemporaryCluster {
         for line in &access.notes {
             note(line);
         }
+        create::ensure_registry(&scope, &request, &entrance, flags).await?;
         create::install(&scope, installation, &request, granted, &entrance).await?;
         Ok(())
     }
