@@ -20,6 +20,7 @@ add_user() {
     echo dev:200000:65536 | tee /etc/subuid > /etc/subgid
     install --directory --owner 2000 --group 2000 "$DIR/home"
     install -D --target-directory "$DIR/bin" "$1" "$NODE_ASSETS/conda/bin/kubectl"
+    if [[ ,$NODE_ADD_ONS, == *,tilt,* ]]; then install --target-directory "$DIR/bin" "$NODE_ASSETS"/tilt/bin/{tilt,crane}; fi
     cp --recursive "$HERE/../../examples" "$DIR"
     find "$PACKAGES" -name '*.so.*' -exec cp --archive --target-directory /usr/lib/x86_64-linux-gnu {} +
     install --mode 4755 "$PACKAGES"/usr/bin/new{u,g}idmap /usr/bin
@@ -173,6 +174,9 @@ push_images() {
     cp --recursive --parents $extensions /etc/protocols "$DIR/files"
     add_libraries $extensions/*.so
     push "$(pin --image kube-router)" kube-router
+    add_busybox
+    add registry "$ALLOTMENT_REGISTRY"
+    push "$(pin --image distribution)"
     if [[ ,$NODE_ADD_ONS, == *,metrics,* ]]; then
         add metrics-server "$ALLOTMENT_KUBERNETES/metrics-server"
         mkdir "$DIR/files/tmp"

@@ -46,6 +46,11 @@ pub(crate) fn install_traefik() -> Result<()> {
     })
 }
 
+/// Adds Tilt, and a builder that needs no Docker, to the directory of [`install`].
+pub(crate) fn install_tilt() -> Result<()> {
+    ensure_installed(&install()?.join("tilt"), &["tilt=0.36.3", "crane=0.21.6"], unpack_conda)
+}
+
 /// Adds the packages and the pinned programs of `tests/node/laptop.sh` to the directory of [`install`].
 pub(crate) fn install_laptop() -> Result<()> {
     let dir = install()?.canonicalize()?;

@@ -24,10 +24,11 @@ pub(crate) fn install(list: &OsStr) -> Result<()> {
             "metrics" => go::METRICS_SERVER.build(&assets::kubernetes()?),
             "network-policies" => go::NETWORK_POLICIES.build(&assets::kubernetes()?),
             "second-node" => Ok(()),
+            "tilt" => assets::node::install_tilt(),
             "traefik" => assets::node::install_traefik(),
             "volumes" => go::LOCAL_PATH_PROVISIONER.build(&assets::kubernetes()?),
             _ => bail!(
-                "{VARIABLE} names the unknown add-on {name:?}; use laptop, metrics, network-policies, second-node, traefik or volumes"
+                "{VARIABLE} names the unknown add-on {name:?}; use laptop, metrics, network-policies, second-node, tilt, traefik or volumes"
             ),
         };
         installed.with_context(|| format!("cannot install the add-on {name}"))?;
