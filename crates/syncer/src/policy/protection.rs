@@ -12,7 +12,7 @@ use allotment_workloads::Kind;
 
 use crate::settings::Settings;
 use crate::translate::services;
-use crate::translate::traffic::is_for_tool;
+use crate::translate::traffic::{is_for_tool, restricts_nothing};
 use crate::views::{CLASS_ANNOTATION, Ingress, Metadata, Service};
 
 // Each list holds parts of keys, separated by spaces.
@@ -24,13 +24,19 @@ const RESTRICTIONS: &str = "-acl /acl allow-list allowlist auth- authent authori
                             blocklist cidr client-ca client-cert cr-backend deny firewall jwt middleware mtls oauth \
                             oidc password plugin security-group snippet source-range waf whitelist";
 /// Settings that do not decide which clients get access.
-const TUNING: &str = "affinity app-root backend-protocol body-size buffer cors cross-zone health-check health-probe \
-                      healthcheck hsts http-version keepalive next-upstream proxy-protocol redirect-to-https \
-                      service-upstream session-cookie ssl-redirect sticky strip-path target-type timeout topology- \
-                      use-regex websocket";
+const TUNING: &str = "access-log affinity app-root backend-protocol body-size buffer certresolver \
+                      connection-proxy-header cors cross-zone health-check health-probe healthcheck hsts http-version \
+                      http2-push keepalive max-temp-file next-upstream observability opentelemetry opentracing \
+                      passhostheader preserve-host proxy-cookie proxy-protocol proxy-redirect redirect-to-https \
+                      rewrite-log serversscheme service-upstream session-cookie ssl-redirect sticky strip-path \
+                      target-type timeout topology- trailing-slash upstream-hash-by use-port-in-redirects use-regex \
+                      websocket www-redirect x-forwarded-prefix";
 /// The ends of keys, with the values that restrict nothing.
-const OPEN_VALUES: [(&str, &[&str]); 6] = [
+const OPEN_VALUES: [(&str, &[&str]); 9] = [
     ("/aws-load-balancer-type", &["nlb"]),
+    ("/enable-modsecurity", &["false"]),
+    ("/enable-owasp-core-rules", &["false"]),
+    ("/load-balance", &["ewma", "leastconn", "round_robin", "roundrobin"]),
     ("/rewrite-target", &["/", "/$1", "/$2"]),
     ("/router.entrypoints", &["web", "websecure"]),
     ("/router.tls", &["true", "false"]),
@@ -121,7 +127,7 @@ fn is_offered_class(settings: &Settings, class: &str) -> bool {
 
 fn may_restrict(key: &str, value: &str) -> bool {
     let key = &key.to_ascii_lowercase();
-    if is_for_tool(key) {
+    if is_for_tool(key) || restricts_nothing(key, value) {
         return false;
     }
     if has_any(key, RESTRICTIONS) || key.ends_with("auth") {
@@ -154,6 +160,17 @@ mod tests {
             ("nginx.ingress.kubernetes.io", "whitelist-source-range server-snippet canary", "cors-allow-origin"),
             ("nginx.ingress.kubernetes.io", "ssl-passthrough enable-modsecurity limit-rps", "ssl-redirect"),
             ("nginx.ingress.kubernetes.io", "rewrite-target=/public/$1 future-setting", "rewrite-target=/$2"),
+            (
+                "nginx.ingress.kubernetes.io",
+                "whitelist-source-range=0.0.0.0/0",
+                "whitelist-source-range=0.0.0.0/0,::/0",
+            ),
+            ("nginx.ingress.kubernetes.io", "allowlist-source-range=::/0", "allowlist-source-range=::/0,0.0.0.0/0"),
+            ("nginx.ingress.kubernetes.io", "whitelist-source-range=0.0.0.0/1,::/0 whitelist-source-range=", ""),
+            ("nginx.ingress.kubernetes.io", "whitelist-source-range=0.0.0.0/0,::/0,x", "enable-access-log"),
+            ("nginx.ingress.kubernetes.io", "denylist-source-range=0.0.0.0/0,::/0", "ssl-passthrough=false"),
+            ("service.beta.kubernetes.io", "load-balancer-source-ranges=::/0", "load-balancer-source-ranges=0.0.0.0/0"),
+            ("traefik.ingress.kubernetes.io", "router.priority=9223372036854775807", "router.priority=10"),
             ("traefik.ingress.kubernetes.io", "router.middlewares router.tls.options", "router.tls=true"),
             ("traefik.ingress.kubernetes.io", "router.entrypoints=web,vpn", "router.entrypoints=web,websecure"),
             ("alb.ingress.kubernetes.io", "auth-type inbound-cidrs scheme=internal", "scheme=internet-facing"),

@@ -8,11 +8,12 @@ use allotment_machinery::names::{dns1123_label, dns1123_subdomain, qualified_nam
 use allotment_machinery::schema::Pattern;
 
 const FLAG: &str = "true|false";
+const NUMBER: &str = "-?[0-9]{1,9}";
 const SECONDS: &str = "[0-9]{1,4}";
 const SIZE: &str = "[0-9]{1,6}[kKmMgG]?";
 
 /// The annotations that affect only the requests to one object, and name no other object.
-const DEFAULT_ANNOTATIONS: [(&str, &str); 14] = [
+const DEFAULT_ANNOTATIONS: [(&str, &str); 15] = [
     ("ingress.kubernetes.io/proxy-body-size", SIZE),
     ("ingress.kubernetes.io/ssl-redirect", FLAG),
     ("nginx.ingress.kubernetes.io/affinity", "cookie"),
@@ -26,6 +27,8 @@ const DEFAULT_ANNOTATIONS: [(&str, &str); 14] = [
     ("nginx.ingress.kubernetes.io/proxy-send-timeout", SECONDS),
     ("nginx.ingress.kubernetes.io/ssl-redirect", FLAG),
     ("traefik.ingress.kubernetes.io/router.entrypoints", "web(secure)?(, ?web(secure)?)?"),
+    // Traefik's own routers, such as the one that redirects to HTTPS, keep a higher priority.
+    ("traefik.ingress.kubernetes.io/router.priority", NUMBER),
     ("traefik.ingress.kubernetes.io/router.tls", FLAG),
 ];
 /// Parts of the keys that never reach the host, with the reason.

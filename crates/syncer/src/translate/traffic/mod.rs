@@ -15,6 +15,8 @@ mod route_status;
 mod tests;
 pub(crate) mod urls;
 
+use std::collections::BTreeSet;
+
 use allotment_api::hosts::Need;
 use allotment_controllers::framework::ObjectKey;
 use allotment_fields::Fields as _;
@@ -30,6 +32,8 @@ use crate::views::{CLASS_ANNOTATION, Ingress, IngressRule, Metadata, Route};
 /// Parts of the annotation keys of tools that handle no traffic, separated by spaces.
 const TOOLS: &str = "allotment.dev/ argoproj.io/ cert-manager.io/ external-dns. fluxcd.io/ helm.sh/ \
                      kubectl.kubernetes.io/ prometheus.io/";
+const ALL_IPV4: &str = "0.0.0.0/0";
+const ALL_IPV6: &str = "::/0";
 
 /// The facts about a cluster that decide what the host publishes.
 pub(crate) struct Publisher<'a> {
@@ -126,12 +130,37 @@ pub(crate) fn is_for_tool(key: &str) -> bool {
     TOOLS.split(' ').any(|part| key.contains(part))
 }
 
+/// Returns whether an annotation could restrict access, but has a value that does not.
+///
+/// It still stays off the host, where it would override a restriction that the administrator has set for all objects.
+pub(crate) fn restricts_nothing(key: &str, value: &str) -> bool {
+    let Some((_, name)) = key.split_once('/') else { return false };
+    let ranges = || -> BTreeSet<&str> { value.split(',').map(str::trim).collect() };
+    let all_addresses = BTreeSet::from([ALL_IPV4, ALL_IPV6]);
+    match name {
+        // One of the two ranges alone would exclude the clients of the other family.
+        "allow-list" | "allowlist-source-range" | "inbound-cidrs" | "whitelist" | "whitelist-source-range" => {
+            ranges() == all_addresses
+        }
+        // The Services of a virtual cluster have only IPv4.
+        "load-balancer-source-ranges" => ranges().contains(ALL_IPV4) && ranges().is_subset(&all_addresses),
+        "canary" | "enable-csrf" | "ssl-passthrough" => value == "false",
+        "auth-tls-verify-client" => value == "off",
+        "ingress.allow-http" => value == "true",
+        _ => false,
+    }
+}
+
 /// Returns a warning for each annotation that the host does not see, unless it is meant for a tool in the cluster.
 pub(crate) fn dropped_annotations(settings: &Settings, source: &Value) -> Vec<String> {
     let mut warnings = Vec::new();
     for (key, value) in Metadata(source).annotations() {
         // The class annotation takes effect through the class of the copy.
-        if key == CLASS_ANNOTATION || is_for_tool(key) || settings.annotations.allows(key, value) {
+        if key == CLASS_ANNOTATION
+            || is_for_tool(key)
+            || restricts_nothing(key, value)
+            || settings.annotations.allows(key, value)
+        {
             continue;
         }
         let fix = match settings.annotations.pattern(key) {
