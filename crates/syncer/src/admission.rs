@@ -32,6 +32,8 @@ use crate::translate::mirror::is_host_class;
 use crate::translate::namespace::API_SERVICE;
 use crate::translate::room::{self, Surplus};
 use crate::translate::stop::Mark;
+use crate::translate::traffic::has_rules;
+use crate::translate::traffic::route::is_route;
 use crate::views::{Metadata, Pod, Service};
 
 /// The kinds of which a tenant sees copies, and can create none.
@@ -39,13 +41,14 @@ const MIRRORED: [Kind; 2] = [Kind::Node, Kind::PersistentVolume];
 /// The kinds of which a tenant sees copies beside its own objects.
 const CLASSES: [Kind; 2] = [Kind::StorageClass, Kind::IngressClass];
 /// The kinds that are copied one to one, with their entries in the quota.
-const COUNTED: [(Kind, &str); 5] = [
+const COUNTED: [(Kind, &str); 6] = [
     (Kind::Pod, "count/pods"),
     (Kind::Service, "services"),
     (Kind::PersistentVolumeClaim, "persistentvolumeclaims"),
     (Kind::Ingress, "count/ingresses.networking.k8s.io"),
     // The host's quota cannot name a kind that the host may lack.
     (Kind::HTTPRoute, "count/ingresses.networking.k8s.io"),
+    (Kind::GRPCRoute, "count/ingresses.networking.k8s.io"),
 ];
 
 #[async_impl]
@@ -85,7 +88,7 @@ impl InProcessAdmission for VirtualClusters {
             };
         }
         // This applies to every subresource, because a write of the status can change annotations too.
-        let has_traffic = matches!(kind, Kind::Ingress | Kind::HTTPRoute | Kind::Service);
+        let has_traffic = matches!(kind, Kind::Ingress | Kind::HTTPRoute | Kind::GRPCRoute | Kind::Service);
         if has_traffic && (changes_spec(request) || changes_annotations(request)) {
             self.check_protection(kind, request).await?;
         }
@@ -174,7 +177,7 @@ impl VirtualClusters {
         if count < limit.saturating_add(extra_count(kind, request.namespace, request.object)) {
             return Ok(());
         }
-        let amount = if kind == Kind::HTTPRoute { "as many HTTPRoutes as " } else { "" };
+        let amount = if is_route(kind) { format!("as many {}s as ", kind.name()) } else { String::new() };
         let detail = format!(
             "exceeded quota: the cluster can have {amount}{entry}={limit}; delete some, or ask an operator for more"
         );
@@ -208,7 +211,7 @@ impl VirtualClusters {
             findings.errors.retain(|error| !before.errors.contains(error));
             findings.warnings.retain(|warning| !before.warnings.contains(warning));
         }
-        if matches!(kind, Kind::Ingress | Kind::HTTPRoute) && findings.errors.is_empty() {
+        if has_rules(kind) && findings.errors.is_empty() {
             findings.warnings.extend(self.publication_notes(kind, request, &cluster, &connection.settings).await?);
         }
         if kind == Kind::NetworkPolicy {
@@ -282,11 +285,7 @@ fn needs_policy_check(kind: Kind, request: &AdmissionRequest<'_>) -> bool {
     if kind == Kind::Service && is_api_service(request) {
         return false;
     }
-    let passes_annotations = match kind {
-        Kind::Ingress | Kind::HTTPRoute => true,
-        Kind::Service => Service(request.object).is_load_balancer(),
-        _ => false,
-    };
+    let passes_annotations = has_rules(kind) || (kind == Kind::Service && Service(request.object).is_load_balancer());
     changes_spec(request) || (passes_annotations && changes_annotations(request))
 }
 

@@ -74,6 +74,16 @@ impl Api {
         self.update(kind, "status", updated).await
     }
 
+    /// Writes the status of a namespaced custom object, through the API version that the object names.
+    pub(crate) async fn set_status_in_own_version(&self, kind: Kind, object: &Object, status: Value) -> Result<Object> {
+        let version = object.text("apiVersion");
+        let collection = format!("/apis/{version}/namespaces/{}/{}", object.namespace(), kind.plural());
+        let path = format!("{collection}/{}/status?fieldManager={FIELD_MANAGER}", object.name());
+        let mut updated = object.to_value();
+        updated.set("status", status);
+        self.send(Method::PUT, &path, Some(updated)).await
+    }
+
     /// Deletes the object with this UID, if it exists.
     pub(crate) async fn delete(&self, kind: Kind, object: &Object, grace_seconds: Option<i64>) -> Result<()> {
         let mut options = json!({"preconditions": {"uid": (object.uid())}});

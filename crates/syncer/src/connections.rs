@@ -35,8 +35,13 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The conditions of the features that a host can lack.
-pub(crate) const FEATURES: [HostCondition; 4] =
-    [HostCondition::Volumes, HostCondition::Metrics, HostCondition::DisruptionBudgets, HostCondition::Routes];
+pub(crate) const FEATURES: [HostCondition; 5] = [
+    HostCondition::Volumes,
+    HostCondition::Metrics,
+    HostCondition::DisruptionBudgets,
+    HostCondition::Routes,
+    HostCondition::GrpcRoutes,
+];
 
 /// A host, as its ProviderConfig described it at one time.
 #[derive(Clone)]

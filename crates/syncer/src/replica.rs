@@ -288,7 +288,7 @@ impl Sources {
         Ok(entry.and_then(|entry| json::parse(&entry.body()).ok()).is_some_and(|object| !is_host_class(&object)))
     }
 
-    /// Returns the IngressClass of an Ingress, or the Gateways of an HTTPRoute, as far as the tenant has created them.
+    /// Returns the IngressClass of an Ingress, or the Gateways of a route, as far as the tenant has created them.
     pub(crate) async fn own_parents(
         &self,
         tenant: &Tenant,

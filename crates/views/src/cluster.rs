@@ -35,7 +35,7 @@ pub struct Row {
     pub expires_at: Option<Timestamp>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host_usage: Option<HostUsage>,
-    /// The addresses of the published Ingresses, HTTPRoutes and load balancers.
+    /// The addresses of the published Ingresses, routes and load balancers.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub urls: Vec<String>,
 }

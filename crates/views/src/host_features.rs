@@ -61,12 +61,22 @@ fn detail(feature: Feature, host: &HostConfig, found: &Found) -> String {
             publishing(classes, &found.classes, "IngressClass", "--ingress-class NAME")
         }
         Feature::Routes if condition.is_some_and(|it| it.status == "True") => {
-            publishing(gateways.collect(), &found.gateways, "Gateway", "--gateway NAMESPACE/NAME")
+            let detail = publishing(gateways.collect(), &found.gateways, "Gateway", "--gateway NAMESPACE/NAME");
+            match failure(host, HostCondition::GrpcRoutes) {
+                Some(message) => format!("{detail}; {message}"),
+                None => detail,
+            }
         }
         Feature::LoadBalancers => quota("services.loadbalancers", "--load-balancers"),
         Feature::NodePorts => quota("services.nodeports", "--node-ports"),
         _ => message,
     }
+}
+
+/// Returns the message of a check that has failed.
+fn failure(host: &HostConfig, check: HostCondition) -> Option<&str> {
+    let condition = host.status.as_ref()?.conditions.iter().find(|it| it.type_ == check.as_str())?;
+    (condition.status == "False").then_some(condition.message.as_str())
 }
 
 /// Says where the platform listens for the Pods of a host, if an operator has chosen an address.
@@ -82,6 +92,8 @@ pub fn describe_listener(host: &HostConfig) -> Option<String> {
 pub fn warnings(host: &HostConfig) -> Vec<String> {
     let essential = [HostCondition::Ready, HostCondition::Connected, HostCondition::PlatformReachable];
     let shown = Feature::ALL.iter().filter_map(|feature| feature.condition()).chain(essential);
+    // The row of the feature `routes` has this condition's message.
+    let shown = shown.chain([HostCondition::GrpcRoutes]);
     let shown: Vec<&str> = shown.map(HostCondition::as_str).collect();
     let conditions = host.status.iter().flat_map(|status| &status.conditions);
     conditions.filter(|it| it.status == "False" && !shown.contains(&&*it.type_)).map(|it| it.message.clone()).collect()

@@ -153,7 +153,7 @@ pub(crate) struct HostAdd {
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Traffic")]
 pub(crate) struct TrafficFlags {
-    /// Publish Ingresses and HTTPRoutes below this domain, whose wildcard record leads to the host. '' ends that
+    /// Publish Ingresses and routes below this domain, whose wildcard record leads to the host. '' ends that
     #[arg(long, value_name = "DOMAIN")]
     pub(crate) domain: Option<String>,
     /// IngressClass to offer (repeatable, the default first) [default: the host's default or only class]
@@ -193,7 +193,7 @@ Examples:
   allot host-name shop -n team-a
 
 The name depends only on the cluster's namespace and name, and on the domain of its host, so the cluster need not exist. \
-Its Ingresses and HTTPRoutes can use the name and its subdomains. If the hosts have several domains, each gets a line.
+Its Ingresses and routes can use the name and its subdomains. If the hosts have several domains, each gets a line.
 
 Exits with 1 if no host has a domain.")]
 pub(crate) struct HostName {

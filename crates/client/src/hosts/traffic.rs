@@ -19,7 +19,7 @@ const NODE_PORTS_PER_LOAD_BALANCER: u32 = 4;
 /// Changes to the traffic that can enter a host's clusters. An unset field keeps its value.
 #[derive(Clone, Debug, Default)]
 pub struct Traffic {
-    /// An empty domain ends all publishing of Ingresses and HTTPRoutes.
+    /// An empty domain ends all publishing of Ingresses and routes.
     pub domain: Option<String>,
     pub classes: Vec<String>,
     /// Each is a namespace and a name.

@@ -1,4 +1,4 @@
-//! Warns about the inactive parts of Ingresses and HTTPRoutes, and rejects a write that would lose a protection.
+//! Warns about the inactive parts of Ingresses and routes, and rejects a write that would lose a protection.
 
 use allotment_api::requests::Cluster;
 use allotment_apiserver::server::AdmissionRequest;
@@ -15,7 +15,7 @@ use crate::policy::protection;
 use crate::replica::{self, VirtualClusters, request_of};
 use crate::settings::Settings;
 use crate::translate::services;
-use crate::translate::traffic::{Publication, Publisher, dropped_annotations};
+use crate::translate::traffic::{Publication, Publisher, dropped_annotations, route};
 use crate::views::{Metadata, Service};
 
 impl VirtualClusters {
@@ -70,7 +70,7 @@ impl VirtualClusters {
         // A Service from a snapshot is published when it gets its address.
         let adds_route = is_public
             && (needs_address(request)
-                || kind == Kind::HTTPRoute
+                || route::is_route(kind)
                 || !protection::routes(object).is_subset(&protection::routes(old))
                 || !is_for_host(&Object::new(old.clone())).await?);
 

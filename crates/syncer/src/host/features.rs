@@ -3,7 +3,7 @@
 use allotment_api::reasons::{HostCondition, HostReason};
 use allotment_fields::Fields as _;
 use allotment_workloads::{Kind, Object};
-use futures::future::join4;
+use futures::future::join5;
 use http::Method;
 
 use crate::api::code;
@@ -19,18 +19,20 @@ pub(super) async fn check(host: &Connection) -> Results {
     let empty = format!("{NAMESPACE_PREFIX}0");
     let metrics = format!("/apis/metrics.k8s.io/v1beta1/namespaces/{empty}/pods");
     let budgets = Kind::PodDisruptionBudget.path(&empty, "");
-    let (volumes, metrics, budgets, routes) = join4(
+    let (volumes, metrics, budgets, http_routes, grpc_routes) = join5(
         volumes(host),
         serves(host, &metrics, "the usage of Pods", "install metrics-server"),
         serves(host, &budgets, "disruption budgets", "enable the API policy/v1"),
-        routes(host, &empty),
+        routes(host, Kind::HTTPRoute, &empty),
+        routes(host, Kind::GRPCRoute, &empty),
     )
     .await;
     let results = [
         (HostCondition::Volumes, volumes),
         (HostCondition::Metrics, metrics),
         (HostCondition::DisruptionBudgets, budgets),
-        (HostCondition::Routes, routes),
+        (HostCondition::Routes, http_routes),
+        (HostCondition::GrpcRoutes, grpc_routes),
     ];
     results.into_iter().filter_map(|(feature, result)| Some((feature, result?))).collect()
 }
@@ -58,8 +60,9 @@ async fn volumes(host: &Connection) -> Option<Result<String, Problem>> {
 }
 
 /// The routes of a host that no longer offers a Gateway must still be deleted, so this ignores the settings.
-async fn routes(host: &Connection, namespace: &str) -> Option<Result<String, Problem>> {
-    serves(host, &Kind::HTTPRoute.path(namespace, ""), "HTTPRoutes", "install the Gateway API and a Gateway").await
+async fn routes(host: &Connection, kind: Kind, namespace: &str) -> Option<Result<String, Problem>> {
+    let what = format!("{}s", kind.name());
+    serves(host, &kind.path(namespace, ""), &what, "install the Gateway API and a Gateway").await
 }
 
 /// Returns whether the platform can list a resource, or `None` if the host gave no answer.

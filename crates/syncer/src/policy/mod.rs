@@ -17,6 +17,7 @@ use allotment_workloads::Kind;
 
 use crate::names::VirtualCluster;
 use crate::settings::Settings;
+use crate::translate::traffic::has_rules;
 use crate::translate::{entries, items};
 use crate::views::{Claim, Metadata, Pod, Service};
 pub(crate) use pod::MAX_GRACE_SECONDS;
@@ -48,14 +49,10 @@ impl Policy<'_> {
     /// Returns whether [`Policy::check`] has rules for a kind.
     pub(crate) fn covers(kind: Kind) -> bool {
         template_path(kind).is_some()
+            || has_rules(kind)
             || matches!(
                 kind,
-                Kind::Service
-                    | Kind::PersistentVolumeClaim
-                    | Kind::Ingress
-                    | Kind::HTTPRoute
-                    | Kind::NetworkPolicy
-                    | Kind::PodDisruptionBudget
+                Kind::Service | Kind::PersistentVolumeClaim | Kind::NetworkPolicy | Kind::PodDisruptionBudget
             )
     }
 

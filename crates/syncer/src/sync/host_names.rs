@@ -1,6 +1,6 @@
 //! Decides which cluster of a host holds a host name: the one that has published it, or else the first that asks.
 //!
-//! The published names are those of the host's Ingresses and HTTPRoutes, so a restart changes no holder. Between
+//! The published names are those of the host's Ingresses and routes, so a restart changes no holder. Between
 //! a reconcile's decision and the host's report of the write, a reservation in memory holds the name. A lock around the
 //! write would let one cluster delay the others.
 //!
@@ -12,7 +12,7 @@ use allotment_api::hosts::is_within;
 
 use crate::names::Source;
 
-/// An Ingress or an HTTPRoute of any cluster on the host.
+/// An Ingress or a route of any cluster on the host.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Holder {
     /// The host namespace, which identifies the cluster.

@@ -203,7 +203,7 @@ impl Syncer {
             let left_at = retention.end.map_or(now, |end| now.min(end - RETENTION));
             self.mark_left(copy, left_at).await?;
         }
-        for kind in [Kind::HTTPRoute, Kind::Ingress, Kind::Pod, Kind::Service] {
+        for kind in [Kind::GRPCRoute, Kind::HTTPRoute, Kind::Ingress, Kind::Pod, Kind::Service] {
             for object in self.cache.list(kind, name, usize::MAX).iter().filter(|it| !it.is_terminating()) {
                 api.delete(kind, object, None).await?;
             }

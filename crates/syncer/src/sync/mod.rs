@@ -71,6 +71,7 @@ use crate::settings::{Settings, quantity};
 use crate::translate::mirror::new_event;
 use crate::translate::mirror::{default_storage_class, is_permitted, is_selected};
 use crate::translate::namespace::{GUARD, Wiring};
+use crate::translate::traffic::has_rules;
 use crate::usage::Amounts;
 use host_names::HostNames;
 pub(crate) use results::STOP_TIMEOUT;
@@ -321,7 +322,7 @@ impl Syncer {
             Work::Object(source) => match source.kind {
                 Kind::Pod => return Box::pin(scope.sync_pod(&source)).await,
                 Kind::Service => return Box::pin(scope.sync_service(&source)).await,
-                Kind::Ingress | Kind::HTTPRoute => return Box::pin(scope.sync_route(&source)).await,
+                kind if has_rules(kind) => return Box::pin(scope.sync_route(&source)).await,
                 Kind::PersistentVolumeClaim => return Box::pin(scope.sync_claim(&source)).await,
                 Kind::PodDisruptionBudget => return Box::pin(scope.sync_budget(&source)).await,
                 Kind::ConfigMap | Kind::Secret => Box::pin(scope.sync_data(&source)).await,

@@ -12,17 +12,18 @@ use allotment_workloads::{Kind, Object};
 use futures::future::try_join_all;
 
 use super::kept_volumes::HAS_NEWER_DATA;
+use super::traffic::ROUTE_KINDS;
 use super::{Result, Scope, Work};
 use crate::names::{DELETE_AFTER, PLATFORM, Source};
 use crate::translate::environment::api_address;
 use crate::translate::namespace::{API_SERVICE, GUARD};
+use crate::translate::traffic::route::UNPUBLISHED_KINDS;
 use crate::translate::{dns, metrics, remove_annotation};
 use crate::views::{Metadata, Service};
 
 /// The interval at which the copies that no watch covers are compared with their sources.
 const RESYNC_INTERVAL: Duration = Duration::from_secs(600);
-const SYNCED_KINDS: &[Kind] =
-    &[Kind::Service, Kind::PersistentVolumeClaim, Kind::Pod, Kind::Ingress, Kind::HTTPRoute, Kind::PodDisruptionBudget];
+const SYNCED_KINDS: &[Kind] = &[Kind::Service, Kind::PersistentVolumeClaim, Kind::Pod, Kind::PodDisruptionBudget];
 
 impl Scope<'_> {
     pub(super) async fn resync(&self) -> Result<Next> {
@@ -36,7 +37,7 @@ impl Scope<'_> {
         let has_namespace = self.namespace().is_some();
         let mut sources = Vec::new();
         let mut unwatched = Vec::new();
-        for &kind in SYNCED_KINDS {
+        for &kind in SYNCED_KINDS.iter().chain(&ROUTE_KINDS).chain(&UNPUBLISHED_KINDS) {
             sources.extend(self.keys(kind).await?);
             sources.extend(self.map_copies(kind, Source::of_copy).await);
         }

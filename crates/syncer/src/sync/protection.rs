@@ -17,6 +17,7 @@ use super::{REJECTION_RETRY_INTERVAL, Result, Scope, Work};
 use crate::api::Api;
 use crate::names::{SOURCE_UID, Source};
 use crate::policy::protection::{self, routes};
+use crate::translate::traffic::route::is_route;
 
 /// The time for which changes are collected before they are reported.
 const REPORT_DELAY: Duration = Duration::from_secs(1);
@@ -27,7 +28,7 @@ impl Scope<'_> {
     /// Returns the time of the next attempt if `desired` would publish a route without its protection.
     pub(super) async fn withhold(&self, source: &Source, object: &Object, desired: &Value) -> Result<Option<Next>> {
         // No release has published an unprotected route, so `route_protection` simply keeps it off the host.
-        if source.kind == Kind::HTTPRoute {
+        if is_route(source.kind) {
             return Ok(None);
         }
         let Some(loss) = self.lost_protection(source.kind, object).await? else { return Ok(None) };

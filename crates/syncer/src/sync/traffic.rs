@@ -1,4 +1,4 @@
-//! Publishes Ingresses and HTTPRoutes, and reports a cluster's URLs and inactive objects.
+//! Publishes Ingresses and routes, and reports a cluster's URLs and inactive objects.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,8 +22,8 @@ use crate::replica::request_of;
 use crate::translate::traffic::{self, Publication, Publisher, route, urls};
 use crate::views::Route;
 
-/// The kinds that have host names.
-pub(super) const ROUTE_KINDS: [Kind; 2] = [Kind::Ingress, Kind::HTTPRoute];
+/// The kinds whose copies hold host names.
+pub(super) const ROUTE_KINDS: [Kind; 3] = [Kind::Ingress, Kind::HTTPRoute, Kind::GRPCRoute];
 /// The time for which changes are collected before they are reported.
 const REPORT_DELAY: Duration = Duration::from_millis(500);
 const MAX_URLS: usize = 20;
@@ -32,14 +32,14 @@ const MAX_INACTIVE_BYTES: usize = 32 << 10;
 /// The Events about one object.
 const MAX_NOTES: usize = 10;
 
-/// Returns whether the objects of a stored resource decide what is published of the Ingresses and HTTPRoutes.
+/// Returns whether the objects of a stored resource decide what is published of the Ingresses and routes.
 pub(super) fn affects_routes(resource: &str) -> bool {
     matches!(Kind::of_resource(resource), Some(Kind::Gateway | Kind::IngressClass | Kind::ReferenceGrant))
         || resource.split_once('.').is_some_and(|(plural, group)| route::POLICIES.contains(&(group, plural)))
 }
 
 impl Syncer {
-    /// Records the host names of an Ingress or an HTTPRoute on the host, also for a cluster that is not served.
+    /// Records the host names of an Ingress or a route on the host, also for a cluster that is not served.
     pub(super) fn observe_host_names(&self, kind: Kind, object: &Object) {
         let Some(source) = Source::of_copy(object) else { return };
         let current = self.cache.get(kind, object.namespace(), object.name());
@@ -108,7 +108,7 @@ impl Scope<'_> {
     pub(super) async fn enqueue_routes(&self) -> Result<()> {
         let has_ports =
             ["services.loadbalancers", "services.nodeports"].iter().any(|it| self.settings.limit(it) > Some(0));
-        for kind in ROUTE_KINDS.into_iter().chain(has_ports.then_some(Kind::Service)) {
+        for kind in ROUTE_KINDS.into_iter().chain(route::UNPUBLISHED_KINDS).chain(has_ports.then_some(Kind::Service)) {
             self.keys(kind).await?.into_iter().for_each(|source| self.enqueue(&Work::Object(source)));
         }
         Ok(())
@@ -143,9 +143,10 @@ impl Scope<'_> {
             self.warn(source.kind, &object, "Inactive", note).await;
         }
         let Some(desired) = copy else {
-            if source.kind == Kind::HTTPRoute {
+            if route::is_route(source.kind) {
                 let reason = notes.first().map_or("", String::as_str);
-                self.set_route_status(&object, publisher.route_status(&object, Err(reason), &used)).await?;
+                self.set_route_status(source.kind, &object, publisher.route_status(&object, Err(reason), &used))
+                    .await?;
             } else if self.host.cached(source.kind, &source.copy_name()).is_some() {
                 // Without a copy, the status belongs to the cluster's own ingress controller.
                 self.tenant.set_status(source.kind, &object, json!({"loadBalancer": {}})).await?;
@@ -154,8 +155,8 @@ impl Scope<'_> {
         };
         match self.copy(source, &object, desired, &used).await? {
             Err(retry) => return Ok(retry),
-            Ok(copy) if source.kind == Kind::HTTPRoute => {
-                self.set_route_status(&object, publisher.route_status(&object, Ok(&copy), &used)).await?;
+            Ok(copy) if route::is_route(source.kind) => {
+                self.set_route_status(source.kind, &object, publisher.route_status(&object, Ok(&copy), &used)).await?;
             }
             Ok(copy) => drop(self.tenant.set_status(source.kind, &object, copy.field("status").clone()).await?),
         }
@@ -183,7 +184,7 @@ impl Scope<'_> {
         if result.copy.is_none() {
             return Ok(result);
         }
-        let protection = if kind == Kind::HTTPRoute { self.route_protection(object).await? } else { None };
+        let protection = if route::is_route(kind) { self.route_protection(kind, object).await? } else { None };
         let obstacle = if self.is_unclaimed() {
             Some("the cluster has no request".to_owned())
         } else {
@@ -197,9 +198,9 @@ impl Scope<'_> {
         Ok(result)
     }
 
-    /// Describes the first protection that the copy of an HTTPRoute would lack.
-    async fn route_protection(&self, object: &Object) -> Result<Option<String>> {
-        if let Some(key) = protection::keys(Kind::HTTPRoute, object, self.settings).first() {
+    /// Describes the first protection that the copy of a route would lack.
+    async fn route_protection(&self, kind: Kind, object: &Object) -> Result<Option<String>> {
+        if let Some(key) = protection::keys(kind, object, self.settings).first() {
             return Ok(Some(protection::error(key, None).to_string()));
         }
         for source in route::backends(object).collect::<BTreeSet<_>>() {
@@ -210,7 +211,7 @@ impl Scope<'_> {
         }
         for (group, plural) in route::POLICIES {
             for entry in self.entries_at(Resource::new(plural, group), None).await?.1 {
-                if self.parse(&entry).await?.is_some_and(|policy| route::is_attached(&policy, object)) {
+                if self.parse(&entry).await?.is_some_and(|policy| route::is_attached(&policy, kind, object)) {
                     return Ok(Some(format!(
                         "{plural}.{group} {}/{} may restrict access, but the host does not see it; restrict access in the \
                          application or in a proxy in this cluster, and delete the policy",
@@ -222,9 +223,16 @@ impl Scope<'_> {
         Ok(None)
     }
 
-    async fn set_route_status(&self, object: &Object, status: Value) -> Result<()> {
-        match self.tenant.set_status(Kind::HTTPRoute, object, status).await {
-            // The tenant's CRD can lack this version or its status, or have another schema.
+    async fn set_route_status(&self, kind: Kind, object: &Object, status: Value) -> Result<()> {
+        let result = match self.tenant.set_status(kind, object, status.clone()).await {
+            // Each release of the Gateway API serves other versions of the younger kinds.
+            Err(error) if code(&error) == Some(404) && object.text("apiVersion") != kind.api_version() => {
+                self.tenant.set_status_in_own_version(kind, object, status).await
+            }
+            result => result,
+        };
+        match result {
+            // The tenant's CRD can lack the status, or have another schema.
             Err(error) if code(&error) == Some(404) || rejection(&error).is_some() => Ok(()),
             result => Ok(result.map(drop)?),
         }
@@ -275,10 +283,10 @@ impl Scope<'_> {
         let settings = self.settings.ingress.as_ref();
         let mut all = Vec::new();
         all.extend(self.map_copies(Kind::Ingress, |copy| Some(urls::of_ingress(copy, settings))).await);
-        all.extend(
-            self.map_copies(Kind::HTTPRoute, |copy| Route(copy).is_accepted().then(|| urls::of_route(copy, settings)))
-                .await,
-        );
+        let of_accepted_route = |copy: &Object| Route(copy).is_accepted().then(|| urls::of_route(copy, settings));
+        for kind in route::PUBLISHED_KINDS {
+            all.extend(self.map_copies(kind, of_accepted_route).await);
+        }
         all.extend(self.map_copies(Kind::Service, |copy| Some(urls::of_service(copy))).await);
         let distinct: BTreeSet<String> = all.into_iter().flatten().collect();
         let mut urls: Vec<String> = distinct.into_iter().collect();

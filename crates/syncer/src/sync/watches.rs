@@ -29,6 +29,7 @@ use crate::replica::is_virtual;
 use crate::settings::{Settings, quantity};
 use crate::translate::environment::SERVICE_VARIABLES;
 use crate::translate::registry::announcement_source;
+use crate::translate::traffic::has_rules;
 use crate::translate::{dns, entries, mirror};
 use crate::views::Service;
 
@@ -54,8 +55,11 @@ const RULE_KINDS: [Kind; 2] = [Kind::LimitRange, Kind::ResourceQuota];
 
 /// Returns the further kinds of which the syncer watches its own objects, because the host has their features.
 pub(crate) fn optional_kinds(settings: &Settings) -> Vec<Kind> {
-    let kinds =
-        [(HostCondition::DisruptionBudgets, Kind::PodDisruptionBudget), (HostCondition::Routes, Kind::HTTPRoute)];
+    let kinds = [
+        (HostCondition::DisruptionBudgets, Kind::PodDisruptionBudget),
+        (HostCondition::Routes, Kind::HTTPRoute),
+        (HostCondition::GrpcRoutes, Kind::GRPCRoute),
+    ];
     kinds.into_iter().filter(|(feature, _)| settings.offers(*feature)).map(|(_, kind)| kind).collect()
 }
 
@@ -298,12 +302,10 @@ impl Syncer {
             }
             let is_deletion = || event.kind == EventKind::Deleted || is_terminating(entry);
             let is_synced = match kind {
-                Kind::Pod
-                | Kind::Service
-                | Kind::PersistentVolumeClaim
-                | Kind::Ingress
-                | Kind::HTTPRoute
-                | Kind::PodDisruptionBudget => self.admit_change(&state, &source, is_deletion()),
+                Kind::Pod | Kind::Service | Kind::PersistentVolumeClaim | Kind::PodDisruptionBudget => {
+                    self.admit_change(&state, &source, is_deletion())
+                }
+                _ if has_rules(kind) => self.admit_change(&state, &source, is_deletion()),
                 Kind::ConfigMap | Kind::Secret => state.memory().copies.get_mut(&source).map(std::mem::take).is_some(),
                 _ => false,
             };

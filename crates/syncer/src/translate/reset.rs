@@ -31,10 +31,8 @@ pub fn copy_rule(resource: &str) -> Option<Rule> {
         "ingresses.networking.k8s.io" => {
             |ingress| mark_host_names(Kind::Ingress, ingress) && reset_load_balancer(ingress)
         }
-        "httproutes.gateway.networking.k8s.io" => |route| {
-            route.take_field("status");
-            mark_host_names(Kind::HTTPRoute, route)
-        },
+        "httproutes.gateway.networking.k8s.io" => |route| copy_route(Kind::HTTPRoute, route),
+        "grpcroutes.gateway.networking.k8s.io" => |route| copy_route(Kind::GRPCRoute, route),
         "deployments.apps"
         | "replicasets.apps"
         | "statefulsets.apps"
@@ -103,6 +101,11 @@ pub(crate) fn reset_claim(claim: &mut Value) -> bool {
         annotations.retain(|key, _| !key.starts_with("pv.kubernetes.io/"));
     }
     true
+}
+
+fn copy_route(kind: Kind, route: &mut Value) -> bool {
+    route.take_field("status");
+    mark_host_names(kind, route)
 }
 
 /// Records the source's host names, so that a copy never takes them, even after the source has released them.

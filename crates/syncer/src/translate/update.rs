@@ -79,7 +79,7 @@ fn field_digest(desired: &Value, field: &str) -> String {
 /// Returns the update that records how `stored`, the response to a write, differs from `desired`.
 pub(crate) fn record_admission(kind: Kind, desired: &Value, stored: &Object) -> Option<Value> {
     let is_copy = stored.annotation(SOURCE).is_some();
-    if !is_copy || !matches!(kind, Kind::Service | Kind::Ingress | Kind::HTTPRoute) {
+    if !is_copy || !matches!(kind, Kind::Service | Kind::Ingress | Kind::HTTPRoute | Kind::GRPCRoute) {
         return None;
     }
     let mut record = Map::new();

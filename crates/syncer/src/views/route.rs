@@ -9,7 +9,7 @@ use allotment_workloads::Kind;
 /// The Gateway API's own limit.
 const MAX_PARENTS: usize = 32;
 
-/// An HTTPRoute.
+/// A route of any kind.
 #[derive(Clone, Copy)]
 pub(crate) struct Route<'a>(pub(crate) &'a Value);
 
@@ -85,9 +85,9 @@ impl<'a> Reference<'a> {
 pub(crate) struct ReferenceGrant<'a>(pub(crate) &'a Value);
 
 impl ReferenceGrant<'_> {
-    pub(crate) fn is_from_routes_in(self, namespace: &str) -> bool {
+    pub(crate) fn is_from(self, kind: Kind, namespace: &str) -> bool {
         self.0.list("spec.from").iter().map(Reference).any(|from| {
-            let is_route = from.group() == Kind::HTTPRoute.group() && from.kind() == "HTTPRoute";
+            let is_route = from.group() == kind.group() && from.kind() == kind.name();
             is_route && from.namespace().unwrap_or_default() == namespace
         })
     }

@@ -1,4 +1,4 @@
-//! Decides what the host publishes of an Ingress or an HTTPRoute, and renders the copy.
+//! Decides what the host publishes of an Ingress or a route, and renders the copy.
 //!
 //! A tenant can store any such object. The parts that the host does not offer stay inactive, and a note says why. Admission
 //! shows the notes as warnings, and the syncer as Events.
@@ -71,7 +71,7 @@ impl<'a> Publisher<'a> {
     }
 
     pub(crate) fn publish(&self, kind: Kind, object: &Object) -> Publication {
-        if kind == Kind::Ingress { self.ingress(object) } else { self.route(object) }
+        if kind == Kind::Ingress { self.ingress(object) } else { self.route(kind, object) }
     }
 
     fn copy_of(&self, kind: Kind, object: &Object, spec: Value) -> Value {
@@ -95,9 +95,14 @@ impl Publication {
     }
 }
 
-/// Returns the host names of an Ingress or an HTTPRoute. A rule without one has the empty name.
+/// Returns whether a kind has rules for incoming traffic, as Ingresses and all routes do.
+pub(crate) fn has_rules(kind: Kind) -> bool {
+    kind == Kind::Ingress || route::is_route(kind)
+}
+
+/// Returns the host names of an Ingress or a route. A rule without one has the empty name.
 pub(crate) fn host_names(kind: Kind, object: &Value) -> Vec<&str> {
-    if kind == Kind::HTTPRoute {
+    if route::is_route(kind) {
         return Route(object).host_names().collect();
     }
     Ingress(object).rules().map(IngressRule::host).collect()
@@ -105,7 +110,7 @@ pub(crate) fn host_names(kind: Kind, object: &Value) -> Vec<&str> {
 
 /// Returns the IngressClass or the Gateways that an object names.
 pub(crate) fn parents(kind: Kind, object: &Object) -> Vec<Source> {
-    if kind == Kind::HTTPRoute {
+    if route::is_route(kind) {
         return route::gateways(object);
     }
     Vec::from_iter(Ingress(object).class().map(|name| Source::new(Kind::IngressClass, "", name)))

@@ -1,4 +1,4 @@
-//! Renders the copy of an HTTPRoute.
+//! Renders the copy of an HTTPRoute or a GRPCRoute, and explains why a route of another kind has none.
 //!
 //! The tenant installs the CRD, and can change its schema. So a route is arbitrary JSON until the host has validated it.
 
@@ -10,7 +10,7 @@ use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Kind, Object};
 
-use super::route_fields::{find_unsupported, references};
+use super::route_fields::{find_backtick, find_unsupported, references};
 use super::{Publication, Publisher};
 use crate::names::Source;
 use crate::translate::{items_mut, pick};
@@ -18,6 +18,11 @@ use crate::views::{Reference, ReferenceGrant, Route, RoutePolicy};
 
 /// The backend of a reference that no ReferenceGrant permits. No copy has this name, so the Gateway responds with 500.
 pub(super) const NOT_PERMITTED: &str = "reference-not-permitted";
+
+/// The kinds of routes that a host can publish. Their host names keep the clusters on one Gateway apart.
+pub(crate) const PUBLISHED_KINDS: [Kind; 2] = [Kind::HTTPRoute, Kind::GRPCRoute];
+/// The kinds of routes that would take a whole listener of a Gateway, or whose connections it cannot inspect.
+pub(crate) const UNPUBLISHED_KINDS: [Kind; 3] = [Kind::TCPRoute, Kind::TLSRoute, Kind::UDPRoute];
 
 /// The groups and resources of the policies that restrict access to the route, Gateway or Service that they target.
 pub(crate) const POLICIES: [(&str, &str); 12] = [
@@ -43,16 +48,33 @@ pub(super) struct HostParent<'a> {
 }
 
 impl Publisher<'_> {
-    pub(super) fn route(&self, route: &Object) -> Publication {
+    pub(super) fn route(&self, kind: Kind, route: &Object) -> Publication {
         let mut result = Publication::default();
+        if UNPUBLISHED_KINDS.contains(&kind) {
+            self.explain_kind(kind, route, &mut result);
+            return result;
+        }
         let parents: Vec<Value> = self.host_parents(route).into_iter().map(|parent| parent.on_host).collect();
         if parents.is_empty() {
-            self.explain_parents(route, &mut result);
+            self.explain_parents(kind, route, &mut result);
+            return result;
+        }
+        if kind == Kind::GRPCRoute && !self.settings.offers(HostCondition::GrpcRoutes) {
+            let detail = format!(
+                "the route is not published, because the platform cannot create GRPCRoutes on the host; an \
+                 administrator can check the condition GrpcRoutes of host {}",
+                self.cluster.host
+            );
+            result.note(&Path::new("kind"), &detail);
             return result;
         }
         result.is_for_host = true;
         if let Some(path) = find_unsupported(Route(route)) {
             result.note(&path, "the route is not published, because the host does not support this; remove it");
+            return result;
+        }
+        if let Some(path) = find_backtick(Route(route)) {
+            result.note(&path, "the route is not published, because some Gateways do not escape a backtick; remove it");
             return result;
         }
         let mut requested: Vec<&str> = Route(route).host_names().collect();
@@ -74,13 +96,13 @@ impl Publisher<'_> {
         let mut spec = json!({"parentRefs": parents, "hostnames": names});
         spec.set("rules", Route(route).rules().clone());
         for rule in items_mut(&mut spec, "rules") {
-            self.translate_mirrors(route, rule, &mut result);
+            self.translate_mirrors(kind, route, rule, &mut result);
             for backend in items_mut(rule, "backendRefs") {
-                self.translate_mirrors(route, backend, &mut result);
-                self.translate_backend(route, backend, &mut result);
+                self.translate_mirrors(kind, route, backend, &mut result);
+                self.translate_backend(kind, route, backend, &mut result);
             }
         }
-        result.copy = Some(self.copy_of(Kind::HTTPRoute, route, spec));
+        result.copy = Some(self.copy_of(kind, route, spec));
         result
     }
 
@@ -110,8 +132,21 @@ impl Publisher<'_> {
         parents
     }
 
+    /// Says that the host publishes no route of this kind, unless the route has all of its Gateways in the cluster.
+    fn explain_kind(&self, kind: Kind, route: &Object, result: &mut Publication) {
+        if gateways(route).iter().all(|gateway| self.tenant_parents.contains(gateway)) {
+            return;
+        }
+        let detail = format!(
+            "the {} is not published, because the host publishes only HTTPRoutes and GRPCRoutes; use a LoadBalancer \
+             Service, or a Gateway in this cluster",
+            kind.name()
+        );
+        result.note(&Path::new("kind"), &detail);
+    }
+
     /// Says why a route has no Gateway of the host, unless it has all of its Gateways in the cluster.
-    fn explain_parents(&self, route: &Object, result: &mut Publication) {
+    fn explain_parents(&self, kind: Kind, route: &Object, result: &mut Publication) {
         let missing: Vec<String> =
             gateways(route).into_iter().filter(|it| !self.tenant_parents.contains(it)).map(|it| it.name).collect();
         if missing.is_empty() {
@@ -134,21 +169,21 @@ impl Publisher<'_> {
         };
         result.note(&Path::new("spec").child("parentRefs"), &format!("the route is not published, because {problem}"));
         result.needs.push(Need::Gateway(missing));
-        self.need_names(Kind::HTTPRoute, route, result);
+        self.need_names(kind, route, result);
     }
 
-    fn translate_mirrors(&self, route: &Object, holder: &mut Value, result: &mut Publication) {
+    fn translate_mirrors(&self, kind: Kind, route: &Object, holder: &mut Value, result: &mut Publication) {
         for filter in items_mut(holder, "filters").iter_mut().filter(|filter| filter.has("requestMirror")) {
-            self.translate_backend(route, filter.field_mut("requestMirror.backendRef"), result);
+            self.translate_backend(kind, route, filter.field_mut("requestMirror.backendRef"), result);
         }
     }
 
     /// Points a backend to the copy of its Service, if the route may use that.
-    fn translate_backend(&self, route: &Object, backend: &mut Value, result: &mut Publication) {
+    fn translate_backend(&self, kind: Kind, route: &Object, backend: &mut Value, result: &mut Publication) {
         let service = referent(Kind::Service, route, Reference(backend));
         // On the host, a namespace could name the Service of another cluster.
         backend.take_field("namespace");
-        if self.may_refer_to(route, &service) {
+        if self.may_refer_to(kind, route, &service) {
             backend.set("name", result.use_copy(service));
             return;
         }
@@ -159,7 +194,7 @@ impl Publisher<'_> {
     }
 
     /// Checks the ReferenceGrants. The host cannot, because all namespaces of a cluster are one there.
-    fn may_refer_to(&self, route: &Object, service: &Source) -> bool {
+    fn may_refer_to(&self, kind: Kind, route: &Object, service: &Source) -> bool {
         if service.namespace == route.namespace() {
             return true;
         }
@@ -168,8 +203,13 @@ impl Publisher<'_> {
         let in_namespace = grants.iter().filter(|grant| grant.namespace() == service.namespace);
         in_namespace
             .map(|grant| ReferenceGrant(grant))
-            .any(|grant| grant.is_from_routes_in(route.namespace()) && grant.is_to_service(&service.name))
+            .any(|grant| grant.is_from(kind, route.namespace()) && grant.is_to_service(&service.name))
     }
+}
+
+/// Returns whether a kind is a route of the Gateway API.
+pub(crate) fn is_route(kind: Kind) -> bool {
+    PUBLISHED_KINDS.contains(&kind) || UNPUBLISHED_KINDS.contains(&kind)
 }
 
 pub(super) fn gateways(route: &Object) -> Vec<Source> {
@@ -182,14 +222,14 @@ pub(crate) fn backends(route: &Object) -> impl Iterator<Item = Source> {
 }
 
 /// Returns whether one of the [`POLICIES`] may apply to a route.
-pub(crate) fn is_attached(policy: &Object, route: &Object) -> bool {
+pub(crate) fn is_attached(policy: &Object, kind: Kind, route: &Object) -> bool {
     // Selectors are not evaluated, so they count for every route of the namespace.
     if policy.namespace() == route.namespace() && RoutePolicy(policy).has_target_selectors() {
         return true;
     }
     let mut parts: Vec<Source> = backends(route).collect();
     parts.extend(gateways(route));
-    parts.push(Source::of(Kind::HTTPRoute, route));
+    parts.push(Source::of(kind, route));
     RoutePolicy(policy).targets().any(|target| {
         let Some(kind) = Kind::named(target.kind()) else { return false };
         parts.contains(&Source::new(kind, policy.namespace(), target.name()))

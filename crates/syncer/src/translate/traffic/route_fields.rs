@@ -1,4 +1,4 @@
-//! Checks that an HTTPRoute has only fields that are known to be safe on the host.
+//! Checks that a route has only fields that are known to be safe on the host.
 //!
 //! The copy gets the rules as they are, apart from their backends. An unknown field, such as an `extensionRef`, could
 //! name an object of the host.
@@ -34,6 +34,14 @@ pub(super) fn find_unsupported(route: Route<'_>) -> Option<Path> {
         .or_else(|| find_unknown(&filters(route), FILTER_FIELDS))
         .or_else(|| find_unknown(&references(route), BACKEND_FIELDS))
         .or_else(|| find_other_backend(route))
+}
+
+/// Returns the first match with a backtick. Older versions of Traefik quote its values with backticks and escape none, so
+/// one could add a rule for another cluster's host name.
+pub(super) fn find_backtick(route: Route<'_>) -> Option<Path> {
+    let mut matches = rules(route).into_iter().flat_map(|(path, rule)| items(rule, &path, "matches"));
+    let (path, _) = matches.find(|(_, value)| value.to_vec().contains(&b'`'))?;
+    Some(path)
 }
 
 /// Returns the references to backends, including those of mirrors.

@@ -1,4 +1,4 @@
-//! Renders the status of a tenant's HTTPRoute from that of its copy.
+//! Renders the status of a tenant's route from that of its copy.
 
 use allotment_fields::Fields as _;
 use allotment_machinery::json;

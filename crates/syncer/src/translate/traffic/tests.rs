@@ -1,4 +1,4 @@
-//! Tests in which a tenant publishes Ingresses and HTTPRoutes, and tries to take what is not its own.
+//! Tests in which a tenant publishes Ingresses and routes, and tries to take what is not its own.
 
 use allotment_api::hosts::SOURCE_HOST_NAMES;
 use allotment_api::reasons::HostCondition;
@@ -28,7 +28,8 @@ fn copy_name(namespace: &str, name: &str) -> String {
 
 /// Calls `run` with the publisher of the request `team/shop` on a host with these settings.
 fn with_publisher<T>(config: &str, run: impl FnOnce(Publisher<'_>) -> T) -> T {
-    let (cluster, settings) = (&cluster(), &Settings { features: vec![HostCondition::Routes], ..settings(config) });
+    let cluster = &cluster();
+    let settings = &Settings { features: vec![HostCondition::Routes, HostCondition::GrpcRoutes], ..settings(config) };
     let request = Some(ObjectKey::new("team", "shop"));
     run(Publisher { grants: Some(Vec::new()), ..Publisher::new(cluster, settings, request) })
 }
@@ -55,7 +56,7 @@ fn outcome(kind: Kind, result: &Publication) -> (Vec<&str>, Vec<&str>) {
 }
 
 #[test]
-fn both_kinds_publish_only_the_clusters_own_names() {
+fn all_kinds_publish_only_the_clusters_own_names() {
     let own = own_name();
     let neighbor = format!("{}.apps.test", host_name::of_request("other", "shop"));
     for (name, is_published) in [
@@ -72,8 +73,10 @@ fn both_kinds_publish_only_the_clusters_own_names() {
         ("myshop.test", false),
     ] {
         let of_ingress = ingress(OFFER, &format!("spec: {{rules: [{{host: '{name}'}}]}}"));
-        let of_route = publish_route(&format!("parentRefs: [{{name: main}}], hostnames: ['{name}']"));
-        for (kind, result) in [(Kind::Ingress, of_ingress), (Kind::HTTPRoute, of_route)] {
+        let source = route(&format!("parentRefs: [{{name: main}}], hostnames: ['{name}']"));
+        let of_routes =
+            route::PUBLISHED_KINDS.map(|kind| (kind, with_publisher(OFFER, |it| it.publish(kind, &source))));
+        for (kind, result) in of_routes.into_iter().chain([(Kind::Ingress, of_ingress)]) {
             let (names, notes) = outcome(kind, &result);
             assert_eq!((names == [name], notes.len()), (is_published, usize::from(!is_published)), "{kind:?} {name}");
             assert_eq!(result.copy.is_some(), is_published, "a route without names would match every request");
@@ -183,7 +186,9 @@ fn ingress_that_the_host_does_not_offer_is_inactive() {
 #[test]
 fn objects_of_the_clusters_own_controllers_stay_in_it_without_a_note() {
     let own_ingress = object(Kind::Ingress, "spec: {ingressClassName: public, rules: [{}]}");
-    for (kind, source) in [(Kind::Ingress, own_ingress), (Kind::HTTPRoute, route("parentRefs: [{name: main}]"))] {
+    let route_kinds = [Kind::HTTPRoute, Kind::GRPCRoute, Kind::TLSRoute];
+    let of_routes = route_kinds.map(|kind| (kind, route("parentRefs: [{name: main}]")));
+    for (kind, source) in of_routes.into_iter().chain([(Kind::Ingress, own_ingress)]) {
         let result = with_publisher(OFFER, |it| {
             Publisher { tenant_parents: parents(kind, &source), ..it }.publish(kind, &source)
         });
@@ -232,6 +237,7 @@ fn route_with_a_field_that_could_name_a_host_object_is_not_published() {
             "filters[0].requestMirror.backendRef.kind",
         ),
         ("future: true", "future"),
+        ("matches: [{}, {headers: [{name: a, value: 'b`'}]}]", "matches[1]"),
     ] {
         let result = publish_route(&format!("parentRefs: [{{name: main}}], rules: [{{{rule}}}]"));
         assert_eq!(outcome(Kind::HTTPRoute, &result), (vec![], vec![format!("spec.rules[0].{path}").as_str()]));
@@ -275,6 +281,34 @@ fn backends_in_other_namespaces_need_a_grant_and_never_leave_the_cluster() {
 }
 
 #[test]
+fn grant_permits_only_the_kind_that_it_names() {
+    let source = route("parentRefs: [{name: main}], rules: [{backendRefs: [{name: api, namespace: granted}]}]");
+    let from = "{group: gateway.networking.k8s.io, kind: GRPCRoute, namespace: shop}";
+    let grant =
+        parse(&format!("{{metadata: {{namespace: granted}}, spec: {{from: [{from}], to: [{{kind: Service}}]}}}}"));
+    with_publisher(OFFER, |publisher| {
+        let publisher = Publisher { grants: Some(vec![Object::new(grant)]), ..publisher };
+        assert_eq!(publisher.publish(Kind::GRPCRoute, &source).used, [Source::new(Kind::Service, "granted", "api")]);
+        assert!(publisher.publish(Kind::HTTPRoute, &source).used.is_empty());
+    });
+}
+
+#[test]
+fn route_of_a_kind_that_the_host_cannot_publish_says_so() {
+    let source = route("parentRefs: [{name: main}]");
+    let cluster = cluster();
+    // The role of an earlier release covers only HTTPRoutes.
+    let settings = Settings { features: vec![HostCondition::Routes], ..settings(OFFER) };
+    let publisher = Publisher::new(&cluster, &settings, None);
+    assert!(publisher.publish(Kind::HTTPRoute, &source).copy.is_some());
+    for kind in route::UNPUBLISHED_KINDS.into_iter().chain([Kind::GRPCRoute]) {
+        let result = publisher.publish(kind, &source);
+        assert_eq!(outcome(kind, &result), (vec![], vec!["kind"]), "{kind:?}");
+        assert!(result.needs.is_empty(), "no setting would publish the {kind:?}");
+    }
+}
+
+#[test]
 fn policies_attach_by_route_gateway_backend_or_selector() {
     let source = route("parentRefs: [{name: main}], rules: [{backendRefs: [{name: api}]}]");
     for (namespace, spec, expected) in [
@@ -283,10 +317,11 @@ fn policies_attach_by_route_gateway_backend_or_selector() {
         ("shop", "targetRefs: [{kind: Service, name: api}]", true),
         ("shop", "targetSelectors: [{kind: HTTPRoute}]", true),
         ("shop", "targetRefs: [{kind: HTTPRoute, name: api}]", false),
+        ("shop", "targetRefs: [{kind: GRPCRoute, name: web}]", false),
         ("blog", "targetRefs: [{kind: HTTPRoute, name: web}]", false),
     ] {
         let policy = Object::new(parse(&format!("{{metadata: {{namespace: {namespace}}}, spec: {{{spec}}}}}")));
-        assert_eq!(route::is_attached(&policy, &source), expected, "{namespace}: {spec}");
+        assert_eq!(route::is_attached(&policy, Kind::HTTPRoute, &source), expected, "{namespace}: {spec}");
     }
 }
 

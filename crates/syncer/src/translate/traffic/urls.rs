@@ -5,7 +5,7 @@ use allotment_fields::Fields as _;
 use allotment_workloads::{Kind, Object};
 
 use super::host_names;
-use crate::views::Ingress;
+use crate::views::{Ingress, Route};
 
 pub(crate) fn of_ingress(copy: &Object, settings: Option<&IngressSettings>) -> Vec<String> {
     let certified: Vec<&str> = Ingress(copy).tls().flat_map(|tls| tls.hosts()).collect();
@@ -21,7 +21,7 @@ pub(crate) fn of_ingress(copy: &Object, settings: Option<&IngressSettings>) -> V
 
 /// The Gateway's listener decides the scheme. One that serves only HTTPS usually has another that redirects to it.
 pub(crate) fn of_route(copy: &Object, settings: Option<&IngressSettings>) -> Vec<String> {
-    host_names(Kind::HTTPRoute, copy).into_iter().map(|name| url(name, false, settings)).collect()
+    Route(copy).host_names().map(|name| url(name, false, settings)).collect()
 }
 
 fn url(name: &str, is_secure: bool, settings: Option<&IngressSettings>) -> String {
