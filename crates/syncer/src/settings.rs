@@ -74,6 +74,8 @@ pub(crate) struct Settings {
     pub(crate) storage_classes: Vec<String>,
     pub(crate) ingress: Option<IngressSettings>,
     pub(crate) annotations: traffic::AllowedAnnotations,
+    /// Whether the path of an Ingress can be a pattern.
+    pub(crate) path_patterns: bool,
     pub(crate) egress: Vec<String>,
     pub(crate) egress_ipv6: bool,
     pub(crate) owner: Option<OwnerSettings>,
@@ -110,7 +112,8 @@ impl Settings {
             runtime_class: spec.runtime_class_name.clone(),
             storage_classes: spec.storage_classes.clone(),
             ingress: spec.ingress.clone(),
-            annotations: traffic::AllowedAnnotations::new(&spec.allowed_annotations),
+            annotations: traffic::AllowedAnnotations::new(spec),
+            path_patterns: spec.allows_path_patterns(),
             egress: spec.egress.clone(),
             egress_ipv6: spec.egress_ipv6.unwrap_or(true),
             owner: spec.owner.clone(),

@@ -30,6 +30,7 @@ pub struct Traffic {
     /// The ports in the URLs. Zero restores the default.
     pub http_port: Option<u16>,
     pub https_port: Option<u16>,
+    pub allow_path_patterns: Option<bool>,
     pub load_balancers: Option<u32>,
     pub node_ports: Option<u32>,
     /// Whether inactive objects may become public.
@@ -44,6 +45,7 @@ impl Traffic {
 
     fn changes_ingress(&self) -> bool {
         self.domain.is_some()
+            || self.allow_path_patterns.is_some()
             || self.http_port.or(self.https_port).is_some()
             || !(self.classes.is_empty()
                 && self.gateways.is_empty()
@@ -118,6 +120,9 @@ impl Traffic {
         let mut ingress = json!({"domain": domain, "namespaces": namespaces});
         for (field, port) in [("httpPort", self.http_port), ("httpsPort", self.https_port)] {
             port.into_iter().for_each(|port| ingress[field] = json!((port > 0).then_some(port)));
+        }
+        if let Some(is_allowed) = self.allow_path_patterns {
+            ingress["allowPathPatterns"] = json!(is_allowed.then_some(true));
         }
         if current.is_none() || !classes.is_empty() {
             ingress["classes"] = json!(classes);

@@ -31,6 +31,13 @@ const DEFAULT_ANNOTATIONS: [(&str, &str); 15] = [
     ("traefik.ingress.kubernetes.io/router.priority", NUMBER),
     ("traefik.ingress.kubernetes.io/router.tls", FLAG),
 ];
+/// The annotations that give a pattern its meaning. They are defaults where paths can be patterns.
+const PATTERN_ANNOTATIONS: [(&str, &str); 3] = [
+    // nginx gets the target without quotes. It would redirect to a URL, and refuse an unknown variable.
+    ("nginx.ingress.kubernetes.io/rewrite-target", r"(/|\$[1-9])([A-Za-z0-9/._~-]|\$[1-9]){0,128}"),
+    ("nginx.ingress.kubernetes.io/use-regex", FLAG),
+    ("traefik.ingress.kubernetes.io/router.pathmatcher", "Path|PathPrefix|PathRegexp"),
+];
 /// Parts of the keys that never reach the host, with the reason.
 const NEVER_ALLOWED: [(&str, &str); 3] = [
     ("snippet", "a configuration snippet would let a tenant control the ingress controller; remove the entry"),
@@ -43,9 +50,13 @@ const NEVER_ALLOWED: [(&str, &str); 3] = [
 pub(crate) struct AllowedAnnotations(BTreeMap<String, String>);
 
 impl AllowedAnnotations {
-    pub(super) fn new(given: &BTreeMap<String, String>) -> Self {
-        let defaults = DEFAULT_ANNOTATIONS.into_iter().map(|(key, pattern)| (key.to_owned(), pattern.to_owned()));
-        let mut all: BTreeMap<String, String> = defaults.chain(given.clone()).collect();
+    pub(super) fn new(spec: &HostConfigSpec) -> Self {
+        let mut defaults = DEFAULT_ANNOTATIONS.to_vec();
+        if spec.allows_path_patterns() {
+            defaults.extend(PATTERN_ANNOTATIONS);
+        }
+        let defaults = defaults.into_iter().map(|(key, pattern)| (key.to_owned(), pattern.to_owned()));
+        let mut all: BTreeMap<String, String> = defaults.chain(spec.allowed_annotations.clone()).collect();
         // An operator turns a default off with an empty pattern.
         all.retain(|_, pattern| !pattern.is_empty());
         AllowedAnnotations(all)

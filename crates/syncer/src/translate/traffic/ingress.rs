@@ -9,6 +9,7 @@ use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Kind, Object};
 
+use super::path_pattern::{MAX_LENGTH, PathForm};
 use super::{Publication, Publisher};
 use crate::names::Source;
 use crate::translate::{list_of, pick};
@@ -17,7 +18,7 @@ use crate::views::{Ingress, IngressPath, IngressRule};
 /// A field that keeps a whole Ingress off the host.
 struct Unsupported {
     path: Path,
-    problem: &'static str,
+    problem: String,
 }
 
 impl Publisher<'_> {
@@ -27,6 +28,10 @@ impl Publisher<'_> {
         if !self.tenant_parents.is_empty() {
             return result;
         }
+        let denied_pattern = if self.settings.path_patterns { None } else { find_pattern(Ingress(ingress)) };
+        if denied_pattern.is_some() {
+            result.needs.push(Need::PathPatterns);
+        }
         let Some(class) = self.host_class(ingress, &mut result) else {
             self.need_names(Kind::Ingress, ingress, &mut result);
             return result;
@@ -34,6 +39,18 @@ impl Publisher<'_> {
         result.is_for_host = true;
         if let Some(Unsupported { path, problem }) = find_unsupported(Ingress(ingress)) {
             result.note(&path, &format!("the Ingress is not published, because {problem}"));
+            // No setting would publish this Ingress.
+            result.needs.clear();
+            return result;
+        }
+        if let Some(path) = denied_pattern {
+            let detail = format!(
+                "the Ingress is not published, because the host allows no pattern in a path; use only letters, digits \
+                 and /._~%-, or ask an administrator to run `allot create host {} --allow-path-patterns`",
+                self.cluster.host
+            );
+            result.note(&path, &detail);
+            self.need_names(Kind::Ingress, ingress, &mut result);
             return result;
         }
         let rules = self.rules(ingress, &mut result);
@@ -150,21 +167,41 @@ fn has_root_path(rules: &[IngressRule<'_>], host: &str) -> bool {
     of_host.flat_map(|rule| rule.paths()).any(IngressPath::matches_everything)
 }
 
+/// Returns the first path that is a pattern.
+fn find_pattern(ingress: Ingress<'_>) -> Option<Path> {
+    for (index, rule) in ingress.rules().enumerate() {
+        if let Some(number) = rule.paths().position(|route| PathForm::of(route.path()) == PathForm::Pattern) {
+            let paths = Path::new("spec").child("rules").index(index).child("http").child("paths");
+            return Some(paths.index(number).child("path"));
+        }
+    }
+    None
+}
+
 /// Returns the first field that cannot reach the host. Leaving out only its path would give its requests to the others.
 fn find_unsupported(ingress: Ingress<'_>) -> Option<Unsupported> {
     const RESOURCE: &str = "the host's controller would read a resource of the host; use a Service";
     let spec = Path::new("spec");
     if ingress.default_backend().is_some_and(|backend| backend.is_resource()) {
-        return Some(Unsupported { path: spec.child("defaultBackend").child("resource"), problem: RESOURCE });
+        return Some(Unsupported {
+            path: spec.child("defaultBackend").child("resource"),
+            problem: RESOURCE.to_owned(),
+        });
     }
     for (index, rule) in ingress.rules().enumerate() {
         for (number, route) in rule.paths().enumerate() {
             let path = spec.child("rules").index(index).child("http").child("paths").index(number);
             if route.backend().is_resource() {
-                return Some(Unsupported { path: path.child("backend").child("resource"), problem: RESOURCE });
+                return Some(Unsupported {
+                    path: path.child("backend").child("resource"),
+                    problem: RESOURCE.to_owned(),
+                });
             }
-            if !route.path().chars().all(|c| c.is_ascii_alphanumeric() || "/._~%-".contains(c)) {
-                let problem = "some ingress controllers do not escape a path; use only letters, digits and /._~%-";
+            if PathForm::of(route.path()) == PathForm::Unsafe {
+                let problem = format!(
+                    "some ingress controllers do not escape a path; use only letters, digits and /._~%-, or a simple, \
+                     valid pattern of at most {MAX_LENGTH} characters, without quotes, braces, semicolons or spaces"
+                );
                 return Some(Unsupported { path: path.child("path"), problem });
             }
         }

@@ -8,6 +8,7 @@
 mod certificate;
 mod domains;
 mod ingress;
+mod path_pattern;
 pub(crate) mod route;
 mod route_fields;
 mod route_status;

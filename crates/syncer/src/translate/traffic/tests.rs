@@ -184,6 +184,30 @@ fn ingress_that_the_host_does_not_offer_is_inactive() {
 }
 
 #[test]
+fn pattern_needs_the_setting_or_the_owners_freedom() {
+    let target = "nginx.ingress.kubernetes.io/rewrite-target";
+    let publish = |config: &str, path: &str, value: &str| {
+        let rules = format!("[{{http: {{paths: [{{path: '{path}', {BACKEND}}}]}}}}]");
+        ingress(config, &format!("metadata: {{annotations: {{{target}: '{value}'}}}}, spec: {{rules: {rules}}}"))
+    };
+    let passed = |result: Publication| Object::new(result.copy.unwrap()).annotation(target).map(str::to_owned);
+    let allowing = OFFER.replace("ingress: {", "ingress: {allowPathPatterns: true, ");
+    for config in [allowing, format!("{OFFER}, owner: {{}}")] {
+        assert_eq!(passed(publish(&config, "/api(/|$)(.*)", "/v1/$2")).as_deref(), Some("/v1/$2"));
+        for value in ["/$unknown", "/a; b", "/a?b=$1", "https://bank.test"] {
+            assert_eq!(passed(publish(&config, "/(.*)", value)), None, "{value}");
+        }
+        assert!(publish(&config, "/a`", "/").copy.is_none());
+    }
+    for config in [OFFER.to_owned(), format!("{OFFER}, owner: {{servesTenants: true}}")] {
+        let result = publish(&config, "/api(/|$)(.*)", "/$2");
+        assert_eq!(outcome(Kind::Ingress, &result), (vec![], vec!["spec.rules[0].http.paths[0].path"]));
+        assert_eq!(result.needs, [Need::PathPatterns]);
+        assert_eq!(passed(publish(&config, "/api", "/")), None);
+    }
+}
+
+#[test]
 fn objects_of_the_clusters_own_controllers_stay_in_it_without_a_note() {
     let own_ingress = object(Kind::Ingress, "spec: {ingressClassName: public, rules: [{}]}");
     let route_kinds = [Kind::HTTPRoute, Kind::GRPCRoute, Kind::TLSRoute];
