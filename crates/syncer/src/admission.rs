@@ -34,7 +34,7 @@ use crate::translate::room::{self, Surplus};
 use crate::translate::stop::Mark;
 use crate::translate::traffic::has_rules;
 use crate::translate::traffic::route::is_route;
-use crate::views::{Metadata, Pod, Service};
+use crate::views::{Metadata, Pod};
 
 /// The kinds of which a tenant sees copies, and can create none.
 const MIRRORED: [Kind; 2] = [Kind::Node, Kind::PersistentVolume];
@@ -214,6 +214,9 @@ impl VirtualClusters {
         if has_rules(kind) && findings.errors.is_empty() {
             findings.warnings.extend(self.publication_notes(kind, request, &cluster, &connection.settings).await?);
         }
+        if kind == Kind::Service && findings.errors.is_empty() {
+            findings.warnings.extend(self.backend_warnings(request, &cluster, &connection.settings).await?);
+        }
         if kind == Kind::NetworkPolicy {
             let holder = Source::new(Kind::Namespace, "", network_policy::MODE_NAMESPACE);
             let holder = self.sources.get(request.tenant, &holder).await.map_err(store_error)?;
@@ -285,7 +288,7 @@ fn needs_policy_check(kind: Kind, request: &AdmissionRequest<'_>) -> bool {
     if kind == Kind::Service && is_api_service(request) {
         return false;
     }
-    let passes_annotations = has_rules(kind) || (kind == Kind::Service && Service(request.object).is_load_balancer());
+    let passes_annotations = has_rules(kind) || kind == Kind::Service;
     changes_spec(request) || (passes_annotations && changes_annotations(request))
 }
 

@@ -21,6 +21,7 @@ use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::names::{dns1123_label, dns1123_subdomain, label_value, qualified_name};
 use allotment_machinery::quantity::Quantity;
 use ipnet::IpNet;
+pub(crate) use traffic::AllowedAnnotations;
 
 /// The number of small CoreDNS Pods that the quotas of teams and clusters ignore: one that is terminating, and its replacement.
 pub(crate) const FREE_DNS_PODS: usize = 2;
@@ -73,7 +74,7 @@ pub(crate) struct Settings {
     pub(crate) runtime_class: Option<String>,
     pub(crate) storage_classes: Vec<String>,
     pub(crate) ingress: Option<IngressSettings>,
-    pub(crate) annotations: traffic::AllowedAnnotations,
+    pub(crate) annotations: AllowedAnnotations,
     /// Whether the path of an Ingress can be a pattern.
     pub(crate) path_patterns: bool,
     pub(crate) egress: Vec<String>,
@@ -112,7 +113,7 @@ impl Settings {
             runtime_class: spec.runtime_class_name.clone(),
             storage_classes: spec.storage_classes.clone(),
             ingress: spec.ingress.clone(),
-            annotations: traffic::AllowedAnnotations::new(spec),
+            annotations: AllowedAnnotations::new(spec),
             path_patterns: spec.allows_path_patterns(),
             egress: spec.egress.clone(),
             egress_ipv6: spec.egress_ipv6.unwrap_or(true),

@@ -1,5 +1,7 @@
 //! Warns about the inactive parts of Ingresses and routes, and rejects a write that would lose a protection.
 
+use std::collections::BTreeSet;
+
 use allotment_api::requests::Cluster;
 use allotment_apiserver::server::AdmissionRequest;
 use allotment_apiserver::status::ApiError;
@@ -11,7 +13,7 @@ use super::addresses::needs_address;
 use super::{host_unavailable, invalid, store_error};
 use crate::connections::within_timeout;
 use crate::names::{Source, VirtualCluster};
-use crate::policy::protection;
+use crate::policy::{backends, protection};
 use crate::replica::{self, VirtualClusters, request_of};
 use crate::settings::Settings;
 use crate::translate::services;
@@ -36,18 +38,47 @@ impl VirtualClusters {
         let object = Object::new(request.object.clone());
         let Publication { mut notes, used, copy, .. } =
             self.publish(kind, &object, cluster, settings, request_of(&stored)).await?;
-        for source in used.iter().filter(|source| source.kind == Kind::Service) {
-            let service = self.sources.get(request.tenant, source).await.map_err(store_error)?;
-            if service.is_some_and(|service| Service(&service).is_external_name()) {
-                let name = &source.name;
+        let backends: BTreeSet<&Source> = used.iter().filter(|source| source.kind == Kind::Service).collect();
+        for source in backends {
+            let Some(service) = self.sources.get(request.tenant, source).await.map_err(store_error)? else { continue };
+            let name = &source.name;
+            for ignored in backends::ignored(&service, settings) {
+                notes.push(format!("spec.rules: Service {name}: {}", ignored.warning));
+            }
+            if Service(&service).is_external_name() {
                 notes.push(format!("spec.rules: Service {name} gets no requests, because it has the type ExternalName and the host reaches only Pods"));
             }
         }
         notes.dedup();
         if copy.is_some() {
-            notes.extend(dropped_annotations(settings, &object));
+            notes.extend(dropped_annotations(settings, kind, &object));
         }
         Ok(notes)
+    }
+
+    /// Returns the warnings about the annotations that a write gives a Service, and that the host's controllers do not see.
+    pub(super) async fn backend_warnings(
+        &self,
+        request: &AdmissionRequest<'_>,
+        cluster: &VirtualCluster,
+        settings: &Settings,
+    ) -> Result<Vec<String>, ApiError> {
+        let service = &*request.object;
+        // The policy has reported those of a load balancer.
+        let is_balanced = Service(service).is_load_balancer() && services::is_active(settings, service);
+        if is_balanced || settings.ingress.is_none() {
+            return Ok(Vec::new());
+        }
+        let mut ignored = backends::ignored(service, settings);
+        ignored.retain(|it| Metadata(service).annotation(it.key) != Metadata(request.old).annotation(it.key));
+        // A Service often precedes its Ingress, so a controller's annotations always count.
+        let kinds = [Kind::Ingress, Kind::HTTPRoute, Kind::GRPCRoute];
+        if !ignored.iter().all(|it| it.is_for_controller())
+            && !self.is_backend(&kinds, request, cluster, settings).await?
+        {
+            ignored.retain(|it| it.is_for_controller());
+        }
+        Ok(ignored.into_iter().map(|it| it.warning).collect())
     }
 
     /// Rejects a write that adds or changes a protection that the host would not see, or adds a route behind one.
@@ -55,11 +86,13 @@ impl VirtualClusters {
         let object = &*request.object;
         let old = request.old;
         let is_changed = |key: &&str| Metadata(object).annotation(key) != Metadata(old).annotation(key);
-        let backend_keys: Vec<&str> = protection::backend_keys(object).into_iter().filter(is_changed).collect();
-        if kind == Kind::Service && !Service(object).is_load_balancer() && backend_keys.is_empty() {
+        let changes_restriction = protection::backend_restrictions(object).any(|(key, _)| is_changed(&key));
+        if kind == Kind::Service && !Service(object).is_load_balancer() && !changes_restriction {
             return Ok(());
         }
         let (cluster, host) = self.locate(request.tenant).await.ok_or_else(host_unavailable)?;
+        let mut backend_keys = protection::backend_keys(object, &host.settings);
+        backend_keys.retain(is_changed);
         let is_for_host = async |object: &Object| {
             if kind == Kind::Service {
                 return Ok(services::is_active(&host.settings, object));
@@ -82,7 +115,7 @@ impl VirtualClusters {
         if kind == Kind::Service
             && keys.is_empty()
             && !backend_keys.is_empty()
-            && self.is_backend(request, &cluster, &host.settings).await?
+            && self.is_backend(&[Kind::Ingress], request, &cluster, &host.settings).await?
         {
             keys = backend_keys;
         }
@@ -92,7 +125,7 @@ impl VirtualClusters {
                 let source = Source::new(Kind::Service, request.namespace, name);
                 let service = self.sources.get(request.tenant, &source).await.map_err(store_error)?;
                 let Some(service) = service else { continue };
-                if let Some(key) = protection::backend_keys(&service).first() {
+                if let Some(key) = protection::backend_keys(&service, &host.settings).first() {
                     errors.push(protection::error(key, Some(name)));
                 }
             }
@@ -100,19 +133,27 @@ impl VirtualClusters {
         if errors.is_empty() { Ok(()) } else { Err(invalid(request, &errors)) }
     }
 
-    /// Returns whether an Ingress for the host leads to the Service of a request.
+    /// Returns whether an object for the host, of one of these kinds, leads to the Service of a request.
     async fn is_backend(
         &self,
+        kinds: &[Kind],
         request: &AdmissionRequest<'_>,
         cluster: &VirtualCluster,
         settings: &Settings,
     ) -> Result<bool, ApiError> {
-        let entries = self.sources.entries(request.tenant, Kind::Ingress, Some(request.namespace)).await;
-        for ingress in entries.map_err(store_error)?.into_iter().filter_map(|entry| replica::parse(&entry.body())) {
-            if protection::backends(&ingress).contains(request.name)
-                && self.publish(Kind::Ingress, &ingress, cluster, settings, None).await?.is_for_host
-            {
-                return Ok(true);
+        let service = Source::new(Kind::Service, request.namespace, request.name);
+        for &kind in kinds {
+            // Only a route can lead to another namespace.
+            let namespace = (kind == Kind::Ingress).then_some(request.namespace);
+            let entries = self.sources.entries(request.tenant, kind, namespace).await.map_err(store_error)?;
+            for object in entries.into_iter().filter_map(|entry| replica::parse(&entry.body())) {
+                let leads_to_service = match kind {
+                    Kind::Ingress => protection::backends(&object).contains(request.name),
+                    _ => route::backends(&object).any(|backend| backend == service),
+                };
+                if leads_to_service && self.publish(kind, &object, cluster, settings, None).await?.is_for_host {
+                    return Ok(true);
+                }
             }
         }
         Ok(false)

@@ -2,6 +2,7 @@
 //!
 //! Admission applies the rules, and the syncer applies them again, because the host's settings can change.
 
+pub(crate) mod backends;
 pub(crate) mod network_policy;
 mod objects;
 mod pod;

@@ -2,6 +2,7 @@
 
 use allotment_fields::Fields as _;
 use allotment_machinery::field::Path;
+use allotment_workloads::Kind;
 
 use super::{Findings, Policy, UNSUPPORTED};
 use crate::translate::objects::CLAIM_FIELDS;
@@ -29,7 +30,7 @@ impl Policy<'_> {
         if let Some(inactive) = inactive {
             findings.warnings.push(inactive.describe(&self.cluster.host));
         } else if service.is_load_balancer() {
-            findings.warnings.extend(dropped_annotations(self.settings, service.0));
+            findings.warnings.extend(dropped_annotations(self.settings, Kind::Service, service.0));
         } else if !service.has_selector() && !service.is_external_name() && !service.is_headless() {
             let detail = "the cluster IP reaches only those endpoints that are Pods of this cluster; for other \
                           addresses, set clusterIP: None";

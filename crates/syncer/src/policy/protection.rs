@@ -60,7 +60,7 @@ pub(crate) fn keys<'a>(kind: Kind, object: &'a Value, settings: &Settings) -> Ve
             Ingress(object).class() != Some(value) || !is_offered_class(settings, value)
         } else {
             // An allowed annotation reaches the host, so its protection stays.
-            may_restrict(key, value) && !settings.annotations.allows(key, value)
+            may_restrict(key, value) && !settings.annotations.allows(kind, key, value)
         };
         if is_lost {
             keys.push(key);
@@ -69,10 +69,24 @@ pub(crate) fn keys<'a>(kind: Kind, object: &'a Value, settings: &Settings) -> Ve
     keys
 }
 
-/// Returns the keys of a Service's annotations that may protect the Ingresses that lead to it.
-pub(crate) fn backend_keys(service: &Value) -> Vec<&str> {
-    let keys = Metadata(service).annotations().map(|(key, _)| key);
-    keys.filter(|key| has_any(key, INGRESS_CONTROLLERS) && has_any(key, RESTRICTIONS)).collect()
+/// Returns the annotations of a Service that may protect the Ingresses and routes that lead to it.
+pub(crate) fn backend_restrictions(service: &Value) -> impl Iterator<Item = (&str, &str)> {
+    Metadata(service).annotations().filter(|(key, value)| {
+        let key = &key.to_ascii_lowercase();
+        is_for_controller(key) && has_any(key, RESTRICTIONS) && !restricts_nothing(key, value)
+    })
+}
+
+/// Returns the keys of the [`backend_restrictions`] that the Service's copy would lose.
+pub(crate) fn backend_keys<'a>(service: &'a Value, settings: &Settings) -> Vec<&'a str> {
+    let restrictions = backend_restrictions(service);
+    let lost = restrictions.filter(|(key, value)| !settings.annotations.allows(Kind::Service, key, value));
+    lost.map(|(key, _)| key).collect()
+}
+
+/// Returns whether an annotation is a setting of a known ingress controller.
+pub(crate) fn is_for_controller(key: &str) -> bool {
+    has_any(key, INGRESS_CONTROLLERS)
 }
 
 /// Returns the names of the Services of an Ingress.
@@ -125,7 +139,7 @@ fn is_offered_class(settings: &Settings, class: &str) -> bool {
     settings.ingress.as_ref().is_some_and(|ingress| ingress.classes.iter().any(|offered| offered == class))
 }
 
-fn may_restrict(key: &str, value: &str) -> bool {
+pub(super) fn may_restrict(key: &str, value: &str) -> bool {
     let key = &key.to_ascii_lowercase();
     if is_for_tool(key) || restricts_nothing(key, value) {
         return false;
@@ -134,7 +148,7 @@ fn may_restrict(key: &str, value: &str) -> bool {
         return true;
     }
     // A list of restricting settings would miss each new one, so a controller's setting counts unless it is known.
-    let is_setting = has_any(key, INGRESS_CONTROLLERS) || has_any(key, LOAD_BALANCERS);
+    let is_setting = is_for_controller(key) || has_any(key, LOAD_BALANCERS);
     is_setting && !has_open_value(key, value) && !has_any(key, TUNING)
 }
 
@@ -143,7 +157,7 @@ fn has_open_value(key: &str, value: &str) -> bool {
     OPEN_VALUES.iter().any(|(end, open)| key.ends_with(end) && value.split(',').all(|item| open.contains(&item.trim())))
 }
 
-fn has_any(key: &str, parts: &str) -> bool {
+pub(super) fn has_any(key: &str, parts: &str) -> bool {
     parts.split(' ').any(|part| key.contains(part))
 }
 

@@ -6,6 +6,7 @@ use allotment_api::hosts::{HostConfigSpec, IngressSettings, is_within};
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names::{dns1123_label, dns1123_subdomain, qualified_name};
 use allotment_machinery::schema::Pattern;
+use allotment_workloads::Kind;
 
 const FLAG: &str = "true|false";
 const NUMBER: &str = "-?[0-9]{1,9}";
@@ -13,7 +14,7 @@ const SECONDS: &str = "[0-9]{1,4}";
 const SIZE: &str = "[0-9]{1,6}[kKmMgG]?";
 
 /// The annotations that affect only the requests to one object, and name no other object.
-const DEFAULT_ANNOTATIONS: [(&str, &str); 15] = [
+const DEFAULT_ANNOTATIONS: [(&str, &str); 24] = [
     ("ingress.kubernetes.io/proxy-body-size", SIZE),
     ("ingress.kubernetes.io/ssl-redirect", FLAG),
     ("nginx.ingress.kubernetes.io/affinity", "cookie"),
@@ -30,6 +31,16 @@ const DEFAULT_ANNOTATIONS: [(&str, &str); 15] = [
     // Traefik's own routers, such as the one that redirects to HTTPS, keep a higher priority.
     ("traefik.ingress.kubernetes.io/router.priority", NUMBER),
     ("traefik.ingress.kubernetes.io/router.tls", FLAG),
+    // Traefik reads the rest from the Service of a backend. A cookie's domain is missing, because it could be a neighbor's.
+    ("traefik.ingress.kubernetes.io/service.passhostheader", FLAG),
+    ("traefik.ingress.kubernetes.io/service.serversscheme", "h2c|https?"),
+    ("traefik.ingress.kubernetes.io/service.sticky.cookie", FLAG),
+    ("traefik.ingress.kubernetes.io/service.sticky.cookie.httponly", FLAG),
+    ("traefik.ingress.kubernetes.io/service.sticky.cookie.maxage", NUMBER),
+    ("traefik.ingress.kubernetes.io/service.sticky.cookie.name", "[A-Za-z0-9._-]{1,64}"),
+    ("traefik.ingress.kubernetes.io/service.sticky.cookie.path", "/[A-Za-z0-9/._~-]{0,128}"),
+    ("traefik.ingress.kubernetes.io/service.sticky.cookie.samesite", "[Nn]one|[Ll]ax|[Ss]trict"),
+    ("traefik.ingress.kubernetes.io/service.sticky.cookie.secure", FLAG),
 ];
 /// The annotations that give a pattern its meaning. They are defaults where paths can be patterns.
 const PATTERN_ANNOTATIONS: [(&str, &str); 3] = [
@@ -44,6 +55,12 @@ const NEVER_ALLOWED: [(&str, &str); 3] = [
     ("allotment.dev/", "the platform uses this domain for its own annotations; remove the entry"),
     ("kubernetes.io/ingress.class", "spec.ingress.classes decides which classes tenants can use; remove the entry"),
 ];
+/// Parts of the keys with which a Service names another object for an ingress controller, separated by spaces. On the
+/// host, such a name would be that of the host's own object, or of another cluster's.
+const BACKEND_REFERENCES: &str = "auth-secret backend-config ca-secret cr-backend crt-secret konghq.com/ca-certificates \
+                                  konghq.com/client-cert konghq.com/override konghq.com/plugins \
+                                  konghq.com/upstream-policy middleware plugin-config server-ca server-crt \
+                                  serverstransport";
 
 /// The annotations that reach the host, with the patterns of their values.
 #[derive(Clone, Debug)]
@@ -67,7 +84,21 @@ impl AllowedAnnotations {
         self.0.get(key).map(String::as_str)
     }
 
-    pub(crate) fn allows(&self, key: &str, value: &str) -> bool {
+    /// Returns whether no value of an annotation can reach the host, because it would name an object there.
+    pub(crate) fn names_host_object(kind: Kind, key: &str) -> bool {
+        if kind != Kind::Service {
+            return false;
+        }
+        // Traefik ignores the case of a key.
+        let key = key.to_ascii_lowercase();
+        BACKEND_REFERENCES.split(' ').any(|part| key.contains(part))
+    }
+
+    /// Returns whether an annotation of an object of this kind reaches the host.
+    pub(crate) fn allows(&self, kind: Kind, key: &str, value: &str) -> bool {
+        if Self::names_host_object(kind, key) {
+            return false;
+        }
         self.pattern(key).is_some_and(|pattern| compile(pattern).is_ok_and(|pattern| pattern.is_match(value)))
     }
 }
@@ -171,7 +202,7 @@ mod tests {
             (redirect, "true", false),
             (redirect, "", false),
         ] {
-            assert_eq!(allowed.allows(key, value), expected, "{key}={value}");
+            assert_eq!(allowed.allows(Kind::Ingress, key, value), expected, "{key}={value}");
         }
     }
 

@@ -13,9 +13,10 @@ use allotment_workloads::{Kind, Object};
 use http::Method;
 use kube::{Resource as _, ResourceExt as _};
 
+use super::backends::PROTECTED_BACKEND;
 use super::{REJECTION_RETRY_INTERVAL, Result, Scope, Work};
 use crate::api::Api;
-use crate::names::{SOURCE_UID, Source};
+use crate::names::{PASSED_ANNOTATIONS, SOURCE_UID, Source};
 use crate::policy::protection::{self, routes};
 use crate::translate::traffic::route::is_route;
 
@@ -33,7 +34,8 @@ impl Scope<'_> {
         }
         let Some(loss) = self.lost_protection(source.kind, object).await? else { return Ok(None) };
         let mut copy = self.host.cached(source.kind, &source.copy_name());
-        if let Some(stale) = copy.take_if(|copy| copy.annotation(SOURCE_UID).is_some_and(|uid| uid != object.uid())) {
+        let is_of_other_object = |copy: &Object| copy.annotation(SOURCE_UID).is_some_and(|uid| uid != object.uid());
+        if let Some(stale) = copy.take_if(|copy| is_of_other_object(copy) || self.was_protected(source, object, copy)) {
             self.host.delete(source.kind, &stale).await?;
         }
         let published = copy.map(|copy| routes(&copy)).unwrap_or_default();
@@ -47,6 +49,17 @@ impl Scope<'_> {
             self.warn(source.kind, object, "Unprotected", &message).await;
         }
         Ok((!routes(desired).is_subset(&published)).then_some(Next::After(REJECTION_RETRY_INTERVAL)))
+    }
+
+    /// Returns whether the copy of an Ingress was published with a protection that the host no longer allows. The copy
+    /// of a Service cannot be deleted for that, because it holds the cluster IP.
+    fn was_protected(&self, source: &Source, object: &Object, copy: &Object) -> bool {
+        if source.kind != Kind::Ingress {
+            return false;
+        }
+        let passed = copy.annotation(PASSED_ANNOTATIONS).unwrap_or_default();
+        let lost = protection::keys(source.kind, object, self.settings);
+        copy.annotation(PROTECTED_BACKEND).is_some() || passed.split(' ').any(|key| lost.contains(&key))
     }
 
     /// Schedules an update of the Cluster's list of unprotected objects, if it has one.
@@ -98,7 +111,7 @@ impl Scope<'_> {
         }
         for name in protection::backends(object) {
             if let Some(service) = self.read(&Source::new(Kind::Service, object.namespace(), name)).await?
-                && let Some(key) = protection::backend_keys(&service).first()
+                && let Some(key) = protection::backend_keys(&service, self.settings).first()
             {
                 return Ok(Some(protection::error(key, Some(name))));
             }

@@ -57,8 +57,8 @@ pub(super) struct Memory {
     pub(super) quota: Option<allotment_machinery::json::Map>,
     /// The settings of the host with which more of each object would be public.
     pub(super) needs: BTreeMap<Source, Vec<Need>>,
-    /// The Services with an annotation that may protect the routes to them.
-    pub(super) protected_backends: BTreeSet<Source>,
+    /// The Services with annotations that may protect the routes to them or that those must report, each with a digest.
+    pub(super) annotated_backends: BTreeMap<Source, String>,
     /// The number of times that something happened for which objects can wait.
     pub(super) wakes: u64,
     pub(super) rejections: BTreeMap<Source, Rejection>,

@@ -30,7 +30,7 @@ const MAX_URLS: usize = 20;
 /// The size of the list of inactive objects. The default quota allows fewer.
 const MAX_INACTIVE_BYTES: usize = 32 << 10;
 /// The Events about one object.
-const MAX_NOTES: usize = 10;
+pub(super) const MAX_NOTES: usize = 10;
 
 /// Returns whether the objects of a stored resource decide what is published of the Ingresses and routes.
 pub(super) fn affects_routes(resource: &str) -> bool {
@@ -92,19 +92,6 @@ impl Scope<'_> {
         }
     }
 
-    /// Enqueues the routes if a Service has gained or lost an annotation that may protect them.
-    pub(super) fn recheck_backend(&self, source: &Source, service: Option<&Value>) {
-        let is_protected = service.is_some_and(|service| !protection::backend_keys(service).is_empty());
-        let has_changed = if is_protected {
-            self.state.memory().protected_backends.insert(source.clone())
-        } else {
-            self.state.memory().protected_backends.remove(source)
-        };
-        if has_changed {
-            self.enqueue(&Work::Routes);
-        }
-    }
-
     pub(super) async fn enqueue_routes(&self) -> Result<()> {
         let has_ports =
             ["services.loadbalancers", "services.nodeports"].iter().any(|it| self.settings.limit(it) > Some(0));
@@ -142,7 +129,7 @@ impl Scope<'_> {
         for note in notes.iter().take(MAX_NOTES) {
             self.warn(source.kind, &object, "Inactive", note).await;
         }
-        let Some(desired) = copy else {
+        let Some(mut desired) = copy else {
             if route::is_route(source.kind) {
                 let reason = notes.first().map_or("", String::as_str);
                 self.set_route_status(source.kind, &object, publisher.route_status(&object, Err(reason), &used))
@@ -153,6 +140,9 @@ impl Scope<'_> {
             }
             return self.unpublish(source).await;
         };
+        if let Some(retry) = self.follow_backends(&used, &mut desired).await? {
+            return Ok(retry);
+        }
         match self.copy(source, &object, desired, &used).await? {
             Err(retry) => return Ok(retry),
             Ok(copy) if route::is_route(source.kind) => {
@@ -205,7 +195,7 @@ impl Scope<'_> {
         }
         for source in route::backends(object).collect::<BTreeSet<_>>() {
             let Some(service) = self.read(&source).await? else { continue };
-            if let Some(key) = protection::backend_keys(&service).first() {
+            if let Some(key) = protection::backend_keys(&service, self.settings).first() {
                 return Ok(Some(protection::error(key, Some(&source.name)).to_string()));
             }
         }

@@ -117,9 +117,7 @@ pub(crate) fn service(
             remove_exposure(&mut copy);
         }
     }
-    if Service(&copy).is_load_balancer() {
-        pass_annotations(settings, source, &mut copy);
-    }
+    pass_annotations(settings, Kind::Service, source, &mut copy);
     // The virtual API server supports only IPv4.
     copy.set("spec.ipFamilies", json!(["IPv4"]));
     if service.has_selector() {

@@ -27,7 +27,7 @@ use allotment_workloads::{Kind, Object};
 
 use super::entries;
 use crate::names::{PASSED_ANNOTATIONS, Source, VirtualCluster};
-use crate::settings::Settings;
+use crate::settings::{AllowedAnnotations, Settings};
 use crate::views::{CLASS_ANNOTATION, Ingress, IngressRule, Metadata, Route};
 
 /// Parts of the annotation keys of tools that handle no traffic, separated by spaces.
@@ -78,7 +78,7 @@ impl<'a> Publisher<'a> {
     fn copy_of(&self, kind: Kind, object: &Object, spec: Value) -> Value {
         let mut copy = self.cluster.copy_of(kind, object);
         copy.set("spec", spec);
-        pass_annotations(self.settings, object, &mut copy);
+        pass_annotations(self.settings, kind, object, &mut copy);
         copy
     }
 }
@@ -118,10 +118,10 @@ pub(crate) fn parents(kind: Kind, object: &Object) -> Vec<Source> {
 }
 
 /// Gives a copy the allowed annotations of its source, and lists them so that an update can remove them.
-pub(super) fn pass_annotations(settings: &Settings, source: &Value, copy: &mut Value) {
+pub(super) fn pass_annotations(settings: &Settings, kind: Kind, source: &Value, copy: &mut Value) {
     let mut passed = Vec::new();
     for (key, value) in entries(source, "metadata.annotations") {
-        if settings.annotations.allows(key, value.text("")) {
+        if settings.annotations.allows(kind, key, value.text("")) {
             copy.set_entry("metadata.annotations", key, value.clone());
             passed.push(key);
         }
@@ -158,23 +158,24 @@ pub(crate) fn restricts_nothing(key: &str, value: &str) -> bool {
 }
 
 /// Returns a warning for each annotation that the host does not see, unless it is meant for a tool in the cluster.
-pub(crate) fn dropped_annotations(settings: &Settings, source: &Value) -> Vec<String> {
-    let mut warnings = Vec::new();
-    for (key, value) in Metadata(source).annotations() {
-        // The class annotation takes effect through the class of the copy.
-        if key == CLASS_ANNOTATION
-            || is_for_tool(key)
-            || restricts_nothing(key, value)
-            || settings.annotations.allows(key, value)
-        {
-            continue;
-        }
-        let fix = match settings.annotations.pattern(key) {
-            Some(pattern) => format!("use a value that matches {pattern}"),
-            None => "an operator can add it to spec.allowedAnnotations".to_owned(),
-        };
-        let path = Path::new("metadata").child("annotations").key(key);
-        warnings.push(format!("{path}: the host does not see this annotation; {fix}"));
+pub(crate) fn dropped_annotations(settings: &Settings, kind: Kind, source: &Value) -> Vec<String> {
+    Metadata(source).annotations().filter_map(|(key, value)| dropped_annotation(settings, kind, key, value)).collect()
+}
+
+/// Returns the warning of [`dropped_annotations`] for one annotation.
+pub(crate) fn dropped_annotation(settings: &Settings, kind: Kind, key: &str, value: &str) -> Option<String> {
+    // The class annotation takes effect through the class of the copy.
+    let is_needless = key == CLASS_ANNOTATION || is_for_tool(key) || restricts_nothing(key, value);
+    if is_needless || settings.annotations.allows(kind, key, value) {
+        return None;
     }
-    warnings
+    let fix = if AllowedAnnotations::names_host_object(kind, key) {
+        "remove it, because it would name an object of the host".to_owned()
+    } else if let Some(pattern) = settings.annotations.pattern(key) {
+        format!("use a value that matches {pattern}")
+    } else {
+        "an administrator can add it to spec.allowedAnnotations".to_owned()
+    };
+    let path = Path::new("metadata").child("annotations").key(key);
+    Some(format!("{path}: the host does not see this annotation; {fix}"))
 }

@@ -226,8 +226,10 @@ fn only_allowed_annotations_with_matching_values_reach_the_host() {
     let annotations =
         format!("{nginx}/proxy-body-size: 8m, {nginx}/proxy-read-timeout: '1; x', a.test/b: c, meta.helm.sh/d: e");
     let fields = format!("metadata: {{annotations: {{{annotations}}}}}, spec: {{rules: [{{}}]}}");
-    let (result, warnings) =
-        (ingress(OFFER, &fields), dropped_annotations(&settings(OFFER), &object(Kind::Ingress, &fields)));
+    let (result, warnings) = (
+        ingress(OFFER, &fields),
+        dropped_annotations(&settings(OFFER), Kind::Ingress, &object(Kind::Ingress, &fields)),
+    );
     let dropped =
         ["metadata.annotations[a.test/b]".to_owned(), format!("metadata.annotations[{nginx}/proxy-read-timeout]")];
     assert_eq!(warnings.iter().filter_map(|it| it.split(':').next()).collect::<Vec<_>>(), dropped);
@@ -363,7 +365,7 @@ fn service_without_quota_opens_nothing_on_the_host() {
     let fields: Vec<&str> = entries(&inactive, "spec").map(|(field, _)| field).collect();
     assert_eq!(fields, ["ipFamilies", "ports", "selector", "type"]);
     assert_eq!((inactive.text("spec.type"), inactive.field("spec.ports")), ("ClusterIP", &json!([{"port": 80_i64}])));
-    assert!(services::is_inactive_copy(&inactive) && inactive.annotation("a.test/b").is_none());
+    assert!(services::is_inactive_copy(&inactive));
     let active = copy("services.loadbalancers: 1");
     assert_eq!((active.text("spec.type"), active.annotation("a.test/b")), ("LoadBalancer", Some("c")));
 }
