@@ -5,12 +5,13 @@
 //! | Hook | Purpose |
 //! |---|---|
 //! | `turn` | Locks the quotas for an update that can raise a request |
-//! | `mutate` | Rejects addresses that only the host can allocate |
+//! | `mutate` | Replaces or rejects addresses that only the host can allocate |
 //! | `validate` | Protects what the platform maintains, and applies the policy |
 //! | `complete` | Gets a Service's addresses from the host |
 //! | `reserve` | Counts and measures a new object under the locks |
 
 mod addresses;
+mod saved_addresses;
 mod traffic;
 
 use allotment_api::reasons::HostCondition;
@@ -64,7 +65,9 @@ impl InProcessAdmission for VirtualClusters {
     }
 
     async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
-        self.reject_chosen_addresses(request).await.map(|()| Vec::new())
+        let warnings = self.replace_saved_addresses(request).await?;
+        self.reject_chosen_addresses(request).await?;
+        Ok(warnings)
     }
 
     async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {

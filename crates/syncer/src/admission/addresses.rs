@@ -19,7 +19,7 @@ use crate::replica::{VirtualClusters, is_virtual};
 use crate::translate::namespace::API_SERVICE;
 use crate::translate::remove_annotation;
 use crate::translate::services::{self, is_active, new_node_ports, replace_node_ports};
-use crate::views::{HEADLESS, Metadata, Service};
+use crate::views::{Metadata, Service};
 
 /// A host Service that has got its addresses.
 struct Allocation {
@@ -29,14 +29,9 @@ struct Allocation {
 }
 
 impl VirtualClusters {
-    /// Rejects a chosen cluster IP or node port, before the API server reports that it is outside of its own range. The node
+    /// Rejects a chosen node port, before the API server reports that it is outside of its own range. The node
     /// ports of an inactive Service never reach the host.
     pub(super) async fn reject_chosen_addresses(&self, request: &AdmissionRequest<'_>) -> Result<(), ApiError> {
-        let chosen = Service(request.object).requested_cluster_ip();
-        if needs_address(request) && !matches!(chosen, "" | HEADLESS) {
-            let detail = "the host allocates cluster IPs; remove the field, or set None";
-            return Err(invalid(request, &[FieldError::forbidden(&Path::new("spec").child("clusterIP"), detail)]));
-        }
         let Some(&port) = added_node_ports(request).first() else { return Ok(()) };
         let (_, host) = self.locate(request.tenant).await.ok_or_else(host_unavailable)?;
         if is_active(&host.settings, request.object) {
@@ -156,7 +151,7 @@ fn added_node_ports(request: &AdmissionRequest<'_>) -> Vec<i64> {
     if is_synced_service(request) { new_node_ports(request.object, request.old) } else { Vec::new() }
 }
 
-fn is_synced_service(request: &AdmissionRequest<'_>) -> bool {
+pub(super) fn is_synced_service(request: &AdmissionRequest<'_>) -> bool {
     (request.group, request.resource, request.subresource) == ("", "services", "")
         && request.operation != AdmissionOperation::Delete
         && is_virtual(request.tenant)
