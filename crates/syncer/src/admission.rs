@@ -83,6 +83,7 @@ impl InProcessAdmission for VirtualClusters {
         }
         if !is_platform {
             protect_quota_marks(kind, request)?;
+            reject_binding(request)?;
         }
         if kind == Kind::Namespace {
             return match network_policy::check_mode(request.object, request.old) {
@@ -258,6 +259,16 @@ fn protect_dns_address(kind: Kind, request: &AdmissionRequest<'_>) -> Result<(),
     Ok(())
 }
 
+/// Rejects the Binding of a tenant's scheduler. It cannot see the Pods of other clusters, and the Pod's copy may already
+/// run on another node.
+fn reject_binding(request: &AdmissionRequest<'_>) -> Result<(), ApiError> {
+    if request.subresource != "binding" {
+        return Ok(());
+    }
+    let detail = "the host's scheduler places all Pods; to choose a node, set spec.nodeSelector or spec.nodeName";
+    Err(ApiError::forbidden(subject(request), detail))
+}
+
 /// Rejects a tenant's change of the marks that decide how much an object counts against the quotas.
 fn protect_quota_marks(kind: Kind, request: &AdmissionRequest<'_>) -> Result<(), ApiError> {
     let forbid = |detail: &str| Err(ApiError::forbidden(subject(request), detail));
@@ -280,7 +291,7 @@ fn protect_quota_marks(kind: Kind, request: &AdmissionRequest<'_>) -> Result<(),
 
 /// Returns whether a write changes something that the policy decides on.
 fn needs_policy_check(kind: Kind, request: &AdmissionRequest<'_>) -> bool {
-    // A write of the status cannot change the spec, and the node of a Binding reaches the host only as an affinity.
+    // A write of the status cannot change the spec, and only the syncer binds Pods.
     if !matches!(request.subresource, "" | "ephemeralcontainers" | "resize") {
         return false;
     }

@@ -162,7 +162,7 @@ fn check_security_context(holder: &Value, path: &Path, findings: &mut Findings) 
 
 fn check_scheduling(pod: Pod<'_>, path: &Path, findings: &mut Findings) {
     if !matches!(pod.scheduler_name(), "" | "default-scheduler") {
-        findings.forbid(&path.child("schedulerName"), "the host's default scheduler places all Pods; remove the field");
+        findings.warn(&path.child("schedulerName"), "has no effect, because the host's scheduler places all Pods");
     }
     if !pod.priority_class().is_empty() {
         findings.warn(

@@ -100,7 +100,7 @@ fn pods(cases: &mut Cases) {
     pod("hostNetwork: true", &["spec", "spec.hostNetwork"]);
     pod("overhead: {cpu: '1'}", &["spec.overhead"]);
     pod("runtimeClassName: runc", &["spec.runtimeClassName"]);
-    pod("schedulerName: mine", &["spec.schedulerName"]);
+    pod("schedulerName: mine", &["~spec.schedulerName"]);
     pod("resourceClaims: [{name: gpu}]", &["spec.resourceClaims"]);
     pod("containers: [{name: allot-hosts}]", &["spec.containers[0].name"]);
     pod("volumes: [{name: allot-hosts, emptyDir: {}}]", &["spec.volumes[0].name"]);

@@ -31,8 +31,9 @@ impl Connect for Binding {
             let (entry, mut bound) = pod(cx, &resource).await?;
             check_preconditions(cx, &object, &bound)?;
             bind(cx, &object, &node, &mut bound)?;
-            // The Pod gets the Binding's annotations, which must not replace those that a plugin protects.
-            if object.has("metadata.annotations") {
+            // The Pod gets the Binding's annotations, which must not replace those that a plugin protects. A plugin
+            // can also reserve the scheduling for the platform.
+            if object.has("metadata.annotations") || !cx.user.is_in_process() {
                 let old = store::decode(&resource, &entry.body())?.into();
                 let admission = Admission {
                     cx,
