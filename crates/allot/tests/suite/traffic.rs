@@ -1,5 +1,11 @@
 //! Traffic into the virtual clusters of a team without special permissions, on a simulated host.
 
+mod controller_settings;
+mod route_kinds;
+mod saved_manifests;
+
+use std::process::Command;
+
 use allotment_testkit::simulated_node::SimulatedNode;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{Api, Client};
@@ -70,6 +76,30 @@ impl Fixture {
             .await
     }
 
+    /// Creates the cluster `shop`, which [`Self::run_client`] uses.
+    async fn create_shop(&self) -> Client {
+        self.run("create cluster shop --pods --static --write-kubeconfig shop", 0, "Created");
+        client(&self.env.path().join("shop")).await
+    }
+
+    /// Runs the program that a variable names in the cluster `shop`, and returns its errors and warnings.
+    #[track_caller]
+    fn run_client(&self, variable: &str, line: &str, code: i32) -> String {
+        let mut command = Command::new(std::env::var_os(variable).expect("xtask sets the path of the client"));
+        command.current_dir(self.env.path()).env("HOME", self.env.path()).env("KUBECONFIG", "shop");
+        let output = command.args(line.split(' ')).output().expect("the client runs");
+        let errors = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert_eq!(output.status.code(), Some(code), "{line}: {errors}");
+        errors
+    }
+
+    /// Applies manifests to the cluster `shop`, and returns the warnings.
+    #[track_caller]
+    fn apply(&self, manifests: &str) -> String {
+        std::fs::write(self.env.path().join("applied.yaml"), manifests).expect("the write succeeds");
+        self.run_client("KUBECTL", "apply -f applied.yaml", 0)
+    }
+
     async fn wait_for_urls(&self, cluster: &str, expected: &[&str]) {
         eventually(async || {
             let rows: Value = serde_json::from_str(&self.run("get clusters -o json", 0, "")).expect("JSON");
@@ -122,13 +152,17 @@ async fn create_ingress(cluster: &Client, name: &str, class: Option<&str>, host:
 
 /// Installs a kind that accepts any fields.
 async fn install(client: &Client, group: &str, kind: &str, plural: &str) {
-    let version = json!({"name": "v1", "served": true, "storage": true, "subresources": {"status": {}},
+    install_version(client, group, "v1", kind, plural).await;
+}
+
+async fn install_version(client: &Client, group: &str, name: &str, kind: &str, plural: &str) {
+    let version = json!({"name": name, "served": true, "storage": true, "subresources": {"status": {}},
         "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}}});
     let metadata =
         json!({"name": format!("{plural}.{group}"), "annotations": {"api-approved.kubernetes.io": "unapproved"}});
     let spec = json!({"group": group, "scope": "Namespaced", "names": {"kind": kind, "plural": plural}, "versions": [version]});
     create(&Api::<CustomResourceDefinition>::all(client.clone()), json!({"metadata": metadata, "spec": spec})).await;
-    wait_for_text(client, &format!("/apis/{group}/v1/{plural}"), "items").await;
+    wait_for_text(client, &format!("/apis/{group}/{name}/{plural}"), "items").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

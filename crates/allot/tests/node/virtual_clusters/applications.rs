@@ -26,6 +26,73 @@ spec:
     backendRefs: [{name: web, port: 80}]
 ";
 
+/// The objects that cert-manager creates for an HTTP-01 challenge, with a web server as the solver. The Pod also names a
+/// scheduler that does not exist.
+const CHALLENGE: &str = "
+apiVersion: v1
+kind: Pod
+metadata:
+  generateName: solver-
+  labels: {acme.cert-manager.io/http01-solver: 'true'}
+  annotations: {sidecar.istio.io/inject: 'false', cluster-autoscaler.kubernetes.io/safe-to-evict: 'true'}
+spec:
+  schedulerName: absent
+  automountServiceAccountToken: false
+  enableServiceLinks: false
+  nodeSelector: {kubernetes.io/os: linux}
+  restartPolicy: OnFailure
+  terminationGracePeriodSeconds: 1
+  securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}
+  containers:
+  - name: acmesolver
+    image: 'busybox:1.37.0'
+    args: [httpd, -f, -p, '8089', -h, /etc]
+    resources: {requests: {cpu: 10m, memory: 64Mi}, limits: {cpu: 100m, memory: 64Mi}}
+    securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: solver, annotations: {auth.istio.io/8089: NONE}}
+spec: {type: NodePort, selector: {acme.cert-manager.io/http01-solver: 'true'}, ports: [{name: http, port: 8089}]}
+---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata:
+  generateName: solver-
+  annotations: {nginx.ingress.kubernetes.io/whitelist-source-range: '0.0.0.0/0,::/0'}
+spec:
+  rules:
+  - host: acme.HOST_NAME
+    http: {paths: [{path: /hostname, pathType: Exact, backend: {service: {name: solver, port: {number: 8089}}}}]}
+";
+
+/// A server that speaks HTTP/2 without TLS, as gRPC needs, and logs the protocol of each request.
+const GRPC: &str = "
+apiVersion: v1
+kind: Pod
+metadata: {name: orders, labels: {app: orders}}
+spec:
+  terminationGracePeriodSeconds: 1
+  containers:
+  - name: server
+    image: 'traefik:test'
+    args: [--global.checknewversion=false, '--entrypoints.web.address=:8080', --ping.entrypoint=web,
+           --accesslog.addinternals=true]
+---
+apiVersion: v1
+kind: Service
+metadata: {name: orders, annotations: {traefik.ingress.kubernetes.io/service.serversscheme: h2c}}
+spec: {selector: {app: orders}, ports: [{port: 8080}]}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: GRPCRoute
+metadata: {name: orders}
+spec:
+  parentRefs: [{name: gateway, namespace: traefik}]
+  hostnames: [grpc.HOST_NAME]
+  rules: [{backendRefs: [{name: orders, port: 8080}]}]
+";
+
 #[test]
 #[ignore = "needs a kubelet with NODE_ADD_ONS=network-policies,traefik"]
 fn request_reaches_an_isolated_cluster_through_the_hosts_ingress() {
@@ -38,7 +105,25 @@ fn request_reaches_an_isolated_cluster_through_the_hosts_ingress() {
     let shop = platform.create_cluster("shop");
     apply(&shop, WEB);
     shop.run("create ingress web --rule /*=web:80");
-    wait_for_response(&platform.allot("host-name shop"), &reach_web(&shop));
+    let name = platform.allot("host-name shop");
+    install_route_crd(&shop, "grpcroutes");
+    for manifests in [CHALLENGE, GRPC] {
+        shop.try_run("create -f -", &manifests.replace("HOST_NAME", &name)).expect("the manifests are valid");
+    }
+    shop.run(&format!("create ingress orders --rule h2c.{name}/*=orders:8080"));
+    wait_for_response(&name, &reach_web(&shop));
+
+    shop.run("annotate service web traefik.ingress.kubernetes.io/service.sticky.cookie=true --warnings-as-errors");
+    wait_for_text(&name, "/hostname", "Set-Cookie");
+    let solver = shop.run("get pods -l acme.cert-manager.io/http01-solver -o jsonpath={.items[0].metadata.name}");
+    wait_for_response(&format!("acme.{name}"), &solver);
+    for subdomain in ["grpc", "h2c"] {
+        let path = format!("/ping?{subdomain}");
+        wait_for_text(&format!("{subdomain}.{name}"), &path, "200 OK");
+        shop.wait_until("logs orders", "", |log| log.contains(&format!("{path} HTTP/2.0")));
+    }
+    let accepted = r#"get grpcroute orders -o jsonpath={.status.parents[0].conditions[?(@.type=="Accepted")].status}"#;
+    shop.wait_for(accepted, "True");
     platform.delete_clusters(&["shop"]);
 }
 
@@ -74,7 +159,7 @@ fn team_publishes_a_chart_under_a_name_that_no_neighbor_can_take() {
     shop.wait_for(r#"get hpa web -o jsonpath={.status.conditions[?(@.type=="ScalingActive")].status}"#, "True");
 
     let route_name = format!("api.{name}");
-    install_route_crd(&shop);
+    install_route_crd(&shop, "httproutes");
     let route = format!(
         "httpRoute.enabled=true,httpRoute.hostnames[0]={route_name},\
          httpRoute.rules[0].matches[0].path.type=PathPrefix,httpRoute.rules[0].matches[0].path.value=/"
@@ -119,7 +204,7 @@ fn claim_names(neighbor: &Team<'_>, [first, second]: [&str; 2]) {
     }
     wait_for_response(&own, &pod);
 
-    install_route_crd(&cluster);
+    install_route_crd(&cluster, "httproutes");
     apply(&cluster, &NEIGHBOR_ROUTE.replace("HOST_NAMES", &format!("api.{own}, {first}, {second}")));
     wait_for_response(&format!("api.{own}"), &pod);
 }
@@ -161,10 +246,10 @@ fn release(cluster: &Kubectl, verb: &str, chart: &Path, values: &str) {
     output(command.args([verb, "web"]).arg(chart).args(["--wait", "--set", values]), "").expect(verb);
 }
 
-fn install_route_crd(cluster: &Kubectl) {
-    let file = node_assets().join("gateway-api/crds/gateway.networking.k8s.io_httproutes.yaml");
+fn install_route_crd(cluster: &Kubectl, plural: &str) {
+    let file = node_assets().join(format!("gateway-api/crds/gateway.networking.k8s.io_{plural}.yaml"));
     cluster.run(&format!("create -f {}", file.display()));
-    cluster.wait_until("get httproutes", "", |_| true);
+    cluster.wait_until(&format!("get {plural}"), "", |_| true);
 }
 
 /// Asks Traefik which Pod serves a host name.
@@ -179,5 +264,17 @@ fn wait_for_response(name: &str, pod: &str) {
     eventually_blocking(|| match get(name) {
         Ok(response) if response == pod => Ok(()),
         response => Err(format!("expected {pod} at {name}, got {response:?}")),
+    });
+}
+
+/// Waits until the headers of Traefik's response contain a text.
+#[track_caller]
+fn wait_for_text(name: &str, path: &str, expected: &str) {
+    eventually_blocking(|| {
+        let mut command = Command::new("busybox");
+        command.args(["timeout", "10", "busybox", "wget", "-SqO-", "--header", &format!("Host: {name}")]);
+        let response = command.arg(format!("{TRAEFIK}{path}")).output().expect("wget runs");
+        let headers = String::from_utf8_lossy(&response.stderr);
+        if headers.contains(expected) { Ok(()) } else { Err(format!("expected {expected} at {name}: {headers}")) }
     });
 }

@@ -91,8 +91,8 @@ fn skip_class(rest: &mut Peekable<Chars<'_>>) -> bool {
     while let Some(character) = rest.next() {
         let is_valid = match character {
             ']' => return items > 0,
-            // Elsewhere, a hyphen would form a range with its neighbors.
-            '-' => rest.peek() == Some(&']'),
+            // Between two items, a hyphen would form a range.
+            '-' => items == 0 || rest.peek() == Some(&']'),
             '\\' => matches!(rest.next(), Some('d' | 'w' | '-' | '/' | '.')),
             _ if character.is_ascii_alphanumeric() && rest.next_if_eq(&'-').is_some() => {
                 rest.peek() == Some(&']')
@@ -117,7 +117,7 @@ mod tests {
     #[test]
     fn accepts_the_usual_patterns() {
         assert_eq!(PathForm::of("/.well-known/acme-challenge/a_B-9"), PathForm::Plain);
-        let patterns = r"/api(/|$)(.*) /(.+?)\.js$ /v[0-9]+/?(.*) /users/[^/]+ /[a-z0-9_-]* /[a-] /[.] /[\w\-.]+
+        let patterns = r"/api(/|$)(.*) /(.+?)\.js$ /v[0-9]+/?(.*) /users/[^/]+ /[a-z0-9_-]* /[a-] /[-a] /[.] /[\w\-.]+
                          /((?!api).*) /(?:a|b)/\d+ /* /a:b@c";
         for path in patterns.split_whitespace() {
             assert_eq!(PathForm::of(path), PathForm::Pattern, "{path}");
