@@ -259,8 +259,8 @@ fn protect_dns_address(kind: Kind, request: &AdmissionRequest<'_>) -> Result<(),
     Ok(())
 }
 
-/// Rejects the Binding of a tenant's scheduler. It cannot see the Pods of other clusters, and the Pod's copy may already
-/// run on another node.
+/// Rejects the Binding of a tenant's scheduler. It cannot see the Pods of other clusters, and the Pod's copy may
+/// already run on another node.
 fn reject_binding(request: &AdmissionRequest<'_>) -> Result<(), ApiError> {
     if request.subresource != "binding" {
         return Ok(());

@@ -56,7 +56,7 @@ impl VirtualClusters {
         Ok(notes)
     }
 
-    /// Returns the warnings about the annotations that a write gives a Service, and that the host's controllers do not see.
+    /// Returns the warnings about a Service's new annotations that the host's controllers do not see.
     pub(super) async fn backend_warnings(
         &self,
         request: &AdmissionRequest<'_>,

@@ -31,7 +31,7 @@ const DEFAULT_ANNOTATIONS: [(&str, &str); 24] = [
     // Traefik's own routers, such as the one that redirects to HTTPS, keep a higher priority.
     ("traefik.ingress.kubernetes.io/router.priority", NUMBER),
     ("traefik.ingress.kubernetes.io/router.tls", FLAG),
-    // Traefik reads the rest from the Service of a backend. A cookie's domain is missing, because it could be a neighbor's.
+    // Traefik reads the rest from a backend's Service. A cookie's domain is missing, because it could be a neighbor's.
     ("traefik.ingress.kubernetes.io/service.passhostheader", FLAG),
     ("traefik.ingress.kubernetes.io/service.serversscheme", "h2c|https?"),
     ("traefik.ingress.kubernetes.io/service.sticky.cookie", FLAG),

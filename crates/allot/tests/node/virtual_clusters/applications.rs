@@ -26,8 +26,8 @@ spec:
     backendRefs: [{name: web, port: 80}]
 ";
 
-/// The objects that cert-manager creates for an HTTP-01 challenge, with a web server as the solver. The Pod also names a
-/// scheduler that does not exist.
+/// The objects that cert-manager creates for an HTTP-01 challenge, with a web server as the solver. The Pod also names
+/// a scheduler that does not exist.
 const CHALLENGE: &str = "
 apiVersion: v1
 kind: Pod

@@ -36,8 +36,8 @@ pub(super) fn find_unsupported(route: Route<'_>) -> Option<Path> {
         .or_else(|| find_other_backend(route))
 }
 
-/// Returns the first match with a backtick. Older versions of Traefik quote its values with backticks and escape none, so
-/// one could add a rule for another cluster's host name.
+/// Returns the first match with a backtick. Older versions of Traefik quote its values with backticks and escape none,
+/// so one could add a rule for another cluster's host name.
 pub(super) fn find_backtick(route: Route<'_>) -> Option<Path> {
     let mut matches = rules(route).into_iter().flat_map(|(path, rule)| items(rule, &path, "matches"));
     let (path, _) = matches.find(|(_, value)| value.to_vec().contains(&b'`'))?;
