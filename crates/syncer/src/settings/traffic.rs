@@ -57,10 +57,10 @@ const NEVER_ALLOWED: [(&str, &str); 3] = [
 ];
 /// Parts of the keys with which a Service names another object for an ingress controller, separated by spaces. On the
 /// host, such a name would be that of the host's own object, or of another cluster's.
-const BACKEND_REFERENCES: &str = "auth-secret backend-config ca-secret cr-backend crt-secret konghq.com/ca-certificates \
-                                  konghq.com/client-cert konghq.com/override konghq.com/plugins \
-                                  konghq.com/upstream-policy middleware plugin-config server-ca server-crt \
-                                  serverstransport";
+const BACKEND_REFERENCES: &str = "auth-secret backend-config ca-secret cr-backend crt-secret \
+                                  konghq.com/ca-certificates konghq.com/client-cert konghq.com/override \
+                                  konghq.com/plugins konghq.com/upstream-policy middleware plugin-config server-ca \
+                                  server-crt serverstransport";
 
 /// The annotations that reach the host, with the patterns of their values.
 #[derive(Clone, Debug)]
