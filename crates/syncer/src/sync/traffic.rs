@@ -16,7 +16,7 @@ use allotment_workloads::{Kind, Object};
 use super::host_names::Holder;
 use super::{Result, Scope, Syncer, Work};
 use crate::api::{code, rejection};
-use crate::names::Source;
+use crate::names::{PASSED_ANNOTATIONS, Source};
 use crate::policy::protection;
 use crate::replica::request_of;
 use crate::translate::traffic::{self, Publication, Publisher, route, urls};
@@ -140,6 +140,7 @@ impl Scope<'_> {
             }
             return self.unpublish(source).await;
         };
+        self.report_withdrawn_annotations(source, &object).await;
         if let Some(retry) = self.follow_backends(&used, &mut desired).await? {
             return Ok(retry);
         }
@@ -151,6 +152,18 @@ impl Scope<'_> {
             Ok(copy) => drop(self.tenant.set_status(source.kind, &object, copy.field("status").clone()).await?),
         }
         Ok(Next::Change)
+    }
+
+    /// Reports the annotations that an object's copy is about to lose. Admission has not warned about them, if the
+    /// host's settings have changed since.
+    async fn report_withdrawn_annotations(&self, source: &Source, object: &Object) {
+        let Some(copy) = self.host.cached(source.kind, &source.copy_name()) else { return };
+        for key in copy.annotation(PASSED_ANNOTATIONS).unwrap_or_default().split(' ') {
+            let Some(value) = object.annotation(key) else { continue };
+            if let Some(warning) = traffic::dropped_annotation(self.settings, source.kind, key, value) {
+                self.warn(source.kind, object, "AnnotationIgnored", &warning).await;
+            }
+        }
     }
 
     async fn publisher(&self, kind: Kind, object: &Object) -> Result<Publisher<'_>> {

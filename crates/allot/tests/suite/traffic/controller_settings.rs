@@ -66,7 +66,11 @@ async fn annotations_and_patterns_reach_the_host_only_while_it_allows_them() {
     fixture.add_host("--allow-path-patterns", 1, "Ingress default/api of cluster team/shop");
     fixture.add_host("--allow-path-patterns --yes", 0, "is ready");
     fixture.wait_for_copies(&copies, &pointer(target), json!(["/$2"])).await;
+    let regex = "nginx.ingress.kubernetes.io/use-regex";
+    kubectl(&format!("annotate ingress web {regex}=true"), 0);
+    fixture.wait_for_copies(&copies, &pointer(regex), json!(["true"])).await;
     fixture.add_host("--allow-path-patterns=false", 0, "is ready");
+    wait_for_event(&shop, &format!("[{regex}]: the host does not see")).await;
     fixture.wait_for_copies(&copies, "/spec/rules/0/http/paths/0/path", json!(["/"])).await;
 
     // An Ingress does not outlast the protection of its backend.
