@@ -25,6 +25,8 @@ pub mod instance;
 pub mod kind_schema;
 #[doc(hidden)]
 pub mod lifetimes;
+#[doc(hidden)]
+pub mod loaded_images;
 pub mod metadata;
 #[doc(hidden)]
 pub mod nodes;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use allotment_api::hosts;
 use allotment_api::names::CLUSTER_NAME;
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterSnapshot, SnapshotContent};
+use allotment_core::loaded_images::LoadedImages;
 use allotment_core::metadata::{annotation, has_finalizer, is_forced, whole_seconds};
 use allotment_core::requests::{copied_snapshot, is_provisioned};
 use allotment_core::snapshots::signatures::take_message;
@@ -178,7 +179,11 @@ impl SnapshotController {
         };
         // The store keeps this for `to_content`, so that the status can be rebuilt without the source.
         let record = json!([cluster.spec.cluster_provider_ref, has_finalizer(&cluster.metadata, hosts::FINALIZER)]);
-        let request = SnapshotRequest::new(id, &tenant.id, &namespace, &record.to_string());
+        let mut request = SnapshotRequest::new(id, &tenant.id, &namespace, &record.to_string());
+        request.images = match LoadedImages::of(&cluster.metadata) {
+            Ok(images) => images.0,
+            Err(damage) => return Ok(Stored::Refused(damage.to_string())),
+        };
         Ok(to_stored(snapshot, without_worker(store.take(&request)).await))
     }
 
@@ -289,6 +294,7 @@ fn to_content(info: SnapshotInfo) -> Result<SnapshotContent, SnapshotError> {
     [content.objects, content.secrets, content.bytes] =
         [info.objects, info.secrets, info.bytes].map(|count| i64::try_from(count).unwrap_or(i64::MAX));
     content.taken_at = Some(Time(whole_seconds(info.taken)));
+    content.images = info.images;
     content.revision = info.revision.to_string();
     (content.version, content.data_id) = (info.version, Some(info.id));
     Ok(content)

@@ -26,6 +26,7 @@ use super::snapshot::Snapshot;
 use super::spares::is_spare;
 use super::versions::Version;
 use crate::conditions;
+use crate::loaded_images::{LOADED_IMAGES, LoadedImages};
 use crate::metadata::annotation;
 use crate::snapshots::signatures::{SigningKey, copy_message, offer_message, signature_of, use_message};
 use crate::write::ObjectKey;
@@ -244,6 +245,8 @@ impl CopySource<'_> {
         let signature = self.signing_key.and_then(|key| key.sign(&copy_message(namespace, self.uid)));
         let annotations = cluster.metadata.annotations.get_or_insert_default();
         annotations.extend(signature.map(|signature| (ClusterSnapshot::SIGNATURE.to_owned(), signature)));
+        let images = LoadedImages(self.content.images.clone()).encode();
+        annotations.extend(images.map(|images| (LOADED_IMAGES.to_owned(), images)));
         annotations.extend([
             (ClusterSnapshot::COPY_OF.to_owned(), self.key.to_string()),
             (ClusterSnapshot::COPY_OF_UID.to_owned(), self.uid.to_owned()),

@@ -12,6 +12,7 @@ use allotment_api::names::GROUP;
 use allotment_api::requests::{Cluster, ClusterRequestGrant, ClusterSnapshot, ExtendedPurpose};
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
+use allotment_core::loaded_images::{LOADED_IMAGES, LoadedImages};
 use allotment_core::requests::{Object, Snapshot};
 use allotment_core::snapshots::check_source;
 use allotment_core::snapshots::signatures::{copy_message, offer_message, take_message, use_message};
@@ -43,6 +44,8 @@ struct Approval {
     /// The text that must be signed on an external API server.
     message: Option<String>,
     warning: Option<String>,
+    /// The loaded images that a new Cluster inherits from its snapshot.
+    images: Option<String>,
 }
 
 #[async_impl]
@@ -64,16 +67,20 @@ impl InProcessAdmission for SnapshotAdmission {
         if request.resource == SNAPSHOTS && request.object.get("spec") != request.old.get("spec") {
             set_annotation(request.object, ClusterSnapshot::REPLACEMENT_FAILURE, None);
         }
-        if matches!(request.resource, SNAPSHOTS | "clusters")
-            && let Some((key, value)) = self.approve(request).await?.mark
-        {
-            set_annotation(request.object, key, Some(value));
+        if matches!(request.resource, SNAPSHOTS | "clusters") {
+            let Approval { mark, images, .. } = self.approve(request).await?;
+            if let Some((key, value)) = mark {
+                set_annotation(request.object, key, Some(value));
+            }
+            if images.is_some() {
+                set_annotation(request.object, LOADED_IMAGES, images);
+            }
         }
         Ok(Vec::new())
     }
 
     async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
-        let Approval { mark, message, warning } = self.approve(request).await?;
+        let Approval { mark, message, warning, .. } = self.approve(request).await?;
         let signature = annotation(request.object, ClusterSnapshot::SIGNATURE).unwrap_or_default();
         if mark.is_some_and(|(key, value)| annotation(request.object, key) != Some(value.as_str()))
             || message.zip(self.0.key.get()).is_some_and(|(message, key)| !key.mac.verify(&message, signature))
@@ -133,15 +140,17 @@ impl SnapshotAdmission {
                 };
                 let purpose = serde_json::from_slice::<ExtendedPurpose>(&request.object.to_vec()).ok();
                 let message = purpose.map(|purpose| offer_message(&purpose.fold()));
-                Ok(Approval { mark: None, message, warning: Some(format!("spec.snapshotRef: {warning}")) })
+                Ok(Approval { message, warning: Some(format!("spec.snapshotRef: {warning}")), ..Approval::default() })
             }
             Some(SnapshotUse::Cluster(key)) => {
                 self.require_use(request, &format!("metadata.annotations[{}]", ClusterSnapshot::COPY_OF), &key).await?;
                 let snapshot = self.read_snapshot(&key).await?;
                 check_copy(request.object, &key, snapshot.as_deref()).map_err(invalid)?;
+                let content = snapshot.as_deref().and_then(ClusterSnapshot::usable_content);
+                let images = content.and_then(|content| LoadedImages(content.images.clone()).encode());
                 let mark = snapshot.map(|it| (ClusterSnapshot::COPY_OF_UID, it.data_id().to_owned()));
                 let message = mark.as_ref().map(|(_, uid)| copy_message(request.namespace, uid));
-                Ok(Approval { mark, message, warning: None })
+                Ok(Approval { mark, message, warning: None, images })
             }
             Some(other) => Err(denial_error(Denial::Forbidden(format!("no rule allows {other:?}")), request)),
         }
@@ -162,7 +171,7 @@ impl SnapshotAdmission {
         let state = with_timeout(read_source(self.client()?, source)).await?;
         let uid = check_source(&state, source, &request.user.groups).map_err(deny)?.uid().unwrap_or_default();
         let message = Some(take_message(namespace, &uid));
-        Ok(Approval { mark: Some((ClusterSnapshot::SOURCE_UID, uid)), message, warning: None })
+        Ok(Approval { mark: Some((ClusterSnapshot::SOURCE_UID, uid)), message, ..Approval::default() })
     }
 
     async fn require_use(&self, request: &AdmissionRequest<'_>, field: &str, key: &ObjectKey) -> Result<(), ApiError> {

@@ -1,5 +1,7 @@
 //! The marker of a snapshot. It is written after the last object, so a snapshot without one is unfinished.
 
+use std::collections::BTreeMap;
+
 use allotment_controllers::runtimes::logical::{SnapshotError, SnapshotInfo};
 use allotment_machinery::json;
 use allotment_machinery::object::Encoded;
@@ -16,6 +18,8 @@ pub(super) struct Marker {
     pub(super) id: String,
     pub(super) namespace: String,
     pub(super) record: String,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) images: BTreeMap<String, String>,
     pub(super) revision: u64,
     /// In Unix seconds.
     pub(super) taken: i64,
@@ -52,6 +56,7 @@ impl Marker {
         info.id = self.id;
         info.namespace = self.namespace;
         info.record = self.record;
+        info.images = self.images;
         info.version = self.version;
         info.revision = self.revision;
         info.objects = self.objects;

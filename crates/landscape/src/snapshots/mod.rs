@@ -206,6 +206,7 @@ impl StoredSnapshots {
             id: request.id.clone(),
             namespace: request.namespace.clone(),
             record: request.record.clone(),
+            images: request.images.clone(),
             revision: page.revision.0,
             taken,
             version,

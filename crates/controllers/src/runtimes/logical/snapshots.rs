@@ -1,5 +1,6 @@
 //! The interface to the snapshots of logical control planes.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 
 use allotment_api::requests::Cluster;
@@ -53,12 +54,20 @@ pub struct SnapshotRequest {
     pub namespace: String,
     /// A short text that is stored for the caller. It must not contain secrets.
     pub record: String,
+    /// The digests of the images that were loaded for the source, by name. They are stored for the caller.
+    pub images: BTreeMap<String, String>,
 }
 
 impl SnapshotRequest {
     /// Creates a request.
     pub fn new(id: &str, source: &str, namespace: &str, record: &str) -> Self {
-        SnapshotRequest { id: id.into(), source: source.into(), namespace: namespace.into(), record: record.into() }
+        SnapshotRequest {
+            id: id.into(),
+            source: source.into(),
+            namespace: namespace.into(),
+            record: record.into(),
+            images: BTreeMap::new(),
+        }
     }
 }
 
@@ -72,6 +81,8 @@ pub struct SnapshotInfo {
     pub namespace: String,
     /// See [`SnapshotRequest::record`].
     pub record: String,
+    /// See [`SnapshotRequest::images`].
+    pub images: BTreeMap<String, String>,
     /// The resource version at which the source was read.
     pub revision: u64,
     /// When the source was read.
