@@ -16,6 +16,7 @@ mod dns_priority;
 mod finished_pods;
 mod gate;
 mod host_names;
+mod images;
 mod kept_volumes;
 mod lanes;
 mod mirror;

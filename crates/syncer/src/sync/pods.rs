@@ -22,7 +22,7 @@ use crate::translate::pod::update::{PodUpdate, new_pod};
 use crate::translate::pod::{Inputs, References, host_pod};
 use crate::translate::stop::is_stopped;
 use crate::translate::volume_history::{Left, has_left_a_volume};
-use crate::translate::{dns, scheduling, status};
+use crate::translate::{dns, images, scheduling, status};
 use crate::views::{Claim, Metadata, Pod};
 
 const EPHEMERAL: &str = "spec.ephemeralContainers";
@@ -153,6 +153,10 @@ impl Scope<'_> {
         if let Some(obstacle) = self.missing_claim(pod, references).await? {
             return Ok(Some(obstacle));
         }
+        let loaded = match self.current_images().await? {
+            Ok(loaded) => loaded,
+            Err(damage) => return Ok(Some(damage.to_string())),
+        };
         // Each of these waits for a write on the host. All must finish, because they record what they have written.
         let (dns, data, tokens, policies) = join4(
             self.prepare_dns(),
@@ -163,7 +167,10 @@ impl Scope<'_> {
         .await;
         dns.and(data).and(tokens).and(policies)?;
         let desired = match self.render(pod, true).await? {
-            Ok(desired) => new_pod(pod, desired),
+            Ok(mut desired) => {
+                images::pin(&mut desired, pod, &loaded);
+                new_pod(pod, desired)
+            }
             Err(obstacle) => return Ok(Some(obstacle.to_string())),
         };
         let copy = match self.host.create(Kind::Pod, desired.clone()).await {
@@ -266,6 +273,7 @@ impl Scope<'_> {
         let can_change = !pod.is_terminating() && !is_finished(&copy);
         let update = if can_change { self.next_update(&pod, &copy).await } else { Ok(None) };
         let mut status = status::of_running(&pod, &copy, matches!(update, Ok(None)), &restore);
+        self.restore_images(&mut status, &pod, &copy).await;
         if let Some(registry) = self.registry() {
             registry.prune_status(Kind::Pod.api_version(), Kind::Pod.name(), &mut status);
         }
@@ -299,7 +307,15 @@ impl Scope<'_> {
         let has_new_containers = pod.list(EPHEMERAL).iter().any(is_new);
         let mut desired = self.render(pod, has_new_containers).await?.map_err(ReconcileError::other)?;
         environment::set_hosts_file(&mut desired, pod, copy);
-        Ok(PodUpdate::new(pod, copy, &desired).is_needed(copy).then_some(desired))
+        let mut expected = desired.clone();
+        images::pin(&mut expected, pod, &self.cached_images().unwrap_or_default());
+        if !PodUpdate::new(pod, copy, &expected).is_needed(copy) {
+            return Ok(None);
+        }
+        // The cache is enough to find that nothing changes, but a new container must get the last load.
+        let loaded = self.current_images().await?.map_err(ReconcileError::other)?;
+        images::pin(&mut desired, pod, &loaded);
+        Ok(Some(desired))
     }
 
     async fn update_copy(&self, pod: &Object, copy: &Object, desired: Option<Value>) -> Result<()> {

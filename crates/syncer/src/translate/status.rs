@@ -11,7 +11,7 @@ use super::pod::{CONTAINER_LISTS, resources};
 use super::{entries, items_mut, list_of, pick};
 use crate::views::Pod;
 
-const STATUS_LISTS: [&str; 3] = ["initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses"];
+pub(super) const STATUS_LISTS: [&str; 3] = ["initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses"];
 const COPIED_FIELDS: &[&str] =
     &["hostIP", "hostIPs", "message", "phase", "podIP", "podIPs", "reason", "resize", "startTime"];
 /// The conditions that Kubernetes sets. The host's controllers act on them, so a readiness gate cannot write them.

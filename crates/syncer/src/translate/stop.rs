@@ -9,7 +9,7 @@ use allotment_workloads::{Object, is_finished};
 use jiff::Timestamp;
 
 use super::reset::reset_pod;
-use super::{items_mut, list_of, pick, status};
+use super::{images, items_mut, list_of, pick, status};
 
 /// The exit code of a container whose result is not known.
 const KILLED: i64 = 137;
@@ -111,7 +111,14 @@ fn take_result(pod: &mut Value, copy: &Object, goal: Mark, now: Timestamp) {
     let containers = copy.list("status.containerStatuses").iter().map(|status| pick(status, RESULT_FIELDS));
     let is_declared =
         |status: &Value| pod.list("spec.containers").iter().any(|it| it.text("name") == status.text("name"));
-    let containers = list_of(containers.filter(is_declared));
+    let mut containers: Vec<Value> = containers.filter(is_declared).collect();
+    // The host has another name for a loaded image.
+    for container in &mut containers {
+        if let Some(earlier) = images::find_status(pod, container.text("name")) {
+            container.set("image", earlier.field("image").clone());
+        }
+    }
+    let containers = list_of(containers);
     let was_stopped = Mark::of(pod) == Some(Mark::Stopping);
     let phase = if was_stopped && has_succeeded_late(copy) { "Succeeded" } else { copy.text("status.phase") };
     pod.set("status.containerStatuses", containers);

@@ -14,8 +14,8 @@ use allotment_workloads::Object;
 use super::drains;
 use super::resources::{LIMITS, REQUESTS};
 use crate::names::digest;
-use crate::translate::items_mut;
 use crate::translate::update::merge_metadata;
+use crate::translate::{images, items_mut};
 
 const RECORD: &str = "virtual.allotment.dev/applied";
 const IMAGE: &str = "image";
@@ -170,6 +170,9 @@ impl<'a> PodUpdate<'a> {
                 // Release 0.3 wrote no record. Its Pods keep their defaults.
                 None if is_sent() => record.set(field, source, on_host),
                 _ => {}
+            }
+            if field.name == IMAGE && images::has_replacement(field.container, source, copy, desired) {
+                record.fields.remove(&field.key());
             }
         }
         PodUpdate { source, desired, fields, record }
