@@ -5,6 +5,8 @@ pub mod addresses;
 pub mod certificates;
 pub mod cluster_api;
 pub mod health;
+pub mod image_catalog;
+pub mod image_users;
 pub mod images;
 mod ingress_aliases;
 mod load_balancers;
