@@ -88,7 +88,7 @@ pub(crate) use hosts::{Host, HostAdd, HostCordon, HostDrain, HostList, HostName,
 pub(crate) use inspect::{Simulate, Top, TopFormat, Tree};
 pub(crate) use lifetimes::{Extend, ExtendCluster, Run};
 pub(crate) use line::Line;
-pub(crate) use load::{Load, LoadImage};
+pub(crate) use load::{DeleteImages, GetImages, Load, LoadImage, NodeSelection};
 pub(crate) use local::{Doctor, Down, Logs, Status, Uninstall};
 pub(crate) use nodes::{NodeCluster, NodeCommand, NodeJoin, NodeList, NodeRemove};
 pub(crate) use objects::{ByNoun, DeleteObjects, ExplainObject, GetObjects};

@@ -25,6 +25,7 @@ pub mod kind_provider;
 pub mod kubeconfig_file;
 pub mod lifetimes;
 pub mod listing;
+pub mod loaded_images;
 pub mod local_nodes;
 pub mod locations;
 pub mod login;

@@ -62,6 +62,9 @@ pub(crate) enum Get {
     /// List the nodes of a cluster, with their pools
     #[command(alias = "node")]
     Nodes(NodeList),
+    /// List the images that were loaded into local nodes, and what uses them
+    #[command(alias = "image")]
+    Images(super::GetImages),
     /// List the logical clusters whose owner lost its finalizers
     #[command(alias = "orphan")]
     Orphans(OrphanList),
@@ -84,6 +87,9 @@ pub(crate) enum Delete {
     /// Drain a node and remove it
     #[command(alias = "nodes")]
     Node(NodeRemove),
+    /// Delete loaded images that nothing needs, and free their space
+    #[command(alias = "image")]
+    Images(super::DeleteImages),
     /// Remove a host that has no clusters
     #[command(alias = "hosts")]
     Host(HostRemove),

@@ -1,4 +1,4 @@
-//! `allot load image`: loads images into the local nodes of a cluster or of its host.
+//! `allot load image`: loads images into local nodes, for one virtual cluster or for all that use the nodes.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -7,17 +7,17 @@ use allotment_api::catalog::Shoot;
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::hosts::HostConfig;
 use allotment_api::names::CLUSTER_UID;
-use allotment_api::requests::ExtendedClusterRequest;
+use allotment_api::requests::{Cluster, ExtendedClusterRequest};
 use allotment_client::connection::{self, PlatformClient, Target};
 use allotment_client::control_planes::explain;
 use allotment_client::local_nodes::{control_plane_at, control_plane_of};
 use allotment_client::wait::with_timeout;
-use allotment_client::{hosts, request_status};
+use allotment_client::{hosts, loaded_images, request_status};
 use allotment_controllers::framework::ObjectKey;
 use allotment_controllers::shoot_control_plane_uid;
 use allotment_core::agent::workers::selects_local_nodes;
 use allotment_core::nodes::NodeNetwork;
-use allotment_processes::nodes::{Loaded, load_image};
+use allotment_processes::nodes::{Audience, ImageStore, Loaded};
 use allotment_system::daemon::Daemon;
 use allotment_system::exit::Outcome;
 use anyhow::{Context as _, Result, bail, ensure};
@@ -27,7 +27,8 @@ use tempfile::{NamedTempFile, TempPath};
 use tokio::process::Command;
 
 use super::hosts::local_host;
-use crate::cli::{Load, LoadImage};
+use super::images;
+use crate::cli::{Load, LoadImage, NodeSelection};
 use crate::output::note;
 
 const ENGINES: [&str; 2] = ["docker", "podman"];
@@ -39,63 +40,85 @@ pub(super) async fn run(target: &Target, Load::Image(arguments): Load) -> Outcom
 }
 
 async fn load(target: &Target, arguments: LoadImage) -> Result<()> {
-    let LoadImage { images, cluster, namespace, name, data_dir, .. } = arguments;
-    ensure!(name.is_none() || images.len() == 1, "--name needs exactly one image");
+    let LoadImage { images: sources, nodes, name, .. } = arguments;
+    ensure!(name.is_none() || sources.len() == 1, "--name needs exactly one image");
     let platform = connection::discover(target).await?.connect().await?;
-    let uid = match select_nodes(&platform, namespace, cluster).await {
-        // A user who cannot list the hosts fails for that reason, whichever cluster they name.
-        Err(_) if matches!(hosts::if_allowed(&platform).await, Ok(None)) => {
-            bail!("only the platform's operator can load images, on its machine; ask for that, or use a registry")
-        }
-        result => result?,
-    };
-    let daemon = match Daemon::of_kubeconfig(&platform.kubeconfig) {
-        Some(daemon) if data_dir.is_none() => daemon,
-        _ => Daemon::new(data_dir.as_deref())?,
-    };
-    for (index, image) in images.iter().enumerate() {
-        match load_one(&daemon, &uid, image, name.as_deref()).await {
-            Ok(loaded) => report(loaded),
+    let nodes = Nodes::select(&platform, &nodes).await?;
+    let selected = &nodes.selected;
+    let cluster = loaded_images::virtual_cluster(&platform, &selected.namespace, &selected.name).await?;
+    for (index, image) in sources.iter().enumerate() {
+        match load_one(&platform, &nodes, cluster.as_ref(), image, name.as_deref()).await {
+            Ok(loaded) => report(loaded, cluster.is_some()),
             Err(error) => {
-                if let Some(next) = images.get(index + 1) {
+                if let Some(next) = sources.get(index + 1) {
                     note(&format!("Stopping before {}.", next.display()));
                 }
                 return Err(error);
             }
         }
     }
+    if cluster.is_some() {
+        note(&format!("New Pods of cluster {} get this build, whatever other clusters load.", selected.name));
+    }
+    images::warn_of_unused(&platform, &nodes).await;
     Ok(())
 }
 
-/// Returns the UID of the control plane that gets the images.
-async fn select_nodes(platform: &PlatformClient, namespace: Option<String>, cluster: Option<String>) -> Result<String> {
-    let ClusterName { namespace, name } = select_cluster(platform, namespace, cluster).await?;
-    find_local_nodes(platform, &namespace, &name).await?.with_context(|| {
-        format!(
-            "cluster {namespace}/{name} has no local nodes, and no host that was added with --cluster has them; push \
-             the image to a registry, or pass the cluster with the nodes as --cluster"
-        )
-    })
+/// The local nodes that run the Pods of a cluster.
+pub(super) struct Nodes {
+    selected: ClusterName,
+    /// The UID of the control plane that has the nodes.
+    pub(super) uid: String,
+    daemon: Daemon,
 }
 
 /// The name of a cluster, a host or a control plane.
-struct ClusterName {
-    namespace: String,
-    name: String,
+pub(super) struct ClusterName {
+    pub(super) namespace: String,
+    pub(super) name: String,
+}
+
+impl Nodes {
+    pub(super) async fn select(platform: &PlatformClient, flags: &NodeSelection) -> Result<Self> {
+        let result = Nodes::find(platform, flags).await;
+        // A user who cannot list the hosts fails for that reason, whichever cluster they name.
+        if result.is_err() && matches!(hosts::if_allowed(platform).await, Ok(None)) {
+            bail!(
+                "only the platform's administrator can manage images, on its machine; ask for that, or use a registry"
+            );
+        }
+        result
+    }
+
+    pub(super) fn data_dir(&self) -> &Path {
+        self.daemon.data_dir()
+    }
+
+    async fn find(platform: &PlatformClient, flags: &NodeSelection) -> Result<Self> {
+        let selected = select_cluster(platform, flags).await?;
+        let ClusterName { namespace, name } = &selected;
+        let uid = find_local_nodes(platform, namespace, name).await?.with_context(|| {
+            format!(
+                "cluster {namespace}/{name} has no local nodes, and no host that was added with --cluster has them; \
+                 push the image to a registry, or pass the cluster with the nodes as --cluster"
+            )
+        })?;
+        let daemon = match Daemon::of_kubeconfig(&platform.kubeconfig) {
+            Some(daemon) if flags.data_dir.is_none() => daemon,
+            _ => Daemon::new(flags.data_dir.as_deref())?,
+        };
+        Ok(Nodes { selected, uid, daemon })
+    }
 }
 
 /// Returns the cluster that the flags name, or else that of kubectl's context, or else the local host.
-async fn select_cluster(
-    platform: &PlatformClient,
-    namespace: Option<String>,
-    cluster: Option<String>,
-) -> Result<ClusterName> {
-    let has_flags = namespace.is_some() || cluster.is_some();
+pub(super) async fn select_cluster(platform: &PlatformClient, flags: &NodeSelection) -> Result<ClusterName> {
+    let has_flags = flags.namespace.is_some() || flags.cluster.is_some();
     if !has_flags && let Some((namespace, name)) = connection::current_cluster() {
         return Ok(ClusterName { namespace, name });
     }
-    let namespace = namespace.unwrap_or_else(|| platform.namespace.clone());
-    if let Some(name) = cluster {
+    let namespace = flags.namespace.clone().unwrap_or_else(|| platform.namespace.clone());
+    if let Some(name) = flags.cluster.clone() {
         return Ok(ClusterName { namespace, name });
     }
     if find_host(platform, &platform.namespace, local_host::NAME).await.is_none() {
@@ -104,22 +127,37 @@ async fn select_cluster(
     Ok(ClusterName { namespace, name: local_host::NAME.to_owned() })
 }
 
-/// Loads standard input, a file, or else an image of Docker or Podman.
-async fn load_one(daemon: &Daemon, uid: &str, image: &Path, name: Option<&str>) -> Result<Loaded> {
-    if image == Path::new("-") {
-        return load_image(daemon.data_dir(), uid, Path::new("/dev/stdin"), name).await;
-    }
-    if image.exists() {
-        return load_image(daemon.data_dir(), uid, image, name).await;
-    }
-    // Podman would record web:1 as localhost/web:1, which a Pod with the image web:1 does not find.
-    let tagged = image.to_str().filter(|text| text.contains(':') && !text.contains("sha256:"));
-    let archive = export(image, daemon).await?;
-    load_image(daemon.data_dir(), uid, &archive, name.or(tagged)).await
+/// Loads standard input, a file, or else an image of Docker or Podman. `cluster` is the virtual cluster that keeps it.
+async fn load_one(
+    platform: &PlatformClient,
+    nodes: &Nodes,
+    cluster: Option<&Cluster>,
+    image: &Path,
+    mut name: Option<&str>,
+) -> Result<Loaded> {
+    let exported;
+    let archive: &Path = if image == Path::new("-") {
+        Path::new("/dev/stdin")
+    } else if image.exists() {
+        image
+    } else {
+        // Podman would record web:1 as localhost/web:1, which a Pod with the image web:1 does not find.
+        name = name.or(image.to_str().filter(|text| text.contains(':') && !text.contains("sha256:")));
+        exported = export(image, &nodes.daemon).await?;
+        &exported
+    };
+
+    let store = ImageStore::open(nodes.data_dir(), &nodes.uid).await?;
+    let Some(cluster) = cluster else { return store.load(archive, name, Audience::Nodes).await };
+    let loaded = store.load(archive, name, Audience::OneCluster).await?;
+    // The store is still open, so no deletion takes the images for unused.
+    let recorded = loaded_images::edit(platform, cluster, |images| images.0.extend(loaded.images.clone())).await;
+    recorded.with_context(|| format!("cannot record {} for cluster {}", image.display(), nodes.selected.name))?;
+    Ok(loaded)
 }
 
-fn report(Loaded { images, nodes }: Loaded) {
-    for image in images {
+fn report(Loaded { images, nodes }: Loaded, is_virtual: bool) {
+    for image in images.keys() {
         note(&match nodes {
             0 => format!("Saved {image}. The nodes import it when they start."),
             1 => format!("Loaded {image} into 1 node."),
@@ -128,7 +166,8 @@ fn report(Loaded { images, nodes }: Loaded) {
         if let Some(short) = image.strip_prefix("localhost/") {
             note(&format!("Pods must use this whole name. To load it as {short}, pass --name {short}."));
         }
-        if image.ends_with(":latest") {
+        // The syncer keeps a virtual cluster's Pods from pulling its own images.
+        if image.ends_with(":latest") && !is_virtual {
             note("warning: Pods pull the tag latest anyway; set imagePullPolicy: IfNotPresent, or use another tag");
         }
     }

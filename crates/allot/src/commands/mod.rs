@@ -19,6 +19,7 @@ mod envtest;
 mod explain;
 mod help;
 mod hosts;
+mod images;
 mod load;
 mod local;
 mod login;
@@ -163,6 +164,8 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         Command::Orphan(Orphan::Delete(arguments)) | Command::Delete(Delete::Orphan(arguments)) => {
             Box::pin(with_timeout(arguments.timeout, Box::pin(orphans::delete(target, arguments))))
         }
+        Command::Get(Get::Images(arguments)) => Box::pin(images::get(target, arguments)),
+        Command::Delete(Delete::Images(arguments)) => Box::pin(images::delete(target, arguments)),
         Command::Load(command) => Box::pin(load::run(target, command)),
         #[cfg(target_os = "linux")]
         Command::LocalNode => Box::pin(async { Ok(allotment_processes::nodes::run_machine().await?) }),

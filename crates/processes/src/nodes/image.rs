@@ -6,13 +6,15 @@ use std::io::{self, BufRead as _, BufReader, BufWriter, Seek as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use allotment_core::loaded_images::ImageName;
 use anyhow::{Context as _, Result};
 use aws_lc_rs::digest::{self, SHA256};
 use serde_json::json;
 use tar::EntryType;
 use tempfile::NamedTempFile;
 
-use super::archive::{BUFFER_BYTES, DOCKER_INDEX, append_json, header, qualify};
+use super::archive::{DOCKER_INDEX, append_json, header};
+use super::blobs::BUFFER_BYTES;
 use super::platforms::architecture;
 use super::{host, layout};
 
@@ -58,7 +60,8 @@ impl ProgramImage {
                 "User": format!("{0}:{0}", self.user),
             },
         });
-        let index = json!([{"RepoTags": [qualify(&self.name)?], "Config": "config.json", "Layers": ["layer.tar"]}]);
+        let name = ImageName::parse(&self.name)?.listed();
+        let index = json!([{"RepoTags": [name], "Config": "config.json", "Layers": ["layer.tar"]}]);
 
         let output = NamedTempFile::new_in(dir)?;
         let mut tar = tar::Builder::new(BufWriter::with_capacity(BUFFER_BYTES, output.as_file()));

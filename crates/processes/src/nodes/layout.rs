@@ -6,7 +6,8 @@
 //! - `resolvers`: the host's name servers when pasta started. `pasta.failed` has the reason why it keeps exiting.
 //! - `gateway.json`, `gateway.sock`, `published.json` and `listening.json`: the interface of the gateway.
 //! - `registry-port.json` and `registry-listening.json`: the gateway's interface for the add-on `registry`.
-//! - `images/`: the archives that every machine imports, in the order of their names.
+//! - `images/`: what every machine imports. These are archives, in the order of their names, and then the images in
+//!   `catalog.json`, whose files are in `blobs/`. `incoming/` has the files of the loads in progress.
 //! - `machines/<name>/`: the server's record `machine.json`, the machine's input `boot.json`, its PID file and log, the
 //!   list `cgroups.json`, and its root directory `root/`.
 //! - `removed/`: a machine that is being deleted.
@@ -26,6 +27,10 @@ use super::ranges::Ranges;
 use crate::control_planes::directory::{self, NODES, if_exists};
 
 pub(super) const IMAGES: &str = "images";
+/// These three are in [`IMAGES`].
+pub(super) const CATALOG: &str = "catalog.json";
+pub(super) const BLOBS: &str = "blobs";
+pub(super) const INCOMING: &str = "incoming";
 pub(super) const BOOT: &str = "boot.json";
 pub(super) const ROOT: &str = "root";
 
@@ -37,6 +42,10 @@ pub(super) const BOOTING: &str = "var/lib/allot/booting";
 pub(super) const FAILURES: &str = "var/lib/allot/failures";
 /// A file for each archive that the machine has tried to import. It is empty, or holds the error.
 pub(super) const IMPORTS: &str = "var/lib/allot/imports";
+/// The machine's report of the images that it has imported from the catalog.
+pub(super) const IMPORTED: &str = "var/lib/allot/imported.json";
+/// A machine writes this file at each start, unless it runs release 0.4 or an earlier one.
+pub(super) const READS_CATALOG: &str = "var/lib/allot/reads-catalog";
 /// The kubelet restarts when this file changes.
 pub(super) const KUBECONFIG: &str = "etc/kubernetes/kubelet.conf";
 pub(super) const KUBELET_CONFIG: &str = "etc/kubernetes/kubelet.json";

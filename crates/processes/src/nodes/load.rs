@@ -1,91 +1,162 @@
-//! Adds an archive to a cluster's images, and waits for its machines to import it. The server takes no part.
+//! Adds an archive's images to a cluster's store, and waits for its machines to import them. The server takes no part.
 
-use std::collections::BTreeSet;
-use std::fs::{self, File};
-use std::io::{BufReader, BufWriter};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
-use allotment_system::files::create_private_dir;
-use anyhow::{Context as _, Result, ensure};
-use tempfile::NamedTempFile;
+use allotment_core::nodes::image_catalog::Entry;
+use anyhow::{Context as _, Result, bail, ensure};
+use jiff::Timestamp;
+use tempfile::{NamedTempFile, TempPath};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use super::archive::{self, BUFFER_BYTES};
-use super::layout::{self, IMAGES, IMPORTS};
+use super::archive;
+use super::layout::{IMPORTS, INCOMING};
 use super::machine::MachineDir;
+use super::store::{ImageStore, Imported, POLL_INTERVAL, Reader, TRANSFER_PREFIX};
 use crate::control_planes::directory::if_exists;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
-
-/// The result of [`load_image`].
+/// The result of a load.
 #[derive(Debug)]
 pub struct Loaded {
-    /// The full names of the images.
-    pub images: BTreeSet<String>,
-    /// The number of running nodes. Other nodes import the archive when they start.
+    /// The digest of each image, by its full name.
+    pub images: BTreeMap<String, String>,
+    /// The number of running nodes. Other nodes import the images when they start.
     pub nodes: usize,
 }
 
-/// Loads an archive into the local nodes of the control plane `uid`. `name` replaces the name of its only image.
-///
-/// The caller sets the timeout.
+/// The clusters for which images are loaded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Audience {
+    /// All that use the nodes. The images stay until they are replaced, or deleted by name.
+    Nodes,
+    /// A virtual cluster. The caller records the images on its Cluster, before it drops the store.
+    OneCluster,
+}
+
+/// Loads an archive for all users of the local nodes of the control plane `uid`.
 ///
 /// # Errors
-/// Fails if the archive is invalid or a node rejects it. Nodes that start later then do not get it.
+/// See [`ImageStore::open`] and [`ImageStore::load`].
 pub async fn load_image(data_dir: &Path, uid: &str, archive: &Path, name: Option<&str>) -> Result<Loaded> {
-    let cluster = layout::cluster(data_dir, uid)?;
-    ensure!(
-        cluster
-            .try_exists()
-            .with_context(|| format!("cannot read {}; run this as the platform's user", data_dir.display()))?,
-        "the cluster's nodes are not in {}; run this on the platform's machine, with its --data-dir",
-        data_dir.display()
-    );
-    let dir = cluster.join(IMAGES);
-    let failure = || format!("cannot load {}", archive.display());
-    let input = File::open(archive).with_context(failure)?;
-    let target = dir.clone();
-    let name = name.map(str::to_owned);
-    let (file, images) = spawn_blocking(move || store(input, &target, name.as_deref())).await?.with_context(failure)?;
-    let imported = wait_for_imports(&cluster, &file).await;
-    let nodes = imported.or_else(|error| layout::delete(&dir.join(&file)).and(Err(error))).with_context(failure)?;
-    let suffix = suffix(&images);
-    for replaced in layout::archives(&dir)?.iter().filter(|other| **other < file && other.ends_with(&suffix)) {
-        layout::delete(&dir.join(replaced))?;
-    }
-    Ok(Loaded { images, nodes })
+    ImageStore::open(data_dir, uid).await?.load(archive, name, Audience::Nodes).await
 }
 
-/// Returns the file name of the copy, which sorts after earlier ones, and the names of its images.
-fn store(input: File, dir: &Path, name: Option<&str>) -> Result<(String, BTreeSet<String>)> {
-    create_private_dir(dir)?;
-    let copy = NamedTempFile::new_in(dir)?;
-    let output = BufWriter::with_capacity(BUFFER_BYTES, copy.as_file());
-    let images = archive::normalize(BufReader::with_capacity(BUFFER_BYTES, input), output, name)?;
-    let file = format!("loaded-{}{}", jiff::Timestamp::now().as_nanosecond(), suffix(&images));
-    copy.as_file().sync_data()?;
-    copy.persist(dir.join(&file))?;
-    Ok((file, images))
-}
+impl ImageStore {
+    /// Loads an archive into the nodes. `name` replaces the name of its only image. The caller sets the timeout.
+    ///
+    /// # Errors
+    /// Fails if the archive is invalid or a node rejects it. Its names then stand for their earlier images.
+    pub async fn load(&self, archive: &Path, name: Option<&str>, audience: Audience) -> Result<Loaded> {
+        let failure = || format!("cannot load {}", archive.display());
+        let images = self.unpack(archive, name).await.with_context(failure)?;
+        let now = Timestamp::now();
+        let added: Vec<Entry> =
+            self.edit(|catalog| images.into_iter().map(|image| catalog.add(image, now)).collect()).await?;
 
-fn suffix(images: &BTreeSet<String>) -> String {
-    format!("-{}.tar", layout::fingerprint(&format!("{images:?}")))
-}
-
-async fn wait_for_imports(cluster: &Path, file: &str) -> Result<usize> {
-    let mut nodes = 0;
-    for machine in MachineDir::all(cluster)? {
-        while machine.is_running()? {
-            if let Some(error) = if_exists(fs::read_to_string(machine.root().join(IMPORTS).join(file)))? {
-                ensure!(error.is_empty(), "node {} rejects it: {error}", machine.name());
-                nodes += 1;
-                break;
+        let nodes = match self.wait_for_imports(&added).await {
+            Ok(nodes) => nodes,
+            Err(error) => {
+                self.withdraw(&added).await?;
+                return Err(error.context(failure()));
             }
-            ensure!(cluster.join(IMAGES).join(file).exists(), "another command has replaced its images");
-            sleep(POLL_INTERVAL).await;
+        };
+        let is_shared = audience == Audience::Nodes;
+        self.edit(|catalog| added.iter().for_each(|entry| catalog.confirm(entry, is_shared))).await?;
+        let images = added.into_iter().map(|entry| (entry.image.name, entry.image.digest)).collect();
+        Ok(Loaded { images, nodes })
+    }
+
+    /// Returns the number of machines that have imported the entries.
+    async fn wait_for_imports(&self, added: &[Entry]) -> Result<usize> {
+        let mut transfer = None;
+        let mut nodes = 0;
+        for machine in MachineDir::all(&self.cluster)? {
+            loop {
+                let result = match Reader::of(&machine)? {
+                    Reader::Stopped => break,
+                    Reader::Booting => Ok(false),
+                    Reader::Catalog => has_imported(&Imported::of(&machine)?, added),
+                    Reader::Archives => {
+                        let archive = match transfer.take() {
+                            Some(archive) => archive,
+                            None => self.write_transfer(added).await?,
+                        };
+                        has_receipt(&machine, transfer.insert(archive))
+                    }
+                };
+                if result.with_context(|| format!("node {} rejects it", machine.name()))? {
+                    nodes += 1;
+                    break;
+                }
+                sleep(POLL_INTERVAL).await;
+            }
+        }
+        Ok(nodes)
+    }
+
+    /// Removes the entries of a failed load, and waits until their names stand for the earlier images again.
+    async fn withdraw(&self, added: &[Entry]) -> Result<()> {
+        let serials: BTreeSet<u64> = added.iter().map(|entry| entry.serial).collect();
+        self.edit(|catalog| catalog.remove(&serials)).await?;
+        for machine in MachineDir::all(&self.cluster)? {
+            while Reader::of(&machine)? == Reader::Catalog {
+                let imported = Imported::of(&machine)?;
+                let remains = imported.names.values().any(|import| serials.contains(&import.serial));
+                if !remains || imported.removal_error.is_some() {
+                    break;
+                }
+                sleep(POLL_INTERVAL).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes a whole archive for the machines of an earlier release. Dropping the result deletes it.
+    async fn write_transfer(&self, added: &[Entry]) -> Result<TempPath> {
+        let mut named = BTreeMap::new();
+        for Entry { image, .. } in added {
+            for name in image.references.iter().chain([&image.name]) {
+                named.insert(name.clone(), image.clone());
+            }
+        }
+        // Those machines import the archives in the order of their names.
+        let serial = added.first().map_or(0, |entry| entry.serial);
+        let path = self.dir.join(format!("{TRANSFER_PREFIX}{serial:020}.tar"));
+        let dir = self.dir.clone();
+        spawn_blocking(move || {
+            let file = NamedTempFile::new_in(dir.join(INCOMING))?;
+            archive::export(&dir, &named, &BTreeSet::new(), file.as_file())?;
+            file.persist(&path)?;
+            Ok(TempPath::try_from_path(path)?)
+        })
+        .await?
+    }
+}
+
+/// Returns whether a machine has imported the entries, or fails with containerd's message.
+fn has_imported(imported: &Imported, added: &[Entry]) -> Result<bool> {
+    for Entry { serial, image, .. } in added {
+        for name in image.references.iter().chain([&image.name]) {
+            // A concurrent load can have given the name to a later image.
+            let Some(import) = imported.names.get(name).filter(|import| import.serial >= *serial) else {
+                return Ok(false);
+            };
+            if let Some(error) = &import.error
+                && import.digest == image.digest
+            {
+                bail!("{error}");
+            }
         }
     }
-    Ok(nodes)
+    Ok(true)
+}
+
+/// Works like [`has_imported`] for an archive.
+fn has_receipt(machine: &MachineDir, archive: &Path) -> Result<bool> {
+    let receipt = machine.root().join(IMPORTS).join(archive.file_name().unwrap_or_default());
+    let Some(error) = if_exists(fs::read_to_string(receipt))? else { return Ok(false) };
+    ensure!(error.is_empty(), error);
+    Ok(true)
 }

@@ -81,7 +81,7 @@ impl MachineDir {
     pub(super) fn observe(&self, record: Record) -> Machine {
         let name = self.name();
         let root = self.root();
-        let cause = [PROCESS, "containerd", "kubelet", "images"]
+        let cause = [PROCESS, "containerd", "kubelet", "images", "catalog"]
             .into_iter()
             .find_map(|part| fs::read_to_string(root.join(FAILURES).join(part)).ok());
         let problem = cause.map(|cause| {
@@ -92,7 +92,7 @@ impl MachineDir {
     }
 
     /// A running machine has written its PID file when it started.
-    fn started(&self) -> Option<Timestamp> {
+    pub(super) fn started(&self) -> Option<Timestamp> {
         Child::adopt(&self.0, PROCESS).ok()??;
         let pid_file = fs::metadata(self.0.join(format!("{PROCESS}.pid"))).ok()?;
         Timestamp::from_second(pid_file.mtime()).ok()

@@ -10,6 +10,7 @@
 //!   directories that are deleted last, so a crash cannot orphan them.
 
 mod archive;
+mod blobs;
 mod cgroup;
 mod config;
 mod credentials;
@@ -27,10 +28,12 @@ mod platforms;
 mod preload;
 mod ranges;
 mod requirements;
+mod store;
 
 #[cfg(target_os = "linux")]
 pub use guest::{run_gateway, run_machine};
 pub use image::ProgramImage;
-pub use load::{Loaded, load_image};
+pub use load::{Audience, Loaded, load_image};
 pub use machines::{NamespaceMachines, stop_all, stop_machines};
 pub use requirements::{check_for_setup, check_machine, disk_problem, limits_warning, pull_warning};
+pub use store::{ExclusiveImageStore, ImageStore};

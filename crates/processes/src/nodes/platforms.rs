@@ -55,7 +55,8 @@ impl Documents {
         Err(others)
     }
 
-    fn blob(&self, descriptor: &Value) -> Option<&Value> {
+    /// Returns the document that a descriptor names.
+    pub(super) fn blob(&self, descriptor: &Value) -> Option<&Value> {
         let (algorithm, hash) = descriptor["digest"].as_str()?.split_once(':')?;
         self.0.get(&Path::new("blobs").join(algorithm).join(hash))
     }

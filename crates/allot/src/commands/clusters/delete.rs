@@ -12,6 +12,7 @@ use allotment_views::request::granted;
 
 use crate::cli::DeleteCluster;
 use crate::commands::hosts::local_host;
+use crate::commands::images;
 use crate::output::note;
 
 /// Deletes the clusters, and returns when their access has ended.
@@ -37,7 +38,11 @@ pub(crate) async fn run(target: &Target, arguments: DeleteCluster) -> Outcome {
                 if arguments.force {
                     force(&scope, &request).await?;
                 }
+                let about_images = images::deletion_note(&scope.platform, &request).await;
                 note(&delete(&scope, &request).await?);
+                if let Some(text) = about_images {
+                    note(&text);
+                }
                 has_deleted_pods |= granted(&request).is_some_and(|granted| granted.runs_pods == Some(true));
             }
             None => note(&format!("warning: {}", scope.describe_missing(name).await)),

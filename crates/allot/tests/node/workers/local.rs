@@ -199,7 +199,7 @@ fn nodes_pull_through_pasta_and_load_images() {
     let connected = TcpStream::connect_timeout(&resolver.parse().expect("an address"), Duration::from_secs(30));
     assert_eq!(connected.map_err(|error| error.kind()).err(), Some(ErrorKind::ConnectionRefused));
 
-    // The last archive with a name wins, and replaces the earlier one.
+    // The last archive with a name wins, and an incomplete one changes nothing.
     let (archive, load) = (platform.home.join("echo.tar"), format!("{ALLOT} load image - --cluster demo"));
     let entry_point = vec!["echo".to_owned(), "replaced".to_owned()];
     let echo = ProgramImage {
@@ -215,10 +215,12 @@ fn nodes_pull_through_pasta_and_load_images() {
         output(platform.admin().configure(Command::new("bash")).env("HOME", &platform.home).args(["-c", &line]), "")
     };
     pipe("gzip").expect("the image is loaded");
-    assert!(pipe("tar --delete layer.tar").unwrap_err().contains("node demo-1 rejects it"));
+    assert!(pipe("tar --delete layer.tar").unwrap_err().contains("is incomplete"));
+    assert!(pipe("sed s/diff_ids/lost_ids/").unwrap_err().contains("node demo-1 rejects it"));
     cluster.run("run echo --image=web:1 --restart=Never");
     cluster.wait_for("logs echo", "replaced");
-    assert_eq!(shell(&format!("ls {}/images/loaded-* | wc -l", nodes_dir(&platform))), "1");
+    platform.allot("delete images --unused --cluster demo");
+    assert_eq!(platform.allot("get images --cluster demo -o name"), "docker.io/library/web:1");
 }
 
 #[test]

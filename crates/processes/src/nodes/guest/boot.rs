@@ -11,6 +11,7 @@ use rustix::fs::Mode;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
 
 use super::containerd::Containerd;
+use super::images::Importer;
 use super::{cgroup, root, service};
 use crate::control_planes::directory;
 use crate::nodes::layout::{self, BOOT, BOOTING, Boot, FAILURES, KUBECONFIG, KUBELET_CONFIG};
@@ -40,13 +41,14 @@ pub async fn run_machine() -> Result<()> {
     root::enter(&boot)?;
     fs::write("/proc/sys/net/ipv4/ip_forward", "1").context("cannot enable forwarding")?;
     let containerd = Containerd::configure(boot.has_cgroups).await?;
+    let mut importer = Importer::announce(&containerd)?;
     directory::remove(Path::new(FAILURES))?;
     layout::delete(Path::new(BOOTING))?;
 
     let node = async {
         // A Pod whose image is still missing would wait for the kubelet's backoff.
-        containerd.import_images().await;
-        tokio::join!(containerd.watch_images(), run_kubelet(&boot));
+        importer.import_all().await;
+        tokio::join!(importer.watch(), run_kubelet(&boot));
     };
     tokio::join!(containerd.run(), node);
     Ok(())

@@ -1,4 +1,4 @@
-//! Configures and runs a machine's containerd, and imports the cluster's images into it.
+//! Configures and runs a machine's containerd, and imports the cluster's archives into it.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -9,6 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 use futures::future::join_all;
 use rustix::mount::{UnmountFlags, unmount};
 use tokio::net::UnixStream;
+use tokio::process::Command;
 use tokio::time::sleep;
 
 use super::mounts::overlay;
@@ -35,9 +36,9 @@ done
 exec runc "$@"
 "#;
 const CONNECT_INTERVAL: Duration = Duration::from_millis(20);
-const WATCH_INTERVAL: Duration = Duration::from_millis(250);
+pub(super) const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 /// Delay before a failed import is repeated. The disk may have been full.
-const RETRY_INTERVAL: Duration = Duration::from_secs(30);
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 pub(super) struct Containerd {
     snapshotter: &'static str,
@@ -64,15 +65,8 @@ impl Containerd {
         service::supervise("containerd", command, CONFIG).await;
     }
 
-    pub(super) async fn watch_images(&self) {
-        loop {
-            sleep(WATCH_INTERVAL).await;
-            self.import_images().await;
-        }
-    }
-
     /// Imports the new archives. A user's bad archive is no failure of the machine.
-    pub(super) async fn import_images(&self) {
+    pub(super) async fn import_archives(&self) {
         let archives = layout::archives(Path::new(IMAGE_DIR)).unwrap_or_default();
         let (built_in, loaded): (Vec<_>, Vec<_>) = archives.iter().partition(|file| file.starts_with(BUILT_IN_PREFIX));
         let results = join_all(built_in.into_iter().map(|file| self.ensure_imported(file))).await;
@@ -104,15 +98,28 @@ impl Containerd {
     }
 
     async fn import(&self, file: &str) -> Result<()> {
-        while UnixStream::connect(SOCKET).await.is_err() {
-            sleep(CONNECT_INTERVAL).await;
-        }
-        let mut ctr = service::command("ctr");
-        ctr.args(["--namespace=k8s.io", "images", "import", "--snapshotter", self.snapshotter]).args(self.local_flag);
-        let output = ctr.arg(Path::new(IMAGE_DIR).join(file)).output().await.context("cannot run ctr")?;
+        let mut command = self.import_command(&Path::new(IMAGE_DIR).join(file)).await;
+        let output = command.output().await.context("cannot run ctr")?;
         ensure!(output.status.success(), host::last_line(&output.stderr));
         Ok(())
     }
+
+    /// Returns the command that imports an archive. `-` stands for its standard input.
+    pub(super) async fn import_command(&self, archive: &Path) -> Command {
+        let mut command = ctr().await;
+        command.args(["images", "import", "--snapshotter", self.snapshotter]).args(self.local_flag).arg(archive);
+        command
+    }
+}
+
+/// Waits until containerd listens, and returns a command for the kubelet's images and containers.
+pub(super) async fn ctr() -> Command {
+    while UnixStream::connect(SOCKET).await.is_err() {
+        sleep(CONNECT_INTERVAL).await;
+    }
+    let mut command = service::command("ctr");
+    command.arg("--namespace=k8s.io");
+    command
 }
 
 /// Returns whether the machine's file system can hold the upper layer of an overlay. Another overlay, for example, cannot.

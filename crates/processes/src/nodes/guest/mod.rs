@@ -5,6 +5,7 @@ mod boot;
 mod cgroup;
 mod containerd;
 mod gateway;
+mod images;
 mod mounts;
 mod registry;
 mod root;
