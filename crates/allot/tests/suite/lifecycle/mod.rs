@@ -3,6 +3,7 @@
 mod damaged_state;
 mod deletions;
 mod host;
+mod images;
 mod locations;
 mod maintenance;
 mod moves;

@@ -1,0 +1,58 @@
+//! The images that were loaded for a cluster stay with it, and pass to its copies.
+
+use allotment_core::loaded_images::LOADED_IMAGES;
+use k8s_openapi::api::core::v1::Pod;
+use serde_json::{Value, json};
+
+use super::host::Host;
+use super::{admin, cluster_of, pod_spec, run_pod, until, values, wait_for_event, wait_for_phase};
+use crate::garden::Verb;
+use crate::teams::Fixture;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn loaded_image_survives_a_sleep_an_undelete_and_a_copy() {
+    let mut fixture = Fixture::new().await;
+    let host = Host::add(&fixture, "lab").await;
+    let admin = admin(&fixture).await;
+    let dev = fixture.member("jane", "--team shop").cluster("dev --pods").await;
+    let cluster = cluster_of(&admin, "dev").await;
+    let annotate = |value: String| Verb::Merge(json!({"metadata": {"annotations": {LOADED_IMAGES: value}}}));
+    let digest = |digit: &str| format!("sha256:{}", digit.repeat(64));
+    // This is the write of `allot load image`, which needs real nodes.
+    let load = |digit: &str| annotate(json!({"docker.io/library/web:1": digest(digit)}).to_string());
+    let pinned = |digit: &str| Value::from(format!("web:1@{}", digest(digit)));
+    let jane = fixture.person("jane");
+    jane.cannot("load image web.tar --cluster dev", "only the platform's administrator");
+    jane.cannot("delete images --unused --cluster dev", "only the platform's administrator");
+
+    admin.can(load("a"), &cluster).await;
+    jane.can("sleep cluster dev", "");
+    run_pod(&dev, "web", pod_spec("web:1", "Always"), "Pending").await;
+    jane.can("wake cluster dev", "is awake");
+    wait_for_phase(&dev, "web", "Running").await;
+    assert_eq!(host.pods().await, [pinned("a")]);
+    assert!(values::<Pod>(&dev, "/spec/containers/0/image").await.contains(&json!("web:1")));
+
+    jane.can("create snapshot golden --cluster dev", "Created snapshot");
+    admin.can(load("b"), &cluster).await;
+    fixture.wipe_status("ClusterSnapshot").await;
+    fixture = fixture.crash().await;
+    let jane = fixture.person("jane");
+    jane.sees("get snapshots", "Ready").await;
+    let copy = jane.cluster("copy --from golden").await;
+    wait_for_phase(&copy, "web", "Running").await;
+    assert_eq!(host.pods().await, [pinned("a"), pinned("a")], "a load changes no running Pod");
+
+    jane.can("delete cluster dev", "allot undelete cluster");
+    until("only the copy runs", async || host.pods().await.len() == 1).await;
+    jane.can("undelete cluster dev", "");
+    until("the cluster runs its last image", async || host.pods().await.contains(&pinned("b"))).await;
+
+    // A damaged record must not let the Pod run the host's newest image.
+    admin.can(annotate("{".to_owned()), &cluster_of(&admin, "copy").await).await;
+    jane.can("sleep cluster copy", "");
+    jane.can("wake cluster copy --no-wait", "");
+    wait_for_event(&copy, "annotation allotment.dev/loaded-images").await;
+    assert_eq!(host.pods().await, [pinned("b")]);
+    fixture.operate("delete images web:1 --cluster dev -n garden-shop", "Removed docker.io/library/web:1");
+}
