@@ -8,9 +8,9 @@ use serde::Serialize;
 use crate::end_to_end::replicas::{clusters, handover, production};
 use crate::end_to_end::virtual_clusters::{idle, network_policies, pod_memory, quota, rollout, sleep};
 use crate::end_to_end::{
-    api, apply, backup, catalog, console, create, envtest, files, fleet, grants, groups, large_platforms, logical,
-    logins, memory, neighbor, nodes, openmcp, operators, payload, placement, pods, process, request, shares, snapshots,
-    spare, startup, steady, versions,
+    api, apply, backup, catalog, console, create, envtest, files, fleet, grants, groups, images, large_platforms,
+    logical, logins, memory, neighbor, nodes, openmcp, operators, payload, placement, pods, process, request, shares,
+    snapshots, spare, startup, steady, versions,
 };
 
 pub(crate) const BENCHMARKS: &[Benchmark] = &[
@@ -51,6 +51,7 @@ pub(crate) const BENCHMARKS: &[Benchmark] = &[
     Benchmark::new("nodes", "nodes", nodes::run).needs(Need::Sandbox),
     Benchmark::new("tour", "nodes", nodes::tour).needs(Need::Laptop),
     Benchmark::new("local-host", "nodes", nodes::idle_host).needs(Need::Laptop),
+    Benchmark::new("images", "nodes", images::run).needs(Need::Laptop),
     Benchmark::new("placement", "placement", placement::run),
     Benchmark::new("groups", "placement", groups::run),
     Benchmark::new("payload", "releases", payload::run),

@@ -11,6 +11,7 @@ pub(crate) mod files;
 pub(crate) mod fleet;
 pub(crate) mod grants;
 pub(crate) mod groups;
+pub(crate) mod images;
 pub(crate) mod large_platforms;
 pub(crate) mod logical;
 pub(crate) mod logins;

@@ -93,11 +93,11 @@ pub(crate) async fn tour(binary: &Path) -> Result<()> {
         .report()
 }
 
-fn prepare_laptop(binary: &Path) -> Result<()> {
+pub(super) fn prepare_laptop(binary: &Path) -> Result<()> {
     output(&mut Command::new("tests/node/laptop.sh"), &binary.to_string_lossy()).map(drop)
 }
 
-fn on_laptop(binary: &Path, line: &str) -> Result<String> {
+pub(super) fn on_laptop(binary: &Path, line: &str) -> Result<String> {
     let mut command = Command::new(binary);
     output(command.env("ALLOT_ASSETS_MIRROR", "http://192.0.2.1:8000").env_remove("KUBEBUILDER_ASSETS"), line)
 }
@@ -140,7 +140,7 @@ fn pids(programs: &str) -> Result<String> {
     output(Command::new("busybox").arg("pidof"), programs)
 }
 
-fn output(command: &mut Command, arguments: &str) -> Result<String> {
+pub(super) fn output(command: &mut Command, arguments: &str) -> Result<String> {
     let output = command.args(arguments.split(' ')).output()?;
     ensure!(output.status.success(), "{arguments}: {}", String::from_utf8_lossy(&output.stderr));
     Ok(String::from_utf8(output.stdout)?.trim().to_owned())
