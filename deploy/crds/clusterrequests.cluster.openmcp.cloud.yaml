@@ -73,6 +73,30 @@ spec:
                 maxLength: 64
                 nullable: true
                 type: string
+              mounts:
+                description: Directories of the platform's machine that the cluster's `hostPath` volumes can use. The cluster needs local nodes, or an owner's host. It needs the verb `use-local-nodes` on `nodepools`.
+                items:
+                  description: A directory of the platform's machine that `hostPath` volumes can use.
+                  properties:
+                    directory:
+                      description: The absolute path of the directory on the machine.
+                      maxLength: 4096
+                      minLength: 1
+                      type: string
+                    path:
+                      description: The absolute path under which a `hostPath` volume finds the directory.
+                      maxLength: 4096
+                      minLength: 1
+                      type: string
+                    readOnly:
+                      description: If true, Pods cannot change the directory.
+                      type: boolean
+                  required:
+                  - directory
+                  - path
+                  type: object
+                maxItems: 16
+                type: array
               nodes:
                 description: Number of local nodes. The request gets a dedicated Cluster of the provider `nested`, and a later change scales it. It needs the verb `use-local-nodes` on `nodepools`.
                 format: int32

@@ -134,6 +134,11 @@ spec:
                     description: The ID of the stored objects, if it is not the snapshot's UID.
                     nullable: true
                     type: string
+                  images:
+                    additionalProperties:
+                      type: string
+                    description: The digest of each image that was loaded for the source, by the image's name. Copies run the same images.
+                    type: object
                   objects:
                     description: The number of objects.
                     format: int64

@@ -56,7 +56,7 @@ spec:
                     maxItems: 16
                     type: array
                   enabled:
-                    description: 'The optional add-ons of local nodes: `volumes`, `network-policies`, `metrics`, `ingress` and `load-balancers`. Unless a ProviderConfig lists some, its new pools get all.'
+                    description: 'The optional add-ons of local nodes: `volumes`, `network-policies`, `metrics`, `ingress`, `load-balancers` and `registry`. Unless a ProviderConfig lists some, its new pools get all except `registry`.'
                     items:
                       type: string
                     maxItems: 16
@@ -128,6 +128,13 @@ spec:
                     maxLength: 64
                     nullable: true
                     type: string
+                  registryPort:
+                    description: The port of `localhost` at which the add-on `registry` serves, on the machine and on the nodes. Defaults to 5001.
+                    format: int32
+                    maximum: 65535.0
+                    minimum: 1024.0
+                    nullable: true
+                    type: integer
                   tunnel:
                     description: Whether the API server reaches kubelets and webhooks through konnectivity. Defaults to true, unless the nodes are local.
                     nullable: true
@@ -245,6 +252,58 @@ spec:
                     properties:
                       disablePodNetwork:
                         description: If true, the nodes get no Pod network, so that you can install your own. It is immutable.
+                        type: boolean
+                      machineFirewall:
+                        description: If set, Pods cannot connect to the machine's own addresses, whatever the NetworkPolicies allow. The platform sets it for an owner's host that has withdrawn the freedom `machine`.
+                        nullable: true
+                        properties:
+                          allowedPorts:
+                            description: TCP ports that stay open at every address.
+                            items:
+                              format: int32
+                              maximum: 65535.0
+                              minimum: 1.0
+                              type: integer
+                            maxItems: 64
+                            type: array
+                          allowedRanges:
+                            description: IPv4 CIDRs in which every port stays open.
+                            items:
+                              maxLength: 64
+                              minLength: 1
+                              type: string
+                            maxItems: 256
+                            type: array
+                        type: object
+                      mounts:
+                        description: Directories of the platform's machine that the nodes have. A change restarts no node.
+                        items:
+                          description: A directory of the platform's machine that `hostPath` volumes can use.
+                          properties:
+                            directory:
+                              description: The absolute path of the directory on the machine.
+                              maxLength: 4096
+                              minLength: 1
+                              type: string
+                            path:
+                              description: The absolute path under which a `hostPath` volume finds the directory.
+                              maxLength: 4096
+                              minLength: 1
+                              type: string
+                            readOnly:
+                              description: If true, Pods cannot change the directory.
+                              type: boolean
+                          required:
+                          - directory
+                          - path
+                          type: object
+                        maxItems: 256
+                        type: array
+                      publishNodePorts:
+                        description: If true, the cluster's node ports answer on the machine's loopback address.
+                        type: boolean
+                      reachMachine:
+                        description: If true, nodes and Pods reach the machine's TCP servers, including those on its loopback address, under the name `host.allot.internal`.
                         type: boolean
                     type: object
                   manual:

@@ -34,12 +34,12 @@ spec:
             description: The host, and what each virtual cluster can use there. Changes apply to existing clusters, but not to running Pods.
             properties:
               allowUnisolated:
-                description: If true, all users get clusters even if the host does not enforce NetworkPolicies.
+                description: If true, all users get clusters even if the host does not enforce NetworkPolicies. It has no effect while the host serves only its owner.
                 type: boolean
               allowedAnnotations:
                 additionalProperties:
                   type: string
-                description: The annotations of Ingresses and LoadBalancer Services that reach the host, in addition to common harmless ones. Each value is a regular expression that must match the whole annotation. An empty one removes a default.
+                description: The annotations of Ingresses and Services that reach the host, in addition to common harmless ones. Each value is a regular expression that must match the whole annotation. An empty one removes a default.
                 type: object
               busyboxImage:
                 description: The image of BusyBox, which checks the host and writes `/etc/hosts` for Pods with a subdomain. Defaults to `docker.io/library/busybox:1.37.0`.
@@ -162,9 +162,12 @@ spec:
                 maxItems: 16
                 type: array
               ingress:
-                description: How the host publishes Ingresses and HTTPRoutes. By default, it publishes none.
+                description: How the host publishes Ingresses, HTTPRoutes and GRPCRoutes. By default, it publishes none.
                 nullable: true
                 properties:
+                  allowPathPatterns:
+                    description: If true, the path of an Ingress can be a regular expression, and ingress-nginx's `use-regex` and `rewrite-target` reach the host. The controllers then run tenants' expressions, and a slow one can delay other clusters' requests.
+                    type: boolean
                   classes:
                     description: The offered IngressClasses. The first is the default. The list can be empty if the host offers Gateways.
                     items:
@@ -179,7 +182,7 @@ spec:
                     minLength: 1
                     type: string
                   gateways:
-                    description: The Gateways to which HTTPRoutes can attach.
+                    description: The Gateways to which HTTPRoutes and GRPCRoutes can attach.
                     items:
                       description: A Gateway of the host.
                       properties:
@@ -221,6 +224,17 @@ spec:
                       type: string
                     maxItems: 64
                     minItems: 1
+                    type: array
+                  reachableFromPods:
+                    description: If true, Pods can connect to the controllers, and so reach their own cluster's host names. This opens every route of those controllers to the Pods of every cluster.
+                    type: boolean
+                  sourceRanges:
+                    description: CIDRs that can also reach the Pods of every cluster. A cloud load balancer that connects to Pods needs them, and so does a controller on the nodes' network.
+                    items:
+                      maxLength: 64
+                      minLength: 1
+                      type: string
+                    maxItems: 64
                     type: array
                   teamDomains:
                     description: Further domains for the clusters of some teams.
@@ -269,6 +283,36 @@ spec:
                 additionalProperties:
                   type: string
                 description: The labels of the nodes that run the Pods.
+                type: object
+              owner:
+                description: Gives the clusters the freedoms of the machine's owner. It needs `host.clusterRef`. Setting or widening it needs the verb `use-local-nodes` on `nodepools`.
+                nullable: true
+                properties:
+                  keep:
+                    description: The freedoms that all clusters keep while the host serves tenants.
+                    items:
+                      description: 'Something that a cluster can do on an owner''s host: `host-names`, `node-ports`, `machine`, `mounts`, `registry`, `no-quota` or `published-names`.'
+                      enum:
+                      - host-names
+                      - node-ports
+                      - machine
+                      - mounts
+                      - registry
+                      - no-quota
+                      - published-names
+                      type: string
+                    maxItems: 16
+                    type: array
+                  registryPort:
+                    description: The port of `localhost` at which the add-on `registry` of the host's nodes serves. Clusters announce that registry in the ConfigMap `kube-public/local-registry-hosting`.
+                    format: int32
+                    maximum: 65535.0
+                    minimum: 1024.0
+                    nullable: true
+                    type: integer
+                  servesTenants:
+                    description: If true, the host also serves other people, and its clusters have only the freedoms in `keep`. The platform sets it when another person gets access.
+                    type: boolean
                 type: object
               platformAddress:
                 description: '`IP:PORT` or `NAME:PORT` at which the host''s Pods reach the platform. By default, the platform chooses a port on its own address towards the host''s nodes.'
