@@ -167,6 +167,13 @@ mod tests {
             ("process", true, json!({"network": {"podCIDR": "10.0.0.0/16"}}), "spec.network.podCIDR: Forbidden"),
             ("process", true, json!({"controlPlane": "d"}), "spec.controlPlane: Forbidden"),
             ("process", true, json!({"source": {"local": {"disablePodNetwork": true}}}), "spec.source: Forbidden"),
+            ("process", true, json!({"source": {"local": {"reachMachine": true}}}), "admitted: []"),
+            (
+                "process",
+                true,
+                json!({"source": {"local": {"machineFirewall": {"allowedRanges": ["0.0.0.0/0 accept"]}}}}),
+                "spec.source.local.machineFirewall.allowedRanges[0]: Invalid",
+            ),
             ("logical", false, json!({}), "spec.controlPlane: Forbidden: the logical runtime"),
             ("kubernetes", false, json!({}), "spec.controlPlane: Forbidden: local nodes need"),
             ("kubernetes", true, json!({"replicas": 0}), "admitted: []"),

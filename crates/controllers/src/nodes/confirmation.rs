@@ -4,8 +4,9 @@
 //! turn, so they prove nothing at the beginning of a term.
 
 use std::collections::BTreeSet;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
+use allotment_api::nodes::NodePool;
 use allotment_api::requests::Cluster;
 use allotment_machinery::sync::IgnorePoison as _;
 
@@ -32,6 +33,13 @@ impl Confirmations {
 }
 
 impl Controllers {
+    /// Returns the cached pools of a Cluster of the provider `nested`, oldest first.
+    #[doc(hidden)]
+    pub fn pools_of_cluster(&self, cluster: &Cluster) -> Vec<Arc<NodePool>> {
+        let (Some(uid), Some(cache)) = (&cluster.metadata.uid, self.cache::<State>()) else { return Vec::new() };
+        cache.read().pools_of(&control_plane_key(uid))
+    }
+
     /// Returns whether a Cluster has a local pool that has not confirmed in this term that its start has ended.
     #[doc(hidden)]
     pub fn awaits_nodes(&self, cluster: &Cluster) -> bool {

@@ -11,9 +11,11 @@ pub mod images;
 mod ingress_aliases;
 mod load_balancers;
 mod machine;
+mod machine_access;
 pub mod machine_fields;
 mod network;
 mod node;
+mod node_ports;
 pub mod pins;
 mod pod_failure;
 mod pool;
@@ -31,11 +33,13 @@ pub use add_ons::{AddOnInput, AddOnWorkload, AddOns};
 pub use ingress_aliases::IngressAliases;
 pub use load_balancers::{Forward, LoadBalancer};
 pub use machine::{MAX_LOCAL_NODES, Machine, NO_CGROUPS};
+pub use machine_access::{MACHINE_ADDRESS, MACHINE_NAME, MachineAccess};
 pub use network::{
     Advertised, NodeNetwork, ROOTLESS_LABEL, ROOTLESS_RISK, Rootless, SERVICE_DOMAIN, TUNNEL_AUDIENCE,
     TUNNEL_SERVICE_ACCOUNT,
 };
 pub use node::Node;
+pub use node_ports::NodePort;
 pub use pod_failure::{PodWarning, is_ready as is_pod_ready};
 pub use pool::{PoolSummary, check_pools, target_version};
 pub use pool_status::{ClusterReport, PoolReport};

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 use allotment_api::nodes::{
-    ClusterApiSource, InfrastructureRef, MachineSource, NodePool, PoolAddOns, PoolNetwork, PoolTemplate, SourceKind,
-    names,
+    ClusterApiSource, InfrastructureRef, LocalSource, MachineSource, NodePool, PoolAddOns, PoolNetwork, PoolTemplate,
+    SourceKind, names,
 };
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names::{dns1035_label, dns1123_label, dns1123_subdomain, label_value, qualified_name};
@@ -13,6 +13,7 @@ use ipnet::Ipv4Net;
 
 use super::MAX_LOCAL_NODES;
 use super::images::{ADD_ONS, LOAD_BALANCERS, OPTIONAL_ADD_ONS, VOLUME_HELPER};
+use super::machine_access::validate_firewall;
 use super::machine_fields::validate_machine_fields;
 use crate::requests::Version;
 
@@ -66,6 +67,9 @@ pub fn validate_template(at: &Path, template: &PoolTemplate) -> Vec<FieldError> 
         errors.push(FieldError::invalid(&at.child("replicas"), i64::from(template.replicas()), "must not be negative"));
     }
     errors.extend(validate_size(at, template, &[]));
+    if let Some(firewall) = template.source.local.as_ref().and_then(|local| local.machine_firewall.as_ref()) {
+        errors.extend(validate_firewall(&at.child("source").child("local").child("machineFirewall"), firewall));
+    }
     if let Some(network) = &template.network {
         errors.extend(validate_network(&at.child("network"), network, is_local(template)));
     }
@@ -89,7 +93,7 @@ pub fn validate_siblings(pool: &NodePool, others: &[&NodePool]) -> Vec<FieldErro
         }
         let [ours, theirs] = [own, other].map(|template| template.network.clone().unwrap_or_default());
         let fields = [
-            ("source.local", differ(own.source.local.as_ref(), other.source.local.as_ref())),
+            ("source.local", differ(disables_pod_network(own), disables_pod_network(other))),
             ("source.clusterAPI.clusterTemplate", differ(cluster_template(own), cluster_template(other))),
             ("network.podCIDR", differ(ours.pod_cidr, theirs.pod_cidr)),
             ("network.address", differ(ours.address, theirs.address)),
@@ -129,6 +133,12 @@ pub fn immutable_part(source: &MachineSource) -> MachineSource {
         source.machine_fields.clear();
         source.images.clear();
     }
+    // The other settings of local nodes apply while they run.
+    if let Some(local) = &mut source.local {
+        let disable_pod_network = local.disable_pod_network;
+        *local = LocalSource::default();
+        local.disable_pod_network = disable_pod_network;
+    }
     source
 }
 
@@ -143,6 +153,10 @@ pub fn is_routable(address: Ipv4Addr) -> bool {
 pub fn is_host_name(text: &str) -> bool {
     let last = text.rsplit('.').next().unwrap_or_default();
     dns1123_subdomain(text).is_empty() && last != "localhost" && !last.chars().all(|c| c.is_ascii_digit())
+}
+
+fn disables_pod_network(template: &PoolTemplate) -> Option<bool> {
+    Some(template.source.local.as_ref()?.disable_pod_network)
 }
 
 /// Returns `clusterTemplate` if the pool would create the Cluster API Cluster.

@@ -5,6 +5,7 @@ mod checks;
 mod credentials;
 mod features;
 mod listener;
+mod node_pool;
 mod probe;
 mod registry;
 mod shared_services;
@@ -498,6 +499,7 @@ impl Reconcile for Hosts {
         if self.awaits_cache(&config) {
             return Ok(Next::After(START_POLL_INTERVAL));
         }
+        self.ensure_node_pools(&config).await;
         let name = &config.spec.provider_ref;
         let connected = match kube::Api::<ClusterProvider>::all(self.leader.platform.clone()).get_opt(name).await? {
             Some(provider) if provider.spec.package == PACKAGE => self.connect_or_install(&config).await,
