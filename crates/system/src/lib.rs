@@ -10,6 +10,8 @@ pub mod duration;
 pub mod env;
 pub mod exit;
 pub mod files;
+#[cfg(target_os = "linux")]
+pub mod listening;
 pub mod lock_file;
 pub mod lock_holder;
 pub mod net;

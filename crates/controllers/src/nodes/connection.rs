@@ -2,6 +2,7 @@
 //!
 //! Its watches only trigger reconciles. A reconcile lists the Nodes, because a stale cache could start a second drain.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -31,6 +32,8 @@ pub(super) struct Connection {
     pub(super) remote: RemoteClient,
     /// The add-ons that were last applied, and when.
     pub(super) applied: Mutex<Option<(AddOns, Instant)>>,
+    /// The warnings about node ports that have an Event, each after the UID of its Service.
+    pub(super) port_warnings: Mutex<BTreeSet<String>>,
     _watches: DropGuard,
 }
 
@@ -41,7 +44,7 @@ impl Connection {
         for path in WATCHED {
             tasks.spawn(watch(remote.client.clone(), path, queue.clone(), key.clone()));
         }
-        Connection { remote, applied: Mutex::default(), _watches: tasks.stopping().drop_guard() }
+        Connection { remote, applied: Mutex::default(), port_warnings: Mutex::default(), _watches: tasks.stopping().drop_guard() }
     }
 }
 

@@ -159,6 +159,7 @@ impl Reconcile for PoolController {
         if !self.adopt(&ncp, &plane, &mut pools).await? {
             return Ok(Next::After(BUSY_INTERVAL));
         }
+        self.apply_machine_access(&ncp, &plane, &pools).await.map_err(ReconcileError::other)?;
         self.record_outage(&plane, &mut pools).await?;
         let mut pass = Pass {
             controller: self,
@@ -200,7 +201,8 @@ impl PoolController {
     }
 
     pub(super) async fn emit(&self, pool: &NodePool, reason: NodeReason, message: &str) {
-        let type_ = if reason == NodeReason::CertificateDenied { "Warning" } else { "Normal" };
+        let is_warning = matches!(reason, NodeReason::CertificateDenied | NodeReason::MachineFailed);
+        let type_ = if is_warning { "Warning" } else { "Normal" };
         let event = new_event(self.env.now(), pool.object_ref(&()), type_, reason, message);
         if let Err(error) = with_timeout(emit(&self.client, &event)).await {
             debug!(%error, "failed to create an Event");

@@ -1,8 +1,8 @@
-//! Publishes the LoadBalancer Services of a cluster with local nodes, and writes their status.
+//! Publishes the load balancers and node ports of a cluster with local nodes, and writes the status of the first.
 
 use allotment_api::reasons::NodeReason;
 use allotment_core::nodes::images::{INGRESS, LOAD_BALANCERS};
-use allotment_core::nodes::{AddOns, Forward, IngressAliases, LoadBalancer, NodeProblem};
+use allotment_core::nodes::{AddOns, Forward, IngressAliases, LoadBalancer, NodePort, NodeProblem};
 use allotment_fields::Fields as _;
 use k8s_openapi::api::core::v1::Service;
 use kube::Resource as _;
@@ -10,9 +10,9 @@ use kube::api::ListParams;
 use serde_json::{Value, json};
 use tracing::debug;
 
-use super::Listening;
 use super::controller::{Cluster, Pass, cannot};
 use super::rest::Rest;
+use super::{Forwards, Listening};
 use crate::framework::{emit, new_event, with_timeout};
 
 /// The first minor version that can select Services by their type.
@@ -29,18 +29,24 @@ impl Pass<'_> {
         let network = &cluster.settings.network;
         let has_selector = cluster.settings.version.minor >= FIRST_SELECTOR_MINOR;
         let selector =
-            ListParams::default().fields(if has_selector { "spec.type=LoadBalancer" } else { "metadata.name!=" });
+            ListParams::default().fields(if has_selector { "spec.type!=ClusterIP" } else { "metadata.name!=" });
         let all = Rest::new(&cluster.client, "/api/v1/services").list(selector).await;
         let mut all = all.map_err(cannot("list the Services"))?;
-        all.retain(|it| it.text("spec.type") == "LoadBalancer" && !it.has("spec.loadBalancerClass"));
         // The add-on's Service comes first, so that no other can take its ports.
         all.sort_by_key(|it| (!is_ingress(it), it.text("metadata.creationTimestamp").to_owned()));
+        let is_balanced = |it: &&Value| it.text("spec.type") == "LoadBalancer" && !it.has("spec.loadBalancerClass");
         let (served, others): (Vec<&Value>, Vec<&Value>) =
-            all.iter().partition(|it| add_ons.has(if is_ingress(it) { INGRESS } else { LOAD_BALANCERS }));
+            all.iter().filter(is_balanced).partition(|it| add_ons.has(if is_ingress(it) { INGRESS } else { LOAD_BALANCERS }));
 
         let balancers = LoadBalancer::place(&served, network);
-        let forwards: Vec<_> = balancers.iter().flat_map(LoadBalancer::forwards).collect();
+        let load_balancers: Vec<_> = balancers.iter().flat_map(LoadBalancer::forwards).collect();
+        // The add-on has its own ports on the machine.
+        let of_users: Vec<&Value> = all.iter().filter(|it| !is_ingress(it)).collect();
+        let is_published = self.controller.machine_access(self.pools).publishes_node_ports;
+        let node_ports = NodePort::place(&of_users, is_published, &load_balancers);
+        let forwards = Forwards { load_balancers, node_ports: node_ports.iter().filter_map(NodePort::forward).collect() };
         let listening = self.controller.nodes.local()?.publish(&self.plane, network, &forwards).await?;
+        self.report_node_ports(cluster, &node_ports, &listening).await;
         let mut result = self.ensure_aliases(cluster, add_ons).await;
         for balancer in &balancers {
             if balancer.forwards().any(|forward| !listening.contains_key(&forward.listen)) {
@@ -51,7 +57,7 @@ impl Pass<'_> {
                 balancer.status(|forward| failure(&listening, forward, is_ingress(balancer.service)));
             let is_new = balancer.service.field("status.loadBalancer.ingress") != status.field("ingress");
             if is_new && let Some(message) = balancer.moved_port() {
-                self.warn(cluster, balancer.service, &message).await;
+                self.warn(cluster, balancer.service, NodeReason::Rootless, &message).await;
             }
             result = result.and(set_status(cluster, balancer.service, status).await);
             if let Some(problem) = problem {
@@ -87,13 +93,13 @@ impl Pass<'_> {
         (!responds).then(|| format!("{INGRESS}: requests do not reach its Pod yet"))
     }
 
-    async fn warn(&self, cluster: &Cluster, service: &Value, message: &str) {
+    pub(super) async fn warn(&self, cluster: &Cluster, service: &Value, reason: NodeReason, message: &str) {
         let object = Service {
             metadata: serde_json::from_value(service.field("metadata").clone()).unwrap_or_default(),
             ..Service::default()
         };
         let event =
-            new_event(self.controller.env.now(), object.object_ref(&()), "Warning", NodeReason::Rootless, message);
+            new_event(self.controller.env.now(), object.object_ref(&()), "Warning", reason, message);
         if let Err(error) = with_timeout(emit(&cluster.client, &event)).await {
             debug!(%error, "failed to create an Event");
         }

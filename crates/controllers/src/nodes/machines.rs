@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use allotment_api::reasons::NodeReason;
 use allotment_core::controlplanes::ControlPlane;
-use allotment_core::nodes::{Forward, IngressAliases, Machine, NodeNetwork, NodeProblem};
+use allotment_core::nodes::{Forward, IngressAliases, Machine, MachineAccess, NodeNetwork, NodeProblem};
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Secret;
 
@@ -18,6 +18,8 @@ use crate::controlplanes::Progress;
 pub struct NodeOptions {
     /// Present wherever the process runtime is, so that machines can be removed after local nodes were turned off.
     pub machines: Option<Arc<dyn LocalMachines>>,
+    /// Whether the platform serves only the user of its machine.
+    pub is_personal: bool,
 }
 
 /// Runs nodes on the platform's machine.
@@ -40,8 +42,16 @@ pub trait LocalMachines: Debug + Send + Sync + 'static {
         &self,
         plane: &ControlPlane,
         network: &NodeNetwork,
-        forwards: &[Forward],
+        forwards: &Forwards,
     ) -> Result<Listening, NodeProblem>;
+
+    /// Returns once only these connections can pass between a cluster and the machine. The others have then ended.
+    async fn set_access(
+        &self,
+        plane: &ControlPlane,
+        network: &NodeNetwork,
+        access: &MachineAccess,
+    ) -> Result<(), NodeProblem>;
 
     /// Replaces the loopback addresses that lead to the ingress controller.
     async fn publish_aliases(&self, plane: &ControlPlane, aliases: Option<&IngressAliases>) -> Result<(), NodeProblem>;
@@ -69,6 +79,14 @@ pub trait LocalMachines: Debug + Send + Sync + 'static {
 
     /// Removes a cluster's machines, images and network.
     async fn purge(&self, plane: &ControlPlane) -> Result<Progress, NodeProblem>;
+}
+
+/// The ports of the platform's machine that lead to a cluster's nodes.
+#[derive(Debug)]
+pub struct Forwards {
+    pub load_balancers: Vec<Forward>,
+    /// These are open only while the cluster's [`MachineAccess`] publishes node ports.
+    pub node_ports: Vec<Forward>,
 }
 
 /// The addresses on which the platform's machine has tried to listen, each with its error.

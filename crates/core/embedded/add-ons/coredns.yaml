@@ -56,7 +56,7 @@ data:
         forward . /etc/resolv.conf
         loop
         cache 30
-    }
+    }${MACHINE_ZONE}
 ---
 apiVersion: apps/v1
 kind: Deployment

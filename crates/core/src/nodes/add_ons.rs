@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::images::{
     INGRESS, LOAD_BALANCERS, METRICS, NETWORK_POLICIES, OPTIONAL_ADD_ONS, REGISTRY, VOLUME_HELPER, VOLUMES,
 };
-use super::{Node, NodeNetwork, PoolSummary, images, pins, registry};
+use super::{MACHINE_ADDRESS, MACHINE_NAME, Node, NodeNetwork, PoolSummary, images, pins, registry};
 use crate::releases::{ClusterProfile, Payload};
 
 macro_rules! embed {
@@ -181,6 +181,7 @@ fn variables(input: &AddOnInput<'_>) -> BTreeMap<&'static str, String> {
         ("API_PORT", network.api_server.port().to_string()),
         ("TUNNEL_PORT", tunnel.port().to_string()),
         ("DNS_ADDRESS", network.dns.to_string()),
+        ("MACHINE_ZONE", if network.is_local { machine_zone() } else { String::new() }),
         ("POD_CIDR", network.pod_cidr.clone()),
         ("SERVICE_CIDR", network.service_cidr.clone()),
         ("VERSION", version.to_string()),
@@ -207,6 +208,12 @@ fn registry_variables(pool: &NodePool) -> BTreeMap<&'static str, String> {
         ("REGISTRY_TOLERATIONS", tolerations.collect::<Value>().to_string()),
         ("REGISTRY_HOSTING", json!(registry::hosting(registry::port_of(pool))).to_string()),
     ])
+}
+
+/// Returns the lines that end the Corefile of local nodes, with the indentation that it has in its template.
+fn machine_zone() -> String {
+    let zone = format!("{MACHINE_NAME}:53 {{\n    hosts {{\n        {MACHINE_ADDRESS} {MACHINE_NAME}\n    }}\n}}");
+    zone.lines().flat_map(|line| ["\n    ", line]).collect()
 }
 
 /// Returns how many Pods a DaemonSet's rollout replaces at a time. The Pods of failed nodes count against that number.

@@ -1,7 +1,8 @@
 //! Controls a cluster's gateway: a process that carries TCP connections between the host and the router.
 //!
-//! It publishes load balancers on the host's loopback addresses. For nodes in a user namespace, to which the host has no
-//! route, it also connects the nodes and the API server. Unlike pasta, it works while the host is offline.
+//! It publishes load balancers and node ports on the host's loopback addresses, and the host's servers in the router. For
+//! nodes in a user namespace, to which the host has no route, it also connects the nodes and the API server. Unlike
+//! pasta, it works while the host is offline.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -9,8 +10,8 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::Path;
 use std::time::Duration;
 
-use allotment_controllers::nodes::Listening;
-use allotment_core::nodes::{Forward, NodeNetwork};
+use allotment_controllers::nodes::{Forwards, Listening};
+use allotment_core::nodes::{Forward, MACHINE_ADDRESS, NodeNetwork};
 use anyhow::{Context as _, Result};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -20,15 +21,17 @@ use tokio::time::timeout;
 use super::machine::MachineDir;
 use super::network::{GATEWAY, Router};
 use super::ranges::Ranges;
-use super::{host, layout};
+use super::{access, host, layout};
 use crate::control_planes::child::Child;
 
 pub(super) const SETTINGS: &str = "gateway.json";
 /// The gateway follows the changes of this file, which holds a [`Published`].
 pub(super) const PUBLISHED: &str = "published.json";
+/// The same for the node ports, if the settings publish them.
+pub(super) const NODE_PORTS: &str = "node-ports.json";
 /// The gateway also follows this file, which holds the optional aliases of the Ingresses.
 pub(super) const ALIASES: &str = "aliases.json";
-/// The gateway's results for [`PUBLISHED`].
+/// The gateway's results for [`PUBLISHED`] and [`NODE_PORTS`].
 pub(super) const LISTENING: &str = "listening.json";
 /// The gateway also follows this file, which holds the optional port of the add-on `registry`.
 pub(super) const REGISTRY_PORT: &str = "registry-port.json";
@@ -49,6 +52,11 @@ pub(super) struct Settings {
     /// A gateway outlives an upgrade of the platform. One of another version is replaced.
     #[serde(default)]
     pub(super) version: String,
+    /// A change of these two restarts the gateway, which ends the connections that they have allowed.
+    #[serde(default)]
+    pub(super) publishes_node_ports: bool,
+    #[serde(default)]
+    pub(super) reaches_machine: bool,
 }
 
 /// The host's addresses, each with the node ports to try.
@@ -57,7 +65,10 @@ pub(super) type Published = BTreeMap<SocketAddrV4, Vec<SocketAddrV4>>;
 /// Starts the gateway, unless it runs with these settings.
 pub(super) async fn ensure(cluster: &Path, router: &Router, network: &NodeNetwork, executable: &Path) -> Result<()> {
     let ports = network.rootless.map(|rootless| vec![network.api_server.port(), rootless.platform_port]);
+    let access = access::load(cluster)?;
     let settings = Settings {
+        publishes_node_ports: access.publishes_node_ports,
+        reaches_machine: access.reaches_machine,
         router: router.namespace.clone(),
         ranges: router.ranges,
         platform_ports: ports.unwrap_or_default(),
@@ -69,6 +80,8 @@ pub(super) async fn ensure(cluster: &Path, router: &Router, network: &NodeNetwor
         }
         running.stop().await;
     }
+    // Without a listener, the router refuses a connection to this address instead of passing it to pasta.
+    router.ip(&format!("address replace {MACHINE_ADDRESS} dev lo")).await?;
     layout::save(&cluster.join(SETTINGS), &settings)?;
     [LISTENING, REGISTRY_LISTENING, "gateway.log"]
         .into_iter()
@@ -80,12 +93,13 @@ pub(super) async fn ensure(cluster: &Path, router: &Router, network: &NodeNetwor
 }
 
 /// Replaces the published ports, and returns the results that the gateway has so far.
-pub(super) fn publish(cluster: &Path, ranges: Ranges, forwards: &[Forward]) -> Result<Listening> {
+pub(super) fn publish(cluster: &Path, ranges: Ranges, forwards: &Forwards) -> Result<Listening> {
     let records = MachineDir::all(cluster)?.iter().map(MachineDir::record).collect::<Result<Vec<_>>>()?;
     let nodes = || records.iter().flatten().map(|record| ranges.machine(record.slot).addr());
     let targets =
         |forward: &Forward| (forward.listen, nodes().map(|ip| SocketAddrV4::new(ip, forward.node_port)).collect());
-    layout::save(&cluster.join(PUBLISHED), &forwards.iter().map(targets).collect::<Published>())?;
+    layout::save(&cluster.join(PUBLISHED), &forwards.load_balancers.iter().map(targets).collect::<Published>())?;
+    layout::save(&cluster.join(NODE_PORTS), &forwards.node_ports.iter().map(targets).collect::<Published>())?;
     Ok(layout::load(&cluster.join(LISTENING))?.unwrap_or_default())
 }
 

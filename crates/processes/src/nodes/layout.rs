@@ -4,7 +4,8 @@
 //! - `ingress-port`: the port of 127.0.0.1 that the cluster has reserved, with the next one.
 //! - `router.pid`, `pasta.pid` and `gateway.pid`, with their logs: the processes of the network.
 //! - `resolvers`: the host's name servers when pasta started. `pasta.failed` has the reason why it keeps exiting.
-//! - `gateway.json`, `gateway.sock`, `published.json` and `listening.json`: the interface of the gateway.
+//! - `gateway.json`, `gateway.sock`, `published.json`, `node-ports.json` and `listening.json`: the interface of the gateway.
+//! - `access.json`: what can pass between the cluster and the host. `firewall.nft` has the rules that the router got for it.
 //! - `registry-port.json` and `registry-listening.json`: the gateway's interface for the add-on `registry`.
 //! - `images/`: what every machine imports. These are archives, in the order of their names, and then the images in
 //!   `catalog.json`, whose files are in `blobs/`. `incoming/` has the files of the loads in progress.

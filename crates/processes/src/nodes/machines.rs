@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex};
 
 use allotment_api::reasons::NodeReason;
 use allotment_controllers::controlplanes::Progress;
-use allotment_controllers::nodes::{DesiredMachine, Listening, LocalMachines, LocalNetwork};
+use allotment_controllers::nodes::{DesiredMachine, Forwards, Listening, LocalMachines, LocalNetwork};
 use allotment_core::controlplanes::ControlPlane;
-use allotment_core::nodes::{Forward, IngressAliases, MAX_LOCAL_NODES, Machine, NodeNetwork, NodeProblem};
+use allotment_core::nodes::{IngressAliases, MAX_LOCAL_NODES, Machine, MachineAccess, NodeNetwork, NodeProblem};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_macros::async_impl;
 use allotment_pki::sha256;
@@ -29,8 +29,9 @@ use super::machine::{MachineDir, Record};
 use super::network::{self, Router};
 use super::preload::Preloader;
 use super::ranges::Ranges;
-use super::{cgroup, config, credentials, gateway, host, requirements};
+use super::{access, cgroup, config, credentials, gateway, host, requirements};
 use crate::assets::{Assets, Program};
+use crate::control_planes::child::Child;
 use crate::control_planes::directory::{self, if_exists};
 use crate::user_namespace;
 
@@ -147,6 +148,7 @@ impl NamespaceMachines {
                 router
             }
         };
+        access::ensure_firewall(cluster, &router, &self.assets).await?;
         router.ensure_outside_access(cluster, &self.assets).await?;
         Ok(router)
     }
@@ -205,14 +207,13 @@ impl NamespaceMachines {
         &self,
         plane: &ControlPlane,
         network: &NodeNetwork,
-        forwards: &[Forward],
+        forwards: &Forwards,
     ) -> Result<Listening> {
         let cluster = self.lock(plane).await?;
         let ranges =
             layout::load::<Ranges>(&cluster.join(RANGES))?.context("the control plane has no network for nodes")?;
-        if let Some(router) = Router::adopt(&cluster, ranges)?
-            && !forwards.is_empty()
-        {
+        let has_ports = !forwards.load_balancers.is_empty() || !forwards.node_ports.is_empty();
+        if has_ports && let Some(router) = Router::adopt(&cluster, ranges)? {
             gateway::ensure(&cluster, &router, network, self.executable()?).await?;
         }
         gateway::publish(&cluster, ranges, forwards)
@@ -234,6 +235,23 @@ impl NamespaceMachines {
         let Some(router) = Router::adopt(&cluster, ranges)? else { return Ok(Listening::new()) };
         gateway::ensure(&cluster, &router, network, self.executable()?).await?;
         Ok(layout::load(&cluster.join(gateway::REGISTRY_LISTENING))?.unwrap_or_default())
+    }
+
+    async fn apply_access(&self, plane: &ControlPlane, network: &NodeNetwork, access: &MachineAccess) -> Result<()> {
+        let cluster = self.lock(plane).await?;
+        // The directory of a cluster that has no network must not come back.
+        let Some(ranges) = layout::load::<Ranges>(&cluster.join(RANGES))? else { return Ok(()) };
+        let mut access = access.clone();
+        if let Some(firewall) = &mut access.firewall {
+            firewall.allowed_ports.push(network.api_server.port().into());
+        }
+        access::save(&cluster, &access)?;
+
+        let Some(router) = Router::adopt(&cluster, ranges)? else { return Ok(()) };
+        if access.reaches_machine || Child::adopt(&cluster, network::GATEWAY)?.is_some() {
+            gateway::ensure(&cluster, &router, network, self.executable()?).await?;
+        }
+        access::ensure_firewall(&cluster, &router, &self.assets).await
     }
 
     fn executable(&self) -> Result<&Path> {
@@ -314,9 +332,18 @@ impl LocalMachines for NamespaceMachines {
         &self,
         plane: &ControlPlane,
         network: &NodeNetwork,
-        forwards: &[Forward],
+        forwards: &Forwards,
     ) -> Result<Listening, NodeProblem> {
         self.publish_ports(plane, network, forwards).await.map_err(problem)
+    }
+
+    async fn set_access(
+        &self,
+        plane: &ControlPlane,
+        network: &NodeNetwork,
+        access: &MachineAccess,
+    ) -> Result<(), NodeProblem> {
+        self.apply_access(plane, network, access).await.map_err(problem)
     }
 
     async fn publish_aliases(&self, plane: &ControlPlane, aliases: Option<&IngressAliases>) -> Result<(), NodeProblem> {

@@ -9,6 +9,7 @@
 //! - Outside its namespaces, a cluster has at most one link with its routes, and a cgroup for each machine. Their names derive from
 //!   directories that are deleted last, so a crash cannot orphan them.
 
+mod access;
 mod archive;
 mod blobs;
 mod cgroup;

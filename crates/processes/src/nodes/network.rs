@@ -25,6 +25,8 @@ pub(super) const MTU: u16 = 65520;
 const ROUTER: &str = "router";
 pub(super) const GATEWAY: &str = "gateway";
 const PASTA: &str = "pasta";
+/// The rules that `access` has applied to the current router.
+pub(super) const FIREWALL: &str = "firewall.nft";
 const RESOLVERS: &str = "resolvers";
 /// Configures the new namespace, and keeps it alive. pasta can open it only if the process has no capabilities.
 const ROUTER_SCRIPT: &str = "set -e; cd /proc/sys/net
@@ -168,7 +170,7 @@ impl Router {
         }
     }
 
-    fn command(&self, program: impl AsRef<OsStr>) -> Command {
+    pub(super) fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = host::command("nsenter");
         command.args(self.as_root().iter().skip(1)).arg(format!("--net={}", self.namespace)).arg(program);
         command
@@ -194,6 +196,7 @@ pub(super) async fn stop(cluster: &Path) -> Result<()> {
         return Err(error);
     }
     layout::delete(&cluster.join(PASTA_FAILURE))?;
+    layout::delete(&cluster.join(FIREWALL))?;
     for name in [GATEWAY, PASTA, ROUTER] {
         if let Some(mut child) = Child::adopt(cluster, name)? {
             child.stop().await;

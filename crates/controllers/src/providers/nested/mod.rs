@@ -147,7 +147,8 @@ impl Provider for Nested {
         let template = config.as_ref().and_then(|config| config.spec.node_pool.as_ref());
         let missing_pool = template.filter(|_| self.pool(context).is_none()).map(|template| {
             let may_be_local = self.cache.read().may_start_local_nodes(&cluster);
-            new_pool(may_be_local, metadata.clone(), template, self.requested_nodes(&cluster))
+            let pool = new_pool(may_be_local, metadata.clone(), template, self.requested_nodes(&cluster));
+            pool.map(|pool| self.with_personal_defaults(pool, &cluster))
         });
         match (&plan, missing_pool) {
             // With the pool first, a new control plane starts with its final flags.

@@ -64,6 +64,21 @@ impl Nested {
         Ok(())
     }
 
+    /// Connects a new local pool to the machine, if the platform is personal. The users of a dedicated Cluster can act as
+    /// the platform's user anyway. A host's freedoms replace these settings.
+    pub(super) fn with_personal_defaults(&self, mut pool: NodePool, cluster: &Cluster) -> NodePool {
+        let is_personal = self.options.nodes.as_ref().is_some_and(|nodes| nodes.is_personal);
+        if is_personal
+            && self.requested_nodes(cluster).is_some()
+            && let Some(local) = &mut pool.spec.template.source.local
+            && local.machine_firewall.is_none()
+        {
+            local.publish_node_ports = true;
+            local.reach_machine = true;
+        }
+        pool
+    }
+
     /// Deletes a pool whose control plane was never created. Returns whether it is gone.
     pub(super) async fn delete_pool(&self, context: &ClusterContext) -> kube::Result<bool> {
         let Some(pool) = self.pool(context) else { return Ok(true) };

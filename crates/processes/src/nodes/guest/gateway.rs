@@ -23,9 +23,10 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::aliases::AliasListeners;
+use super::machine_servers;
 use crate::control_planes::relay::{ACCEPT_RETRY_INTERVAL, splice};
 use crate::control_planes::{GATEWAY_SOCKET, directory};
-use crate::nodes::gateway::{ALIASES, LISTENING, PUBLISHED, Published, SETTINGS, Settings};
+use crate::nodes::gateway::{ALIASES, LISTENING, NODE_PORTS, PUBLISHED, Published, SETTINGS, Settings};
 use crate::nodes::layout;
 
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);
@@ -55,12 +56,16 @@ pub async fn run_gateway() -> Result<()> {
         let listener = listen(sockets.create().await?, SocketAddrV4::new(settings.ranges.platform().addr(), port))?;
         tasks.spawn(serve(listener, move || TcpStream::connect((Ipv4Addr::LOCALHOST, port))));
     }
+    if settings.reaches_machine {
+        tasks.spawn(machine_servers::follow(sockets.clone()));
+    }
+    let publishes_node_ports = settings.publishes_node_ports;
     if !settings.platform_ports.is_empty() {
         directory::if_exists(std::fs::remove_file(GATEWAY_SOCKET))?;
         tasks.spawn(serve_api_server(UnixListener::bind(GATEWAY_SOCKET)?, sockets.clone(), Arc::new(settings)));
     }
     tasks.spawn(super::registry::follow_port());
-    follow_published(&sockets).await
+    follow_published(&sockets, publishes_node_ports).await
 }
 
 impl Sockets {
@@ -143,11 +148,12 @@ where
 }
 
 /// Listens on the published addresses. One that is taken is tried again.
-async fn follow_published(sockets: &Sockets) -> Result<()> {
+async fn follow_published(sockets: &Sockets, publishes_node_ports: bool) -> Result<()> {
     let mut open: BTreeMap<SocketAddrV4, (watch::Sender<Vec<SocketAddrV4>>, JoinSet<()>)> = BTreeMap::new();
     let mut alias_listeners = AliasListeners::default();
     loop {
-        let published: Published = layout::load(Path::new(PUBLISHED)).ok().flatten().unwrap_or_default();
+        let mut published = if publishes_node_ports { read_published(NODE_PORTS) } else { Published::new() };
+        published.extend(read_published(PUBLISHED));
         open.retain(|address, _| published.contains_key(address));
         let mut results = Listening::new();
         for (address, nodes) in published {
@@ -173,6 +179,10 @@ async fn follow_published(sockets: &Sockets) -> Result<()> {
         let _ = layout::save(Path::new(LISTENING), &results);
         sleep(WATCH_INTERVAL).await;
     }
+}
+
+fn read_published(file: &str) -> Published {
+    layout::load(Path::new(file)).ok().flatten().unwrap_or_default()
 }
 
 /// Serves the HTTP proxy through which the API server reaches kubelets, webhooks and aggregated APIs.

@@ -6,6 +6,7 @@ mod cgroup;
 mod containerd;
 mod gateway;
 mod images;
+mod machine_servers;
 mod mounts;
 mod registry;
 mod root;

@@ -6,6 +6,7 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::{env, io};
 
+use allotment_core::nodes::{MACHINE_ADDRESS, MACHINE_NAME};
 use anyhow::{Context as _, Result};
 use rustix::mount::{MountPropagationFlags, UnmountFlags, mount_change, unmount};
 
@@ -75,9 +76,10 @@ fn write_files(boot: &Boot) -> Result<()> {
     }
     let name = &boot.name;
     let address = boot.ranges.machine(boot.slot).addr();
+    let machine = format!("{MACHINE_ADDRESS} {MACHINE_NAME}");
     for (file, text) in [
         ("group", "root:x:0:".to_owned()),
-        ("hosts", format!("127.0.0.1 localhost\n::1 localhost\n{address} {name}")),
+        ("hosts", format!("127.0.0.1 localhost\n::1 localhost\n{address} {name}\n{machine}")),
         ("machine-id", [name, &address.to_string()].map(|part| layout::fingerprint(part)).concat()),
         ("passwd", "root:x:0:0::/:/bin/sh".to_owned()),
         ("resolv.conf", format!("nameserver {}", boot.ranges.resolver())),
