@@ -11,6 +11,7 @@
 //! | `reserve` | Counts and measures a new object under the locks |
 
 mod addresses;
+mod node_ports;
 mod saved_addresses;
 mod traffic;
 

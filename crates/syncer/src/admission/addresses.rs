@@ -2,21 +2,22 @@
 //!
 //! The Pods run on the host, so only the host's addresses work for them. A Service has the same ones in both clusters.
 
+use allotment_api::hosts::Freedom;
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest};
 use allotment_apiserver::shares::Priority;
 use allotment_apiserver::status::{ApiError, ErrorSubject};
 use allotment_fields::Fields as _;
-use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::Value;
 use allotment_workloads::{Kind, Object};
 
-use super::{host_unavailable, invalid, is_api_service, store_error, subject};
+use super::{host_unavailable, is_api_service, store_error, subject};
 use crate::api::{code, rejection};
 use crate::connections::{Connection, within_timeout};
 use crate::host_namespace::HostNamespace;
 use crate::names::{SOURCE_UID, Source, VirtualCluster};
 use crate::replica::{VirtualClusters, is_virtual};
 use crate::translate::namespace::API_SERVICE;
+use crate::translate::node_ports::take_fixed;
 use crate::translate::remove_annotation;
 use crate::translate::services::{self, is_active, new_node_ports, replace_node_ports};
 use crate::views::{Metadata, Service};
@@ -29,14 +30,16 @@ struct Allocation {
 }
 
 impl VirtualClusters {
-    /// Rejects a chosen node port, before the API server reports that it is outside of its own range. The node
+    /// Rejects or fixes the chosen node ports, before the API server allocates the others. The node
     /// ports of an inactive Service never reach the host.
-    pub(super) async fn reject_chosen_addresses(&self, request: &AdmissionRequest<'_>) -> Result<(), ApiError> {
-        let Some(&port) = added_node_ports(request).first() else { return Ok(()) };
-        let (_, host) = self.locate(request.tenant).await.ok_or_else(host_unavailable)?;
+    pub(super) async fn reject_chosen_addresses(&self, request: &mut AdmissionRequest<'_>) -> Result<(), ApiError> {
+        let node_ports = added_node_ports(request);
+        if node_ports.is_empty() {
+            return Ok(());
+        }
+        let (cluster, host) = self.locate(request.tenant).await.ok_or_else(host_unavailable)?;
         if is_active(&host.settings, request.object) {
-            let detail = format!("the host allocates node ports; remove the node port {port}");
-            return Err(invalid(request, &[FieldError::forbidden(&Path::new("spec").child("ports"), detail)]));
+            self.fix_node_ports(request, &cluster, &host, &node_ports).await?;
         }
         Ok(())
     }
@@ -44,6 +47,7 @@ impl VirtualClusters {
     /// Replaces the cluster IP and the node ports that the API server has allocated with those of the host. The syncer writes
     /// a Service unchanged to get them, after a copy from a snapshot and when the Service becomes active.
     pub(super) async fn use_host_addresses(&self, request: &mut AdmissionRequest<'_>) -> Result<(), ApiError> {
+        let fixed = if is_synced_service(request) { take_fixed(request.object) } else { Vec::new() };
         let is_new = needs_address(request);
         // A write that changes the finalizers or the owners is not the syncer's unchanged one.
         let may_activate = is_synced_service(request)
@@ -72,7 +76,23 @@ impl VirtualClusters {
             share.reserve(0, Priority::Ordinary)?;
             share.admit_relayed()?;
         }
-        let allocation = match within_timeout(allocate(&cluster, &connection, &service, is_new)).await {
+        let is_activation = may_activate && !is_new;
+        let attempts = async {
+            let allocate = |fixed| allocate(&cluster, &connection, &service, is_new, fixed);
+            // A client can write the mark itself.
+            if !connection.settings.allows(Freedom::NodePorts) {
+                return allocate(Vec::new()).await;
+            }
+            if !is_activation {
+                return allocate(fixed).await;
+            }
+            // A Service that becomes active, as after `allot undelete`, keeps its ports unless they are taken.
+            match allocate(Service(&service).node_ports()).await {
+                Err(error) if rejection(&error).is_some() => allocate(Vec::new()).await,
+                result => result,
+            }
+        };
+        let allocation = match within_timeout(Box::pin(attempts)).await {
             Ok(allocation) => allocation.ok_or_else(host_unavailable)?,
             Err(error) => {
                 let message = rejection(&error).ok_or_else(host_unavailable)?;
@@ -89,7 +109,7 @@ impl VirtualClusters {
     }
 }
 
-/// Creates or updates the host Service, without the node ports that it does not have yet and, if `is_new`, without its
+/// Creates or updates the host Service, without the new node ports that are not `fixed` and, if `is_new`, without its
 /// cluster IP. Returns it with those ports, or `None` if the leader has not prepared the host. A new copy has no source UID
 /// until the syncer has seen the source, so the syncer deletes it if the write fails.
 async fn allocate(
@@ -97,6 +117,7 @@ async fn allocate(
     connection: &Connection,
     service: &Object,
     is_new: bool,
+    fixed: Vec<i64>,
 ) -> kube::Result<Option<Allocation>> {
     let host = HostNamespace { api: &connection.api, cache: None, cluster };
     let settings = &connection.settings;
@@ -104,7 +125,8 @@ async fn allocate(
     let Some(mut desired) = desired else { return Ok(None) };
     let Some(wiring) = connection.wiring() else { return Ok(None) };
     let current = if is_new { None } else { host.fetch(Kind::Service, Metadata(&desired).name()).await? };
-    let node_ports = new_node_ports(&desired, current.as_deref().unwrap_or(&Value::Null));
+    let mut node_ports = new_node_ports(&desired, current.as_deref().unwrap_or(&Value::Null));
+    node_ports.retain(|port| !fixed.contains(port));
     replace_node_ports(&mut desired, &node_ports, &Value::Null);
     if !is_new {
         let copy = host.apply(Kind::Service, current, desired).await?;

@@ -5,6 +5,7 @@ use allotment_machinery::field::Path;
 use allotment_workloads::Kind;
 
 use super::{Findings, Policy, UNSUPPORTED};
+use crate::translate::node_ports;
 use crate::translate::objects::CLAIM_FIELDS;
 use crate::translate::services::{Inactive, SERVICE_FIELDS};
 use crate::translate::traffic::dropped_annotations;
@@ -27,6 +28,7 @@ impl Policy<'_> {
             "externalIPs" | "loadBalancerIP" => "the Service could take the traffic of other tenants; remove the field",
             _ => UNSUPPORTED,
         });
+        findings.warnings.extend(node_ports::warning(self.settings, service.0).map(str::to_owned));
         if let Some(inactive) = inactive {
             findings.warnings.push(inactive.describe(&self.cluster.host));
         } else if service.is_load_balancer() {

@@ -12,6 +12,7 @@ use allotment_workloads::{Kind, Object, heap_size};
 use super::{Result, Scope};
 use crate::names::{SOURCE_UID, Source};
 use crate::translate::namespace::API_SERVICE;
+use crate::translate::node_ports;
 use crate::translate::services::{self, Inactive};
 use crate::views::{Metadata, Service};
 
@@ -82,6 +83,11 @@ impl Scope<'_> {
         let inactive = service.and_then(|service| Inactive::of(self.settings, service));
         if let Some((service, inactive)) = service.zip(inactive) {
             self.warn(Kind::Service, service, "Inactive", &inactive.describe(&self.cluster.host)).await;
+        }
+        if let Some(service) = service
+            && let Some(message) = node_ports::withdrawal(self.settings, service)
+        {
+            self.warn(Kind::Service, service, "Inactive", message).await;
         }
         let needs =
             if let Some(Inactive::Quota(entry)) = inactive { vec![Need::Quota(entry.into())] } else { Vec::new() };

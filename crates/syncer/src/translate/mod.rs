@@ -9,6 +9,7 @@ pub(crate) mod metrics;
 pub(crate) mod mirror;
 pub(crate) mod namespace;
 pub(crate) mod network_policy;
+pub(crate) mod node_ports;
 pub(crate) mod objects;
 pub(crate) mod pod;
 pub(crate) mod registry;
