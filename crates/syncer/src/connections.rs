@@ -147,6 +147,7 @@ impl Connection {
             overhead: Default::default(),
             shared_services: Vec::new(),
             registry_port: None,
+            controllers: Vec::new(),
         }
     }
 }

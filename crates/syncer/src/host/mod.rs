@@ -4,6 +4,7 @@ mod capacity;
 mod checks;
 mod credentials;
 mod features;
+mod ingress_access;
 mod listener;
 mod node_pool;
 mod probe;
@@ -547,6 +548,7 @@ impl Reconcile for Hosts {
                     None => observed.is_rootless.into_iter().for_each(|it| status.set_rootless(it)),
                 }
                 let shared_services = observed.shared.usable.clone();
+                let controllers = observed.shared.controllers.clone();
                 verdict = status.connected(&config, observed);
                 if let Some(cause) = &plugin_problem {
                     status.set_not_isolated(cause);
@@ -556,7 +558,9 @@ impl Reconcile for Hosts {
                 inputs.wiring.overhead.clone_from(&status.overhead);
                 inputs.wiring.shared_services = shared_services;
                 inputs.wiring.registry_port = registry_port;
+                inputs.wiring.controllers = controllers;
                 self.ensure_syncer(&key.name, connection.clone(), inputs);
+                self.check_source_ranges(&config).await;
                 status.set_kept_volumes(&self.syncer(&key.name).map(|it| it.kept_volumes()).unwrap_or_default());
             }
             Err(problem) => {

@@ -6,6 +6,7 @@ use allotment_workloads::{Kind, Object};
 use futures::future::try_join_all;
 use http::Method;
 
+use super::ingress_access::read_controllers;
 use crate::connections::{Connection, Problem, within_timeout};
 use crate::translate::network_policy::SharedBackend;
 
@@ -14,6 +15,10 @@ pub(super) struct SharedServices {
     pub(super) usable: Vec<SharedBackend>,
     /// The problem with each of the others.
     faults: Vec<String>,
+    /// The Services of the ingress controllers, if Pods may reach them.
+    pub(super) controllers: Vec<SharedBackend>,
+    /// Whether `spec.ingress.reachableFromPods` has no effect.
+    lacks_controller: bool,
 }
 
 impl SharedServices {
@@ -36,11 +41,20 @@ impl SharedServices {
                 None => shared.faults.push(format!("Service {namespace}/{name} does not exist")),
             }
         }
+        shared.controllers = read_controllers(host).await.map_err(|error| Problem::of_request(&error))?;
+        let is_wanted = host.settings.ingress.as_ref().is_some_and(|ingress| ingress.reachable_from_pods);
+        shared.lacks_controller = is_wanted && shared.controllers.is_empty();
         Ok(shared)
     }
 
     /// Returns the result of the condition `SharedServices`, unless the host shares none.
     pub(super) fn result(&self) -> Option<Result<(), Problem>> {
+        if self.lacks_controller {
+            let message = "spec.ingress.reachableFromPods has no effect, because no Service with a selector in \
+                           spec.ingress.namespaces has the port for HTTP; correct spec.ingress.httpPort, or add the \
+                           controller's address to spec.egress";
+            return Some(Err(Problem::new(HostReason::InvalidConfig, message)));
+        }
         if self.faults.is_empty() {
             return (!self.usable.is_empty()).then_some(Ok(()));
         }

@@ -7,7 +7,10 @@ use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::names::{dns1123_label, dns1123_subdomain, qualified_name};
 use allotment_machinery::schema::Pattern;
 use allotment_workloads::Kind;
+use ipnet::IpNet;
 
+/// The prefix of the largest private IPv4 network.
+const MIN_SOURCE_PREFIX: u8 = 8;
 const FLAG: &str = "true|false";
 const NUMBER: &str = "-?[0-9]{1,9}";
 const SECONDS: &str = "[0-9]{1,4}";
@@ -154,11 +157,24 @@ fn validate_ingress(ingress: &IngressSettings, path: &Path, errors: &mut Errors)
     for (index, namespace) in ingress.namespaces.iter().enumerate() {
         errors.add(&path.child("namespaces").index(index), namespace, dns1123_label(namespace));
     }
+    for (index, range) in ingress.source_ranges.iter().enumerate() {
+        errors.add(&path.child("sourceRanges").index(index), range, source_range_fault(range));
+    }
     for (index, gateway) in ingress.gateways.iter().enumerate() {
         let path = path.child("gateways").index(index);
         errors.add(&path.child("namespace"), &gateway.namespace, dns1123_label(&gateway.namespace));
         errors.add(&path.child("name"), &gateway.name, dns1123_subdomain(&gateway.name));
     }
+}
+
+fn source_range_fault(text: &str) -> Option<&'static str> {
+    let is_exact = |range: &IpNet| *range == range.trunc() && range.addr() == range.addr().to_canonical();
+    let Some(range) = text.parse::<IpNet>().ok().filter(is_exact) else {
+        return Some("must be a CIDR, such as 10.1.0.0/24");
+    };
+    let too_wide = "would open every port of all clusters to nearly any client; name only the subnets from which the \
+                    load balancer connects";
+    (range.prefix_len() < MIN_SOURCE_PREFIX).then_some(too_wide)
 }
 
 /// Keeps the domains of teams apart. A team can publish every name in its domain, so that must contain no other's.
@@ -211,7 +227,8 @@ mod tests {
         let spec = parse(
             "{providerRef: virtual, host: {inCluster: true},
               allowedAnnotations: {nginx.org/server-Snippets: '.*', example.com/a: 'a)|(b', example.com/b: 'b+'},
-              ingress: {classes: [], domain: apps.example.com, namespaces: [ingress], teamDomains: [
+              ingress: {classes: [], domain: apps.example.com, namespaces: [ingress],
+                sourceRanges: [10.1.0.0/24, 0.0.0.0/0, 10.1.0.1/24], teamDomains: [
                 {namespace: a, domain: example.com}, {namespace: a, domain: shop.apps.example.com},
                 {namespace: b, domain: eu.shop.apps.example.com}]}}",
         );
@@ -221,6 +238,8 @@ mod tests {
             "spec.allowedAnnotations[example.com/a]",
             "spec.allowedAnnotations[nginx.org/server-Snippets]",
             "spec.ingress.classes",
+            "spec.ingress.sourceRanges[1]",
+            "spec.ingress.sourceRanges[2]",
             "spec.ingress.teamDomains[0].domain",
             "spec.ingress.teamDomains[2].domain",
         ];

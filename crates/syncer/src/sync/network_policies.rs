@@ -67,7 +67,7 @@ impl Syncer {
         }
     }
 
-    fn host_ranges(&self) -> Arc<HostRanges> {
+    pub(crate) fn host_ranges(&self) -> Arc<HostRanges> {
         let mut nodes = self.nodes.lock().ignore_poison();
         let Nodes { by_name, merged } = &mut *nodes;
         merged.get_or_insert_with(|| Arc::new(HostRanges::new(by_name.values()))).clone()

@@ -38,6 +38,8 @@ pub(crate) struct Wiring {
     pub(crate) shared_services: Vec<SharedBackend>,
     /// The port of `localhost` at which the owner's registry serves the clusters now.
     pub(crate) registry_port: Option<u16>,
+    /// The Services of the ingress controllers, if Pods may reach them.
+    pub(crate) controllers: Vec<SharedBackend>,
 }
 
 /// Returns the objects that give the platform a namespace in which it can create Pods.

@@ -39,6 +39,7 @@ pub(crate) fn wiring() -> Wiring {
         overhead: Default::default(),
         shared_services: Vec::new(),
         registry_port: None,
+        controllers: Vec::new(),
     }
 }
 

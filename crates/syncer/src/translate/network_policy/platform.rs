@@ -2,13 +2,15 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
+use allotment_api::hosts::Freedom;
+use allotment_core::nodes::MACHINE_ADDRESS;
 use allotment_fields::Fields as _;
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 use allotment_workloads::Object;
 use ipnet::IpNet;
 
-use super::ranges::{Block, HostRanges, parse_range};
+use super::ranges::{Block, HostRanges, PRIVATE, parse_range};
 use super::selectors::NAMESPACE_NAME;
 use crate::settings::Settings;
 use crate::translate::namespace::Wiring;
@@ -45,12 +47,16 @@ pub(crate) struct SharedBackend {
     /// Neither is empty, because an empty list in a rule would allow everything.
     selector: Map,
     pub(crate) ports: Vec<Value>,
+    /// The addresses of its load balancer, at which Pods may reach it too.
+    balancer_addresses: Vec<Ipv4Addr>,
 }
 
 /// The connections that a cluster's Pods may have, in addition to those among them.
 pub(crate) struct Allowances {
     /// The host namespaces whose Pods may connect.
     pub(super) ingress_namespaces: Vec<String>,
+    /// The addresses that may connect to any port.
+    pub(super) sources: Vec<Block>,
     /// The addresses that Pods may reach on any port.
     pub(super) blocks: Vec<Block>,
     pub(super) destinations: Vec<Destination>,
@@ -90,11 +96,23 @@ impl SharedBackend {
             cluster_ip: Service(service).cluster_ip().parse().map_err(|_| "an IPv4 cluster IP")?,
             selector: selector.ok_or("a selector")?.clone(),
             ports: Some(service.list("spec.ports").to_vec()).filter(|ports| !ports.is_empty()).ok_or("a port")?,
+            balancer_addresses: Vec::new(),
         })
     }
 
+    /// Reads the Service of an ingress controller, of which Pods may reach only `ports`.
+    pub(crate) fn of_controller(service: &Object, ports: Vec<Value>) -> Option<Self> {
+        let entries = service.list("status.loadBalancer.ingress").iter();
+        let addresses = entries.filter_map(|entry| entry.text("ip").parse::<Ipv4Addr>().ok());
+        let balancer_addresses = addresses.filter(|address| !address.is_loopback()).collect();
+        if ports.is_empty() {
+            return None;
+        }
+        Some(SharedBackend { ports, balancer_addresses, ..SharedBackend::of(service).ok()? })
+    }
+
     fn destinations(&self) -> impl Iterator<Item = Destination> {
-        self.ports.iter().map(|port| {
+        self.ports.iter().flat_map(|port| {
             let port = ServicePort(port);
             let protocol = port.protocol();
             let target = port.target();
@@ -102,28 +120,53 @@ impl SharedBackend {
             let numbers = port.number().as_i64().into_iter().chain(target.as_i64());
             let mut peer = namespace_peer(&self.namespace);
             peer.set("podSelector.matchLabels", self.selector.clone());
-            Destination {
+            let rule = json!({"to": [peer], "ports": [{"port": (target.clone()), "protocol": protocol}]});
+            let mut destinations = self.balancer_destinations(port, &rule);
+            destinations.push(Destination {
                 address: self.cluster_ip.into(),
                 pods: Some((self.namespace.clone(), self.selector.clone())),
                 ports: numbers.map(|number| Port { names: names.clone(), ..Port::new(number, protocol) }).collect(),
-                rule: json!({"to": [peer], "ports": [{"port": (target.clone()), "protocol": protocol}]}),
-            }
+                rule,
+            });
+            destinations
         })
+    }
+
+    /// A policy sees the load balancer's address, or the Pod's if kube-proxy takes a shortcut. `to_pods` allows the second.
+    fn balancer_destinations(&self, service_port: ServicePort<'_>, to_pods: &Value) -> Vec<Destination> {
+        let Some(number) = service_port.number().as_i64() else { return Vec::new() };
+        let protocol = service_port.protocol();
+        let mut destinations = Vec::new();
+        for address in self.balancer_addresses.iter().copied().map(IpAddr::from) {
+            let to_balancer = json!({"to": [(Block::from(address).peer())], "ports": [(port(number, protocol))]});
+            for rule in [to_balancer, to_pods.clone()] {
+                destinations.push(Destination { address, pods: None, ports: vec![Port::new(number, protocol)], rule });
+            }
+        }
+        destinations
     }
 }
 
 impl Allowances {
     pub(crate) fn new(settings: &Settings, wiring: &Wiring, host: &HostRanges, shared: &[&SharedBackend]) -> Self {
-        let not_public = || NOT_PUBLIC.into_iter().filter_map(parse_range).chain(host.all.iter().copied());
+        // The owner's Pods reach the machine's networks, as those of kind do. A kept freedom opens only the machine.
+        let is_personal = settings.owner.as_ref().is_some_and(|owner| !owner.serves_tenants);
+        let is_closed = |range: &&str| !(is_personal && PRIVATE.contains(range));
+        let not_public =
+            || NOT_PUBLIC.into_iter().filter(is_closed).filter_map(parse_range).chain(host.all.iter().copied());
         let public = ["0.0.0.0/0"].into_iter().chain(settings.egress_ipv6.then_some("2000::/3"));
         let public = public.filter_map(|range| Block::new(parse_range(range)?, not_public()));
         let added = settings.egress.iter().filter_map(|range| Block::new(parse_range(range)?, []));
+        let machine = settings.allows(Freedom::Machine).then(|| Block::from(IpAddr::from(MACHINE_ADDRESS)));
+        let sources = settings.ingress.iter().flat_map(|ingress| &ingress.source_ranges);
         let mut destinations = vec![api_server(wiring)];
         destinations.extend(wiring.nameservers.iter().flat_map(|address| name_server(*address)));
         destinations.extend(shared.iter().flat_map(|backend| backend.destinations()));
+        destinations.extend(wiring.controllers.iter().flat_map(SharedBackend::destinations));
         Allowances {
             ingress_namespaces: settings.ingress.iter().flat_map(|it| it.namespaces.iter().cloned()).collect(),
-            blocks: public.chain(added).collect(),
+            sources: sources.filter_map(|range| host.without_pods(range)).collect(),
+            blocks: public.chain(added).chain(machine).collect(),
             destinations,
             pod_ranges: host.pods.clone(),
         }
@@ -132,7 +175,9 @@ impl Allowances {
     /// Returns the ingress rules of a Pod that the tenant does not isolate.
     pub(super) fn ingress(&self) -> Vec<Value> {
         let controllers = self.ingress_namespaces.iter().map(|name| namespace_peer(name));
-        vec![json!({"from": ([own_pods()].into_iter().chain(controllers).collect::<Vec<_>>())})]
+        let peers: Vec<Value> =
+            [own_pods()].into_iter().chain(controllers).chain(self.sources.iter().map(Block::peer)).collect();
+        vec![json!({"from": peers})]
     }
 
     /// Returns the egress rules of a Pod that the tenant does not isolate.

@@ -9,8 +9,8 @@ use ipnet::IpNet;
 
 use crate::translate::list_of;
 
-/// The ranges in which Pods are assumed to be, if the host's Nodes do not report theirs.
-const PRIVATE: [&str; 4] = ["10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "192.168.0.0/16"];
+/// The ranges of private networks. Pods are assumed to be in them, if the host's Nodes do not report their ranges.
+pub(super) const PRIVATE: [&str; 4] = ["10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "192.168.0.0/16"];
 
 /// An `ipBlock` that is not empty. Each exception is a strict subset of the range, as API servers require.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,6 +31,8 @@ pub(crate) struct NodeRanges {
 pub(crate) struct HostRanges {
     /// The IPv4 ranges of the Pods.
     pub(super) pods: Vec<IpNet>,
+    /// The ranges of the Pods that the Nodes report, in both families.
+    reported_pods: Vec<IpNet>,
     pub(super) all: Vec<IpNet>,
 }
 
@@ -95,12 +97,27 @@ impl NodeRanges {
 impl HostRanges {
     pub(crate) fn new<'a>(nodes: impl Iterator<Item = &'a NodeRanges> + Clone) -> Self {
         let all = nodes.clone().flat_map(|node| node.pods.iter().chain(&node.addresses)).copied().collect();
-        let mut pods: Vec<IpNet> =
-            nodes.flat_map(|node| &node.pods).filter(|it| it.addr().is_ipv4()).copied().collect();
+        let reported_pods: Vec<IpNet> = nodes.flat_map(|node| &node.pods).copied().collect();
+        let mut pods: Vec<IpNet> = reported_pods.iter().filter(|it| it.addr().is_ipv4()).copied().collect();
         if pods.is_empty() {
             pods.extend(PRIVATE.into_iter().filter_map(parse_range));
         }
-        HostRanges { pods: IpNet::aggregate(&pods), all: IpNet::aggregate(&all) }
+        HostRanges { pods: IpNet::aggregate(&pods), reported_pods, all: IpNet::aggregate(&all) }
+    }
+
+    /// Returns whether an entry of `spec.ingress.sourceRanges` admits any address.
+    pub(crate) fn admits_from(&self, source_range: &str) -> bool {
+        self.without_pods(source_range).is_some()
+    }
+
+    /// Removes the Pods' addresses from a source range, because it would otherwise admit the Pods of the whole host.
+    pub(super) fn without_pods(&self, source_range: &str) -> Option<Block> {
+        let range = parse_range(source_range)?;
+        // An overlay network gives each node one address of its Pod range, from which the node's own programs connect.
+        if range.prefix_len() == range.max_prefix_len() {
+            return Block::new(range, []);
+        }
+        Block::new(range, self.reported_pods.iter().copied())
     }
 }
 

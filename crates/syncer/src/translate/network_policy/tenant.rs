@@ -216,6 +216,7 @@ impl<'a, 'b> Compiler<'a, 'b> {
                 from.push(self.emit(peer)?);
             }
         }
+        from.extend(self.intersect(&self.inputs.allowances.sources, peers)?);
         let outside: Vec<Value> = peers.blocks.iter().map(Block::peer).collect();
         for class in selected {
             let mut compiled = Vec::new();
@@ -262,15 +263,7 @@ impl<'a, 'b> Compiler<'a, 'b> {
     fn egress(&mut self, rule: &Value, peers: &Peers<'_>, own: Vec<Vec<Value>>) -> Result<Vec<Value>> {
         let allowances = self.inputs.allowances;
         let mut to: Vec<Value> = own.iter().cloned().map(pod_peer).collect();
-        for allowed in &allowances.blocks {
-            if peers.is_any {
-                to.push(allowed.peer());
-            }
-            for block in &peers.blocks {
-                self.spend(allowed.size() + block.size())?;
-                to.extend(allowed.intersect(block).as_ref().map(Block::peer));
-            }
-        }
+        to.extend(self.intersect(&allowances.blocks, peers)?);
         let mut rules: Vec<Value> = new_rule(Direction::Egress, to, ports_of(rule)).into_iter().collect();
         if let Some(ports) = dns_ports(rule) {
             let of_dns = [one_of(NAMESPACE, [dns::NAMESPACE]), one_of(&tenant_key(DNS_LABEL.0), [DNS_LABEL.1])];
@@ -284,6 +277,21 @@ impl<'a, 'b> Compiler<'a, 'b> {
             }
         }
         rules.into_iter().map(|rule| self.emit(rule)).collect()
+    }
+
+    /// Returns the host's peers for the addresses that both the platform and a rule allow.
+    fn intersect(&mut self, by_platform: &[Block], peers: &Peers<'_>) -> Result<Vec<Value>> {
+        let mut common = Vec::new();
+        for allowed in by_platform {
+            if peers.is_any {
+                common.push(allowed.peer());
+            }
+            for block in &peers.blocks {
+                self.spend(allowed.size() + block.size())?;
+                common.extend(allowed.intersect(block).as_ref().map(Block::peer));
+            }
+        }
+        Ok(common)
     }
 
     /// Charges for a part of the output.

@@ -9,7 +9,7 @@ use allotment_testutil::rng::Rng;
 
 use super::*;
 use crate::strict::strict;
-use crate::translate::tests::{cluster, settings, wiring};
+use crate::translate::tests::{cluster, parse, settings, wiring};
 use evaluator::Labels;
 use world::{Role, World, new_object};
 
@@ -181,4 +181,27 @@ fn public_ipv6_addresses_are_optional() {
         Value::from(allowances.egress()).to_string().contains("2000::/3")
     };
     assert!(has_ipv6("") && has_ipv6("egressIPv6: true") && !has_ipv6("egressIPv6: false"));
+}
+
+#[test]
+fn only_the_owner_reaches_the_machine_and_its_networks() {
+    let node = NodeRanges::of(&parse("{spec: {podCIDRs: [10.244.0.0/24]}}"));
+    for (fields, expected) in [
+        ("", [false, false, false]),
+        ("owner: {}", [true, true, false]),
+        ("owner: {servesTenants: true}", [false, false, false]),
+        ("owner: {servesTenants: true, keep: [machine]}", [true, false, false]),
+    ] {
+        let allowances = Allowances::new(&settings(fields), &wiring(), &HostRanges::new([&node].into_iter()), &[]);
+        let reaches = |address: &str| allowances.blocks.iter().any(|block| block.contains(address.parse().unwrap()));
+        assert_eq!(["192.0.0.254/32", "192.168.1.5/32", "10.244.0.7/32"].map(reaches), expected, "{fields}");
+    }
+}
+
+#[test]
+fn source_range_admits_no_range_of_pods() {
+    let node = NodeRanges::of(&parse("{spec: {podCIDRs: [10.244.0.0/24]}}"));
+    let host = HostRanges::new([&node].into_iter());
+    let ranges = ["10.0.0.0/8", "10.244.0.0/24", "10.244.0.0/25", "10.244.0.1/32"];
+    assert_eq!(ranges.map(|range| host.admits_from(range)), [true, false, false, true]);
 }

@@ -82,6 +82,8 @@ pub(super) enum Role {
     /// A Pod beside the shared Service's.
     BesideShared,
     Bystander,
+    /// A load balancer in one of the source ranges, which also contain the Pods' range.
+    Balancer,
     Platform,
     NameServer,
     DockerResolver,
@@ -90,11 +92,12 @@ pub(super) enum Role {
     Closed(&'static str),
 }
 
-const OUTSIDE: [Role; 15] = [
+const OUTSIDE: [Role; 17] = [
     Role::Controller,
     Role::Shared,
     Role::BesideShared,
     Role::Bystander,
+    Role::Balancer,
     Role::Platform,
     Role::NameServer,
     Role::DockerResolver,
@@ -102,6 +105,8 @@ const OUTSIDE: [Role; 15] = [
     Role::Open("203.0.113.200"),
     Role::Open("2001:db8::1"),
     Role::Open("192.168.7.7"),
+    // The platform's machine.
+    Role::Open("192.0.0.254"),
     Role::Closed("192.168.8.8"),
     // A Node and a Pod with public addresses.
     Role::Closed("203.0.113.9"),
@@ -132,14 +137,20 @@ pub(super) fn new_object(namespace: &str, name: &str, labels: &str, spec: &str) 
 }
 
 pub(super) fn allowances() -> Allowances {
-    let settings = settings("egress: [192.168.7.0/24], ingress: {classes: [a], domain: test, namespaces: [gate]}");
+    let settings = settings(
+        "egress: [192.168.7.0/24], owner: {servesTenants: true, keep: [machine]},
+         ingress: {classes: [a], domain: test, namespaces: [gate], sourceRanges: [10.128.0.0/9, 10.244.0.0/24]}",
+    );
+    let ports = vec![parse("{protocol: TCP, port: 80, targetPort: 8080}")];
+    let controller = new_object("gate", "gate", "{}", "{clusterIP: 10.96.0.80, selector: {app: web}, ports: [{}]}");
+    let controllers = vec![SharedBackend::of_controller(&controller, ports).unwrap()];
     let (platform, nameservers) = ("192.168.0.1:7444".parse().unwrap(), vec![[192, 168, 0, 53].into()]);
     let node = "{spec: {podCIDRs: [10.244.0.0/16, '2001:db8:1::/64']}, status: {addresses: [{address: 203.0.113.9}]}}";
     let ports = "[{protocol: TCP, port: 80, targetPort: 5432}, {protocol: TCP, port: 443, targetPort: sql}]";
     let shared =
         new_object("data", "db", "{}", &format!("{{clusterIP: 10.96.0.9, selector: {{app: db}}, ports: {ports}}}"));
     let (host, shared) = (HostRanges::new([NodeRanges::of(&parse(node))].iter()), SharedBackend::of(&shared).unwrap());
-    Allowances::new(&settings, &Wiring { platform, nameservers, ..wiring() }, &host, &[&shared])
+    Allowances::new(&settings, &Wiring { platform, nameservers, controllers, ..wiring() }, &host, &[&shared])
 }
 
 impl World {
@@ -286,8 +297,9 @@ impl World {
             })
         };
         match (from, to) {
-            (Role::Own(_) | Role::Controller, Role::Own(_)) | (_, Role::Open(_)) => true,
+            (Role::Own(_) | Role::Controller | Role::Balancer, Role::Own(_)) | (_, Role::Open(_)) => true,
             (_, Role::Own(index)) => is_exposed(&self.pods[index]),
+            (_, Role::Controller) => port.number == 8080,
             (_, Role::Shared) => matches!(port.number, 5432 | 5433),
             (_, Role::Platform) => port.number == 7444,
             (_, Role::NameServer) => port.number == 53,
@@ -317,6 +329,7 @@ impl World {
                 (Role::Own(index), number) => (vec![own(index)], vec![number]),
                 (Role::Platform, number) => (vec![outside(to)], vec![number, 443, 6443]),
                 (Role::DockerResolver, _) => (vec![outside(Role::NameServer)], vec![53]),
+                (Role::Controller, number) => (vec![outside(to), address([10, 96, 0, 80].into())], vec![number, 80]),
                 (Role::Shared, number) => {
                     let numbers = if number == 5432 { vec![number, 80] } else { vec![443] };
                     (vec![outside(to), address([10, 96, 0, 9].into())], numbers)
@@ -348,6 +361,7 @@ fn outside(role: Role) -> Endpoint {
         Role::Shared => pod(102, "data", app("db")),
         Role::BesideShared => pod(103, "data", app("web")),
         Role::Bystander | Role::Own(_) => pod(104, "others", app("db")),
+        Role::Balancer => address([10, 200, 0, 1].into()),
         Role::Platform => address([192, 168, 0, 1].into()),
         Role::NameServer => address([192, 168, 0, 53].into()),
         Role::DockerResolver => address([127, 0, 0, 11].into()),
