@@ -19,6 +19,7 @@ mod host_names;
 mod images;
 mod kept_volumes;
 mod lanes;
+mod local_names;
 mod mirror;
 mod namespace;
 mod network_policies;

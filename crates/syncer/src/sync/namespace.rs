@@ -128,11 +128,13 @@ impl Scope<'_> {
         self.state.dns_address.lock().await.take();
         if !self.keys(Kind::Pod).await?.is_empty() {
             self.prepare_dns().await?;
+            self.refresh_names().await?;
         }
         Ok(())
     }
 
-    /// Creates the missing objects of CoreDNS, and returns its address. The tenant can edit them, except for the image.
+    /// Creates the missing objects of CoreDNS, and returns its address. The tenant can edit them, except for the image
+    /// and the local names.
     pub(super) async fn prepare_dns(&self) -> Result<IpAddr> {
         let mut known = self.state.dns_address.lock().await;
         if let Some(address) = *known {
@@ -152,14 +154,22 @@ impl Scope<'_> {
         Ok(*known.insert(cluster_ip(&objects[service])?))
     }
 
-    async fn ensure_dns_object(&self, kind: Kind, desired: Value) -> Result<Object> {
+    async fn ensure_dns_object(&self, kind: Kind, mut desired: Value) -> Result<Object> {
         let source = Source::new(kind, Metadata(&desired).namespace(), Metadata(&desired).name());
+        let names = if kind == Kind::ConfigMap { Some(self.local_names().await) } else { None };
+        if let Some(names) = &names {
+            names.apply(&mut desired);
+        }
         let object = match self.read(&source).await? {
             Some(object) => object,
             None => self.tenant.create(kind, desired).await?,
         };
         let mut updated = object.to_value();
         dns::set_image(&mut updated, &self.settings.dns_image);
+        if let Some(names) = &names {
+            names.apply(&mut updated);
+            self.report_names(names, &object, &updated).await;
+        }
         if updated != *object {
             self.tenant.update(kind, "", updated).await?;
         }

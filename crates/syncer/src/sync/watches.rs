@@ -202,6 +202,9 @@ impl Syncer {
         if kind == Kind::Service && (Service(object).is_exposed() || before.is_none_or(|it| Service(it).is_exposed())) {
             self.enqueue(&state, &Work::NetworkPolicies);
         }
+        if ROUTE_KINDS.contains(&kind) && self.local_controller().is_some() {
+            self.enqueue(&state, &Work::Dns);
+        }
         match (kind, Source::of_copy(object)) {
             (Kind::NetworkPolicy, _) => self.enqueue(&state, &Work::NetworkPolicies),
             (Kind::Event, _) => self.enqueue(&state, &Work::Object(Source::new(kind, "", object.name()))),
