@@ -165,6 +165,12 @@ pub(crate) struct TrafficFlags {
     /// Namespace of their controllers, whose Pods can reach those of every cluster (repeatable) [default: found on the host]
     #[arg(long = "ingress-namespace", value_name = "NAMESPACE", value_parser = namespace)]
     pub(crate) namespaces: Vec<String>,
+    /// CIDR from which a cloud load balancer, or a controller on the nodes' network, connects to Pods (repeatable). '' removes all
+    #[arg(long = "ingress-source-range", value_name = "CIDR")]
+    pub(crate) source_ranges: Vec<String>,
+    /// Let Pods reach their cluster's Ingresses and routes. This opens every route of the controllers to all Pods
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub(crate) ingress_reachable_from_pods: Option<bool>,
     /// Further domain for the clusters that a namespace requests (repeatable). NAMESPACE= removes its domains
     #[arg(long = "team-domain", value_name = "NAMESPACE=DOMAIN", value_parser = team_domain)]
     pub(crate) team_domains: Vec<(String, String)>,

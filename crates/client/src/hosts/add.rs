@@ -113,7 +113,8 @@ impl Addition<'_> {
             }
             let features = host_features::table(&host, &found.unwrap_or_default());
             let listener = host_features::describe_listener(&host);
-            let warnings = host_features::warnings(&host);
+            let mut warnings = host_features::warnings(&host);
+            warnings.extend(self.settings.traffic.warnings());
             Ok(Added { summary, features, listener, warnings })
         })
     }

@@ -25,6 +25,9 @@ pub struct Traffic {
     /// Each is a namespace and a name.
     pub gateways: Vec<(String, String)>,
     pub namespaces: Vec<String>,
+    /// These replace the current ranges. An empty one stands for none.
+    pub source_ranges: Vec<String>,
+    pub reachable_from_pods: Option<bool>,
     /// Each is a namespace and a domain to add. An empty domain removes those of the namespace.
     pub team_domains: Vec<(String, String)>,
     /// The ports in the URLs. Zero restores the default.
@@ -43,11 +46,33 @@ impl Traffic {
         self.changes_ingress() && (self.classes.is_empty() || self.namespaces.is_empty())
     }
 
+    /// Returns what the administrator must know about the connections that these changes allow.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if self.reachable_from_pods == Some(true) {
+            warnings.push(
+                "the Pods of every cluster can now reach every route of the ingress controllers, including routes that \
+                 only an internal network should see"
+                    .to_owned(),
+            );
+        }
+        if self.source_ranges.iter().any(|range| !range.is_empty()) {
+            warnings.push(
+                "every address in the source ranges can reach every port of all clusters' Pods. The platform leaves out \
+                 the Pod ranges that the host's Nodes report; if they report none, choose ranges without Pods"
+                    .to_owned(),
+            );
+        }
+        warnings
+    }
+
     fn changes_ingress(&self) -> bool {
         self.domain.is_some()
             || self.allow_path_patterns.is_some()
             || self.http_port.or(self.https_port).is_some()
+            || self.reachable_from_pods.is_some()
             || !(self.classes.is_empty()
+                && self.source_ranges.is_empty()
                 && self.gateways.is_empty()
                 && self.namespaces.is_empty()
                 && self.team_domains.is_empty())
@@ -126,6 +151,12 @@ impl Traffic {
         }
         if current.is_none() || !classes.is_empty() {
             ingress["classes"] = json!(classes);
+        }
+        if !self.source_ranges.is_empty() {
+            ingress["sourceRanges"] = self.source_ranges.iter().filter(|range| !range.is_empty()).cloned().collect();
+        }
+        if let Some(is_reachable) = self.reachable_from_pods {
+            ingress["reachableFromPods"] = json!(is_reachable.then_some(true));
         }
         if !gateways.is_empty() {
             ingress["gateways"] =
