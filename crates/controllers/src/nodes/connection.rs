@@ -44,7 +44,12 @@ impl Connection {
         for path in WATCHED {
             tasks.spawn(watch(remote.client.clone(), path, queue.clone(), key.clone()));
         }
-        Connection { remote, applied: Mutex::default(), port_warnings: Mutex::default(), _watches: tasks.stopping().drop_guard() }
+        Connection {
+            remote,
+            applied: Mutex::default(),
+            port_warnings: Mutex::default(),
+            _watches: tasks.stopping().drop_guard(),
+        }
     }
 }
 

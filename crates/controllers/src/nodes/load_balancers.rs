@@ -35,8 +35,10 @@ impl Pass<'_> {
         // The add-on's Service comes first, so that no other can take its ports.
         all.sort_by_key(|it| (!is_ingress(it), it.text("metadata.creationTimestamp").to_owned()));
         let is_balanced = |it: &&Value| it.text("spec.type") == "LoadBalancer" && !it.has("spec.loadBalancerClass");
-        let (served, others): (Vec<&Value>, Vec<&Value>) =
-            all.iter().filter(is_balanced).partition(|it| add_ons.has(if is_ingress(it) { INGRESS } else { LOAD_BALANCERS }));
+        let (served, others): (Vec<&Value>, Vec<&Value>) = all
+            .iter()
+            .filter(is_balanced)
+            .partition(|it| add_ons.has(if is_ingress(it) { INGRESS } else { LOAD_BALANCERS }));
 
         let balancers = LoadBalancer::place(&served, network);
         let load_balancers: Vec<_> = balancers.iter().flat_map(LoadBalancer::forwards).collect();
@@ -44,7 +46,8 @@ impl Pass<'_> {
         let of_users: Vec<&Value> = all.iter().filter(|it| !is_ingress(it)).collect();
         let is_published = self.controller.machine_access(self.pools).publishes_node_ports;
         let node_ports = NodePort::place(&of_users, is_published, &load_balancers);
-        let forwards = Forwards { load_balancers, node_ports: node_ports.iter().filter_map(NodePort::forward).collect() };
+        let forwards =
+            Forwards { load_balancers, node_ports: node_ports.iter().filter_map(NodePort::forward).collect() };
         let listening = self.controller.nodes.local()?.publish(&self.plane, network, &forwards).await?;
         self.report_node_ports(cluster, &node_ports, &listening).await;
         let mut result = self.ensure_aliases(cluster, add_ons).await;
@@ -98,8 +101,7 @@ impl Pass<'_> {
             metadata: serde_json::from_value(service.field("metadata").clone()).unwrap_or_default(),
             ..Service::default()
         };
-        let event =
-            new_event(self.controller.env.now(), object.object_ref(&()), "Warning", reason, message);
+        let event = new_event(self.controller.env.now(), object.object_ref(&()), "Warning", reason, message);
         if let Err(error) = with_timeout(emit(&cluster.client, &event)).await {
             debug!(%error, "failed to create an Event");
         }

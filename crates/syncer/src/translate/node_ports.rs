@@ -41,7 +41,8 @@ pub(crate) fn warning(settings: &Settings, service: &Value) -> Option<&'static s
     if let Some(message) = withdrawal(settings, service) {
         return Some(message);
     }
-    let message = "spec.ports: only TCP node ports answer on the machine's loopback address; send other traffic from a Pod";
+    let message =
+        "spec.ports: only TCP node ports answer on the machine's loopback address; send other traffic from a Pod";
     let is_tcp = Service(service).ports().all(|port| port.protocol() == "TCP");
     (is_on_machine(settings, service) && !is_tcp).then_some(message)
 }
