@@ -1,6 +1,7 @@
 //! Traffic into the virtual clusters of a team without special permissions, on a simulated host.
 
 mod controller_settings;
+mod pod_access;
 mod route_kinds;
 mod saved_manifests;
 

@@ -124,6 +124,12 @@ fn request_reaches_an_isolated_cluster_through_the_hosts_ingress() {
     }
     let accepted = r#"get grpcroute orders -o jsonpath={.status.parents[0].conditions[?(@.type=="Accepted")].status}"#;
     shop.wait_for(accepted, "True");
+
+    let visit =
+        format!("exec deployment/web -- busybox timeout 2 busybox wget -qO- --header Host:{name} 10.96.0.80/hostname");
+    assert!(shop.try_run(&visit, "").is_err(), "Pods reach the controller by default");
+    platform.add_host("--ingress-reachable-from-pods");
+    shop.wait_until(&visit, "", |response| response.starts_with("web-"));
     platform.delete_clusters(&["shop"]);
 }
 

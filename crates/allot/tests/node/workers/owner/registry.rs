@@ -31,7 +31,7 @@ pub(super) fn works(laptop: &Laptop) {
     laptop.run(&format!("port=5001; {PUSH}"));
     start_pod(laptop, "pushed", 5001);
     let from_pod = "kubectl exec pushed -- timeout 2 wget -qO- http://host.allot.internal:5001/v2/_catalog";
-    laptop.fails(from_pod, &["command terminated"]);
+    laptop.wait_for(from_pod, "pushed");
 }
 
 pub(super) fn is_withdrawn(laptop: &Laptop) {
