@@ -22,6 +22,15 @@ pub fn hashed(readable: &str, max_stem: usize, identity: &str) -> String {
     format!("{}-{}", stem.trim_end_matches('-'), digest(identity.as_bytes()))
 }
 
+/// Returns whether a host name lies in the domain that the platform generates for some cluster below `domain`.
+#[doc(hidden)]
+pub fn is_generated(name: &str, domain: &str) -> bool {
+    let Some(subdomain) = name.strip_suffix(domain).and_then(|rest| rest.strip_suffix('.')) else { return false };
+    let label = subdomain.rsplit('.').next().unwrap_or_default();
+    let Some((_, hash)) = label.rsplit_once('-') else { return false };
+    hash.len() == HASH_DIGITS && hash.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
 /// Returns a short hash in hexadecimal.
 #[doc(hidden)]
 pub fn digest(bytes: &[u8]) -> String {

@@ -1,16 +1,20 @@
-//! Keeps the ProviderConfig of a host while it has Clusters, whose Pods and volumes only it leads to.
+//! Keeps the ProviderConfig of a host while it has Clusters, whose Pods and volumes only it leads to. Also opens
+//! an owner's host to tenants once another person has access.
 
 use std::sync::Arc;
 
 use allotment_api::hosts::HostConfig;
-use allotment_api::reasons::EventReason;
+use allotment_api::reasons::{EventReason, HostReason};
 use allotment_core::dependents::blocked_message;
 use allotment_core::metadata::{has_finalizer, is_forced};
 use allotment_macros::async_impl;
-use kube::{Client, ResourceExt as _};
+use kube::{Client, Resource as _, ResourceExt as _};
 
 use super::cache::{RequestsCache, State};
-use crate::framework::{Env, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, Registry, emit_warning};
+use crate::framework::{
+    Controllers, Env, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, Registry, emit, emit_warning,
+    new_event,
+};
 
 /// Only a host with Clusters has it, so an empty host can be deleted while no controller runs.
 const FINALIZER: &str = "allotment.dev/host-in-use";
@@ -31,6 +35,34 @@ pub(crate) fn register(registry: &mut Registry) {
     let client = registry.client.clone();
     let executor = Executor::new(client.clone(), "allot-host-protection", cache.clone());
     registry.controller(&cache, &cache.queues.hosts, HostProtection { client, executor, cache: cache.clone(), env });
+}
+
+impl Controllers {
+    /// Records that people can sign in at an OIDC issuer, so that no host serves only its owner.
+    #[doc(hidden)]
+    pub fn trust_issuer(&self) {
+        let Some(cache) = self.cache::<State>() else { return };
+        cache.write().snapshot.trust_issuer();
+        cache.read().enqueue_owner_only_hosts(&cache.queues);
+    }
+}
+
+impl HostProtection {
+    /// Makes a host that serves only its owner serve tenants, if another person has access. An Event says why.
+    async fn open_if_needed(&self, host: &mut HostConfig) -> Result<(), ReconcileError> {
+        if !host.spec.serves_only_owner() {
+            return Ok(());
+        }
+        let cause = self.cache.read().snapshot.find_other_access(&host.name_any());
+        let Some(cause) = cause else { return Ok(()) };
+        let message =
+            format!("the host now serves tenants, with only the freedoms in spec.owner.keep, because {cause}");
+        // The Event comes first, because nothing would repeat it after the write.
+        let event = new_event(self.env.now(), host.object_ref(&()), "Warning", HostReason::ServesTenants, &message);
+        emit(&self.client, &event).await?;
+        host.spec.owner.get_or_insert_default().serves_tenants = true;
+        Ok(())
+    }
 }
 
 #[async_impl]
@@ -57,6 +89,7 @@ impl Reconcile for HostProtection {
             (false, true) if !is_terminating => desired.finalizers_mut().push(FINALIZER.to_owned()),
             _ => {}
         }
+        self.open_if_needed(&mut desired).await?;
         if let Some(update) = Operation::update(&*host, &desired)? {
             self.executor.write::<HostConfig>(key, &update).await?;
         }

@@ -7,7 +7,7 @@ use allotment_api::catalog::Shoot;
 use allotment_api::placement::Seed;
 use allotment_api::reasons::TenancyReason;
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
-use allotment_core::tenancy::{Action, Plan, Precondition, Resource, Snapshot, asks_to_be_kept};
+use allotment_core::tenancy::{Action, Plan, Precondition, Resource, Snapshot, adds_other_person, asks_to_be_kept};
 use allotment_macros::async_impl;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Namespace;
@@ -20,11 +20,14 @@ use crate::framework::{
     Cache, Env, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, Step, emit, new_event, run_steps,
     with_timeout,
 };
+use crate::requests::cache::RequestsCache;
 
 /// Maximum writes per reconcile. A new project with every role needs twenty.
 const MAX_STEPS: usize = 32;
 /// Requeue delay after the API server contradicted the cache.
 const STALE_CACHE_DELAY: Duration = Duration::from_secs(1);
+/// Requeue delay while a host withdraws its owner's freedoms.
+const WITHDRAWAL_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) type Decide = fn(&Snapshot, &ObjectKey, Timestamp) -> Option<Plan>;
 
@@ -32,6 +35,8 @@ pub(super) struct Controller {
     pub(super) name: &'static str,
     pub(super) decide: Decide,
     pub(super) cache: Arc<Cache<State>>,
+    /// The cache that has the hosts and their clusters.
+    pub(super) requests: Option<Arc<RequestsCache>>,
     pub(super) executor: Executor<State>,
     pub(super) client: Client,
     pub(super) env: Env,
@@ -60,6 +65,9 @@ impl Controller {
         {
             return Ok(Step::Done(Next::After(STALE_CACHE_DELAY)));
         }
+        if self.awaits_withdrawal(&plan) {
+            return Ok(Step::Done(Next::After(WITHDRAWAL_POLL_INTERVAL)));
+        }
         if let Some(join) = plan.event.clone() {
             let event = new_event(self.env.now(), join.object, "Normal", TenancyReason::ProjectJoined, &join.message);
             with_timeout(emit(&self.client, &event)).await?;
@@ -68,6 +76,16 @@ impl Controller {
         // A group's status changes with each of its projects. The cache enqueues the next update with a delay.
         let is_group_status = matches!((plan.resource, &plan.action), (Resource::ProjectGroup, Action::PatchStatus(_)));
         Ok(if is_group_status { Step::AWAIT_CHANGE } else { Step::after_write(is_cached) })
+    }
+
+    /// Returns whether a new member could read the kubeconfig of a cluster that still has its owner's freedoms.
+    fn awaits_withdrawal(&self, plan: &Plan) -> bool {
+        let Some(requests) = &self.requests else { return false };
+        if !adds_other_person(&self.cache.read().snapshot, plan) {
+            return false;
+        }
+        // Until the hosts are listed, any of them may be closed.
+        !requests.barrier.is_open() || requests.read().snapshot.has_cluster_closed_to_others(&plan.key.namespace)
     }
 
     async fn confirm(&self, precondition: &Precondition) -> Result<bool, kube::Error> {

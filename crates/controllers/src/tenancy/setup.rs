@@ -48,6 +48,8 @@ pub(crate) fn register(registry: &mut Registry, trust: Trust) {
         let client = registry.client.clone();
         let env = env.clone();
         let executor = Executor::new(client.clone(), field_manager, cache.clone());
-        registry.controller(&cache, queue, Controller { name, decide, cache: cache.clone(), executor, client, env });
+        let requests = registry.cache();
+        let controller = Controller { name, decide, cache: cache.clone(), requests, executor, client, env };
+        registry.controller(&cache, queue, controller);
     }
 }

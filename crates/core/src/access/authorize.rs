@@ -108,6 +108,7 @@ pub(crate) fn authorize(snapshot: &Snapshot, request: &AccessRequest, now: Times
     // These checks apply only to new access. Existing access is kept, for example while its Cluster is unhealthy.
     if !is_active {
         check_usable(&key, cluster)?;
+        super::other_people::check_withdrawal(snapshot, request, &key)?;
         if let Some(message) = snapshot.deny_access_by_location(cluster, namespace) {
             return Err(Refused::new(AccessReason::NotAllowed, message));
         }

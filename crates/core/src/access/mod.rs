@@ -20,6 +20,7 @@ mod leftovers;
 mod method;
 mod names;
 mod node_ports;
+mod other_people;
 mod personal;
 mod plan;
 pub mod prefix_policy;
@@ -64,6 +65,7 @@ pub use renewal::OPENMCP_USER;
 pub mod people {
     pub use super::blocks::describe_block;
     pub use super::holders::{OWN_TOKEN_SUFFIX, holder_of, namespaces_of};
+    pub use super::other_people::OtherAccess;
     pub use super::secret_reader::secret_reader_rbac;
     pub use super::sign_ins::{
         DEFAULT_SIGN_IN_TIMEOUT, Visitor, account_users, decide_sign_in, has_signed_in, known_groups,

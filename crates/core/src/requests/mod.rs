@@ -68,7 +68,7 @@ pub use retention::{RETENTION, Takeover, describe_retention};
 pub use select::{Placement, Refusal, counts_against};
 pub use snapshot::{
     DEFAULT_PROVISIONING_DEADLINE_SECS, DirtyKeys, MAX_TENANT_RECORDS, Object, ObjectKind, Snapshot, TeamEntry,
-    is_provisioned, live_tenants, same_for_provider,
+    is_closed_to_others, is_provisioned, live_tenants, same_for_provider,
 };
 pub use spares::decide_purpose;
 #[doc(hidden)]
@@ -77,7 +77,7 @@ pub use survival::is_retained;
 pub use undelete::can_be_undeleted;
 pub use upgrades::UpgradeError;
 pub use versions::{ChosenVersion, SupportedVersions, Version};
-pub use virtual_clusters::{PLATFORM_PURPOSE, UNISOLATED_HOST, has_trait};
+pub use virtual_clusters::{OPENED_HOST_PORTS, PLATFORM_PURPOSE, UNISOLATED_HOST, has_trait};
 pub use what_if::{WhatIf, WhatIfError, WhatIfOutcome, WhatIfWriteError};
 
 pub(crate) use cluster::list_names;

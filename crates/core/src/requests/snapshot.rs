@@ -48,6 +48,7 @@ pub use clusters::same_for_provider;
 use extensions::ParsedExtensions;
 use garden::Garden;
 pub(crate) use garden::Reservation;
+pub use hosts::is_closed_to_others;
 pub(crate) use key_map::KeyMap;
 pub(crate) use location_rule::Violation;
 pub use object::{Object, ObjectKind};

@@ -23,7 +23,11 @@ pub const PLATFORM_PURPOSE: &str = "platform";
 #[doc(hidden)]
 pub const UNISOLATED_HOST: &str = "the matching profile serves only administrators, because its host does not enforce \
     NetworkPolicies or runs without root; ask an operator to correct that, or to set spec.allowUnisolated in \
-    the host's ProviderConfig";
+    the host's ProviderConfig. A host that serves only its owner also needs `allot create host NAME --owner-only=false`";
+
+/// The default quota for ports on an owner's host that has withdrawn the freedom `no-quota`.
+#[doc(hidden)]
+pub const OPENED_HOST_PORTS: [(&str, &str); 2] = [("services.loadbalancers", "4"), ("services.nodeports", "16")];
 
 /// A rule that keeps some requests from the profiles with a trait. A request cannot override it.
 pub(super) struct Exclusion {

@@ -132,6 +132,26 @@ pub(super) fn without_new_subjects(snapshot: &Snapshot, team: &TeamKey, desired:
     desired.into_iter().filter_map(reduce).collect()
 }
 
+/// Returns whether a plan gives a role in a team's namespace to another person than the team's creator.
+#[doc(hidden)]
+pub fn adds_other_person(snapshot: &Snapshot, plan: &Plan) -> bool {
+    let (Resource::RoleBinding, Action::Apply(body)) = (plan.resource, &plan.action) else { return false };
+    let Some(key) = team_of(&plan.key.name) else { return false };
+    let team = match key.kind {
+        TeamKind::Project => snapshot.projects.get(&key.name).map(|project| Team::from(&**project)),
+        TeamKind::Group => snapshot.groups.get(&key.name).map(|group| Team::from(&*group.object)),
+    };
+    // Without such a member, no host opens, so the write would wait for ever.
+    let Some(team) = team.filter(|team| team.other_person().is_some()) else { return false };
+    let current = snapshot.rbac.get(&key).and_then(|objects| objects.get(&(plan.resource, plan.key.clone())));
+    let known = match current {
+        Some(RbacObject::RoleBinding(binding)) => binding.subjects.as_deref().unwrap_or_default(),
+        _ => &[],
+    };
+    let desired = serde_json::from_str::<RoleBinding>(body).ok().and_then(|binding| binding.subjects);
+    desired.iter().flatten().any(|it| !known.contains(it) && team.is_other_person(&it.kind, &it.name))
+}
+
 /// Plans the removal of the roles of a team that no longer exists.
 pub(super) fn decide_leftover_roles(snapshot: &Snapshot, team: &TeamKey) -> Option<Plan> {
     let objects = snapshot.rbac.get(team)?.values().filter(|object| object.parts().1.deletion_timestamp.is_none());

@@ -66,6 +66,18 @@ impl<'a> Team<'a> {
         roles
     }
 
+    /// Returns a user or a group that has a role, and has not created the team.
+    #[doc(hidden)]
+    pub fn other_person(&self) -> Option<&'a Subject> {
+        let mut subjects = self.members.iter().map(|member| &member.subject).chain(self.owner);
+        subjects.find(|subject| self.is_other_person(&subject.kind, &subject.name))
+    }
+
+    pub(super) fn is_other_person(&self, kind: &str, name: &str) -> bool {
+        let is_creator = self.created_by.is_some_and(|creator| creator.kind == kind && creator.name == name);
+        kind != "ServiceAccount" && !is_creator
+    }
+
     /// Returns whether the object is being deleted.
     pub fn is_terminating(&self) -> bool {
         self.metadata.deletion_timestamp.is_some()

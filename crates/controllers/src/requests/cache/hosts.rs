@@ -25,6 +25,15 @@ impl Cached<State> for HostConfig {
     }
 }
 
+impl State {
+    /// Enqueues the hosts that must open to tenants if another person has got access.
+    pub(crate) fn enqueue_owner_only_hosts(&self, queues: &Queues) {
+        for (name, _) in self.snapshot.owner_only_hosts() {
+            queues.hosts.add(ObjectKey::cluster_wide(name));
+        }
+    }
+}
+
 /// Enqueues the hosts that have gained or lost a Cluster.
 pub(super) fn enqueue_cluster(state: &State, queues: &Queues, change: &Change<Cluster>) {
     let hosts = |side: &Option<Arc<Cluster>>| {

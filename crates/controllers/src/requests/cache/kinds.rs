@@ -44,6 +44,7 @@ impl Cached<State> for ClusterRequest {
         if let Some(log) = &state.decisions {
             log.observe(change, request_decision);
         }
+        state.enqueue_owner_only_hosts(queues);
         if [&change.before, &change.after].into_iter().flatten().any(|request| lifetimes::is_tracked(request)) {
             queues.expiry.add(change.key.clone());
         }
@@ -310,6 +311,7 @@ impl Cached<State> for AccessRequest {
         if let Some(log) = &state.decisions {
             log.observe(change, access_decision);
         }
+        state.enqueue_owner_only_hosts(queues);
         if let Some((cluster, _)) = vacated_cluster(change) {
             queues.cleanup.add(cluster);
         }
@@ -347,6 +349,10 @@ impl Cached<State> for AccessPolicy {
 
     fn index(state: &mut State, change: &Change<Self>) {
         update_snapshot(state, change, ObjectKind::Policy, Object::Policy);
+    }
+
+    fn enqueue(state: &State, queues: &Queues, _change: &Change<Self>) {
+        state.enqueue_owner_only_hosts(queues);
     }
 }
 

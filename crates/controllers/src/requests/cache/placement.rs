@@ -11,12 +11,13 @@ use allotment_api::tenancy::names::COPIED_FROM;
 use allotment_api::tenancy::{ExtendedProject, Project, ProjectGroup, SeedBinding};
 use allotment_core::placement::{Policy, ShootEntry};
 use allotment_core::requests::Step;
+use allotment_core::tenancy::{Team, TeamKey, TeamKind};
 use allotment_core::write::{Kind, Write};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::ObjectMeta;
 use kube::{Client, Resource};
 
-use super::{RequestsCache, State};
+use super::{Queues, RequestsCache, State};
 use crate::admission_check::Trust;
 use crate::framework::{Cached, Change, ObjectCache, ObjectKey, Refresher, Registry, WatchOptions};
 use crate::strict_defaults::{Defaults, INITIALIZED_MARKER};
@@ -114,6 +115,11 @@ impl State {
         self.snapshot.set_config_labels(package, &change.key.name, change.after.as_deref().map(K::meta));
     }
 
+    fn index_members(&mut self, key: &TeamKey, team: Option<Team<'_>>) {
+        let person = team.and_then(|team| team.other_person());
+        self.snapshot.set_other_member(key.to_string(), person.map(|subject| subject.name.clone()));
+    }
+
     fn update_policy(&mut self, update: impl FnOnce(&mut Policy) -> bool) {
         self.snapshot.update_placement(|policy| {
             let has_changed = update(policy);
@@ -159,6 +165,11 @@ impl Cached<State> for Project {
         state.update_policy(|policy| policy.set_project(&change.key.name, change.after.as_deref()));
         let is_admitted = state.placement.trust.admits("projects", change.after.as_deref());
         state.snapshot.set_team(&change.key.name, change.after.clone(), is_admitted);
+        state.index_members(&TeamKind::Project.named(&change.key.name), change.after.as_deref().map(Team::from));
+    }
+
+    fn enqueue(state: &State, queues: &Queues, _change: &Change<Self>) {
+        state.enqueue_owner_only_hosts(queues);
     }
 }
 
@@ -170,6 +181,11 @@ impl Cached<State> for ProjectGroup {
     fn index(state: &mut State, change: &Change<Self>) {
         let is_admitted = state.placement.trust.admits("projectgroups", change.after.as_deref());
         state.update_policy(|policy| policy.set_checked_group(&change.key.name, change.after.as_deref(), is_admitted));
+        state.index_members(&TeamKind::Group.named(&change.key.name), change.after.as_deref().map(Team::from));
+    }
+
+    fn enqueue(state: &State, queues: &Queues, _change: &Change<Self>) {
+        state.enqueue_owner_only_hosts(queues);
     }
 }
 

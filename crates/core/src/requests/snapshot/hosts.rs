@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use allotment_api::hosts::{HostConfig, HostConfigSpec};
 use allotment_api::names::IDLE_SINCE;
-use allotment_api::reasons::HostCondition;
+use allotment_api::reasons::{HostCondition, HostReason};
 use allotment_api::requests::{Cluster, ClusterRequest};
 use allotment_machinery::quantity::Quantity;
 
@@ -24,17 +24,42 @@ pub(crate) struct HostState {
     pub(crate) provider: String,
     pub(crate) is_cordoned: bool,
     is_full: bool,
+    /// See [`is_closed_to_others`].
+    is_closed_to_others: bool,
     spec: Arc<HostConfigSpec>,
 }
 
 #[doc(hidden)]
 impl Snapshot {
     pub fn set_host_state(&mut self, name: &str, host: Option<&HostConfig>) {
+        let is_closed_to_others = host.is_some_and(is_closed_to_others);
+        if !is_closed_to_others && self.hosts.get(name).is_some_and(|before| before.is_closed_to_others) {
+            self.dirty_access.extend(self.access.keys().cloned());
+        }
         let Some(host) = host else { return drop(self.hosts.remove(name)) };
         let provider = host.spec.provider_ref.clone();
         let is_cordoned = host.spec.is_cordoned();
         let spec = Arc::new(host.spec.clone());
-        self.hosts.insert(name.to_owned(), HostState { provider, is_cordoned, is_full: is_full(host), spec });
+        let state = HostState { provider, is_cordoned, is_full: is_full(host), is_closed_to_others, spec };
+        self.hosts.insert(name.to_owned(), state);
+    }
+
+    /// Returns the hosts that serve only the owner of the platform's machine.
+    pub fn owner_only_hosts(&self) -> impl Iterator<Item = (&str, &HostConfigSpec)> {
+        let hosts = self.hosts.iter().map(|(name, host)| (name.as_str(), &*host.spec));
+        hosts.filter(|(_, spec)| spec.serves_only_owner())
+    }
+
+    /// Returns the hosts for which [`is_closed_to_others`] holds.
+    pub(crate) fn hosts_closed_to_others(&self) -> impl Iterator<Item = &str> {
+        self.hosts.iter().filter(|(_, host)| host.is_closed_to_others).map(|(name, _)| name.as_str())
+    }
+
+    /// Returns whether a namespace has a cluster on a host that is closed to other people.
+    pub fn has_cluster_closed_to_others(&self, namespace: &str) -> bool {
+        let keys = self.hosts_closed_to_others().flat_map(|host| self.clusters_of_host(host));
+        let mut tenants = keys.filter_map(|key| self.cluster(key)).flat_map(|cluster| &cluster.spec.tenants);
+        tenants.any(|tenant| tenant.namespace == namespace)
     }
 
     pub fn host_spec(&self, name: &str) -> Option<Arc<HostConfigSpec>> {
@@ -69,6 +94,18 @@ impl Snapshot {
         let purposes = cluster.spec.purposes.iter().filter(|_| !is_exempt).filter_map(|name| self.purposes.get(name));
         let purposes: Vec<_> = purposes.map(|purpose| self.extensions.purpose.of(purpose)).collect();
         Policy::new(self.extensions.request.of(request).sleep.as_ref(), purposes.iter().map(|it| &**it))
+    }
+}
+
+/// Returns whether a host's clusters may have freedoms that its owner has not kept for other people.
+#[doc(hidden)]
+pub fn is_closed_to_others(host: &HostConfig) -> bool {
+    let mut conditions = host.status.iter().flat_map(|status| &status.conditions);
+    match conditions.find(|condition| condition.type_ == HostCondition::Freedoms.as_str()) {
+        Some(it) => {
+            it.reason != HostReason::ServesTenants.as_str() || it.observed_generation != host.metadata.generation
+        }
+        None => host.spec.owner.is_some(),
     }
 }
 

@@ -38,6 +38,9 @@ pub(super) struct Teams {
     blocks: UserBlocks,
     /// Whether tokens are also suspended where no team sets a timeout.
     has_default_sign_in_timeout: bool,
+    /// One member beside the creator, for each Project and ProjectGroup that has one.
+    other_members: BTreeMap<String, String>,
+    trusts_issuer: bool,
 }
 
 #[doc(hidden)]
@@ -60,6 +63,27 @@ impl Snapshot {
             self.dirty_access.extend(self.teams.holders.iter().filter(is_affected).map(|(key, _)| key.clone()));
         }
         self.teams.by_name.extend(new.map(|entry| (name.to_owned(), entry)));
+    }
+
+    /// Records a person in a Project or ProjectGroup who has not created it. `team` has the kind and the name.
+    pub fn set_other_member(&mut self, team: String, member: Option<String>) {
+        match member {
+            Some(member) => self.teams.other_members.insert(team, member),
+            None => self.teams.other_members.remove(&team),
+        };
+    }
+
+    pub(crate) fn other_members(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.teams.other_members.iter()
+    }
+
+    /// Records that people can sign in at an OIDC issuer.
+    pub fn trust_issuer(&mut self) {
+        self.teams.trusts_issuer = true;
+    }
+
+    pub(crate) fn trusts_issuer(&self) -> bool {
+        self.teams.trusts_issuer
     }
 
     /// Stores a UserBlock, or removes it.
