@@ -2,7 +2,7 @@
 //! it.
 
 use std::fmt;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use allotment_api::names::ACCESS_NAMESPACE;
@@ -83,6 +83,8 @@ pub struct LogicalClusters {
     pub(crate) metrics: Arc<ControllerMetrics>,
     fleets: OnceLock<FleetOptions>,
     token_lifetimes: OnceLock<Arc<dyn TokenLifetimes>>,
+    /// Whether people can sign in at an OIDC issuer.
+    trusts_issuer: AtomicBool,
     tenants: Arc<LogicalTenants>,
     /// Set if other replicas use the same store.
     shared: Option<Arc<SharedTenants>>,
@@ -197,6 +199,7 @@ impl LogicalClusters {
             metrics,
             fleets: OnceLock::new(),
             token_lifetimes: OnceLock::new(),
+            trusts_issuer: AtomicBool::new(false),
             tenants,
             shared,
             nested,
@@ -233,6 +236,7 @@ impl LogicalClusters {
     /// Serves the routes of `allot login`. Personal tokens last at most `token_lifetime`.
     #[doc(hidden)]
     pub fn serve_logins(&self, info: LoginInfo, token_lifetime: std::time::Duration) {
+        self.trusts_issuer.store(info.issuer.is_some(), Ordering::Relaxed);
         self.server.set_routes(Logins::new(info, self.directory.clone(), self.env.clone(), token_lifetime));
     }
 
@@ -341,6 +345,7 @@ impl LogicalClusters {
             }
         }
         let controllers = Arc::new(builder.start());
+        self.report_issuer(&controllers);
         hosts.inspect(|provider| provider.start(&controllers));
         match &self.shared {
             Some(shared) => {
@@ -383,6 +388,13 @@ impl LogicalClusters {
         self.workloads.controllers.set(controllers.clone());
         self.directory.controllers.set(controllers.clone());
         self.quotas.set_controllers(controllers.clone());
+        self.report_issuer(controllers);
+    }
+
+    fn report_issuer(&self, controllers: &Controllers) {
+        if self.trusts_issuer.load(Ordering::Relaxed) {
+            controllers.trust_issuer();
+        }
     }
 
     /// Returns the API server.

@@ -28,6 +28,7 @@ pub(crate) mod lookup;
 pub(crate) mod nodes;
 pub(crate) mod offers;
 pub(crate) mod own_clusters;
+pub(crate) mod owner_hosts;
 pub(crate) mod placement;
 pub(crate) mod releases;
 pub(crate) mod request_defaults;

@@ -4,7 +4,9 @@ use allotment_api::hosts::GROUP;
 
 use super::permissions::{ANY, RequiredRule};
 use super::{Area, Ownership, Roles};
+use crate::admission::Chain;
 use crate::admission::hosts::HostAdmission;
+use crate::admission::owner_hosts::OwnerHosts;
 use crate::error::LandscapeError;
 
 pub(crate) const AREA: Area = Area {
@@ -24,6 +26,8 @@ pub(crate) const AREA: Area = Area {
         resources: ANY,
         verbs: ANY,
     }],
-    admission: |context| Box::new(HostAdmission(context)),
+    admission: |context| {
+        Box::new(Chain::new(vec![Box::new(HostAdmission(context.clone())), Box::new(OwnerHosts(context))]))
+    },
     extra_webhooks: |_| Vec::new(),
 };

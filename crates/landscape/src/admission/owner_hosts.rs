@@ -1,0 +1,157 @@
+//! The admission plugin that guards a host's `spec.owner`, and warns of a write that opens an owner's host to tenants
+//! (docs/adr/virtual-clusters.md#the-owners-host).
+//!
+//! It only validates, because the mutating webhook of external mode fails open.
+
+use std::sync::Arc;
+
+use allotment_admission::Denial;
+use allotment_api::hosts::{Freedom, GROUP as HOST_GROUP, HostConfigSpec};
+use allotment_api::requests::ExtendedAccessRequest;
+use allotment_api::tenancy::{Project, ProjectGroup};
+use allotment_api::{catalog, names};
+use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
+use allotment_apiserver::status::ApiError;
+use allotment_core::requests::Snapshot;
+use allotment_core::tenancy::Team;
+use allotment_fields::Fields as _;
+use allotment_machinery::json::Value;
+use allotment_macros::async_impl;
+use serde::de::DeserializeOwned;
+
+use super::context::{Context, denial_error};
+use super::local_nodes::{changes_spec, require_local_nodes};
+use super::request_limits::{name_of, writes_object};
+use super::signatures::ACCESS_REQUESTS;
+
+const ACCESS_POLICIES: &str = "accesspolicies";
+const PROJECTS: &str = "projects";
+const PROJECT_GROUPS: &str = "projectgroups";
+
+#[derive(Debug)]
+pub(crate) struct OwnerHosts(pub(crate) Arc<Context>);
+
+#[async_impl]
+impl InProcessAdmission for OwnerHosts {
+    fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
+        group == HOST_GROUP
+            || (group == names::GROUP && [ACCESS_REQUESTS, ACCESS_POLICIES].contains(&resource))
+            || (group == catalog::GROUP && [PROJECTS, PROJECT_GROUPS].contains(&resource))
+    }
+
+    async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        if !writes_object(request) || !changes_spec(request) {
+            return Ok(Vec::new());
+        }
+        if request.group == HOST_GROUP {
+            return self.validate_host(request).await;
+        }
+        let Some(controllers) = self.0.controllers.with_complete_snapshot() else { return Ok(Vec::new()) };
+        Ok(controllers.with_snapshot(|snapshot| opening_warnings(snapshot, request)))
+    }
+}
+
+impl OwnerHosts {
+    async fn validate_host(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        // The plugin before this one has rejected a spec that does not decode.
+        let Some(spec) = decode::<HostConfigSpec>(request.object.field("spec")) else { return Ok(Vec::new()) };
+        let old = decode::<HostConfigSpec>(request.old.field("spec")).unwrap_or_default();
+        if widens_owner(&old, &spec) {
+            require_local_nodes(&self.0, request, "spec.owner").await?;
+        }
+        if !spec.serves_only_owner() {
+            return Ok(Vec::new());
+        }
+        // Without a snapshot, the controller opens the host again as soon as it runs.
+        let name = name_of(request.object);
+        if !old.serves_only_owner()
+            && let Some(controllers) = self.0.controllers.with_complete_snapshot()
+            && let Some(cause) = controllers.with_snapshot(|snapshot| snapshot.find_other_access(name))
+        {
+            let message = format!(
+                "spec.owner: the host cannot serve only its owner, because {cause}; end that access, or set \
+                 spec.owner.servesTenants and keep the freedoms that everybody may have, as `allot create host {name} \
+                 --keep` does"
+            );
+            return Err(denial_error(Denial::Forbidden(message), request));
+        }
+        if spec.allow_unisolated && !old.allow_unisolated {
+            let warning = "spec.allowUnisolated has no effect until spec.owner.servesTenants is set";
+            return Ok(vec![warning.to_owned()]);
+        }
+        Ok(Vec::new())
+    }
+}
+
+/// Returns whether a change gives clusters more of the machine, or gives them another cluster's machine.
+fn widens_owner(old: &HostConfigSpec, new: &HostConfigSpec) -> bool {
+    let Some(owner) = &new.owner else { return false };
+    let Some(old_owner) = &old.owner else { return true };
+    // A kept freedom has no effect yet on a host that serves only its owner, but it then passes to tenants.
+    let keeps_more = owner.keep.iter().any(|freedom| !old_owner.keep.contains(freedom));
+    let is_closed = old_owner.serves_tenants && !owner.serves_tenants;
+    let has_new_registry = owner.registry_port.is_some() && owner.registry_port != old_owner.registry_port;
+    keeps_more || is_closed || has_new_registry || new.host != old.host
+}
+
+/// Returns a warning for each host that a write opens to tenants. A server dry run shows them beforehand.
+fn opening_warnings(snapshot: &Snapshot, request: &AdmissionRequest<'_>) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (name, spec) in snapshot.owner_only_hosts() {
+        if !gives_other_person_access(snapshot, request, name) {
+            continue;
+        }
+        let kept = spec.owner.as_ref().map_or(&[][..], |owner| &owner.keep);
+        let lost: Vec<&str> = Freedom::ALL.iter().filter(|it| !kept.contains(it)).map(|it| it.as_str()).collect();
+        let loss = if lost.is_empty() { "nothing".to_owned() } else { lost.join(", ") };
+        warnings.push(format!("access for another person opens host {name} to tenants, and its clusters lose {loss}"));
+    }
+    warnings
+}
+
+fn gives_other_person_access(snapshot: &Snapshot, request: &AdmissionRequest<'_>, host: &str) -> bool {
+    let object = &*request.object;
+    match request.resource {
+        PROJECTS => decode::<Project>(object).is_some_and(|it| Team::from(&it).other_person().is_some()),
+        PROJECT_GROUPS => decode::<ProjectGroup>(object).is_some_and(|it| Team::from(&it).other_person().is_some()),
+        ACCESS_REQUESTS => {
+            decode::<ExtendedAccessRequest>(object).is_some_and(|it| snapshot.is_for_other_person(&it.fold(), host))
+        }
+        _ => true,
+    }
+}
+
+fn decode<T: DeserializeOwned>(value: &Value) -> Option<T> {
+    serde_json::from_slice(&value.to_vec()).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_wider_spec_needs_the_verb() {
+        let spec = |owner: &serde_json::Value, cluster: &str| -> HostConfigSpec {
+            let spec = json!({"providerRef": "virtual", "host": {"clusterRef": {"name": cluster}}, "owner": owner});
+            serde_json::from_value(spec).unwrap()
+        };
+        let opened = json!({"servesTenants": true});
+        let with_mounts = json!({"servesTenants": true, "keep": ["mounts"]});
+        for (old, new, is_wider) in [
+            (&json!(null), &json!({}), true),
+            (&json!(null), &opened, true),
+            (&opened, &json!({}), true),
+            (&opened, &with_mounts, true),
+            (&json!({}), &with_mounts, true),
+            (&json!({}), &json!({"registryPort": 5001}), true),
+            (&json!({}), &opened, false),
+            (&with_mounts, &opened, false),
+            (&json!({}), &json!(null), false),
+        ] {
+            assert_eq!(widens_owner(&spec(old, "a"), &spec(new, "a")), is_wider, "{old} to {new}");
+        }
+        assert!(widens_owner(&spec(&with_mounts, "a"), &spec(&with_mounts, "b")));
+    }
+}
