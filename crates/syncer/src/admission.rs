@@ -11,6 +11,7 @@
 //! | `reserve` | Counts and measures a new object under the locks |
 
 mod addresses;
+mod host_names;
 mod node_ports;
 mod saved_addresses;
 mod traffic;
@@ -28,7 +29,7 @@ use allotment_workloads::Kind;
 use crate::names::Source;
 use crate::policy::{Findings, Policy, network_policy, template_path};
 use crate::replica::{HOST_UNAVAILABLE, VirtualClusters, is_virtual};
-use crate::settings::{FREE_DNS_PODS, Settings};
+use crate::settings::{Audience, FREE_DNS_PODS, Settings};
 use crate::translate::dns;
 use crate::translate::mirror::is_host_class;
 use crate::translate::namespace::API_SERVICE;
@@ -143,7 +144,9 @@ impl VirtualClusters {
     async fn protect_copies(&self, kind: Kind, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
         let forbid = |detail: &str| Err(ApiError::forbidden(subject(request), detail));
         if MIRRORED.contains(&kind) {
-            return forbid("a virtual cluster has read-only copies of the host's objects of this kind");
+            let read_only = "a virtual cluster has read-only copies of the host's objects of this kind";
+            let audience = self.locate(request.tenant).await.map_or(Audience::Tenant, |(_, it)| it.settings.audience());
+            return forbid(&audience.needs_node(read_only));
         }
         let taken = "the host offers a class with this name, of which the cluster has a read-only copy; give your own \
                      class another name";
@@ -183,9 +186,8 @@ impl VirtualClusters {
             return Ok(());
         }
         let amount = if is_route(kind) { format!("as many {}s as ", kind.name()) } else { String::new() };
-        let detail = format!(
-            "exceeded quota: the cluster can have {amount}{entry}={limit}; delete some, or ask an operator for more"
-        );
+        let fix = settings.audience().ask("raise the quota");
+        let detail = format!("exceeded quota: the cluster can have {amount}{entry}={limit}; delete some, or {fix}");
         Err(ApiError::forbidden(subject(request), &detail))
     }
 

@@ -90,8 +90,8 @@ impl VirtualProvider {
         let versions = self.logical.offers(&[logical]).profiles.into_iter().flat_map(|profile| profile.versions);
         let mut conditions = config.status.iter().flat_map(|status| &status.conditions);
         let is_shareable = !conditions.any(|it| it.type_ == HostCondition::Shareable.as_str());
-        let is_open =
-            config.spec.allow_unisolated || (has_passed(config, HostCondition::NetworkIsolated) && is_shareable);
+        let is_isolated = has_passed(config, HostCondition::NetworkIsolated) && is_shareable;
+        let is_open = (config.spec.allow_unisolated || is_isolated) && !config.spec.serves_only_owner();
         let traits = [COMPUTE, VIRTUAL].into_iter().chain((!is_open).then_some(ADMINISTRATORS_ONLY));
         let features = Feature::traits(config);
         let traits = traits.chain(config.spec.traits.iter().chain(&features).map(String::as_str));

@@ -1,5 +1,6 @@
 //! Validates a host's ProviderConfig, and applies its defaults.
 
+mod owner;
 pub(crate) mod traffic;
 
 use std::collections::BTreeMap;
@@ -23,8 +24,12 @@ use allotment_machinery::quantity::Quantity;
 use ipnet::IpNet;
 pub(crate) use traffic::AllowedAnnotations;
 
+pub(crate) use owner::Audience;
+
 /// The number of small CoreDNS Pods that the quotas of teams and clusters ignore: one that is terminating, and its replacement.
 pub(crate) const FREE_DNS_PODS: usize = 2;
+/// The Pods for whose default requests the host leaves room, if no quota limits their number.
+const TYPICAL_PODS: i128 = 50;
 /// Long enough for a database member to start elsewhere, and short enough for a maintenance window.
 const DEFAULT_DRAIN_DELAY: Duration = Duration::from_secs(3600);
 
@@ -125,6 +130,7 @@ impl Settings {
                 .unwrap_or_else(|| pins::BUSYBOX.reference(pins::DEFAULT_REGISTRY)),
             features: Vec::new(),
         }
+        .with_owner_defaults(spec)
     }
 
     /// Returns the settings of a cluster that has its own quota. Admission enforces that, so the host's quota leaves room
@@ -150,7 +156,7 @@ impl Settings {
         };
         let [pods, cpu, memory, storage] = own.entries().map(|(_, amount)| amount.and_then(Amount::quantity));
         let pods = pods.map(|pods| pods.plus(&Quantity::from_units(FREE_DNS_PODS as i64)));
-        let count = pods.or(read(&self.quota, "pods")).map_or(0, |pods| i128::from(pods.units()));
+        let count = pods.or(read(&self.quota, "pods")).map_or(TYPICAL_PODS, |pods| i128::from(pods.units()));
         let with_defaults =
             |amount: Quantity, name: &str| Some(amount.plus(&times(read(&self.default_requests, name)?, count)?));
         set("pods", pods, &["count/pods", "secrets", "limits.cpu", "limits.memory", "limits.ephemeral-storage"]);
@@ -299,6 +305,11 @@ pub fn validate_config(name: &str, spec: &HostConfigSpec) -> Vec<FieldError> {
     {
         let fault = "set exactly one of kubeconfigRef, clusterRef and inCluster";
         errors.push(FieldError::invalid_omitted(&root.child("host"), fault));
+    }
+    if spec.owner.is_some() && host.cluster_ref.is_none() {
+        let fault = "needs spec.host.clusterRef, because the freedoms are those of the platform's own machine; run \
+                     `allot create host local`, or remove the field";
+        errors.push(FieldError::forbidden(&root.child("owner"), fault));
     }
     errors
 }

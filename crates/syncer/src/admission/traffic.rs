@@ -10,12 +10,13 @@ use allotment_machinery::field::FieldError;
 use allotment_workloads::{Kind, Object};
 
 use super::addresses::needs_address;
+use super::host_names::taken_warnings;
 use super::{host_unavailable, invalid, store_error};
 use crate::connections::within_timeout;
 use crate::names::{Source, VirtualCluster};
 use crate::policy::{backends, protection};
 use crate::replica::{self, VirtualClusters, request_of};
-use crate::settings::Settings;
+use crate::settings::{Audience, Settings};
 use crate::translate::services;
 use crate::translate::traffic::{Publication, Publisher, dropped_annotations, route};
 use crate::views::{Metadata, Service};
@@ -32,7 +33,8 @@ impl VirtualClusters {
         let platform = self.directory.platform().ok_or_else(host_unavailable)?;
         let key = &cluster.key;
         // The permitted host names depend on the cluster's request, which its Cluster names.
-        let stored = within_timeout(kube::Api::<Cluster>::namespaced(platform, &key.namespace).get(&key.name)).await;
+        let clusters = kube::Api::<Cluster>::namespaced(platform.clone(), &key.namespace);
+        let stored = within_timeout(clusters.get(&key.name)).await;
         // The syncer's Events report the same, so an outage of the platform's API server need not block the write.
         let Ok(stored) = stored else { return Ok(Vec::new()) };
         let object = Object::new(request.object.clone());
@@ -48,6 +50,11 @@ impl VirtualClusters {
             if Service(&service).is_external_name() {
                 notes.push(format!("spec.rules: Service {name} gets no requests, because it has the type ExternalName and the host reaches only Pods"));
             }
+        }
+        if let Some(copy) = &copy
+            && settings.audience() == Audience::Owner
+        {
+            notes.extend(taken_warnings(platform, cluster, kind, copy).await);
         }
         notes.dedup();
         if copy.is_some() {

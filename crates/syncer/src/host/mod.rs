@@ -4,6 +4,7 @@ mod capacity;
 mod checks;
 mod credentials;
 mod features;
+mod freedoms;
 mod ingress_access;
 mod listener;
 mod node_pool;
@@ -48,7 +49,7 @@ use verdict::Verdict;
 /// The interval between checks of a host's API server and nodes.
 const CHECK_INTERVAL: Duration = Duration::from_secs(15);
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
-/// The interval while local nodes start, for which a user waits.
+/// The interval while local nodes start or freedoms are withdrawn, for which a user waits.
 const START_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The delay before a probe that failed runs again.
 const PROBE_RETRY_INTERVAL: Duration = Duration::from_secs(60);
@@ -580,13 +581,16 @@ impl Reconcile for Hosts {
         if let Some(progress) = &start_progress {
             status.set_starting(progress);
         }
+        let freedoms = self.freedoms(&config);
+        let is_withdrawing = freedoms.as_ref().is_some_and(|it| it.reason == HostReason::Withdrawing);
+        status.set_freedoms(freedoms);
         // The status must follow the host even while admission rejects the annotation.
         let recorded = self.write_verdict(&mut config, verdict).await;
         self.write_status(&config, status.finish()).await?;
         let awaits_nodes = self.awaits_nodes(&config);
         self.report_start(&config);
         recorded?;
-        if start_progress.is_some() || awaits_nodes {
+        if start_progress.is_some() || awaits_nodes || (is_withdrawing && is_connected) {
             return Ok(Next::After(START_POLL_INTERVAL));
         }
         // A new syncer knows the capacity in a moment.

@@ -13,6 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use super::checks::{NodeState, no_nodes};
 use super::features::Results;
+use super::freedoms::Freedoms;
 use super::probe::{Outcome, interpret};
 use super::shared_services::SharedServices;
 use super::verdict::Verdict;
@@ -221,6 +222,14 @@ impl Builder {
             kept.join(", ")
         );
         self.set(type_, "True", HostReason::Retained.as_str(), &message, self.generation);
+    }
+
+    pub(super) fn set_freedoms(&mut self, freedoms: Option<Freedoms>) {
+        let Some(Freedoms { reason, message }) = freedoms else {
+            return self.set_optional(HostCondition::Freedoms, None, "");
+        };
+        let status = if reason == HostReason::Withdrawing { "False" } else { "True" };
+        self.set(HostCondition::Freedoms, status, reason.as_str(), &message, self.generation);
     }
 
     pub(super) fn disconnected(&mut self, problem: Problem) {

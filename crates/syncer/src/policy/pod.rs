@@ -1,5 +1,6 @@
 //! The rules for Pods and Pod templates.
 
+use allotment_api::hosts::Freedom;
 use allotment_api::names::ACCESS_NAMESPACE;
 use allotment_api::reasons::HostCondition;
 use allotment_apiserver::pod_security_violations;
@@ -56,17 +57,18 @@ impl Policy<'_> {
         }
         // The host's namespace enforces the same level. Checking it here tells the tenant before the Pod is stored.
         let level = self.settings.pod_security;
+        let audience = self.settings.audience();
         if let Some(violations) = pod_security_violations(level, pod.0) {
             let mut detail = format!("the host enforces the Pod Security level {level}: {violations}");
             if pod.has_ephemeral_containers() {
                 detail += &format!("; run `kubectl debug` with --profile={level}");
             }
-            findings.forbid(&path, detail);
+            findings.forbid(&path, audience.needs_node(&detail));
         }
         // The copy has only these fields. Any other is rejected, because dropping it would silently change the Pod.
         findings.allow_only(spec, &path, &[COPIED_FIELDS, TRANSLATED_FIELDS, &CONTAINER_LISTS], |field| match field {
-            "hostIPC" | "hostNetwork" | "hostPID" => "other tenants share the node; remove the field",
-            "overhead" | "runtimeClassName" => "the host's operator chooses the RuntimeClass; remove the field",
+            "hostIPC" | "hostNetwork" | "hostPID" => "other clusters share the node; remove the field",
+            "overhead" | "runtimeClassName" => "the host chooses the RuntimeClass; remove the field",
             "resourceClaims" => "a virtual cluster cannot allocate the host's devices; remove the field",
             _ => UNSUPPORTED,
         });
@@ -100,7 +102,7 @@ impl Policy<'_> {
         } else {
             return;
         };
-        let detail = format!("has no effect when the host drains a node; ask an operator to {fix}");
+        let detail = format!("has no effect when the host drains a node; {}", self.settings.audience().ask(fix));
         findings.warn(&Path::new("spec"), &detail);
     }
 
@@ -121,7 +123,7 @@ impl Policy<'_> {
             for (name, _) in entries(resources, list).filter(|(name, _)| !BASIC_RESOURCES.contains(name)) {
                 // A ResourceQuota limits only what it names, so a tenant could otherwise take all devices of this kind.
                 let entry = format!("requests.{name}");
-                if !self.settings.quota.contains_key(&entry) {
+                if !self.settings.quota.contains_key(&entry) && !self.settings.allows(Freedom::NoQuota) {
                     let detail = format!("the cluster has no quota for this resource; ask an operator to add {entry}");
                     findings.forbid(&path.child(list).key(name), detail);
                 }
@@ -172,7 +174,7 @@ fn check_scheduling(pod: Pod<'_>, path: &Path, findings: &mut Findings) {
     }
     for (path, toleration) in items(pod.spec(), path, "tolerations") {
         if !is_copied_toleration(toleration) {
-            findings.warn(&path, "has no effect, because the host's operator decides which nodes run the Pods");
+            findings.warn(&path, "has no effect, because the host decides which nodes run the Pods");
         }
     }
 }

@@ -44,6 +44,10 @@ impl Reconcile for Dispatcher {
         let is_event = matches!(&work, Work::Object(source) if source.kind == Kind::Event);
         let Some((_worker, priority)) = state.lanes.enter(&key.name, is_event).await else { return Ok(Next::Change) };
         let result = Box::pin(self.run(&state, work.clone(), priority)).await;
+        // While its cluster is not served, the work does not run, and asks for a retry without a delay.
+        if result.as_ref().is_ok_and(|next| *next != Next::After(Duration::ZERO)) {
+            state.first_pass.complete(key);
+        }
         match (&result, work) {
             (Ok(Next::Change), Work::Object(source)) => state.memory().settle(&source),
             // The retry is a deletion too.

@@ -13,6 +13,7 @@ use allotment_controllers::instance::read_instance;
 use allotment_fields::Fields as _;
 use allotment_workloads::{Kind, Object, is_finished};
 
+use super::rejections::RAISE_QUOTA;
 use super::state::UnknownWork;
 use super::{Result, Scope};
 use crate::budget::Excess;
@@ -122,11 +123,13 @@ impl Scope<'_> {
             let Some(used) = read("status.used", &entry) else { continue };
             let Some(hard) = read("status.hard", &entry) else { continue };
             let Some(excess) = Excess::find("the cluster on its host", &entry, requested, used, hard) else { continue };
+            let audience = self.settings.audience();
             return Some(match entry.as_str() {
-                "pods" | "count/pods" => format!(
-                    "the cluster has reached its quota of {entry}={hard}; delete Pods, or ask an operator to raise it"
-                ),
-                _ => format!("{}; an operator can raise this limit with `allot quota cluster`", excess.without_usage()),
+                "pods" | "count/pods" => {
+                    let fix = audience.ask("raise it");
+                    format!("the cluster has reached its quota of {entry}={hard}; delete Pods, or {fix}")
+                }
+                _ => format!("{}; {}", excess.without_usage(), audience.can(RAISE_QUOTA)),
             });
         }
         None

@@ -9,8 +9,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::hosts::is_within;
+use allotment_controllers::framework::ObjectKey;
+use allotment_machinery::sync::IgnorePoison as _;
 
+use super::Scope;
 use crate::names::Source;
+use crate::replica::request_of;
+use crate::settings::Audience;
 
 /// An Ingress or a route of any cluster on the host.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,7 +66,7 @@ impl HostNames {
 
     /// Returns whether another cluster than that of `namespace` has published a name.
     pub(super) fn is_published_by_other(&self, name: &str, namespace: &str) -> bool {
-        has_rival(&self.published, name, namespace)
+        find_rival(&self.published, name, namespace).is_some()
     }
 
     /// Drops the reservations of a cluster that is no longer served. Returns the objects that may get a name now.
@@ -77,7 +82,12 @@ impl HostNames {
         if is_own {
             return false;
         }
-        has_rival(&self.published, name, &holder.namespace) || has_rival(&self.reserved, name, &holder.namespace)
+        self.find_holder(name, &holder.namespace).is_some()
+    }
+
+    /// Returns an object that holds a name for another cluster than that of `namespace`.
+    fn find_holder(&self, name: &str, namespace: &str) -> Option<&Holder> {
+        find_rival(&self.published, name, namespace).or_else(|| find_rival(&self.reserved, name, namespace))
     }
 
     /// Returns all waiting objects, whichever name they need. Those that are still blocked start to wait again.
@@ -86,10 +96,28 @@ impl HostNames {
     }
 }
 
-/// Returns whether another cluster has a name that overlaps `name`. The objects of one cluster can share a name.
-fn has_rival(holders: &BTreeMap<Holder, Vec<String>>, name: &str, namespace: &str) -> bool {
-    let others = holders.iter().filter(|(holder, _)| holder.namespace != namespace);
-    others.flat_map(|(_, names)| names).any(|other| overlap(name, other))
+impl Scope<'_> {
+    /// Returns the ClusterRequest whose cluster holds each name. A tenant learns nothing about other clusters.
+    pub(super) fn find_holders(&self, taken: &[String]) -> BTreeMap<String, ObjectKey> {
+        if self.settings.audience() != Audience::Owner {
+            return BTreeMap::new();
+        }
+        let find = |name: &String| {
+            let holder =
+                self.syncer.host_names.lock().ignore_poison().find_holder(name, &self.cluster.namespace)?.clone();
+            let state = self.syncer.state(&holder.namespace)?;
+            let cluster = self.syncer.leader.controllers()?.cluster(&state.cluster.key)?;
+            Some((name.clone(), request_of(&cluster)?))
+        };
+        taken.iter().filter_map(find).collect()
+    }
+}
+
+/// Returns an object of another cluster with a name that overlaps `name`. The objects of one cluster can share a name.
+fn find_rival<'a>(holders: &'a BTreeMap<Holder, Vec<String>>, name: &str, namespace: &str) -> Option<&'a Holder> {
+    let mut others = holders.iter().filter(|(holder, _)| holder.namespace != namespace);
+    let (rival, _) = others.find(|(_, names)| names.iter().any(|other| overlap(name, other)))?;
+    Some(rival)
 }
 
 /// Sets the names of a holder, and returns whether it has lost one.

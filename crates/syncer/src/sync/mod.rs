@@ -14,6 +14,7 @@ mod data;
 mod dispatcher;
 mod dns_priority;
 mod finished_pods;
+mod first_pass;
 mod gate;
 mod host_names;
 mod images;
@@ -252,6 +253,7 @@ impl Syncer {
 
     fn enqueue_as(&self, state: &ClusterState, work: &Work, is_deletion: bool) {
         let key = work.key(&state.cluster.namespace);
+        state.first_pass.add(work, &key);
         if state.lanes.add(&key.name, is_deletion) {
             self.queue.add(key);
         }

@@ -179,7 +179,12 @@ impl Scope<'_> {
     /// Copies the status of the host's ResourceQuota to the Cluster, where the cluster's users can read it.
     pub(super) async fn report_usage(&self) -> Result<()> {
         let quota = self.host.cached(Kind::ResourceQuota, GUARD).filter(|quota| quota.has("status.used"));
-        self.annotate_cluster(HOST_USAGE, quota.map(|quota| quota.field("status").to_string())).await
+        let mut status = quota.map(|quota| quota.field("status").clone());
+        // The other entries exist only so that the host measures their use.
+        if let Some(hard) = status.as_mut().and_then(|status| status.field_mut("hard").as_object_mut()) {
+            hard.retain(|entry, _| self.settings.quota.contains_key(entry));
+        }
+        self.annotate_cluster(HOST_USAGE, status.map(|status| status.to_string())).await
     }
 }
 

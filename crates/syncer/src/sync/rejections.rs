@@ -21,6 +21,8 @@ use crate::translate::namespace::GUARD;
 /// The delay after the first rejection. Some end soon, such as those of an authorizer that lags.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
 
+pub(super) const RAISE_QUOTA: &str = "raise this limit with `allot quota cluster`";
+
 impl Scope<'_> {
     /// Runs `attempt`, which writes `object` to the host. During a backoff, repeats the last rejection instead. A change
     /// of the object or more room in the quota ends the backoff.
@@ -67,7 +69,7 @@ impl Scope<'_> {
         let Some(message) = rejection(cause) else { return Err(error) };
         let message = self.cluster.restore_names(message, namespace, sources);
         let is_full = exceeds_cluster_quota(&message);
-        let fix = if is_full { "; an operator can raise this limit with `allot quota cluster`" } else { "" };
+        let fix = if is_full { format!("; {}", self.settings.audience().can(RAISE_QUOTA)) } else { String::new() };
         Ok(format!("the host rejected the request: {message}{fix}"))
     }
 

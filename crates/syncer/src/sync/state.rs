@@ -12,6 +12,7 @@ use jiff::Timestamp;
 use kube::core::Status;
 use tokio::time::Instant;
 
+use super::first_pass::FirstPass;
 use super::lanes::Lanes;
 use super::network_policies::Applied;
 use crate::names::{Source, VirtualCluster};
@@ -27,6 +28,7 @@ pub(super) struct ClusterState {
     /// Held while the NetworkPolicies are written, so that no Pod overtakes them.
     pub(super) network_policies: tokio::sync::Mutex<Option<Applied>>,
     pub(super) lanes: Lanes,
+    pub(super) first_pass: FirstPass,
     memory: Mutex<Memory>,
 }
 
@@ -86,8 +88,8 @@ pub(super) struct Rejection {
 
 impl ClusterState {
     pub(super) fn new(cluster: VirtualCluster) -> Self {
-        let (api_address, dns_address, copying, network_policies, lanes, memory) = Default::default();
-        ClusterState { cluster, api_address, dns_address, copying, network_policies, lanes, memory }
+        let (api_address, dns_address, copying, network_policies, lanes, first_pass, memory) = Default::default();
+        ClusterState { cluster, api_address, dns_address, copying, network_policies, lanes, first_pass, memory }
     }
 
     pub(super) fn memory(&self) -> MutexGuard<'_, Memory> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use allotment_api::hosts::{INACTIVE, InactiveObject, Need, URLS, is_within};
+use allotment_api::hosts::{Freedom, INACTIVE, InactiveObject, Need, URLS, is_within};
 use allotment_api::requests::DeletionPolicy;
 use allotment_controllers::framework::{Next, ObjectKey, ReconcileError};
 use allotment_fields::Fields as _;
@@ -46,10 +46,11 @@ impl Syncer {
         let names = current.map(|copy| owned_names(kind, &copy)).unwrap_or_default();
         let holder = Holder { namespace: object.namespace().to_owned(), source };
         let unblocked = self.host_names.lock().ignore_poison().observe(holder, names);
-        // A certificate must not name what another cluster holds, which can happen in a team's domain.
+        // A certificate must not name what another cluster holds, which can happen in a team's domain or with any name.
         let changed = traffic::host_names(kind, object);
         let mut teams = self.connection.settings.ingress.iter().flat_map(|ingress| &ingress.team_domains);
-        if teams.any(|team| changed.iter().any(|name| is_within(name, &team.domain))) {
+        let is_in_team_domain = teams.any(|team| changed.iter().any(|name| is_within(name, &team.domain)));
+        if is_in_team_domain || self.connection.settings.allows(Freedom::HostNames) {
             self.enqueue_all(&Work::Certificates);
         }
         self.enqueue_holders(unblocked);
@@ -94,7 +95,7 @@ impl Scope<'_> {
 
     pub(super) async fn enqueue_routes(&self) -> Result<()> {
         let has_ports =
-            ["services.loadbalancers", "services.nodeports"].iter().any(|it| self.settings.limit(it) > Some(0));
+            ["services.loadbalancers", "services.nodeports"].iter().any(|it| self.settings.limit(it) != Some(0));
         for kind in ROUTE_KINDS.into_iter().chain(route::UNPUBLISHED_KINDS).chain(has_ports.then_some(Kind::Service)) {
             self.keys(kind).await?.into_iter().for_each(|source| self.enqueue(&Work::Object(source)));
         }
@@ -116,6 +117,7 @@ impl Scope<'_> {
         let wanted = result.copy.as_ref().map(|copy| owned_names(source.kind, copy));
         publisher.taken = self.reserve_names(source, wanted.unwrap_or_default());
         if !publisher.taken.is_empty() {
+            publisher.holders = self.find_holders(&publisher.taken);
             result = self.publish(source.kind, &object, &publisher).await?;
         }
         let Publication { copy, used, mut notes, needs, .. } = result;

@@ -76,7 +76,7 @@ pub(crate) fn guards(cluster: &VirtualCluster, settings: &Settings, wiring: &Wir
     slice.set("ports", json!([{"name": "https", "port": (i64::from(wiring.platform.port())), "protocol": "TCP"}]));
     let service = json!({"ipFamilies": ["IPv4"], "ports": [{"name": "https", "port": 443_i64}], "type": "ClusterIP"});
     [
-        (Kind::ResourceQuota, with_spec(GUARD, json!({"hard": (settings.quota.clone())}))),
+        (Kind::ResourceQuota, with_spec(GUARD, json!({"hard": (settings.quota_on_host())}))),
         (Kind::LimitRange, with_spec(GUARD, range)),
         (Kind::EndpointSlice, slice),
         (Kind::Service, with_spec(API_SERVICE, service)),

@@ -14,7 +14,9 @@
 //! registry. The request's label is known before the cluster exists, so a chart can name it. A rule without a host name
 //! would match the requests for all clusters, so it gets the first own domain instead.
 //!
-//! The clusters of a team share its domains, so two more rules apply:
+//! With the owner's freedom `host-names`, a cluster can also use every name that is in no other cluster's domains.
+//!
+//! Several clusters can ask for such a name, or for one in a team's domain, so two more rules apply:
 //! - One cluster at a time holds a name. `sync::host_names` decides which, and fills [`Publisher::taken`].
 //! - A copy from a snapshot does not get the names that its source had. It would otherwise take one as soon as the
 //!   source released it, for example during a reinstall.
@@ -23,18 +25,22 @@
 //! the copy, and a note says why. [`super::certificate`] applies the same domains to the names in certificates, and
 //! `settings::traffic` keeps the domains of different teams from overlapping.
 
-use allotment_api::hosts::{Need, SOURCE_HOST_NAMES, is_within};
+use allotment_api::hosts::{Freedom, Need, SOURCE_HOST_NAMES, is_within};
+use allotment_controllers::framework::ObjectKey;
 use allotment_controllers::providers::host_name;
 use allotment_machinery::field::Path;
 use allotment_workloads::{Kind, Object};
 
 use super::{Publication, Publisher, host_names};
+use crate::settings::Audience;
 
 /// The reason why a host name is not published.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Denial {
     /// The name is in none of the cluster's domains.
     OutsideDomains,
+    /// The cluster can use any name, except those in the domains of other clusters, such as this one.
+    Reserved,
     /// The object comes from a snapshot, and its source had the name.
     UsedBySource,
     /// Another cluster holds the name, or one that overlaps it.
@@ -53,13 +59,17 @@ impl Publisher<'_> {
             // This is the only denial that an operator can lift, by granting a domain.
             result.need_host_name(name);
         }
-        result.note(path, &format!("the host name {name} is not published, because {}", self.explain(denial)));
+        result.note(path, &format!("the host name {name} is not published, because {}", self.explain(denial, name)));
         None
     }
 
-    /// Returns whether a name is in one of the cluster's own domains, or in one of its team's.
+    /// Returns whether a certificate of the cluster can have a name.
     pub(super) fn may_use(&self, name: &str) -> bool {
-        self.own_domains().iter().any(|domain| is_within(name, domain)) || self.is_in_team_domain(name)
+        // A certificate for development often has `*.localhost`, and the other clusters have the same owner.
+        self.settings.audience() == Audience::Owner
+            || self.own_domains().iter().any(|domain| is_within(name, domain))
+            || self.is_in_team_domain(name)
+            || self.is_free(name)
     }
 
     /// Returns the domains to suggest to the tenant: the default one, and those of the team.
@@ -80,8 +90,9 @@ impl Publisher<'_> {
 
     fn find_denial(&self, object: &Object, name: &str, own_domains: &[String]) -> Option<Denial> {
         let is_own = own_domains.iter().any(|domain| is_within(name, domain));
-        if !is_own && !self.is_in_team_domain(name) {
-            return Some(Denial::OutsideDomains);
+        if !is_own && !self.is_in_team_domain(name) && !self.is_free(name) {
+            let has_freedom = self.settings.allows(Freedom::HostNames);
+            return Some(if has_freedom { Denial::Reserved } else { Denial::OutsideDomains });
         }
         // An own name is exempt. The source had it only if this cluster replaces it under the same request.
         if !is_own && was_used_by_source(object, name) {
@@ -93,8 +104,34 @@ impl Publisher<'_> {
         None
     }
 
-    fn explain(&self, denial: Denial) -> String {
+    /// Returns whether the owner's freedom gives the cluster a name outside its own domains.
+    fn is_free(&self, name: &str) -> bool {
+        let Some(ingress) = &self.settings.ingress else { return false };
+        if !self.settings.allows(Freedom::HostNames) {
+            return false;
+        }
+        // A wildcard above a domain would hold the names of clusters that do not exist yet.
+        let covers = |domain: &str| name.strip_prefix("*.").is_some_and(|parent| is_within(domain, parent));
+        if host_name::is_generated(name, &ingress.domain) || covers(&ingress.domain) {
+            return false;
+        }
+        let namespace = self.request.as_ref().map(|request| &request.namespace);
+        let mut of_other_teams = ingress.team_domains.iter().filter(|grant| Some(&grant.namespace) != namespace);
+        !of_other_teams.any(|grant| is_within(name, &grant.domain) || covers(&grant.domain))
+    }
+
+    fn explain(&self, denial: Denial, name: &str) -> String {
         match denial {
+            Denial::Reserved => format!(
+                "it overlaps the names that are reserved for other clusters; choose another, such as {}",
+                self.suggested_domains().join(" or ")
+            ),
+            Denial::OutsideDomains if self.settings.owner.is_some() => format!(
+                "the host serves tenants, so this cluster can use only {} and the names below; the machine's owner can \
+                 allow any name with `allot create host {} --keep host-names`",
+                self.suggested_domains().join(", "),
+                self.cluster.host
+            ),
             Denial::OutsideDomains => format!(
                 "this cluster can use only {} and the names below; an operator can grant a domain with `allot create \
                  host {} --team-domain NAMESPACE=DOMAIN`",
@@ -104,7 +141,7 @@ impl Publisher<'_> {
             Denial::UsedBySource => {
                 format!("the source of this copy had it; choose another, or remove the annotation {SOURCE_HOST_NAMES}")
             }
-            Denial::Taken => "another cluster holds it; remove it there, or choose another".to_owned(),
+            Denial::Taken => describe_holder(self.holders.get(name)),
         }
     }
 
@@ -143,8 +180,64 @@ impl Publication {
     }
 }
 
+/// Says why a cluster does not get a name that the cluster of this ClusterRequest, or an unnamed one, has.
+pub(crate) fn describe_holder(request: Option<&ObjectKey>) -> String {
+    let holder = request.map_or_else(|| "another cluster".to_owned(), |request| format!("cluster {request}"));
+    format!("{holder} holds it; remove it there, or choose another")
+}
+
 /// Returns whether an object comes from a snapshot, and had the name in the cluster of which that was taken.
 fn was_used_by_source(object: &Object, name: &str) -> bool {
     let names = object.annotation(SOURCE_HOST_NAMES).unwrap_or_default();
     names.split(' ').any(|used| used == name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::translate::tests::{cluster, object, settings};
+
+    /// Returns the note for a name that the cluster of `default/shop` asks for, or `None` if it gets the name.
+    fn denial(owner: &str, metadata: &str, name: &str) -> Option<String> {
+        let teams = "[{namespace: other, domain: other.example.com}]";
+        let ingress = format!("{{classes: [a], domain: localhost, namespaces: [b], teamDomains: {teams}}}");
+        let settings = settings(&format!("owner: {owner}, ingress: {ingress}"));
+        let cluster = cluster();
+        let mut publisher = Publisher::new(&cluster, &settings, Some(ObjectKey::new("default", "shop")));
+        publisher.taken = vec!["held.test".to_owned()];
+        publisher.holders.insert("held.test".to_owned(), ObjectKey::new("default", "first"));
+        let mut result = Publication::default();
+        publisher.resolve(&object(Kind::Ingress, metadata), name, &Path::new("spec"), &mut result);
+        result.notes.pop()
+    }
+
+    #[test]
+    fn owner_gets_any_name_that_is_not_another_clusters() {
+        let of_other = format!("{}.localhost", host_name::of_request("default", "other"));
+        for (name, expected) in [
+            ("localhost", None),
+            ("app.localhost", None),
+            ("*.app.localhost", None),
+            ("chart-example.local", None),
+            ("www.shop-5be479caf0c0.localhost", None),
+            ("held.test", Some("cluster default/first holds it")),
+            (&of_other, Some("reserved")),
+            (&format!("*.{of_other}"), Some("reserved")),
+            ("*.localhost", Some("reserved")),
+            ("www.other.example.com", Some("reserved")),
+            ("*.example.com", Some("reserved")),
+        ] {
+            let note = denial("{}", "spec: {}", name);
+            assert_eq!(note.is_some(), expected.is_some(), "{name}: {note:?}");
+            assert!(note.unwrap_or_default().contains(expected.unwrap_or_default()), "{name}");
+        }
+    }
+
+    #[test]
+    fn copy_and_tenant_do_not_get_the_name() {
+        let copy = format!("metadata: {{annotations: {{{SOURCE_HOST_NAMES}: app.localhost}}}}");
+        assert!(denial("{}", &copy, "app.localhost").unwrap().contains("the source of this copy"));
+        assert!(denial("{servesTenants: true}", "spec: {}", "app.localhost").unwrap().contains("serves tenants"));
+        assert_eq!(denial("{servesTenants: true, keep: [host-names]}", "spec: {}", "app.localhost"), None);
+    }
 }

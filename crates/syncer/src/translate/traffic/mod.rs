@@ -16,7 +16,7 @@ mod route_status;
 mod tests;
 pub(crate) mod urls;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::hosts::Need;
 use allotment_controllers::framework::ObjectKey;
@@ -25,6 +25,7 @@ use allotment_machinery::field::Path;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Kind, Object};
 
+pub(crate) use self::domains::describe_holder;
 use super::entries;
 use crate::names::{PASSED_ANNOTATIONS, Source, VirtualCluster};
 use crate::settings::{AllowedAnnotations, Settings};
@@ -48,6 +49,8 @@ pub(crate) struct Publisher<'a> {
     pub(crate) grants: Option<Vec<Object>>,
     /// The host names that other clusters hold.
     pub(crate) taken: Vec<String>,
+    /// The ClusterRequest that holds each of those, if the cluster's users may know that.
+    pub(crate) holders: BTreeMap<String, ObjectKey>,
 }
 
 /// The result for one object.
@@ -68,7 +71,15 @@ pub(crate) struct Publication {
 impl<'a> Publisher<'a> {
     /// Returns a publisher that knows nothing of the cluster's other objects, or of other clusters.
     pub(crate) fn new(cluster: &'a VirtualCluster, settings: &'a Settings, request: Option<ObjectKey>) -> Self {
-        Publisher { cluster, settings, request, tenant_parents: Vec::new(), grants: None, taken: Vec::new() }
+        Publisher {
+            cluster,
+            settings,
+            request,
+            tenant_parents: Vec::new(),
+            grants: None,
+            taken: Vec::new(),
+            holders: BTreeMap::new(),
+        }
     }
 
     pub(crate) fn publish(&self, kind: Kind, object: &Object) -> Publication {

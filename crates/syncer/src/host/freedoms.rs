@@ -1,0 +1,153 @@
+//! Decides the condition `Freedoms`, for which the access of other people waits
+//! (docs/adr/virtual-clusters.md#the-owners-host).
+
+use allotment_api::hosts::{Freedom, HostConfig, HostConfigSpec, OwnerSettings};
+use allotment_api::nodes::NodePool;
+use allotment_api::reasons::{HostCondition, HostReason, NodeCondition};
+use allotment_machinery::sync::IgnorePoison as _;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::ResourceExt as _;
+
+use super::Hosts;
+
+/// The desired condition. It is true unless the reason is `Withdrawing`.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Freedoms {
+    pub(super) reason: HostReason,
+    pub(super) message: String,
+}
+
+impl Hosts {
+    /// Returns the condition of a host, if it needs one.
+    pub(super) fn freedoms(&self, config: &HostConfig) -> Option<Freedoms> {
+        decide(config, || self.find_outdated_objects(config).or_else(|| self.find_outdated_nodes(config)))
+    }
+
+    fn find_outdated_objects(&self, config: &HostConfig) -> Option<String> {
+        let state = self.state.lock().ignore_poison();
+        let running = state.hosts.get(&config.name_any()).and_then(|host| host.syncer.as_ref());
+        // While the host is not connected, the syncer of an earlier spec keeps running.
+        let current = running.filter(|running| running.inputs.spec.owner == config.spec.owner);
+        let syncer = current.map(|running| running.syncer.clone());
+        drop(state);
+        match syncer {
+            Some(syncer) => syncer.find_outdated(),
+            None => Some("the host is not connected".to_owned()),
+        }
+    }
+
+    fn find_outdated_nodes(&self, config: &HostConfig) -> Option<String> {
+        let cluster = self.cluster_of(config)?;
+        let pool = self.leader.controllers()?.node_pool(&cluster)?;
+        (!has_applied(&pool, &config.spec))
+            .then(|| format!("the nodes of NodePool {} are being updated", pool.name_any()))
+    }
+}
+
+/// Decides the condition. `find_outdated` describes something that may still have a withdrawn freedom.
+fn decide(config: &HostConfig, find_outdated: impl FnOnce() -> Option<String>) -> Option<Freedoms> {
+    let mut conditions = config.status.iter().flat_map(|status| &status.conditions);
+    let previous = conditions.find(|condition| condition.type_ == HostCondition::Freedoms.as_str());
+    let settled = config.spec.owner.as_ref().map(describe);
+    // After the removal of `spec.owner`, the condition stays until that has taken effect.
+    if settled.is_none() && previous.is_none() {
+        return None;
+    }
+    let is_confirmed = previous.zip(settled.as_ref()).is_some_and(|(it, settled)| confirms(it, settled, config));
+    if config.spec.serves_only_owner() || is_confirmed {
+        return settled;
+    }
+    let Some(outdated) = find_outdated() else { return settled };
+    let message = format!("other people get no new access until the withdrawal has taken effect: {outdated}");
+    Some(Freedoms { reason: HostReason::Withdrawing, message })
+}
+
+fn describe(owner: &OwnerSettings) -> Freedoms {
+    if !owner.serves_tenants {
+        let message = "the host serves only the machine's owner, and its clusters have every freedom".to_owned();
+        return Freedoms { reason: HostReason::OwnerOnly, message };
+    }
+    let kept: Vec<&str> = Freedom::ALL.iter().filter(|it| owner.allows(**it)).map(|it| it.as_str()).collect();
+    let kept = if kept.is_empty() { "none of the owner's freedoms".to_owned() } else { kept.join(", ") };
+    Freedoms { reason: HostReason::ServesTenants, message: format!("the host serves tenants, with {kept}") }
+}
+
+/// Returns whether the stored condition already reports these freedoms, so that a restart or a change of another field
+/// needs no new pass. With two changes of the spec since then, the first may have widened them.
+fn confirms(previous: &Condition, settled: &Freedoms, config: &HostConfig) -> bool {
+    let is_recent = previous.observed_generation.map(|observed| observed + 1) >= config.metadata.generation;
+    is_recent && previous.reason == settled.reason.as_str() && previous.message == settled.message
+}
+
+/// Returns whether the local nodes of a pool have no freedom that the host has withdrawn.
+fn has_applied(pool: &NodePool, host: &HostConfigSpec) -> bool {
+    let Some(local) = &pool.spec.template.source.local else { return true };
+    let Some(status) = &pool.status else { return false };
+    let is_detaching =
+        status.conditions.iter().any(|it| it.type_ == NodeCondition::MountsAttached.as_str() && it.status != "True");
+    let has_mounts = !local.mounts.is_empty() || is_detaching;
+    status.observed_generation == pool.metadata.generation
+        && (host.allows(Freedom::Machine) || !local.reach_machine)
+        && (host.allows(Freedom::NodePorts) || !local.publish_node_ports)
+        && (host.allows(Freedom::Mounts) || !has_mounts)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, from_value, json};
+
+    use super::*;
+
+    fn condition(kind: &str, status: &str, reason: &str, message: &str) -> Value {
+        json!({"type": kind, "status": status, "reason": reason, "message": message, "observedGeneration": 5,
+            "lastTransitionTime": "2027-01-01T00:00:00Z"})
+    }
+
+    fn host(owner: &Value, generation: i64, previous: Option<&Freedoms>) -> HostConfig {
+        let conditions =
+            Vec::from_iter(previous.map(|it| condition("Freedoms", "True", it.reason.as_str(), &it.message)));
+        let spec = json!({"providerRef": "virtual", "host": {}, "owner": owner});
+        from_value(json!({"metadata": {"generation": generation}, "spec": spec, "status": {"conditions": conditions}}))
+            .unwrap()
+    }
+
+    #[test]
+    fn condition_waits_only_after_the_freedoms_may_have_changed() {
+        use HostReason::{OwnerOnly, ServesTenants, Withdrawing};
+        let opened = json!({"servesTenants": true});
+        let with_mounts = json!({"servesTenants": true, "keep": ["mounts"]});
+        let reported = describe(&from_value(with_mounts.clone()).unwrap());
+        for (owner, generation, previous, while_outdated, afterwards) in [
+            (&Value::Null, 5, None, None, None),
+            (&json!({}), 5, None, Some(OwnerOnly), Some(OwnerOnly)),
+            (&opened, 5, None, Some(Withdrawing), Some(ServesTenants)),
+            (&opened, 6, Some(&reported), Some(Withdrawing), Some(ServesTenants)),
+            (&with_mounts, 6, Some(&reported), Some(ServesTenants), Some(ServesTenants)),
+            (&with_mounts, 7, Some(&reported), Some(Withdrawing), Some(ServesTenants)),
+            (&Value::Null, 6, Some(&reported), Some(Withdrawing), None),
+        ] {
+            let config = host(owner, generation, previous);
+            let reason = |outdated: Option<String>| decide(&config, || outdated).map(|it| it.reason);
+            assert_eq!(reason(Some("a Pod".to_owned())), while_outdated, "{owner} in generation {generation}");
+            assert_eq!(reason(None), afterwards, "{owner} in generation {generation}");
+        }
+    }
+
+    #[test]
+    fn nodes_must_have_observed_a_spec_without_the_withdrawn_freedoms() {
+        let spec = host(&json!({"servesTenants": true, "keep": ["node-ports"]}), 1, None).spec;
+        for (local, observed, attached, expected) in [
+            (json!({"publishNodePorts": true}), 2, "True", true),
+            (json!({}), 1, "True", false),
+            (json!({}), 2, "False", false),
+            (json!({"reachMachine": true}), 2, "True", false),
+            (json!({"mounts": [{"directory": "/a", "path": "/a"}]}), 2, "True", false),
+        ] {
+            let status =
+                json!({"observedGeneration": observed, "conditions": [condition("MountsAttached", attached, "", "")]});
+            let pool = json!({"metadata": {"generation": 2}, "status": status,
+                "spec": {"controlPlane": "a", "source": {"local": local}}});
+            assert_eq!(has_applied(&from_value(pool).unwrap(), &spec), expected, "{local} {observed} {attached}");
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Tracks whether a syncer has applied its settings to everything that its clusters had when it started.
+//!
+//! A change of the host's spec starts a new syncer. Once its first pass has ended, no host object has an earlier freedom.
+
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+
+use allotment_controllers::framework::ObjectKey;
+use allotment_machinery::sync::IgnorePoison as _;
+use allotment_workloads::Kind;
+
+use super::{Syncer, Work};
+
+/// The keys of one cluster's work that has not succeeded yet. It is `None` once the pass has ended.
+///
+/// The pass starts with a resync. A reconcile enqueues its follow-up work before it ends, so the pass covers that too.
+pub(super) struct FirstPass(Mutex<Option<BTreeSet<String>>>);
+
+impl Default for FirstPass {
+    fn default() -> Self {
+        FirstPass(Mutex::new(Some(BTreeSet::new())))
+    }
+}
+
+impl FirstPass {
+    pub(super) fn add(&self, work: &Work, key: &ObjectKey) {
+        // An Event changes nothing on the host, and a cluster can get them without pause.
+        if matches!(work, Work::Object(source) if source.kind == Kind::Event) {
+            return;
+        }
+        if let Some(pending) = &mut *self.0.lock().ignore_poison() {
+            pending.insert(key.name.clone());
+        }
+    }
+
+    pub(super) fn complete(&self, key: &ObjectKey) {
+        let mut pass = self.0.lock().ignore_poison();
+        let Some(pending) = &mut *pass else { return };
+        if pending.remove(&key.name) && pending.is_empty() {
+            *pass = None;
+        }
+    }
+
+    fn has_ended(&self) -> bool {
+        self.0.lock().ignore_poison().is_none()
+    }
+}
+
+impl Syncer {
+    /// Describes a part of the host that may still have the settings of an earlier syncer.
+    pub(crate) fn find_outdated(&self) -> Option<String> {
+        if !self.is_listed() {
+            return Some("the platform has not listed the host's objects".to_owned());
+        }
+        let states: Vec<_> = self.clusters.lock().ignore_poison().by_tenant.values().cloned().collect();
+        if let Some(state) = states.iter().find(|state| !state.first_pass.has_ended()) {
+            return Some(format!("the objects of Cluster {} are being updated", state.cluster.key));
+        }
+        // After a restart, the syncer gets its clusters one by one.
+        let namespaces = self.cache.list(Kind::Namespace, "", usize::MAX);
+        let is_unknown = |name: &&str| self.state(name).is_none() && !self.has_no_pods(name);
+        let unknown = namespaces.iter().map(|namespace| namespace.name()).find(is_unknown)?;
+        Some(format!("the host's namespace {unknown} has Pods of a cluster that the platform does not serve yet"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pass_ends_with_the_work_that_the_resync_has_caused() {
+        let pass = FirstPass::default();
+        let add = |work: &Work| pass.add(work, &work.key("a"));
+        pass.complete(&Work::Usage.key("a"));
+        assert!(!pass.has_ended(), "work from a timer does not end it");
+        add(&Work::Resync);
+        add(&Work::NetworkPolicies);
+        pass.complete(&Work::Resync.key("a"));
+        assert!(!pass.has_ended());
+        pass.complete(&Work::NetworkPolicies.key("a"));
+        add(&Work::Resync);
+        assert!(pass.has_ended());
+    }
+}
