@@ -16,6 +16,7 @@ mod discovery;
 mod encryption;
 mod envtest;
 mod etcd;
+mod freedoms;
 mod headings;
 mod hosts;
 mod ignored;

@@ -210,6 +210,7 @@ async fn check_hosts(platform: &PlatformClient) -> Vec<Finding> {
         };
         let (status, fix) = match (host.failure(), host.restriction()) {
             _ if host.is_starting() => (Status::Warning, WAIT_FOR_HOSTS.to_owned()),
+            (None, _) if host.withdrawing.is_some() => (Status::Warning, WAIT_FOR_HOSTS.to_owned()),
             (Some(check), _) if check.reason == HostReason::Taken.as_str() => (Status::Failed, TAKE_OVER.to_owned()),
             (Some(_), _) => {
                 (Status::Failed, format!("correct that and repeat `allot create host {name}` with its flags"))

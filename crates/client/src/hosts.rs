@@ -4,6 +4,7 @@ mod add;
 mod drain;
 mod in_cluster;
 pub mod nearby;
+pub mod opening;
 mod platform_address;
 mod survey;
 mod target;

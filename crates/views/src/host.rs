@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use allotment_api::hosts::{HostConfig, HostSource};
+use allotment_api::hosts::{HostConfig, HostSource, OwnerSettings};
 use allotment_api::names::HOST_USAGE;
 use allotment_api::reasons::{HostCondition, HostReason, RequestReason};
 use allotment_api::requests::{Cluster, ClusterRequestSpec};
@@ -15,8 +15,8 @@ use kube::ResourceExt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::format;
 use crate::team::Amounts;
+use crate::{format, host_freedoms};
 
 /// The advice for a platform without hosts.
 pub const ADD_HOST: &str =
@@ -48,6 +48,11 @@ pub struct HostSummary {
     /// The condition `VolumesKept`, if it is true.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kept_volumes: Option<Check>,
+    /// The condition `Freedoms`, if it is false.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub withdrawing: Option<Check>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub owner: Option<OwnerSettings>,
     /// `Cordoned` or `Draining`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub maintenance: Option<&'static str>,
@@ -118,6 +123,8 @@ impl HostSummary {
             unshareable: failed(HostCondition::Shareable),
             degraded: failed(HostCondition::AddOns),
             kept_volumes: Some(Check::new(host, HostCondition::VolumesKept)).filter(|it| it.passed == Some(true)),
+            withdrawing: failed(HostCondition::Freedoms),
+            owner: host.spec.owner.clone(),
             maintenance: host.spec.is_cordoned().then_some(if host.spec.drain.is_some() {
                 "Draining"
             } else {
@@ -148,17 +155,36 @@ impl HostSummary {
         self.failure().is_some() || self.checks.iter().chain([&self.ready]).all(|check| check.passed.is_some())
     }
 
-    /// Returns the failed check of the nodes or the isolation, if it limits the host to administrators.
-    pub fn restriction(&self) -> Option<&Check> {
-        self.unshareable.as_ref().or(self.failed_isolation()).filter(|_| !self.allow_unisolated)
+    pub fn serves_only_owner(&self) -> bool {
+        self.owner.as_ref().is_some_and(|owner| !owner.serves_tenants)
     }
 
-    /// Returns `Ready`, `AdministratorsOnly`, `Cordoned`, `Draining`, `Starting`, `Checking` or the reason why the host fails or cannot schedule Pods.
+    /// Returns the failed check of the nodes or the isolation, if it keeps tenants off a host that is meant for them.
+    pub fn restriction(&self) -> Option<&Check> {
+        if self.allow_unisolated || self.serves_only_owner() {
+            return None;
+        }
+        self.unshareable.as_ref().or(self.failed_isolation())
+    }
+
+    /// Says whom an owner's host serves, as a sentence.
+    pub fn describe_freedoms(&self) -> Option<String> {
+        // `problem` describes a host that still has more freedoms than its spec.
+        if self.withdrawing.is_some() {
+            return None;
+        }
+        Some(format!("Host {} {}.", self.name, host_freedoms::describe(self.owner.as_ref()?)))
+    }
+
+    /// Returns `Ready`, `OwnerOnly`, `AdministratorsOnly`, `Withdrawing`, `Cordoned`, `Draining`, `Starting`, `Checking`
+    /// or the reason why the host fails or cannot schedule Pods.
     pub fn state(&self) -> &str {
         match (self.failure().or(self.unschedulable.as_ref()), self.ready.passed) {
             _ if self.is_starting() => HostReason::Starting.as_str(),
             (Some(failure), _) => &failure.reason,
             (None, _) if self.maintenance.is_some() => self.maintenance.unwrap_or_default(),
+            (None, _) if self.withdrawing.is_some() => HostReason::Withdrawing.as_str(),
+            (None, Some(true)) if self.serves_only_owner() => HostReason::OwnerOnly.as_str(),
             (None, Some(true)) if self.restriction().is_some() => "AdministratorsOnly",
             (None, Some(true)) => "Ready",
             (None, _) => HostReason::Checking.as_str(),
@@ -186,10 +212,14 @@ impl HostSummary {
             let also = if self.restriction().is_some() { "serves only administrators, and " } else { "" };
             return Some(format!("Host {name} {also}cannot schedule Pods ({reason}): {message}"));
         }
+        if let (None, Some(Check { message, .. })) = (self.failure(), &self.withdrawing) {
+            return Some(format!("Host {name} is withdrawing its owner's freedoms, and {message}"));
+        }
         match (self.failure(), self.restriction()) {
             (Some(failure), _) => Some(format!("Host {name} is not ready ({}): {}", failure.reason, failure.message)),
             (None, _) if self.maintenance.is_some() => {
-                Some(format!("Host {name} gets no new clusters until an operator runs `allot host uncordon {name}`."))
+                let actor = if self.serves_only_owner() { "you run" } else { "an operator runs" };
+                Some(format!("Host {name} gets no new clusters until {actor} `allot host uncordon {name}`."))
             }
             (None, _) if self.ready.passed != Some(true) => Some(format!("Host {name} has not finished its checks.")),
             (None, Some(check)) => Some(format!("Host {name} serves only administrators: {}", check.message)),
@@ -284,10 +314,11 @@ impl HostDetails {
     pub fn add_to_text(&self, mut text: String) -> String {
         let host = self.host.iter().map(|host| ("host", format!("{} ({})", host.name, host.state())));
         let problem = self.host.iter().filter_map(HostSummary::problem).map(|problem| ("", problem));
+        let freedoms = self.host.iter().filter_map(HostSummary::describe_freedoms).map(|freedoms| ("", freedoms));
         let quota = self.host_usage.iter().map(|usage| ("quota", usage.describe()));
         let urls = self.urls.iter().map(|url| ("url", url.clone()));
         let inactive = self.inactive.iter().map(|object| ("inactive", format!("{object}; its Events say why")));
-        for (label, line) in host.chain(problem).chain(quota).chain(urls).chain(inactive) {
+        for (label, line) in host.chain(problem).chain(freedoms).chain(quota).chain(urls).chain(inactive) {
             text += &format!("\n  {label:<11}{}", sanitize(&line));
         }
         // The next step of a denial may already be the only advice.

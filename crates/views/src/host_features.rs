@@ -1,12 +1,13 @@
 //! The features of a host, as its operator and its tenants see them.
 
-use allotment_api::hosts::{Feature, HostConfig, INACTIVE, InactiveObject, URLS};
+use allotment_api::hosts::{Feature, Freedom, HostConfig, HostConfigSpec, INACTIVE, InactiveObject, URLS};
 use allotment_api::reasons::HostCondition;
 use allotment_api::requests::{Cluster, Offer};
 use allotment_api::traits::{DOMAIN_PREFIX, FEATURE_PREFIX, HTTP_PORT_PREFIX, VIRTUAL};
+use allotment_core::requests::OPENED_HOST_PORTS;
 use kube::ResourceExt as _;
 
-use crate::format;
+use crate::{format, host_freedoms};
 
 /// The IngressClasses and Gateways that a host has, whether or not it offers them.
 #[derive(Clone, Debug, Default)]
@@ -14,6 +15,8 @@ pub struct Found {
     pub classes: Vec<String>,
     /// Each is `NAMESPACE/NAME`.
     pub gateways: Vec<String>,
+    /// Whether the host's nodes run on the platform's machine, in a network of their own.
+    pub has_local_nodes: bool,
 }
 
 /// Renders each feature of a host, with the flag or the step that changes it.
@@ -22,7 +25,14 @@ pub fn table(host: &HostConfig, found: &Found) -> String {
     let row = |name: &str, is_offered: bool, detail: String| {
         vec![name.to_owned(), if is_offered { "yes" } else { "no" }.to_owned(), detail]
     };
-    let feature = |it: &Feature| row(it.as_str(), it.is_offered(host), detail(*it, host, found));
+    let feature = |it: &Feature| match it {
+        Feature::NodePorts if found.has_local_nodes && !spec.allows(Freedom::NodePorts) => row(
+            it.as_str(),
+            false,
+            "this machine cannot reach them; pass --owner-only, or --keep node-ports".to_owned(),
+        ),
+        _ => row(it.as_str(), it.is_offered(host), detail(*it, host, found)),
+    };
     let list = |name: &str, items: Vec<String>, flag: &str| match items.is_empty() {
         true => row(name, false, format!("pass {flag}")),
         false => row(name, true, items.join(", ")),
@@ -34,7 +44,15 @@ pub fn table(host: &HostConfig, found: &Found) -> String {
     ];
     let teams = spec.ingress.iter().flat_map(|it| &it.team_domains);
     let teams = teams.map(|it| row("team-domain", true, format!("{} for namespace {}", it.domain, it.namespace)));
-    let rows: Vec<Vec<String>> = Feature::ALL.iter().map(feature).chain(others).chain(teams).collect();
+    let freedoms = match &spec.owner {
+        Some(owner) => {
+            let has_any = Freedom::ALL.iter().any(|freedom| owner.allows(*freedom));
+            Some(row("freedoms", has_any, format!("the host {}", host_freedoms::describe(owner))))
+        }
+        None if found.has_local_nodes => Some(row("freedoms", false, "pass --owner-only".to_owned())),
+        None => None,
+    };
+    let rows: Vec<Vec<String>> = Feature::ALL.iter().map(feature).chain(others).chain(teams).chain(freedoms).collect();
     format::table(&["FEATURE", "OFFERED", "DETAIL"], &rows)
 }
 
@@ -44,15 +62,17 @@ fn detail(feature: Feature, host: &HostConfig, found: &Found) -> String {
     let condition = feature.condition().and_then(|check| conditions.find(|it| it.type_ == check.as_str()));
     let message = condition.map_or("the check has not finished", |it| &it.message).to_owned();
     let publishing = |offered: Vec<String>, found: &[String], noun: &str, flag: &str| match (ingress, found) {
+        (Some(_), _) if !offered.is_empty() && host.spec.allows(Freedom::HostNames) => {
+            format!("{noun} {}, at any host name", offered.join(", "))
+        }
         (Some(it), _) if !offered.is_empty() => format!("{noun} {}, at NAME-HASH.{}", offered.join(", "), it.domain),
         (_, []) => format!("found no {noun}; install one, and pass --domain DOMAIN"),
         (None, [only]) => format!("found {noun} {only}; pass --domain DOMAIN"),
         (None, _) => format!("found {noun} {}; pass --domain DOMAIN and {flag}", found.join(", ")),
         (Some(_), _) => format!("found {noun} {}; pass {flag}", found.join(", ")),
     };
-    let quota = |entry: &str, flag: &str| match host.spec.quota.get(entry).filter(|_| feature.is_offered(host)) {
-        Some(amount) => format!("{amount} for each cluster"),
-        None => format!("pass {flag} N"),
+    let quota = |entry: &str, flag: &str| {
+        if feature.is_offered(host) { describe_ports(&host.spec, entry) } else { format!("pass {flag} N") }
     };
     let gateways = ingress.iter().flat_map(|it| &it.gateways).map(|it| format!("{}/{}", it.namespace, it.name));
     match feature {
@@ -68,6 +88,9 @@ fn detail(feature: Feature, host: &HostConfig, found: &Found) -> String {
             }
         }
         Feature::LoadBalancers => quota("services.loadbalancers", "--load-balancers"),
+        Feature::NodePorts if feature.is_offered(host) && host.spec.allows(Freedom::NodePorts) => {
+            format!("{}, on this machine's loopback address", describe_ports(&host.spec, "services.nodeports"))
+        }
         Feature::NodePorts => quota("services.nodeports", "--node-ports"),
         _ => message,
     }
@@ -77,6 +100,17 @@ fn detail(feature: Feature, host: &HostConfig, found: &Found) -> String {
 fn failure(host: &HostConfig, check: HostCondition) -> Option<&str> {
     let condition = host.status.as_ref()?.conditions.iter().find(|it| it.type_ == check.as_str())?;
     (condition.status == "False").then_some(condition.message.as_str())
+}
+
+/// Describes an entry of the quota that is not zero.
+fn describe_ports(spec: &HostConfigSpec, entry: &str) -> String {
+    if let Some(amount) = spec.quota.get(entry) {
+        return format!("{amount} for each cluster");
+    }
+    match OPENED_HOST_PORTS.iter().find(|(name, _)| *name == entry) {
+        Some((_, amount)) if !spec.allows(Freedom::NoQuota) => format!("{amount} for each cluster"),
+        _ => "any number".to_owned(),
+    }
 }
 
 /// Says where the platform listens for the Pods of a host, if an operator has chosen an address.
@@ -94,7 +128,11 @@ pub fn warnings(host: &HostConfig) -> Vec<String> {
     let shown = Feature::ALL.iter().filter_map(|feature| feature.condition()).chain(essential);
     // The row of the feature `routes` has this condition's message.
     let shown = shown.chain([HostCondition::GrpcRoutes]);
-    let shown: Vec<&str> = shown.map(HostCondition::as_str).collect();
+    let mut shown: Vec<&str> = shown.map(HostCondition::as_str).collect();
+    // This condition is about tenants.
+    if host.spec.serves_only_owner() {
+        shown.push(HostCondition::Shareable.as_str());
+    }
     let conditions = host.status.iter().flat_map(|status| &status.conditions);
     conditions.filter(|it| it.status == "False" && !shown.contains(&&*it.type_)).map(|it| it.message.clone()).collect()
 }
@@ -156,7 +194,7 @@ mod tests {
         let conditions = [condition("Routes", "True"), condition("Metrics", "False"), condition("Volumes", "True")];
         let host = json!({"metadata": {}, "spec": spec, "status": {"conditions": conditions}});
         let host: HostConfig = serde_json::from_value(host).unwrap();
-        let found = Found { classes: Vec::new(), gateways: vec!["ingress/main".into()] };
+        let found = Found { gateways: vec!["ingress/main".into()], ..Found::default() };
         let table = table(&host, &found);
         let rows: Vec<String> =
             table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect();

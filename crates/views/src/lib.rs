@@ -13,6 +13,7 @@ pub mod format;
 pub mod headroom;
 pub mod host;
 pub mod host_features;
+pub mod host_freedoms;
 pub mod lifetimes;
 pub mod node;
 pub mod objects;

@@ -281,8 +281,10 @@ pub(crate) struct ShareCluster {
     #[arg(long = "static", conflicts_with_all = ["revoke", "user", "group"])]
     pub(crate) static_token: bool,
     /// Revoke the access now
-    #[arg(long, conflicts_with_all = ["role", "ttl", "write_kubeconfig"])]
+    #[arg(long, conflicts_with_all = ["role", "ttl", "write_kubeconfig", "keep"])]
     pub(crate) revoke: bool,
+    #[command(flatten)]
+    pub(crate) keep: super::freedoms::KeepFlag,
     /// Maximum time to wait
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) timeout: Duration,

@@ -77,6 +77,7 @@ pub(crate) struct HostDrain {
 #[command(after_help = "\
 Examples:
   allot create host local
+  allot create host local --keep mounts,registry
   allot create host lab --host-kubeconfig lab.kubeconfig --domain apps.example.com
   allot create host lab --load-balancers 2 --team-domain shop=shop.example.com
   allot create host lab --host-kubeconfig ~/.kube/config --host-context kind-lab --dry-run
@@ -106,6 +107,11 @@ pub(crate) struct HostAdd {
     /// Serve all users, even if the host does not enforce NetworkPolicies or runs without root
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub(crate) allow_unisolated: Option<bool>,
+    /// Serve only the machine's owner, with every freedom. No other person may have access [default: for a new `local`]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub(crate) owner_only: Option<bool>,
+    #[command(flatten)]
+    pub(crate) keep: super::freedoms::KeepFlag,
     /// Address at which the host's Pods reach the platform [default: its own address towards the nodes]
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) platform_address: Option<String>,

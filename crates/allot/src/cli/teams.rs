@@ -80,6 +80,8 @@ pub(crate) struct CreateTeam {
     /// User who owns the team [default: you]
     #[arg(long, value_name = "USER")]
     pub(crate) owner: Option<String>,
+    #[command(flatten)]
+    pub(crate) keep: super::freedoms::KeepFlag,
     /// Purpose of the team's clusters that name none
     #[arg(long, value_name = "PURPOSE", value_parser = object_name)]
     pub(crate) default_purpose: Option<String>,
@@ -109,6 +111,8 @@ pub(crate) struct Invite {
     /// Time for which the invitation can be used, at most 30d
     #[arg(long, value_name = "DURATION", default_value = "3d", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) ttl: Duration,
+    #[command(flatten)]
+    pub(crate) keep: super::freedoms::KeepFlag,
 }
 
 #[derive(Clone, Debug, Subcommand)]
@@ -124,6 +128,8 @@ pub(crate) enum TeamCommand {
         /// their own, and viewers read
         #[arg(long, default_value = "admin", value_parser = ROLES)]
         role: String,
+        #[command(flatten)]
+        keep: super::freedoms::KeepFlag,
     },
     /// End all access of a user or a group to a team, and list what they have set up for others
     #[command(after_help = "\

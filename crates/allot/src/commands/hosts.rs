@@ -5,7 +5,7 @@ mod nearby_host;
 mod recovery;
 
 use allotment_client::connection::{self, Target};
-use allotment_client::hosts::{self, Added, Addition, HostTarget, MANIFESTS, Settings, Source, Traffic};
+use allotment_client::hosts::{self, Added, Addition, HostTarget, MANIFESTS, Settings, Source, Traffic, opening};
 use allotment_client::local_nodes::registry;
 use allotment_client::locations;
 use allotment_client::scope::Scope;
@@ -69,6 +69,9 @@ pub(crate) async fn add(target: &Target, arguments: HostAdd) -> Outcome {
     {
         note(&format!("warning: {warning}"));
     }
+    if settings.serves_tenants() {
+        announce_opening(&scope, &name, &settings).await;
+    }
     let mut addition = Addition { name: &name, source, settings };
     let added =
         if arguments.find_address { addition.run_with_found_address(&scope).await } else { addition.run(&scope).await };
@@ -96,6 +99,16 @@ pub(crate) async fn add(target: &Target, arguments: HostAdd) -> Outcome {
     Ok(())
 }
 
+/// Prints what a host that has served only its owner exposes with these settings.
+async fn announce_opening(scope: &Scope, name: &str, settings: &Settings) {
+    let exposures = opening::exposures(&scope.platform).await;
+    let Some(mut exposure) = exposures.into_iter().find(|exposure| exposure.host == name) else { return };
+    if let Some(keep) = &settings.keep {
+        exposure.owner.keep.clone_from(keep);
+    }
+    note(&format!("{}\n", exposure.render()));
+}
+
 fn settings(arguments: &HostAdd) -> Settings {
     let it = arguments.clone();
     let TrafficFlags {
@@ -115,7 +128,8 @@ fn settings(arguments: &HostAdd) -> Settings {
     } = it.traffic;
     Settings {
         allow_unisolated: it.allow_unisolated,
-        owner_only: None,
+        owner_only: it.owner_only,
+        keep: it.keep.freedoms(),
         platform_address: it.platform_address,
         listen_address: it.listen_address,
         max_drain_delay: it.max_drain_delay,
@@ -160,6 +174,7 @@ pub(crate) async fn list(target: &Target, arguments: HostList) -> Outcome {
         |is_wide| {
             output::data(&host::table(&hosts, is_wide, Timestamp::now()))?;
             hosts.iter().filter_map(HostSummary::problem).for_each(|problem| note(&problem));
+            hosts.iter().filter_map(HostSummary::describe_freedoms).for_each(|freedoms| note(&freedoms));
             Ok(())
         },
     )

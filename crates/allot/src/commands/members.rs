@@ -8,13 +8,14 @@ use allotment_api::tenancy::TeamQuota;
 use allotment_api::tenancy::login::LoginInfo;
 use allotment_api::tenancy::names::team_of_invited;
 use allotment_client::connection::{self, PlatformClient, Target};
+use allotment_client::hosts::opening::Opening;
 use allotment_client::login::login_command;
 use allotment_client::members::{Invited, Team};
 use allotment_client::sign_in::login_info;
 use allotment_client::{blocks, errors, offers, teams};
 use allotment_core::lifetimes;
 use allotment_machinery::printable::sanitize;
-use allotment_system::exit::Outcome;
+use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::net::is_loopback;
 use allotment_views::team;
 use anyhow::Context as _;
@@ -31,8 +32,18 @@ pub(super) async fn create_team(target: &Target, arguments: CreateTeam) -> Outco
     let quota: TeamQuota = serde_json::from_value(arguments.quota.patch().into()).context("the quota is invalid")?;
     let quota = Some(quota).filter(|quota| *quota != TeamQuota::default());
     let team = Team { platform, name };
+    let keep = arguments.keep.freedoms();
+    // A team that its creator owns has no other person yet.
+    let opening = match &arguments.owner {
+        Some(_) => Some(Opening::announce(platform, keep.as_deref()).await?),
+        None if keep.is_some() => return Err(Failure::new(Code::Usage, "--keep needs --owner")),
+        None => None,
+    };
     let namespace =
         team.create(arguments.owner.as_deref(), quota, arguments.default_purpose, arguments.timeout).await?;
+    if let Some(opening) = opening {
+        opening.finish(platform).await;
+    }
     note(&format!("Created team {name} with the namespace {namespace}."));
     note(&match login_info(platform).await.ok().and_then(|info| info.issuer) {
         Some(_) => format!("\n  allot team add {name} --group GROUP"),
@@ -43,12 +54,14 @@ pub(super) async fn create_team(target: &Target, arguments: CreateTeam) -> Outco
 
 pub(super) async fn invite(target: &Target, arguments: Invite) -> Outcome {
     let platform = &connection::discover_strictly(target).await?.connect().await?;
-    let Invite { user, team, role, ttl } = arguments;
+    let Invite { user, team, role, ttl, keep } = arguments;
     let info = login_info(platform).await?;
     let now = Timestamp::from_second(Timestamp::now().as_second() + 1).context("the clock is wrong")?;
     let expiry = now.checked_add(Duration::from_secs(ttl.as_secs())).context("--ttl is too long")?;
+    let opening = Opening::announce(platform, keep.freedoms().as_deref()).await?;
     let Invited { user, roles, code, warnings } =
         Team { platform, name: &team }.invite(&user, role.as_deref(), expiry).await?;
+    opening.finish(platform).await;
     note(&format!("Invited {user} as {roles}. Send this command privately. It works once, until {expiry}."));
     for warning in warnings {
         note(&format!("warning: {warning}"));
@@ -60,9 +73,12 @@ pub(super) async fn invite(target: &Target, arguments: Invite) -> Outcome {
 pub(super) async fn run(target: &Target, command: TeamCommand) -> Outcome {
     let platform = &connection::discover_strictly(target).await?.connect().await?;
     match command {
-        TeamCommand::Add { member, role } => {
+        TeamCommand::Add { member, role, keep } => {
             let subject = member.subject.subject().context("pass --user or --group")?;
-            add(&Team { platform, name: &member.team }, &subject, &role).await
+            let opening = Opening::announce(platform, keep.freedoms().as_deref()).await?;
+            add(&Team { platform, name: &member.team }, &subject, &role).await?;
+            opening.finish(platform).await;
+            Ok(())
         }
         TeamCommand::Remove { member, removal } => {
             let subject = member.subject.subject().context("pass --user or --group")?;

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use allotment_api::hosts::{GROUP, HostConfig, HostConfigSpec, PACKAGE, ResourcePolicy};
+use allotment_api::hosts::{Freedom, GROUP, HostConfig, HostConfigSpec, PACKAGE, ResourcePolicy};
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterProviderSpec, ObjectRef};
 use allotment_api::traits::{ADMINISTRATORS_ONLY, DOMAIN_PREFIX};
 use allotment_controllers::framework::is_conflict;
 use allotment_controllers::providers::{host_role, untrusted_client};
-use allotment_core::requests::has_trait;
+use allotment_core::requests::{has_local_nodes, has_trait};
 use allotment_machinery::patch::merge;
 use allotment_system::exit::Failure;
 use allotment_views::host::{Check, HostSummary, describe_source};
@@ -23,6 +23,7 @@ use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
+use super::opening::withdrawal_status;
 use super::survey::Survey;
 use super::target::{HostTarget, cluster_uid};
 use super::traffic::Traffic;
@@ -58,6 +59,8 @@ pub struct Settings {
     pub allow_unisolated: Option<bool>,
     /// Whether the host serves only the owner of the platform's machine.
     pub owner_only: Option<bool>,
+    /// The owner's freedoms that remain while the host serves tenants.
+    pub keep: Option<Vec<Freedom>>,
     pub platform_address: Option<String>,
     pub listen_address: Option<String>,
     pub max_drain_delay: Option<String>,
@@ -71,6 +74,33 @@ pub struct Settings {
     pub traffic: Traffic,
     /// The labels that state the location. `None` removes one.
     pub labels: BTreeMap<String, Option<String>>,
+}
+
+impl Settings {
+    /// Returns whether the settings open an owner's host to tenants. `allow_unisolated` asks for all users.
+    pub fn serves_tenants(&self) -> bool {
+        self.owner_only.map_or(self.allow_unisolated == Some(true), |is_owner_only| !is_owner_only)
+    }
+
+    /// Adds the changes of `spec.owner` to a merge patch of the spec.
+    fn add_owner(&self, spec: &mut Value, existing: Option<&HostConfig>) {
+        let current = existing.and_then(|host| host.spec.owner.as_ref());
+        let keeps_some = self.keep.as_ref().is_some_and(|keep| !keep.is_empty());
+        if self.owner_only == Some(true) {
+            spec["owner"]["servesTenants"] = Value::Null;
+            // What the owner kept for earlier colleagues must not pass to later ones unasked.
+            if current.is_some_and(|owner| owner.serves_tenants) {
+                spec["owner"]["keep"] = Value::Null;
+            }
+        } else if current.is_none() && !keeps_some {
+            return;
+        } else if current.is_none() || self.serves_tenants() {
+            spec["owner"]["servesTenants"] = json!(true);
+        }
+        if let Some(keep) = &self.keep {
+            spec["owner"]["keep"] = json!(keep);
+        }
+    }
 }
 
 /// The desired host.
@@ -111,7 +141,9 @@ impl Addition<'_> {
                 wait_for_profile(scope, &host, &summary).await?;
                 found = self.survey(scope, Some(&host)).await.map(|survey| survey.found());
             }
-            let features = host_features::table(&host, &found.unwrap_or_default());
+            let mut found = found.unwrap_or_default();
+            found.has_local_nodes = is_on_this_machine(scope, &host).await;
+            let features = host_features::table(&host, &found);
             let listener = host_features::describe_listener(&host);
             let mut warnings = host_features::warnings(&host);
             warnings.extend(self.settings.traffic.warnings());
@@ -155,6 +187,10 @@ impl Addition<'_> {
         let mut spec = self.spec_patch(&scope.namespace, existing);
         traffic.add_to(&mut spec, existing.map(|host| &host.spec), survey.as_ref()).await?;
         let desired = self.write(api, existing, &spec, None, true).await?;
+        ensure!(
+            spec.get("owner").is_none() || desired.spec.owner.is_some(),
+            "the running platform does not know the owner's freedoms; restart it with this release of allot"
+        );
         if let Some(existing) = existing {
             traffic.confirm(&scope.platform, existing, &desired).await?;
         }
@@ -253,9 +289,7 @@ impl Addition<'_> {
         if let Some(is_allowed) = allow_unisolated {
             spec["allowUnisolated"] = json!(is_allowed.then_some(true));
         }
-        if self.settings.owner_only == Some(true) {
-            spec["owner"] = json!({"servesTenants": null});
-        }
+        self.settings.add_owner(&mut spec, existing);
         if !storage_classes.is_empty() {
             spec["storageClasses"] = json!(storage_classes);
         }
@@ -309,6 +343,9 @@ impl Addition<'_> {
             let summary = HostSummary::new(host);
             let pending = summary.checks.iter().chain([&summary.ready]).find(|check| check.passed.is_none());
             let pending = pending.filter(|_| !summary.is_checked());
+            if pending.is_none() && summary.failure().is_none() {
+                return withdrawal_status(host);
+            }
             pending.map_or(WaitStatus::Done, |Check { name, message, .. }| {
                 let separator = if message.is_empty() { "" } else { ": " };
                 WaitStatus::Pending(format!("waiting for the check {name}{separator}{message}"))
@@ -344,16 +381,24 @@ pub(super) async fn create_provider(client: &Client, name: &str) -> kube::Result
 /// Waits until the scheduler can see the result of the checks, so that the next command can rely on it.
 async fn wait_for_profile(scope: &Scope, config: &HostConfig, host: &HostSummary) -> Result<(), Failure> {
     let domain = config.spec.ingress.as_ref().map(|ingress| format!("{DOMAIN_PREFIX}{}", ingress.domain));
+    let is_restricted = host.restriction().is_some() || host.serves_only_owner();
     let check = |provider: &ClusterProvider| {
         let status = provider.status.clone().unwrap_or_default();
         let profile = status.profiles.iter().find(|profile| status.ready && profile.name == host.name);
         let profile = profile.filter(|profile| domain.as_ref().is_none_or(|domain| has_trait(profile, domain)));
-        match profile.is_some_and(|profile| has_trait(profile, ADMINISTRATORS_ONLY) == host.restriction().is_some()) {
+        match profile.is_some_and(|profile| has_trait(profile, ADMINISTRATORS_ONLY) == is_restricted) {
             true => WaitStatus::Done,
             false => WaitStatus::Pending(format!("waiting for ClusterProvider {} to publish the host", host.provider)),
         }
     };
     until(Api::all(scope.platform.client.clone()), &host.provider, scope.remaining(), check).await.map(drop)
+}
+
+/// Returns whether a host is a Cluster with local nodes.
+async fn is_on_this_machine(scope: &Scope, host: &HostConfig) -> bool {
+    let Some(ObjectRef { name, namespace }) = &host.spec.host.cluster_ref else { return false };
+    let home = scope.with_namespace(namespace.as_deref().unwrap_or(&scope.namespace));
+    home.get::<Cluster>(name).await.ok().flatten().is_some_and(|cluster| has_local_nodes(&cluster))
 }
 
 /// Returns the UID of the cluster that a host's Secret leads to, if that is known.

@@ -32,7 +32,7 @@ impl Survey {
 
     pub(super) fn found(&self) -> Found {
         let gateways = self.gateways.iter().map(|it| format!("{}/{}", it.namespace(), it.name())).collect();
-        Found { classes: self.classes.iter().map(|it| it.name().to_owned()).collect(), gateways }
+        Found { classes: self.classes.iter().map(|it| it.name().to_owned()).collect(), gateways, ..Found::default() }
     }
 
     /// Returns the host's default IngressClass, or its only one.

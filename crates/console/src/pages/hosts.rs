@@ -1,6 +1,7 @@
 //! The hosts of virtual clusters with their checks, and a cluster's URLs.
 
-use allotment_api::hosts::HostConfig;
+use allotment_api::hosts::{Freedom, HostConfig};
+use allotment_client::hosts::opening;
 use allotment_controllers::framework::ObjectKey;
 use allotment_machinery::quantity::Quantity;
 use allotment_views::host::{ADD_HOST, Check, HostSummary};
@@ -9,6 +10,7 @@ use allotment_views::team::Amounts;
 use maud::{Markup, html};
 
 use super::lists;
+use super::reader::CacheReader;
 use super::request_form::checkbox;
 use super::summaries::ClusterRow;
 use super::usage;
@@ -74,6 +76,30 @@ pub(crate) async fn show(cx: &Context, name: &str) -> View {
         name,
         config.spec.is_cordoned(),
     )))
+}
+
+/// Renders what access for another person would expose, for the dialogs that give such access.
+pub(super) async fn opening_notice(cx: &Context) -> Markup {
+    // The users of a shared console sign in at an issuer, so no host serves only its owner.
+    if cx.is_shared {
+        return html! {};
+    }
+    let exposures = opening::exposures(&CacheReader::new(cx)).await;
+    html! {
+        @for exposure in &exposures {
+            @let body = html! {
+                p { (exposure.summary()) }
+                ul.caveats {
+                    @for freedom in Freedom::ALL {
+                        li { strong { (freedom.as_str()) } " (" (exposure.fate(*freedom)) "): " (exposure.describe(*freedom)) }
+                    }
+                }
+                p { "To keep some, first run:" }
+                (ui::command(cx, &["allot", "create", "host", &exposure.host, "--keep", "FREEDOM"]))
+            };
+            (ui::notice(Tone::Warning, "A host serves only you", body))
+        }
+    }
 }
 
 fn actions(cx: &Context, name: &str, is_cordoned: bool) -> Markup {

@@ -32,6 +32,8 @@ struct Dialogs<'a> {
     cx: &'a Context,
     team: String,
     uid: String,
+    /// The warning that a new member opens an owner's host to tenants.
+    opening: Markup,
 }
 
 /// Renders the members. A user who manages them also gets the dialogs and the blocked users.
@@ -49,7 +51,8 @@ pub(super) async fn cards(cx: &Context, project: &ExtendedProject) -> Markup {
         return ui::card("Members", table);
     }
 
-    let dialogs = Dialogs { cx, team: project.name_any(), uid: project.uid().unwrap_or_default() };
+    let opening = super::hosts::opening_notice(cx).await;
+    let dialogs = Dialogs { cx, team: project.name_any(), uid: project.uid().unwrap_or_default(), opening };
     let row = |member: &MemberSummary| {
         let mut row = describe(member);
         // The commands change only users and groups. A manifest changes a ServiceAccount.
@@ -71,6 +74,7 @@ impl Dialogs<'_> {
         let kind = html! { select id="add-kind" name="kind" { (ui::options(&kinds, "User")) } };
         let body = html! {
             p { "Add a user or a group of your identity provider. For a person without an account there, select Invite." }
+            (self.opening)
             div.fields {
                 (ui::field("add-kind", "Kind", "", kind))
                 (name_field("add-name", "The exact name, as allot whoami shows it."))
@@ -85,6 +89,7 @@ impl Dialogs<'_> {
     fn invite(&self) -> Markup {
         let body = html! {
             p { "You get a command with which one person signs in. They need no account." }
+            (self.opening)
             (name_field("invite-name", "A name or an email address. Inviting a member again also sets their role."))
             (role_field("invite-role", DEFAULT_ROLE))
             (ui::command(self.cx, &["allot", "invite", "NAME", "--team", &self.team, "--role", "ROLE"]))

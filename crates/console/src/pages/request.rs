@@ -108,6 +108,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         has_local_nodes: has_trait(LOCAL_NODES),
         can_be_personal: is_logical(&request),
         prefers_personal: is_personal,
+        opening: super::hosts::opening_notice(cx).await,
     };
     let is_dedicated = grant.map(|grant| grant.spec.resolved.dedicated);
     let actions = html! {

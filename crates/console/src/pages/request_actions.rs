@@ -16,6 +16,8 @@ pub(super) struct Sharing {
     pub(super) can_be_personal: bool,
     /// Whether the user's own access is personal, so that their colleagues probably have logins too.
     pub(super) prefers_personal: bool,
+    /// The warning that sharing opens an owner's host to tenants.
+    pub(super) opening: Markup,
 }
 
 pub(super) fn edit(cx: &Context, key: &ObjectKey) -> Markup {
@@ -33,6 +35,7 @@ pub(super) fn share(cx: &Context, key: &ObjectKey, uid: &str, sharing: &Sharing)
     let command = |flag| ui::command(cx, &["allot", "share", "cluster", &key.name, "-n", &key.namespace, flag, "NAME"]);
     let body = html! {
         p { "Your colleague gets separate access, which you can revoke." }
+        (sharing.opening)
         @if sharing.has_local_nodes {
             @let risk = "With any role that can create Pods, your colleague is root on the platform's machine.";
             (ui::notice(Tone::Warning, "This cluster has local nodes", risk))

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use allotment_api::names::access_secret;
 use allotment_api::requests::{ExtendedAccessRequest, ExtendedClusterRequest};
 use allotment_client::connection::{self, Target};
+use allotment_client::hosts::opening::Opening;
 use allotment_client::kubeconfig_file::{self, is_stdout};
 use allotment_client::role_access::{RoleAccess, refers_to};
 use allotment_client::roles::Role;
@@ -68,6 +69,8 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
         ttl: arguments.ttl,
         subject: None,
     };
+    // The platform grants access to a cluster on an owner's host only after the withdrawal, so nothing else waits.
+    Opening::announce(&scope.platform, arguments.keep.freedoms().as_deref()).await?;
     let granted = desired.ensure(&scope).await?;
     let (text, validity) = if arguments.static_token {
         let user = KubeconfigUser::Token(access::text(granted.secret()?, access_secret::TOKEN)?.into());

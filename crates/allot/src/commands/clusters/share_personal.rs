@@ -2,6 +2,7 @@
 
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{AccessSubject, ExtendedAccessRequest, ExtendedClusterRequest, SubjectKind};
+use allotment_client::hosts::opening::Opening;
 use allotment_client::login::Login;
 use allotment_client::members::{find_grantee, is_admin, resolve, resolve_for_grant, roles_of};
 use allotment_client::own_access::{is_logical, personal_name, token_name};
@@ -85,6 +86,7 @@ pub(super) async fn run(
         ttl: arguments.ttl,
         subject: Some(subject),
     };
+    Opening::announce(&scope.platform, arguments.keep.freedoms().as_deref()).await?;
     let granted = desired.ensure(scope).await?;
 
     note(&format!("Shared cluster {cluster} with {subject} ({}).", granted.describe()));

@@ -11,7 +11,7 @@ use allotment_api::reasons::HostCondition;
 use allotment_api::requests::{ClusterRequestSpec, ExtendedClusterRequest, ObjectRef, RequestExtensions};
 use allotment_client::connection::Discovered;
 use allotment_client::creation::{ensure_request, wait_until_ready};
-use allotment_client::hosts::{self, Addition, Source, Traffic};
+use allotment_client::hosts::{self, Addition, Source, Traffic, opening};
 use allotment_client::local_nodes::{Pulls, control_plane_at, unless_start_fails, wait_until_started};
 use allotment_client::scope::Scope;
 use allotment_client::{deletion, errors};
@@ -153,13 +153,17 @@ pub(crate) async fn prepare(scope: &Scope, settings: &mut hosts::Settings) -> Re
     {
         use_ingress_add_on(&mut settings.traffic, existing.as_ref(), port);
     }
-    // A load balancer takes a port of this machine, which the users of other machines must not do by default.
-    let is_private = daemon_of(scope)?.address().is_some_and(|address| address.ip().is_loopback());
-    if is_new && is_private && add_ons.is_enabled(LOAD_BALANCERS) {
-        settings.traffic.load_balancers.get_or_insert(DEFAULT_LOAD_BALANCERS);
+    if is_new && settings.owner_only.is_none() && !settings.serves_tenants() {
+        match opening::owner_only_obstacle(&scope.platform, NAME, &cluster).await {
+            Some(obstacle) => note(&format!("The host serves tenants, without the owner's freedoms: {obstacle}")),
+            None => settings.owner_only = Some(true),
+        }
     }
-    if is_new && is_private && settings.allow_unisolated != Some(true) {
-        settings.owner_only.get_or_insert(true);
+    // A load balancer takes a port of this machine, which the users of other machines must not do by default. An
+    // owner's host needs no quota for that.
+    let is_private = daemon_of(scope)?.address().is_some_and(|address| address.ip().is_loopback());
+    if is_new && is_private && settings.owner_only != Some(true) && add_ons.is_enabled(LOAD_BALANCERS) {
+        settings.traffic.load_balancers.get_or_insert(DEFAULT_LOAD_BALANCERS);
     }
     Ok(Source::Cluster(cluster))
 }

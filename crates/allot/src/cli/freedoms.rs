@@ -1,0 +1,30 @@
+//! The flag `--keep`, of the commands that open an owner's host to tenants.
+
+use allotment_api::hosts::Freedom;
+use clap::Args;
+use clap::builder::PossibleValuesParser;
+
+/// The value that keeps no freedom.
+const NONE: &str = "none";
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct KeepFlag {
+    /// Freedoms that the owner's host keeps for all people once it serves tenants [default: as before, at first none]
+    #[arg(long, value_name = "FREEDOM,...", value_delimiter = ',', value_parser = names())]
+    keep: Vec<String>,
+}
+
+impl KeepFlag {
+    /// Returns `None` without the flag.
+    pub(crate) fn freedoms(&self) -> Option<Vec<Freedom>> {
+        if self.keep.is_empty() {
+            return None;
+        }
+        let is_named = |freedom: &Freedom| self.keep.iter().any(|name| name == freedom.as_str());
+        Some(Freedom::ALL.iter().copied().filter(is_named).collect())
+    }
+}
+
+fn names() -> PossibleValuesParser {
+    PossibleValuesParser::new(Freedom::ALL.iter().map(|freedom| freedom.as_str()).chain([NONE]))
+}

@@ -1,0 +1,159 @@
+//! Lists what opening an owner's host to tenants would expose, and records what the owner keeps.
+//!
+//! The platform opens the host itself once another person has access, so a command that fails withdraws nothing.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use allotment_api::hosts::{Freedom, HostConfig, OwnerSettings};
+use allotment_api::requests::{Cluster, ExtendedClusterRequest, ObjectRef};
+use allotment_controllers::providers::host_name;
+use allotment_core::requests::is_closed_to_others;
+use allotment_views::host::HostSummary;
+use allotment_views::host_features;
+use allotment_views::host_freedoms::{Exposure, InUse};
+use anyhow::ensure;
+use kube::api::{Patch, PatchParams, PostParams};
+use kube::{Api, ResourceExt as _};
+use serde_json::json;
+
+use super::add::new_spec;
+use super::failed;
+use crate::connection::PlatformClient;
+use crate::errors;
+use crate::listing::PAGE_SIZE;
+use crate::reader::Reader;
+use crate::scope::post_params;
+use crate::wait::{WaitStatus, until};
+
+/// The time in which the platform notices that another person has access.
+const OPENING_TIMEOUT: Duration = Duration::from_secs(5);
+const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The hosts that a command is about to open to tenants.
+pub struct Opening {
+    hosts: Vec<String>,
+}
+
+impl Opening {
+    /// Prints what the hosts would expose, and stores the freedoms to keep. Call it before another person gets access.
+    pub async fn announce(platform: &PlatformClient, keep: Option<&[Freedom]>) -> anyhow::Result<Self> {
+        let mut hosts = owners_hosts(platform).await;
+        ensure!(
+            keep.is_none() || !hosts.is_empty(),
+            "--keep needs an owner's host, and `allot get hosts` shows you none; remove the flag"
+        );
+        let api = Api::<HostConfig>::all(platform.client.clone());
+        let params = PatchParams { field_manager: post_params().field_manager, ..PatchParams::default() };
+        let mut announced = Vec::new();
+        for host in &mut hosts {
+            let name = host.name_any();
+            if let Some(keep) = keep {
+                let patch = json!({"metadata": {"uid": host.uid()}, "spec": {"owner": {"keep": keep}}});
+                *host = api.patch(&name, &params, &Patch::Merge(patch)).await.map_err(|error| failed(&name, &error))?;
+            }
+            if host.spec.serves_only_owner() || keep.is_some() {
+                platform.note(&format!("{}\n", exposure(platform, host).await.render()));
+                announced.push(name);
+            }
+        }
+        Ok(Opening { hosts: announced })
+    }
+
+    /// Waits until the withdrawal has taken effect. The platform holds the access back until then, so a delay only
+    /// causes a warning.
+    pub async fn finish(self, platform: &PlatformClient) {
+        let api = Api::<HostConfig>::all(platform.client.clone());
+        for name in &self.hosts {
+            let is_open = |host: &HostConfig| {
+                if host.spec.serves_only_owner() {
+                    return WaitStatus::Pending(format!("waiting for host {name} to open"));
+                }
+                WaitStatus::Done
+            };
+            // The access can also have been for the owner.
+            if until(api.clone(), name, OPENING_TIMEOUT, is_open).await.is_err() {
+                platform.note(&format!("Host {name} still serves only the machine's owner."));
+                continue;
+            }
+            match until(api.clone(), name, WITHDRAWAL_TIMEOUT, withdrawal_status).await {
+                Ok(host) => HostSummary::new(&host).describe_freedoms().iter().for_each(|line| platform.note(line)),
+                Err(failure) => platform.note(&format!(
+                    "warning: the clusters on host {name} stay closed to other people for now: {}",
+                    errors::describe(&failure.error)
+                )),
+            }
+        }
+    }
+}
+
+/// Returns whether a host's clusters have lost the freedoms that its spec withdraws.
+pub(super) fn withdrawal_status(host: &HostConfig) -> WaitStatus {
+    if host.spec.serves_only_owner() || !is_closed_to_others(host) {
+        return WaitStatus::Done;
+    }
+    let cause = HostSummary::new(host).withdrawing.map(|check| format!("; {}", check.message)).unwrap_or_default();
+    WaitStatus::Pending(format!("waiting for host {} to withdraw its owner's freedoms{cause}", host.name_any()))
+}
+
+/// Returns what access for another person would expose. It is empty unless a host serves only its owner.
+pub async fn exposures(reader: &impl Reader) -> Vec<Exposure> {
+    let mut exposures = Vec::new();
+    for host in owners_hosts(reader).await {
+        if host.spec.serves_only_owner() {
+            exposures.push(exposure(reader, &host).await);
+        }
+    }
+    exposures
+}
+
+/// Lists the hosts with `spec.owner`. The platform opens them even if the user cannot list them.
+async fn owners_hosts(reader: &impl Reader) -> Vec<HostConfig> {
+    let mut hosts = reader.list::<HostConfig>(None, PAGE_SIZE).await.unwrap_or_default();
+    hosts.retain(|host| host.spec.owner.is_some());
+    hosts
+}
+
+async fn exposure(reader: &impl Reader, host: &HostConfig) -> Exposure {
+    let name = host.name_any();
+    let mut in_use = InUse::default();
+    // Without these lists, the user still learns which freedoms are at stake.
+    let mut clusters = reader.list::<Cluster>(None, PAGE_SIZE).await.unwrap_or_default();
+    clusters.retain(|cluster| cluster.spec.cluster_provider_ref.profile == name);
+    let domain = host.spec.ingress.as_ref().map_or("", |ingress| &ingress.domain);
+    for url in clusters.iter().flat_map(host_features::urls) {
+        add_url(&mut in_use, &url, domain);
+    }
+    for request in reader.list::<ExtendedClusterRequest>(None, PAGE_SIZE).await.unwrap_or_default() {
+        let mut tenants = clusters.iter().flat_map(|cluster| &cluster.spec.tenants);
+        if tenants.any(|tenant| request.metadata.uid.as_ref() == Some(&tenant.request_uid)) {
+            in_use.directories.extend(request.spec.extensions.mounts.into_iter().map(|mount| mount.directory));
+        }
+    }
+    Exposure { host: name, owner: host.spec.owner.clone().unwrap_or_default(), in_use }
+}
+
+/// Records a cluster's URL under the freedom that it needs, if any.
+fn add_url(in_use: &mut InUse, url: &str, domain: &str) {
+    let Some((_, authority)) = url.split_once("://") else { return };
+    let name = authority.split(':').next().unwrap_or_default();
+    if name.parse::<IpAddr>().is_ok() {
+        in_use.node_ports.insert(authority.to_owned());
+    } else if !host_name::is_generated(name, domain) {
+        in_use.host_names.insert(name.to_owned());
+    }
+}
+
+/// Asks the platform whether a new host can serve only its owner. Returns the reason if it cannot.
+pub async fn owner_only_obstacle(platform: &PlatformClient, name: &str, cluster: &ObjectRef) -> Option<String> {
+    let mut spec = new_spec();
+    spec.host.cluster_ref = Some(cluster.clone());
+    spec.owner = Some(OwnerSettings::default());
+    let params = PostParams { dry_run: true, ..post_params() };
+    match Api::all(platform.client.clone()).create(&params, &HostConfig::new(name, spec)).await {
+        Ok(host) if host.spec.owner.is_none() => Some("the running platform is of an earlier release".to_owned()),
+        Err(kube::Error::Api(status)) if status.code == 403 => Some(status.message),
+        // The real write reports any other failure.
+        Ok(_) | Err(_) => None,
+    }
+}
