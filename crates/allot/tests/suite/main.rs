@@ -68,6 +68,7 @@ mod openmcp_landscape;
 mod openmcp_teams;
 mod openmcp_tokens;
 mod operators;
+mod owners_host;
 mod payloads;
 mod permissions;
 mod placement;

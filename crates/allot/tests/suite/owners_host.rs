@@ -1,0 +1,173 @@
+//! An owner's host with a simulated node: its freedoms, and how access for another person ends them.
+
+use allotment_api::hosts::{GROUP, HostConfig};
+use allotment_api::requests::{AccessPolicy, ExtendedAccessRequest, ExtendedClusterRequest};
+use allotment_testkit::simulated_node::SimulatedNode;
+use k8s_openapi::api::core::v1::{Event, Node, Pod, ResourceQuota};
+use k8s_openapi::api::networking::v1::Ingress;
+use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
+use kube::{Api, Client};
+use serde_json::{Value, json};
+
+use crate::harness::{client, client_from, code, create, eventually, impersonate, retry_forbidden, wait_for};
+use crate::teams::Fixture;
+
+/// A platform whose host `lab` serves only its owner.
+struct Laptop {
+    platform: Fixture,
+    admin: Client,
+    host: Client,
+    hosts: Api<HostConfig>,
+    _node: SimulatedNode,
+}
+
+impl Laptop {
+    async fn new() -> Self {
+        let platform = Fixture::new().await;
+        let admin = client(&platform.env.kubeconfig()).await;
+        platform.operate("create cluster lab --static --write-kubeconfig lab", "Created");
+        let host = client(&platform.env.path().join("lab")).await;
+        let node = SimulatedNode::start(host.clone()).await;
+        let request = Api::<ExtendedClusterRequest>::default_namespaced(admin.clone()).get("lab").await;
+        let cluster = request.expect("a request").status.and_then(|it| it.base.cluster_ref).expect("a Cluster");
+        let [port] = allotment_testkit::ports::unused().expect("a port");
+        // An EndpointSlice cannot have a loopback address. Nothing connects to this one.
+        let line = format!(
+            "create host lab --cluster {}/{} --platform-address 192.0.2.1:{port} --domain localhost --ingress-class \
+             public --ingress-namespace ingress --owner-only",
+            cluster.namespace.expect("a namespace"),
+            cluster.name
+        );
+        platform.operate(&line, "the host serves only the machine's owner, with every freedom");
+        Laptop { platform, hosts: Api::all(admin.clone()), admin, host, _node: node }
+    }
+
+    async fn create_cluster(&self, name: &str) -> Client {
+        let line = format!("create cluster {name} --pods --static --write-kubeconfig -");
+        client_from(&self.platform.operate(&line, "Created")).await
+    }
+
+    /// Returns the host names of the Ingresses on the host.
+    async fn published(&self) -> Vec<Value> {
+        let all = Api::<Ingress>::all(self.host.clone()).list(&ListParams::default()).await.expect("a list");
+        all.iter().map(|ingress| json!(ingress.spec)["rules"][0]["host"].clone()).collect()
+    }
+
+    /// Returns the limits of the only cluster that has a namespace on the host, once it has one.
+    async fn quota(&self) -> Value {
+        eventually(async || {
+            let all = Api::<ResourceQuota>::all(self.host.clone()).list(&ListParams::default()).await?;
+            let mut quotas = all.iter().map(|quota| json!(quota));
+            let own = quotas.find(|it| it["metadata"]["namespace"].as_str().is_some_and(|it| !it.contains("probe")));
+            own.map(|quota| quota["spec"]["hard"].clone()).ok_or_else(|| anyhow::anyhow!("the host has no quota"))
+        })
+        .await
+    }
+
+    async fn wait_for_freedoms(&self, reason: &str) {
+        let has_reason = |host: &HostConfig| {
+            let mut conditions = host.status.iter().flat_map(|status| &status.conditions);
+            conditions.any(|it| it.reason == reason && it.observed_generation == host.metadata.generation)
+        };
+        wait_for(&self.hosts, "lab", has_reason).await;
+    }
+}
+
+async fn create_ingress(cluster: &Client, host: &str) {
+    let backend = json!({"service": {"name": "web", "port": {"number": 80}}});
+    let rule = json!({"host": host, "http": {"paths": [{"path": "/", "pathType": "Prefix", "backend": backend}]}});
+    let ingresses = Api::<Ingress>::default_namespaced(cluster.clone());
+    create(&ingresses, json!({"metadata": {"name": "web"}, "spec": {"rules": [rule]}})).await;
+}
+
+async fn wait_for_event(client: &Client, text: &str) {
+    eventually(async || {
+        let events = Api::<Event>::all(client.clone()).list(&ListParams::default()).await?;
+        let messages: Vec<String> = events.into_iter().filter_map(|event| event.message).collect();
+        anyhow::ensure!(messages.iter().any(|message| message.contains(text)), "{messages:?}");
+        anyhow::Ok(())
+    })
+    .await;
+}
+
+/// Returns the message with which a cluster rejects a Pod.
+async fn reject_pod(cluster: &Client, spec: Value) -> String {
+    let pod: Pod = serde_json::from_value(json!({"metadata": {"name": "app"}, "spec": spec})).expect("a Pod");
+    let created = Api::default_namespaced(cluster.clone()).create(&PostParams::default(), &pod).await;
+    created.expect_err("the Pod is rejected").to_string()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn owner_works_as_in_kind_until_a_colleague_gets_access() {
+    let laptop = Laptop::new().await;
+    let platform = &laptop.platform;
+    let dev = laptop.create_cluster("dev").await;
+    create_ingress(&dev, "chart-example.local").await;
+    platform.operate_until("get clusters", 0, "http://chart-example.local").await;
+    assert_eq!(laptop.quota().await.get("services"), None);
+    let blog = laptop.create_cluster("blog").await;
+    create_ingress(&blog, "chart-example.local").await;
+    wait_for_event(&blog, "because cluster default/dev holds it").await;
+
+    let container = json!({"name": "main", "image": "app", "ports": [{"containerPort": 80, "hostPort": 80}]});
+    let pod = reject_pod(&dev, json!({"hostNetwork": true, "containers": [container]})).await;
+    let nodes = Api::<Node>::all(dev.clone());
+    wait_for(&nodes, "simulated", |_| true).await;
+    let label = Patch::Merge(json!({"metadata": {"labels": {"a": "b"}}}));
+    let node = nodes.patch("simulated", &PatchParams::default(), &label).await.expect_err("a rejection").to_string();
+    for message in [pod, node] {
+        assert!(
+            message.contains("--nodes 1") && !message.contains("tenant") && !message.contains("operator"),
+            "{message}"
+        );
+    }
+
+    // A token for the owner's own pipeline is no other person.
+    let access = Api::<ExtendedAccessRequest>::default_namespaced(laptop.admin.clone());
+    create(&access, json!({"metadata": {"name": "dev-ci"}, "spec": {"requestRef": {"name": "dev"}}})).await;
+    wait_for(&access, "dev-ci", |it| it.status.as_ref().is_some_and(|status| status.reason == "Success")).await;
+    platform.operate("get hosts", "OwnerOnly");
+    platform.operate("explain cluster dev", "serves only the machine's owner");
+
+    platform.operate("share cluster dev --with bob --keep registry", "any host name: chart-example.local");
+    // The command has waited for the access, and the access for the withdrawal.
+    assert_eq!(laptop.published().await, Vec::<Value>::new());
+    assert_eq!(laptop.quota().await["services"], "50");
+    wait_for_event(&dev, "because the host serves tenants").await;
+    wait_for_event(&laptop.admin, "because AccessRequest default/dev.bob gives another person access").await;
+    platform.operate("get hosts", "serves tenants, with the owner's freedoms registry");
+
+    platform.operate_until("create host lab --owner-only --yes", 1, "AccessRequest default/dev.bob").await;
+    platform.operate("share cluster dev --with bob --revoke", "Revoked");
+    platform.operate_until("create host lab --owner-only --yes", 0, "with every freedom").await;
+    platform.operate_until("get clusters", 0, "http://chart-example.local").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn manifests_open_the_host_and_only_the_owner_widens_it() {
+    let laptop = Laptop::new().await;
+    let policies = Api::<AccessPolicy>::default_namespaced(laptop.admin.clone());
+    create(&policies, json!({"metadata": {"name": "ops"}, "spec": {"from": [{"namespace": "ops"}]}})).await;
+    laptop.wait_for_freedoms("ServesTenants").await;
+    wait_for_event(&laptop.admin, "because AccessPolicy default/ops").await;
+    policies.delete("ops", &DeleteParams::default()).await.expect("the policy exists");
+
+    let rules = json!([{"apiGroups": [GROUP], "resources": ["providerconfigs"], "verbs": ["get", "patch"]}]);
+    let metadata = json!({"name": "hosts"});
+    create(&Api::<ClusterRole>::all(laptop.admin.clone()), json!({"metadata": metadata, "rules": rules})).await;
+    let binding = json!({"metadata": metadata, "subjects": [{"kind": "User", "name": "carol"}],
+        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "hosts"}});
+    create(&Api::<ClusterRoleBinding>::all(laptop.admin.clone()), binding).await;
+    let kubeconfig = std::fs::read_to_string(laptop.platform.env.kubeconfig()).expect("a kubeconfig");
+    let as_carol = Api::<HostConfig>::all(impersonate(&kubeconfig, "carol").await);
+    retry_forbidden(|| as_carol.get("lab")).await;
+    let write = async |api: &Api<HostConfig>, spec: Value| {
+        code(api.patch("lab", &PatchParams::default(), &Patch::Merge(json!({"spec": spec}))).await)
+    };
+    assert_eq!(write(&as_carol, json!({"owner": {"keep": ["machine"]}})).await, 403);
+    assert_eq!(write(&as_carol, json!({"owner": {"servesTenants": false}})).await, 403);
+    assert_eq!(write(&laptop.hosts, json!({"owner": {"keep": ["machine"]}})).await, 200);
+    assert_eq!(write(&as_carol, json!({"owner": {"keep": null}})).await, 200);
+    assert_eq!(write(&laptop.hosts, json!({"host": {"clusterRef": null, "inCluster": true}})).await, 422);
+}
