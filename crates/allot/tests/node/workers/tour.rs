@@ -78,7 +78,7 @@ fn ordinary_user_runs_an_application_and_keeps_its_data() {
     assert_eq!(laptop.run("kubectl exec db-0 -- redis-server --version | cut -c 1-5"), "Redis");
     assert!(laptop.run("kubectl logs db-0").contains("Ready to accept connections"));
     laptop.wait_for("allot get clusters", url);
-    laptop.wait_for("allot get hosts", "AdministratorsOnly   passed      passed      passed");
+    laptop.wait_for("allot get hosts", "OwnerOnly   passed      passed      passed");
     // These rules exceed what an ordinary user can send to the kernel at once.
     let ports: Vec<_> = (2000..2250).map(|port| json!({"port": port})).collect();
     let policy = json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "large"},
@@ -160,8 +160,8 @@ fn ordinary_user_runs_an_application_and_keeps_its_data() {
 
     // A team's member cannot read the host, and also needs a URL without a name.
     let as_member = laptop.run(
-        r#"allot create host local --allow-unisolated; allot create team blue
-        login=$(allot invite member --team blue | grep -o 'allot login.*')
+        r#"allot create team blue
+        login=$(allot invite member --team blue | grep -o 'allot login.*'); allot create host local --allow-unisolated
         export HOME=$HOME/member; mkdir $HOME; eval "$login"; allot create cluster blog --pods; rm -r $HOME"#,
     );
     assert!(as_member.contains("If a client cannot resolve that name, use http://127."), "{as_member}");
