@@ -2,7 +2,7 @@
 //!
 //! The platform opens the host itself once another person has access, so a command that fails withdraws nothing.
 
-use std::net::IpAddr;
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use allotment_api::hosts::{Freedom, HostConfig, OwnerSettings};
@@ -137,10 +137,12 @@ async fn exposure(reader: &impl Reader, host: &HostConfig) -> Exposure {
 fn add_url(in_use: &mut InUse, url: &str, domain: &str) {
     let Some((_, authority)) = url.split_once("://") else { return };
     let name = authority.split(':').next().unwrap_or_default();
-    if name.parse::<IpAddr>().is_ok() {
-        in_use.node_ports.insert(authority.to_owned());
-    } else if !host_name::is_generated(name, domain) {
-        in_use.host_names.insert(name.to_owned());
+    match name.parse::<Ipv4Addr>() {
+        Ok(address) if address == Ipv4Addr::LOCALHOST => _ = in_use.node_ports.insert(authority.to_owned()),
+        // A load balancer has an address of its own, which tenants get too.
+        Ok(_) => {}
+        Err(_) if host_name::is_generated(name, domain) => {}
+        Err(_) => _ = in_use.host_names.insert(name.to_owned()),
     }
 }
 

@@ -86,8 +86,9 @@ fn has_applied(pool: &NodePool, host: &HostConfigSpec) -> bool {
     let is_detaching =
         status.conditions.iter().any(|it| it.type_ == NodeCondition::MountsAttached.as_str() && it.status != "True");
     let has_mounts = !local.mounts.is_empty() || is_detaching;
+    let lacks_firewall = host.owner.is_some() && local.machine_firewall.is_none();
     status.observed_generation == pool.metadata.generation
-        && (host.allows(Freedom::Machine) || !local.reach_machine)
+        && (host.allows(Freedom::Machine) || !(local.reach_machine || lacks_firewall))
         && (host.allows(Freedom::NodePorts) || !local.publish_node_ports)
         && (host.allows(Freedom::Mounts) || !has_mounts)
 }
@@ -137,11 +138,12 @@ mod tests {
     fn nodes_must_have_observed_a_spec_without_the_withdrawn_freedoms() {
         let spec = host(&json!({"servesTenants": true, "keep": ["node-ports"]}), 1, None).spec;
         for (local, observed, attached, expected) in [
-            (json!({"publishNodePorts": true}), 2, "True", true),
-            (json!({}), 1, "True", false),
-            (json!({}), 2, "False", false),
-            (json!({"reachMachine": true}), 2, "True", false),
-            (json!({"mounts": [{"directory": "/a", "path": "/a"}]}), 2, "True", false),
+            (json!({"machineFirewall": {}, "publishNodePorts": true}), 2, "True", true),
+            (json!({"machineFirewall": {}}), 1, "True", false),
+            (json!({"machineFirewall": {}}), 2, "False", false),
+            (json!({}), 2, "True", false),
+            (json!({"machineFirewall": {}, "reachMachine": true}), 2, "True", false),
+            (json!({"machineFirewall": {}, "mounts": [{"directory": "/a", "path": "/a"}]}), 2, "True", false),
         ] {
             let status =
                 json!({"observedGeneration": observed, "conditions": [condition("MountsAttached", attached, "", "")]});

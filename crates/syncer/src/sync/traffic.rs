@@ -293,6 +293,9 @@ impl Scope<'_> {
             all.extend(self.map_copies(kind, of_accepted_route).await);
         }
         all.extend(self.map_copies(Kind::Service, |copy| Some(urls::of_service(copy))).await);
+        if self.settings.allows(Freedom::NodePorts) {
+            all.extend(self.map_copies(Kind::Service, |copy| Some(urls::of_node_ports(copy))).await);
+        }
         let distinct: BTreeSet<String> = all.into_iter().flatten().collect();
         let mut urls: Vec<String> = distinct.into_iter().collect();
         // Lists show only the first.

@@ -5,7 +5,7 @@ use allotment_fields::Fields as _;
 use allotment_workloads::{Kind, Object};
 
 use super::host_names;
-use crate::views::{Ingress, Route};
+use crate::views::{Ingress, Route, Service};
 
 pub(crate) fn of_ingress(copy: &Object, settings: Option<&IngressSettings>) -> Vec<String> {
     let certified: Vec<&str> = Ingress(copy).tls().flat_map(|tls| tls.hosts()).collect();
@@ -31,6 +31,15 @@ fn url(name: &str, is_secure: bool, settings: Option<&IngressSettings>) -> Strin
         Some(port) => format!("{scheme}://{name}:{port}"),
         None => format!("{scheme}://{name}"),
     }
+}
+
+/// Returns the addresses at which an owner's host serves the TCP ports of a NodePort Service.
+pub(crate) fn of_node_ports(copy: &Object) -> Vec<String> {
+    if !Service(copy).is_node_port() {
+        return Vec::new();
+    }
+    let ports = copy.list("spec.ports").iter().filter(|port| port.text("protocol") == "TCP");
+    ports.filter_map(|port| port.int("nodePort")).map(|port| format!("tcp://127.0.0.1:{port}")).collect()
 }
 
 pub(crate) fn of_service(copy: &Object) -> Vec<String> {
