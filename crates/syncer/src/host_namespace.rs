@@ -67,7 +67,7 @@ impl HostNamespace<'_> {
         match object {
             Some(object) if !self.cluster.owns(&object) => {
                 let message = format!(
-                    "{} {name} on the host lacks this platform's labels; ask the host's operator to delete it",
+                    "{} {name} on the host lacks this platform's labels, so it must be deleted there",
                     kind.name()
                 );
                 Err(Error::Api(Box::new(Status::failure(&message, "Forbidden").with_code(403))))

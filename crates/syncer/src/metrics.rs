@@ -27,10 +27,9 @@ use crate::translate::metrics::HostSamples;
 
 /// The time for which a result is reused. metrics-server measures every 15 seconds at best.
 const FETCH_INTERVAL: Duration = Duration::from_secs(10);
-const NOT_OFFERED: &str = "the cluster's host does not offer them; ask an operator to install metrics-server on the \
-                           host, whose nodes need cgroups, and to run `allot create host` again";
-const FAILED: &str =
-    "the cluster's host failed to report them; retry later, or ask an operator to check the host's metrics-server";
+const NOT_OFFERED: &str = "the cluster's host does not offer them; it needs metrics-server and nodes with cgroups, \
+                           and then another run of `allot create host`";
+const FAILED: &str = "the metrics-server of the cluster's host failed to report them; retry later";
 
 /// A fetch, whose result is `None` after a failure.
 type Fetch = BoxFuture<'static, Option<Arc<HostSamples>>>;

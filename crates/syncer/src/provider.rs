@@ -305,9 +305,10 @@ impl Provider for VirtualProvider {
             return Ok(Removal::Waiting { reason: ClusterConditionReason::Taken, message: problem.message });
         }
         let message = format!(
-            "host {} is unavailable, so the cluster's Pods and volumes cannot be deleted yet; an operator can check \
-             `allot get hosts`, or set the annotation {FORCE_DELETE}=true to leave them until the host is back",
-            context.profile
+            "host {} is unavailable, so the cluster's Pods and volumes cannot be deleted yet; {}, or set the \
+             annotation {FORCE_DELETE}=true to leave them until the host is back",
+            context.profile,
+            self.hosts.audience(&context.profile).can("check `allot get hosts`")
         );
         Ok(Removal::Waiting { reason: ClusterConditionReason::Unreachable, message })
     }

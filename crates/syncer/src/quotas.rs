@@ -38,13 +38,12 @@ use kube::ResourceExt as _;
 use crate::budget::{Budget, Excess};
 use crate::replica::VirtualClusters;
 use crate::replica::ledger::{Account, Balance};
-use crate::settings::{FREE_DNS_PODS, Settings};
+use crate::settings::{Audience, FREE_DNS_PODS, Settings};
 use crate::usage::{Amounts, Usage};
 use crate::views::Metadata;
 
-const ADVICE: &str = "see `allot top teams`, and delete some or ask an operator to run `allot quota`";
-const RELEASED_HINT: &str = ". The volumes of a cluster that was deleted without --now count until its idle grace ends, or an operator deletes \
-     its Cluster";
+const RELEASED_HINT: &str = ". The volumes of a cluster that was deleted without --now count until its idle grace ends, \
+     or its Cluster is deleted";
 
 /// The quotas that apply to one cluster.
 struct Limits {
@@ -161,11 +160,14 @@ impl VirtualClusters {
 
     /// Tells the user of a cluster how to make room.
     pub(crate) fn advise(&self, tenant: &Tenant, kind: Kind) -> String {
+        let limits = self.limits(tenant);
+        let audience = Audience::of(limits.as_ref().and_then(|limits| limits.own.host.owner.as_ref()));
+        let advice = format!("see `allot top teams`, and delete some or {}", audience.ask("run `allot quota`"));
         let is_storage = kind == Kind::PersistentVolumeClaim;
-        if is_storage && self.limits(tenant).is_some_and(|limits| self.has_released(&limits.namespace)) {
-            return format!("{ADVICE}{RELEASED_HINT}");
+        if is_storage && limits.is_some_and(|limits| self.has_released(&limits.namespace)) {
+            return format!("{advice}{RELEASED_HINT}");
         }
-        ADVICE.to_owned()
+        advice
     }
 
     /// Returns whether the quotas are known. Until the caches are full, every cluster seems to have none.

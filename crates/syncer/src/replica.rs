@@ -45,7 +45,7 @@ use crate::translate::traffic;
 
 /// The message that a tenant gets for any failure of its host. The ProviderConfig's conditions have the cause.
 pub(crate) const HOST_UNAVAILABLE: &str =
-    "the cluster's host is unavailable; retry later, or ask an operator to check `allot get hosts`";
+    "the cluster's host is unavailable; retry later, or see `allot explain cluster NAME`";
 
 /// The platform's knowledge of its logical clusters.
 pub trait Directory: Send + Sync + 'static {

@@ -37,6 +37,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::connections::{Connection, Problem};
 use crate::names::VirtualCluster;
+use crate::settings::Audience;
 use crate::sync::{Leader, Syncer, optional_kinds};
 use crate::translate::namespace::Wiring;
 use checks::NodeState;
@@ -206,6 +207,11 @@ impl Hosts {
         self.state.lock().ignore_poison().configs.as_ref()?.get(name).cloned()
     }
 
+    /// Returns the reader of the messages about a host.
+    pub(crate) fn audience(&self, name: &str) -> Audience {
+        Audience::of(self.config(name).and_then(|config| config.spec.owner).as_ref())
+    }
+
     pub(crate) fn all_configs(&self) -> Vec<HostConfig> {
         self.state.lock().ignore_poison().configs.iter().flat_map(BTreeMap::values).cloned().collect()
     }
@@ -237,7 +243,8 @@ impl Hosts {
                 "host {name} does not exist, so no Pod can start; an operator can run `allot create host`"
             )),
             Some(config) => status::is_down(config, self.leader.env.now()).then(|| {
-                format!("host {name} is not ready, so no Pod can start; an operator can check `allot get hosts`")
+                let fix = Audience::of(config.spec.owner.as_ref()).can("check `allot get hosts`");
+                format!("host {name} is not ready, so no Pod can start; {fix}")
             }),
         }
     }

@@ -106,7 +106,8 @@ impl Lifecycle<'_> {
     fn outage(&self) -> Option<String> {
         let host = &self.cluster.host;
         let is_down = self.hosts.config(host).is_none_or(|config| !has_passed(&config, HostCondition::Connected));
-        is_down.then(|| format!("host {host} is unavailable; an operator can check `allot get hosts`"))
+        let fix = self.hosts.audience(host).can("check `allot get hosts`");
+        is_down.then(|| format!("host {host} is unavailable; {fix}"))
     }
 
     /// Returns whether the host has no Pod of the cluster, and will get none.

@@ -53,7 +53,7 @@ pub(crate) fn warning(namespace: Option<&Object>, host: Enforcement) -> Option<S
         Enforcement::Starting => Some("until the host's add-ons have started"),
         Enforcement::AddOnFails => Some("while the host does not enforce them; `allot doctor` names the failed add-on"),
         Enforcement::Missing => {
-            Some("because the host does not enforce them; ask an operator to install a network plugin that does")
+            Some("because the host does not enforce them; the host needs a network plugin that does")
         }
     };
     if let Some(cause) = cause {

@@ -25,12 +25,14 @@ impl Policy<'_> {
         let unused: &[&str] = if inactive.is_some() { &["loadBalancerIP"] } else { &[] };
         let allowed = [SERVICE_FIELDS, TRANSLATED_SERVICE_FIELDS, unused];
         findings.allow_only(service.spec(), &path, &allowed, |field| match field {
-            "externalIPs" | "loadBalancerIP" => "the Service could take the traffic of other tenants; remove the field",
+            "externalIPs" | "loadBalancerIP" => {
+                "the Service could take the traffic of other clusters; remove the field"
+            }
             _ => UNSUPPORTED,
         });
         findings.warnings.extend(node_ports::warning(self.settings, service.0).map(str::to_owned));
         if let Some(inactive) = inactive {
-            findings.warnings.push(inactive.describe(&self.cluster.host));
+            findings.warnings.push(inactive.describe(&self.cluster.host, self.settings.audience()));
         } else if service.is_load_balancer() {
             findings.warnings.extend(dropped_annotations(self.settings, Kind::Service, service.0));
         } else if !service.has_selector() && !service.is_external_name() && !service.is_headless() {
@@ -55,7 +57,7 @@ impl Policy<'_> {
         let path = path.child("storageClassName");
         if permitted.is_empty() {
             let host = &self.cluster.host;
-            let fix = format!("ask an operator to run `allot create host {host} --storage-class NAME`");
+            let fix = self.settings.audience().ask(&format!("run `allot create host {host} --storage-class NAME`"));
             findings.keep_pending(&path, &format!("the host offers no StorageClass; {fix}"));
         } else if let Some(class) = claim.storage_class()
             && !permitted.iter().any(|name| name == class)

@@ -234,8 +234,8 @@ impl Scope<'_> {
             Some(_) => "the host has another volume for this name; to use it, delete this claim and create it again",
             None if is_restored => {
                 "the host no longer has the volume that the platform's backup names; if `allot doctor` lists newer \
-                 data of this cluster, ask an operator to drain the cluster to that host, and otherwise delete this \
-                 claim and create it again"
+                 data of this cluster, it needs a drain to that host; otherwise, delete this claim and create it \
+                 again"
             }
             None => "the claim was deleted on the host, with its volume; delete this claim and create it again",
         };

@@ -82,7 +82,13 @@ impl Scope<'_> {
     async fn report_inactive(&self, source: &Source, service: Option<&Object>) {
         let inactive = service.and_then(|service| Inactive::of(self.settings, service));
         if let Some((service, inactive)) = service.zip(inactive) {
-            self.warn(Kind::Service, service, "Inactive", &inactive.describe(&self.cluster.host)).await;
+            self.warn(
+                Kind::Service,
+                service,
+                "Inactive",
+                &inactive.describe(&self.cluster.host, self.settings.audience()),
+            )
+            .await;
         }
         if let Some(service) = service
             && let Some(message) = node_ports::withdrawal(self.settings, service)

@@ -44,8 +44,9 @@ impl Scope<'_> {
         if !kept.is_accepted_by(claim) {
             let message = format!(
                 "the claim's volume on this host was last used at {date}, and another host may have the data that was \
-                 written until {other_date}, so no Pod mounts the claim; ask an operator to drain the cluster to that \
-                 host, or accept the older data with `kubectl annotate pvc {} -n {} --overwrite {ACCEPT}={date}`",
+                 written until {other_date}, so no Pod mounts the claim; {}, or accept the older data with \
+                 `kubectl annotate pvc {} -n {} --overwrite {ACCEPT}={date}`",
+                self.settings.audience().ask("drain the cluster to that host"),
                 claim.name(),
                 claim.namespace()
             );

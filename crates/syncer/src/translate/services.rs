@@ -11,7 +11,7 @@ use super::pod::host_labels;
 use super::traffic::pass_annotations;
 use super::{items_mut, pick};
 use crate::names::{SOURCE, Source, VirtualCluster};
-use crate::settings::Settings;
+use crate::settings::{Audience, Settings};
 use crate::views::{Pod, Service};
 
 pub(super) const SERVICE_NAME: &str = "kubernetes.io/service-name";
@@ -68,15 +68,12 @@ impl Inactive {
     }
 
     /// Returns the field and the message for the tenant.
-    pub(crate) fn describe(self, host: &str) -> String {
+    pub(crate) fn describe(self, host: &str, audience: Audience) -> String {
         let (field, cause) = match self {
             Inactive::Quota(entry) => {
                 let flag = if entry == "services.nodeports" { "--node-ports" } else { "--load-balancers" };
-                let fix = format!(
-                    "use an Ingress or `kubectl port-forward`, or ask an operator to run \
-                     `allot create host {host} {flag} N`"
-                );
-                ("spec.type", format!("the quota {entry} is 0; {fix}"))
+                let fix = audience.ask(&format!("run `allot create host {host} {flag} N`"));
+                ("spec.type", format!("the quota {entry} is 0; use an Ingress or `kubectl port-forward`, or {fix}"))
             }
             Inactive::NoSelector => ("spec.selector", "the host exposes only Pods; set a selector".to_owned()),
             Inactive::OwnClass => (

@@ -226,7 +226,7 @@ pub(crate) fn lowered_limits(sent: &Value, created: &Value) -> Vec<String> {
             if Some(actual) < wanted {
                 messages.push(format!(
                     "the host lowered the {resource} limit of container {name} to {actual}; set \
-                     resources.requests.{resource}, or ask an operator to raise spec.defaultRequests"
+                     resources.requests.{resource}, because the host's spec.defaultRequests is lower"
                 ));
             }
         }

@@ -82,8 +82,8 @@ impl Publisher<'_> {
         let host = &self.cluster.host;
         let problem = match offered {
             [] => format!(
-                "the host serves no Ingresses; use `kubectl port-forward`, or ask an operator to run `allot create \
-                 host {host} --domain DOMAIN`"
+                "the host serves no Ingresses; use `kubectl port-forward`, or {}",
+                self.settings.audience().ask(&format!("run `allot create host {host} --domain DOMAIN`"))
             ),
             _ => format!(
                 "neither this cluster nor the host has the class {name}; remove the field, or use one of {offered:?}"

@@ -185,7 +185,7 @@ pub(crate) fn dropped_annotation(settings: &Settings, kind: Kind, key: &str, val
     } else if let Some(pattern) = settings.annotations.pattern(key) {
         format!("use a value that matches {pattern}")
     } else {
-        "an administrator can add it to spec.allowedAnnotations".to_owned()
+        settings.audience().can("add it to spec.allowedAnnotations")
     };
     let path = Path::new("metadata").child("annotations").key(key);
     Some(format!("{path}: the host does not see this annotation; {fix}"))

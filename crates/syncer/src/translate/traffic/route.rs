@@ -61,9 +61,8 @@ impl Publisher<'_> {
         }
         if kind == Kind::GRPCRoute && !self.settings.offers(HostCondition::GrpcRoutes) {
             let detail = format!(
-                "the route is not published, because the platform cannot create GRPCRoutes on the host; an \
-                 administrator can check the condition GrpcRoutes of host {}",
-                self.cluster.host
+                "the route is not published, because the platform cannot create GRPCRoutes on the host; {}",
+                self.settings.audience().can(&format!("check the condition GrpcRoutes of host {}", self.cluster.host))
             );
             result.note(&Path::new("kind"), &detail);
             return result;
@@ -156,14 +155,11 @@ impl Publisher<'_> {
         let offered: Vec<String> = offered.map(|it| format!("{}/{}", it.namespace, it.name)).collect();
         let host = &self.cluster.host;
         let problem = if offered.is_empty() {
-            format!(
-                "the host offers no Gateway; an operator can run \
-                 `allot create host {host} --domain DOMAIN --gateway NAMESPACE/NAME`"
-            )
+            let fix = format!("run `allot create host {host} --domain DOMAIN --gateway NAMESPACE/NAME`");
+            format!("the host offers no Gateway; {}", self.settings.audience().can(&fix))
         } else if !self.settings.offers(HostCondition::Routes) {
-            format!(
-                "the platform cannot create routes on the host; an operator can check the condition Routes of host {host}"
-            )
+            let fix = format!("check the condition Routes of host {host}");
+            format!("the platform cannot create routes on the host; {}", self.settings.audience().can(&fix))
         } else {
             format!("neither this cluster nor the host has its Gateway; use one of {offered:?}")
         };
