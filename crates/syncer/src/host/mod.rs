@@ -9,6 +9,7 @@ mod ingress_access;
 mod listener;
 mod node_pool;
 mod probe;
+mod probing;
 mod registry;
 mod shared_services;
 mod startup;
@@ -52,8 +53,6 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(15);
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// The interval while local nodes start or freedoms are withdrawn, for which a user waits.
 const START_POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// The delay before a probe that failed runs again.
-const PROBE_RETRY_INTERVAL: Duration = Duration::from_secs(60);
 /// The time in which a changed host's profile usually reaches the scheduler.
 const PUBLISH_DELAY: Duration = Duration::from_millis(500);
 const MAX_CONCURRENCY: usize = 16;
@@ -380,60 +379,6 @@ impl Hosts {
     /// Returns the state of the nodes of a host that is a Cluster of this platform.
     fn nodes_of(&self, config: &HostConfig) -> Option<NodesSummary> {
         Some(registry::with_port_warning(&config.spec, NodesSummary::of(&*self.cluster_of(config)?)?))
-    }
-
-    /// Follows the add-on that enforces NetworkPolicies, and returns why the last probe says nothing about isolation.
-    fn follow_plugin(&self, name: &str, nodes: &NodesSummary) -> Option<String> {
-        let plugin = match nodes {
-            NodesSummary { enforces_policies: true, .. } => Plugin::Running,
-            NodesSummary { policies_problem: Some(_), .. } => Plugin::Failing,
-            NodesSummary { problem: Some(_), .. } => Plugin::Unknown,
-            _ => Plugin::Off,
-        };
-        let has_stopped = self.with_host(name, |host| {
-            let previous = std::mem::replace(&mut host.plugin, plugin);
-            if plugin == Plugin::Off && previous != Plugin::Off {
-                // The last probe may have measured the add-on, so it runs again.
-                host.probe = None;
-            }
-            plugin == Plugin::Off && matches!(previous, Plugin::Running | Plugin::Failing)
-        });
-        nodes.policies_problem.clone().or_else(|| has_stopped.then(|| "network-policies is turned off".to_owned()))
-    }
-
-    /// Starts a probe unless one has the same inputs. Returns its outcome once it has one.
-    fn probe(&self, config: &HostConfig, connection: &Arc<Connection>, inputs: Inputs) -> Option<Outcome> {
-        let name = config.name_any();
-        let mut annotations = config.annotations().clone();
-        annotations.remove(verdict::ANNOTATION);
-        self.with_host(&name, |host| {
-            // The add-on can start after the first probe.
-            let has_plugin = host.plugin == Plugin::Running;
-            if let Some(probe) = host.probe.as_ref().filter(|it| it.inputs == inputs && it.annotations == annotations) {
-                let (outcome, at) = probe.outcome.lock().ignore_poison().clone()?;
-                let is_isolated = |report: &str| probe::interpret(report, inputs.wiring.platform).isolated.is_ok();
-                let lacks_isolation = has_plugin && !outcome.as_deref().is_ok_and(is_isolated);
-                let is_recent = at.elapsed() < PROBE_RETRY_INTERVAL && (probe.had_plugin || !lacks_isolation);
-                if is_recent || (probe.has_reached_platform() && !lacks_isolation) {
-                    return Some(outcome);
-                }
-            }
-            let stop = CancellationToken::new();
-            let outcome = Arc::<Mutex<Option<_>>>::default();
-            let result = outcome.clone();
-            let queue = self.queue.clone();
-            let key = ObjectKey::cluster_wide(&name);
-            let publish = move |new: Option<Outcome>| {
-                let timed = new.clone().map(|new| (new, Instant::now()));
-                let old = std::mem::replace(&mut *result.lock().ignore_poison(), timed);
-                if old.map(|(old, _)| old) != new {
-                    queue.add(key.clone());
-                }
-            };
-            self.spawn(&stop, probe::run(self.leader.clone(), connection.clone(), inputs.wiring.clone(), publish));
-            host.probe = Some(Probe { inputs, annotations, had_plugin: has_plugin, outcome, _stop: stop.drop_guard() });
-            None
-        })
     }
 
     /// Starts the syncer, or replaces it if its inputs have changed. A new syncer repairs whatever the old one left.
