@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_api::names::{ACCESS_REQUEST, HEARTBEAT, SYSTEM_NAMESPACE};
-use allotment_api::nodes::NodePool;
 use allotment_api::requests::{
     AccessPolicy, Cluster, ClusterProvider, ClusterRequestGrant, ClusterSnapshot, ExistingConfig,
     ExtendedAccessRequest, ExtendedClusterRequest, ExtendedPurpose, KindConfig, ProviderConfig, TraitEquivalence,
@@ -33,7 +32,6 @@ use crate::framework::{Controllers, DecisionLog, Env, ObjectKey, Registry, Watch
 use crate::instance::read_instance;
 use crate::providers::{
     AdminAccess, ConfigController, ExternalProviders, ProviderController, ProviderError, ProviderRegistry,
-    control_plane_key,
 };
 use crate::remote::PrefixPolicies;
 use crate::settings::Settings;
@@ -207,13 +205,6 @@ impl Controllers {
     pub(crate) fn has_local_pool(&self, plane: &ObjectKey) -> bool {
         let Some(state) = self.cache::<State>().and_then(|cache| cache.read_consistent()) else { return false };
         state.node_pools.get(plane).is_some_and(|pool| is_local(&pool.spec.template))
-    }
-
-    /// Returns the cached pool of a Cluster of the provider `nested`.
-    #[doc(hidden)]
-    pub fn node_pool(&self, cluster: &Cluster) -> Option<Arc<NodePool>> {
-        let key = control_plane_key(cluster.metadata.uid.as_ref()?);
-        self.cache::<State>()?.read_consistent()?.node_pools.get(&key).cloned()
     }
 
     /// Caches the response to a provider's own write of a Cluster.

@@ -38,9 +38,9 @@ impl Hosts {
 
     fn find_outdated_nodes(&self, config: &HostConfig) -> Option<String> {
         let cluster = self.cluster_of(config)?;
-        let pool = self.leader.controllers()?.node_pool(&cluster)?;
-        (!has_applied(&pool, &config.spec))
-            .then(|| format!("the nodes of NodePool {} are being updated", pool.name_any()))
+        let pools = self.leader.controllers()?.pools_of_cluster(&cluster);
+        let pool = pools.iter().find(|pool| !has_applied(pool, &config.spec))?;
+        Some(format!("the nodes of NodePool {} are being updated", pool.name_any()))
     }
 }
 
