@@ -1,17 +1,23 @@
 //! An owner's host with a simulated node: its freedoms, and how access for another person ends them.
 
-use allotment_api::hosts::{GROUP, HostConfig};
+use allotment_api::hosts::{Freedom, GROUP, HostConfig};
 use allotment_api::requests::{AccessPolicy, ExtendedAccessRequest, ExtendedClusterRequest};
+use allotment_core::nodes::MACHINE_ADDRESS;
 use allotment_testkit::simulated_node::SimulatedNode;
-use k8s_openapi::api::core::v1::{Event, Node, Pod, ResourceQuota};
-use k8s_openapi::api::networking::v1::Ingress;
+use k8s_openapi::api::core::v1::{Event, Node, Pod, ResourceQuota, Service};
+use k8s_openapi::api::networking::v1::{Ingress, NetworkPolicy};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client};
 use serde_json::{Value, json};
 
-use crate::harness::{client, client_from, code, create, eventually, impersonate, retry_forbidden, wait_for};
+use crate::harness::{
+    client, client_from, code, create, create_namespace, eventually, impersonate, retry_forbidden, wait_for,
+};
 use crate::teams::Fixture;
+
+/// The label of the Pods of the host's ingress controller.
+const CONTROLLER: &str = "ingress-controller";
 
 /// A platform whose host `lab` serves only its owner.
 struct Laptop {
@@ -29,6 +35,10 @@ impl Laptop {
         platform.operate("create cluster lab --static --write-kubeconfig lab", "Created");
         let host = client(&platform.env.path().join("lab")).await;
         let node = SimulatedNode::start(host.clone()).await;
+        create_namespace(&host, "ingress").await;
+        let controller = json!({"selector": {"app": CONTROLLER}, "ports": [{"port": 80}]});
+        let services = Api::<Service>::namespaced(host.clone(), "ingress");
+        create(&services, json!({"metadata": {"name": "controller"}, "spec": controller})).await;
         let request = Api::<ExtendedClusterRequest>::default_namespaced(admin.clone()).get("lab").await;
         let cluster = request.expect("a request").status.and_then(|it| it.base.cluster_ref).expect("a Cluster");
         let [port] = allotment_testkit::ports::unused().expect("a port");
@@ -61,6 +71,18 @@ impl Laptop {
             let mut quotas = all.iter().map(|quota| json!(quota));
             let own = quotas.find(|it| it["metadata"]["namespace"].as_str().is_some_and(|it| !it.contains("probe")));
             own.map(|quota| quota["spec"]["hard"].clone()).ok_or_else(|| anyhow::anyhow!("the host has no quota"))
+        })
+        .await
+    }
+
+    /// Returns the egress rules of the only cluster that has a namespace on the host, once it has some.
+    async fn egress(&self) -> String {
+        eventually(async || {
+            let all = Api::<NetworkPolicy>::all(self.host.clone()).list(&ListParams::default()).await?;
+            let own = all.iter().filter(|it| it.metadata.namespace.as_ref().is_some_and(|it| !it.contains("probe")));
+            let rules: Vec<Value> = own.map(|policy| json!(policy.spec)["egress"].clone()).collect();
+            anyhow::ensure!(!rules.is_empty(), "the host has no NetworkPolicy");
+            anyhow::Ok(json!(rules).to_string())
         })
         .await
     }
@@ -106,6 +128,8 @@ async fn owner_works_as_in_kind_until_a_colleague_gets_access() {
     create_ingress(&dev, "chart-example.local").await;
     platform.operate_until("get clusters", 0, "http://chart-example.local").await;
     assert_eq!(laptop.quota().await.get("services"), None);
+    let egress = laptop.egress().await;
+    assert!(egress.contains(&MACHINE_ADDRESS.to_string()) && egress.contains(CONTROLLER), "{egress}");
     let blog = laptop.create_cluster("blog").await;
     create_ingress(&blog, "chart-example.local").await;
     wait_for_event(&blog, "because cluster default/dev holds it").await;
@@ -134,6 +158,8 @@ async fn owner_works_as_in_kind_until_a_colleague_gets_access() {
     // The command has waited for the access, and the access for the withdrawal.
     assert_eq!(laptop.published().await, Vec::<Value>::new());
     assert_eq!(laptop.quota().await["services"], "50");
+    let egress = laptop.egress().await;
+    assert!(!egress.contains(&MACHINE_ADDRESS.to_string()) && !egress.contains(CONTROLLER), "{egress}");
     wait_for_event(&dev, "because the host serves tenants").await;
     wait_for_event(&laptop.admin, "because AccessRequest default/dev.bob gives another person access").await;
     platform.operate("get hosts", "serves tenants, with the owner's freedoms registry");
@@ -170,4 +196,45 @@ async fn manifests_open_the_host_and_only_the_owner_widens_it() {
     assert_eq!(write(&laptop.hosts, json!({"owner": {"keep": ["machine"]}})).await, 200);
     assert_eq!(write(&as_carol, json!({"owner": {"keep": null}})).await, 200);
     assert_eq!(write(&laptop.hosts, json!({"host": {"clusterRef": null, "inCluster": true}})).await, 422);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tenant_is_refused_every_freedom() {
+    let laptop = Laptop::new().await;
+    let jane = laptop.platform.member("jane", "--team shop");
+    laptop.platform.operate("get hosts", "serves tenants, with none of the owner's freedoms");
+    let dev = client_from(&jane.can("create cluster dev --pods --static --write-kubeconfig -", "Created")).await;
+    let services = Api::<Service>::default_namespaced(dev.clone());
+    let service = |name: &str, kind: &str, port: Value| json!({"metadata": {"name": name}, "spec": {"type": kind, "selector": {"app": "a"}, "ports": [port]}});
+    create(&services, service("web", "ClusterIP", json!({"port": 80}))).await;
+    let container = |image: &str| json!([{"name": "main", "image": image}]);
+
+    for freedom in Freedom::ALL {
+        match freedom {
+            Freedom::HostNames => {
+                create_ingress(&dev, "app.localhost").await;
+                wait_for_event(&dev, "app.localhost is not published").await;
+                assert_eq!(laptop.published().await, Vec::<Value>::new());
+            }
+            Freedom::NodePorts => {
+                let fixed = service("fixed", "NodePort", json!({"port": 80, "nodePort": 30080}));
+                let fixed: Service = serde_json::from_value(fixed).expect("a Service");
+                assert_eq!(code(services.create(&PostParams::default(), &fixed).await), 422);
+            }
+            Freedom::Machine => assert!(!laptop.egress().await.contains(&MACHINE_ADDRESS.to_string())),
+            Freedom::Mounts => {
+                let volumes = json!([{"name": "src", "hostPath": {"path": "/src"}}]);
+                let message = reject_pod(&dev, json!({"containers": container("app"), "volumes": volumes})).await;
+                assert!(message.contains("hostPath"), "{message}");
+                jane.cannot("create cluster mounted --pods --mount .:/src", "use-local-nodes");
+            }
+            Freedom::Registry => {
+                let message = reject_pod(&dev, json!({"containers": container("localhost:5001/app")})).await;
+                assert!(message.contains("local registry"), "{message}");
+            }
+            Freedom::NoQuota => assert_eq!(laptop.quota().await["pods"], "50"),
+            Freedom::PublishedNames => assert!(!laptop.egress().await.contains(CONTROLLER)),
+            _ => panic!("no row tries the freedom {freedom}"),
+        }
+    }
 }
