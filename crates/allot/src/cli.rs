@@ -320,6 +320,14 @@ Do not run it in a restore drill: the platform deletes the Pods and access that 
     #[cfg(target_os = "linux")]
     #[command(hide = true)]
     LocalGateway,
+    /// Maintain the mounts of a local node
+    #[cfg(target_os = "linux")]
+    #[command(hide = true)]
+    LocalMounts {
+        /// Attach the mounts to the machine with this process, and exit
+        #[arg(long, value_name = "PID")]
+        attach_to: Option<u32>,
+    },
     /// Print the CustomResourceDefinitions
     Crds(Crds),
     /// Synonym of `allot get traits`

@@ -38,8 +38,16 @@ pub(super) const SYNONYMS: [Synonym; 18] = [
 ];
 
 /// The hidden commands that programs run. They have no other spelling, so the help can name them.
-const INTERNAL_COMMANDS: [&str; 7] =
-    ["credential", "etcd-stand-in", "local-node", "local-gateway", "complete", "provider-guard", "relay"];
+const INTERNAL_COMMANDS: [&str; 8] = [
+    "credential",
+    "etcd-stand-in",
+    "local-node",
+    "local-gateway",
+    "local-mounts",
+    "complete",
+    "provider-guard",
+    "relay",
+];
 
 /// Returns the command with these names or aliases.
 fn find<'a>(root: &'a Command, path: &str) -> &'a Command {

@@ -171,6 +171,10 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         Command::LocalNode => Box::pin(async { Ok(allotment_processes::nodes::run_machine().await?) }),
         #[cfg(target_os = "linux")]
         Command::LocalGateway => Box::pin(async { Ok(allotment_processes::nodes::run_gateway().await?) }),
+        #[cfg(target_os = "linux")]
+        Command::LocalMounts { attach_to } => {
+            Box::pin(async move { Ok(allotment_processes::nodes::run_mounts(attach_to).await?) })
+        }
         Command::Uninstall(arguments) => Box::pin(uninstall::run(target, arguments)),
         Command::Up(arguments) => Box::pin(up::run(target, arguments)),
         Command::Status(arguments) => Box::pin(local::status(target, arguments)),

@@ -5,8 +5,10 @@ use std::fmt::Debug;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::sync::Arc;
 
+use allotment_api::nodes::Mount;
 use allotment_api::reasons::NodeReason;
 use allotment_core::controlplanes::ControlPlane;
+use allotment_core::nodes::mounts::MountState;
 use allotment_core::nodes::{Forward, IngressAliases, Machine, MachineAccess, NodeNetwork, NodeProblem};
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Secret;
@@ -74,6 +76,12 @@ pub trait LocalMachines: Debug + Send + Sync + 'static {
     /// Creates, starts or updates a machine. A new version restarts its kubelet, and keeps its data.
     async fn ensure(&self, plane: &ControlPlane, desired: &DesiredMachine<'_>) -> Result<Machine, NodeProblem>;
 
+    /// Returns the state of a mount whose path only one cluster has, once its machines have tried to attach it.
+    fn find_mount(&self, mount: &Mount) -> Option<MountState>;
+
+    /// Checks a path below a mount against the `type` of a `hostPath` volume, and creates a file if that asks for one.
+    fn prepare_host_path(&self, mount: &Mount, relative: &str, kind: &str) -> Result<(), NodeProblem>;
+
     /// Stops a machine and deletes its data.
     async fn remove(&self, plane: &ControlPlane, name: &str) -> Result<Progress, NodeProblem>;
 
@@ -114,6 +122,8 @@ pub struct DesiredMachine<'a> {
     /// The range of the Node. `None` keeps the one that the machine has, if any.
     pub pod_cidr: Option<&'a str>,
     pub has_pod_network: bool,
+    /// `None` keeps the mounts that the machine has.
+    pub mounts: Option<&'a [Mount]>,
     /// The cluster CA, which signs the kubelet's certificates. Its key never reaches the machine.
     pub ca: &'a Secret,
     /// The registry of the add-ons' images.

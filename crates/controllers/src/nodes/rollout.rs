@@ -5,7 +5,8 @@ use allotment_api::reasons::NodeReason;
 use allotment_core::dependents::volumes::removal_problem;
 use allotment_core::metadata::is_forced;
 use allotment_core::nodes::rollout::{Action, ObservedPool, delays_drain};
-use allotment_core::nodes::{Node, NodeProblem, PoolReport, target_version};
+use allotment_core::nodes::validation::validate_pool;
+use allotment_core::nodes::{Node, NodeProblem, PoolReport, mounts, target_version};
 use allotment_fields::Fields as _;
 use allotment_machinery::version::Version;
 use kube::api::ListParams;
@@ -67,6 +68,9 @@ impl Pass<'_> {
         let problem = version.as_ref().err().cloned().or(result.err());
         let mut report = PoolReport::new(&observed, &cluster.settings.version, problem);
         report.refusal = refusal;
+        if report.awaits_mounts() {
+            self.hurry();
+        }
         Outcome::Report(report.into())
     }
 
@@ -121,6 +125,8 @@ impl Pass<'_> {
         (name, version): (&str, &str),
         pod_cidr: Option<&str>,
     ) -> Result<(), NodeProblem> {
+        // The machines of a pool that has bypassed admission keep running, but get no directory from it.
+        let is_admitted = self.controller.cache.read().trust.check_pool(pool).is_ok() && validate_pool(pool).is_empty();
         let desired = DesiredMachine {
             name,
             pool: &pool.name_any(),
@@ -128,6 +134,7 @@ impl Pass<'_> {
             network: &settings.network,
             pod_cidr,
             has_pod_network: pool.spec.template.source.local.as_ref().is_some_and(|it| !it.disable_pod_network),
+            mounts: is_admitted.then(|| mounts::of_pool(pool)),
             ca: &settings.ca,
             registry: self.controller.registry(),
             proxy_version: &settings.version.to_string(),

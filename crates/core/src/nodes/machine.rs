@@ -3,6 +3,7 @@
 use k8s_openapi::jiff::Timestamp;
 
 use super::NodeProblem;
+use super::mounts::MountState;
 
 /// Maximum number of local nodes in one cluster. Each takes about 100 MiB and several inotify instances.
 pub const MAX_LOCAL_NODES: usize = 16;
@@ -24,4 +25,6 @@ pub struct Machine {
     pub problem: Option<NodeProblem>,
     /// When it last started, in whole seconds like the times in the API. `None` while it is stopped.
     pub started: Option<Timestamp>,
+    /// Its mounts, unless it has yet to attach them.
+    pub mounts: Option<Vec<MountState>>,
 }

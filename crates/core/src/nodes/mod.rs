@@ -13,6 +13,7 @@ mod load_balancers;
 mod machine;
 mod machine_access;
 pub mod machine_fields;
+pub mod mounts;
 mod network;
 mod node;
 mod node_ports;

@@ -7,7 +7,7 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::pool::{check_skew, name};
 use super::rollout::ObservedPool;
-use super::{NodeProblem, Start, condition};
+use super::{NodeProblem, Start, condition, mounts};
 use crate::providers::node_pool::runs_pods_unaided;
 
 /// What a reconcile found out about a pool.
@@ -20,6 +20,8 @@ pub struct PoolReport {
     up_to_date: Result<(), NodeProblem>,
     /// Why the pool keeps its previous machine template. The pool still works, so only one condition reports it.
     pub refusal: Option<NodeProblem>,
+    /// Whether the observed local machines have the pool's mounts.
+    mounts: Option<Result<(), NodeProblem>>,
 }
 
 /// What a reconcile found out about the cluster of all pools.
@@ -53,6 +55,7 @@ impl PoolReport {
             ready,
             up_to_date,
             refusal: None,
+            mounts: None,
         }
     }
 
@@ -60,13 +63,22 @@ impl PoolReport {
     pub fn new(observed: &ObservedPool<'_>, api_version: &Version, problem: Option<NodeProblem>) -> Self {
         let versions = || observed.nodes.iter().filter_map(|node| node.version.as_ref());
         let ready_nodes = observed.nodes.iter().filter(|node| observed.is_ready(node.name())).count();
+        let mounts = observed.pool.spec.template.source.local.as_ref().map(|_| match &problem {
+            Some(problem) if problem.reason == NodeReason::MountFailed => Err(problem.clone()),
+            _ => mounts::check_machines(observed.pool, &observed.machines),
+        });
         let problem = problem.or_else(|| observed.machines.iter().find_map(|machine| machine.problem.clone()));
         let has_enough = ready_nodes >= observed.pool.spec.template.replicas().try_into().unwrap_or_default();
         let ready =
             if has_enough { Ok(()) } else { Err(problem.clone().unwrap_or_else(|| waiting(observed, ready_nodes))) };
         let up_to_date = problem.map_or_else(|| check_nodes(observed, api_version), Err).and(ready.clone());
         let version = versions().min().map(Version::to_string);
-        PoolReport { joined: versions().count(), ready_nodes, version, ready, up_to_date, refusal: None }
+        PoolReport { joined: versions().count(), ready_nodes, version, ready, up_to_date, refusal: None, mounts }
+    }
+
+    /// Returns whether running machines have yet to report a change of their mounts.
+    pub fn awaits_mounts(&self) -> bool {
+        self.ready.is_ok() && matches!(&self.mounts, Some(Err(problem)) if problem.ends_without_help())
     }
 
     pub fn status(&self, pool: &NodePool, cluster: &ClusterReport, now: Timestamp) -> NodePoolStatus {
@@ -93,6 +105,9 @@ impl PoolReport {
             let applied = self.refusal.clone().map_or_else(|| self.up_to_date.clone(), Err);
             further
                 .push((NodeCondition::MachineSettingsApplied, applied.map(|()| "the machines have the pool's values")));
+        }
+        if let Some(attached) = self.mounts.clone() {
+            further.push((NodeCondition::MountsAttached, attached.map(|()| "the nodes have the mounts of the spec")));
         }
         let further = further
             .iter()

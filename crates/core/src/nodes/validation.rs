@@ -15,6 +15,7 @@ use super::MAX_LOCAL_NODES;
 use super::images::{ADD_ONS, LOAD_BALANCERS, OPTIONAL_ADD_ONS, VOLUME_HELPER};
 use super::machine_access::validate_firewall;
 use super::machine_fields::validate_machine_fields;
+use super::mounts::{self, Holder};
 use crate::requests::Version;
 
 /// Maximum length of a pool's name. A local Node is named `POOL-N`, which must be a DNS label too.
@@ -57,6 +58,13 @@ pub fn validate_template(at: &Path, template: &PoolTemplate) -> Vec<FieldError> 
     }
     if let Some(source) = &template.source.cluster_api {
         errors.extend(validate_cluster_api(&at.child("source").child("clusterAPI"), source));
+    }
+    if let Some(local) = &template.source.local {
+        errors.extend(mounts::validate(
+            &at.child("source").child("local").child("mounts"),
+            &local.mounts,
+            Holder::Pool,
+        ));
     }
     let has_fields = template.source.cluster_api.as_ref().is_some_and(|source| !source.machine_fields.is_empty());
     if template.machine.is_some() && !has_fields {

@@ -94,6 +94,7 @@ mod tests {
             network: &serde_json::from_value(network).unwrap(),
             pod_cidr: None,
             has_pod_network: true,
+            mounts: None,
             ca: &Secret { data: Some(data.into()), ..Secret::default() },
             registry: "",
             proxy_version: "",

@@ -10,7 +10,7 @@
 //! - `images/`: what every machine imports. These are archives, in the order of their names, and then the images in
 //!   `catalog.json`, whose files are in `blobs/`. `incoming/` has the files of the loads in progress.
 //! - `machines/<name>/`: the server's record `machine.json`, the machine's input `boot.json`, its PID file and log, the
-//!   list `cgroups.json`, and its root directory `root/`.
+//!   lists `cgroups.json` and `mounts.json`, and its root directory `root/`.
 //! - `removed/`: a machine that is being deleted.
 
 use std::collections::BTreeMap;

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::layout::{self, BOOT, BOOTING, Boot, FAILURES, IMPORTS, ROOT};
 use super::network::Router;
-use super::{cgroup, host};
+use super::{cgroup, host, mounts};
 use crate::control_planes::child::Child;
 use crate::control_planes::directory;
 use crate::user_namespace;
@@ -78,6 +78,11 @@ impl MachineDir {
         Some(format!("/proc/{pid}/ns/net"))
     }
 
+    /// Returns the PID of a running machine's first process.
+    pub(super) fn pid(&self) -> Result<Option<u32>> {
+        Ok(Child::adopt(&self.0, PROCESS)?.and_then(|child| child.pid()))
+    }
+
     pub(super) fn observe(&self, record: Record) -> Machine {
         let name = self.name();
         let root = self.root();
@@ -88,7 +93,8 @@ impl MachineDir {
             let message = format!("machine {name}: {cause}; see the logs in {}", self.0.display());
             NodeProblem::new(NodeReason::MachineFailed, message)
         });
-        Machine { name, pool: record.pool, version: record.version, problem, started: self.started() }
+        let mounts = mounts::observe(self);
+        Machine { name, pool: record.pool, version: record.version, problem, started: self.started(), mounts }
     }
 
     /// A running machine has written its PID file when it started.
@@ -141,6 +147,7 @@ impl MachineDir {
         if let Some(child) = &mut child {
             child.stop().await;
         }
+        mounts::stop_keeper(self).await?;
         layout::delete(&self.root().join(BOOTING))?;
         cgroup::remove(&self.0).await?;
         Ok(child.is_some())

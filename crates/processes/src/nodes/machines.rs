@@ -7,10 +7,12 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
+use allotment_api::nodes::Mount;
 use allotment_api::reasons::NodeReason;
 use allotment_controllers::controlplanes::Progress;
 use allotment_controllers::nodes::{DesiredMachine, Forwards, Listening, LocalMachines, LocalNetwork};
 use allotment_core::controlplanes::ControlPlane;
+use allotment_core::nodes::mounts::MountState;
 use allotment_core::nodes::{IngressAliases, MAX_LOCAL_NODES, Machine, MachineAccess, NodeNetwork, NodeProblem};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_macros::async_impl;
@@ -26,6 +28,7 @@ use tracing::warn;
 
 use super::layout::{self, Boot};
 use super::machine::{MachineDir, Record};
+use super::mounts::{self, Mounts};
 use super::network::{self, Router};
 use super::preload::Preloader;
 use super::ranges::Ranges;
@@ -196,6 +199,9 @@ impl NamespaceMachines {
             dir.save(&record)?;
         }
         credentials::ensure(&dir.root(), desired, ranges.machine(record.slot).addr(), env::now().as_second())?;
+        let mounts =
+            Mounts { machine: &dir, router: &router, data_dir: &self.data_dir, executable: self.executable()? };
+        mounts.ensure(desired.mounts).await?;
         if !is_running {
             dir.start(&router, self.executable()?, &self.render_boot(desired, record.slot, &router, kubelet.path))
                 .await?;
@@ -370,6 +376,14 @@ impl LocalMachines for NamespaceMachines {
 
     async fn ensure(&self, plane: &ControlPlane, desired: &DesiredMachine<'_>) -> Result<Machine, NodeProblem> {
         self.ensure_machine(plane, desired).await.map_err(problem)
+    }
+
+    fn find_mount(&self, mount: &Mount) -> Option<MountState> {
+        mounts::find(&self.data_dir, mount)
+    }
+
+    fn prepare_host_path(&self, mount: &Mount, relative: &str, kind: &str) -> Result<(), NodeProblem> {
+        mounts::prepare_host_path(&self.data_dir, mount, relative, kind).map_err(problem)
     }
 
     async fn remove(&self, plane: &ControlPlane, name: &str) -> Result<Progress, NodeProblem> {

@@ -19,11 +19,14 @@ mod gateway;
 #[cfg(target_os = "linux")]
 mod guest;
 mod host;
+#[cfg(target_os = "linux")]
+mod host_path;
 mod image;
 mod layout;
 mod load;
 mod machine;
 mod machines;
+mod mounts;
 mod network;
 mod platforms;
 mod preload;
@@ -32,9 +35,10 @@ mod requirements;
 mod store;
 
 #[cfg(target_os = "linux")]
-pub use guest::{run_gateway, run_machine};
+pub use guest::{run_gateway, run_machine, run_mounts};
 pub use image::ProgramImage;
 pub use load::{Audience, Loaded, load_image};
 pub use machines::{NamespaceMachines, stop_all, stop_machines};
+pub use mounts::check_mount;
 pub use requirements::{check_for_setup, check_machine, disk_problem, limits_warning, pull_warning};
 pub use store::{ExclusiveImageStore, ImageStore};

@@ -72,6 +72,7 @@ async fn machine_limits_a_pod_and_removes_its_cgroups() {
         network: &serde_json::from_value(network).unwrap(),
         pod_cidr: Some("10.200.0.0/24"),
         has_pod_network: true,
+        mounts: None,
         ca: &new_ca(),
         registry: "registry.test",
         proxy_version: VERSION,

@@ -58,6 +58,7 @@ impl Model {
                         version,
                         problem: None,
                         started: Some(Timestamp::UNIX_EPOCH),
+                        mounts: None,
                     },
                 );
             }

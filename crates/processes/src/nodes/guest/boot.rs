@@ -12,7 +12,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
 
 use super::containerd::Containerd;
 use super::images::Importer;
-use super::{cgroup, root, service};
+use super::{cgroup, directories, root, service};
 use crate::control_planes::directory;
 use crate::nodes::layout::{self, BOOT, BOOTING, Boot, FAILURES, KUBECONFIG, KUBELET_CONFIG};
 use crate::nodes::network::{self, MTU, Router};
@@ -38,7 +38,9 @@ pub async fn run_machine() -> Result<()> {
     setrlimit(Resource::Nofile, Rlimit { current: limit, maximum: limit })?;
     rustix::system::sethostname(&boot.name.as_bytes()[..boot.name.len().min(MAX_HOSTNAME_BYTES)])?;
     connect(&boot).await?;
+    let trees = directories::clone_trees()?;
     root::enter(&boot)?;
+    directories::attach(trees)?;
     fs::write("/proc/sys/net/ipv4/ip_forward", "1").context("cannot enable forwarding")?;
     let containerd = Containerd::configure(boot.has_cgroups).await?;
     let mut importer = Importer::announce(&containerd)?;

@@ -1,4 +1,4 @@
-//! Assembles a machine's root directory. It borrows the host's programs, and no write reaches the host's files.
+//! Assembles a machine's root directory. It borrows the host's programs, and no write reaches their files.
 
 use std::collections::BTreeSet;
 use std::fs::{self, Permissions};
