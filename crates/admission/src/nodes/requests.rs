@@ -35,6 +35,10 @@ pub fn validate_config(config: &ExtendedNestedConfigSpec, old: Option<&ExtendedN
     }
     let Some(template) = &config.node_pool else { return Vec::new() };
     let mut errors = validate_template(&at, template);
+    if template.source.local.as_ref().is_some_and(|local| !local.mounts.is_empty()) {
+        let detail = "each cluster has the mounts of its ClusterRequest; set spec.mounts there";
+        errors.push(FieldError::forbidden(&at.child("source").child("local").child("mounts"), detail));
+    }
     if template.source.cluster_api.as_ref().is_some_and(|source| source.template_namespace.is_none()) {
         let detail = "name the namespace of the templates, which the platform copies for each cluster";
         errors.push(FieldError::required(&at.child("source").child("clusterAPI").child("templateNamespace"), detail));

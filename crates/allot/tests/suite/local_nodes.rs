@@ -104,6 +104,38 @@ async fn every_path_to_a_cluster_needs_the_verb() {
 }
 
 #[tokio::test]
+async fn mounts_need_the_verb_and_a_cluster_that_can_have_them() {
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let garden = Garden::new(&env).await;
+    let (owner, colleague) = users(&garden).await;
+    let mounts = |path: &str| json!([{"directory": "/home/owner/src", "path": path}]);
+    let set = |mounts: Value| Merge(json!({"spec": {"mounts": mounts}}));
+
+    let request = object("ClusterRequest", "dev", json!({"purposes": ["mcp"], "mounts": mounts("/src")}));
+    colleague.cannot(Create, &request, DENIED).await;
+    wait_for(&garden, &owner.can(Create, &request).await, "Denied", "--nodes 1").await;
+    colleague.cannot(set(mounts("/other")), &request, DENIED).await;
+    colleague.cannot(Merge(json!({"spec": {"priority": 0, "purposes": ["workload"]}})), &request, DENIED).await;
+    owner.cannot(set(mounts("/src/../etc")), &request, &["spec.mounts[0].path", "`..`"]).await;
+    owner.cannot(set(json!([{"directory": "/proc", "path": "/a"}])), &request, &["spec.mounts[0].directory"]).await;
+
+    // The edit that removes the mounts also removes the mark, and the request then gets a logical cluster.
+    colleague.can(set(Value::Null), &request).await;
+    wait_for(&garden, &request, "Granted", "").await;
+    owner.cannot(set(mounts("/src")), &request, &["Pods run on the platform's machine", MAY_USE_LOCAL_NODES]).await;
+
+    let config = json!({"providerRef": "nested", "nodePool": {"source": {"local": {"mounts": mounts("/src")}}}});
+    owner.cannot(Create, &object("ProviderConfig", "own", config), &["spec.mounts"]).await;
+    let pool = object("NodePool", "a", json!({"controlPlane": "c", "source": {"local": {"mounts": mounts("/src")}}}));
+    colleague.cannot(Create, &pool, DENIED).await;
+    owner.can(Create, &pool).await;
+    let change = |path: &str| Merge(json!({"spec": {"source": {"local": {"mounts": mounts(path)}}}}));
+    owner.cannot(change("/etc/app"), &pool, &["spec.source.local.mounts[0].path", "/etc"]).await;
+    owner.can(change("/other"), &pool).await;
+}
+
+#[tokio::test]
 async fn local_pools_need_the_verb_and_are_limited() {
     external_in_soak!();
     let env = TestEnv::new();

@@ -6,6 +6,7 @@
 
 use std::borrow::Cow;
 
+use allotment_api::nodes::Mount;
 use allotment_api::nodes::names::{HAS_LOCAL_NODES, MAY_USE_LOCAL_NODES, REQUESTED_NODES};
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestSpec, RequestExtensions};
 use allotment_api::traits::{LOCAL_NODES, NESTED, TraitEntry};
@@ -15,6 +16,7 @@ use serde_json::json;
 use super::snapshot::Snapshot;
 use super::virtual_clusters::has_trait;
 use crate::metadata::{annotate, annotation};
+use crate::nodes::mounts::MOUNTS_TRAIT;
 use crate::write::{Body, Kind, ObjectKey, Write};
 
 /// The key of the mark in a Cluster's `status.providerStatus`.
@@ -65,10 +67,14 @@ pub(super) fn node_count(request: &ClusterRequest, extensions: &RequestExtension
     extensions.nodes.or_else(|| requested_nodes(&request.metadata))
 }
 
-/// Returns a request's spec with the requirements that `spec.nodes` implies.
+/// Returns a request's spec with the requirements that `spec.nodes` and `spec.mounts` imply.
 pub(super) fn effective_spec<'a>(snapshot: &Snapshot, request: &'a ClusterRequest) -> Cow<'a, ClusterRequestSpec> {
     if snapshot.nodes_of(request).is_none() {
-        return Cow::Borrowed(&request.spec);
+        let mut spec = Cow::Borrowed(&request.spec);
+        if !snapshot.extensions.request.of(request).mounts.is_empty() {
+            spec.to_mut().traits.push(TraitEntry::plain(MOUNTS_TRAIT));
+        }
+        return spec;
     }
     let mut spec = ClusterRequestSpec { dedicated: Some(true), ..request.spec.clone() };
     spec.traits.extend([LOCAL_NODES, NESTED].map(TraitEntry::plain));
@@ -79,6 +85,26 @@ impl Snapshot {
     /// Returns the number of local nodes that a request asks for.
     pub fn nodes_of(&self, request: &ClusterRequest) -> Option<i32> {
         node_count(request, &self.extensions.request.of(request))
+    }
+
+    /// Returns the mounts of a dedicated Cluster's request, if its authors may use local nodes.
+    #[doc(hidden)]
+    pub fn mounts_of(&self, cluster: &ObjectKey) -> Vec<Mount> {
+        let Some(cluster) = self.cluster(cluster) else { return Vec::new() };
+        let is_in_use = cluster.spec.tenants.last().is_some_and(|tenant| !tenant.released);
+        match self.request_of(cluster) {
+            Some(request) if is_in_use && may_use_local_nodes(&request.metadata) => {
+                self.extensions.request.of(request).mounts.clone()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// Returns whether a Cluster's profile is published, and its host gives no mounts.
+    #[doc(hidden)]
+    pub fn lacks_mounts(&self, cluster: &ObjectKey) -> bool {
+        let profile = self.cluster(cluster).and_then(|cluster| self.profile_of(cluster));
+        profile.is_some_and(|entry| !has_trait(&entry.profile, MOUNTS_TRAIT))
     }
 
     /// Returns the write that allows local nodes for a manually created Cluster. It must precede provisioning.

@@ -1,12 +1,13 @@
 //! Selects the new host of a virtual Cluster whose host is drained (docs/adr/virtual-clusters.md#moves).
 
 use allotment_api::names::MOVE;
-use allotment_api::requests::{Cluster, ClusterProviderRef, ClusterRequestSpec};
+use allotment_api::requests::{Cluster, ClusterProviderRef};
 use allotment_api::traits::ADMINISTRATORS_ONLY;
 use serde::{Deserialize, Serialize};
 
 use super::aggregate::{Aggregated, aggregate};
 use super::limits::is_from_operator;
+use super::local_nodes::effective_spec;
 use super::select::{Consumer, unmet_traits};
 use super::snapshot::{ProfileEntry, Snapshot};
 use super::virtual_clusters::has_trait;
@@ -99,10 +100,9 @@ impl Snapshot {
     /// Unlike a new request, a Cluster does not depend on its snapshot, or on its Purposes allowing the namespace.
     fn needs_of<'a>(&self, cluster: &'a Cluster) -> Result<Needs<'a>, String> {
         let request = self.request_of(cluster);
-        let default = ClusterRequestSpec::default();
+        let spec = request.map(|request| effective_spec(self, request)).unwrap_or_default();
         let purposes = cluster.spec.purposes.iter().filter_map(|name| Some((name.as_str(), self.purpose(name)?)));
-        let requirements =
-            aggregate(request.map_or(&default, |it| &it.spec), &purposes.collect::<Vec<_>>(), &self.equivalences);
+        let requirements = aggregate(&spec, &purposes.collect::<Vec<_>>(), &self.equivalences);
         let creator = cluster.metadata.namespace.as_deref().filter(|_| cluster.spec.deletion_policy.is_none());
         let namespace = cluster.spec.tenants.last().map(|tenant| tenant.namespace.as_str()).or(creator);
         let was_unisolated = || self.profile_of(cluster).is_some_and(|it| has_trait(&it.profile, ADMINISTRATORS_ONLY));

@@ -22,6 +22,7 @@ use super::snapshot::{Snapshot, is_provisioned};
 use crate::conditions::{DesiredCondition, find, is_true};
 use crate::fleet;
 use crate::metadata::whole_seconds;
+use crate::nodes::mounts;
 use crate::providers::is_starting;
 use crate::providers::node_pool::node_problem;
 use crate::write::{Kind, ObjectKey, apply_status, write_json, write_status};
@@ -245,7 +246,10 @@ fn readiness(cluster: &Cluster, bound: &ObjectKey) -> (bool, RequestReadyReason,
     } else if is_true(cluster, ConditionType::ClusterHealthy) {
         let message = match node_problem(cluster) {
             Some(problem) => format!("the API server is ready, but the nodes are not: {problem}"),
-            None => "Cluster is ready".to_owned(),
+            None => match mounts::problem(cluster) {
+                Some(problem) => format!("the Cluster is ready, but cannot use its mounts: {problem}"),
+                None => "Cluster is ready".to_owned(),
+            },
         };
         (true, RequestReadyReason::ClusterReady, message)
     } else if is_provisioned(cluster) {

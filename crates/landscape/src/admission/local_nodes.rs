@@ -6,14 +6,18 @@ use std::sync::Arc;
 use allotment_admission::Denial;
 use allotment_admission::nodes::validate_request;
 use allotment_api::controlplanes::names::GROUP as POOL_GROUP;
-use allotment_api::names::{GROUP, LIVE_IN_NAME};
+use allotment_api::names::{CLUSTER_NAME, GROUP, LIVE_IN_NAME};
+use allotment_api::nodes::Mount;
 use allotment_api::nodes::names::{LOCAL_NODES_VERB, MAY_USE_LOCAL_NODES, REQUESTED_NODES};
 use allotment_api::requests::Cluster;
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::MOVED_FROM;
+use allotment_controllers::framework::ObjectKey;
+use allotment_core::nodes::mounts::{self, Holder};
 use allotment_core::requests::{LOCAL_NODES_DENIAL, has_local_nodes};
 use allotment_fields::Fields as _;
+use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_machinery::patch::merge;
@@ -27,7 +31,7 @@ use super::signatures::{ACCESS_REQUESTS, local_nodes_message};
 
 const CLUSTER_REQUESTS: &str = "clusterrequests";
 
-/// Maintains the annotation [`MAY_USE_LOCAL_NODES`], and admits a ClusterRequest's `spec.nodes`.
+/// Maintains the annotation [`MAY_USE_LOCAL_NODES`], and admits a ClusterRequest's `spec.nodes` and `spec.mounts`.
 #[derive(Debug)]
 pub(crate) struct LocalNodeMarks(pub(crate) Arc<Context>);
 
@@ -87,6 +91,7 @@ impl InProcessAdmission for LocalNodeMarks {
                 return Err(denial_error(Denial::Invalid(errors), request));
             }
         }
+        self.validate_mounts(request).await?;
         if self.would_end_access(request).await? {
             require_local_nodes(&self.0, request, "spec").await?;
         }
@@ -110,6 +115,42 @@ impl LocalNodeMarks {
     fn applies_to(&self, request: &AdmissionRequest<'_>) -> bool {
         let is_request = [CLUSTER_REQUESTS, ACCESS_REQUESTS].contains(&request.resource);
         writes_object(request) && (is_request || !self.0.config.platform_users.contains(&request.user.name))
+    }
+
+    async fn validate_mounts(&self, request: &AdmissionRequest<'_>) -> Result<(), ApiError> {
+        let wanted = mounts_of(request.object);
+        if request.resource != CLUSTER_REQUESTS || wanted.is_empty() || !changes_spec(request) {
+            return Ok(());
+        }
+        require_local_nodes(&self.0, request, "spec.mounts").await?;
+        let at = Path::new("spec").child("mounts");
+        let has_nodes = nodes_of(request.object).is_some();
+        let holder = if has_nodes { Holder::ClusterWithNodes } else { Holder::VirtualCluster };
+        let mut errors = mounts::validate(&at, &wanted, holder);
+        let stored = mounts_of(request.old);
+        let adds_mount = wanted.iter().any(|mount| !stored.contains(mount));
+        if adds_mount && self.has_cluster_without_mounts(request.old) {
+            errors.push(FieldError::forbidden(&at, mounts::NOT_OFFERED));
+        }
+        // An edit does not vouch for the request's other authors, and the mounts of an unmarked request have no effect.
+        if adds_mount && annotation(request.object, MAY_USE_LOCAL_NODES).is_none() {
+            let detail = format!(
+                "an author of the request may lack the verb {LOCAL_NODES_VERB}; to vouch for it, also set the \
+                 annotation {MAY_USE_LOCAL_NODES} to \"true\""
+            );
+            errors.push(FieldError::forbidden(&at, detail));
+        }
+        if errors.is_empty() { Ok(()) } else { Err(denial_error(Denial::Invalid(errors), request)) }
+    }
+
+    /// Returns whether a stored request has been granted a cluster that cannot have mounts.
+    fn has_cluster_without_mounts(&self, stored: &Value) -> bool {
+        if stored.text("status.status") != "Granted" || nodes_of(stored).is_some() {
+            return false;
+        }
+        let Some(cluster) = annotation(stored, CLUSTER_NAME).and_then(ObjectKey::parse) else { return false };
+        let controllers = self.0.controllers.get();
+        controllers.and_then(|it| it.try_with_snapshot(|snapshot| snapshot.lacks_mounts(&cluster))) == Some(true)
     }
 
     /// Returns whether the write removes the mark from an AccessRequest that is in effect on a Cluster with local nodes.
@@ -156,6 +197,10 @@ impl LocalNodeMarks {
 
 fn nodes_of(object: &Value) -> Option<i64> {
     object.int("spec.nodes")
+}
+
+fn mounts_of(object: &Value) -> Vec<Mount> {
+    serde_json::from_slice(&object.field("spec.mounts").to_vec()).unwrap_or_default()
 }
 
 pub(super) fn annotation<'a>(object: &'a Value, key: &str) -> Option<&'a str> {

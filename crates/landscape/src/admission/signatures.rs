@@ -8,7 +8,7 @@ use allotment_api::catalog::{self, PrivateCloudProfileSpec, ShootSpec};
 use allotment_api::controlplanes;
 use allotment_api::names::{ADMISSION_SIGNATURE, API_VERSION};
 use allotment_api::nodes::names::{HAS_LOCAL_NODES, MAY_USE_LOCAL_NODES, REQUESTED_NODES};
-use allotment_api::nodes::{NodePoolSpec, SourceKind};
+use allotment_api::nodes::{Mount, NodePoolSpec, SourceKind};
 use allotment_api::placement::{SeedSpec, ShootCertificate};
 use allotment_api::requests::{
     AccessExtensions, AccessRequest, AccessRequestSpec, ClusterRequestSpec, ClusterSpec, Extensions as _, PurposeSpec,
@@ -29,6 +29,8 @@ pub(crate) const ACCESS_REQUESTS: &str = "accessrequests";
 /// Annotation with the signature of an AccessRequest's `spec.roleRefs`. It is separate from the request's own
 /// signature, which the last release must be able to verify.
 pub(super) const ROLE_REFS_SIGNATURE: &str = "allotment.dev/role-refs-signature";
+/// Annotation with the signature of a ClusterRequest's `spec.mounts`, which is separate for the same reason.
+pub(super) const MOUNTS_SIGNATURE: &str = "allotment.dev/mounts-signature";
 /// The signed kinds in Gardener's API group.
 pub(crate) const SIGNED_KINDS: [SignedKind; 6] = [
     (catalog::API_VERSION, "projects", "Project", "the owner, members, invitations, quota or toleration whitelist"),
@@ -160,8 +162,11 @@ pub(crate) fn is_signed(key: &AdmissionKey, resource: &str, object: &Value) -> b
         }
     }
     let prefix = object.text("metadata.generateName");
-    let verify =
-        |object: &Value| message_of(resource, namespace, object).is_none_or(|text| key.mac.verify(&text, signature));
+    let mounts_signature = object.entry("metadata.annotations", MOUNTS_SIGNATURE).unwrap_or_default();
+    let verify = |object: &Value| {
+        message_of(resource, namespace, object).is_none_or(|text| key.mac.verify(&text, signature))
+            && mounts_message_of(resource, namespace, object).is_none_or(|text| key.mac.verify(&text, mounts_signature))
+    };
     if verify(object) {
         return true;
     }
@@ -200,6 +205,18 @@ pub(crate) fn was_admitted(key: &AdmissionKey, request: &AccessRequest) -> bool 
 /// signature, which replicas of an earlier version must be able to verify.
 pub(super) fn local_nodes_message(namespace: &str, spec: &AccessRequestSpec) -> Option<String> {
     Some(format!("local-nodes/{}", message(namespace, spec)?))
+}
+
+/// Returns the text that [`MOUNTS_SIGNATURE`] signs, if the object is a ClusterRequest whose mounts would take effect.
+pub(super) fn mounts_message_of(resource: &str, namespace: &str, object: &Value) -> Option<String> {
+    let is_marked = object.entry("metadata.annotations", MAY_USE_LOCAL_NODES).is_some();
+    if resource != "clusterrequests" || !is_marked || object.list("spec.mounts").is_empty() {
+        return None;
+    }
+    let mounts = Vec::<Mount>::deserialize(object.field("spec.mounts")).unwrap_or_default();
+    let mut mounts = json!(mounts);
+    mounts.sort_all_objects();
+    Some(format!("mounts/{}/{mounts}", message_of(resource, namespace, object)?))
 }
 
 /// Returns the text that [`ROLE_REFS_SIGNATURE`] signs, if the object is an AccessRequest with `spec.roleRefs`.
@@ -340,6 +357,7 @@ mod tests {
             (&request, json!({"spec": {"lifetime": "1h"}}), true),
             (&request, json!({"spec": {"nodes": 2}}), false),
             (&request, json!({"spec": {"purposes": ["q"]}}), false),
+            (&request, json!({"spec": {"mounts": [{"directory": "/home", "path": "/src"}]}}), false),
             (&request, annotation(REQUESTED_NODES), false),
             (&request, json!({"spec": {"quota": {"pods": 500}}}), false),
             (&("purposes", json!({"dedicated": true})), json!({"spec": {"warm": 2}}), false),

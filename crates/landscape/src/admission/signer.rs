@@ -19,8 +19,8 @@ use super::context::Context;
 use super::local_nodes::changes_spec;
 use super::lookup::{LookupError, Permission, is_allowed, with_timeout};
 use super::signatures::{
-    ACCESS_REQUESTS, LOCAL_NODE_KINDS, ROLE_REFS_SIGNATURE, SIGNED_KINDS, is_enforced, is_local_node_resource,
-    is_signed, message_of, predates, role_refs_message_of, signed_fields,
+    ACCESS_REQUESTS, LOCAL_NODE_KINDS, MOUNTS_SIGNATURE, ROLE_REFS_SIGNATURE, SIGNED_KINDS, is_enforced,
+    is_local_node_resource, is_signed, message_of, mounts_message_of, predates, role_refs_message_of, signed_fields,
 };
 use crate::admission_key::{AdmissionKey, CurrentKey};
 
@@ -96,6 +96,9 @@ impl InProcessAdmission for Signer {
             annotations.insert(ADMISSION_SIGNATURE, key.mac.sign(&text));
             if let Some(text) = role_refs {
                 annotations.insert(ROLE_REFS_SIGNATURE, key.mac.sign(&text));
+            }
+            if let Some(text) = mounts_message_of(request.resource, request.namespace, &new) {
+                annotations.insert(MOUNTS_SIGNATURE, key.mac.sign(&text));
             }
             metadata.insert("annotations", Value::Object(annotations));
         }

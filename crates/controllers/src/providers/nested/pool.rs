@@ -6,6 +6,7 @@ use allotment_api::nodes::names::MAY_USE_LOCAL_NODES;
 use allotment_api::nodes::{ExtendedNestedConfigSpec, NodePool};
 use allotment_api::requests::{Cluster, Profile};
 use allotment_core::nodes::NodeNetwork;
+use allotment_core::nodes::mounts::{self, MountReport, REPORT_KEY};
 use allotment_core::providers::node_pool::{NodesSummary, SUMMARY_KEY, desired_pool, profile_with_pool};
 use kube::ResourceExt;
 use serde_json::json;
@@ -43,18 +44,32 @@ impl Nested {
         state.snapshot.nodes_of(request).filter(|_| request.metadata.uid.as_ref() == Some(&tenant.request_uid))
     }
 
-    /// Scales the pool, and then updates its summary.
+    /// Returns the pool with the size and the mounts that the Cluster's request asks for.
+    fn follow_request(&self, pool: &NodePool, cluster: &Cluster) -> NodePool {
+        let nodes = self.requested_nodes(cluster);
+        let mut desired = desired_pool(pool, nodes);
+        let mut requested = self.cache.read().snapshot.mounts_of(&ObjectKey::of(&cluster.metadata));
+        // Admission checks the paths only if the request has `spec.nodes`.
+        if nodes.is_none() {
+            requested.clear();
+        }
+        mounts::set_requested(&mut desired, &requested);
+        desired
+    }
+
+    /// Updates the pool, and then its summary.
     pub(super) async fn update_pool(&self, context: &ClusterContext, cluster: &Cluster) -> kube::Result<()> {
         if let Some(pool) = self.pool(context)
-            && let Some(update) = Operation::update(&*pool, &desired_pool(&pool, self.requested_nodes(cluster)))?
+            && let Some(update) = Operation::update(&*pool, &self.follow_request(&pool, cluster))?
         {
             self.write_pool(context, &update).await?;
         }
         let network = self.cache.read().control_planes.get(&key_of(context)).and_then(|it| NodeNetwork::recorded(it));
         let summary = self.pool(context).map(|pool| NodesSummary::new(&pool).with_ingress(&pool, network));
-        if summary != NodesSummary::of(cluster) {
-            let patch =
-                json!({"metadata": {"uid": cluster.uid()}, "status": {"providerStatus": {SUMMARY_KEY: summary}}});
+        let report = self.pool(context).and_then(|pool| MountReport::of_pool(&pool));
+        if summary != NodesSummary::of(cluster) || report != MountReport::of(cluster) {
+            let status = json!({"providerStatus": {SUMMARY_KEY: summary, REPORT_KEY: report}});
+            let patch = json!({"metadata": {"uid": cluster.uid()}, "status": status});
             let patch = Operation::PatchStatus(patch.to_string().into());
             let key = ObjectKey::of(&cluster.metadata);
             if let Some(cluster) = patch.send::<Cluster>(&self.client, MANAGER, &key).await? {

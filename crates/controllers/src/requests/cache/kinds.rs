@@ -49,12 +49,14 @@ impl Cached<State> for ClusterRequest {
             queues.expiry.add(change.key.clone());
         }
         let settings = |side: &Option<Arc<Self>>| {
-            let RequestExtensions { quota, sleep, .. } = RequestExtensions::of(side.as_deref()?);
-            Some((quota, sleep))
+            let RequestExtensions { quota, sleep, mounts, .. } = RequestExtensions::of(side.as_deref()?);
+            Some((quota, sleep, mounts))
         };
         let is_for_provider = |it: &&Arc<Self>| {
             let [before, after] = [&change.before, &change.after].map(|side| settings(side).unwrap_or_default());
-            state.snapshot.nodes_of(it).is_some() || before != after
+            // Mounts also depend on the request's permission for local nodes.
+            let has_mounts = !RequestExtensions::of(it).mounts.is_empty();
+            state.snapshot.nodes_of(it).is_some() || has_mounts || before != after
         };
         if let Some(cluster) = change
             .after

@@ -7,12 +7,13 @@ use allotment_api::reasons::{FindingReason, ProviderReason, RequestReason};
 use allotment_api::traits::{COMPUTE, LOCAL_NODES};
 
 use super::{Search, is_usable_from, matching_version, opts_in, quoted, unmet_demands, unmet_traits};
+use crate::nodes::mounts::{self, MOUNTS_TRAIT};
 use crate::requests::Version;
 use crate::requests::aggregate::Aggregated;
 use crate::requests::findings::{Audience, Candidates, Findings, Unmet};
 use crate::requests::local_nodes::NOT_OFFERED;
 use crate::requests::snapshot::{ClusterClass, Origin, ProfileEntry, Snapshot, Violation};
-use crate::requests::virtual_clusters::Exclusion;
+use crate::requests::virtual_clusters::{Exclusion, has_trait};
 use crate::spelling::{intended_name, intended_trait, suggest};
 
 /// Maximum number of alternative Purposes or versions that a message lists.
@@ -194,6 +195,10 @@ impl Snapshot {
         let needs_local_nodes = requirements.demands.iter().any(|it| !it.optional && it.written == LOCAL_NODES);
         if needs_local_nodes && !self.publishes(LOCAL_NODES) {
             return (RequestReason::NoProfileWithTrait, NOT_OFFERED.to_owned());
+        }
+        let needs_mounts = requirements.demands.iter().any(|it| !it.optional && it.written == MOUNTS_TRAIT);
+        if needs_mounts && !self.allowed_profiles(requirements, from).any(|it| has_trait(&it.profile, MOUNTS_TRAIT)) {
+            return (RequestReason::NoProfileWithTrait, mounts::NOT_OFFERED.to_owned());
         }
         let mismatches = self.allowed_profiles(requirements, from).map(|profile| {
             if !profile.ready {

@@ -13,6 +13,7 @@ use crate::api_groups::CLAIMS;
 use crate::conditions::find;
 use crate::fleet;
 use crate::metadata::annotation;
+use crate::nodes::mounts;
 use crate::providers::node_pool::{node_problem, node_version};
 use crate::requests::cluster::stores_landscape;
 use crate::requests::copies::{copy_failure, copy_progress};
@@ -321,6 +322,7 @@ fn equal_except_tenants(old: &Cluster, new: &Cluster) -> bool {
         && fleet::lacks_payload(old) == fleet::lacks_payload(new)
         && provisioning_start(old) == provisioning_start(new)
         && node_problem(old) == node_problem(new)
+        && mounts::problem(old) == mounts::problem(new)
         && node_version(old) == node_version(new)
         && copy_failure(old) == copy_failure(new)
         && copy_progress(old) == copy_progress(new)
