@@ -317,6 +317,9 @@ impl LogicalClusters {
         }
         let mut control_planes = optional.control_planes.clone();
         if let Some(options) = &mut control_planes {
+            if let Some(machines) = options.nodes.as_ref().and_then(|nodes| nodes.machines.clone()) {
+                self.virtual_clusters.set_local_machines(machines);
+            }
             options.instance = self.instance.clone();
             options.runtimes.push(self.control_plane_runtime());
             providers = providers.with_nested(options);

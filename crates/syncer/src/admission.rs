@@ -194,8 +194,9 @@ impl VirtualClusters {
     /// Returns the findings that the write introduces.
     async fn check(&self, kind: Kind, request: &AdmissionRequest<'_>) -> Result<Findings, ApiError> {
         let (cluster, connection) = self.locate(request.tenant).await.ok_or_else(host_unavailable)?;
+        let settings = self.settings_of(&cluster.key, &connection.settings);
         if request.old.is_null() {
-            self.check_count(kind, request, &self.settings_of(&cluster.key, &connection.settings)).await?;
+            self.check_count(kind, request, &settings).await?;
         }
         let mut classes = connection.settings.storage_classes.clone();
         // If the operator lists no classes, the permitted ones are the host's classes of which the cluster has copies.
@@ -210,7 +211,7 @@ impl VirtualClusters {
         // A new cluster may not have the copy of the host's default class yet. The syncer then checks the claim.
         let is_known = !classes.is_empty() || !connection.offers(HostCondition::Volumes);
         let storage_classes = is_known.then_some(classes.as_slice());
-        let policy = Policy { cluster: &cluster, settings: &connection.settings, storage_classes };
+        let policy = Policy { cluster: &cluster, settings: &settings, storage_classes };
         let mut findings = policy.check(kind, request.object);
         if !request.old.is_null() {
             // The host's settings can change. An object that they no longer allow must still accept other updates.

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use allotment_api::hosts::{FINALIZER, Feature, HostConfig, ID_PREFIX, NETWORK_POLICIES, PACKAGE};
+use allotment_api::hosts::{FINALIZER, Feature, Freedom, HostConfig, ID_PREFIX, NETWORK_POLICIES, PACKAGE};
 use allotment_api::names::FORCE_DELETE;
 use allotment_api::reasons::{ClusterConditionReason, HostCondition, HostReason, NetworkPolicyMode};
 use allotment_api::requests::{Cluster, NameRef, Profile, SupportedTrait, SupportedVersion};
@@ -17,6 +17,7 @@ use allotment_controllers::providers::{
     AdminAccess, ClusterContext, Config, ConfigSettings, Health, Offers, Provider, ProviderError, Readiness, Removal,
 };
 use allotment_controllers::runtimes::logical::{LogicalRuntime, Tenants};
+use allotment_core::nodes::mounts::MOUNTS_TRAIT;
 use allotment_core::requests::{copied_snapshot, is_provisioned};
 use allotment_machinery::json;
 use allotment_macros::async_impl;
@@ -93,7 +94,8 @@ impl VirtualProvider {
         let is_isolated = has_passed(config, HostCondition::NetworkIsolated) && is_shareable;
         let is_open = (config.spec.allow_unisolated || is_isolated) && !config.spec.serves_only_owner();
         let traits = [COMPUTE, VIRTUAL].into_iter().chain((!is_open).then_some(ADMINISTRATORS_ONLY));
-        let features = Feature::traits(config);
+        let mut features = Feature::traits(config);
+        features.extend(config.spec.allows(Freedom::Mounts).then(|| MOUNTS_TRAIT.to_owned()));
         let traits = traits.chain(config.spec.traits.iter().chain(&features).map(String::as_str));
         Profile {
             provider_config_ref: Some(NameRef { name: name.clone() }),
@@ -187,7 +189,10 @@ impl VirtualProvider {
         let Some(object) = controllers.cluster(&cluster.key).filter(is_current) else { return Ok(None) };
         let lifecycle = Lifecycle { hosts, runtime, controllers, context, cluster: &cluster, object };
         match Box::pin(lifecycle.reconcile()).await? {
-            Handover::Now => hosts.add_cluster(cluster),
+            Handover::Now => {
+                hosts.follow_mounts(&cluster);
+                hosts.add_cluster(cluster);
+            }
             Handover::Later => {}
             Handover::Blocked(message) => {
                 return Ok(Some(Health::Unhealthy { reason: ClusterConditionReason::Unreachable, message }));

@@ -23,6 +23,7 @@ mod report;
 
 use std::borrow::Cow;
 
+use allotment_api::hosts::Freedom;
 use allotment_api::requests::Cluster;
 use allotment_api::tenancy::Quota;
 use allotment_apiserver::server::{AdmissionGuard, AdmissionRequest};
@@ -97,10 +98,17 @@ impl Standing<'_> {
 }
 
 impl VirtualClusters {
-    /// Returns the settings of a cluster's host, with the cluster's own quota.
+    /// Returns the settings of a cluster's host, with the cluster's own quota and mounts.
     pub(crate) fn settings_of<'a>(&self, cluster: &ObjectKey, host: &'a Settings) -> Cow<'a, Settings> {
         let quota = self.read(|snapshot| snapshot.cluster_quota(cluster));
-        quota.map_or(Cow::Borrowed(host), |quota| Cow::Owned(host.with_quota(&quota)))
+        let mut settings = quota.map_or(Cow::Borrowed(host), |quota| Cow::Owned(host.with_quota(&quota)));
+        // A cache that is still loading must not pass for a request without mounts, which would stop Pods.
+        let controllers = self.directory.controllers().filter(|controllers| controllers.has_snapshot());
+        let mounts = controllers.and_then(|it| it.try_with_snapshot(|snapshot| snapshot.mounts_of(cluster)));
+        if mounts != settings.requested_mounts && (mounts.is_some() || host.allows(Freedom::Mounts)) {
+            settings.to_mut().requested_mounts = mounts;
+        }
+        settings
     }
 
     /// Takes the lock under which the Pods and claims of a cluster are measured, if a quota applies to it.

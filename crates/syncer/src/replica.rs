@@ -20,6 +20,7 @@ use allotment_apiserver::server::{
 use allotment_apiserver::shares::HostShare;
 use allotment_controllers::framework::{Env, ObjectKey};
 use allotment_controllers::instance::CurrentInstance;
+use allotment_controllers::nodes::LocalMachines;
 use allotment_controllers::providers::ClusterContext;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
@@ -72,6 +73,8 @@ pub struct VirtualClusters {
     pub(crate) connections: Connections,
     pub(crate) sources: Sources,
     pub(crate) ledgers: Ledgers,
+    /// The machines of local nodes, if the platform can have any.
+    pub(crate) machines: OnceLock<Arc<dyn LocalMachines>>,
     reports: Reports,
     metrics: Metrics,
     server: OnceLock<WeakApiServer>,
@@ -104,6 +107,7 @@ impl VirtualClusters {
             connections: Connections::default(),
             sources: Sources(store),
             ledgers: Default::default(),
+            machines: OnceLock::new(),
             reports: Reports::default(),
             metrics: Metrics::default(),
             server: OnceLock::new(),
@@ -120,6 +124,11 @@ impl VirtualClusters {
     /// Sets the API server whose `pod_host` this is.
     pub fn set_server(&self, server: &ApiServer) {
         self.server.get_or_init(|| server.downgrade());
+    }
+
+    /// Sets the machines that attach the mounts of virtual clusters.
+    pub fn set_local_machines(&self, machines: Arc<dyn LocalMachines>) {
+        self.machines.get_or_init(|| machines);
     }
 
     /// Makes `client` the client of a host, for the simulation. The platform then opens no socket for that host.

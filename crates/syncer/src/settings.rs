@@ -12,6 +12,7 @@ use allotment_api::hosts::{
     Freedom, HostConfigSpec, IngressSettings, OwnerSettings, PodSecurityLevel, ResourcePolicy, SharedService,
 };
 use allotment_api::names::PLANES_NAMESPACE;
+use allotment_api::nodes::Mount;
 use allotment_api::reasons::HostCondition;
 use allotment_api::tenancy::Quota;
 use allotment_apiserver::is_quota_resource;
@@ -86,6 +87,8 @@ pub(crate) struct Settings {
     pub(crate) egress_ipv6: bool,
     pub(crate) owner: Option<OwnerSettings>,
     pub(crate) dns_image: String,
+    /// The mounts of one cluster's request, unless the requests are not known yet.
+    pub(crate) requested_mounts: Option<Vec<Mount>>,
     pub(crate) busybox_image: String,
     /// The optional features that have passed their checks.
     pub(crate) features: Vec<HostCondition>,
@@ -129,6 +132,7 @@ impl Settings {
                 .clone()
                 .unwrap_or_else(|| pins::BUSYBOX.reference(pins::DEFAULT_REGISTRY)),
             features: Vec::new(),
+            requested_mounts: Some(Vec::new()),
         }
         .with_owner_defaults(spec)
     }
@@ -164,6 +168,14 @@ impl Settings {
         set("requests.memory", memory.and_then(|it| with_defaults(it, "memory")), &["limits.memory"]);
         set("requests.storage", storage, &[]);
         settings
+    }
+
+    /// Returns the mounts that the cluster's Pods can use.
+    pub(crate) fn mounts(&self) -> &[Mount] {
+        match &self.requested_mounts {
+            Some(mounts) if self.allows(Freedom::Mounts) => mounts,
+            _ => &[],
+        }
     }
 
     /// Returns whether the host has an optional feature.

@@ -7,6 +7,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
 use crate::metadata::requests_force;
+use crate::nodes::mounts::VOLUME_LABEL;
 use crate::nodes::{Node, NodeProblem};
 
 /// The prefixes of the namespaces that the platform creates on a host and on a Seed.
@@ -41,7 +42,12 @@ pub fn removal_problem(
 /// Returns the namespace of the claim that uses a volume.
 fn claim_namespace(volume: &Value) -> Option<&str> {
     let is_released = matches!(volume.text("status.phase"), "Released" | "Failed");
-    volume["spec"]["claimRef"]["namespace"].as_str().filter(|_| !is_released)
+    // The data of a mount is on the platform's machine, and every node has it.
+    let is_mount = volume.entry("metadata.labels", VOLUME_LABEL).is_some();
+    if is_released || is_mount {
+        return None;
+    }
+    volume["spec"]["claimRef"]["namespace"].as_str()
 }
 
 fn is_hosted(namespace: &str) -> bool {

@@ -7,6 +7,7 @@ mod features;
 mod freedoms;
 mod ingress_access;
 mod listener;
+mod mounts;
 mod node_pool;
 mod probe;
 mod probing;

@@ -3,6 +3,7 @@
 //! Admission applies the rules, and the syncer applies them again, because the host's settings can change.
 
 pub(crate) mod backends;
+pub(crate) mod mounts;
 pub(crate) mod network_policy;
 mod objects;
 mod pod;

@@ -58,7 +58,7 @@ impl Policy<'_> {
         // The host's namespace enforces the same level. Checking it here tells the tenant before the Pod is stored.
         let level = self.settings.pod_security;
         let audience = self.settings.audience();
-        if let Some(violations) = pod_security_violations(level, pod.0) {
+        if let Some(violations) = pod_security_violations(level, &self.without_host_paths(pod)) {
             let mut detail = format!("the host enforces the Pod Security level {level}: {violations}");
             if pod.has_ephemeral_containers() {
                 detail += &format!("; run `kubectl debug` with --profile={level}");
@@ -92,6 +92,7 @@ impl Policy<'_> {
         for (path, volume) in items(spec, &path, "volumes") {
             self.check_volume(Volume(volume), &path, findings);
         }
+        self.check_host_paths(pod, &path, findings);
     }
 
     pub(super) fn check_budget(&self, findings: &mut Findings) {
@@ -132,10 +133,11 @@ impl Policy<'_> {
     }
 
     fn check_volume(&self, volume: Volume<'_>, path: &Path, findings: &mut Findings) {
+        let mounted: &[&str] = if self.knows_mounts() { &["hostPath"] } else { &[] };
         findings.allow_only(
             volume.0,
             path,
-            &[VOLUME_FIELDS],
+            &[VOLUME_FIELDS, mounted],
             |_| "this volume type would reach the host's storage or network directly; use a persistentVolumeClaim",
         );
         check_name(volume.name(), path, findings);

@@ -17,6 +17,7 @@ const GROUPS: &[fn(&mut Cases)] = &[
     fields_of_later_versions,
     large_objects,
     volumes,
+    host_paths_need_a_mount,
     extended_resources_need_a_quota,
     no_pod_runs_beside_the_platforms_identities,
     tenants_cannot_name_the_images_of_the_owners_registry,
@@ -78,7 +79,19 @@ impl Cases {
         object: &Value,
         expected: &[&str],
     ) -> Findings {
-        let findings = Policy { cluster: &cluster(), settings: &settings(config), storage_classes }.check(kind, object);
+        self.check_on(&settings(config), storage_classes, kind, object, expected)
+    }
+
+    #[track_caller]
+    fn check_on(
+        &mut self,
+        settings: &crate::settings::Settings,
+        storage_classes: Option<&[String]>,
+        kind: Kind,
+        object: &Value,
+        expected: &[&str],
+    ) -> Findings {
+        let findings = Policy { cluster: &cluster(), settings, storage_classes }.check(kind, object);
         let warnings = findings.warnings.iter().map(|warning| format!("~{}", warning.split(':').next().unwrap()));
         let paths: Vec<String> = findings.errors.iter().map(|error| error.path.to_string()).chain(warnings).collect();
         assert_eq!(paths, expected, "{object}");
@@ -160,6 +173,26 @@ fn volumes(cases: &mut Cases) {
     );
     let class = "~spec.volumes[0].ephemeral.volumeClaimTemplate.spec.storageClassName";
     volume("ephemeral: {volumeClaimTemplate: {spec: {storageClassName: private}}}", &[class]);
+}
+
+fn host_paths_need_a_mount(cases: &mut Cases) {
+    let debugger = "ephemeralContainers: [{name: a, volumeMounts: [{name: v, mountPath: /a}]}]";
+    let rejected: &[&str] = &["spec.volumes[0].hostPath"];
+    for (config, path, fields, expected) in [
+        ("owner: {}", "/src/web", "", &[][..]),
+        ("owner: {}", "/src", debugger, &[]),
+        ("owner: {}", "/src/web", debugger, &["spec.ephemeralContainers[0].volumeMounts"]),
+        ("owner: {}", "/src/../etc", "", rejected),
+        ("owner: {}", "/mnt/allot", "", rejected),
+        ("owner: {servesTenants: true, keep: [mounts]}", "/src", "", &[]),
+        ("owner: {servesTenants: true}", "/src", "", rejected),
+        ("", "/src", "", rejected),
+    ] {
+        let mut settings = settings(config);
+        settings.requested_mounts = Some(vec![allotment_api::nodes::Mount::new("/home/a/src", "/src")]);
+        let pod = object(Kind::Pod, &format!("spec: {{volumes: [{{name: v, hostPath: {{path: {path}}}}}], {fields}}}"));
+        cases.check_on(&settings, None, Kind::Pod, &pod, expected);
+    }
 }
 
 fn extended_resources_need_a_quota(cases: &mut Cases) {

@@ -22,6 +22,7 @@ mod kept_volumes;
 mod lanes;
 mod local_names;
 mod mirror;
+mod mounts;
 mod namespace;
 mod network_policies;
 mod objects;
@@ -322,6 +323,7 @@ impl Syncer {
             Work::NetworkPolicies => Box::pin(scope.sync_network_policies()).await,
             Work::SharedServices => return Box::pin(scope.sync_shared_services()).await,
             Work::Announcement => return Box::pin(scope.sync_announcement()).await,
+            Work::Mounts => return Box::pin(scope.sync_mounts()).await,
             Work::Nodes => Box::pin(scope.sync_nodes()).await,
             Work::Classes => Box::pin(scope.sync_classes()).await,
             Work::Object(source) => match source.kind {

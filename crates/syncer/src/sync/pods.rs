@@ -42,6 +42,7 @@ impl Scope<'_> {
             copy = self.host.fetch(Kind::Pod, &name).await?;
         }
         self.report_sleep();
+        copy.iter().for_each(|copy| self.check_mounts_of(copy));
         let is_own = |copy: &Object| copy.annotation(SOURCE_UID) == pod.as_ref().map(Object::uid);
         if let Some(pod) = &pod
             && self.stop_if_asleep(source, pod, copy.as_ref().filter(|copy| is_own(copy))).await?
@@ -157,6 +158,11 @@ impl Scope<'_> {
             Ok(loaded) => loaded,
             Err(damage) => return Ok(Some(damage.to_string())),
         };
+        match self.ensure_mounts(pod).await? {
+            Some(Refusal::Waits(cause)) => return Ok(Some(cause)),
+            Some(Refusal::Pending) => return Ok(None),
+            None => {}
+        }
         // Each of these waits for a write on the host. All must finish, because they record what they have written.
         let (dns, data, tokens, policies) = join4(
             self.prepare_dns(),

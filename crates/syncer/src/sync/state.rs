@@ -23,7 +23,7 @@ pub(super) struct ClusterState {
     pub(super) api_address: tokio::sync::Mutex<Option<IpAddr>>,
     /// The address of CoreDNS, once its objects exist.
     pub(super) dns_address: tokio::sync::Mutex<Option<IpAddr>>,
-    /// Held while a ConfigMap or a Secret is copied, because many Pods can need the same one.
+    /// Held while a ConfigMap, a Secret or the claim of a mount is written, because many Pods can need the same one.
     pub(super) copying: tokio::sync::Mutex<()>,
     /// Held while the NetworkPolicies are written, so that no Pod overtakes them.
     pub(super) network_policies: tokio::sync::Mutex<Option<Applied>>,
@@ -57,6 +57,10 @@ pub(super) struct Memory {
     pub(super) sleep: (allotment_core::sleep::Phase, Option<Timestamp>),
     /// The quota for which the namespace was last enqueued.
     pub(super) quota: Option<allotment_machinery::json::Map>,
+    /// The last report about the mounts, as JSON.
+    pub(super) mount_report: Option<String>,
+    /// Whether a Pod has been seen with a mount that the cluster has lost.
+    pub(super) uses_withdrawn_mount: bool,
     /// The settings of the host with which more of each object would be public.
     pub(super) needs: BTreeMap<Source, Vec<Need>>,
     /// The Services with annotations that may protect the routes to them or that those must report, each with a digest.

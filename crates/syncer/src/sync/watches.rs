@@ -231,6 +231,8 @@ impl Syncer {
                     self.wake(&state);
                 }
             }
+            // This is the claim of a mount.
+            (Kind::PersistentVolumeClaim, None) => self.wake(&state),
             (_, None) => self.enqueue(&state, &Work::Namespace),
         }
     }

@@ -37,6 +37,8 @@ pub(super) enum Work {
     SharedServices,
     /// The ConfigMap that announces the owner's registry.
     Announcement,
+    /// The claims of withdrawn mounts, and the report in the Cluster's annotation.
+    Mounts,
     Nodes,
     /// The StorageClasses and IngressClasses.
     Classes,
@@ -61,6 +63,7 @@ const NAMED: &[(&str, Work)] = &[
     ("network-policies", Work::NetworkPolicies),
     ("shared-services", Work::SharedServices),
     ("announcement", Work::Announcement),
+    ("mounts", Work::Mounts),
     ("nodes", Work::Nodes),
     ("classes", Work::Classes),
 ];

@@ -8,6 +8,7 @@ pub(crate) mod images;
 pub(crate) mod local_names;
 pub(crate) mod metrics;
 pub(crate) mod mirror;
+pub(crate) mod mounts;
 pub(crate) mod namespace;
 pub(crate) mod network_policy;
 pub(crate) mod node_ports;

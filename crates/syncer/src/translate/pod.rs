@@ -15,7 +15,7 @@ use allotment_workloads::{Kind, Object};
 use super::environment::{self, Network, TooManyVariables};
 use super::namespace::SERVICE_ACCOUNT;
 use super::network_policy::{POD_CLASS, pod_class};
-use super::{dns, entries, items_mut, list_of, pick, scheduling, volumes};
+use super::{dns, entries, items_mut, list_of, mounts, pick, scheduling, volumes};
 use crate::names::{NAMESPACE, Source, VirtualCluster, tenant_key};
 use crate::pull_secrets;
 use crate::settings::Settings;
@@ -190,6 +190,7 @@ pub(crate) fn host_pod(pod: &Object, inputs: &Inputs<'_>) -> Result<Value, TooMa
             inputs.rules.fit_own(container);
         }
     }
+    mounts::apply(pod, &mut spec, inputs.settings.mounts());
     environment::apply(pod, &mut spec, inputs)?;
     pull_secrets::attach(&mut spec, inputs.settings);
     scheduling::apply(pod, &mut spec, inputs.settings);

@@ -9,6 +9,7 @@ use allotment_machinery::time;
 use allotment_workloads::Object;
 use jiff::Timestamp;
 
+use super::mounts::is_mount_claim;
 use super::remove_annotation;
 use crate::views::Claim;
 
@@ -53,9 +54,9 @@ pub(crate) fn has_left_a_volume(claim: &Value) -> bool {
     Left::of(claim).is_some()
 }
 
-/// Returns whether a claim on a host has a volume that is not being deleted.
+/// Returns whether a claim on a host has a volume that is not being deleted. The data of a mount is elsewhere.
 pub(crate) fn holds_data(copy: &Value) -> bool {
-    !Claim(copy).volume_name().is_empty() && !copy.has("metadata.deletionTimestamp")
+    !is_mount_claim(copy) && !Claim(copy).volume_name().is_empty() && !copy.has("metadata.deletionTimestamp")
 }
 
 pub(crate) fn leave(object: &mut Value, time: Timestamp) {

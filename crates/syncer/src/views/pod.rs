@@ -183,6 +183,19 @@ impl<'a> Volume<'a> {
         (!ephemeral.is_null()).then(|| Claim(ephemeral.field("volumeClaimTemplate")))
     }
 
+    pub(crate) fn claim_name(self) -> &'a str {
+        self.0.text("persistentVolumeClaim.claimName")
+    }
+
+    /// Returns the path of a `hostPath` volume.
+    pub(crate) fn host_path(self) -> Option<&'a str> {
+        self.0.map("hostPath").map(|_| self.0.text("hostPath.path"))
+    }
+
+    pub(crate) fn host_path_type(self) -> &'a str {
+        self.0.text("hostPath.type")
+    }
+
     pub(crate) fn empty_dir_medium(self) -> &'a str {
         self.0.text("emptyDir.medium")
     }
