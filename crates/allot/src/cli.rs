@@ -26,6 +26,7 @@ mod limits;
 mod line;
 mod load;
 mod local;
+mod mounts;
 mod nodes;
 mod objects;
 mod oidc;

@@ -7,6 +7,7 @@ use allotment_api::reasons::Verdict;
 use allotment_api::requests::{Cluster, ClusterRequestGrant, ExtendedAccessRequest, ExtendedClusterRequest};
 use allotment_api::tenancy::Project;
 use allotment_api::tenancy::login::PersonalAccess;
+use allotment_core::nodes::mounts;
 use allotment_core::providers::node_pool::{NodesSummary, node_problem};
 use allotment_system::terminal::note;
 use allotment_views::cluster::Row;
@@ -99,6 +100,9 @@ pub async fn list(platform: &PlatformClient, namespace: Option<&str>, name: Opti
         }
         for problem in NodesSummary::of(cluster).map(NodesSummary::degradations).unwrap_or_default() {
             note(&format!("warning: cluster {}: {problem}", row.name));
+        }
+        if let Some(problem) = mounts::problem(cluster) {
+            note(&format!("warning: cluster {} cannot use its mounts: {problem}", row.name));
         }
         hosts.extend(is_virtual(cluster).then_some(&cluster.spec.cluster_provider_ref.profile));
     }

@@ -33,6 +33,7 @@ pub mod login_server;
 pub mod manifests;
 pub mod members;
 pub mod merge;
+pub mod mounts;
 pub mod nodes;
 pub mod nouns;
 pub mod offboarding;

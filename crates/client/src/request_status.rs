@@ -147,6 +147,8 @@ pub fn notes<'a>(platform: &'a PlatformClient, request: &'a ExtendedClusterReque
         }
         if let Some(cluster) = cluster(platform, request).await {
             notes.extend(node_notes(&cluster, &request.namespace().unwrap_or_default()));
+            notes.extend(crate::mounts::list(request).map(|mounts| format!("Mounts: {mounts}.")));
+            notes.extend(crate::mounts::problem(request, &cluster).map(|problem| format!("warning: {problem}")));
         }
         if is_workerless(platform, request).await {
             notes.push(

@@ -27,6 +27,9 @@ pub async fn create(scope: &Scope, mut desired: ExtendedClusterRequest) -> anyho
         let annotations = [(REQUESTED_NODES, nodes.to_string()), (MAY_USE_LOCAL_NODES, "true".to_owned())];
         desired.annotations_mut().extend(annotations.map(|(key, value)| (key.to_owned(), value)));
     }
+    if !desired.spec.extensions.mounts.is_empty() {
+        desired.annotations_mut().insert(MAY_USE_LOCAL_NODES.to_owned(), "true".to_owned());
+    }
     let base = &desired.spec.base;
     let extensions = &desired.spec.extensions;
     let failed = |error: kube::Error| scope.error::<ExtendedClusterRequest>(&name, &error);

@@ -114,6 +114,7 @@ pub(crate) enum Share {
 Examples:
   allot create cluster shop --pods
   allot create cluster dev
+  allot create cluster shop --pods --mount ./src:/src
   allot create cluster real --nodes 2
   allot create cluster pr-123 --from golden --lifetime 2h
   allot create cluster dev --merge
@@ -125,8 +126,8 @@ By default, you get a dedicated cluster (Purpose `mcp`) with full access. It run
 --nodes. On a local platform without a host, --pods offers to make this machine one, or else a cluster that runs on \
 it. If no platform is configured, a local one starts in the background.
 
-Running the command again keeps the cluster, and keeps its role, TTL and nodes unless you pass new ones. For a \
-teammate's cluster, use `allot connect cluster`.
+Running the command again keeps the cluster, and keeps its role, TTL, nodes and mounts unless you pass new ones. \
+For a teammate's cluster, use `allot connect cluster`.
 
 Exits with 0 when the cluster is usable, 2 if the cluster or the access is denied, and 1 on timeout.")]
 pub(crate) struct CreateCluster {
@@ -161,6 +162,8 @@ pub(crate) struct ClusterFlags {
     /// For --nodes or --pods, run a registry at localhost:5001 of the platform's machine, as Tilt and Skaffold use
     #[arg(long)]
     pub(crate) registry: bool,
+    #[command(flatten)]
+    pub(crate) mount_flags: super::mounts::MountFlags,
     #[command(flatten)]
     pub(crate) access: AccessFlags,
     /// On a shared cluster, own this API group, so that cluster-admin can install its CRDs and webhooks (repeatable)

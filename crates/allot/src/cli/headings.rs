@@ -13,7 +13,10 @@ struct Heading {
 
 /// The sections, with the most common options first. The options that many commands have stay under "Options".
 const HEADINGS: [Heading; 5] = [
-    Heading { title: "Cluster", options: &["pods", "nodes", "version", "from", "lifetime", "purposes", "yes"] },
+    Heading {
+        title: "Cluster",
+        options: &["pods", "nodes", "mounts", "no_mounts", "version", "from", "lifetime", "purposes", "yes"],
+    },
     Heading { title: "Access", options: &["role", "ttl", "write_kubeconfig", "merge", "static_token"] },
     Heading { title: "Shared cluster", options: &["prefix", "add_namespaces", "api_groups"] },
     Heading { title: "Scheduling", options: &["dedicated", "traits", "priority"] },

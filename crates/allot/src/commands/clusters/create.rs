@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use allotment_api::nodes::Mount;
 use allotment_api::requests::{ExtendedClusterRequest, RequestExtensions};
 use allotment_client::connection::{self, Target};
 use allotment_client::creation::{check_prefix, ensure_request, is_unfinished, wait_until_ready};
@@ -11,12 +12,14 @@ use allotment_client::own_access::Entrance;
 use allotment_client::role_access::Granted;
 use allotment_client::roles::Role;
 use allotment_client::scope::Scope;
-use allotment_client::{kind_provider, local_nodes, simulated_rollouts};
+use allotment_client::{kind_provider, local_nodes, mounts, simulated_rollouts};
 use allotment_core::lifetimes;
+use allotment_processes::nodes::check_mount;
+use allotment_system::daemon::Daemon;
 use allotment_system::duration;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_views::request::lifecycle_state;
-use anyhow::anyhow;
+use anyhow::{Context as _, anyhow};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -157,10 +160,25 @@ pub(super) async fn submit(
     extensions.snapshot_ref.clone_from(&flags.from);
     extensions.api_groups.clone_from(&flags.api_groups);
     extensions.lifetime = lifetime.map(lifetimes::format);
-    Ok(ensure_request(scope, name, spec, &extensions, annotations).await?)
+    let mounts = &flags.mount_flags.mounts;
+    check_mounts(scope, mounts)?;
+    extensions.mounts.clone_from(mounts);
+    let is_new = ensure_request(scope, name, spec, &extensions, annotations).await?;
+    if !is_new && (flags.mount_flags.no_mounts || !mounts.is_empty()) {
+        for lost in mounts::replace(scope, name, mounts).await? {
+            note(&format!("Removed the mount of {} at {}.", lost.directory, lost.path));
+        }
+    }
+    Ok(is_new)
 }
 
-/// Waits for a granted request's nodes and for access.
+/// Fails early for a directory that the local platform would refuse.
+fn check_mounts(scope: &Scope, mounts: &[Mount]) -> anyhow::Result<()> {
+    let Some(daemon) = Daemon::of_kubeconfig(&scope.platform.kubeconfig) else { return Ok(()) };
+    mounts.iter().try_for_each(|mount| check_mount(daemon.data_dir(), &mount.directory).context("--mount"))
+}
+
+/// Waits for a granted request's nodes and mounts, and for access.
 pub(super) async fn ensure_access(
     scope: &Scope,
     request: &ExtendedClusterRequest,
@@ -168,6 +186,9 @@ pub(super) async fn ensure_access(
 ) -> Result<Access, Failure> {
     if flags.nodes.is_some() {
         local_nodes::wait(scope, request).await?;
+    }
+    if !flags.mount_flags.mounts.is_empty() {
+        mounts::wait(scope, request).await?;
     }
     access::ensure(scope, request, &flags.access).await
 }

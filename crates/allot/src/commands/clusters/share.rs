@@ -38,6 +38,15 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
     let Some(request) = scope.get::<ExtendedClusterRequest>(cluster).await? else {
         return Err(anyhow!(scope.describe_missing(cluster).await).into());
     };
+    if !arguments.revoke
+        && request.spec.extensions.nodes.is_some()
+        && let Some(mounts) = allotment_client::mounts::list(&request)
+    {
+        note(&format!(
+            "warning: the Pods of this cluster reach these directories of the platform's machine: {mounts}. To remove \
+             them, run `allot create cluster {selector} --no-mounts`."
+        ));
+    }
     if let Some(subject) = super::share_personal::subject(&scope, &request, &arguments).await {
         return Box::pin(super::share_personal::run(&scope, &request, &subject, &arguments)).await;
     }
