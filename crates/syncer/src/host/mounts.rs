@@ -2,12 +2,13 @@
 
 use allotment_api::hosts::{Freedom, HostConfig};
 use allotment_api::nodes::Mount;
+use allotment_controllers::framework::ObjectKey;
 use allotment_controllers::providers::ClusterContext;
 use allotment_core::nodes::mounts::{REPORT, is_hosted};
 use allotment_core::requests::Snapshot;
 use kube::ResourceExt as _;
 
-use super::Hosts;
+use super::{Hosts, RETRY_INTERVAL};
 use crate::names::{VirtualCluster, host_namespace};
 use crate::translate::mounts::on_nodes;
 
@@ -15,17 +16,23 @@ use crate::translate::mounts::on_nodes;
 const MAX_POOL_MOUNTS: usize = 256;
 
 impl Hosts {
-    /// Returns the mounts that the pool of a host should have in place of `current`.
-    pub(super) fn desired_mounts(&self, config: &HostConfig, current: &[Mount]) -> Vec<Mount> {
-        let name = config.name_any();
+    /// Returns the mounts that a pool should have in place of `current`, if these hosts share its nodes.
+    pub(super) fn desired_mounts(&self, hosts: &[HostConfig], current: &[Mount]) -> Vec<Mount> {
         let controllers = self.leader.controllers().filter(|controllers| controllers.has_snapshot());
-        let requested = match config.spec.allows(Freedom::Mounts) {
-            true => controllers.and_then(|it| it.try_with_snapshot(|it| self.requested(it, &name))),
-            false => Some(Vec::new()),
-        };
+        let requested = controllers.and_then(|it| it.try_with_snapshot(|snapshot| self.requested(snapshot, hosts)));
         let Some(requested) = requested else { return current.to_vec() };
-        let syncer = self.syncer(&name);
-        merge(current, requested, |mount| syncer.as_ref().is_none_or(|syncer| syncer.may_use_mount(mount)))
+        let syncers: Vec<_> = hosts.iter().map(|host| self.syncer(&host.name_any())).collect();
+        let is_in_use = |mount: &Mount| {
+            syncers.iter().any(|syncer| syncer.as_ref().is_none_or(|syncer| syncer.may_use_mount(mount)))
+        };
+        let desired = merge(current, &requested, is_in_use);
+        // The end of a Pod does not requeue its host.
+        if desired.iter().any(|mount| is_hosted(mount) && !requested.contains(mount)) {
+            for host in hosts {
+                self.queue.add_after(ObjectKey::cluster_wide(host.name_any()), RETRY_INTERVAL);
+            }
+        }
+        desired
     }
 
     /// Updates the host's pool without waiting for the next check, if the cluster has or had mounts.
@@ -39,9 +46,10 @@ impl Hosts {
         }
     }
 
-    fn requested(&self, snapshot: &Snapshot, host: &str) -> Vec<Mount> {
+    fn requested(&self, snapshot: &Snapshot, hosts: &[HostConfig]) -> Vec<Mount> {
         let mut requested = Vec::new();
-        for key in snapshot.clusters_of_host(host) {
+        let allowing = hosts.iter().filter(|host| host.spec.allows(Freedom::Mounts));
+        for key in allowing.flat_map(|host| snapshot.clusters_of_host(&host.name_any())) {
             let mounts = snapshot.mounts_of(key);
             if !mounts.is_empty()
                 && let Some(cluster) = snapshot.cluster(key)
@@ -58,12 +66,12 @@ impl Hosts {
 ///
 /// A mount stays while a Pod has it. A container that restarts would otherwise get an empty directory, and the pool
 /// would report that no Pod reaches the directory.
-fn merge(current: &[Mount], requested: Vec<Mount>, is_in_use: impl Fn(&Mount) -> bool) -> Vec<Mount> {
+fn merge(current: &[Mount], requested: &[Mount], is_in_use: impl Fn(&Mount) -> bool) -> Vec<Mount> {
     let mut mounts = current.to_vec();
     mounts.retain(|mount| !is_hosted(mount) || requested.contains(mount) || is_in_use(mount));
     for mount in requested {
-        if !mounts.contains(&mount) && mounts.len() < MAX_POOL_MOUNTS {
-            mounts.push(mount);
+        if !mounts.contains(mount) && mounts.len() < MAX_POOL_MOUNTS {
+            mounts.push(mount.clone());
         }
     }
     mounts
@@ -78,8 +86,8 @@ mod tests {
         let hosted = |directory: &str| on_nodes("allot-v-dev", &Mount::new(directory, "/src"));
         let own = Mount::new("/own", "/own");
         let current = [hosted("/unused"), hosted("/used"), own.clone(), hosted("/kept")];
-        let requested = vec![hosted("/new"), hosted("/kept"), hosted("/new")];
-        let merged = merge(&current, requested, |mount| mount.directory == "/used");
+        let requested = [hosted("/new"), hosted("/kept"), hosted("/new")];
+        let merged = merge(&current, &requested, |mount| mount.directory == "/used");
         assert_eq!(merged, [hosted("/used"), own, hosted("/kept"), hosted("/new")]);
     }
 }

@@ -37,6 +37,7 @@ impl Hosts {
             let mut desired = NodePool::clone(pool);
             let Some(local) = &mut desired.spec.template.source.local else { continue };
             apply_freedoms(local, &hosts);
+            local.mounts = self.desired_mounts(&hosts, &local.mounts);
             if desired.spec.template.source != pool.spec.template.source {
                 let namespace = pool.namespace().unwrap_or_default();
                 let api = kube::Api::<NodePool>::namespaced(self.leader.platform.clone(), &namespace);

@@ -75,7 +75,7 @@ use crate::replica::{self, VirtualClusters};
 use crate::settings::{Settings, quantity};
 use crate::translate::mirror::new_event;
 use crate::translate::mirror::{default_storage_class, is_permitted, is_selected};
-use crate::translate::namespace::{GUARD, Wiring};
+use crate::translate::namespace::Wiring;
 use crate::translate::traffic::has_rules;
 use crate::usage::Amounts;
 use host_names::HostNames;
@@ -231,7 +231,7 @@ impl Syncer {
     pub(crate) fn usage(&self) -> Amounts {
         let namespaces: Vec<String> = self.clusters.lock().ignore_poison().by_namespace.keys().cloned().collect();
         let mut total = Amounts::default();
-        for quota in namespaces.iter().filter_map(|name| self.cache.get(Kind::ResourceQuota, name, GUARD)) {
+        for quota in namespaces.iter().filter_map(|name| self.quota_without_mounts(name)) {
             total = total.plus(&Amounts::from_entries(|entry| quantity(quota.entry("status.used", entry)?)));
         }
         total

@@ -22,6 +22,7 @@ use crate::connections::within_timeout;
 use crate::names::Source;
 use crate::policy::mounts::WITHHELD;
 use crate::translate::mounts::{self, Place, claim_name, claims_of, is_mount_claim};
+use crate::translate::namespace::GUARD;
 use crate::views::{Claim, Pod};
 
 const CLAIM: Kind = Kind::PersistentVolumeClaim;
@@ -41,17 +42,19 @@ impl Syncer {
     }
 
     /// Returns the claims of mounts in a host namespace.
-    pub(super) fn mount_claims(&self, namespace: &str) -> Vec<Object> {
+    fn mount_claims(&self, namespace: &str) -> Vec<Object> {
         let texts = self.cache.texts(CLAIM, namespace, usize::MAX);
         let labelled = texts.iter().filter(|text| text.contains(VOLUME_LABEL));
         labelled.filter_map(|text| parse(text)).filter(|claim| is_mount_claim(claim)).collect()
     }
 
-    /// Returns the `hard` or `used` amounts of a host namespace's quota, less a number of claims of mounts.
-    pub(super) fn without_claims(amounts: &Value, claims: usize) -> Value {
-        let Some(mut amounts) = amounts.as_object().cloned() else { return Value::Null };
-        mounts::add_claims(&mut amounts, -i64::try_from(claims).unwrap_or_default());
-        amounts.into()
+    /// Returns the quota of a host namespace, in whose use the claims of mounts do not count.
+    pub(super) fn quota_without_mounts(&self, namespace: &str) -> Option<Object> {
+        let mut quota = self.cache.get(Kind::ResourceQuota, namespace, GUARD)?.to_value();
+        if let Some(used) = quota.get_mut("status").and_then(|it| it.get_mut("used")).and_then(Value::as_object_mut) {
+            mounts::subtract_claims(used, self.mount_claims(namespace).len());
+        }
+        Some(Object::new(quota))
     }
 
     fn pods_with_claim(&self, namespace: &str, claim: &str) -> Vec<Object> {
@@ -76,6 +79,16 @@ impl Scope<'_> {
             self.state.memory().uses_withdrawn_mount = true;
             self.enqueue(&Work::Mounts);
         }
+    }
+
+    /// Returns the cluster's quota on the host, without the room and the use of its mounts.
+    pub(super) fn own_quota(&self) -> Option<Object> {
+        let quota = self.syncer.quota_without_mounts(&self.cluster.namespace).filter(|it| self.cluster.owns(it))?;
+        let mut quota = quota.to_value();
+        if let Some(hard) = quota.get_mut("status").and_then(|it| it.get_mut("hard")).and_then(Value::as_object_mut) {
+            mounts::subtract_claims(hard, self.settings.mounts().len());
+        }
+        Some(Object::new(quota))
     }
 
     /// Ends the use of withdrawn mounts, and reports the others.

@@ -16,7 +16,7 @@ use super::traffic::ROUTE_KINDS;
 use super::{Result, Scope, Work};
 use crate::names::{DELETE_AFTER, PLATFORM, Source};
 use crate::translate::environment::api_address;
-use crate::translate::namespace::{API_SERVICE, GUARD};
+use crate::translate::namespace::API_SERVICE;
 use crate::translate::traffic::route::UNPUBLISHED_KINDS;
 use crate::translate::{dns, metrics, remove_annotation};
 use crate::views::{Metadata, Service};
@@ -178,7 +178,7 @@ impl Scope<'_> {
 
     /// Copies the status of the host's ResourceQuota to the Cluster, where the cluster's users can read it.
     pub(super) async fn report_usage(&self) -> Result<()> {
-        let quota = self.host.cached(Kind::ResourceQuota, GUARD).filter(|quota| quota.has("status.used"));
+        let quota = self.own_quota().filter(|quota| quota.has("status.used"));
         let mut status = quota.map(|quota| quota.field("status").clone());
         // The other entries exist only so that the host measures their use.
         if let Some(hard) = status.as_mut().and_then(|status| status.field_mut("hard").as_object_mut()) {

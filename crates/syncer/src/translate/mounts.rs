@@ -108,8 +108,18 @@ pub(crate) fn claim(cluster: &VirtualCluster, mount: &Mount) -> Value {
     claim
 }
 
-/// Changes the entries of a quota by what a number of these claims take. The number can be negative.
-pub(crate) fn add_claims(amounts: &mut Map, claims: i64) {
+/// Returns the limits of a quota, with room for a number of these claims.
+pub(crate) fn with_room(mut hard: Map, claims: usize) -> Map {
+    add_claims(&mut hard, i64::try_from(claims).unwrap_or_default());
+    hard
+}
+
+/// Lowers the amounts of a quota by what a number of these claims take.
+pub(crate) fn subtract_claims(amounts: &mut Map, claims: usize) {
+    add_claims(amounts, -i64::try_from(claims).unwrap_or_default());
+}
+
+fn add_claims(amounts: &mut Map, claims: i64) {
     if claims == 0 {
         return;
     }
@@ -247,10 +257,9 @@ mod tests {
     #[test]
     fn claims_take_nothing_from_the_quota() {
         let original = settings("").quota;
-        let mut quota = original.clone();
-        add_claims(&mut quota, 2);
+        let mut quota = with_room(original.clone(), 2);
         assert_eq!(quota.get("persistentvolumeclaims"), Some(&Value::from("22")));
-        add_claims(&mut quota, -2);
+        subtract_claims(&mut quota, 2);
         assert_eq!(quota, original);
     }
 }

@@ -8,6 +8,7 @@ use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_workloads::Kind;
 
+use super::mounts;
 use super::network_policy::SharedBackend;
 use super::services::SERVICE_NAME;
 use crate::names::{CLUSTER, CLUSTER_ID, VirtualCluster};
@@ -66,6 +67,7 @@ pub(crate) fn guards(cluster: &VirtualCluster, settings: &Settings, wiring: &Wir
         object.set("spec", spec);
         object
     };
+    let hard = mounts::with_room(settings.quota_on_host(), settings.mounts().len());
     let limits = settings.default_limits.clone();
     let requests = settings.default_requests.clone();
     let range = json!({"limits": [{"type": "Container", "default": limits, "defaultRequest": requests}]});
@@ -76,7 +78,7 @@ pub(crate) fn guards(cluster: &VirtualCluster, settings: &Settings, wiring: &Wir
     slice.set("ports", json!([{"name": "https", "port": (i64::from(wiring.platform.port())), "protocol": "TCP"}]));
     let service = json!({"ipFamilies": ["IPv4"], "ports": [{"name": "https", "port": 443_i64}], "type": "ClusterIP"});
     [
-        (Kind::ResourceQuota, with_spec(GUARD, json!({"hard": (settings.quota_on_host())}))),
+        (Kind::ResourceQuota, with_spec(GUARD, json!({"hard": hard}))),
         (Kind::LimitRange, with_spec(GUARD, range)),
         (Kind::EndpointSlice, slice),
         (Kind::Service, with_spec(API_SERVICE, service)),
