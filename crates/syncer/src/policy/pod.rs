@@ -110,7 +110,7 @@ impl Policy<'_> {
     fn check_container(&self, container: Container<'_>, path: &Path, findings: &mut Findings) {
         findings.allow_only(container.0, path, &[CONTAINER_FIELDS], |_| UNSUPPORTED);
         check_name(container.name(), path, findings);
-        self.check_registry(container, path, findings);
+        self.check_image(container.0.text("image"), path, findings);
         check_security_context(container.0, path, findings);
         self.check_resources(container.0, path, findings);
     }
@@ -141,6 +141,7 @@ impl Policy<'_> {
             |_| "this volume type would reach the host's storage or network directly; use a persistentVolumeClaim",
         );
         check_name(volume.name(), path, findings);
+        self.check_image(volume.0.text("image.reference"), path, findings);
         for (path, source) in items(volume.0, path, "projected.sources") {
             findings.allow_only(source, &path, &[PROJECTION_FIELDS], |_| UNSUPPORTED);
         }

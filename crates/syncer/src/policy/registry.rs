@@ -12,14 +12,15 @@ use allotment_machinery::field::Path;
 use super::{Findings, Policy};
 use crate::settings::Settings;
 use crate::translate::pod::CONTAINER_LISTS;
-use crate::views::{Container, Pod};
+use crate::views::Pod;
 
 /// containerd takes a name with this prefix for an image's ID, of which one digit can be enough.
 const ID_PREFIX: &str = "sha256:";
 
 impl Policy<'_> {
-    pub(super) fn check_registry(&self, container: Container<'_>, path: &Path, findings: &mut Findings) {
-        if is_withdrawn(self.settings, container.0.text("image")) {
+    /// Checks the field `image` of a container or a volume, which is located at `path`.
+    pub(super) fn check_image(&self, image: &str, path: &Path, findings: &mut Findings) {
+        if is_withdrawn(self.settings, image) {
             let detail = "the host serves other people, so a Pod cannot name an image of its owner's local registry, \
                           or an image ID; use another registry, or ask the owner to keep the freedom `registry`";
             findings.forbid(&path.child("image"), detail);
@@ -30,7 +31,9 @@ impl Policy<'_> {
 /// Returns an image that a Pod must no longer run.
 pub(crate) fn withdrawn_image<'a>(settings: &Settings, pod: Pod<'a>) -> Option<&'a str> {
     let containers = CONTAINER_LISTS.into_iter().flat_map(|list| pod.spec().list(list));
-    containers.map(|container| container.text("image")).find(|image| is_withdrawn(settings, image))
+    let of_containers = containers.map(|container| container.text("image"));
+    let of_volumes = pod.volumes().map(|volume| volume.0.text("image.reference"));
+    of_containers.chain(of_volumes).find(|image| is_withdrawn(settings, image))
 }
 
 fn is_withdrawn(settings: &Settings, image: &str) -> bool {

@@ -229,6 +229,8 @@ fn tenants_cannot_name_the_images_of_the_owners_registry(cases: &mut Cases) {
             cases.check_with(host, Kind::Pod, &pod("containers", image), &[]);
         }
     }
+    let volume = "spec: {volumes: [{name: a, image: {reference: 'localhost:5001/web'}}]}";
+    cases.check_with(withdrawn, Kind::Pod, volume, &["spec.volumes[0].image"]);
     for image in ["localhost/busybox:allot", "localhost:5001", "registry.example:5001/web", "web@sha256:0123"] {
         cases.check_with(withdrawn, Kind::Pod, &pod("containers", image), &[]);
     }
