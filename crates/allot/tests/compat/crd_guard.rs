@@ -15,11 +15,12 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 const REPLACED_LISTS: [&str; 4] = ["Cluster.tenants.", "Cluster.ceilings.", "Project.tolerations.", "Seed.taints."];
 /// The fields that 0.3 drops, but that this build's controllers write again, in the form `KIND.FIELD`.
 /// The agent writes a Shoot's NodePools from the Seed's `spec.machines`.
-const REBUILT_FIELDS: [&str; 8] = [
+const REBUILT_FIELDS: [&str; 9] = [
     "NodePool.addOns.enabled",
     "NodePool.machine",
     "NodePool.network.ingressPort",
     "NodePool.network.listenAddress",
+    "NodePool.network.registryPort",
     "NodePool.source.clusterAPI.clusterTemplate",
     "NodePool.source.clusterAPI.images",
     "NodePool.source.clusterAPI.machineFields",

@@ -1,4 +1,4 @@
-# CNCF Distribution listens only on a Unix socket in its node's directory, so a Pod reaches it only through the machine.
+# CNCF Distribution listens only on a Unix socket in its node's directory, so no Pod can connect to it.
 # The gateway leads `localhost` of the platform's machine and of each node to that socket.
 apiVersion: v1
 kind: ConfigMap

@@ -4,6 +4,7 @@
 use allotment_api::hosts::{Freedom, HostConfig, HostConfigSpec, OwnerSettings};
 use allotment_api::nodes::NodePool;
 use allotment_api::reasons::{HostCondition, HostReason, NodeCondition};
+use allotment_core::nodes::registry;
 use allotment_machinery::sync::IgnorePoison as _;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt as _;
@@ -91,6 +92,7 @@ fn has_applied(pool: &NodePool, host: &HostConfigSpec) -> bool {
         && (host.allows(Freedom::Machine) || !(local.reach_machine || lacks_firewall))
         && (host.allows(Freedom::NodePorts) || !local.publish_node_ports)
         && (host.allows(Freedom::Mounts) || !has_mounts)
+        && (host.allows(Freedom::Registry) || !registry::is_enabled(pool))
 }
 
 #[cfg(test)]

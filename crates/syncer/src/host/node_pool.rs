@@ -38,7 +38,10 @@ impl Hosts {
             let Some(local) = &mut desired.spec.template.source.local else { continue };
             apply_freedoms(local, &hosts);
             local.mounts = self.desired_mounts(&hosts, &local.mounts);
-            if desired.spec.template.source != pool.spec.template.source {
+            if let Some(add_ons) = &mut desired.spec.template.add_ons {
+                super::registry::apply_freedom(add_ons, &hosts);
+            }
+            if desired.spec != pool.spec {
                 let namespace = pool.namespace().unwrap_or_default();
                 let api = kube::Api::<NodePool>::namespaced(self.leader.platform.clone(), &namespace);
                 api.replace(&pool.name_any(), &PostParams::default(), &desired).await?;

@@ -61,6 +61,10 @@ async fn serve(sockets: &Sockets, port: u16) -> io::Result<JoinSet<()>> {
 }
 
 async fn relay(mut client: TcpStream, port: u16) -> io::Result<()> {
+    // A registry has no login, so a tenant's Pod could replace the owner's images.
+    if super::registry::has_port(port) {
+        return Ok(());
+    }
     for address in addresses_to_try(&tcp_addresses()?, port) {
         if let Ok(mut server) = TcpStream::connect((address, port)).await {
             server.set_nodelay(true)?;

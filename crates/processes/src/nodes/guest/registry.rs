@@ -25,6 +25,8 @@ use crate::nodes::machine::MachineDir;
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a client waits for a registry that is restarting.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The platform's data directory, from the gateway's working directory.
+const DATA_DIR: &str = "../../..";
 
 /// The listeners for one port. Dropping a task closes its listener and its connections.
 struct Listeners {
@@ -38,8 +40,7 @@ struct Listeners {
 pub(super) async fn follow_port() {
     let mut listeners: Option<Listeners> = None;
     loop {
-        let port = layout::load::<Option<u16>>(Path::new(REGISTRY_PORT)).ok().flatten().flatten();
-        let address = port.map(registry::address);
+        let address = published_port(Path::new(".")).map(registry::address);
         if listeners.as_ref().map(|listeners| listeners.address) != address {
             listeners = address.map(Listeners::new);
         }
@@ -53,6 +54,20 @@ pub(super) async fn follow_port() {
         let _ = layout::save(Path::new(REGISTRY_LISTENING), &results);
         sleep(WATCH_INTERVAL).await;
     }
+}
+
+/// Returns whether the registry of any cluster of the platform has a port of the host.
+pub(super) fn has_port(port: u16) -> bool {
+    let others = layout::clusters(Path::new(DATA_DIR)).unwrap_or_default();
+    others.into_iter().chain([PathBuf::from(".")]).any(|cluster| {
+        // The port is published before it opens, and its result stays until it has closed.
+        let results = layout::load::<Listening>(&cluster.join(REGISTRY_LISTENING)).ok().flatten().unwrap_or_default();
+        published_port(&cluster) == Some(port) || results.contains_key(&registry::address(port))
+    })
+}
+
+fn published_port(cluster: &Path) -> Option<u16> {
+    layout::load::<Option<u16>>(&cluster.join(REGISTRY_PORT)).ok().flatten().flatten()
 }
 
 impl Listeners {

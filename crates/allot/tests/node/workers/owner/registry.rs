@@ -91,12 +91,16 @@ fn tilt_deploys_through_the_registry() {
     assert!(laptop.run(ANNOUNCEMENT).contains("localhost:5001"));
     start_pod(&laptop, "restarted", 5001);
 
-    follow_page(&laptop, "rm -rf");
-    laptop.fails("crane digest localhost:5001/pushed:1", &["UNKNOWN"]);
-
     laptop.run("cd $HOME; allot share cluster dev --with colleague");
     is_withdrawn(&laptop);
     laptop.fails(create, &["lacks the freedom `registry`"]);
+
+    laptop.run("cd $HOME; allot share cluster dev --with colleague --revoke");
+    laptop.wait_for("allot create host local --owner-only --yes", "is ready");
+    laptop.wait_for(ANNOUNCEMENT, "localhost:5001");
+    laptop.run("crane digest localhost:5001/pushed:1");
+    follow_page(&laptop, "rm -rf");
+    laptop.fails("crane digest localhost:5001/pushed:1", &["UNKNOWN"]);
 }
 
 #[test]
