@@ -30,7 +30,7 @@ async fn loaded_image_survives_a_sleep_an_undelete_and_a_copy() {
     run_pod(&dev, "web", pod_spec("web:1", "Always"), "Pending").await;
     jane.can("wake cluster dev", "is awake");
     wait_for_phase(&dev, "web", "Running").await;
-    assert_eq!(host.pods().await, [pinned("a")]);
+    assert_eq!(web_images(&host).await, [pinned("a")]);
     assert!(values::<Pod>(&dev, "/spec/containers/0/image").await.contains(&json!("web:1")));
 
     jane.can("create snapshot golden --cluster dev", "Created snapshot");
@@ -41,18 +41,23 @@ async fn loaded_image_survives_a_sleep_an_undelete_and_a_copy() {
     jane.sees("get snapshots", "Ready").await;
     let copy = jane.cluster("copy --from golden").await;
     wait_for_phase(&copy, "web", "Running").await;
-    assert_eq!(host.pods().await, [pinned("a"), pinned("a")], "a load changes no running Pod");
+    assert_eq!(web_images(&host).await, [pinned("a"), pinned("a")], "a load changes no running Pod");
 
     jane.can("delete cluster dev", "allot undelete cluster");
-    until("only the copy runs", async || host.pods().await.len() == 1).await;
+    until("only the copy runs", async || web_images(&host).await.len() == 1).await;
     jane.can("undelete cluster dev", "");
-    until("the cluster runs its last image", async || host.pods().await.contains(&pinned("b"))).await;
+    until("the cluster runs its last image", async || web_images(&host).await.contains(&pinned("b"))).await;
 
     // A damaged record must not let the Pod run the host's newest image.
     admin.can(annotate("{".to_owned()), &cluster_of(&admin, "copy").await).await;
     jane.can("sleep cluster copy", "");
     jane.can("wake cluster copy --no-wait", "");
     wait_for_event(&copy, "annotation allotment.dev/loaded-images").await;
-    assert_eq!(host.pods().await, [pinned("b")]);
+    assert_eq!(web_images(&host).await, [pinned("b")]);
     fixture.operate("delete images web:1 --cluster dev -n garden-shop", "Removed docker.io/library/web:1");
+}
+
+/// Returns the images of the host's Pods, apart from CoreDNS.
+async fn web_images(host: &Host) -> Vec<Value> {
+    host.pods().await.into_iter().filter(|image| image.as_str().is_some_and(|it| it.starts_with("web:"))).collect()
 }
