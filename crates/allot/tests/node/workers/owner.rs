@@ -1,7 +1,52 @@
 //! The owner's host: a kind user's daily work, and what ends when a colleague gets access.
+//!
+//! Each module has the checks of one feature, which the test below runs on one node, and soak tests for the longer cases.
 
 mod images;
 mod machine;
 mod mounts;
 mod names;
 mod registry;
+
+use std::fs;
+
+use super::user::{Laptop, ORDINARY_USER, commands_of};
+use crate::helm;
+
+const PAGE: &str = "docs/get-started/coming-from-kind-or-vcluster.md";
+
+#[test]
+#[ignore = "needs a sandbox with NODE_ADD_ONS=laptop"]
+fn owner_works_as_in_kind_until_a_colleague_gets_access() {
+    let Some(mut laptop) = Laptop::new(ORDINARY_USER, "laptop") else { return };
+    serve_source_code(&mut laptop);
+    images::works(&laptop);
+    mounts::works(&laptop);
+    names::works(&laptop);
+    machine::works(&laptop);
+    registry::works(&laptop);
+
+    laptop.run("cd $HOME; allot share cluster dev --with colleague");
+    // These two come first, because they check that nothing is left at the moment when the access starts.
+    machine::is_withdrawn(&laptop);
+    mounts::is_withdrawn(&laptop);
+    names::is_withdrawn(&laptop);
+    registry::is_withdrawn(&laptop);
+    images::is_withdrawn(&laptop);
+}
+
+/// Follows the page's example, which leaves the cluster `dev` with the mount `./src:/src`.
+fn serve_source_code(laptop: &mut Laptop) {
+    fs::copy(helm::command().get_program(), laptop.dir.join("bin/helm")).expect("Helm is installed");
+    laptop.run("cp -r examples web.tar $HOME");
+    let commands = commands_of(PAGE, "helm install");
+    let [write, create, export, load, install, curl] = &commands[..] else { panic!("{commands:?}") };
+    laptop.run(&format!("cd $HOME; {write}; {create} --yes"));
+    laptop.prelude.clone_from(export);
+    let installed = laptop.run(&format!("cd $HOME; {load}; {install}"));
+    assert!(!installed.to_lowercase().contains("warning"), "{installed}");
+    assert_eq!(laptop.run(curl), "Hello");
+
+    laptop.run("echo Edited > $HOME/src/index.html");
+    assert_eq!(laptop.run(curl), "Edited");
+}
