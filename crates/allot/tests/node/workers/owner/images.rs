@@ -117,7 +117,7 @@ fn parallel_jobs_run_their_own_builds() {
             scope.spawn(move || assert_runs(laptop, &job(archive), &number.to_string()));
         }
     });
-    laptop.wait_for("allot delete images --unused > /dev/null 2>&1; echo [$(allot get images -o name)]", "[localhost/");
+    laptop.wait_for("allot delete images --unused > /dev/null 2>&1; echo [$(allot get images -o name)]", "[]");
 }
 
 fn create_dev() -> Option<Laptop> {
