@@ -78,7 +78,7 @@ pub(super) async fn get(target: &Target, arguments: GetImages) -> Outcome {
             let cells: Vec<_> = rows.iter().map(|row| row.cells(is_wide)).collect();
             output::data(&output::table(&["NAME", "DIGEST", "SIZE", "AGE", "USED BY"], &cells))?;
             if !unused(&users).is_empty() {
-                let size = format::size(unused_size(&catalog, &users));
+                let size = describe_size(unused_size(&catalog, &users));
                 note(&format!("Unused images take {size}. To delete them, run {DELETE_UNUSED}."));
             }
             Ok(())
@@ -97,7 +97,9 @@ async fn delete_images(target: &Target, arguments: DeleteImages) -> Result<()> {
         names.insert(ImageName::parse(text)?.listed());
     }
     ensure!(!names.contains(BUSYBOX_IMAGE), "cannot delete {BUSYBOX_IMAGE}, because the host's checks run it");
-    let platform = connection::discover_strictly(target).await?.connect().await?;
+    // A name can mean another image on another platform. `--unused` must also work once kubectl's cluster is gone.
+    let discovery = if arguments.unused { connection::discover(target) } else { connection::discover_strictly(target) };
+    let platform = discovery.await?.connect().await?;
 
     // A cluster loses an image only if the user names both.
     let mut cluster = None;
@@ -147,7 +149,7 @@ async fn delete_images(target: &Target, arguments: DeleteImages) -> Result<()> {
         note(&format!("Deleted {} ({}).", entry.image.name, short_digest(&entry.image.digest)));
     }
     if !deleted.is_empty() {
-        note(&format!("Freed {}, and the nodes' copies.", format::size(freed)));
+        note(&format!("Freed {}, and the nodes' copies.", describe_size(freed)));
     }
     if arguments.unused {
         report_remaining(&users, deleted.len());
@@ -224,7 +226,7 @@ pub(super) async fn warn_of_unused(platform: &PlatformClient, nodes: &Nodes) {
     if size >= UNUSED_WARNING_BYTES {
         note(&format!(
             "warning: images that no cluster has loaded or runs take {}; run {DELETE_UNUSED}",
-            format::size(size)
+            describe_size(size)
         ));
     }
 }
@@ -255,6 +257,11 @@ fn unused_size(catalog: &ImageCatalog, users: &Users) -> u64 {
     let mut remaining = catalog.clone();
     remaining.remove(&unused(users));
     catalog.size() - remaining.size()
+}
+
+/// Adds the unit that a number of bytes lacks in a table.
+fn describe_size(bytes: u64) -> String {
+    format!("{}B", format::size(bytes))
 }
 
 fn short_digest(digest: &str) -> String {
