@@ -7,7 +7,7 @@ use allotment_api::catalog::Shoot;
 use allotment_api::placement::Seed;
 use allotment_api::reasons::TenancyReason;
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
-use allotment_core::tenancy::{Action, Plan, Precondition, Resource, Snapshot, adds_other_person, asks_to_be_kept};
+use allotment_core::tenancy::{Action, Plan, Precondition, Resource, Snapshot, asks_to_be_kept, without_new_members};
 use allotment_macros::async_impl;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Namespace;
@@ -65,9 +65,12 @@ impl Controller {
         {
             return Ok(Step::Done(Next::After(STALE_CACHE_DELAY)));
         }
-        if self.awaits_withdrawal(&plan) {
-            return Ok(Step::Done(Next::After(WITHDRAWAL_POLL_INTERVAL)));
-        }
+        let plan = if self.awaits_withdrawal(&plan) {
+            without_new_members(&self.cache.read().snapshot, plan)
+        } else {
+            Some(plan)
+        };
+        let Some(plan) = plan else { return Ok(Step::Done(Next::After(WITHDRAWAL_POLL_INTERVAL))) };
         if let Some(join) = plan.event.clone() {
             let event = new_event(self.env.now(), join.object, "Normal", TenancyReason::ProjectJoined, &join.message);
             with_timeout(emit(&self.client, &event)).await?;
@@ -81,7 +84,7 @@ impl Controller {
     /// Returns whether a new member could read the kubeconfig of a cluster that still has its owner's freedoms.
     fn awaits_withdrawal(&self, plan: &Plan) -> bool {
         let Some(requests) = &self.requests else { return false };
-        if !adds_other_person(&self.cache.read().snapshot, plan) {
+        if plan.resource != Resource::RoleBinding {
             return false;
         }
         // Until the hosts are listed, any of them may be closed.

@@ -12,8 +12,8 @@ use serde_json::json;
 
 use super::plan::{MAX_MESSAGE_NAMES, ready};
 use super::roles::{
-    decide_roles, render_expiring_role, render_login_roles, render_namespace_roles, render_object_roles,
-    render_request_roles, without_blocked, without_new_subjects,
+    RbacObject, adds_other_person, decide_roles, render_expiring_role, render_login_roles, render_namespace_roles,
+    render_object_roles, render_request_roles, team_of, without_blocked, without_new_subjects,
 };
 use super::snapshot::in_namespace;
 use super::{Action, Plan, Precondition, Resource, Snapshot, Team, TeamKind};
@@ -53,6 +53,21 @@ pub fn outlives_team(namespace: &ObjectMeta, team: &ObjectMeta) -> bool {
     asks_to_be_kept(namespace).unwrap_or(is_older || annotation(team, ADOPTED_NAMESPACE).is_some())
 }
 
+/// Returns the write to make while a team's clusters are closed to other people, or `None` if the team must wait.
+///
+/// That is `plan`, unless it gives another person a role in the namespace. Revocations then go ahead of it.
+#[doc(hidden)]
+pub fn without_new_members(snapshot: &Snapshot, plan: Plan) -> Option<Plan> {
+    let Some(key) = team_of(&plan.key.name) else { return Some(plan) };
+    let team = match key.kind {
+        TeamKind::Project => snapshot.projects.get(&key.name).map(|project| Team::from(&**project)),
+        TeamKind::Group => snapshot.groups.get(&key.name).map(|group| Team::from(&*group.object)),
+    };
+    let Some(team) = team.filter(|team| adds_other_person(snapshot, team, &plan)) else { return Some(plan) };
+    let roles = Lifecycle::observe(snapshot, team).render_roles();
+    decide_roles(snapshot, &key, &without_new_subjects(snapshot, &key, roles))
+}
+
 impl<'a> Lifecycle<'a> {
     pub(super) fn observe(snapshot: &'a Snapshot, team: Team<'a>) -> Self {
         let name = &team.namespace;
@@ -86,6 +101,11 @@ impl<'a> Lifecycle<'a> {
                 return Some(self.create_namespace());
             }
         }
+        decide_roles(self.snapshot, &team.key, &self.render_roles())
+    }
+
+    fn render_roles(&self) -> Vec<RbacObject> {
+        let team = &self.team;
         let guarded = self.snapshot.guarded_groups(&team.namespace);
         let mut roles = if self.has_namespace() { render_namespace_roles(team, &guarded) } else { Vec::new() };
         if self.has_namespace() && self.snapshot.project_requests {
@@ -102,7 +122,7 @@ impl<'a> Lifecycle<'a> {
         if self.snapshot.unadmitted.contains(&team.key) {
             roles = without_new_subjects(self.snapshot, &team.key, roles);
         }
-        decide_roles(self.snapshot, &team.key, &roles)
+        roles
     }
 
     /// Plans the deletion of the namespace, the roles and the finalizer, in that order. Roles go before the object, so

@@ -16,10 +16,10 @@ mod team;
 
 pub use binding::decide_binding;
 pub use group::decide_group;
-pub use lifecycle::{asks_to_be_kept, outlives_team};
+pub use lifecycle::{asks_to_be_kept, outlives_team, without_new_members};
 pub use plan::{Action, JoinEvent, Plan, Precondition, Resource};
 pub use project::decide_project;
-pub use roles::{RbacObject, adds_other_person, login_binding_name, owner_binding_name};
+pub use roles::{RbacObject, login_binding_name, owner_binding_name};
 pub use snapshot::{Affected, Snapshot};
 pub use taints::{decide_taints, is_binding_key, manual_tolerations, with_binding_tolerations};
 pub use team::{Team, TeamKey, TeamKind};

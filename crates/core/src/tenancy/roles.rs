@@ -133,17 +133,13 @@ pub(super) fn without_new_subjects(snapshot: &Snapshot, team: &TeamKey, desired:
 }
 
 /// Returns whether a plan gives a role in a team's namespace to another person than the team's creator.
-#[doc(hidden)]
-pub fn adds_other_person(snapshot: &Snapshot, plan: &Plan) -> bool {
+pub(super) fn adds_other_person(snapshot: &Snapshot, team: &Team<'_>, plan: &Plan) -> bool {
     let (Resource::RoleBinding, Action::Apply(body)) = (plan.resource, &plan.action) else { return false };
-    let Some(key) = team_of(&plan.key.name) else { return false };
-    let team = match key.kind {
-        TeamKind::Project => snapshot.projects.get(&key.name).map(|project| Team::from(&**project)),
-        TeamKind::Group => snapshot.groups.get(&key.name).map(|group| Team::from(&*group.object)),
-    };
     // Without such a member, no host opens, so the write would wait for ever.
-    let Some(team) = team.filter(|team| team.other_person().is_some()) else { return false };
-    let current = snapshot.rbac.get(&key).and_then(|objects| objects.get(&(plan.resource, plan.key.clone())));
+    if team.other_person().is_none() {
+        return false;
+    }
+    let current = snapshot.rbac.get(&team.key).and_then(|objects| objects.get(&(plan.resource, plan.key.clone())));
     let known = match current {
         Some(RbacObject::RoleBinding(binding)) => binding.subjects.as_deref().unwrap_or_default(),
         _ => &[],

@@ -310,3 +310,25 @@ fn controller_adds_and_removes_only_its_own_tolerations() {
         assert_eq!(api.get(Project, "loans")["spec"]["tolerations"], manual);
     });
 }
+
+#[test]
+fn held_member_does_not_hold_a_revocation() {
+    check(|api| {
+        let set_admin = |api: &mut Fixture, name: &str| {
+            api.put(Project, "loans", json!({"spec": {"members": [{"kind": "User", "name": name, "role": "admin"}]}}));
+            api.converge();
+        };
+        let admins = |api: &Fixture| api.get(RoleBinding, "garden-loans/allotment:project:loans:admin").to_string();
+        set_admin(api, "alice");
+        assert!(admins(api).contains("alice"));
+
+        api.is_closed = true;
+        set_admin(api, "bob");
+        assert!(api.objects.values().all(|object| !object["subjects"].to_string().contains("alice")));
+        assert!(!admins(api).contains("bob"));
+
+        api.is_closed = false;
+        set_admin(api, "carol");
+        assert!(admins(api).contains("carol"));
+    });
+}

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use allotment_core::tenancy::{
     Action, Affected, Plan, RbacObject, Resource, Snapshot, TeamKind, decide_binding, decide_group, decide_project,
-    decide_taints,
+    decide_taints, without_new_members,
 };
 use allotment_core::write::ObjectKey;
 use allotment_machinery::patch::merge;
@@ -23,6 +23,8 @@ pub(super) struct Fixture {
     pub(super) crashes: bool,
     /// Whether delayed writes are due.
     pub(super) is_later: bool,
+    /// Whether the clusters of all teams are closed to other people.
+    pub(super) is_closed: bool,
     shoots: BTreeMap<ObjectKey, String>,
     clock: i64,
 }
@@ -85,7 +87,10 @@ impl Fixture {
                 queue.push((if team.kind == TeamKind::Group { decide_group } else { decide_project }, key(&team.name)));
             }
             let Some((decide, key)) = queue.pop() else { return writes };
-            let plan = decide(&self.snapshot, &key, Timestamp::UNIX_EPOCH);
+            let mut plan = decide(&self.snapshot, &key, Timestamp::UNIX_EPOCH);
+            if self.is_closed {
+                plan = plan.and_then(|plan| without_new_members(&self.snapshot, plan));
+            }
             let Some(plan) = plan.filter(|plan| plan.not_before.is_none() || self.is_later) else { continue };
             match &plan.action {
                 Action::Delete(_) => self.delete(plan.resource, &plan.key.to_string()),
