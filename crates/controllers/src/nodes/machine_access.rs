@@ -6,7 +6,7 @@ use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::nodes::NodePool;
 use allotment_api::reasons::NodeReason;
 use allotment_core::controlplanes::ControlPlane;
-use allotment_core::nodes::{MachineAccess, NodeNetwork, NodePort, NodeProblem};
+use allotment_core::nodes::{MachineAccess, NodeNetwork, NodePort, NodeProblem, registry};
 use allotment_fields::Fields as _;
 use allotment_machinery::sync::IgnorePoison as _;
 
@@ -34,9 +34,14 @@ impl PoolController {
         if !network.is_local {
             return Ok(());
         }
-        let Err(problem) = machines.set_access(plane, &network, &self.machine_access(pools)).await else {
-            return Ok(());
+        let apply = async {
+            // The add-ons open the registry's port, but they need the API server.
+            if !pools.iter().any(registry::is_enabled) {
+                machines.publish_registry(plane, &network, None).await?;
+            }
+            machines.set_access(plane, &network, &self.machine_access(pools)).await
         };
+        let Err(problem) = apply.await else { return Ok(()) };
         // A failure must not block the removal of the nodes.
         let Some(pool) = pools.iter().find(|pool| pool.metadata.deletion_timestamp.is_none()) else { return Ok(()) };
         let message = format!("cannot apply spec.source.local: {}", problem.message);

@@ -2,8 +2,9 @@
 //! (docs/adr/virtual-clusters.md#the-owners-host).
 
 use allotment_api::hosts::{Freedom, HostConfig, HostConfigSpec, OwnerSettings};
-use allotment_api::nodes::NodePool;
+use allotment_api::nodes::{Mount, NodePool};
 use allotment_api::reasons::{HostCondition, HostReason, NodeCondition};
+use allotment_core::nodes::mounts::is_hosted;
 use allotment_core::nodes::registry;
 use allotment_machinery::sync::IgnorePoison as _;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -40,8 +41,9 @@ impl Hosts {
     fn find_outdated_nodes(&self, config: &HostConfig) -> Option<String> {
         let cluster = self.cluster_of(config)?;
         let pools = self.leader.controllers()?.pools_of_cluster(&cluster);
-        let pool = pools.iter().find(|pool| !has_applied(pool, &config.spec))?;
-        Some(format!("the nodes of NodePool {} are being updated", pool.name_any()))
+        let permitted = self.requested_mounts(&self.all_configs()).unwrap_or_default();
+        let pool = pools.iter().find(|pool| !has_applied(pool, &config.spec, &permitted))?;
+        Some(format!("the nodes of NodePool {} are being updated; see its conditions", pool.name_any()))
     }
 }
 
@@ -80,13 +82,16 @@ fn confirms(previous: &Condition, settled: &Freedoms, config: &HostConfig) -> bo
     is_recent && previous.reason == settled.reason.as_str() && previous.message == settled.message
 }
 
-/// Returns whether the local nodes of a pool have no freedom that the host has withdrawn.
-fn has_applied(pool: &NodePool, host: &HostConfigSpec) -> bool {
+/// Returns whether the local nodes of a pool have no freedom that the host has withdrawn. `permitted` are the mounts
+/// of the hosts that still allow theirs.
+fn has_applied(pool: &NodePool, host: &HostConfigSpec, permitted: &[Mount]) -> bool {
     let Some(local) = &pool.spec.template.source.local else { return true };
     let Some(status) = &pool.status else { return false };
-    let is_detaching =
-        status.conditions.iter().any(|it| it.type_ == NodeCondition::MountsAttached.as_str() && it.status != "True");
-    let has_mounts = !local.mounts.is_empty() || is_detaching;
+    // A blocked pool lacks the condition, because it has not observed its machines.
+    let is_attached =
+        status.conditions.iter().any(|it| it.type_ == NodeCondition::MountsAttached.as_str() && it.status == "True");
+    // No virtual cluster reaches the mounts of the pool's own request.
+    let has_mounts = !is_attached || local.mounts.iter().any(|mount| is_hosted(mount) && !permitted.contains(mount));
     let lacks_firewall = host.owner.is_some() && local.machine_firewall.is_none();
     status.observed_generation == pool.metadata.generation
         && (host.allows(Freedom::Machine) || !(local.reach_machine || lacks_firewall))
@@ -139,19 +144,27 @@ mod tests {
     #[test]
     fn nodes_must_have_observed_a_spec_without_the_withdrawn_freedoms() {
         let spec = host(&json!({"servesTenants": true, "keep": ["node-ports"]}), 1, None).spec;
+        let mounted = |path: &str| json!({"machineFirewall": {}, "mounts": [{"directory": "/a", "path": path}]});
+        let permitted = [Mount::new("/a", "/mnt/allot/other/a")];
         for (local, observed, attached, expected) in [
             (json!({"machineFirewall": {}, "publishNodePorts": true}), 2, "True", true),
             (json!({"machineFirewall": {}}), 1, "True", false),
             (json!({"machineFirewall": {}}), 2, "False", false),
             (json!({}), 2, "True", false),
             (json!({"machineFirewall": {}, "reachMachine": true}), 2, "True", false),
-            (json!({"machineFirewall": {}, "mounts": [{"directory": "/a", "path": "/a"}]}), 2, "True", false),
+            (json!({"machineFirewall": {}}), 2, "", false),
+            (mounted("/mnt/allot/dev/a"), 2, "True", false),
+            (mounted("/mnt/allot/other/a"), 2, "True", true),
+            (mounted("/a"), 2, "True", true),
         ] {
-            let status =
-                json!({"observedGeneration": observed, "conditions": [condition("MountsAttached", attached, "", "")]});
+            let mut status = json!({"observedGeneration": observed});
+            if !attached.is_empty() {
+                status["conditions"] = json!([condition("MountsAttached", attached, "", "")]);
+            }
             let pool = json!({"metadata": {"generation": 2}, "status": status,
                 "spec": {"controlPlane": "a", "source": {"local": local}}});
-            assert_eq!(has_applied(&from_value(pool).unwrap(), &spec), expected, "{local} {observed} {attached}");
+            let is_applied = has_applied(&from_value(pool).unwrap(), &spec, &permitted);
+            assert_eq!(is_applied, expected, "{local} {observed} {attached}");
         }
     }
 }

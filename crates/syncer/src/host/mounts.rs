@@ -18,9 +18,7 @@ const MAX_POOL_MOUNTS: usize = 256;
 impl Hosts {
     /// Returns the mounts that a pool should have in place of `current`, if these hosts share its nodes.
     pub(super) fn desired_mounts(&self, hosts: &[HostConfig], current: &[Mount]) -> Vec<Mount> {
-        let controllers = self.leader.controllers().filter(|controllers| controllers.has_snapshot());
-        let requested = controllers.and_then(|it| it.try_with_snapshot(|snapshot| self.requested(snapshot, hosts)));
-        let Some(requested) = requested else { return current.to_vec() };
+        let Some(requested) = self.requested_mounts(hosts) else { return current.to_vec() };
         let syncers: Vec<_> = hosts.iter().map(|host| self.syncer(&host.name_any())).collect();
         let is_in_use = |mount: &Mount| {
             syncers.iter().any(|syncer| syncer.as_ref().is_none_or(|syncer| syncer.may_use_mount(mount)))
@@ -44,6 +42,12 @@ impl Hosts {
         if self.leader.controllers().and_then(|it| it.try_with_snapshot(has_mounts)) == Some(true) {
             self.recheck(&cluster.host);
         }
+    }
+
+    /// Returns the mounts of the clusters on those hosts that allow them, once the clusters are listed.
+    pub(super) fn requested_mounts(&self, hosts: &[HostConfig]) -> Option<Vec<Mount>> {
+        let controllers = self.leader.controllers().filter(|controllers| controllers.has_snapshot())?;
+        controllers.try_with_snapshot(|snapshot| self.requested(snapshot, hosts))
     }
 
     fn requested(&self, snapshot: &Snapshot, hosts: &[HostConfig]) -> Vec<Mount> {
