@@ -195,6 +195,8 @@ async fn manifests_open_the_host_and_only_the_owner_widens_it() {
     assert_eq!(write(&as_carol, json!({"owner": {"servesTenants": false}})).await, 403);
     assert_eq!(write(&laptop.hosts, json!({"owner": {"keep": ["machine"]}})).await, 200);
     assert_eq!(write(&as_carol, json!({"owner": {"keep": null}})).await, 200);
+    assert_eq!(write(&as_carol, json!({"owner": null})).await, 422);
+    assert_eq!(write(&laptop.hosts, json!({"owner": null})).await, 422);
     assert_eq!(write(&laptop.hosts, json!({"host": {"clusterRef": null, "inCluster": true}})).await, 422);
 }
 

@@ -15,6 +15,7 @@ use allotment_apiserver::status::ApiError;
 use allotment_core::requests::Snapshot;
 use allotment_core::tenancy::Team;
 use allotment_fields::Fields as _;
+use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::Value;
 use allotment_macros::async_impl;
 use serde::de::DeserializeOwned;
@@ -27,6 +28,9 @@ use super::signatures::ACCESS_REQUESTS;
 const ACCESS_POLICIES: &str = "accesspolicies";
 const PROJECTS: &str = "projects";
 const PROJECT_GROUPS: &str = "projectgroups";
+const OWNER_REMOVED: &str = "cannot be removed, because it also keeps tenants from the machine and from the images of its \
+    registry; to end the freedoms, set spec.owner.servesTenants and empty spec.owner.keep; for any other change, add the \
+    field to the manifest, or use a patch or a current client";
 
 #[derive(Debug)]
 pub(crate) struct OwnerHosts(pub(crate) Arc<Context>);
@@ -56,6 +60,10 @@ impl OwnerHosts {
         // The plugin before this one has rejected a spec that does not decode.
         let Some(spec) = decode::<HostConfigSpec>(request.object.field("spec")) else { return Ok(Vec::new()) };
         let old = decode::<HostConfigSpec>(request.old.field("spec")).unwrap_or_default();
+        if old.owner.is_some() && spec.owner.is_none() {
+            let error = FieldError::forbidden(&Path::new("spec").child("owner"), OWNER_REMOVED);
+            return Err(denial_error(Denial::Invalid(vec![error]), request));
+        }
         if widens_owner(&old, &spec) {
             require_local_nodes(&self.0, request, "spec.owner").await?;
         }
@@ -148,7 +156,6 @@ mod tests {
             (&json!({}), &json!({"registryPort": 5001}), true),
             (&json!({}), &opened, false),
             (&with_mounts, &opened, false),
-            (&json!({}), &json!(null), false),
         ] {
             assert_eq!(widens_owner(&spec(old, "a"), &spec(new, "a")), is_wider, "{old} to {new}");
         }
