@@ -12,7 +12,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use rustix::fs::{Dir, FileType, Gid, Mode, OFlags, ResolveFlags, fchmod, fchown, fstat, openat2};
+use rustix::fs::{
+    AtFlags, Dir, FileType, Gid, Mode, OFlags, ResolveFlags, Statx, StatxFlags, fchmod, fchown, openat2, statx,
+};
 use rustix::io::Errno;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
@@ -85,19 +87,47 @@ fn open(parent: impl AsFd, name: &std::ffi::CStr) -> rustix::io::Result<OwnedFd>
 }
 
 fn open_to_user(directory: &OwnedFd, since: i64) -> rustix::io::Result<()> {
-    let status = fstat(directory)?;
+    let status = read_status(directory)?;
     // An older directory of a subordinate ID comes from another program, such as Podman.
-    if status.st_uid == 0 || status.st_ctime < since {
+    if status.stx_uid == 0 || !is_created_since(&status, since) {
         return Ok(());
     }
-    if status.st_gid != 0 {
+    if status.stx_gid != 0 {
         fchown(directory, None, Some(Gid::ROOT))?;
     }
-    let current = Mode::from_raw_mode(status.st_mode);
+    let current = Mode::from_raw_mode(status.stx_mode.into());
     // In a sticky directory, only the owner of a file can delete it.
     let desired = current.union(Mode::RWXG).difference(Mode::SVTX);
     if desired != current {
         fchmod(directory, desired)?;
     }
     Ok(())
+}
+
+fn read_status(directory: &OwnedFd) -> rustix::io::Result<Statx> {
+    statx(directory, c"", AtFlags::EMPTY_PATH, StatxFlags::BASIC_STATS | StatxFlags::BTIME)
+}
+
+/// Returns false if the file system has no birth times. The other times also change when a directory gets an entry.
+fn is_created_since(status: &Statx, since: i64) -> bool {
+    StatxFlags::from_bits_retain(status.stx_mask).contains(StatxFlags::BTIME) && status.stx_btime.tv_sec >= since
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_birth_time_makes_a_directory_new() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut status = read_status(&std::fs::File::open(directory.path()).unwrap().into()).unwrap();
+        status.stx_ctime.tv_sec = 30;
+        for (mask, birth, expected) in
+            [(StatxFlags::BTIME, 20, true), (StatxFlags::BTIME, 19, false), (StatxFlags::CTIME, 20, false)]
+        {
+            status.stx_mask = mask.bits();
+            status.stx_btime.tv_sec = birth;
+            assert_eq!(is_created_since(&status, 20), expected, "{mask:?} {birth}");
+        }
+    }
 }
