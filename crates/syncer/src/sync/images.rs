@@ -1,6 +1,7 @@
 //! Reads the images that were loaded for a cluster, and reports the problems of the Pods that use them.
 
 use allotment_api::requests::Cluster;
+use allotment_controllers::framework::ObjectKey;
 use allotment_core::loaded_images::LoadedImages;
 use allotment_core::state::DamagedState;
 use allotment_fields::Fields as _;
@@ -20,14 +21,22 @@ impl Scope<'_> {
 
     /// Returns the images for a new container. They include every load that has finished.
     pub(super) async fn current_images(&self) -> Result<std::result::Result<LoadedImages, DamagedState>> {
-        // Only one of the platform's Clusters can have local nodes. Other hosts are spared the request.
-        if self.syncer.connection.config.spec.host.cluster_ref.is_none() {
+        // Only local nodes get loaded images. Other hosts are spared the request.
+        if !self.has_local_nodes() {
             return Ok(self.cached_images());
         }
         let key = &self.cluster.key;
         let clusters = kube::Api::<Cluster>::namespaced(self.syncer.leader.platform.clone(), &key.namespace);
         let cluster = within_timeout(clusters.get(&key.name)).await?;
         Ok(LoadedImages::of(&cluster.metadata))
+    }
+
+    fn has_local_nodes(&self) -> bool {
+        let Some(reference) = &self.syncer.connection.config.spec.host.cluster_ref else { return false };
+        let Some(controllers) = self.syncer.leader.controllers() else { return false };
+        let key = ObjectKey::new(reference.namespace.clone().unwrap_or_default(), &reference.name);
+        let Some(host) = controllers.cluster(&key) else { return false };
+        controllers.pools_of_cluster(&host).iter().any(|pool| pool.spec.template.source.local.is_some())
     }
 
     /// Completes the new status of a Pod with loaded images.
