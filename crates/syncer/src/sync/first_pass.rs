@@ -1,4 +1,4 @@
-//! Tracks whether a syncer has applied its settings to everything that its clusters had when it started.
+//! Tracks whether a syncer has applied the host's freedoms to everything that its clusters had when it started.
 //!
 //! A change of the host's spec starts a new syncer. Once its first pass has ended, no host object has an earlier freedom.
 
@@ -7,9 +7,12 @@ use std::sync::Mutex;
 
 use allotment_controllers::framework::ObjectKey;
 use allotment_machinery::sync::IgnorePoison as _;
-use allotment_workloads::Kind;
+use allotment_workloads::{Kind, is_finished};
 
+use super::traffic::ROUTE_KINDS;
 use super::{Syncer, Work};
+use crate::policy::registry::withdrawn_image;
+use crate::views::Pod;
 
 /// The keys of one cluster's work that has not succeeded yet. It is `None` once the pass has ended.
 ///
@@ -24,8 +27,7 @@ impl Default for FirstPass {
 
 impl FirstPass {
     pub(super) fn add(&self, work: &Work, key: &ObjectKey) {
-        // An Event changes nothing on the host, and a cluster can get them without pause.
-        if matches!(work, Work::Object(source) if source.kind == Kind::Event) {
+        if !enforces_freedom(work) {
             return;
         }
         if let Some(pending) = &mut *self.0.lock().ignore_poison() {
@@ -46,6 +48,17 @@ impl FirstPass {
     }
 }
 
+/// Returns whether a withdrawal depends on some work. A cluster could make the other work fail for ever.
+///
+/// The nodes close the node ports, the machine and the mounts, and [`Syncer::find_outdated`] looks at the Pods themselves.
+fn enforces_freedom(work: &Work) -> bool {
+    match work {
+        Work::Resync | Work::Namespace | Work::NetworkPolicies => true,
+        Work::Object(source) => ROUTE_KINDS.contains(&source.kind),
+        _ => false,
+    }
+}
+
 impl Syncer {
     /// Describes a part of the host that may still have the settings of an earlier syncer.
     pub(crate) fn find_outdated(&self) -> Option<String> {
@@ -56,11 +69,19 @@ impl Syncer {
         if let Some(state) = states.iter().find(|state| !state.first_pass.has_ended()) {
             return Some(format!("the objects of Cluster {} are being updated", state.cluster.key));
         }
+        if let Some(state) = states.iter().find(|state| self.runs_withdrawn_image(&state.cluster.namespace)) {
+            return Some(format!("the Pods of Cluster {} with images of the registry are stopping", state.cluster.key));
+        }
         // After a restart, the syncer gets its clusters one by one.
         let namespaces = self.cache.list(Kind::Namespace, "", usize::MAX);
         let is_unknown = |name: &&str| self.state(name).is_none() && !self.has_no_pods(name);
         let unknown = namespaces.iter().map(|namespace| namespace.name()).find(is_unknown)?;
         Some(format!("the host's namespace {unknown} has Pods of a cluster that the platform does not serve yet"))
+    }
+
+    fn runs_withdrawn_image(&self, namespace: &str) -> bool {
+        let pods = self.cache.list(Kind::Pod, namespace, usize::MAX);
+        pods.iter().any(|pod| !is_finished(pod) && withdrawn_image(&self.connection.settings, Pod(pod)).is_some())
     }
 }
 
@@ -76,10 +97,11 @@ mod tests {
         assert!(!pass.has_ended(), "work from a timer does not end it");
         add(&Work::Resync);
         add(&Work::NetworkPolicies);
+        add(&Work::Dns);
         pass.complete(&Work::Resync.key("a"));
         assert!(!pass.has_ended());
         pass.complete(&Work::NetworkPolicies.key("a"));
         add(&Work::Resync);
-        assert!(pass.has_ended());
+        assert!(pass.has_ended(), "work that enforces no freedom does not hold it");
     }
 }

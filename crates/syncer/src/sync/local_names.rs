@@ -8,7 +8,8 @@ use allotment_machinery::json::Value;
 use allotment_workloads::{Kind, Object};
 
 use super::traffic::ROUTE_KINDS;
-use super::{Result, Scope, Syncer};
+use super::{REJECTION_RETRY_INTERVAL, Result, Scope, Syncer, Work};
+use crate::api::{code, rejection};
 use crate::names::Source;
 use crate::translate::dns;
 use crate::translate::local_names::{self, IMPORT, LocalNames};
@@ -59,6 +60,24 @@ impl Scope<'_> {
             );
             self.warn(Kind::ConfigMap, current, "Inactive", &message).await;
         }
+    }
+
+    /// Updates the ConfigMap. If the cluster rejects that, its Pods run on with the earlier names.
+    pub(super) async fn write_names(&self, current: &Object, next: Value) -> Result<()> {
+        let Err(error) = self.tenant.update(Kind::ConfigMap, "", next).await else { return Ok(()) };
+        let cause = match rejection(&error) {
+            Some(message) => message,
+            // The Pods of that webhook must be able to start.
+            None if code(&error) == Some(500) => "the API server has failed, for example to call a webhook",
+            None => return Err(error.into()),
+        };
+        let message = format!(
+            "the names of the machine and the cluster's published names are outdated, because the platform cannot update \
+             this ConfigMap: {cause}; allow the update, or delete the ConfigMap to get a new one"
+        );
+        self.warn(Kind::ConfigMap, current, "FailedSync", &message).await;
+        self.syncer.queue.add_after(Work::Dns.key(&self.cluster.namespace), REJECTION_RETRY_INTERVAL);
+        Ok(())
     }
 
     /// Makes the kubelet update the volume of CoreDNS. Unless the Pod changes, it does that only once in a minute.

@@ -41,6 +41,7 @@ mod tokens;
 mod traffic;
 mod volume_changes;
 mod watches;
+mod withdrawals;
 mod work;
 
 use std::collections::BTreeMap;
@@ -280,11 +281,6 @@ impl Syncer {
         if state.lanes.is_closed() || !tenants.is_served(cluster.tenant.as_str()) {
             return Ok(Next::After(Duration::ZERO));
         }
-        if let Work::Object(source) = &work
-            && let Some(copy) = self.cache.text(source.kind, &cluster.namespace, &source.copy_name())
-        {
-            turn.keep_parsed(copy.as_bytes()).await.map_err(ReconcileError::other)?;
-        }
         let api = self.connection.api.limited(turn, &self.requests);
         let settings = self.leader.replica.settings_of(&cluster.key, &self.connection.settings);
         let scope = Scope {
@@ -326,22 +322,33 @@ impl Syncer {
             Work::Mounts => return Box::pin(scope.sync_mounts()).await,
             Work::Nodes => Box::pin(scope.sync_nodes()).await,
             Work::Classes => Box::pin(scope.sync_classes()).await,
-            Work::Object(source) => match source.kind {
-                Kind::Pod => return Box::pin(scope.sync_pod(&source)).await,
-                Kind::Service => return Box::pin(scope.sync_service(&source)).await,
-                kind if has_rules(kind) => return Box::pin(scope.sync_route(&source)).await,
-                Kind::PersistentVolumeClaim => return Box::pin(scope.sync_claim(&source)).await,
-                Kind::PodDisruptionBudget => return Box::pin(scope.sync_budget(&source)).await,
-                Kind::ConfigMap | Kind::Secret => Box::pin(scope.sync_data(&source)).await,
-                Kind::Event => return Box::pin(scope.sync_event(&source.name)).await,
-                _ => Ok(()),
-            },
+            Work::Object(source) => {
+                let result = scope.sync_object(&source).await;
+                Box::pin(scope.finish_withdrawal(&source, &result)).await?;
+                return result;
+            }
         };
         done.map(|()| Next::Change)
     }
 }
 
 impl Scope<'_> {
+    async fn sync_object(&self, source: &Source) -> Result<Next> {
+        if let Some(copy) = self.syncer.cache.text(source.kind, &self.cluster.namespace, &source.copy_name()) {
+            self.turn.keep_parsed(copy.as_bytes()).await.map_err(ReconcileError::other)?;
+        }
+        match source.kind {
+            Kind::Pod => Box::pin(self.sync_pod(source)).await,
+            Kind::Service => Box::pin(self.sync_service(source)).await,
+            kind if has_rules(kind) => Box::pin(self.sync_route(source)).await,
+            Kind::PersistentVolumeClaim => Box::pin(self.sync_claim(source)).await,
+            Kind::PodDisruptionBudget => Box::pin(self.sync_budget(source)).await,
+            Kind::ConfigMap | Kind::Secret => Box::pin(self.sync_data(source)).await.map(|()| Next::Change),
+            Kind::Event => Box::pin(self.sync_event(&source.name)).await,
+            _ => Ok(Next::Change),
+        }
+    }
+
     /// Returns the kinds of the cluster, if it is served.
     fn registry(&self) -> Option<Arc<Registry>> {
         Some(self.syncer.leader.replica.server()?.tenant(&self.cluster.tenant)?.registry())

@@ -31,8 +31,6 @@ const VOLUME: Kind = Kind::PersistentVolume;
 const ATTACH_INTERVAL: Duration = Duration::from_millis(500);
 /// The interval for everything else that no watch reports: a directory that comes or goes, and the end of a claim's use.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// A Pod has the directory until it ends, and a colleague's access waits for that.
-const WITHDRAWAL_GRACE_SECONDS: i64 = 2;
 
 impl Syncer {
     /// Returns whether a Pod may still use a mount of the host's nodes.
@@ -193,21 +191,12 @@ impl Scope<'_> {
         Ok(!claims.is_empty())
     }
 
-    /// Ends a host Pod as an eviction does. Its source follows, and a controller can replace that.
     async fn stop_for_mount(&self, copy: &Object) -> Result<()> {
-        if copy.int("metadata.deletionGracePeriodSeconds").is_some_and(|grace| grace <= WITHDRAWAL_GRACE_SECONDS) {
-            return Ok(());
-        }
         let cause = match self.settings.allows(Freedom::Mounts) {
             true => "its mount has been changed or removed; check spec.mounts of the ClusterRequest",
             false => WITHHELD,
         };
-        if let Some(source) = Source::of_copy(copy)
-            && let Ok(Some(pod)) = self.read(&source).await
-        {
-            self.warn(Kind::Pod, &pod, "MountWithdrawn", &format!("stopping the Pod, because {cause}")).await;
-        }
-        Ok(self.host.api.delete(Kind::Pod, copy, Some(WITHDRAWAL_GRACE_SECONDS)).await?)
+        self.stop_for_withdrawal(copy, "MountWithdrawn", &format!("stopping the Pod, because {cause}")).await
     }
 
     /// Returns whether the cluster is known not to have the mount of a claim.

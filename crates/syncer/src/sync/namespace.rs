@@ -170,7 +170,12 @@ impl Scope<'_> {
             names.apply(&mut updated);
             self.report_names(names, &object, &updated).await;
         }
-        if updated != *object {
+        if updated == *object {
+            return Ok(object);
+        }
+        if names.is_some() {
+            self.write_names(&object, updated).await?;
+        } else {
             self.tenant.update(kind, "", updated).await?;
         }
         Ok(object)

@@ -54,9 +54,6 @@ impl Scope<'_> {
         if let Some(stale) = &stale {
             self.host.delete(Kind::Pod, stale).await?;
         }
-        if let Some((pod, copy)) = pod.as_ref().zip(copy.as_ref()) {
-            self.stop_if_registry_is_withdrawn(pod, copy).await?;
-        }
         if copy.as_ref().is_some_and(scheduling::lacks_room) {
             self.state.memory().without_room.insert(source.clone());
         } else {

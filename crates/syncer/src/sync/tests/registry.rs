@@ -4,10 +4,14 @@ use super::*;
 use crate::translate::registry::announcement_source;
 use crate::translate::tests::{parse, settings};
 
-const SETTLE: Duration = Duration::from_secs(5);
+pub(super) const SETTLE: Duration = Duration::from_secs(5);
 
 /// Replaces the syncer of `v-busy`, as a change of the host does. Dropping the result stops it.
-async fn restart(fixture: &mut Fixture, owner: &str, registry_port: Option<u16>) -> tokio::task::JoinSet<()> {
+pub(super) async fn restart(
+    fixture: &mut Fixture,
+    owner: &str,
+    registry_port: Option<u16>,
+) -> tokio::task::JoinSet<()> {
     let mut connection = Connection::clone(&fixture.syncer.connection);
     connection.settings.owner = settings(&format!("owner: {owner}")).owner;
     let leader = fixture.syncer.leader.clone();
@@ -65,4 +69,16 @@ async fn withdrawal_ends_the_announcement_and_the_pods_of_the_registry() {
     let own = "metadata: {name: local-registry-hosting, namespace: kube-public}";
     tenant.create(Kind::ConfigMap, parse(own)).await.unwrap();
     assert!(announcement(&fixture).await.is_some(), "a user's own announcement stays");
+}
+
+#[tokio::test(start_paused = true)]
+async fn host_without_local_nodes_reads_no_cluster_for_its_images() {
+    let mut fixture = Fixture::without_clusters(1 << 30, "9").await;
+    let mut connection = Connection::clone(&fixture.syncer.connection);
+    connection.config.spec.host.cluster_ref = serde_json::from_str(r#"{"name": "lab", "namespace": "a"}"#).unwrap();
+    fixture.syncer = Arc::new(Syncer::new(fixture.syncer.leader.clone(), "other", Arc::new(connection), wiring()));
+    let _syncer = restart(&mut fixture, "null", None).await;
+    fixture.create_pod("v-busy", "first", 0).await;
+    sleep(SETTLE * 2).await;
+    assert!(fixture.has_copy("v-busy", "first"), "the platform API has no Cluster, so a read would stop the Pod");
 }

@@ -167,6 +167,10 @@ fn has_root_path(rules: &[IngressRule<'_>], host: &str) -> bool {
     of_host.flat_map(|rule| rule.paths()).any(IngressPath::matches_everything)
 }
 
+pub(super) fn has_pattern(ingress: Ingress<'_>) -> bool {
+    find_pattern(ingress).is_some()
+}
+
 /// Returns the first path that is a pattern.
 fn find_pattern(ingress: Ingress<'_>) -> Option<Path> {
     for (index, rule) in ingress.rules().enumerate() {

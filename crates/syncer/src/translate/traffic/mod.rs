@@ -86,6 +86,18 @@ impl<'a> Publisher<'a> {
         if kind == Kind::Ingress { self.ingress(object) } else { self.route(kind, object) }
     }
 
+    /// Returns whether the host's settings permit the host names and the paths of an existing copy.
+    pub(crate) fn permits_copy(&self, kind: Kind, copy: &Object) -> bool {
+        let mut names = host_names(kind, copy);
+        if kind == Kind::Ingress {
+            if !self.settings.path_patterns && ingress::has_pattern(Ingress(copy)) {
+                return false;
+            }
+            names.extend(Ingress(copy).tls().flat_map(|tls| tls.hosts()));
+        }
+        names.into_iter().all(|name| self.may_use(name))
+    }
+
     fn copy_of(&self, kind: Kind, object: &Object, spec: Value) -> Value {
         let mut copy = self.cluster.copy_of(kind, object);
         copy.set("spec", spec);

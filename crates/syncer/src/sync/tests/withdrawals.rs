@@ -1,0 +1,92 @@
+//! The end of the owner's freedoms while the host or the cluster rejects writes, or a Pod is slow to stop.
+
+use super::registry::{SETTLE, restart};
+use super::*;
+use crate::translate::tests::{object, parse, settings};
+use crate::translate::traffic::{Publisher, host_names};
+
+const OPENED: &str = "{servesTenants: true}";
+
+fn rule(host: &str, path: &str) -> String {
+    let backend = "{service: {name: web, port: {number: 80}}}";
+    format!("{{host: {host}, http: {{paths: [{{path: '{path}', pathType: Prefix, backend: {backend}}}]}}}}")
+}
+
+#[tokio::test(start_paused = true)]
+async fn withdrawn_name_ends_although_the_host_rejects_the_update() {
+    let mut fixture = Fixture::without_clusters(1 << 30, "9").await;
+    let syncer = restart(&mut fixture, "{}", None).await;
+    let rules = format!("[{}, {}]", rule("app.example.com", "/"), rule("a.busy.test", "/"));
+    let ingress = parse(&format!("{{metadata: {{name: web, namespace: default}}, spec: {{rules: {rules}}}}}"));
+    fixture.api("v-busy").create(Kind::Ingress, ingress).await.unwrap();
+    let host = fixture.api("host");
+    let name = Source::new(Kind::Ingress, "default", "web").copy_name();
+    let published = async || {
+        sleep(SETTLE).await;
+        let copy = host.get(Kind::Ingress, &namespace("v-busy"), &name).await.unwrap().unwrap();
+        host_names(Kind::Ingress, &copy).join(" ")
+    };
+    assert_eq!(published().await, "app.example.com a.busy.test");
+
+    drop(syncer);
+    fixture.traffic.lock().unwrap().rejected = format!("PUT {}", Kind::Ingress.path(&namespace("v-busy"), &name));
+    let _syncer = restart(&mut fixture, OPENED, None).await;
+    assert_eq!(published().await, "a.busy.test");
+    assert_eq!(fixture.syncer.find_outdated(), None);
+}
+
+#[test]
+fn copy_with_a_pattern_needs_the_freedom() {
+    let cluster = cluster();
+    let own = format!("{}.test", cluster.subdomain());
+    for (owner, path, expected) in [("{}", "/a(.*)", true), (OPENED, "/a(.*)", false), (OPENED, "/a", true)] {
+        let settings = settings(&format!("owner: {owner}, ingress: {{classes: [a], domain: test, namespaces: [a]}}"));
+        let copy = object(Kind::Ingress, &format!("spec: {{rules: [{}]}}", rule(&own, path)));
+        let is_permitted = Publisher::new(&cluster, &settings, None).permits_copy(Kind::Ingress, &copy);
+        assert_eq!(is_permitted, expected, "{owner} {path}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn immutable_names_hold_neither_the_withdrawal_nor_pods() {
+    let mut fixture = Fixture::without_clusters(1 << 30, "9").await;
+    let syncer = restart(&mut fixture, "{}", None).await;
+    let tenant = fixture.api("v-busy");
+    fixture.create_pod("v-busy", "first", 0).await;
+    sleep(SETTLE * 2).await;
+    let path = Kind::ConfigMap.path("kube-system", "coredns");
+    tenant.send(Method::PATCH, &path, Some(parse("{immutable: true}"))).await.unwrap();
+
+    drop(syncer);
+    let _syncer = restart(&mut fixture, OPENED, None).await;
+    fixture.create_pod("v-busy", "second", 0).await;
+    sleep(SETTLE).await;
+    assert_eq!(fixture.syncer.find_outdated(), None);
+    assert!(fixture.has_copy("v-busy", "second"));
+    let events = tenant.send(Method::GET, &Kind::Event.path("kube-system", ""), None).await.unwrap();
+    assert!(events.list("items").iter().any(|event| event.text("reason") == "FailedSync"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn withdrawal_waits_for_the_pods_of_the_registry_and_shortens_their_grace() {
+    let mut fixture = Fixture::without_clusters(1 << 30, "9").await;
+    let syncer = restart(&mut fixture, "{}", None).await;
+    let pod = "{metadata: {name: a, namespace: default}, spec: {containers: [{name: a, image: 'localhost:5001/a'}]}}";
+    fixture.api("v-busy").create(Kind::Pod, parse(pod)).await.unwrap();
+    sleep(SETTLE * 2).await;
+    // Only a Pod on a node has a grace period.
+    let host = fixture.api("host");
+    let name = Source::new(Kind::Pod, "default", "a").copy_name();
+    let binding = format!("{{apiVersion: v1, kind: Binding, metadata: {{name: {name}}}, target: {{name: node}}}}");
+    let path = format!("{}/binding", Kind::Pod.path(&namespace("v-busy"), &name));
+    host.send(Method::POST, &path, Some(parse(&binding))).await.unwrap();
+
+    drop(syncer);
+    let _syncer = restart(&mut fixture, OPENED, None).await;
+    let copy = host.get(Kind::Pod, &namespace("v-busy"), &name).await.unwrap().unwrap();
+    assert_eq!(copy.int("metadata.deletionGracePeriodSeconds"), Some(2));
+    assert!(fixture.syncer.find_outdated().unwrap().contains("registry"));
+    host.delete(Kind::Pod, &copy, Some(0)).await.unwrap();
+    sleep(SETTLE).await;
+    assert_eq!(fixture.syncer.find_outdated(), None);
+}
