@@ -28,9 +28,9 @@ use super::signatures::ACCESS_REQUESTS;
 const ACCESS_POLICIES: &str = "accesspolicies";
 const PROJECTS: &str = "projects";
 const PROJECT_GROUPS: &str = "projectgroups";
-const OWNER_REMOVED: &str = "cannot be removed, because it also keeps tenants from the machine and from the images of its \
-    registry; to end the freedoms, set spec.owner.servesTenants and empty spec.owner.keep; for any other change, add the \
-    field to the manifest, or use a patch or a current client";
+const OWNER_REMOVED: &str = "cannot be removed, because it also keeps tenants from the machine and from the images of \
+    its registry; to end the freedoms, set spec.owner.servesTenants and empty spec.owner.keep; for any other change, \
+    add the field to the manifest, or use a patch or a current client";
 
 #[derive(Debug)]
 pub(crate) struct OwnerHosts(pub(crate) Arc<Context>);

@@ -50,7 +50,7 @@ impl FirstPass {
 
 /// Returns whether a withdrawal depends on some work. A cluster could make the other work fail for ever.
 ///
-/// The nodes close the node ports, the machine and the mounts, and [`Syncer::find_outdated`] looks at the Pods themselves.
+/// The nodes close the node ports, the machine and the mounts, and [`Syncer::find_outdated`] checks the Pods.
 fn enforces_freedom(work: &Work) -> bool {
     match work {
         Work::Resync | Work::Namespace | Work::NetworkPolicies => true,

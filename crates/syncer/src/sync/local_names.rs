@@ -72,8 +72,8 @@ impl Scope<'_> {
             None => return Err(error.into()),
         };
         let message = format!(
-            "the names of the machine and the cluster's published names are outdated, because the platform cannot update \
-             this ConfigMap: {cause}; allow the update, or delete the ConfigMap to get a new one"
+            "the names of the machine and the cluster's published names are outdated, because the platform cannot \
+             update this ConfigMap: {cause}; allow the update, or delete the ConfigMap to get a new one"
         );
         self.warn(Kind::ConfigMap, current, "FailedSync", &message).await;
         self.syncer.queue.add_after(Work::Dns.key(&self.cluster.namespace), REJECTION_RETRY_INTERVAL);
