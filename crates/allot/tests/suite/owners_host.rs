@@ -1,5 +1,7 @@
 //! An owner's host with a simulated node: its freedoms, and how access for another person ends them.
 
+mod node_ports;
+
 use allotment_api::hosts::{Freedom, GROUP, HostConfig};
 use allotment_api::requests::{AccessPolicy, ExtendedAccessRequest, ExtendedClusterRequest};
 use allotment_core::nodes::MACHINE_ADDRESS;
