@@ -15,7 +15,18 @@ struct Heading {
 const HEADINGS: [Heading; 5] = [
     Heading {
         title: "Cluster",
-        options: &["pods", "nodes", "mounts", "no_mounts", "version", "from", "lifetime", "purposes", "yes"],
+        options: &[
+            "pods",
+            "nodes",
+            "mounts",
+            "no_mounts",
+            "registry",
+            "version",
+            "from",
+            "lifetime",
+            "purposes",
+            "yes",
+        ],
     },
     Heading { title: "Access", options: &["role", "ttl", "write_kubeconfig", "merge", "static_token"] },
     Heading { title: "Shared cluster", options: &["prefix", "add_namespaces", "api_groups"] },
