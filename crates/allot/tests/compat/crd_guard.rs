@@ -14,8 +14,8 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The lists in specs that the controllers of 0.3 write as a whole, without the fields that they do not know.
 const REPLACED_LISTS: [&str; 4] = ["Cluster.tenants.", "Cluster.ceilings.", "Project.tolerations.", "Seed.taints."];
 /// The fields that 0.3 drops, but that this build's controllers write again, in the form `KIND.FIELD`.
-/// The agent writes a Shoot's NodePools from the Seed's `spec.machines`.
-const REBUILT_FIELDS: [&str; 9] = [
+/// The agent writes a Shoot's NodePools from the Seed's `spec.machines`. A host writes its own from its freedoms.
+const REBUILT_FIELDS: [&str; 13] = [
     "NodePool.addOns.enabled",
     "NodePool.machine",
     "NodePool.network.ingressPort",
@@ -25,6 +25,10 @@ const REBUILT_FIELDS: [&str; 9] = [
     "NodePool.source.clusterAPI.images",
     "NodePool.source.clusterAPI.machineFields",
     "NodePool.source.clusterAPI.templateNamespace",
+    "NodePool.source.local.machineFirewall",
+    "NodePool.source.local.mounts",
+    "NodePool.source.local.publishNodePorts",
+    "NodePool.source.local.reachMachine",
 ];
 
 /// The guard compares versions, so a release replaces the CRDs of a build whose version is not above its own.
