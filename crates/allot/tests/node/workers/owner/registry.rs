@@ -30,8 +30,9 @@ pub(super) fn works(laptop: &Laptop) {
 
     laptop.run(&format!("port=5001; {PUSH}"));
     start_pod(laptop, "pushed", 5001);
+    // Pods reach every other port of the machine under this name.
     let from_pod = "kubectl exec pushed -- timeout 2 wget -qO- http://host.allot.internal:5001/v2/_catalog";
-    laptop.wait_for(from_pod, "pushed");
+    laptop.fails(from_pod, &["command terminated"]);
 }
 
 pub(super) fn is_withdrawn(laptop: &Laptop) {
