@@ -58,8 +58,16 @@ const OTHER_NAMES: &[&str] = &[
     "timestamp",
     "usage",
     "window",
-    // A field of Allotment's Cluster, and one inside `managedFields`.
+    // A field of Allotment's Cluster.
     "clusterProviderRef",
+    // The fields inside `managedFields`.
+    "f:clusterIP",
+    "f:clusterIPs",
+    "f:healthCheckNodePort",
+    "f:ipFamilies",
+    "f:nodePort",
+    "f:ports",
+    "fieldsV1.f:spec",
     "fieldsV1.f:spec.f:nodeName",
     // The flags of control plane components, which also have a method `set`.
     "client-ca-file",
