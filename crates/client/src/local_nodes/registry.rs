@@ -25,6 +25,8 @@ const NEEDS_LOCAL_NODES: &str = "--registry needs nodes on the platform's machin
 const NEEDS_ADMINISTRATOR: &str = "--registry changes the nodes, so it needs an administrator of the platform";
 /// Longer than the interval at which the platform checks a host.
 const ANNOUNCEMENT_TIMEOUT: Duration = Duration::from_secs(30);
+/// Longer than the interval at which the platform checks local nodes.
+const RECHECK_TIMEOUT: Duration = Duration::from_secs(7);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The provider also writes a new pool, and so do parallel commands.
 const MAX_ATTEMPTS: usize = 5;
@@ -98,9 +100,17 @@ async fn ensure_for_nodes(scope: &Scope, cluster: &Cluster) -> Result<u16, Failu
         Some(nodes) if nodes.registry_failure.is_some() && nodes.problem.is_none() => WaitStatus::Done,
         _ => WaitStatus::Pending("waiting for the registry".to_owned()),
     };
-    let clusters = scope.with_namespace(&cluster.namespace().unwrap_or_default()).api();
-    let settled = until(clusters, &cluster.name_any(), scope.remaining(), has_result).await?;
-    if let Some(failure) = NodesSummary::of(&settled).and_then(|nodes| nodes.registry_failure) {
+    let clusters = scope.with_namespace(&cluster.namespace().unwrap_or_default()).api::<Cluster>();
+    let name = cluster.name_any();
+    let settled = until(clusters.clone(), &name, scope.remaining(), has_result).await?;
+    let Some(failure) = NodesSummary::of(&settled).and_then(|nodes| nodes.registry_failure) else { return Ok(port) };
+
+    // The user may have stopped the other program a moment ago.
+    let has_recovered = |cluster: &Cluster| match NodesSummary::of(cluster) {
+        Some(nodes) if nodes.registry_port == Some(port) => WaitStatus::Done,
+        _ => WaitStatus::Pending("checking the registry again".to_owned()),
+    };
+    if until(clusters, &name, RECHECK_TIMEOUT, has_recovered).await.is_err() {
         let edit = format!("kubectl --namespace {PLANES_NAMESPACE} edit nodepool {pool_name}");
         return Err(anyhow!("{failure}\nhint: on the platform, run `{edit}`, and then this command again").into());
     }
