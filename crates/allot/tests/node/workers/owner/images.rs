@@ -65,7 +65,8 @@ pub(super) fn works(laptop: &Laptop) {
     assert_eq!(names, "build build");
 
     // The newest image comes first. It is the job's, whose cluster is gone.
-    let newest = laptop.run("allot get images -o wide | grep -m 1 library/build: | grep -oE '[0-9a-f]{64}'");
+    let newest =
+        laptop.run("allot get images -o wide 2> /dev/null | grep -m 1 library/build: | grep -oE '[0-9a-f]{64}'");
     assert_eq!(count_copies(laptop, &newest), 2);
     laptop.wait_for("allot delete images --unused", "Deleted docker.io/library/build:latest");
     assert_eq!(count_copies(laptop, &newest), 0);
@@ -91,7 +92,9 @@ fn clusters_keep_their_images() {
     laptop.run("allot sleep cluster dev; allot delete images --unused; allot down; allot up --detach --keep");
     laptop.wait_for("allot wake cluster dev", "awake");
     assert_runs(&laptop, &run_once("woken"), "next");
-    assert_runs(&laptop, &format!("allot run --pods -- sh -ec '{}'", run_once("borrower")), "other");
+    // A cluster that has not loaded the tag `latest` would pull it.
+    let borrower = run_once("borrower").replace("--restart", "--image-pull-policy Never --restart");
+    assert_runs(&laptop, &format!("allot run --pods -- sh -ec '{borrower}'"), "other");
 
     laptop.run(&format!("allot load image {}; allot delete images --unused", write_build(&laptop, "dev")));
     assert_runs(&laptop, &format!("allot run --from golden -- sh -ec '{}'", run_once("copy")), "next");
