@@ -112,7 +112,7 @@ fn virtual_cluster_uses_a_directory_and_never_changes_it() {
     laptop.wait_for("kubectl exec mounts-reader -- cat /1", "second");
     laptop.run("cd $HOME; allot share cluster dev --with colleague");
     is_withdrawn(&laptop);
-    laptop.run("allot delete cluster dev --now; allot delete host local; allot uninstall --yes");
+    laptop.run("unset KUBECONFIG; allot delete cluster dev --now; allot delete host local; allot uninstall --yes");
     assert_eq!(laptop.run(FINGERPRINT), before);
 }
 
