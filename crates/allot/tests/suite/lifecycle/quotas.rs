@@ -104,5 +104,6 @@ async fn binding_cannot_change_what_a_pod_counts_for() {
     };
     let error = bind("virtual.allotment.dev/host-adds-cpu").await.expect_err("a rejection");
     assert!(error.to_string().contains("only the platform records"), "{error}");
-    bind("example.com/note").await.expect("a binding");
+    let error = bind("example.com/note").await.expect_err("a rejection");
+    assert!(error.to_string().contains("the host's scheduler places all Pods"), "{error}");
 }
