@@ -1,15 +1,15 @@
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: {{ .Release.Name }}
+  name: "{{ .Release.Name }}"
 spec:
   selector:
     matchLabels:
-      app: {{ .Release.Name }}
+      app: "{{ .Release.Name }}"
   template:
     metadata:
       labels:
-        app: {{ .Release.Name }}
+        app: "{{ .Release.Name }}"
     spec:
       terminationGracePeriodSeconds: 1
       containers:
@@ -26,17 +26,17 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
+  name: "{{ .Release.Name }}"
 spec:
   selector:
-    app: {{ .Release.Name }}
+    app: "{{ .Release.Name }}"
   ports:
   - {port: 80, targetPort: 8080}
 ---
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:
-  name: {{ .Release.Name }}
+  name: "{{ .Release.Name }}"
 spec:
   rules:
   - host: app.localhost
@@ -46,5 +46,5 @@ spec:
         pathType: Prefix
         backend:
           service:
-            name: {{ .Release.Name }}
+            name: "{{ .Release.Name }}"
             port: {number: 80}
