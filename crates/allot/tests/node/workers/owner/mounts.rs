@@ -129,14 +129,14 @@ fn cluster_with_nodes_uses_a_directory_and_never_changes_it() {
     laptop.fails("kubectl exec reader -- touch /0/new", &["Read-only"]);
     laptop.fails("allot create cluster real --mount $HOME/src:/etc/app", &["the nodes need /etc"]);
 
-    laptop.run("cd $HOME; allot create cluster real --mount src:/src:ro --mount output:/work/output");
-    let mut writer = pod("writer", &[path("/work/output")]);
+    laptop.run("cd $HOME; allot create cluster real --mount src:/src:ro --mount output:/data/output");
+    let mut writer = pod("writer", &[path("/data/output")]);
     writer["spec"]["securityContext"] = json!({"runAsUser": 1000, "runAsGroup": 1000});
     laptop.run(&create(&writer));
     laptop.wait_for("kubectl exec writer -- echo running", "running");
     assert_eq!(laptop.run("kubectl get pod reader -o jsonpath={..restartCount}"), "0");
     let shared = laptop.run("cd $HOME; allot share cluster real --with colleague");
-    assert!(shared.contains("/src:/src:ro") && shared.contains("/output:/work/output"), "{shared}");
+    assert!(shared.contains("/src:/src:ro") && shared.contains("/output:/data/output"), "{shared}");
 
     // The last write comes just before the node stops.
     laptop.run("kubectl exec writer -- sh -c 'umask 077; mkdir /0/a; touch /0/a/b'; allot uninstall --yes");
