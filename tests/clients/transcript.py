@@ -19,6 +19,8 @@ _BLOCK = re.compile(r"^```console\n(.*?)^```", re.DOTALL | re.MULTILINE)
 _HEADER = re.compile(r"[A-Z][A-Z-]*(?: +[A-Z][A-Z-]*)+")
 _AGE = re.compile(r"(?:\d+[smhdy]){1,2}")
 _MARK_OR_GAP = re.compile(rf"({VARIABLE_TEXT}| {{2,}})")
+# kubectl prints the rejection of an invalid object without the word "error".
+_ERROR = re.compile(r"(?i:error)|The \w+ .+ is invalid")
 
 
 @dataclass(frozen=True)
@@ -37,7 +39,7 @@ class Step:
         if exit_code is None:
             return self._report("the command timed out", output)
         printed = [line.rstrip() for line in output.splitlines()]
-        if exit_code != 0 and not any(line.lower().startswith("error") for line in self.shown):
+        if exit_code != 0 and not any(_ERROR.match(line) for line in self.shown):
             return self._report(f"the command exited with {exit_code}, but the page shows no error", output)
         difference = _find_difference(list(_compile(self.shown)), printed)
         if difference is None:
