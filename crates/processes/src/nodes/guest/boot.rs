@@ -40,9 +40,9 @@ pub async fn run_machine() -> Result<()> {
     connect(&boot).await?;
     let trees = directories::clone_trees()?;
     root::enter(&boot)?;
-    directories::attach(trees)?;
     fs::write("/proc/sys/net/ipv4/ip_forward", "1").context("cannot enable forwarding")?;
     let containerd = Containerd::configure(boot.has_cgroups).await?;
+    directories::attach(trees)?;
     let mut importer = Importer::announce(&containerd)?;
     directory::remove(Path::new(FAILURES))?;
     layout::delete(Path::new(BOOTING))?;

@@ -22,19 +22,15 @@ use crate::nodes::preload::{BUILT_IN_PREFIX, SANDBOX_IMAGE};
 
 const CONFIG: &str = "/etc/containerd/config.toml";
 const SOCKET: &str = "/run/containerd/containerd.sock";
-const RUNC_WITHOUT_CGROUPS: &str = "/run/allot/bin/runc-without-cgroups";
+/// The script that edits a container's configuration, and then runs runc. The machines of earlier releases lack it.
+pub(super) const RUNC_WRAPPER: &str = "/run/allot/bin/runc-wrapper";
+/// With the option `rw`, runc would make a read-only mount writable. Without it, a volume stays as the node has it.
+const KEEP_READ_ONLY: &str =
+    r#"s%\("source":"[^"]*/\(allot/mounts\|volume-subpaths\)/[^"]*","options":\[[^]]*\),"rw"%\1%g"#;
 /// Hides a container's limits from runc, which would fail to apply them. Version 2 of containerd has no such setting.
 /// A privileged container also gets a read-only sysfs, because such a host may have no other.
-const RUNC_SCRIPT: &str = r#"#!/bin/sh
-for argument; do
-    if [ "${previous:-}" = --bundle ]; then
-        sed -i 's/"resources":{/"unusedResources":{/; s/"cgroupsPath":/"unusedPath":/g' "$argument/config.json"
-        sed -i 's/\("source":"sysfs","options":\[[^]]*\)"rw"/\1"ro"/' "$argument/config.json"
-    fi
-    previous=$argument
-done
-exec runc "$@"
-"#;
+const WITHOUT_CGROUPS: &str = r#"s/"resources":{/"unusedResources":{/; s/"cgroupsPath":/"unusedPath":/g
+s/\("source":"sysfs","options":\[[^]]*\)"rw"/\1"ro"/"#;
 const CONNECT_INTERVAL: Duration = Duration::from_millis(20);
 pub(super) const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 /// Delay before a failed import is repeated. The disk may have been full.
@@ -48,13 +44,10 @@ pub(super) struct Containerd {
 
 impl Containerd {
     pub(super) async fn configure(has_cgroups: bool) -> Result<Self> {
-        let runtime = if has_cgroups { "runc" } else { RUNC_WITHOUT_CGROUPS };
-        if !has_cgroups {
-            fs::write(runtime, RUNC_SCRIPT)?;
-            fs::set_permissions(runtime, fs::Permissions::from_mode(0o755))?;
-        }
+        fs::write(RUNC_WRAPPER, render_wrapper(has_cgroups))?;
+        fs::set_permissions(RUNC_WRAPPER, fs::Permissions::from_mode(0o755))?;
         let snapshotter = if supports_overlays()? { "overlayfs" } else { "native" };
-        layout::write(Path::new(CONFIG), &render_config(snapshotter, runtime))?;
+        layout::write(Path::new(CONFIG), &render_config(snapshotter, RUNC_WRAPPER))?;
         let help = host::run(service::command("ctr").args(["images", "import", "--help"])).await?;
         Ok(Containerd { snapshotter, local_flag: Some("--local").filter(|flag| help.contains(flag)) })
     }
@@ -132,6 +125,22 @@ fn supports_overlays() -> Result<bool> {
     }
     directory::remove(scratch)?;
     Ok(is_supported)
+}
+
+fn render_wrapper(has_cgroups: bool) -> String {
+    let further_edits = if has_cgroups { "" } else { WITHOUT_CGROUPS };
+    format!(
+        r#"#!/bin/sh
+for argument; do
+    if [ "${{previous:-}}" = --bundle ]; then
+        sed -i '{KEEP_READ_ONLY}
+{further_edits}' "$argument/config.json" || exit
+    fi
+    previous=$argument
+done
+exec runc "$@"
+"#
+    )
 }
 
 /// Uses the format of containerd 1.6, which later versions convert.

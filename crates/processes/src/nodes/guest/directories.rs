@@ -11,12 +11,13 @@ use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use allotment_core::nodes::mounts::HOSTED_ROOT;
+use allotment_core::nodes::mounts::{HOSTED_ROOT, is_hosted};
 use anyhow::{Context as _, Result, anyhow, ensure};
 use rustix::fs::CWD;
 use rustix::mount::{MoveMountFlags, OpenTreeFlags, UnmountFlags, move_mount, open_tree, unmount};
 use rustix::thread::{LinkNameSpaceType, UnshareFlags, move_into_link_name_space};
 
+use super::containerd::RUNC_WRAPPER;
 use super::mounts::make_read_only;
 use super::permissions;
 use crate::control_planes::directory::{self, if_exists};
@@ -96,8 +97,15 @@ fn ensure_attached(desired: &Desired, clone: Result<OwnedFd>) -> Result<()> {
     }
     detach(&slot)?;
 
-    // The slot gets its name last, so the link never leads to an empty or a writable mount point.
     let clone = clone?;
+    // The claim of a virtual cluster's mount is read-only by itself.
+    let needs_wrapper = desired.mount.read_only && !is_hosted(&desired.mount);
+    ensure!(
+        !needs_wrapper || Path::new(RUNC_WRAPPER).exists(),
+        "a node that an earlier release has started cannot keep a mount read-only; run `allot down` and `allot up`"
+    );
+
+    // The slot gets its name last, so the link never leads to an empty or a writable mount point.
     let staged = staged(&slot);
     let mount_point = staged.join(MOUNT_POINT);
     fs::create_dir_all(&mount_point)?;

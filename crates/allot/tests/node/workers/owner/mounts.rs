@@ -124,9 +124,13 @@ fn cluster_with_nodes_uses_a_directory_and_never_changes_it() {
     let before = laptop.run(FINGERPRINT);
     laptop.run("cd $HOME; allot create cluster real --nodes 1 --yes --mount src:/src:ro");
     laptop.prelude = "export KUBECONFIG=$HOME/.kube/allot/real.kubeconfig".to_owned();
-    laptop.run(&create(&pod("reader", &[path("/src/mounts")])));
+    let mut reader = pod("reader", &[path("/src/mounts"), path("/src")]);
+    reader["spec"]["containers"][0]["volumeMounts"][1]["subPath"] = json!("mounts");
+    // The cluster gets its default ServiceAccount shortly after its start.
+    laptop.wait_for(&create(&reader), "created");
     laptop.wait_for("kubectl exec reader -- cat /0/page.txt", "first");
     laptop.fails("kubectl exec reader -- touch /0/new", &["Read-only"]);
+    laptop.fails("kubectl exec reader -- touch /1/new", &["Read-only"]);
     laptop.fails("allot create cluster real --mount $HOME/src:/etc/app", &["the nodes need /etc"]);
 
     laptop.run("cd $HOME; allot create cluster real --mount src:/src:ro --mount output:/data/output");
