@@ -67,6 +67,8 @@ class ComparisonTest(unittest.TestCase):
 
     def test_command_may_fail_only_if_an_error_is_shown(self) -> None:
         self.assertIsNone(check("error: denied", "error: denied", 1))
+        invalid = 'The Service "web" is invalid: spec.externalIPs: Forbidden'
+        self.assertIsNone(check(invalid, invalid, 1))
         self.assertIn("exited with 1", check("...", "error: denied", 1) or "")
 
     def test_timeout_fails_even_if_the_output_matches(self) -> None:
