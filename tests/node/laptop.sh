@@ -176,7 +176,7 @@ push_images() {
     push "$(pin --image kube-router)" kube-router
     add_busybox
     add registry "$ALLOTMENT_REGISTRY"
-    push "docker.io/library/registry:$(sed -n 's/.*"distribution", version: "\(.*\)".*/\1/p' "$HERE/../../crates/core/src/nodes/pins.rs")"
+    push "$(pin --image distribution)"
     if [[ ,$NODE_ADD_ONS, == *,metrics,* ]]; then
         add metrics-server "$ALLOTMENT_KUBERNETES/metrics-server"
         mkdir "$DIR/files/tmp"
