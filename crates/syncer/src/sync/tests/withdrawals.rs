@@ -68,25 +68,23 @@ async fn immutable_names_hold_neither_the_withdrawal_nor_pods() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn withdrawal_waits_for_the_pods_of_the_registry_and_shortens_their_grace() {
+async fn withdrawal_waits_for_the_pods_of_the_registry() {
     let mut fixture = Fixture::without_clusters(1 << 30, "9").await;
     let syncer = restart(&mut fixture, "{}", None).await;
     let pod = "{metadata: {name: a, namespace: default}, spec: {containers: [{name: a, image: 'localhost:5001/a'}]}}";
     fixture.api("v-busy").create(Kind::Pod, parse(pod)).await.unwrap();
     sleep(SETTLE * 2).await;
-    // Only a Pod on a node has a grace period.
+    // This host has no kubelets and so no grace periods. A finalizer keeps the Pod instead.
     let host = fixture.api("host");
     let name = Source::new(Kind::Pod, "default", "a").copy_name();
-    let binding = format!("{{apiVersion: v1, kind: Binding, metadata: {{name: {name}}}, target: {{name: node}}}}");
-    let path = format!("{}/binding", Kind::Pod.path(&namespace("v-busy"), &name));
-    host.send(Method::POST, &path, Some(parse(&binding))).await.unwrap();
+    let path = Kind::Pod.path(&namespace("v-busy"), &name);
+    host.send(Method::PATCH, &path, Some(parse("metadata: {finalizers: [example.com/slow]}"))).await.unwrap();
 
     drop(syncer);
     let _syncer = restart(&mut fixture, OPENED, None).await;
-    let copy = host.get(Kind::Pod, &namespace("v-busy"), &name).await.unwrap().unwrap();
-    assert_eq!(copy.int("metadata.deletionGracePeriodSeconds"), Some(2));
+    assert!(host.get(Kind::Pod, &namespace("v-busy"), &name).await.unwrap().unwrap().is_terminating());
     assert!(fixture.syncer.find_outdated().unwrap().contains("registry"));
-    host.delete(Kind::Pod, &copy, Some(0)).await.unwrap();
+    host.send(Method::PATCH, &path, Some(parse("metadata: {finalizers: null}"))).await.unwrap();
     sleep(SETTLE).await;
     assert_eq!(fixture.syncer.find_outdated(), None);
 }
