@@ -74,12 +74,20 @@ impl Api {
         self.update(kind, "status", updated).await
     }
 
-    /// Writes the status of a namespaced custom object, through the API version that the object names.
-    pub(crate) async fn set_status_in_own_version(&self, kind: Kind, object: &Object, status: Value) -> Result<Object> {
-        let version = object.text("apiVersion");
-        let collection = format!("/apis/{version}/namespaces/{}/{}", object.namespace(), kind.plural());
+    /// Writes the status of a namespaced custom object, through another version of its group than that of `kind`.
+    pub(crate) async fn set_status_in_version(
+        &self,
+        kind: Kind,
+        version: &str,
+        object: &Object,
+        status: Value,
+    ) -> Result<Object> {
+        let api_version = format!("{}/{version}", kind.group());
+        let collection = format!("/apis/{api_version}/namespaces/{}/{}", object.namespace(), kind.plural());
         let path = format!("{collection}/{}/status?fieldManager={FIELD_MANAGER}", object.name());
         let mut updated = object.to_value();
+        updated.set("apiVersion", api_version);
+        updated.set("kind", kind.name());
         updated.set("status", status);
         self.send(Method::PUT, &path, Some(updated)).await
     }

@@ -24,6 +24,8 @@ use crate::views::Route;
 
 /// The kinds whose copies hold host names.
 pub(super) const ROUTE_KINDS: [Kind; 3] = [Kind::Ingress, Kind::HTTPRoute, Kind::GRPCRoute];
+/// The versions in which the releases of the Gateway API serve routes.
+const ROUTE_VERSIONS: [&str; 4] = ["v1", "v1beta1", "v1alpha3", "v1alpha2"];
 /// The time for which changes are collected before they are reported.
 const REPORT_DELAY: Duration = Duration::from_millis(500);
 const MAX_URLS: usize = 20;
@@ -230,13 +232,13 @@ impl Scope<'_> {
     }
 
     async fn set_route_status(&self, kind: Kind, object: &Object, status: Value) -> Result<()> {
-        let result = match self.tenant.set_status(kind, object, status.clone()).await {
-            // Each release of the Gateway API serves other versions of the younger kinds.
-            Err(error) if code(&error) == Some(404) && object.text("apiVersion") != kind.api_version() => {
-                self.tenant.set_status_in_own_version(kind, object, status).await
+        let mut result = self.tenant.set_status(kind, object, status.clone()).await;
+        // A stored object does not name its version, so the syncer tries each until the tenant's CRD serves one.
+        for version in ROUTE_VERSIONS {
+            if result.as_ref().is_err_and(|error| code(error) == Some(404)) {
+                result = self.tenant.set_status_in_version(kind, version, object, status.clone()).await;
             }
-            result => result,
-        };
+        }
         match result {
             // The tenant's CRD can lack the status, or have another schema.
             Err(error) if code(&error) == Some(404) || rejection(&error).is_some() => Ok(()),
