@@ -126,7 +126,8 @@ impl Addition<'_> {
     pub fn run<'a>(&'a self, scope: &'a Scope) -> LocalBoxFuture<'a, Result<Added, Failure>> {
         Box::pin(async move {
             let mut traffic = &self.settings.traffic;
-            let unchanged = Traffic::default();
+            // The other settings apply at once, and the owner's freedoms can publish objects too.
+            let unchanged = Traffic { publishes_inactive: traffic.publishes_inactive, ..Traffic::default() };
             // The survey of one of the platform's Clusters needs the credentials that it gets as a host.
             if matches!(self.source, Source::Cluster(_))
                 && traffic.needs_survey()

@@ -33,6 +33,11 @@ fn owner_works_as_in_kind_until_a_colleague_gets_access() {
     names::is_withdrawn(&laptop);
     registry::is_withdrawn(&laptop);
     images::is_withdrawn(&laptop);
+
+    laptop.run("cd $HOME; allot share cluster dev --with colleague --revoke");
+    // The withdrawn host names become public again, which needs the flag.
+    laptop.wait_for("allot create host local --owner-only --yes", "with every freedom");
+    laptop.wait_for("curl --silent --max-time 5 --header 'Host: localhost' http://127.0.0.1:7080", "from the chart");
 }
 
 /// Follows the page's example, which leaves the cluster `dev` with the mount `./src:/src`.
