@@ -12,7 +12,6 @@ use kube::ResourceExt as _;
 use kube::api::{Patch, PatchParams, ValidationDirective};
 use serde_json::json;
 
-use crate::request_status;
 use crate::scope::{Scope, post_params};
 use crate::wait::{WaitStatus, until};
 
@@ -41,9 +40,8 @@ pub async fn replace(scope: &Scope, name: &str, mounts: &[Mount]) -> anyhow::Res
     Ok(current.iter().filter(|old| mounts.iter().all(|new| new.path != old.path)).cloned().collect())
 }
 
-/// Waits until the Pods of a granted request can use its mounts. Does nothing if the user cannot read the Cluster.
-pub async fn wait(scope: &Scope, request: &ExtendedClusterRequest) -> Result<(), Failure> {
-    let Some(cluster) = request_status::cluster(&scope.platform, request).await else { return Ok(()) };
+/// Waits until the Pods of a request's Cluster can use its mounts.
+pub async fn wait(scope: &Scope, request: &ExtendedClusterRequest, cluster: &Cluster) -> Result<(), Failure> {
     let api = scope.with_namespace(&cluster.namespace().unwrap_or_default()).api();
     let name = cluster.name_any();
     let is_reported = |cluster: &Cluster| match current_report(request, cluster) {

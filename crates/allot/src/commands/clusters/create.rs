@@ -12,7 +12,7 @@ use allotment_client::own_access::Entrance;
 use allotment_client::role_access::Granted;
 use allotment_client::roles::Role;
 use allotment_client::scope::Scope;
-use allotment_client::{kind_provider, local_nodes, mounts, simulated_rollouts};
+use allotment_client::{kind_provider, local_nodes, mounts, request_status, simulated_rollouts};
 use allotment_core::lifetimes;
 use allotment_processes::nodes::check_mount;
 use allotment_system::daemon::Daemon;
@@ -131,7 +131,9 @@ pub(super) async fn prepare(
         return Err(Failure::new(Code::Usage, message));
     }
     if flags.registry && !flags.spec_args.pods && flags.nodes.is_none() && flags.from.is_none() {
-        return Err(Failure::new(Code::Usage, "--registry needs a cluster that runs Pods; add --pods or --nodes 1"));
+        let message =
+            "--registry needs to know where the Pods run; add --pods or --nodes 1, also for an existing cluster";
+        return Err(Failure::new(Code::Usage, message));
     }
     let installation = Installation::prepare(&flags.install).await?;
     let platform = match flags.nodes {
@@ -187,8 +189,10 @@ pub(super) async fn ensure_access(
     if flags.nodes.is_some() {
         local_nodes::wait(scope, request).await?;
     }
-    if !flags.mount_flags.mounts.is_empty() {
-        mounts::wait(scope, request).await?;
+    if !flags.mount_flags.mounts.is_empty()
+        && let Some(cluster) = request_status::cluster(&scope.platform, request).await
+    {
+        mounts::wait(scope, request, &cluster).await?;
     }
     access::ensure(scope, request, &flags.access).await
 }
