@@ -42,6 +42,12 @@ pub(super) async fn run(target: &Target, Load::Image(arguments): Load) -> Outcom
 async fn load(target: &Target, arguments: LoadImage) -> Result<()> {
     let LoadImage { images: sources, nodes, name, .. } = arguments;
     ensure!(name.is_none() || sources.len() == 1, "--name needs exactly one image");
+    // kind has a flag with this name, which selects the cluster.
+    if let Some(name) = name.as_deref().filter(|name| !name.contains([':', '/'])) {
+        note(&format!(
+            "warning: --name renames the image to {name}:latest; to select a cluster, pass --cluster {name}"
+        ));
+    }
     let platform = connection::discover(target).await?.connect().await?;
     let nodes = Nodes::select(&platform, &nodes).await?;
     let selected = &nodes.selected;

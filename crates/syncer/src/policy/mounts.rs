@@ -68,8 +68,9 @@ impl Policy<'_> {
         let paths: Vec<&str> = self.settings.mounts().iter().map(|mount| mount.path.as_str()).collect();
         let known = if paths.is_empty() { "none".to_owned() } else { paths.join(", ") };
         format!(
-            "{host_path} is in no mount of this cluster, which has {known}; run `allot create cluster NAME --mount \
-             DIRECTORY:PATH`, or for the files of a node, use a cluster with --nodes 1"
+            "{host_path} is in no mount of this cluster, which has {known}; run `allot create cluster NAME` with \
+             --mount DIRECTORY:PATH for every mount that it should have, or for the files of a node, use a cluster \
+             with --nodes 1"
         )
     }
 }
