@@ -51,9 +51,9 @@ fn assert_runs(laptop: &Laptop, script: &str, build: &str) {
 
 /// Returns how many copies of a blob the store and the node's containerd have.
 fn count_copies(laptop: &Laptop, hash: &str) -> usize {
-    // The kubelet deletes the directories of Pods during the search.
-    let find = format!("find {NODES} -ignore_readdir_race -name {hash}");
-    as_root(&format!("cd {}; {find}", laptop.dir.display())).lines().count()
+    // A search of a whole machine would fail whenever the kubelet deletes a Pod's directory.
+    let dirs = format!("{NODES}/images {NODES}/machines/*/*/var/lib/containerd/*.content/blobs");
+    as_root(&format!("cd {}; find {dirs} -name {hash}", laptop.dir.display())).lines().count()
 }
 
 pub(super) fn works(laptop: &Laptop) {
