@@ -87,8 +87,6 @@ string_enums! {
         NoCgroups,
         /// The platform does not run as root.
         Rootless,
-        /// An Event on a Service: a node port does not answer on the loopback address of the platform's machine.
-        NodePortUnreachable,
         /// A Cluster API template, or its infrastructure provider, is missing.
         TemplateMissing,
         /// The cluster's network differs from the `spec.clusterNetwork` of its Cluster API Cluster.
@@ -117,5 +115,7 @@ string_enums! {
         SeedOutdated,
         /// The directory of a mount is missing, or a node cannot attach it.
         MountFailed,
+        /// An Event on a Service: a node port does not answer on the loopback address of the platform's machine.
+        NodePortUnreachable,
     }
 }
