@@ -163,7 +163,8 @@ pub const KNOWN_TRAITS: &[KnownTrait] = &[
     KnownTrait { name: COMPUTE, meaning: "The cluster runs Pods." },
     KnownTrait {
         name: ADMINISTRATORS_ONLY,
-        meaning: "Only administrators get the cluster, because its host does not enforce NetworkPolicies, or runs without root.",
+        meaning: "Only administrators get the cluster, because its host serves only its owner, does not enforce \
+                  NetworkPolicies, or runs without root.",
     },
     KnownTrait {
         name: LOCAL_NODES,
@@ -174,7 +175,7 @@ pub const KNOWN_TRAITS: &[KnownTrait] = &[
     KnownTrait {
         name: "virtual.allotment.dev/feature/<x>",
         meaning: "The cluster's host offers `volumes`, `ingress`, `routes`, `load-balancers`, `node-ports`, \
-                  `network-policies`, `metrics` or `disruption-budgets`.",
+                  `network-policies`, `metrics`, `disruption-budgets` or `mounts`.",
     },
     KnownTrait { name: "virtual.allotment.dev/domain/<x>", meaning: "The cluster gets a host name below this domain." },
     KnownTrait { name: "virtual.allotment.dev/http-port/<x>", meaning: "Its host name serves HTTP on this port." },
