@@ -31,6 +31,8 @@ pub enum Need {
     Quota(String),
     /// Permission for paths that are patterns.
     PathPatterns,
+    /// A freedom of the owner's host.
+    Freedom(Freedom),
 }
 
 impl InactiveObject {
@@ -90,6 +92,7 @@ impl Need {
             Need::HostName(names) => names.iter().any(|name| domains.iter().any(|domain| is_within(name, domain))),
             Need::Quota(entry) => spec.has_quota(entry),
             Need::PathPatterns => spec.allows_path_patterns(),
+            Need::Freedom(freedom) => spec.allows(*freedom),
         }
     }
 }
