@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Toleration;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -194,6 +194,16 @@ pub struct HostDrain {
     /// If true, a move does not wait for this host to stop the Pods. If they still run, they run on both hosts.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub host_is_lost: bool,
+    /// If true, the content of each claim follows its cluster, and so does the data of snapshots. This host keeps the old
+    /// volumes of the clusters for seven days.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub with_volumes: bool,
+    /// If true, a cluster's Pods stop for `withVolumes` even while a Job runs, whose Pods then fail.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub interrupt_jobs: bool,
+    /// A change of this time repeats the transfers that have failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requested_at: Option<Time>,
 }
 
 impl HostConfigSpec {

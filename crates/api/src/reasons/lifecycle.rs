@@ -11,6 +11,8 @@ string_enums! {
         Moving,
         /// Shoot: its Kubernetes version has expired. Present from 14 days before that.
         VersionExpired,
+        /// ClusterRequest: the claims of a copy have the snapshot's data. Present only when false.
+        VolumesFilled,
     }
 
     /// Reasons for those conditions.
@@ -47,6 +49,16 @@ string_enums! {
         StateDamaged,
         /// Denied: the cluster in `spec.undelete` is gone, or today's rules do not permit it. The message says which.
         NotUndeletable,
+        /// The cluster's Pods stay stopped while a snapshot or a move reads its volumes. They then start again.
+        HeldForTransfer,
+        /// The content of the claims is being copied. The message has the progress.
+        CopyingVolumes,
+        /// The content of a claim could not be copied. The message has the cause and the next step.
+        TransferFailed,
+        /// The request's `spec.moveTo` names another host.
+        MoveRequested,
+        /// The cluster stays on its host. Remove the cause in the message, then run `allot move cluster` again.
+        MoveRefused,
     }
 
     /// Values of `status.conditions[].type` for the maintenance of a Shoot. Each change also causes an Event.

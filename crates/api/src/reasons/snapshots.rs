@@ -13,6 +13,10 @@ string_enums! {
         DataLost,
         /// The snapshot is being deleted, and waits briefly for the copies that are being created.
         Deleting,
+        /// The source's Pods are stopping, or the content of its claims is being copied. The message has the progress.
+        TakingVolumes,
+        /// The snapshot waits for its file. Run `allot create snapshot --from-file`.
+        AwaitingFile,
     }
 
     /// Further reasons in a ClusterRequest for a copy of a ClusterSnapshot.

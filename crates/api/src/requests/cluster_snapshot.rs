@@ -25,7 +25,8 @@ use crate::reasons::{ConditionType, SnapshotReason};
     derive = "PartialEq",
     attr = "non_exhaustive",
     doc = "A ClusterSnapshot holds the objects of a dedicated logical or virtual cluster at one revision, including \
-     its Secrets. It outlives its source. Copying it requires the verb `use`.",
+     its Secrets, and on request the content of its claims. It outlives its source. Copying it requires the verb \
+     `use`.",
     printcolumn(name = "Source", type_ = "string", json_path = ".spec.clusterRequestRef.name"),
     printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].status"),
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason"),
@@ -37,13 +38,23 @@ use crate::reasons::{ConditionType, SnapshotReason};
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct ClusterSnapshotSpec {
-    /// The granted ClusterRequest in the same namespace whose cluster is the source.
+    /// The granted ClusterRequest in the same namespace whose cluster is the source. With `fromFile`, it only records
+    /// the name that the source had.
     pub cluster_request_ref: NameRef,
     /// Raise this number to replace the snapshot's objects with those that the source has now. The source can change
     /// in the same write. Copies get the earlier objects until the new ones are stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub serial: Option<i64>,
+    /// If true, the snapshot also holds the content of a virtual cluster's claims. The source's Pods stop meanwhile.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub with_volumes: bool,
+    /// If true, the source's Pods stop for `withVolumes` even while a Job runs, whose Pods then fail.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub interrupt_jobs: bool,
+    /// If true, the content comes from a snapshot file, which `allot create snapshot --from-file` uploads.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub from_file: bool,
 }
 
 /// Observed state of the ClusterSnapshot.
@@ -88,6 +99,27 @@ pub struct SnapshotContent {
     /// The digest of each image that was loaded for the source, by the image's name. Copies run the same images.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub images: BTreeMap<String, String>,
+    /// How many of the objects are PersistentVolumeClaims.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub claims: Option<i64>,
+    /// The content of the claims. Without it, the claims of a copy are empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volumes: Option<SnapshotVolumes>,
+}
+
+/// The content of a snapshot's claims, which stays on a host.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct SnapshotVolumes {
+    /// The host that keeps the data.
+    pub host: String,
+    /// The number of claims whose content the snapshot holds.
+    pub claims: i64,
+    /// The size of their files, in bytes.
+    pub bytes: i64,
+    /// The storage that the data reserves on the host, in bytes. It counts against the team's quota.
+    pub reserved_bytes: i64,
 }
 
 impl ClusterSnapshot {
@@ -113,10 +145,8 @@ impl ClusterSnapshot {
 
     /// Returns a new snapshot of the cluster of a ClusterRequest.
     pub fn of_request(name: &str, request: &str) -> Self {
-        ClusterSnapshot::new(
-            name,
-            ClusterSnapshotSpec { cluster_request_ref: NameRef { name: request.to_owned() }, serial: None },
-        )
+        let cluster_request_ref = NameRef { name: request.to_owned() };
+        ClusterSnapshot::new(name, ClusterSnapshotSpec { cluster_request_ref, ..ClusterSnapshotSpec::default() })
     }
 
     /// Returns the content, if new clusters can be copied from the snapshot.

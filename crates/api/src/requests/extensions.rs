@@ -52,6 +52,26 @@ pub struct RequestExtensions {
     /// data. If `purposes` is empty, the request gets the Purposes, traits and version of the deleted one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undelete: Option<NameRef>,
+    /// Moves a virtual cluster and its volumes to another host, once for each value. Removing it cancels a move whose
+    /// volumes are still being copied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub move_to: Option<MoveTarget>,
+}
+
+/// The move of one virtual cluster. Its Pods stop meanwhile, and its Services get new addresses.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct MoveTarget {
+    /// The host that takes the cluster. It must be one on which the request could get a new cluster.
+    #[schemars(length(min = 1, max = 63))]
+    pub host: String,
+    /// If true, the Pods stop even while a Job runs, whose Pods then fail.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub interrupt_jobs: bool,
+    /// A change of this time repeats a move that has failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requested_at: Option<Time>,
 }
 
 /// The sleep of a virtual cluster.

@@ -40,14 +40,16 @@ pub use cluster_provider::{
     SupportedTrait, SupportedVersion,
 };
 pub use cluster_request::{ClusterRequest, ClusterRequestSpec, ClusterRequestStatus, Finding};
-pub use cluster_snapshot::{ClusterSnapshot, ClusterSnapshotSpec, ClusterSnapshotStatus, SnapshotContent};
+pub use cluster_snapshot::{
+    ClusterSnapshot, ClusterSnapshotSpec, ClusterSnapshotStatus, SnapshotContent, SnapshotVolumes,
+};
 pub use equivalence::{TraitEquivalence, TraitEquivalenceSpec};
 pub use existing_config::{ExistingConfig, ExistingConfigSpec, KubeconfigRef, KubeconfigRefType};
 pub use extensions::{
     AccessExtensions, AccessSubject, ExtendedAccessRequest, ExtendedAccessRequestSpec, ExtendedClusterRequest,
     ExtendedClusterRequestSpec, ExtendedClusterRequestStatus, ExtendedPurpose, ExtendedPurposeSpec,
-    ExtendedPurposeStatus, PurposeExtensions, PurposeStatusExtensions, RequestExtensions, RequestStatusExtensions,
-    SecretFormat, SleepSettings, SubjectKind, TenantApiGroup,
+    ExtendedPurposeStatus, MoveTarget, PurposeExtensions, PurposeStatusExtensions, RequestExtensions,
+    RequestStatusExtensions, SecretFormat, SleepSettings, SubjectKind, TenantApiGroup,
 };
 pub use fleet::{ClusterReleaseStatus, FleetRelease};
 pub use grant::{
