@@ -95,6 +95,7 @@ impl Fixture {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn only_an_administrator_can_force_a_deletion_beneath_a_host() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let Fixture { admin, cluster, backing, _node } = Fixture::on_shoot(&env).await;

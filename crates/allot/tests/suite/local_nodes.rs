@@ -57,6 +57,7 @@ async fn wait_for(garden: &Garden, object: &Value, verdict: &str, text: &str) ->
 
 #[tokio::test]
 async fn every_path_to_a_cluster_needs_the_verb() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::new(&env).await;
@@ -105,6 +106,7 @@ async fn every_path_to_a_cluster_needs_the_verb() {
 
 #[tokio::test]
 async fn mounts_need_the_verb_and_a_cluster_that_can_have_them() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::new(&env).await;

@@ -136,6 +136,7 @@ async fn wait_for_code(cluster: &Client, namespace: &str, expected: u16) {
 
 #[tokio::test]
 async fn label_of_the_namespace_selects_the_team() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start_with(&env, &MAPPINGS).await;
     let admin = install(&env).await;
@@ -183,6 +184,7 @@ async fn label_of_the_namespace_selects_the_team() {
 
 #[tokio::test]
 async fn token_follows_its_named_roles_until_the_ceiling_is_lowered() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start_with(&env, &MAPPINGS).await;
     let admin = install(&env).await;

@@ -66,6 +66,7 @@ async fn wait_for_warning(admin: &Client, reason: &str) -> String {
 
 #[tokio::test]
 async fn only_openmcp_gets_long_tokens_and_all_of_them_end_with_the_access() {
+    external_in_soak!();
     let env = TestEnv::new();
     let server = Server::start_with(&env, &MAPPINGS).await;
     let admin = install(&env).await;

@@ -48,6 +48,7 @@ async fn replace_team(fixture: &Fixture, admin: &User) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn deleted_cluster_stops_at_once_and_comes_back_with_its_volume() {
+    external_in_soak!();
     let mut fixture = Fixture::new().await;
     let host = Host::add(&fixture, "lab").await;
     let before = fixture.member("jane", "--team shop").cluster("dev --pods --static").await;

@@ -83,6 +83,7 @@ fn operation(value: Value) -> Verb {
 
 #[tokio::test]
 async fn expired_image_is_updated_in_the_window_or_on_request() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::new(&env).await;

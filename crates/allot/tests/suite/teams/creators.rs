@@ -22,6 +22,7 @@ fn object(kind: &str, name: &str, spec: Value) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs kubectl"]
 async fn creator_manages_their_own_clusters_and_reaches_no_teammates() {
+    external_in_soak!();
     let fixture = Fixture::new().await;
     let (jane, job) = (fixture.member("jane", "--team shop"), fixture.member("job", "--team shop --role creator"));
     let of_jane = jane.cluster("dev --static").await;

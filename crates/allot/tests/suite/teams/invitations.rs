@@ -69,6 +69,7 @@ async fn expired_used_and_foreign_invitations_get_nothing() {
 
 #[tokio::test]
 async fn member_gains_no_other_identity_or_right() {
+    external_in_soak!();
     let fixture = Fixture::new().await;
     fixture.operate("create team blog", "Created");
     let [owner, manager, admin] =
