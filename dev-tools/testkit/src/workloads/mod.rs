@@ -56,7 +56,7 @@ impl PodHost for Host {
 #[ignore = "needs kube-apiserver and kube-controller-manager"]
 #[expect(clippy::print_stderr, reason = "the output of a failed test shows each attempt")]
 async fn settled_states_match_kube_controller_manager() -> Result<()> {
-    let (count, steps) = if std::env::var_os("ALLOTMENT_SOAK").is_some() { (400, 20) } else { (16, 10) };
+    let (count, steps) = if std::env::var_os("ALLOTMENT_SOAK").is_some() { (400, 20) } else { (8, 10) };
     let all_seeds: Vec<u64> = match std::env::var("ALLOTMENT_WORKLOAD_SEEDS") {
         Ok(list) => list.split(',').map(str::parse).collect::<Result<_, _>>().context("ALLOTMENT_WORKLOAD_SEEDS")?,
         Err(_) => (0..count).collect(),

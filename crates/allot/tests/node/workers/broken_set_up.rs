@@ -48,7 +48,7 @@ fn use_registry(server: &str) {
 }
 
 #[test]
-#[ignore = "needs a sandbox with NODE_ADD_ONS=laptop"]
+#[ignore = "soak(node): needs a sandbox with NODE_ADD_ONS=laptop"]
 fn set_up_names_each_fault_and_recovers() {
     let Some(laptop) = Laptop::new(ORDINARY_USER, "laptop") else { return };
     let dir = laptop.dir.display();
