@@ -97,6 +97,26 @@ spec:
                   type: object
                 maxItems: 16
                 type: array
+              moveTo:
+                description: Moves a virtual cluster and its volumes to another host, once for each value. Removing it cancels a move whose volumes are still being copied.
+                nullable: true
+                properties:
+                  host:
+                    description: The host that takes the cluster. It must be one on which the request could get a new cluster.
+                    maxLength: 63
+                    minLength: 1
+                    type: string
+                  interruptJobs:
+                    description: If true, the Pods stop even while a Job runs, whose Pods then fail.
+                    type: boolean
+                  requestedAt:
+                    description: A change of this time repeats a move that has failed.
+                    format: date-time
+                    nullable: true
+                    type: string
+                required:
+                - host
+                type: object
               nodes:
                 description: Number of local nodes. The request gets a dedicated Cluster of the provider `nested`, and a later change scales it. It needs the verb `use-local-nodes` on `nodepools`.
                 format: int32

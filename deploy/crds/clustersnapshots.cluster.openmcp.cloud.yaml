@@ -40,13 +40,13 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: A ClusterSnapshot holds the objects of a dedicated logical or virtual cluster at one revision, including its Secrets. It outlives its source. Copying it requires the verb `use`.
+        description: A ClusterSnapshot holds the objects of a dedicated logical or virtual cluster at one revision, including its Secrets, and on request the content of its claims. It outlives its source. Copying it requires the verb `use`.
         properties:
           spec:
             description: The source of the snapshot. The spec is immutable.
             properties:
               clusterRequestRef:
-                description: The granted ClusterRequest in the same namespace whose cluster is the source.
+                description: The granted ClusterRequest in the same namespace whose cluster is the source. With `fromFile`, it only records the name that the source had.
                 properties:
                   name:
                     description: Name of the object.
@@ -56,12 +56,21 @@ spec:
                 required:
                 - name
                 type: object
+              fromFile:
+                description: If true, the content comes from a snapshot file, which `allot create snapshot --from-file` uploads.
+                type: boolean
+              interruptJobs:
+                description: If true, the source's Pods stop for `withVolumes` even while a Job runs, whose Pods then fail.
+                type: boolean
               serial:
                 description: Raise this number to replace the snapshot's objects with those that the source has now. The source can change in the same write. Copies get the earlier objects until the new ones are stored.
                 format: int64
                 minimum: 1.0
                 nullable: true
                 type: integer
+              withVolumes:
+                description: If true, the snapshot also holds the content of a virtual cluster's claims. The source's Pods stop meanwhile.
+                type: boolean
             required:
             - clusterRequestRef
             type: object
@@ -113,6 +122,11 @@ spec:
                     description: The size of the objects as JSON, in bytes.
                     format: int64
                     type: integer
+                  claims:
+                    description: How many of the objects are PersistentVolumeClaims.
+                    format: int64
+                    nullable: true
+                    type: integer
                   clusterProviderRef:
                     description: The source's provider and profile. Copies prefer the same profile.
                     properties:
@@ -161,6 +175,31 @@ spec:
                   virtual:
                     description: Whether the source and its copies are virtual clusters. Otherwise they are logical clusters.
                     type: boolean
+                  volumes:
+                    description: The content of the claims. Without it, the claims of a copy are empty.
+                    nullable: true
+                    properties:
+                      bytes:
+                        description: The size of their files, in bytes.
+                        format: int64
+                        type: integer
+                      claims:
+                        description: The number of claims whose content the snapshot holds.
+                        format: int64
+                        type: integer
+                      host:
+                        description: The host that keeps the data.
+                        type: string
+                      reservedBytes:
+                        description: The storage that the data reserves on the host, in bytes. It counts against the team's quota.
+                        format: int64
+                        type: integer
+                    required:
+                    - bytes
+                    - claims
+                    - host
+                    - reservedBytes
+                    type: object
                 required:
                 - bytes
                 - clusterProviderRef

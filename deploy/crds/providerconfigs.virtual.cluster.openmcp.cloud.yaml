@@ -81,12 +81,23 @@ spec:
                   hostIsLost:
                     description: If true, a move does not wait for this host to stop the Pods. If they still run, they run on both hosts.
                     type: boolean
+                  interruptJobs:
+                    description: If true, a cluster's Pods stop for `withVolumes` even while a Job runs, whose Pods then fail.
+                    type: boolean
+                  requestedAt:
+                    description: A change of this time repeats the transfers that have failed.
+                    format: date-time
+                    nullable: true
+                    type: string
                   to:
                     description: The host that takes the clusters. By default, the scheduler selects one for each.
                     maxLength: 63
                     minLength: 1
                     nullable: true
                     type: string
+                  withVolumes:
+                    description: If true, the content of each claim follows its cluster, and so does the data of snapshots. This host keeps the old volumes of the clusters for seven days.
+                    type: boolean
                 type: object
               egress:
                 description: CIDRs that Pods can reach, in addition to their own cluster, the platform and public addresses.
