@@ -23,6 +23,7 @@ pub(crate) enum Requirement {
     Shellcheck,
     Registry,
     Promtool,
+    Busybox,
     Nodejs,
     Browser,
     ReleaseLinters,
@@ -36,11 +37,12 @@ pub(crate) enum Requirement {
 }
 
 /// The words that name a requirement in the reason of an `#[ignore]` attribute.
-const KEYWORDS: [(Requirement, &[&str]); 9] = [
+const KEYWORDS: [(Requirement, &[&str]); 10] = [
     (Requirement::Clients, &["python", "kubectl", "helm"]),
     (Requirement::Utilities, &["openssl", "xz"]),
     (Requirement::Registry, &["docker-registry"]),
     (Requirement::Promtool, &["promtool"]),
+    (Requirement::Busybox, &["busybox"]),
     (Requirement::Nodejs, &["node.js"]),
     (Requirement::PackagedKubernetes, &["two releases"]),
     (Requirement::Kubernetes, &["etcd", "kube-apiserver", "kubernetes"]),
@@ -89,6 +91,7 @@ impl Requirement {
             Self::Shellcheck => "ShellCheck",
             Self::Registry => "an OCI registry",
             Self::Promtool => "promtool",
+            Self::Busybox => "BusyBox",
             Self::Nodejs => "Node.js and the OIDC issuer",
             Self::Browser => "Chromium",
             Self::ReleaseLinters => "cargo-deny and actionlint",
@@ -120,6 +123,9 @@ impl Requirement {
                 (apt || is_set("ALLOTMENT_REGISTRY"), "run `export ALLOTMENT_REGISTRY=/path/to/registry`".into())
             }
             Self::Promtool => (apt || is_set("PROMTOOL"), "run `export PROMTOOL=/path/to/promtool`".into()),
+            Self::Busybox => {
+                (apt || is_set("ALLOTMENT_BUSYBOX"), "run `export ALLOTMENT_BUSYBOX=/path/to/static/busybox`".into())
+            }
             Self::Nodejs => {
                 (conda || (python && is_x86) || assets::nodejs::is_usable(), system::install_hint("nodejs npm"))
             }
@@ -160,6 +166,7 @@ impl Requirement {
             Self::Shellcheck => node::shellcheck().map(drop).map(none)?,
             Self::Registry => variable("ALLOTMENT_REGISTRY", packages::registry()?),
             Self::Promtool => variable("PROMTOOL", packages::promtool()?),
+            Self::Busybox => variable("ALLOTMENT_BUSYBOX", packages::busybox()?),
             Self::Nodejs => {
                 npm::Package::install(npm::OIDC)?;
                 npm::Package::install(npm::CONSOLE)?;

@@ -186,7 +186,7 @@ fn serving_certificate(address: Ipv4Addr) -> Result<(CertificatePair, String)> {
 }
 
 /// Returns a TLS acceptor and its CA certificate as PEM.
-fn certificates(address: Ipv4Addr) -> Result<(TlsAcceptor, String)> {
+pub(crate) fn certificates(address: Ipv4Addr) -> Result<(TlsAcceptor, String)> {
     let (pair, ca_pem) = serving_certificate(address)?;
     let chain = pair.chain().iter().map(|certificate| CertificateDer::from(certificate.der().to_vec())).collect();
     let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(pair.key().pkcs8().to_vec()));

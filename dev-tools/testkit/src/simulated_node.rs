@@ -1,17 +1,35 @@
 //! Lets a logical cluster pass the checks of a host, so that tests can get virtual clusters without a kubelet.
+//!
+//! A node [with volumes](SimulatedNode::with_volumes) also runs the commands of transfer Pods for real.
 
+mod container;
+mod exec;
+mod gateway;
+mod storage;
+mod transfer_pods;
+
+use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
-use tokio::task::JoinHandle;
+use tokio::task::JoinSet;
 
-/// A ready Node that reports a passed probe until it is dropped. It runs no Pod.
+use self::gateway::Gateway;
+pub use self::storage::{Stall, Storage, Volume};
+
+const NODE_NAME: &str = "simulated";
+
+/// A ready Node that reports a passed probe until it is dropped. It runs no tenant's Pod.
 ///
 /// It needs a runtime with a worker thread if the test blocks on `allot create host`.
-pub struct SimulatedNode(JoinHandle<()>);
+pub struct SimulatedNode {
+    tasks: JoinSet<()>,
+    storage: Option<Arc<Storage>>,
+}
 
 impl SimulatedNode {
     /// Creates the Node.
@@ -22,22 +40,49 @@ impl SimulatedNode {
         let status = json!({"conditions": [{"type": "Ready", "status": "True"}],
             "addresses": [{"type": "InternalIP", "address": "127.0.0.1"}],
             "allocatable": {"pods": "100", "cpu": "8", "memory": "16Gi"}});
-        let metadata = json!({"name": "simulated", "labels": {"kubernetes.io/os": "linux"}});
+        let metadata = json!({"name": NODE_NAME, "labels": {"kubernetes.io/os": "linux"}});
         let node: Node = serde_json::from_value(json!({"metadata": metadata, "status": status})).expect("a Node");
         Api::all(host.clone()).create(&PostParams::default(), &node).await.expect("the host accepts the Node");
-        SimulatedNode(tokio::spawn(async move {
+        let mut tasks = JoinSet::new();
+        tasks.spawn(async move {
             loop {
                 // The host is unavailable while its platform restarts.
                 let _ = finish_probes(&host).await;
                 tokio::time::sleep(Duration::from_millis(200)).await;
             }
-        }))
+        });
+        SimulatedNode { tasks, storage: None }
     }
-}
 
-impl Drop for SimulatedNode {
-    fn drop(&mut self) {
-        self.0.abort();
+    /// Creates a Node that keeps volumes in `dir`, and starts transfer Pods once the test has bound their claims.
+    ///
+    /// A logical cluster has no `exec`, so this rewrites the host's `kubeconfig` to lead through a gateway that has.
+    /// Mark the test `#[ignore = "needs root and BusyBox"]`.
+    ///
+    /// # Panics
+    /// Panics if BusyBox is missing, or if the kubeconfig has no token.
+    pub async fn with_volumes(kubeconfig: &Path, dir: &Path) -> Self {
+        let storage = Arc::new(Storage::create(dir).expect("the node's files"));
+        let gateway = Gateway::connect(kubeconfig, storage.clone()).await.expect("a connection to the host");
+        let host = gateway.administrator.clone();
+        let mut node = SimulatedNode::start(host.clone()).await;
+        node.tasks.spawn(gateway.listen(kubeconfig).await.expect("the gateway listens"));
+        node.tasks.spawn(async move {
+            loop {
+                let _ = transfer_pods::start_pending(&host).await;
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        });
+        node.storage = Some(storage);
+        node
+    }
+
+    /// Returns the node's volumes.
+    ///
+    /// # Panics
+    /// Panics unless the node was started [with volumes](Self::with_volumes).
+    pub fn storage(&self) -> &Storage {
+        self.storage.as_deref().expect("a node with volumes")
     }
 }
 

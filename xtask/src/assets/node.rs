@@ -101,6 +101,18 @@ pub(crate) fn promtool() -> Result<PathBuf> {
     Ok(program)
 }
 
+/// Unpacks a static BusyBox if it is missing, and returns its path.
+pub(crate) fn busybox() -> Result<PathBuf> {
+    if let Some(program) = std::env::var_os("ALLOTMENT_BUSYBOX") {
+        return Ok(program.into());
+    }
+    let dir = assets_dir()?.join("busybox");
+    ensure_installed(&dir, &["busybox-static"], unpack_debian)
+        .context("cannot unpack Debian's busybox-static; set ALLOTMENT_BUSYBOX to the path of a static BusyBox")?;
+    // From Debian 13, packages have no files in /bin.
+    Ok(dir.join(if dir.join("bin").exists() { "bin/busybox" } else { "usr/bin/busybox" }))
+}
+
 /// Installs ShellCheck if it is missing, and returns its path.
 pub(crate) fn shellcheck() -> Result<PathBuf> {
     let dir = assets_dir()?.join("shellcheck");

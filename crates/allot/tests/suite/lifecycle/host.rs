@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use allotment_testkit::simulated_node::SimulatedNode;
+use allotment_testkit::simulated_node::{SimulatedNode, Storage, Volume};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::api::{ListParams, Patch, PatchParams, PostParams};
@@ -13,7 +13,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::task::JoinHandle;
 
 use super::values;
-use crate::harness::{client, create};
+use crate::harness::{client, create, eventually};
 use crate::teams::Fixture;
 
 const TENANT_OBJECTS: &str = "virtual.allotment.dev/namespace";
@@ -23,13 +23,23 @@ pub(super) struct Host {
     /// The image of each Pod that has started. The kubelet waits for this lock.
     started: Arc<Mutex<Vec<String>>>,
     kubelet: JoinHandle<()>,
-    _node: SimulatedNode,
+    node: SimulatedNode,
 }
 
 impl Host {
     /// Adds a host, whose default StorageClass has its name.
     pub(super) async fn add(fixture: &Fixture, name: &str) -> Self {
-        let node = fixture.add_host(name).await;
+        Host::start(fixture, name, fixture.add_host(name).await).await
+    }
+
+    /// Adds a host whose volumes have files, and which runs transfer Pods.
+    ///
+    /// Mark the test `#[ignore = "needs root and BusyBox"]`.
+    pub(super) async fn with_volumes(fixture: &Fixture, name: &str) -> Self {
+        Host::start(fixture, name, fixture.add_host_with_volumes(name).await).await
+    }
+
+    async fn start(fixture: &Fixture, name: &str, node: SimulatedNode) -> Self {
         let client = client(&fixture.env.path().join(name)).await;
         let metadata = json!({"name": name, "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}});
         let class = json!({"metadata": metadata, "provisioner": "example.com/disk"});
@@ -37,7 +47,26 @@ impl Host {
         fixture.operate(&format!("host add {name} --storage-class {name}"), "is ready");
         let started = Arc::<Mutex<Vec<String>>>::default();
         let kubelet = tokio::spawn(run_kubelet(client.clone(), started.clone()));
-        Host { client, started, kubelet, _node: node }
+        Host { client, started, kubelet, node }
+    }
+
+    /// Waits until a claim in a cluster's default namespace has a volume on this host, and returns the volume.
+    pub(super) async fn volume(&self, cluster: &Client, claim: &str) -> Volume {
+        let claims = Api::<PersistentVolumeClaim>::default_namespaced(cluster.clone());
+        eventually(async || {
+            let found = json!(claims.get(claim).await.map_err(|error| error.to_string())?);
+            let name = &found["spec"]["volumeName"];
+            if found["status"]["phase"] != "Bound" || !name.is_string() || !self.volumes().await.contains(name) {
+                return Err(format!("claim {claim} has no volume on this host: {found}"));
+            }
+            Ok(self.storage().volume(name.as_str().unwrap_or_default()))
+        })
+        .await
+    }
+
+    /// Returns the host's disk, which a test can fill up or stall.
+    pub(super) fn storage(&self) -> &Storage {
+        self.node.storage()
     }
 
     /// Keeps Pods from starting and from stopping, until the result is dropped.

@@ -99,11 +99,24 @@ impl Fixture {
     pub(crate) async fn add_host(&self, name: &str) -> SimulatedNode {
         self.operate(&format!("create cluster {name} --static --write-kubeconfig {name}"), "Created");
         let node = SimulatedNode::start(client(&self.env.path().join(name)).await).await;
+        self.register_host(name);
+        node
+    }
+
+    /// Adds a host that runs transfer Pods. Its kubeconfig is the file with its name.
+    pub(crate) async fn add_host_with_volumes(&self, name: &str) -> SimulatedNode {
+        self.operate(&format!("create cluster {name} --static --write-kubeconfig {name}"), "Created");
+        let dir = self.env.path().join(format!("{name}-node"));
+        let node = SimulatedNode::with_volumes(&self.env.path().join(name), &dir).await;
+        self.register_host(name);
+        node
+    }
+
+    fn register_host(&self, name: &str) {
         let [port] = allotment_testkit::ports::unused().expect("a port");
         // An EndpointSlice cannot have a loopback address. Nothing connects to this one.
         let line = format!("host add {name} --host-kubeconfig {name} --platform-address 192.0.2.1:{port}");
         self.operate(&line, "is ready");
-        node
     }
 }
 

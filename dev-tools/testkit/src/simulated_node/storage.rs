@@ -1,0 +1,125 @@
+//! The disk of a simulated node: a directory for each volume, and the faults that a test can inject.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use allotment_testutil::polling::TIMEOUT;
+use anyhow::Result;
+use tokio::sync::watch;
+
+use super::container;
+
+/// The volumes of a node.
+pub struct Storage {
+    pub(super) dir: PathBuf,
+    is_full: AtomicBool,
+    commands: AtomicUsize,
+    throttle: watch::Sender<Throttle>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Throttle {
+    /// The number of bytes after which a stream waits.
+    limit: Option<usize>,
+    is_reached: bool,
+}
+
+impl Storage {
+    pub(super) fn create(dir: &Path) -> Result<Self> {
+        container::create_image(&dir.join("image"))?;
+        let throttle = watch::Sender::new(Throttle::default());
+        Ok(Storage { dir: dir.to_owned(), is_full: AtomicBool::new(false), commands: AtomicUsize::new(0), throttle })
+    }
+
+    /// Returns the volume that a claim names in `spec.volumeName`. A new one is empty.
+    pub fn volume(&self, name: &str) -> Volume {
+        let dir = self.dir.join("volumes").join(name);
+        fs::create_dir_all(&dir).expect("the volume's directory");
+        Volume { dir }
+    }
+
+    /// Sets whether the disk is full. A command then cannot create a file in an empty volume.
+    pub fn set_full(&self, is_full: bool) {
+        self.is_full.store(is_full, Ordering::SeqCst);
+    }
+
+    /// Makes each stream into or out of a command wait after `bytes`, until the result is dropped.
+    ///
+    /// Choose more bytes than a checksum or a size takes, such as 64 KiB, and write a file that is much larger.
+    #[must_use]
+    pub fn stall_after(&self, bytes: usize) -> Stall {
+        self.throttle.send_replace(Throttle { limit: Some(bytes), is_reached: false });
+        Stall(self.throttle.clone())
+    }
+
+    /// Returns how many commands have started in transfer Pods.
+    pub fn count_commands(&self) -> usize {
+        self.commands.load(Ordering::SeqCst)
+    }
+
+    pub(super) fn record_command(&self) {
+        self.commands.fetch_add(1, Ordering::SeqCst);
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.is_full.load(Ordering::SeqCst)
+    }
+
+    /// Waits until a stream that has carried `bytes` may go on.
+    pub(super) async fn wait_while_stalled(&self, bytes: usize) {
+        let may_flow = |throttle: &Throttle| throttle.limit.is_none_or(|limit| bytes < limit);
+        if may_flow(&self.throttle.borrow()) {
+            return;
+        }
+        self.throttle.send_modify(|throttle| throttle.is_reached = true);
+        // The sender lives as long as `self`.
+        let _ = self.throttle.subscribe().wait_for(may_flow).await;
+    }
+}
+
+/// A guard that keeps streams waiting.
+pub struct Stall(watch::Sender<Throttle>);
+
+impl Stall {
+    /// Waits until a stream has stalled, so that its transfer has begun and cannot end.
+    pub async fn reached(&self) {
+        let mut changes = self.0.subscribe();
+        let is_reached = tokio::time::timeout(TIMEOUT, changes.wait_for(|throttle| throttle.is_reached)).await.is_ok();
+        assert!(is_reached, "no stream has stalled within {TIMEOUT:?}");
+    }
+}
+
+impl Drop for Stall {
+    fn drop(&mut self) {
+        self.0.send_replace(Throttle::default());
+    }
+}
+
+/// The files of one volume.
+#[derive(Clone, Debug)]
+pub struct Volume {
+    dir: PathBuf,
+}
+
+impl Volume {
+    pub fn path(&self) -> &Path {
+        &self.dir
+    }
+
+    /// Writes a file, and creates its parent directories.
+    pub fn write(&self, file: &str, content: impl AsRef<[u8]>) {
+        let path = self.dir.join(file);
+        fs::create_dir_all(path.parent().unwrap_or(&self.dir)).expect("the file's directory");
+        fs::write(path, content).expect("the write succeeds");
+    }
+
+    /// Returns the text of a file, or `None` if the volume lacks it.
+    pub fn read(&self, file: &str) -> Option<String> {
+        fs::read_to_string(self.dir.join(file)).ok()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        fs::read_dir(&self.dir).expect("the volume's directory").next().is_none()
+    }
+}
