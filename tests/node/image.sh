@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: image.sh NAME:TAG PROGRAM [ARGUMENT...]
 # Imports an image that runs one program as root into each test node. The arguments are part of the entry point.
-# EXTRA_PROGRAM can name a second program.
+# EXTRA_PROGRAM can name a second program. With the single argument -, it imports the archive on its standard input.
 set -euo pipefail
 
 import() {
@@ -14,5 +14,9 @@ import() {
     rm "$archive"
 }
 
+if [[ $1 == - ]]; then
+    import
+    exit
+fi
 "${NODE_XTASK:?run this under cargo xtask node}" image --tag "$1" --binary "$2" ${EXTRA_PROGRAM:+--with "$EXTRA_PROGRAM"} \
     --user 0 --output - -- "${@:3}" | import

@@ -6,8 +6,9 @@
 set -euo pipefail
 : "${NODE_IMAGES:?run this under cargo xtask node --empty}"
 HERE=$(dirname "$(realpath "$0")")
-readonly HERE DIR=$ALLOTMENT_NODE/laptop REGISTRY=192.0.2.1:5000 PACKAGES=$NODE_ASSETS/laptop PINNED=$NODE_ASSETS/pinned
-readonly OCI=application/vnd.oci.image
+readonly HERE DIR=$ALLOTMENT_NODE/laptop PACKAGES=$NODE_ASSETS/laptop PINNED=$NODE_ASSETS/pinned
+# shellcheck source=tests/node/oci.sh
+source "$HERE/oci.sh"
 
 pin() {
     "$NODE_XTASK" pin "$@"
@@ -102,62 +103,6 @@ start_registry() {
     done
 }
 
-# Usage: add NAME PROGRAM
-# Copies a program and its libraries into the next image.
-add() {
-    install -D "$2" "$DIR/files/usr/bin/$1"
-    add_libraries "$2"
-}
-
-# ldd omits the loader for some Go programs that need it.
-add_libraries() {
-    { ldd /bin/sh "$@" 2> /dev/null || true; } | grep --only-matching '/[^ :]* ' | sort --unique |
-        xargs --no-run-if-empty cp --parents --dereference --target-directory "$DIR/files" || true
-}
-
-add_busybox() {
-    add busybox /usr/bin/busybox
-    mkdir -p "$DIR/files/bin"
-    busybox --list | grep --invert-match busybox | xargs -I{} ln -s /usr/bin/busybox "$DIR/files/bin/{}"
-}
-
-# Usage: blob MEDIA_TYPE
-# Stores the standard input, and prints its descriptor.
-blob() {
-    local digest
-    digest=$(tee "$DIR/blob" | sha256sum | cut -d ' ' -f 1)
-    printf '{"mediaType": "%s", "digest": "sha256:%s", "size": %d}' "$OCI.$1" "$digest" "$(stat --format %s "$DIR/blob")"
-    mv "$DIR/blob" "$DIR/layout/blobs/sha256/$digest"
-}
-
-# Usage: build [ENTRY_POINT]
-# Turns the added files into the blobs of an image, and prints the descriptor of its manifest.
-build() {
-    local layer config
-    rm -rf "$DIR/layout"
-    mkdir -p "$DIR/layout/blobs/sha256"
-    layer=$(tar --create --directory "$DIR/files" . | blob layer.v1.tar)
-    config=$(blob config.v1+json << END
-{"os": "linux", "architecture": "amd64", "config": {"Env": ["PATH=/usr/bin:/bin"], "Entrypoint": [${1:+\"$1\"}]},
- "rootfs": {"type": "layers", "diff_ids": ["$(cut -d '"' -f 8 <<< "$layer")"]}}
-END
-    )
-    echo "{\"schemaVersion\": 2, \"mediaType\": \"$OCI.manifest.v1+json\", \"config\": $config, \"layers\": [$layer]}" | blob manifest.v1+json
-    rm -r "$DIR/files"
-}
-
-# Usage: push REGISTRY/REPOSITORY:TAG [ENTRY_POINT]
-push() {
-    local name=${1#*/} manifest file upload curl=(curl --fail --silent --show-error --noproxy '*' --retry 9 --retry-connrefused)
-    local url=http://$REGISTRY/v2/${name%:*}
-    manifest=$(build "${2:-}" | cut -d '"' -f 8)
-    for file in "$DIR"/layout/blobs/sha256/*; do
-        upload=$("${curl[@]}" --request POST --write-out '%header{location}' "$url/blobs/uploads/")
-        "${curl[@]}" --upload-file "$file" "$upload&digest=sha256:${file##*/}"
-    done
-    "${curl[@]}" --header "Content-Type: $OCI.manifest.v1+json" --upload-file "$DIR/layout/blobs/${manifest/://}" "$url/manifests/${name#*:}"
-}
-
 push_images() {
     local name extensions=/usr/lib/x86_64-linux-gnu/xtables
     add_busybox
@@ -186,13 +131,9 @@ push_images() {
 
 # Does what examples/image/Containerfile says.
 write_web_image() {
-    local manifest
     add_busybox
     cp "$DIR/examples/image/hello.txt" "$DIR/files"
-    manifest=$(build)
-    echo '{"imageLayoutVersion": "1.0.0"}' > "$DIR/layout/oci-layout"
-    echo "{\"schemaVersion\": 2, \"manifests\": [${manifest%\}}, \"annotations\": {\"io.containerd.image.name\": \"web:1\"}}]}" > "$DIR/layout/index.json"
-    tar --create --file "$DIR/web.tar" --directory "$DIR/layout" .
+    archive web:1 > "$DIR/web.tar"
 }
 
 # Leaves only the packages that the README asks for. The changes exist only in the sandbox's mount namespace.

@@ -51,6 +51,11 @@ pub(crate) fn install_tilt() -> Result<()> {
     ensure_installed(&install()?.join("tilt"), &["tilt=0.36.3", "crane=0.21.6"], unpack_conda)
 }
 
+/// Adds PostgreSQL to the directory of [`install`], unless this machine has its server. `tests/node/postgres.sh` uses it.
+pub(crate) fn install_postgres() -> Result<()> {
+    ensure_installed(&install()?.join("postgres"), &["postgresql"], unpack_debian_closure)
+}
+
 /// Adds the packages and the pinned programs of `tests/node/laptop.sh` to the directory of [`install`].
 pub(crate) fn install_laptop() -> Result<()> {
     let dir = install()?.canonicalize()?;

@@ -26,7 +26,9 @@ pub(crate) fn install(list: &OsStr) -> Result<()> {
             "second-node" => Ok(()),
             "tilt" => assets::node::install_tilt(),
             "traefik" => assets::node::install_traefik(),
-            "volumes" => go::LOCAL_PATH_PROVISIONER.build(&assets::kubernetes()?),
+            "volumes" => {
+                assets::node::install_postgres().and_then(|()| go::LOCAL_PATH_PROVISIONER.build(&assets::kubernetes()?))
+            }
             _ => bail!(
                 "{VARIABLE} names the unknown add-on {name:?}; use laptop, metrics, network-policies, second-node, tilt, traefik or volumes"
             ),
