@@ -45,6 +45,7 @@ enum Need {
     Sandbox,
     Laptop,
     Node,
+    Volumes,
     Kwok,
     RateLimitedKwok,
 }
@@ -125,7 +126,7 @@ impl Benchmark {
         match self.need? {
             Need::Programs => None,
             Need::Operators => std::env::var_os("OPERATORS").is_none().then_some("`OPERATORS` is not set"),
-            Need::Sandbox | Need::Laptop | Need::Node | Need::Kwok | Need::RateLimitedKwok => {
+            Need::Sandbox | Need::Laptop | Need::Node | Need::Volumes | Need::Kwok | Need::RateLimitedKwok => {
                 node::check_machine().is_err().then_some("the machine cannot run the test node")
             }
         }
@@ -146,6 +147,7 @@ impl Benchmark {
             None | Some(Need::Programs | Need::Operators) => Command::new("env"),
             Some(Need::Sandbox) => node::empty_command()?,
             Some(Need::Laptop) => node::with_add_ons(node::empty_command()?, "laptop,metrics")?,
+            Some(Need::Volumes) => node::with_add_ons(node::command()?, "volumes")?,
             Some(Need::Node | Need::Kwok | Need::RateLimitedKwok) => node::command()?,
         };
         command.arg(&binaries.bench).arg(&self.name).arg(&binaries.allot).current_dir(root());

@@ -6,7 +6,7 @@ use anyhow::Result;
 use serde::Serialize;
 
 use crate::end_to_end::replicas::{clusters, handover, production};
-use crate::end_to_end::virtual_clusters::{idle, network_policies, pod_memory, quota, rollout, sleep};
+use crate::end_to_end::virtual_clusters::{idle, network_policies, pod_memory, quota, rollout, sleep, volumes};
 use crate::end_to_end::{
     api, apply, backup, catalog, console, create, envtest, files, fleet, grants, groups, images, large_platforms,
     logical, logins, memory, neighbor, nodes, openmcp, operators, payload, placement, pods, process, request, shares,
@@ -48,6 +48,8 @@ pub(crate) const BENCHMARKS: &[Benchmark] = &[
     Benchmark::new("quota", "virtual", quota::run),
     Benchmark::new("network-policies", "virtual", network_policies::run).needs(Need::Kwok),
     Benchmark::new("pod-memory", "virtual", pod_memory::run).needs(Need::Kwok),
+    Benchmark::new("transfers", "virtual", volumes::transfers).needs(Need::Volumes),
+    Benchmark::new("database", "virtual", volumes::first_query).needs(Need::Volumes),
     Benchmark::new("nodes", "nodes", nodes::run).needs(Need::Sandbox),
     Benchmark::new("tour", "nodes", nodes::tour).needs(Need::Laptop),
     Benchmark::new("local-host", "nodes", nodes::idle_host).needs(Need::Laptop),
@@ -90,6 +92,8 @@ enum Need {
     Laptop,
     /// The test node.
     Node,
+    /// The test node with a provisioner of volumes.
+    Volumes,
     /// The test node and kwok.
     Kwok,
     /// The test node and kwok, with the default rate limits of kube-controller-manager.

@@ -9,3 +9,4 @@ pub(crate) mod pod_memory;
 pub(crate) mod quota;
 pub(crate) mod rollout;
 pub(crate) mod sleep;
+pub(crate) mod volumes;
