@@ -4,6 +4,7 @@
 
 mod chart;
 mod control_planes;
+mod database;
 mod deployment;
 mod harness;
 mod helm;

@@ -10,6 +10,7 @@ mod isolation;
 mod lifecycle;
 mod operators;
 mod platform;
+mod volumes;
 mod workloads;
 
 use std::process::Command;

@@ -18,3 +18,4 @@ mod recorded_host;
 mod shoots;
 mod tour;
 mod user;
+mod volumes;
