@@ -17,6 +17,7 @@ use tar::{Archive, Entries, EntryType, Header};
 
 use super::blobs::{BUFFER_BYTES, Blob, Staging};
 use super::layout::BLOBS;
+use super::node_image::NodeImage;
 use super::platforms::{Documents, architecture};
 
 pub(super) const DOCKER_INDEX: &str = "manifest.json";
@@ -75,29 +76,35 @@ pub(super) fn unpack(input: File, staging: Staging, name: Option<&str>) -> Resul
     Ok(images)
 }
 
-/// Writes an OCI archive that gives each image its name in `named`. It leaves out the blobs that the reader has.
+/// Writes an OCI archive that gives each image its name in `named`. It leaves out the layers that the reader has.
 ///
 /// This blocks the thread.
 pub(super) fn export(
     images: &Path,
-    named: &BTreeMap<String, Image>,
+    named: &BTreeMap<String, NodeImage>,
     omitted: &BTreeSet<String>,
     output: impl Write,
 ) -> Result<()> {
     let mut manifests = Vec::new();
-    let mut digests = BTreeSet::new();
+    let mut documents = BTreeMap::new();
+    let mut layers = BTreeSet::new();
     for (name, image) in named {
         manifests.push(json!({
-            "mediaType": image.media_type, "digest": image.digest, "size": image.blobs.get(&image.digest),
+            "mediaType": image.media_type, "digest": image.manifest.digest, "size": image.manifest.text.len(),
             "annotations": {CONTAINERD_NAME: name},
         }));
-        digests.extend(image.blobs.keys().filter(|digest| !omitted.contains(*digest)));
+        documents.extend([&image.manifest, &image.config].map(|document| (&document.digest, &document.text)));
+        layers.extend(image.layers.difference(omitted));
     }
 
     let mut tar = tar::Builder::new(BufWriter::with_capacity(BUFFER_BYTES, output));
     append_json(&mut tar, "oci-layout", &json!({"imageLayoutVersion": "1.0.0"}))?;
     append_json(&mut tar, OCI_INDEX, &json!({"schemaVersion": 2, "manifests": manifests}))?;
-    for hash in digests.into_iter().filter_map(|digest| hash_of(digest)) {
+    for (digest, text) in documents {
+        let path = format!("blobs/{}", digest.replace(':', "/"));
+        tar.append_data(&mut header(EntryType::Regular, 0o644, text.len() as u64), path, text.as_bytes())?;
+    }
+    for hash in layers.into_iter().filter_map(|digest| hash_of(digest)) {
         let path = images.join(BLOBS).join(hash);
         let file = File::open(&path).with_context(|| format!("cannot read {}", path.display()))?;
         let mut header = header(EntryType::Regular, 0o644, file.metadata()?.len());

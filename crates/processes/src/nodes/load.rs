@@ -14,6 +14,7 @@ use tokio::time::sleep;
 use super::archive;
 use super::layout::{IMPORTS, INCOMING};
 use super::machine::MachineDir;
+use super::node_image::NodeImage;
 use super::store::{ImageStore, Imported, POLL_INTERVAL, Reader, TRANSFER_PREFIX};
 use crate::control_planes::directory::if_exists;
 
@@ -116,9 +117,10 @@ impl ImageStore {
     /// Writes a whole archive for the machines of an earlier release. Dropping the result deletes it.
     async fn write_transfer(&self, added: &[Entry]) -> Result<TempPath> {
         let mut named = BTreeMap::new();
-        for Entry { image, .. } in added {
-            for name in image.references.iter().chain([&image.name]) {
-                named.insert(name.clone(), image.clone());
+        for entry in added {
+            let on_node = NodeImage::new(&self.dir, entry)?;
+            for name in entry.image.references.iter().chain([&entry.image.name]) {
+                named.insert(name.clone(), on_node.clone());
             }
         }
         // Those machines import the archives in the order of their names.

@@ -28,6 +28,7 @@ mod machine;
 mod machines;
 mod mounts;
 mod network;
+mod node_image;
 mod platforms;
 mod preload;
 mod ranges;

@@ -57,7 +57,10 @@ pub(super) struct Imported {
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Import {
     pub(super) serial: u64,
+    /// The digest in the catalog.
     pub(super) digest: String,
+    /// The digest of the manifest that containerd got.
+    pub(super) node_digest: Option<String>,
     pub(super) error: Option<String>,
 }
 

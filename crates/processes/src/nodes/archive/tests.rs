@@ -2,9 +2,11 @@
 
 use std::fs;
 
+use allotment_core::nodes::image_catalog::ImageCatalog;
 use allotment_pki::sha256;
 use flate2::Compression;
 use flate2::bufread::GzEncoder;
+use jiff::Timestamp;
 use tempfile::TempDir;
 
 use super::*;
@@ -129,16 +131,22 @@ fn follows_the_link_to_a_repeated_layer() {
 }
 
 #[test]
-fn exported_archive_has_the_same_image() {
+fn exported_image_has_the_same_layers_and_another_id() {
     let dir = TempDir::new().unwrap();
     // The layer is too large to pass for a document, so the second load finds it by its name.
     let image = load(&dir, &docker_archive(&"x".repeat(200)), None).unwrap().remove(0);
-    // Earlier releases also listed the names by digest in their archives.
-    let names = image.references.iter().chain([&image.name]);
-    let named = names.map(|name| (name.clone(), image.clone())).collect();
+    let entry = ImageCatalog::default().add(image.clone(), Timestamp::UNIX_EPOCH);
+    let on_node = NodeImage::new(dir.path(), &entry).unwrap();
+    assert!(!image.blobs.contains_key(&on_node.config.digest));
     let mut exported = Vec::new();
-    export(dir.path(), &named, &BTreeSet::new(), &mut exported).unwrap();
+    export(dir.path(), &[(image.name, on_node.clone())].into(), &BTreeSet::new(), &mut exported).unwrap();
+
+    let mut expected = on_node.layers;
+    assert_eq!(expected.len(), 1);
+    expected.extend([on_node.manifest.digest, on_node.config.digest]);
     for store in [TempDir::new().unwrap(), dir] {
-        assert_eq!(load(&store, &exported, None).unwrap(), std::slice::from_ref(&image));
+        let imported = load(&store, &exported, None).unwrap().remove(0);
+        assert_eq!(imported.name, WEB);
+        assert_eq!(imported.blobs.into_keys().collect::<BTreeSet<_>>(), expected);
     }
 }

@@ -8,7 +8,7 @@ use std::time::{Instant, SystemTime};
 use std::{fs, io};
 
 use allotment_core::loaded_images::hash_of;
-use allotment_core::nodes::image_catalog::{Entry, Image, ImageCatalog};
+use allotment_core::nodes::image_catalog::{Entry, ImageCatalog};
 use anyhow::{Context as _, Result, ensure};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -17,6 +17,7 @@ use super::containerd::{Containerd, RETRY_INTERVAL, WATCH_INTERVAL, ctr};
 use super::root::IMAGE_DIR;
 use super::service;
 use crate::nodes::layout::{self, CATALOG, IMPORTED, READS_CATALOG};
+use crate::nodes::node_image::NodeImage;
 use crate::nodes::store::{Import, Imported};
 use crate::nodes::{archive, host};
 
@@ -80,8 +81,14 @@ impl<'a> Importer<'a> {
             if names.is_empty() {
                 continue;
             }
-            let error = self.import(&entry.image, &names).await.err().map(|error| format!("{error:#}"));
-            let import = Import { serial: entry.serial, digest: entry.image.digest.clone(), error };
+            let image = NodeImage::new(Path::new(IMAGE_DIR), entry);
+            let node_digest = image.as_ref().ok().map(|image| image.manifest.digest.clone());
+            let result = match image {
+                Ok(image) => self.import(&image, &names).await,
+                Err(error) => Err(error),
+            };
+            let error = result.err().map(|error| format!("{error:#}"));
+            let import = Import { serial: entry.serial, digest: entry.image.digest.clone(), node_digest, error };
             imported.names.extend(names.into_iter().map(|name| (name, import.clone())));
             layout::save(Path::new(IMPORTED), &imported)?;
         }
@@ -96,19 +103,19 @@ impl<'a> Importer<'a> {
         layout::save(Path::new(IMPORTED), &imported)
     }
 
-    /// Sends containerd only the blobs that it lacks, so that a change of one small layer takes little time.
-    async fn import(&self, image: &Image, names: &[String]) -> Result<()> {
+    /// Sends containerd only the layers that it lacks, so that a change of one small layer takes little time.
+    async fn import(&self, image: &NodeImage, names: &[String]) -> Result<()> {
         let listed = host::run(ctr().await.args(["content", "list", "--quiet"])).await.unwrap_or_default();
         let present: BTreeSet<String> =
-            listed.lines().filter(|digest| image.blobs.contains_key(*digest)).map(str::to_owned).collect();
-        // containerd can collect one of those blobs before the import refers to it. The whole image then follows.
+            listed.lines().filter(|digest| image.layers.contains(*digest)).map(str::to_owned).collect();
+        // containerd can collect one of those layers before the import refers to it. The whole image then follows.
         if !present.is_empty() && self.send(image, names, present).await.is_ok() {
             return Ok(());
         }
         self.send(image, names, BTreeSet::new()).await
     }
 
-    async fn send(&self, image: &Image, names: &[String], omitted: BTreeSet<String>) -> Result<()> {
+    async fn send(&self, image: &NodeImage, names: &[String], omitted: BTreeSet<String>) -> Result<()> {
         let (reader, writer) = io::pipe()?;
         let mut command = self.containerd.import_command(Path::new("-")).await;
         let child = command.stdin(reader).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
@@ -171,7 +178,7 @@ fn removable_names<'a>(listing: &'a str, lost: &BTreeMap<String, Import>) -> Vec
         let [name, _, digest, ..] = columns[..] else { continue };
         if hash_of(name).is_some() {
             ids.insert(name, digest);
-        } else if lost.get(name).is_some_and(|import| import.digest == digest) {
+        } else if lost.get(name).is_some_and(|import| import.node_digest.as_deref() == Some(digest)) {
             removable.push(name);
         } else {
             // This includes a tag that a Pod has pulled from a registry since the import.
@@ -194,7 +201,12 @@ mod tests {
             "REF TYPE DIGEST SIZE\nweb:1 t old 1 MiB\n{old_id} t old 1 MiB\nweb:2 t kept 1 MiB\nweb:3 t kept 1 MiB\n\
              {kept_id} t kept 1 MiB\nweb:4 t pulled 1 MiB\n"
         );
-        let import = |digest: &str| Import { serial: 1, digest: digest.to_owned(), error: None };
+        let import = |digest: &str| Import {
+            serial: 1,
+            digest: String::new(),
+            node_digest: Some(digest.to_owned()),
+            error: None,
+        };
         let lost = [("web:1", "old"), ("web:2", "kept"), ("web:4", "old")];
         let lost = lost.map(|(name, digest)| (name.to_owned(), import(digest))).into();
         assert_eq!(removable_names(&listing, &lost), ["web:1", "web:2", old_id.as_str()]);

@@ -49,11 +49,12 @@ fn assert_runs(laptop: &Laptop, script: &str, build: &str) {
     assert!(output.lines().any(|line| line == format!("build-{build}")), "{output}");
 }
 
-/// Returns how many copies of a blob the store and the node's containerd have.
-fn count_copies(laptop: &Laptop, hash: &str) -> usize {
+/// Returns how many copies of a build's configuration the store and the node's containerd have.
+fn count_copies(laptop: &Laptop, build: &str) -> usize {
     // A search of a whole machine would fail whenever the kubelet deletes a Pod's directory.
     let dirs = format!("{NODES}/images {NODES}/machines/*/*/var/lib/containerd/*.content/blobs");
-    as_root(&format!("cd {}; find {dirs} -name {hash}", laptop.dir.display())).lines().count()
+    let find = format!("find {dirs} -type f -size -16k -exec grep -qs 'echo build-{build};' {{}} ';' -print");
+    as_root(&format!("cd {}; {find}", laptop.dir.display())).lines().count()
 }
 
 pub(super) fn works(laptop: &Laptop) {
@@ -65,12 +66,10 @@ pub(super) fn works(laptop: &Laptop) {
     let names = laptop.run("kubectl get pod images-own -o 'jsonpath={.spec..image} {.status..image}'");
     assert_eq!(names, "build build");
 
-    // The newest image comes first. It is the job's, whose cluster is gone.
-    let newest =
-        laptop.run("allot get images -o wide 2> /dev/null | grep -m 1 library/build: | grep -oE '[0-9a-f]{64}'");
-    assert_eq!(count_copies(laptop, &newest), 2);
+    // The job's cluster is gone, so nothing uses its image.
+    assert_eq!(count_copies(laptop, "job"), 2);
     laptop.wait_for("allot delete images --unused", "Deleted docker.io/library/build:latest");
-    assert_eq!(count_copies(laptop, &newest), 0);
+    assert_eq!(count_copies(laptop, "job"), 0);
     laptop.fails("allot delete images build", &["stays for cluster default/dev"]);
 }
 

@@ -16,7 +16,9 @@ const PUSH: &str = r#"url=http://localhost:$port/v2/pushed curl='curl --fail --s
     digest=$(tar -xOf web.tar ./index.json | grep -o 'sha256:[0-9a-f]*')
     tar -xOf web.tar ./blobs/sha256/${digest#*:} |
         $curl --header 'Content-Type: application/vnd.oci.image.manifest.v1+json' --upload-file - $url/manifests/1"#;
-/// Turns off Tilt's analytics. Its check for updates has no switch, so it gets the sandbox's download server.
+/// Loads the build that [`PUSH`] pushes, under a name that no registry has.
+const LOAD: &str = "allot load image web.tar --name loaded:1";
+/// Keeps Tilt inside the sandbox. No variable turns off its check for updates, so that goes to the sandbox's own server.
 const TILT_SETTINGS: &str = "export TILT_DISABLE_ANALYTICS=1 TILT_CLOUD_ADDRESS=192.0.2.1:8000 \
                              DOCKER_HOST=unix://$HOME/no-docker.sock";
 
@@ -30,7 +32,9 @@ pub(super) fn works(laptop: &Laptop) {
 
     laptop.run(&format!("port=5001; {PUSH}"));
     start_pod(laptop, "pushed", 5001);
-    // Pods reach every other port of the machine under this name.
+    laptop.run(LOAD);
+    run_loaded_image(laptop, "loaded");
+    // `host.allot.internal` leads to every port of the machine but the registry's.
     let from_pod = "kubectl exec pushed -- timeout 2 wget -qO- http://host.allot.internal:5001/v2/_catalog";
     laptop.fails(from_pod, &["command terminated"]);
 }
@@ -43,6 +47,13 @@ pub(super) fn is_withdrawn(laptop: &Laptop) {
         laptop.fails(&format!("kubectl run cached --image {image} --image-pull-policy Never"), &["local registry"]);
     }
     laptop.wait_for("! curl --silent --show-error http://127.0.0.1:5001/v2/", "Failed to connect");
+    run_loaded_image(laptop, "loaded-later");
+}
+
+/// Runs the image of [`LOAD`] to its end. The kubelet must not take it for the one that it has pulled.
+fn run_loaded_image(laptop: &Laptop, name: &str) {
+    laptop.run(&format!("kubectl run {name} --image loaded:1 --restart Never -- cat /hello.txt"));
+    laptop.wait_for(&format!("kubectl logs {name}"), "Hello from my own image");
 }
 
 /// Starts a Pod with the pushed image, and waits until it runs.
@@ -54,8 +65,9 @@ fn start_pod(laptop: &Laptop, name: &str, port: u16) {
     laptop.wait_for(&format!("kubectl exec {name} -- cat /hello.txt"), "Hello from my own image");
 }
 
+/// Runs the page's block of commands that contains `text`.
 fn follow_page(laptop: &Laptop, text: &str) -> String {
-    // The sandbox's registry stands in for Docker Hub.
+    // The sandbox cannot reach Docker Hub, so the base image comes from the sandbox's own registry.
     let commands = commands_of(PAGE, text).join("\n");
     laptop.run(&commands.replace("copy busybox:", "copy --insecure 192.0.2.1:5000/library/busybox:"))
 }
@@ -119,9 +131,11 @@ fn every_node_pulls_from_the_registry_at_its_port() {
     laptop.run(create);
     assert!(laptop.run(ANNOUNCEMENT).contains("localhost:5002"));
     laptop.run(&format!("port=5002; {PUSH}"));
-    // The first node runs the registry.
+    // The first node runs the registry, so the Pods must use the second.
     laptop.run("kubectl cordon $(kubectl get nodes -o name | grep -- '-1$')");
     start_pod(&laptop, "pushed", 5002);
+    laptop.run(LOAD);
+    run_loaded_image(&laptop, "loaded");
 
     let patch = r#"{"spec": {"addOns": {"disabled": ["registry"]}}}"#;
     laptop.run(&format!("{POOLS} patch $({POOLS} get nodepools -o name) --type merge --patch '{patch}'"));
