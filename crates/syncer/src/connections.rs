@@ -157,6 +157,12 @@ pub(crate) fn has_passed(config: &HostConfig, check: HostCondition) -> bool {
     conditions.any(|condition| condition.type_ == check.as_str() && condition.status == "True")
 }
 
+/// Returns whether a host has the condition `Freedoms`, which shows that its nodes serve or have served an owner.
+pub(crate) fn has_freedoms(config: &HostConfig) -> bool {
+    let mut conditions = config.status.iter().flat_map(|status| &status.conditions);
+    conditions.any(|condition| condition.type_ == HostCondition::Freedoms.as_str())
+}
+
 /// Returns whether a host's status says that its local nodes are starting.
 pub(crate) fn is_starting(config: &HostConfig) -> bool {
     has_reason(config, HostCondition::Ready, HostReason::Starting)
@@ -222,7 +228,8 @@ impl Connections {
             }
         };
         let features = FEATURES.into_iter().filter(|feature| has_passed(&config, *feature)).collect();
-        let settings = Settings { features, ..Settings::new(&config.spec) };
+        let had_owner = config.spec.owner.is_none() && has_freedoms(&config);
+        let settings = Settings { features, had_owner, ..Settings::new(&config.spec) };
         let connection =
             Arc::new(Connection { api, fence, settings, user, credentials, config, read_at: Instant::now() });
         self.known.lock().ignore_poison().insert(name, connection.clone());

@@ -86,6 +86,8 @@ pub(crate) struct Settings {
     pub(crate) egress: Vec<String>,
     pub(crate) egress_ipv6: bool,
     pub(crate) owner: Option<OwnerSettings>,
+    /// Whether the host lacks `spec.owner`, but its nodes have served the machine's owner.
+    pub(crate) had_owner: bool,
     pub(crate) dns_image: String,
     /// The mounts of one cluster's request, unless the requests are not known yet.
     pub(crate) requested_mounts: Option<Vec<Mount>>,
@@ -126,6 +128,7 @@ impl Settings {
             egress: spec.egress.clone(),
             egress_ipv6: spec.egress_ipv6.unwrap_or(true),
             owner: spec.owner.clone(),
+            had_owner: false,
             dns_image: spec.dns_image.clone().unwrap_or_else(|| pins::COREDNS.reference(pins::DEFAULT_REGISTRY)),
             busybox_image: spec
                 .busybox_image

@@ -31,7 +31,7 @@ pub(crate) struct State {
     apiservers: ObjectCache<NestedAPIServer>,
     controller_managers: ObjectCache<NestedControllerManager>,
     pub(super) schedulers: ObjectCache<NestedScheduler>,
-    pools: ObjectCache<NodePool>,
+    pub(crate) pools: ObjectCache<NodePool>,
     /// The Secrets with a cluster name label. A supplied Secret may have none.
     pub(crate) secrets: ObjectCache<Secret>,
     pub(super) services: ObjectCache<Service>,

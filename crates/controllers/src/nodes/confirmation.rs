@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
+use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::nodes::NodePool;
 use allotment_api::requests::Cluster;
 use allotment_machinery::sync::IgnorePoison as _;
@@ -38,6 +39,15 @@ impl Controllers {
     pub fn pools_of_cluster(&self, cluster: &Cluster) -> Vec<Arc<NodePool>> {
         let (Some(uid), Some(cache)) = (&cluster.metadata.uid, self.cache::<State>()) else { return Vec::new() };
         cache.read().pools_of(&control_plane_key(uid))
+    }
+
+    /// Returns the cached pools of the Cluster that has the pool `name`, oldest first.
+    #[doc(hidden)]
+    pub fn pools_with(&self, name: &str) -> Vec<Arc<NodePool>> {
+        let Some(cache) = self.cache::<State>() else { return Vec::new() };
+        let state = cache.read();
+        let Some(pool) = state.pools.get(&ObjectKey::new(PLANES_NAMESPACE, name)) else { return Vec::new() };
+        state.pools_of(&ObjectKey::new(PLANES_NAMESPACE, &pool.spec.control_plane))
     }
 
     /// Returns whether a Cluster has a local pool that has not confirmed in this term that its start has ended.

@@ -2,6 +2,7 @@
 
 use std::net::Ipv4Addr;
 
+use allotment_api::nodes::names::POOL_LABEL;
 use allotment_api::reasons::HostReason;
 use allotment_core::nodes::ROOTLESS_LABEL;
 use allotment_fields::Fields as _;
@@ -61,11 +62,13 @@ pub(super) enum NodeState {
 }
 
 /// The node of a host that is in the best state.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct BestNode {
     pub(super) state: NodeState,
     pub(super) address: Ipv4Addr,
     pub(super) is_rootless: bool,
+    /// The name of its NodePool, which can be one of another platform.
+    pub(super) pool: Option<String>,
 }
 
 /// Returns the state and the address of the best node that matches the node selector.
@@ -78,7 +81,8 @@ pub(super) async fn best_node(host: &Connection) -> Result<Option<BestNode>, Pro
             let mut internal = node.list("status.addresses").iter().filter(|it| it.text("type") == "InternalIP");
             let Some(address) = internal.find_map(|it| it.text("address").parse().ok()) else { continue };
             let is_rootless = node.field("metadata.labels").get(ROOTLESS_LABEL).is_some();
-            let found = |state| Some(BestNode { state, address, is_rootless });
+            let pool = node.label(POOL_LABEL).map(str::to_owned);
+            let found = |state| Some(BestNode { state, address, is_rootless, pool });
             if !node.is("Ready") {
                 best = best.max(found(NodeState::NotReady));
             } else if node.flag("spec.unschedulable") || node.is("DiskPressure") || !is_permitted(&node, &host.settings)

@@ -11,6 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt as _;
 
 use super::Hosts;
+use super::node_pool::has_served_owner;
 
 /// The desired condition. It is true unless the reason is `Withdrawing`.
 #[derive(Debug, PartialEq, Eq)]
@@ -22,14 +23,18 @@ pub(super) struct Freedoms {
 impl Hosts {
     /// Returns the condition of a host, if it needs one.
     pub(super) fn freedoms(&self, config: &HostConfig) -> Option<Freedoms> {
-        decide(config, || self.find_outdated_objects(config).or_else(|| self.find_outdated_nodes(config)))
+        let has_owners_nodes = self.pools_of(config).iter().any(|pool| has_served_owner(pool));
+        let find_outdated = || self.find_outdated_objects(config).or_else(|| self.find_outdated_nodes(config));
+        decide(config, has_owners_nodes, find_outdated)
     }
 
     fn find_outdated_objects(&self, config: &HostConfig) -> Option<String> {
         let state = self.state.lock().ignore_poison();
         let running = state.hosts.get(&config.name_any()).and_then(|host| host.syncer.as_ref());
         // While the host is not connected, the syncer of an earlier spec keeps running.
-        let current = running.filter(|running| running.inputs.spec.owner == config.spec.owner);
+        let current = running.filter(|running| {
+            running.inputs.spec.owner == config.spec.owner && running.inputs.had_owner == config.spec.owner.is_none()
+        });
         let syncer = current.map(|running| running.syncer.clone());
         drop(state);
         match syncer {
@@ -39,8 +44,7 @@ impl Hosts {
     }
 
     fn find_outdated_nodes(&self, config: &HostConfig) -> Option<String> {
-        let cluster = self.cluster_of(config)?;
-        let pools = self.leader.controllers()?.pools_of_cluster(&cluster);
+        let pools = self.pools_of(config);
         let permitted = self.requested_mounts(&self.all_configs()).unwrap_or_default();
         let pool = pools.iter().find(|pool| !has_applied(pool, &config.spec, &permitted))?;
         Some(format!("the nodes of NodePool {} are being updated; see its conditions", pool.name_any()))
@@ -48,19 +52,25 @@ impl Hosts {
 }
 
 /// Decides the condition. `find_outdated` describes something that may still have a withdrawn freedom.
-fn decide(config: &HostConfig, find_outdated: impl FnOnce() -> Option<String>) -> Option<Freedoms> {
+fn decide(
+    config: &HostConfig,
+    has_owners_nodes: bool,
+    find_outdated: impl FnOnce() -> Option<String>,
+) -> Option<Freedoms> {
     let mut conditions = config.status.iter().flat_map(|status| &status.conditions);
     let previous = conditions.find(|condition| condition.type_ == HostCondition::Freedoms.as_str());
-    let settled = config.spec.owner.as_ref().map(describe);
-    // After the removal of `spec.owner`, the condition stays until that has taken effect.
-    if settled.is_none() && previous.is_none() {
+    if config.spec.owner.is_none() && !has_owners_nodes && previous.is_none() {
         return None;
     }
-    let is_confirmed = previous.zip(settled.as_ref()).is_some_and(|(it, settled)| confirms(it, settled, config));
+    // A host without `spec.owner` withdraws every freedom that its nodes have had.
+    let mut opened = OwnerSettings::default();
+    opened.serves_tenants = true;
+    let settled = describe(config.spec.owner.as_ref().unwrap_or(&opened));
+    let is_confirmed = previous.is_some_and(|previous| confirms(previous, &settled, config));
     if config.spec.serves_only_owner() || is_confirmed {
-        return settled;
+        return Some(settled);
     }
-    let Some(outdated) = find_outdated() else { return settled };
+    let Some(outdated) = find_outdated() else { return Some(settled) };
     let message = format!("other people get no new access until the withdrawal has taken effect: {outdated}");
     Some(Freedoms { reason: HostReason::Withdrawing, message })
 }
@@ -92,9 +102,8 @@ fn has_applied(pool: &NodePool, host: &HostConfigSpec, permitted: &[Mount]) -> b
         status.conditions.iter().any(|it| it.type_ == NodeCondition::MountsAttached.as_str() && it.status == "True");
     // No virtual cluster reaches the mounts of the pool's own request.
     let has_mounts = !is_attached || local.mounts.iter().any(|mount| is_hosted(mount) && !permitted.contains(mount));
-    let lacks_firewall = host.owner.is_some() && local.machine_firewall.is_none();
     status.observed_generation == pool.metadata.generation
-        && (host.allows(Freedom::Machine) || !(local.reach_machine || lacks_firewall))
+        && (host.allows(Freedom::Machine) || (!local.reach_machine && local.machine_firewall.is_some()))
         && (host.allows(Freedom::NodePorts) || !local.publish_node_ports)
         && (host.allows(Freedom::Mounts) || !has_mounts)
         && (host.allows(Freedom::Registry) || !registry::is_enabled(pool))
@@ -132,13 +141,16 @@ mod tests {
             (&opened, 6, Some(&reported), Some(Withdrawing), Some(ServesTenants)),
             (&with_mounts, 6, Some(&reported), Some(ServesTenants), Some(ServesTenants)),
             (&with_mounts, 7, Some(&reported), Some(Withdrawing), Some(ServesTenants)),
-            (&Value::Null, 6, Some(&reported), Some(Withdrawing), None),
+            (&Value::Null, 6, Some(&reported), Some(Withdrawing), Some(ServesTenants)),
         ] {
             let config = host(owner, generation, previous);
-            let reason = |outdated: Option<String>| decide(&config, || outdated).map(|it| it.reason);
+            let reason = |outdated: Option<String>| decide(&config, false, || outdated).map(|it| it.reason);
             assert_eq!(reason(Some("a Pod".to_owned())), while_outdated, "{owner} in generation {generation}");
             assert_eq!(reason(None), afterwards, "{owner} in generation {generation}");
         }
+
+        let on_owners_nodes = decide(&host(&Value::Null, 1, None), true, || Some("a pool".to_owned()));
+        assert_eq!(on_owners_nodes.map(|it| it.reason), Some(Withdrawing));
     }
 
     #[test]

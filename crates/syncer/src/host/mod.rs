@@ -138,6 +138,7 @@ struct Inputs {
     credentials: String,
     wiring: Wiring,
     optional_kinds: Vec<Kind>,
+    had_owner: bool,
 }
 
 impl Hosts {
@@ -303,7 +304,11 @@ impl Hosts {
         }
         connection.hold().await?;
         let identity = checks::identity(&connection).await?;
-        let node = checks::best_node(&connection).await?;
+        let best_node = checks::best_node(&connection).await?;
+        let node = best_node.as_ref();
+        if let Some(node) = node {
+            self.ensure_pool_is_recorded(config, node.pool.as_deref()).await?;
+        }
         let previous = Verdict::last(config, &identity).map(|verdict| verdict.platform);
         let (platform, listener) = match node.map(|it| it.address) {
             // No Pod needs the listener, and the previous address leaves the host's objects as they are.
@@ -489,6 +494,7 @@ impl Reconcile for Hosts {
                     credentials: connection.credentials.clone(),
                     wiring: connection.wiring_with(platform, nameservers),
                     optional_kinds: optional_kinds(&connection.settings),
+                    had_owner: connection.settings.had_owner,
                 };
                 let nodes = self.nodes_of(&config);
                 let registry_port = registry::announced_port(&config.spec, nodes.as_ref());

@@ -2,18 +2,57 @@
 //!
 //! A pool's `status.observedGeneration` shows that its nodes have them.
 
+use std::sync::Arc;
+
 use allotment_api::hosts::{Freedom, HostConfig};
 use allotment_api::nodes::{LocalSource, MachineFirewall, NodePool};
+use allotment_api::reasons::HostReason;
 use allotment_controllers::framework::{ObjectKey, is_conflict};
+use allotment_core::nodes::registry;
 use ipnet::Ipv4Net;
 use kube::ResourceExt as _;
-use kube::api::PostParams;
+use kube::api::{Patch, PatchParams, PostParams};
+use serde_json::json;
 use tracing::warn;
 
 use super::{Hosts, RETRY_INTERVAL, START_POLL_INTERVAL};
-use crate::connections::within_timeout;
+use crate::connections::{Problem, has_freedoms, within_timeout};
+
+/// Annotation on a host without `spec.host.clusterRef`: a NodePool of this platform that its Nodes name.
+const RECORDED_POOL: &str = "virtual.allotment.dev/node-pool";
 
 impl Hosts {
+    /// Returns the pools of a host that is a Cluster of this platform, oldest first.
+    pub(super) fn pools_of(&self, config: &HostConfig) -> Vec<Arc<NodePool>> {
+        let Some(controllers) = self.leader.controllers() else { return Vec::new() };
+        if let Some(cluster) = self.cluster_of(config) {
+            return controllers.pools_of_cluster(&cluster);
+        }
+        recorded_pool(config).map(|name| controllers.pools_with(name)).unwrap_or_default()
+    }
+
+    /// Records the pool that a host's node names, because a kubeconfig can lead to local nodes of this platform too.
+    ///
+    /// It fails until `config` has the record, so that the host is not ready before its pools are known.
+    pub(super) async fn ensure_pool_is_recorded(&self, config: &HostConfig, pool: Option<&str>) -> Result<(), Problem> {
+        let Some(controllers) = self.leader.controllers() else { return Ok(()) };
+        if config.spec.host.cluster_ref.is_some() || recorded_pool(config) == pool {
+            return Ok(());
+        }
+        let is_local = |pool: &Arc<NodePool>| pool.spec.template.source.local.is_some();
+        let desired = pool.filter(|name| controllers.pools_with(name).iter().any(is_local));
+        if recorded_pool(config) == desired {
+            return Ok(());
+        }
+        let patch = Patch::Merge(json!({"metadata": {"annotations": {RECORDED_POOL: desired}}}));
+        let api = kube::Api::<HostConfig>::all(self.leader.platform.clone());
+        if let Err(error) = within_timeout(api.patch(&config.name_any(), &PatchParams::default(), &patch)).await {
+            let message = format!("cannot write the annotation {RECORDED_POOL} of the ProviderConfig: {error}");
+            return Err(Problem::new(HostReason::HostUnavailable, message));
+        }
+        Err(Problem::new(HostReason::Starting, "the platform is looking up its nodes"))
+    }
+
     /// Updates the local pools of a host that is a Cluster of this platform. A failure requeues the host.
     pub(super) async fn ensure_node_pools(&self, config: &HostConfig) {
         let Err(error) = within_timeout(self.write_node_pools(config)).await else { return };
@@ -27,16 +66,17 @@ impl Hosts {
     }
 
     async fn write_node_pools(&self, config: &HostConfig) -> kube::Result<()> {
-        let (Some(controllers), Some(cluster)) = (self.leader.controllers(), self.cluster_of(config)) else {
-            return Ok(());
-        };
+        let pools = self.pools_of(config);
+        let Some(oldest) = pools.first() else { return Ok(()) };
         let mut hosts = self.all_configs();
-        hosts.retain(|host| host.spec.host.cluster_ref == config.spec.host.cluster_ref);
+        hosts.retain(|host| self.pools_of(host).iter().any(|pool| pool.metadata.uid == oldest.metadata.uid));
+        let has_owner = hosts.iter().any(|host| host.spec.owner.is_some() || has_freedoms(host));
+        let needs_guard = has_owner || pools.iter().any(|pool| has_served_owner(pool));
         // The provider's own pool is the oldest. It comes last, so that its status stands for all.
-        for pool in controllers.pools_of_cluster(&cluster).iter().rev() {
+        for pool in pools.iter().rev() {
             let mut desired = NodePool::clone(pool);
             let Some(local) = &mut desired.spec.template.source.local else { continue };
-            apply_freedoms(local, &hosts);
+            apply_freedoms(local, &hosts, needs_guard);
             local.mounts = self.desired_mounts(&hosts, &local.mounts);
             if let Some(add_ons) = &mut desired.spec.template.add_ons {
                 super::registry::apply_freedom(add_ons, &hosts);
@@ -51,14 +91,26 @@ impl Hosts {
     }
 }
 
+pub(super) fn recorded_pool(config: &HostConfig) -> Option<&str> {
+    config.annotations().get(RECORDED_POOL).map(String::as_str)
+}
+
+/// Returns whether a pool's nodes reach the machine, or can have images of its registry.
+///
+/// The firewall replaces the other two settings, so the answer outlasts a withdrawal and the host's deletion.
+pub(super) fn has_served_owner(pool: &NodePool) -> bool {
+    let Some(local) = &pool.spec.template.source.local else { return false };
+    local.reach_machine || local.machine_firewall.is_some() || registry::is_enabled(pool)
+}
+
 /// Sets the fields that the freedoms decide. Several hosts can share the nodes, which then get what all of them allow.
-fn apply_freedoms(local: &mut LocalSource, hosts: &[HostConfig]) {
+///
+/// Only nodes that serve or have served an owner need a guard, so those of an earlier release get no firewall.
+fn apply_freedoms(local: &mut LocalSource, hosts: &[HostConfig], needs_guard: bool) {
     let allows = |freedom| !hosts.is_empty() && hosts.iter().all(|host| host.spec.allows(freedom));
     local.publish_node_ports = allows(Freedom::NodePorts);
     local.reach_machine = allows(Freedom::Machine);
-
-    let has_owner = hosts.iter().any(|host| host.spec.owner.is_some());
-    local.machine_firewall = (has_owner && !local.reach_machine).then(|| firewall(hosts));
+    local.machine_firewall = (needs_guard && !local.reach_machine).then(|| firewall(hosts));
 }
 
 /// Returns a firewall that leaves open the platform's listeners, and what an administrator has allowed by its address.
@@ -77,7 +129,7 @@ fn firewall(hosts: &[HostConfig]) -> MachineFirewall {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, from_value, json};
+    use serde_json::{Value, from_value};
 
     use super::*;
 
@@ -97,12 +149,12 @@ mod tests {
             (json!({"servesTenants": true, "keep": ["machine"]}), json!({"reachMachine": true})),
         ] {
             let mut local: LocalSource = from_value(open.clone()).unwrap();
-            apply_freedoms(&mut local, &[host(&owner)]);
+            apply_freedoms(&mut local, &[host(&owner)], !owner.is_null());
             assert_eq!(json!(local), expected, "{owner}");
         }
 
         let mut shared: LocalSource = from_value(open).unwrap();
-        apply_freedoms(&mut shared, &[host(&json!({})), host(&Value::Null)]);
+        apply_freedoms(&mut shared, &[host(&json!({})), host(&Value::Null)], true);
         assert!(!shared.publish_node_ports && !shared.reach_machine && shared.machine_firewall.is_some());
     }
 }

@@ -10,7 +10,7 @@ use allotment_core::providers::is_starting;
 use allotment_core::providers::node_pool::NodesSummary;
 use kube::ResourceExt as _;
 
-use super::{Hosts, status};
+use super::{Hosts, node_pool, status};
 use crate::connections::{self, Problem};
 
 const CONTROL_PLANE_STARTS: &str = "the control plane is starting";
@@ -43,17 +43,21 @@ impl Hosts {
         !has_failed && !is_down && controllers.awaits_nodes(&cluster)
     }
 
-    /// Returns the progress of an unreachable host whose Cluster has yet to report that its control plane has stopped.
+    /// Returns the progress of a host whose problem ends by itself. An unreachable host has some while its Cluster has
+    /// yet to report that its control plane has stopped.
     pub(super) fn presumed_start(&self, config: &HostConfig, problem: &Problem) -> Option<String> {
+        if problem.reason == HostReason::Starting {
+            return Some(problem.message.clone());
+        }
         let is_unreachable = problem.reason == HostReason::HostUnavailable;
         let looks_healthy = self.cluster_of(config).is_some_and(|cluster| is_healthy(&cluster));
         (is_unreachable && looks_healthy && self.awaits_nodes(config)).then(|| CONTROL_PLANE_STARTS.to_owned())
     }
 
-    /// Returns whether a host is a Cluster of this platform, and the Clusters are not listed yet.
+    /// Returns whether a host is known to be a Cluster of this platform, and the Clusters are not listed yet.
     pub(super) fn awaits_cache(&self, config: &HostConfig) -> bool {
         let has_snapshot = self.leader.controllers().is_some_and(|controllers| controllers.has_snapshot());
-        config.spec.host.cluster_ref.is_some() && !has_snapshot
+        (config.spec.host.cluster_ref.is_some() || node_pool::recorded_pool(config).is_some()) && !has_snapshot
     }
 
     /// Returns the Cluster of this platform that a host is.

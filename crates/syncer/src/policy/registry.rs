@@ -38,7 +38,7 @@ pub(crate) fn withdrawn_image<'a>(settings: &Settings, pod: Pod<'a>) -> Option<&
 
 fn is_withdrawn(settings: &Settings, image: &str) -> bool {
     // On any other host, such as a kind cluster, `localhost` is a registry that its administrator has set up.
-    if settings.owner.is_none() || settings.allows(Freedom::Registry) {
+    if !settings.is_opened() || settings.allows(Freedom::Registry) {
         return false;
     }
     image.starts_with(ID_PREFIX) || has_loopback_registry(image)

@@ -58,6 +58,11 @@ impl Settings {
         Audience::of(self.owner.as_ref())
     }
 
+    /// Returns whether the host serves tenants on nodes that have served the machine's owner.
+    pub(crate) fn is_opened(&self) -> bool {
+        self.owner.as_ref().map_or(self.had_owner, |owner| owner.serves_tenants)
+    }
+
     /// Returns `spec.hard` of the cluster's ResourceQuota on the host.
     pub(crate) fn quota_on_host(&self) -> Map {
         let mut hard = self.quota.clone();

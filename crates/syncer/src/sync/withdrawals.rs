@@ -18,7 +18,7 @@ const WITHDRAWAL_GRACE_SECONDS: i64 = 2;
 impl Scope<'_> {
     /// Ends the withdrawn freedoms that a copy still has after its reconcile, whose outcome is `result`.
     pub(super) async fn finish_withdrawal(&self, source: &Source, result: &Result<Next>) -> Result<()> {
-        if !self.settings.owner.as_ref().is_some_and(|owner| owner.serves_tenants) {
+        if !self.settings.is_opened() {
             return Ok(());
         }
         if source.kind == Kind::Pod {

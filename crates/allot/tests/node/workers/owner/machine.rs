@@ -206,3 +206,33 @@ fn pool_of_a_host_with_root_follows_its_freedoms() {
     let conditions = admin.run("get nodepools -n allot-planes -o jsonpath={.items[0].status.conditions}");
     assert!(!conditions.contains("AdmissionBypassed"), "{conditions}");
 }
+
+#[test]
+#[ignore = "soak(node): starts a cluster"]
+fn host_without_an_owner_closes_the_nodes_of_the_owner() {
+    let Some(platform) = PlatformWithNodes::start() else { return };
+    let admin = platform.admin();
+    let pool = "get nodepools -n allot-planes -o jsonpath={..source.local}";
+    let hosts = "providerconfigs.virtual.cluster.openmcp.cloud";
+    let freedoms = format!("get {hosts} lab -o jsonpath={{.status.conditions[?(@.type==\"Freedoms\")].reason}}");
+    let kubeconfig = platform.home.join("real").display().to_string();
+    platform.allot(&format!("create cluster real --nodes 1 --static --write-kubeconfig {kubeconfig}"));
+    assert!(admin.run(pool).contains("reachMachine"));
+
+    // The second host finds nodes that are closed already, as after the deletion of an owner's host.
+    for name in ["first", "second"] {
+        platform.allot(&format!("create host lab --host-kubeconfig {kubeconfig} --allow-unisolated"));
+        admin.wait_for(&freedoms, "ServesTenants");
+        let closed = admin.run(pool);
+        assert!(closed.contains("machineFirewall") && !closed.contains("true"), "{closed}");
+
+        let create = format!("create cluster {name} --pods --static --write-kubeconfig -");
+        let cluster = Kubectl::connect(&platform.allot(&create));
+        eventually_blocking(|| match cluster.try_run("run cached --image localhost:5001/web --dry-run=server", "") {
+            Err(error) if error.to_string().contains("local registry") => Ok(()),
+            other => Err(format!("{other:?}")),
+        });
+        platform.allot(&format!("delete cluster {name} --now"));
+        platform.allot("delete host lab");
+    }
+}
