@@ -3,7 +3,7 @@
 
 use allotment_api::hosts::{Freedom, HostConfig, HostConfigSpec, OwnerSettings};
 use allotment_api::nodes::{Mount, NodePool};
-use allotment_api::reasons::{HostCondition, HostReason, NodeCondition};
+use allotment_api::reasons::{HostCondition, HostReason, NodeCondition, NodeReason};
 use allotment_core::nodes::mounts::is_hosted;
 use allotment_core::nodes::registry;
 use allotment_machinery::sync::IgnorePoison as _;
@@ -98,10 +98,11 @@ fn has_applied(pool: &NodePool, host: &HostConfigSpec, permitted: &[Mount]) -> b
     let Some(local) = &pool.spec.template.source.local else { return true };
     let Some(status) = &pool.status else { return false };
     // A blocked pool lacks the condition, because it has not observed its machines.
-    let is_attached =
-        status.conditions.iter().any(|it| it.type_ == NodeCondition::MountsAttached.as_str() && it.status == "True");
+    let attached = status.conditions.iter().find(|it| it.type_ == NodeCondition::MountsAttached.as_str());
+    // A mount leaves the spec only after its last Pod, so the failure of a mount gives no Pod a withdrawn directory.
+    let is_observed = attached.is_some_and(|it| it.status == "True" || it.reason == NodeReason::MountFailed.as_str());
     // No virtual cluster reaches the mounts of the pool's own request.
-    let has_mounts = !is_attached || local.mounts.iter().any(|mount| is_hosted(mount) && !permitted.contains(mount));
+    let has_mounts = !is_observed || local.mounts.iter().any(|mount| is_hosted(mount) && !permitted.contains(mount));
     status.observed_generation == pool.metadata.generation
         && (host.allows(Freedom::Machine) || (!local.reach_machine && local.machine_firewall.is_some()))
         && (host.allows(Freedom::NodePorts) || !local.publish_node_ports)
@@ -161,7 +162,9 @@ mod tests {
         for (local, observed, attached, expected) in [
             (json!({"machineFirewall": {}, "publishNodePorts": true}), 2, "True", true),
             (json!({"machineFirewall": {}}), 1, "True", false),
-            (json!({"machineFirewall": {}}), 2, "False", false),
+            (json!({"machineFirewall": {}}), 2, "WaitingForNodes", false),
+            (mounted("/mnt/allot/other/a"), 2, "MountFailed", true),
+            (mounted("/mnt/allot/dev/a"), 2, "MountFailed", false),
             (json!({}), 2, "True", false),
             (json!({"machineFirewall": {}, "reachMachine": true}), 2, "True", false),
             (json!({"machineFirewall": {}}), 2, "", false),
@@ -171,7 +174,8 @@ mod tests {
         ] {
             let mut status = json!({"observedGeneration": observed});
             if !attached.is_empty() {
-                status["conditions"] = json!([condition("MountsAttached", attached, "", "")]);
+                let value = if attached == "True" { "True" } else { "False" };
+                status["conditions"] = json!([condition("MountsAttached", value, attached, "")]);
             }
             let pool = json!({"metadata": {"generation": 2}, "status": status,
                 "spec": {"controlPlane": "a", "source": {"local": local}}});

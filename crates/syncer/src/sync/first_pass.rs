@@ -43,6 +43,10 @@ impl FirstPass {
         }
     }
 
+    pub(super) fn awaits(&self, key: &ObjectKey) -> bool {
+        self.0.lock().ignore_poison().as_ref().is_some_and(|pending| pending.contains(&key.name))
+    }
+
     fn has_ended(&self) -> bool {
         self.0.lock().ignore_poison().is_none()
     }

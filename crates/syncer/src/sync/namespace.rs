@@ -41,12 +41,17 @@ impl Scope<'_> {
             sources.extend(self.keys(kind).await?);
             sources.extend(self.map_copies(kind, Source::of_copy).await);
         }
+        for source in sources {
+            self.enqueue(&Work::Object(source));
+        }
+        // The rest enforces no freedom, and the cluster's share can make it fail.
+        self.state.first_pass.complete(&Work::Resync.key(&self.cluster.namespace));
         // A volume is the only trace of a claim that was deleted just before a crash.
         let volumes = self.list(Kind::PersistentVolume, None).await?;
         for claim in volumes.iter().map(|volume| volume.field("spec.claimRef")).filter(|claim| claim.has("name")) {
-            sources.push(Source::new(Kind::PersistentVolumeClaim, claim.text("namespace"), claim.text("name")));
+            let source = Source::new(Kind::PersistentVolumeClaim, claim.text("namespace"), claim.text("name"));
+            self.enqueue(&Work::Object(source));
         }
-        sources.iter().for_each(|source| self.enqueue(&Work::Object(source.clone())));
         let data_kinds: &[Kind] = if has_namespace { &[Kind::ConfigMap, Kind::Secret] } else { &[] };
         for &kind in data_kinds {
             let copies = self

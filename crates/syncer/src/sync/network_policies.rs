@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use allotment_controllers::framework::ReconcileError;
+use allotment_core::requests::is_closed_to_others;
 use allotment_fields::Fields as _;
 use allotment_machinery::json::Value;
 use allotment_machinery::sync::IgnorePoison as _;
@@ -14,6 +15,7 @@ use http::Method;
 
 use super::{REJECTION_RETRY_INTERVAL, Result, Scope, Syncer, Work};
 use crate::api::rejection;
+use crate::host_namespace::EXCEEDED_SHARE;
 use crate::names::{PLATFORM, SOURCE, SOURCE_UID, Source, digest};
 use crate::policy::network_policy::{MODE_NAMESPACE, is_enforced};
 use crate::replica;
@@ -83,7 +85,33 @@ impl Scope<'_> {
         self.prepare().await?;
         let mut applied = self.state.network_policies.lock().await;
         applied.take();
-        *applied = Some(self.apply_policies(self.observe_policies().await?).await?);
+        let result = self.apply_policies(self.observe_policies().await?).await;
+        if let Err(error) = &result
+            && !matches!(error, ReconcileError::Api(_))
+        {
+            Box::pin(self.isolate_for_withdrawal()).await?;
+        }
+        *applied = Some(result?);
+        Ok(())
+    }
+
+    /// Denies all traffic of a cluster whose share does not hold its policies, if a withdrawal waits for them.
+    ///
+    /// The host's policies still allow the withdrawn connections, and other people's access must not wait for this cluster.
+    async fn isolate_for_withdrawal(&self) -> Result<()> {
+        let key = Work::NetworkPolicies.key(&self.cluster.namespace);
+        let is_withdrawing = self.settings.is_opened() && is_closed_to_others(&self.syncer.connection.config);
+        if !is_withdrawing || !self.state.first_pass.awaits(&key) {
+            return Ok(());
+        }
+        self.write_policies(&[], Vec::new()).await?;
+        self.state.first_pass.complete(&key);
+
+        let sources = self.entries_at(replica::resource(KIND), None).await?.1;
+        let Some(first) = sources.first() else { return Ok(()) };
+        let message = "all traffic of the cluster's Pods is denied, because the host has withdrawn its owner's freedoms, \
+                       and the cluster's NetworkPolicies exceed its share of memory; delete large or unused policies";
+        self.warn(KIND, &Object::summary(&first.body()), EXCEEDED_SHARE, message).await;
         Ok(())
     }
 

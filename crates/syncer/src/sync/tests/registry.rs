@@ -14,6 +14,7 @@ pub(super) async fn restart(
 ) -> tokio::task::JoinSet<()> {
     let mut connection = Connection::clone(&fixture.syncer.connection);
     connection.settings.owner = settings(&format!("owner: {owner}")).owner;
+    connection.config.spec.owner.clone_from(&connection.settings.owner);
     let leader = fixture.syncer.leader.clone();
     let platform = leader.replica.platform.clone();
     fixture.syncer = Arc::new(Syncer::new(leader, "other", Arc::new(connection), Wiring { registry_port, ..wiring() }));
