@@ -1,7 +1,7 @@
 //! Records the images that were loaded for a virtual cluster, and reads the objects that can need an image.
 
 use allotment_api::controlplanes::NestedControlPlane;
-use allotment_api::requests::{Cluster, ClusterSnapshot, ExtendedClusterRequest};
+use allotment_api::requests::{Cluster, ClusterProviderRef, ClusterSnapshot, ExtendedClusterRequest};
 use allotment_controllers::framework::is_conflict;
 use allotment_core::controlplanes::SecretKind;
 use allotment_core::loaded_images::{LOADED_IMAGES, LoadedImages, MAX_LOADED_NAMES};
@@ -14,6 +14,7 @@ use serde_json::json;
 
 use crate::connection::{self, PlatformClient};
 use crate::control_planes::{entry, explain, get_secret};
+use crate::orphans;
 use crate::request_status::is_virtual;
 
 /// Each conflict means that another write has succeeded, so this allows as many concurrent loads for one cluster.
@@ -63,7 +64,7 @@ pub async fn edit(
     bail!("Cluster {name} keeps changing; run this command again")
 }
 
-/// Reads the Clusters and the snapshots. The result has no Pods.
+/// Reads the Clusters, the orphans and the snapshots. The result has no Pods.
 pub async fn observe(platform: &PlatformClient) -> Result<Observed> {
     let all = ListParams::default();
     let clusters = Api::<Cluster>::all(platform.client.clone());
@@ -72,8 +73,11 @@ pub async fn observe(platform: &PlatformClient) -> Result<Observed> {
     // deletion of the giver between two of them hides no image.
     let sources = clusters.list(&all).await.map_err(explain)?.items;
     let snapshots = snapshots.list(&all).await.map_err(explain)?.items;
+    // An orphan counts as the Cluster that would reattach it.
+    let orphans = orphans::list(&platform.client).await?;
+    let orphans = orphans.iter().map(|orphan| orphan.cluster(ClusterProviderRef::default())).collect();
     let copies = clusters.list(&all).await.map_err(explain)?.items;
-    Ok(Observed { clusters: [sources, copies].concat(), snapshots, pods: Vec::new() })
+    Ok(Observed { clusters: [sources, orphans, copies].concat(), snapshots, pods: Vec::new() })
 }
 
 /// Lists the Pods of the control plane `uid`, with its administrator's credential.

@@ -87,6 +87,7 @@ impl Lifecycle<'_> {
                 return Ok(Handover::Damaged(damage));
             }
         };
+        self.runtime.record_images(self.context, &self.object).await?;
         let is_on_host = self.reconcile_move(state.moving).await?;
         self.report_volumes().await?;
         self.reconcile_sleep(state.sleep, state.active_at).await?;

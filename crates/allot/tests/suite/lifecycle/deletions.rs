@@ -1,6 +1,7 @@
 //! The grace of a deleted cluster, undeleting it, and the deletion of its team.
 
 use allotment_api::names::API_VERSION;
+use allotment_core::loaded_images::LOADED_IMAGES;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret, ServiceAccount};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt as _};
@@ -149,6 +150,8 @@ async fn retained_cluster_blocks_the_command_and_survives_the_deletion_of_its_te
     let jane = fixture.member("jane", "--team shop");
     run_database(&jane.cluster("db --pods --purpose keep").await).await;
     let (cluster, volumes) = (cluster_of(&admin, "db").await, host.volumes().await);
+    let images = json!({"docker.io/library/web:1": format!("sha256:{}", "a".repeat(64))}).to_string();
+    admin.can(Verb::Merge(json!({"metadata": {"annotations": {LOADED_IMAGES: images}}})), &cluster).await;
     jane.can("delete cluster db --now", "retains it and its data");
     jane.cannot("undelete cluster typo", "these can: db");
     jane.can("undelete cluster db", "Undeleted");
@@ -167,6 +170,7 @@ async fn retained_cluster_blocks_the_command_and_survives_the_deletion_of_its_te
     let listed = fixture.operate("orphan list", name);
     let id = listed.split_whitespace().find(|word| word.starts_with("c-")).expect("an ID");
     fixture.operate(&format!("orphan reattach {id}"), "Reattached");
+    assert_eq!(admin.can(Verb::Get, &gone).await["metadata"]["annotations"][LOADED_IMAGES], images);
     replace_team(&fixture, &admin).await;
     fixture.operate_until("orphan list", 0, name).await;
     assert_eq!(host.volumes().await, volumes);

@@ -30,6 +30,7 @@ use std::sync::Arc;
 
 use allotment_api::reasons::ClusterConditionReason;
 use allotment_api::requests::{Cluster, ClusterSnapshot};
+use allotment_core::loaded_images::LOADED_IMAGES;
 use allotment_core::providers::{Health, Removal};
 use allotment_core::requests::{copied_snapshot, is_provisioned};
 use allotment_core::snapshots::signatures::signature_of;
@@ -151,6 +152,19 @@ impl LogicalRuntime {
             Some(version) => self.write_version(&secret, desired, version).await,
             None => Ok(()),
         }
+    }
+
+    /// Copies a Cluster's annotation [`LOADED_IMAGES`] to its record, so that an orphan keeps its images.
+    #[doc(hidden)]
+    pub async fn record_images(&self, context: &ClusterContext, cluster: &Cluster) -> Result<(), ProviderError> {
+        let Some(secret) = get_for_reading(&self.secrets, &record_name(&context.uid)).await? else { return Ok(()) };
+        let images = cluster.annotations().get(LOADED_IMAGES);
+        if secret.annotations().get(LOADED_IMAGES) == images {
+            return Ok(());
+        }
+        let patch = serde_json::json!({"metadata": {"annotations": {LOADED_IMAGES: images}}});
+        let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
+        Ok(self.secrets.patch(&secret.name_any(), &params, &Patch::Merge(patch)).await.map(drop)?)
     }
 
     async fn write_version(&self, secret: &Secret, key: &str, version: &str) -> Result<(), ProviderError> {

@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 
 use allotment_api::requests::{Cluster, ClusterProviderRef};
+use allotment_core::loaded_images::LOADED_IMAGES;
 use allotment_pki::PrivateKey;
 use jiff::Timestamp;
 use k8s_openapi::ByteString;
@@ -44,6 +45,9 @@ pub struct Orphan {
     pub tenant: String,
     #[serde(skip)]
     cluster_uid: String,
+    /// The former Cluster's annotation [`LOADED_IMAGES`].
+    #[serde(skip)]
+    loaded_images: Option<String>,
 }
 
 /// Lists the orphans.
@@ -88,6 +92,7 @@ impl Orphan {
             created: secret.creation_timestamp().map(|time| time.0),
             tenant: entry(secret, record::TENANT)?.to_owned(),
             cluster_uid: uid.to_owned(),
+            loaded_images: secret.annotations().get(LOADED_IMAGES).cloned(),
         })
     }
 
@@ -119,6 +124,9 @@ impl Orphan {
         let mut cluster = Cluster::new(&self.name, Default::default());
         cluster.metadata.namespace = Some(self.namespace.clone());
         cluster.annotations_mut().insert(MOVED_FROM.to_owned(), self.cluster_uid.clone());
+        if let Some(images) = &self.loaded_images {
+            cluster.annotations_mut().insert(LOADED_IMAGES.to_owned(), images.clone());
+        }
         cluster.spec.cluster_provider_ref = profile;
         cluster.spec.kubernetes.version = Some(self.version.clone());
         cluster
