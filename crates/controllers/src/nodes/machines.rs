@@ -20,8 +20,6 @@ use crate::controlplanes::Progress;
 pub struct NodeOptions {
     /// Present wherever the process runtime is, so that machines can be removed after local nodes were turned off.
     pub machines: Option<Arc<dyn LocalMachines>>,
-    /// Whether the platform serves only the user of its machine.
-    pub is_personal: bool,
 }
 
 /// Runs nodes on the platform's machine.

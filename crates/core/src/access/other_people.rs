@@ -50,6 +50,12 @@ impl fmt::Display for OtherAccess {
 
 #[doc(hidden)]
 impl Snapshot {
+    /// Returns whether no other person than the machine's owner has access to the platform.
+    pub fn is_personal(&self) -> bool {
+        // No host has this name, so only the causes count that would open every host.
+        self.find_other_access("").is_none()
+    }
+
     /// Returns why a host cannot serve only its owner, or `None` on a personal platform. The host need not exist.
     pub fn find_other_access(&self, host: &str) -> Option<OtherAccess> {
         if self.trusts_issuer() {
@@ -224,9 +230,11 @@ mod tests {
         let mut snapshot = Snapshot::new();
         snapshot.apply(Object::Access(Arc::new(share)));
         assert_eq!(snapshot.find_other_access("local"), None);
+        assert!(snapshot.is_personal());
 
         snapshot.trust_issuer();
         assert_eq!(snapshot.find_other_access("local"), Some(OtherAccess::Issuer));
+        assert!(!snapshot.is_personal());
     }
 
     #[test]

@@ -170,7 +170,7 @@ impl PlatformServer {
         storage::check_storage(&dir, uses_etcd)?;
         usage.check_dir(&dir)?;
         dir.undo_fs_group();
-        let mut control_planes = control_planes::options(
+        let control_planes = control_planes::options(
             &options.control_planes,
             RuntimeKind::Logical,
             dir.root(),
@@ -180,9 +180,6 @@ impl PlatformServer {
         let env = system_env();
         let Claimed { listener, storage: store, identity, url: public_url } = claim(&dir, &options).await?;
         let address = listener.address;
-        if let Some(nodes) = &mut control_planes.nodes {
-            nodes.is_personal = address.ip().is_loopback() && options.oidc.is_none();
-        }
         let own_url = format!("https://{address}");
         if let Some(previous) = dir.address()?.filter(|previous| *previous != address && public_url == own_url) {
             warn!("{}", address_change(previous, address));

@@ -82,7 +82,7 @@ impl Nested {
     /// Connects a new local pool to the machine, if the platform is personal. The users of a dedicated Cluster can act as
     /// the platform's user anyway. A host's freedoms replace these settings.
     pub(super) fn with_personal_defaults(&self, mut pool: NodePool, cluster: &Cluster) -> NodePool {
-        let is_personal = self.options.nodes.as_ref().is_some_and(|nodes| nodes.is_personal);
+        let is_personal = self.cache.read().snapshot.is_personal();
         if is_personal
             && self.requested_nodes(cluster).is_some()
             && let Some(local) = &mut pool.spec.template.source.local

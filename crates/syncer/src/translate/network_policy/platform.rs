@@ -12,7 +12,7 @@ use ipnet::IpNet;
 
 use super::ranges::{Block, HostRanges, PRIVATE, parse_range};
 use super::selectors::NAMESPACE_NAME;
-use crate::settings::Settings;
+use crate::settings::{Audience, Settings};
 use crate::translate::namespace::Wiring;
 use crate::views::{Service, ServicePort};
 
@@ -150,8 +150,8 @@ impl SharedBackend {
 impl Allowances {
     pub(crate) fn new(settings: &Settings, wiring: &Wiring, host: &HostRanges, shared: &[&SharedBackend]) -> Self {
         // The owner's Pods reach the machine's networks, as those of kind do. A kept freedom opens only the machine.
-        let is_personal = settings.owner.as_ref().is_some_and(|owner| !owner.serves_tenants);
-        let is_closed = |range: &&str| !(is_personal && PRIVATE.contains(range));
+        let serves_only_owner = settings.audience() == Audience::Owner;
+        let is_closed = |range: &&str| !(serves_only_owner && PRIVATE.contains(range));
         let not_public =
             || NOT_PUBLIC.into_iter().filter(is_closed).filter_map(parse_range).chain(host.all.iter().copied());
         let public = ["0.0.0.0/0"].into_iter().chain(settings.egress_ipv6.then_some("2000::/3"));
