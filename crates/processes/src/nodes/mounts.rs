@@ -4,7 +4,7 @@
 //! them to a running one. Both record their results in the machine's root directory.
 
 use std::fs;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
@@ -36,7 +36,7 @@ const COMMAND: &str = "local-mounts";
 pub(super) struct Desired {
     pub(super) mount: Mount,
     /// The directory that has passed the checks, or why none may be attached.
-    pub(super) directory: Result<Identity, String>,
+    pub(super) directory: Result<Identity, DirectoryError>,
     /// When the machine first got the directory, in Unix seconds. No Pod has changed a file before then.
     pub(super) since: i64,
 }
@@ -46,6 +46,22 @@ pub(super) struct Desired {
 pub(super) struct Identity {
     device: u64,
     inode: u64,
+}
+
+/// The reason why a directory cannot be mounted. A machine reads it from a file, so it holds no [`io::Error`].
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, thiserror::Error)]
+pub(super) enum DirectoryError {
+    #[error("directory {0} does not exist on the platform's machine; create it, or change the mount")]
+    Missing(String),
+    #[error("cannot read directory {directory}: {cause}; give the platform's user access to it")]
+    Unreadable { directory: String, cause: String },
+    #[error("the path {0} has a symbolic link; mount the directory by its real path")]
+    Linked(String),
+    #[error("{0} is not a directory; mount its directory, and name the file in the hostPath volume")]
+    NotDirectory(String),
+    /// The directory breaks a rule of [`refusal`].
+    #[error("{0}")]
+    Refused(String),
 }
 
 /// The result of a machine for one mount.
@@ -69,6 +85,12 @@ impl Identity {
     }
 }
 
+impl DirectoryError {
+    fn unreadable(directory: &Path, error: &io::Error) -> Self {
+        DirectoryError::Unreadable { directory: directory.display().to_string(), cause: error.to_string() }
+    }
+}
+
 impl Mounts<'_> {
     /// Gives the machine exactly these mounts. Without a list, it keeps those that it has.
     pub(super) async fn ensure(&self, mounts: Option<&[Mount]>) -> Result<()> {
@@ -79,7 +101,7 @@ impl Mounts<'_> {
             let earlier = previous.iter().find(|it| it.mount.directory == mount.directory);
             desired.push(Desired {
                 mount: mount.clone(),
-                directory: identify(self.data_dir, &mount.directory).map_err(|error| format!("{error:#}")),
+                directory: identify(self.data_dir, &mount.directory),
                 since: earlier.map_or_else(|| env::now().as_second(), |it| it.since),
             });
         }
@@ -140,7 +162,7 @@ impl Desired {
 /// # Errors
 /// Fails with the cause and the fix.
 pub fn check_mount(data_dir: &Path, directory: &str) -> Result<()> {
-    identify(data_dir, directory).map(drop)
+    Ok(identify(data_dir, directory).map(drop)?)
 }
 
 /// Does what a kubelet does for a `hostPath` volume of the type `kind`, at a relative path in a mount.
@@ -201,26 +223,25 @@ fn booted_process(machine: &MachineDir) -> Result<Option<u32>> {
     machine.pid()
 }
 
-fn identify(data_dir: &Path, directory: &str) -> Result<Identity> {
-    let real = match fs::canonicalize(directory) {
+fn identify(data_dir: &Path, directory: &str) -> Result<Identity, DirectoryError> {
+    let path = Path::new(directory);
+    let real = match fs::canonicalize(path) {
         Ok(real) => real,
-        Err(error) if error.kind() == ErrorKind::NotFound => {
-            bail!("directory {directory} does not exist on the platform's machine; create it, or change the mount")
-        }
-        Err(error) => bail!("cannot read directory {directory}: {error}; give the platform's user access to it"),
+        Err(error) if error.kind() == ErrorKind::NotFound => return Err(DirectoryError::Missing(directory.to_owned())),
+        Err(error) => return Err(DirectoryError::unreadable(path, &error)),
     };
     // A Pod that has the parent directory could point a link at any other directory.
-    if real != Path::new(directory) {
-        bail!("the path {directory} has a symbolic link; mount the directory by its real path");
+    if real != path {
+        return Err(DirectoryError::Linked(directory.to_owned()));
     }
-    let metadata = fs::symlink_metadata(&real).with_context(|| format!("cannot read directory {directory}"))?;
+    let metadata = fs::symlink_metadata(path).map_err(|error| DirectoryError::unreadable(path, &error))?;
     if !metadata.is_dir() {
-        bail!("{directory} is not a directory; mount its directory, and name the file in the hostPath volume");
+        return Err(DirectoryError::NotDirectory(directory.to_owned()));
     }
-    let data_dir = fs::canonicalize(data_dir).with_context(|| format!("cannot read {}", data_dir.display()))?;
+    let data_dir = fs::canonicalize(data_dir).map_err(|error| DirectoryError::unreadable(data_dir, &error))?;
     let table = fs::read("/proc/self/mounts").unwrap_or_default();
     match refusal(directory, &data_dir, &mount_points(&String::from_utf8_lossy(&table))) {
-        Some(refusal) => bail!(refusal),
+        Some(refusal) => Err(DirectoryError::Refused(refusal)),
         None => Ok(Identity::of(&metadata)),
     }
 }

@@ -12,7 +12,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use allotment_core::nodes::mounts::{HOSTED_ROOT, is_hosted};
-use anyhow::{Context as _, Result, anyhow, ensure};
+use anyhow::{Context as _, Result, ensure};
 use rustix::fs::CWD;
 use rustix::mount::{MoveMountFlags, OpenTreeFlags, UnmountFlags, move_mount, open_tree, unmount};
 use rustix::thread::{LinkNameSpaceType, UnshareFlags, move_into_link_name_space};
@@ -79,7 +79,7 @@ pub(super) fn attach(trees: Vec<Tree>) -> Result<()> {
 
 fn clone_tree(desired: &Desired) -> Result<OwnedFd> {
     let name = &desired.mount.directory;
-    let identity = desired.directory.clone().map_err(|refusal| anyhow!(refusal))?;
+    let identity = desired.directory.clone()?;
     let directory = host_path::open_directory(name)?;
     ensure!(Identity::of(&directory.metadata()?) == identity, "directory {name} has just been replaced");
     let flags = OpenTreeFlags::OPEN_TREE_CLONE | OpenTreeFlags::OPEN_TREE_CLOEXEC | OpenTreeFlags::AT_EMPTY_PATH;
