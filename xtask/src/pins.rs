@@ -60,7 +60,7 @@ const COVERAGE: [Coverage; 13] = [
     Coverage::in_tour(list::LOCAL_PATH_PROVISIONER.pin, Source::Go(&go::LOCAL_PATH_PROVISIONER)),
     Coverage::in_tour(list::TRAEFIK.pin, Source::Conda(node::TRAEFIK)),
     Coverage::new(list::DISTRIBUTION.pin, Source::Debian, "tilt_deploys_through_the_registry")
-        .because("The tests already serve their images with Debian's package, so it stands in."),
+        .because("The tests run Debian's older registry, which they also use to serve their own images."),
 ];
 
 /// Prints the version of a pin, or the name of its image.

@@ -22,7 +22,9 @@ pub fn hashed(readable: &str, max_stem: usize, identity: &str) -> String {
     format!("{}-{}", stem.trim_end_matches('-'), digest(identity.as_bytes()))
 }
 
-/// Returns whether a host name lies in the domain that the platform generates for some cluster below `domain`.
+/// Returns whether a host name has the form `LABEL-HASH.DOMAIN` of a cluster's generated name, or is below such a name.
+///
+/// It checks only the form, so the cluster need not exist.
 #[doc(hidden)]
 pub fn is_generated(name: &str, domain: &str) -> bool {
     let Some(subdomain) = name.strip_suffix(domain).and_then(|rest| rest.strip_suffix('.')) else { return false };

@@ -1,8 +1,8 @@
 //! Controls a cluster's gateway: a process that carries TCP connections between the host and the router.
 //!
-//! It publishes load balancers and node ports on the host's loopback addresses, and the host's servers in the router. For
-//! nodes in a user namespace, to which the host has no route, it also connects the nodes and the API server. Unlike
-//! pasta, it works while the host is offline.
+//! The gateway makes load balancers and node ports answer on the host's loopback addresses, and lets Pods reach the host's
+//! servers. The host has no route to nodes in a user namespace, so the gateway also connects those nodes and the API
+//! server. Unlike pasta, it works while the host is offline.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -25,17 +25,17 @@ use super::{access, host, layout};
 use crate::control_planes::child::Child;
 
 pub(super) const SETTINGS: &str = "gateway.json";
-/// The gateway follows the changes of this file, which holds a [`Published`].
+/// The file with the [`Published`] addresses of the load balancers. The gateway follows its changes.
 pub(super) const PUBLISHED: &str = "published.json";
-/// The same for the node ports, if the settings publish them.
+/// The file with the [`Published`] node ports. The gateway follows it while [`Settings::publishes_node_ports`] is set.
 pub(super) const NODE_PORTS: &str = "node-ports.json";
-/// The gateway also follows this file, which holds the optional aliases of the Ingresses.
+/// The file with the aliases of the Ingresses, if they have any. The gateway follows its changes.
 pub(super) const ALIASES: &str = "aliases.json";
-/// The gateway's results for [`PUBLISHED`] and [`NODE_PORTS`].
+/// The file in which the gateway reports whether it listens on each address of [`PUBLISHED`] and [`NODE_PORTS`].
 pub(super) const LISTENING: &str = "listening.json";
-/// The gateway also follows this file, which holds the optional port of the add-on `registry`.
+/// The file with the port of the add-on `registry`, if that is turned on. The gateway follows its changes.
 pub(super) const REGISTRY_PORT: &str = "registry-port.json";
-/// The gateway's result for [`REGISTRY_PORT`].
+/// The file in which the gateway reports whether it listens on the port of [`REGISTRY_PORT`].
 pub(super) const REGISTRY_LISTENING: &str = "registry-listening.json";
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// No Ingress can be meant by this name, so the ingress controller responds by itself.
@@ -52,9 +52,10 @@ pub(super) struct Settings {
     /// A gateway outlives an upgrade of the platform. One of another version is replaced.
     #[serde(default)]
     pub(super) version: String,
-    /// A change of these two restarts the gateway, which ends the connections that they have allowed.
+    /// Whether node ports answer on the host. A change restarts the gateway, which ends their connections.
     #[serde(default)]
     pub(super) publishes_node_ports: bool,
+    /// Whether Pods reach the host's servers. A change restarts the gateway, which ends their connections.
     #[serde(default)]
     pub(super) reaches_machine: bool,
 }
@@ -80,7 +81,8 @@ pub(super) async fn ensure(cluster: &Path, router: &Router, network: &NodeNetwor
         }
         running.stop().await;
     }
-    // Without a listener, the router refuses a connection to this address instead of passing it to pasta.
+    // The router always owns the machine's address. So it refuses a connection to a port on which the gateway does not
+    // listen, and never passes one to pasta.
     router.ip(&format!("address replace {MACHINE_ADDRESS} dev lo")).await?;
     layout::save(&cluster.join(SETTINGS), &settings)?;
     [LISTENING, REGISTRY_LISTENING, "gateway.log"]
