@@ -136,7 +136,9 @@ fn assert_load_changes_only_new_containers(laptop: &Laptop) {
     laptop.wait_for("kubectl logs server", "build-dev");
     let next = write_build(laptop, "next");
     laptop.run(&format!("allot load image {next}; allot load image {next} --name {IMAGE}:2"));
-    laptop.run(&format!("kubectl debug server --image {IMAGE} --container debug --profile baseline -- 0"));
+    laptop.run(&format!(
+        "kubectl debug server --image {IMAGE} --container debug --profile baseline --arguments-only -- 0"
+    ));
     laptop.wait_for("kubectl logs server --container debug", "build-next");
     let state = "kubectl get pod server -o 'jsonpath={.status..image} {.status.containerStatuses[0].restartCount}'";
     laptop.wait_for(state, "build build 0");
