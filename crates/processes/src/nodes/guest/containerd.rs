@@ -25,8 +25,8 @@ const SOCKET: &str = "/run/containerd/containerd.sock";
 /// The script that edits a container's configuration, and then runs runc. The machines of earlier releases lack it.
 pub(super) const RUNC_WRAPPER: &str = "/run/allot/bin/runc-wrapper";
 /// With the option `rw`, runc would make a read-only mount writable. Without it, a volume stays as the node has it.
-const KEEP_READ_ONLY: &str =
-    r#"s%\("source":"[^"]*/\(allot/mounts\|volume-subpaths\)/[^"]*","options":\[[^]]*\),"rw"%\1%g"#;
+/// The rule covers every volume, because its source can reach a mount through any link.
+const KEEP_READ_ONLY: &str = r#"s/\("options":\["rbind"[^]]*\),"rw"/\1/g"#;
 /// Hides a container's limits from runc, which would fail to apply them. Version 2 of containerd has no such setting.
 /// A privileged container also gets a read-only sysfs, because such a host may have no other.
 const WITHOUT_CGROUPS: &str = r#"s/"resources":{/"unusedResources":{/; s/"cgroupsPath":/"unusedPath":/g
