@@ -8,6 +8,7 @@ mod locations;
 mod maintenance;
 mod moves;
 mod quotas;
+mod simulated_volumes;
 mod sleep;
 mod upgrades;
 
