@@ -32,6 +32,7 @@ const RULES: &[Rule] = &[
         allowed: &["fields", "machinery"],
         forbidden: &["tokio", "kube-core", "k8s-openapi"],
     },
+    Rule { name: "allotment-volumes", allowed: &["fields", "machinery"], forbidden: &["kube-core", "hyper"] },
     Rule { name: "allotment-api", allowed: &["machinery"], forbidden: NO_IO },
     Rule { name: "allotment-core", allowed: &["api", "fields", "machinery"], forbidden: NO_IO },
     Rule { name: "allotment-admission", allowed: &["core", "api", "fields", "machinery"], forbidden: NO_IO },
@@ -62,6 +63,7 @@ const RULES: &[Rule] = &[
         name: "allotment-syncer",
         allowed: &[
             "apiserver",
+            "volumes",
             "workloads",
             "cel",
             "controllers",
@@ -82,6 +84,7 @@ const RULES: &[Rule] = &[
             "admission",
             "syncer",
             "apiserver",
+            "volumes",
             "workloads",
             "cel",
             "controllers",
@@ -118,6 +121,7 @@ const RULES: &[Rule] = &[
             "admission",
             "syncer",
             "apiserver",
+            "volumes",
             "workloads",
             "cel",
             "controllers",
@@ -191,6 +195,7 @@ const ACYCLIC: &[&str] = &[
     "syncer",
     "system",
     "views",
+    "volumes",
     "workloads",
 ];
 

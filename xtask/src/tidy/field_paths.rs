@@ -33,7 +33,7 @@ impl Scope {
                 Scope { schemas: &[Schema::Allotment], strings: Strings::Accessed }
             }
             "syncer" if module.contains("route") => Scope { schemas: &[Schema::GatewayApi], strings: Strings::All },
-            "syncer" | "workloads" => Scope { schemas: &[], strings: Strings::All },
+            "syncer" | "volumes" | "workloads" => Scope { schemas: &[], strings: Strings::All },
             "openmcp" => Scope { schemas: &[Schema::Allotment, Schema::OpenMcp], strings: Strings::All },
             "core" => Scope {
                 schemas: &[Schema::Allotment, Schema::ClusterApi, Schema::Gardener, Schema::OpenShift],

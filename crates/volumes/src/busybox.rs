@@ -1,0 +1,193 @@
+//! Reads and writes volumes with the commands of BusyBox, and verifies the result (docs/adr/volumes.md#verification).
+
+mod frames;
+#[cfg(test)]
+mod tests;
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use futures::{StreamExt as _, stream};
+
+use crate::archive::{Scanner, too_large};
+use crate::contents::{Chunks, Contents, Mount, Room};
+use crate::failure::{Failure, quote};
+use crate::inventory::{Inventory, Listing};
+use crate::pod::ROOT;
+use frames::Frames;
+
+/// The time for which an archive may send nothing.
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// The chunks that are joined into one, if they have already arrived.
+const MAX_JOINED_CHUNKS: usize = 8;
+/// The exit code of [`FILL`] for a full disk.
+const NO_SPACE: i64 = 28;
+
+/// Precedes each script, whose first argument is the directory of the mounts.
+const PRELUDE: &str = r#"
+set -e -o pipefail
+cd "$1"
+: > activity/last
+list() { busybox find volume -exec busybox stat -c '%f %u %g %Y %s %h' {} +; }
+"#;
+const KEEP_ALIVE: &str = "";
+const MEASURE: &str = "list";
+const READ: &str = "exec busybox tar c -f - volume";
+/// Its second argument is the free space that it needs, in KiB. Creating `started` lets a container fill only once,
+/// so a late command of an earlier leader empties nothing.
+const FILL: &str = r#"
+has_space() { [ $((`busybox stat -f -c '%f * %S / 1024' volume`)) -ge "$1" ]; }
+repair_links() { owner=$1; time=$2; shift 2; busybox chown -h "$owner" "$@"; busybox touch -c -h -d "$time" "$@"; }
+unframe() {
+  while read -r blocks && [ "$blocks" != 0 ]; do
+    busybox dd bs=65536 count="$blocks" iflag=fullblock 2> /dev/null || return
+  done
+}
+busybox mkdir scratch/started
+busybox find volume -mindepth 1 -maxdepth 1 -exec busybox rm -rf {} +
+has_space "$2" || exit 28
+if ! unframe | busybox tar x -f - --numeric-owner; then
+  has_space 1024 || exit 28
+  exit 1
+fi
+read -r batch < scratch/batches
+while [ "$batch" -gt 0 ]; do
+  . "./scratch/links-$batch"
+  busybox tar x -f "scratch/directories-$batch" --numeric-owner
+  batch=$((batch - 1))
+done
+busybox sync -f volume &
+list
+wait $!
+"#;
+
+/// What a command does next.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Output {
+    /// It has written these bytes to its standard output.
+    Data(Bytes),
+    /// It has ended. `errors` is the start of its standard error.
+    Exit { code: i64, errors: Vec<u8> },
+}
+
+/// The outputs of a command. A stream that ends without [`Output::Exit`] was cut.
+pub type Outputs = BoxStream<'static, Result<Output, Failure>>;
+
+/// The way into the container of a transfer Pod.
+#[async_trait]
+pub trait Exec: Send + Sync + 'static {
+    /// Starts a command. Polling the result sends `input`, and returns its error. The input need not be closed.
+    async fn run(&self, mount: &Mount, command: Vec<String>, input: Option<Chunks>) -> Result<Outputs, Failure>;
+}
+
+/// The [`Contents`] of real volumes.
+pub struct Busybox<E>(pub E);
+
+#[async_trait]
+impl<E: Exec> Contents for Busybox<E> {
+    async fn keep_alive(&self, mount: &Mount) -> Result<(), Failure> {
+        read_listing(self.0.run(mount, command(KEEP_ALIVE, 0), None).await?).await.map(drop)
+    }
+
+    async fn measure(&self, mount: &Mount) -> Result<Inventory, Failure> {
+        read_listing(self.0.run(mount, command(MEASURE, 0), None).await?).await
+    }
+
+    async fn read(&self, mount: &Mount) -> Result<Chunks, Failure> {
+        let outputs = self.0.run(mount, command(READ, 0), None).await?;
+        let archive = stream::try_unfold((outputs, Scanner::checking()), |(mut outputs, mut scanner)| async move {
+            // A container runtime can lose the end of the output and still report success.
+            let Some(data) = next_data(&mut outputs).await? else {
+                return scanner.finish(&mut Vec::new()).map(|_| None);
+            };
+            scanner.push(&data, &mut Vec::new())?;
+            Ok(Some((data, (outputs, scanner))))
+        });
+        Ok(archive.boxed())
+    }
+
+    async fn fill(&self, mount: &Mount, archive: Chunks, room: Room) -> Result<Inventory, Failure> {
+        if room.needed > room.limit {
+            return Err(too_large(room.limit));
+        }
+        let sent = Arc::new(OnceLock::new());
+        let input = Input {
+            archive: archive.ready_chunks(MAX_JOINED_CHUNKS).boxed(),
+            scanner: Scanner::unpacking(room.limit),
+            frames: Frames::default(),
+            sent: sent.clone(),
+        };
+        let input = stream::try_unfold(input, Input::next).boxed();
+        let arrived = read_listing(self.0.run(mount, command(FILL, room.needed / 1024), Some(input)).await?).await?;
+        // BusyBox ignores a failure to set an owner, a mode or a time.
+        if sent.get() != Some(&arrived) {
+            return Err(Failure::permanent(
+                "the new volume does not keep the files as they are; use a StorageClass on which root can set owners, \
+                 modes and times",
+            ));
+        }
+        Ok(arrived)
+    }
+}
+
+/// The standard input of [`FILL`].
+struct Input {
+    archive: BoxStream<'static, Vec<Result<Bytes, Failure>>>,
+    scanner: Scanner,
+    frames: Frames,
+    /// Set at the end of a valid archive.
+    sent: Arc<OnceLock<Inventory>>,
+}
+
+impl Input {
+    async fn next(mut self) -> Result<Option<(Bytes, Self)>, Failure> {
+        if self.sent.get().is_some() {
+            return Ok(None);
+        }
+        let stalled = |_| Failure::transient(format!("its archive has sent nothing for {STALL_TIMEOUT:?}"));
+        let chunks = tokio::time::timeout(STALL_TIMEOUT, self.archive.next()).await.map_err(stalled)?;
+        let mut checked = Vec::new();
+        let Some(chunks) = chunks else {
+            let inventory = self.scanner.finish(&mut checked)?;
+            self.sent.get_or_init(|| inventory);
+            let last = self.frames.encode_last(&checked);
+            return Ok(Some((last.into(), self)));
+        };
+        for chunk in chunks {
+            self.scanner.push(&chunk?, &mut checked)?;
+        }
+        let framed = self.frames.encode(&checked);
+        Ok(Some((framed.into(), self)))
+    }
+}
+
+fn command(script: &str, kibibytes: u64) -> Vec<String> {
+    let script = format!("{PRELUDE}{script}");
+    ["busybox", "sh", "-c", &script, "transfer", ROOT, &kibibytes.to_string()].map(str::to_owned).into()
+}
+
+async fn read_listing(mut outputs: Outputs) -> Result<Inventory, Failure> {
+    let mut listing = Listing::default();
+    while let Some(data) = next_data(&mut outputs).await? {
+        listing.push(&data)?;
+    }
+    Ok(listing.finish())
+}
+
+/// Returns the next part of a command's output, or `None` once it has succeeded.
+async fn next_data(outputs: &mut Outputs) -> Result<Option<Bytes>, Failure> {
+    match outputs.next().await.transpose()? {
+        Some(Output::Data(data)) => Ok(Some(data)),
+        Some(Output::Exit { code: 0, .. }) => Ok(None),
+        Some(Output::Exit { code: NO_SPACE, .. }) => {
+            Err(Failure::permanent("the disk of the new volume has too little free space; free some, and try again"))
+        }
+        Some(Output::Exit { code, errors }) => {
+            Err(Failure::transient(format!("the transfer Pod's command ended with code {code}: {}", quote(&errors))))
+        }
+        None => Err(Failure::transient("the connection to the transfer Pod was cut")),
+    }
+}

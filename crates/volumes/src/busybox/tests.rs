@@ -1,0 +1,106 @@
+//! Runs the commands with a real BusyBox, in directories that stand for the mounts of containers.
+
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+
+use futures::TryStreamExt as _;
+use tokio::io::AsyncWriteExt as _;
+
+use super::*;
+use crate::transfer::Place;
+
+const NO_LIMIT: Room = Room { limit: u64::MAX, needed: 0 };
+const ODD_FILES: &str = r#"
+mkdir -p volume/empty volume/lost+found 'volume/a b/-c' && cd volume
+long=`printf %0150d 7`; mkdir "$long"; echo long > "$long/$long"; ln "$long/$long" hard; ln -s "../$long" 'a b/up'
+echo text > "new
+line"; ln -s /etc/passwd "it's \$(false)"; mkfifo fifo; truncate -s 300000 sparse; echo x > setuid
+for number in `seq 250`; do echo "many/$number"; done | xargs mkdir -p
+[ `id -u` != 0 ] || chown -hR 70:71 .
+chmod 4750 setuid; chmod 2710 .; find . -exec touch -c -h -d @1000000000 {} +
+"#;
+const DESCRIBE: &str = "cd volume; find . -exec stat -c '%N %f %u %g %Y %h' {} + | sort; \
+                        find . -type f -exec md5sum {} + | sort";
+
+/// Runs each command in the directory that has the name of its Pod.
+struct Local {
+    busybox: PathBuf,
+    root: tempfile::TempDir,
+}
+
+impl Local {
+    fn new() -> Option<Busybox<Local>> {
+        let busybox = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/assets/node/debian/bin/busybox");
+        if !busybox.exists() {
+            allotment_skip::skip("the assets for nodes, which include BusyBox, are missing");
+            return None;
+        }
+        Some(Busybox(Local { busybox, root: tempfile::tempdir().unwrap() }))
+    }
+
+    /// Creates the directories of a container, and runs a script there.
+    async fn shell(&self, pod: &str, script: &str) -> String {
+        let script = format!("set -e; mkdir -p {pod}; cd {pod}; mkdir -p volume scratch activity; {script}");
+        let mut shell = tokio::process::Command::new(&self.busybox);
+        let output = shell.args(["sh", "-c", &script]).current_dir(self.root.path()).output().await.unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    }
+}
+
+#[async_trait]
+impl Exec for Local {
+    async fn run(&self, mount: &Mount, command: Vec<String>, input: Option<Chunks>) -> Result<Outputs, Failure> {
+        let root = self.root.path().join(&mount.pod);
+        let arguments = command[1..].iter().map(|it| if it == ROOT { root.to_str().unwrap() } else { it.as_str() });
+        let mut process = tokio::process::Command::new(&self.busybox);
+        process.args(arguments).env("PATH", self.busybox.parent().unwrap());
+        let mut child = process.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        // The input stays open, as with version 4 of the protocol.
+        let mut stdin = child.stdin.take().unwrap();
+        let mut input = input.unwrap_or_else(|| stream::empty().boxed());
+        while let Some(chunk) = input.try_next().await? {
+            _ = stdin.write_all(&chunk).await;
+        }
+        let output = child.wait_with_output().await.unwrap();
+        let exit = Output::Exit { code: output.status.code().unwrap().into(), errors: output.stderr };
+        Ok(stream::iter([Ok(Output::Data(output.stdout.into())), Ok(exit)]).boxed())
+    }
+}
+
+fn mount(pod: &str) -> Mount {
+    let place = Place { host: String::new(), namespace: String::new() };
+    Mount { place, pod: pod.to_owned(), container: String::new(), claim: String::new() }
+}
+
+#[tokio::test]
+async fn files_arrive_unchanged_in_an_emptied_volume() {
+    let Some(contents) = Local::new() else { return };
+    contents.0.shell("source", ODD_FILES).await;
+    contents.0.shell("target", "mkdir volume/.old; echo old > volume/.old/file").await;
+    let archive = contents.read(&mount("source")).await.unwrap();
+    let arrived = contents.fill(&mount("target"), archive, NO_LIMIT).await.unwrap();
+    assert_eq!(Ok(arrived), contents.measure(&mount("source")).await);
+    assert_eq!(arrived.bytes, 300_012);
+    let expected = contents.0.shell("source", DESCRIBE).await;
+    assert_eq!(contents.0.shell("target", DESCRIBE).await, expected);
+
+    let again = contents.read(&mount("source")).await.unwrap();
+    assert!(contents.fill(&mount("target"), again, NO_LIMIT).await.is_err(), "a container filled twice");
+    assert_eq!(contents.0.shell("target", DESCRIBE).await, expected);
+}
+
+#[tokio::test]
+async fn lack_of_space_and_a_cut_archive_are_failures() {
+    let Some(contents) = Local::new() else { return };
+    for pod in ["source", "full", "cut"] {
+        contents.0.shell(pod, "echo text > volume/file").await;
+    }
+    let archive = contents.read(&mount("source")).await.unwrap();
+    let full = contents.fill(&mount("full"), archive, Room { limit: u64::MAX, needed: 1 << 60 }).await;
+    assert!(full.unwrap_err().message.contains("too little free space"));
+
+    let archive = contents.read(&mount("source")).await.unwrap().map_ok(|chunk| chunk.slice(..chunk.len() - 1024));
+    let cut = contents.fill(&mount("cut"), archive.boxed(), NO_LIMIT).await;
+    assert!(cut.unwrap_err().message.contains("ends too early"));
+}
