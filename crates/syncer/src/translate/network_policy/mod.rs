@@ -28,6 +28,7 @@ use allotment_fields::Fields as _;
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 use allotment_pki::sha256;
+use allotment_volumes::TRANSFER_LABEL;
 use allotment_workloads::{Kind, Object};
 
 use super::namespace::GUARD;
@@ -162,7 +163,7 @@ pub(crate) fn compile<'a>(inputs: &Inputs<'a>) -> Compiled<'a> {
     let exposed: Vec<&Object> = inputs.services.iter().filter(is_exposed).collect();
     let allowed = ByDirection { ingress: allowances.ingress(), egress: allowances.egress() };
     if inputs.policies.is_empty() {
-        let mut policies = vec![policy(cluster.object(GUARD), json!({}), allowed)];
+        let mut policies = vec![policy(cluster.object(GUARD), tenant_pods(), allowed)];
         policies.extend(exposed.iter().filter_map(|service| exposure(cluster, service, Value::Null)));
         return Compiled { policies, too_large: Vec::new() };
     }
@@ -225,6 +226,11 @@ pub(crate) fn compile<'a>(inputs: &Inputs<'a>) -> Compiled<'a> {
     }
     policies.extend(narrowed);
     Compiled { policies, too_large }
+}
+
+/// Returns the selector for all Pods but transfer Pods, which have a policy that allows nothing.
+fn tenant_pods() -> Value {
+    json!({"matchExpressions": [{"key": TRANSFER_LABEL, "operator": "DoesNotExist"}]})
 }
 
 /// Returns the policy that admits all clients to the target ports of a host Service. The other clusters' Pods still

@@ -12,7 +12,7 @@ use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_workloads::Object;
 
-use super::{DIRECTIONS, policy, selectors};
+use super::{DIRECTIONS, policy, selectors, tenant_pods};
 use crate::names::VirtualCluster;
 use crate::translate::list_of;
 use crate::translate::namespace::GUARD;
@@ -39,7 +39,7 @@ impl Transition {
     /// `relabels` tells whether the caller changes the labels of Pods between narrowing and widening.
     pub(crate) fn new(cluster: &VirtualCluster, current: &[Object], desired: &[Value], relabels: bool) -> Self {
         let mut current: BTreeMap<&str, &Object> = current.iter().map(|policy| (policy.name(), policy)).collect();
-        let selects_all = |it: &Value| Metadata(it).name() == GUARD && *it.field("spec.podSelector") == json!({});
+        let selects_all = |it: &Value| Metadata(it).name() == GUARD && *it.field("spec.podSelector") == tenant_pods();
         let deny_all = policy(cluster.object(DENY_ALL), json!({}), Default::default());
         let lacks_denial = match current.remove(DENY_ALL) {
             Some(existing) => existing.field("spec") != deny_all.field("spec"),
