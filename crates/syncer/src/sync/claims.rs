@@ -10,6 +10,7 @@ use allotment_core::requests::RETENTION;
 use allotment_fields::Fields as _;
 use allotment_machinery::json::Value;
 use allotment_machinery::{json, time};
+use allotment_volumes::is_unfilled;
 use allotment_workloads::{Kind, Object, finalizers};
 use jiff::Timestamp;
 use tracing::warn;
@@ -75,6 +76,8 @@ impl Scope<'_> {
         }
         let claim = self.set_finalizer(&claim, finalizers::add).await?;
         let result = match copy {
+            // The tenant sees nothing of a volume until it is filled.
+            Some(copy) if is_unfilled(&copy) => Ok(Next::Change),
             Some(copy) => self.follow_claim(&claim, &copy).await,
             None if is_bound(&claim) => return self.report_lost(&claim, stale.as_ref()).await,
             None if stale.is_some() => return Ok(Next::Change),
@@ -252,8 +255,9 @@ fn needs_resize(claim: &Object, copy: &Object) -> bool {
     wanted > granted || (wanted < granted && capacity.is_some() && wanted >= capacity)
 }
 
+/// Returns whether a claim has a volume. One that a transfer has not filled is never adopted, recovered or kept.
 fn is_bound(claim: &Object) -> bool {
-    !Claim(claim).volume_name().is_empty()
+    !Claim(claim).volume_name().is_empty() && !is_unfilled(claim)
 }
 
 fn time_in(copy: &Object, annotation: &str) -> Option<Timestamp> {

@@ -4,6 +4,7 @@ use allotment_controllers::framework::{Next, ReconcileError};
 use allotment_fields::Fields as _;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
+use allotment_volumes::is_unfilled;
 use allotment_workloads::{Kind, Object, ephemeral_claim_name, is_finished};
 use futures::future::join4;
 use http::Method;
@@ -220,6 +221,7 @@ impl Scope<'_> {
                 Some(claim) if copy.as_ref().is_none_or(|copy| copy.annotation(SOURCE_UID) != Some(claim.uid())) => {
                     "is not on the host yet; see its Events"
                 }
+                Some(_) if copy.as_deref().is_some_and(is_unfilled) => "is not filled yet; see its Events",
                 Some(_) if copy.is_some_and(|copy| Left::of(&copy).is_some()) => {
                     "has an older volume than the one that it used last; see its Events"
                 }

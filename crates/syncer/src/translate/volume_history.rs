@@ -6,6 +6,7 @@
 use allotment_fields::Fields as _;
 use allotment_machinery::json::Value;
 use allotment_machinery::time;
+use allotment_volumes::is_unfilled;
 use allotment_workloads::Object;
 use jiff::Timestamp;
 
@@ -54,9 +55,11 @@ pub(crate) fn has_left_a_volume(claim: &Value) -> bool {
     Left::of(claim).is_some()
 }
 
-/// Returns whether a claim on a host has a volume that is not being deleted. The data of a mount is elsewhere.
+/// Returns whether a claim on a host has a volume that is not being deleted. The data of a mount is elsewhere, and so is
+/// that of a claim that a transfer has not filled.
 pub(crate) fn holds_data(copy: &Value) -> bool {
-    !is_mount_claim(copy) && !Claim(copy).volume_name().is_empty() && !copy.has("metadata.deletionTimestamp")
+    let has_volume = !Claim(copy).volume_name().is_empty() && !copy.has("metadata.deletionTimestamp");
+    has_volume && !is_mount_claim(copy) && !is_unfilled(copy)
 }
 
 pub(crate) fn leave(object: &mut Value, time: Timestamp) {
