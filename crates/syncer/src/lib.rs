@@ -27,6 +27,7 @@ mod sync;
 mod translate;
 mod usage;
 mod views;
+mod volumes;
 
 pub use host::PodListeners;
 pub use provider::{ProviderOptions, VirtualProvider};

@@ -36,6 +36,7 @@ use crate::names::{Source, VirtualCluster};
 use crate::policy::network_policy::MODE_NAMESPACE;
 use crate::replica::{VirtualClusters, webhook_pods};
 use crate::sync::Leader;
+use crate::volumes::{Transfers, Volumes};
 
 /// The delay before a ClusterProvider is reconciled again if the ProviderConfigs are not listed yet.
 const LIST_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -70,7 +71,8 @@ impl VirtualProvider {
         let ProviderOptions { tasks, platform, tenants, keys, env, listeners } = options;
         let runtime =
             LogicalRuntime::new(platform.clone(), tenants.clone(), keys, env.clone()).with_id_prefix(ID_PREFIX);
-        let leader = Arc::new(Leader { replica, platform, tenants, env, controllers: OnceLock::new() });
+        let transfers = Transfers::new(Volumes::new(replica.clone(), platform.clone()), tasks.clone());
+        let leader = Arc::new(Leader { replica, platform, tenants, env, transfers, controllers: OnceLock::new() });
         let runtime = Arc::new(runtime);
         VirtualProvider {
             logical: Local::new(runtime.clone()),

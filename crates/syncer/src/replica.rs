@@ -75,6 +75,9 @@ pub struct VirtualClusters {
     pub(crate) ledgers: Ledgers,
     /// The machines of local nodes, if the platform can have any.
     pub(crate) machines: OnceLock<Arc<dyn LocalMachines>>,
+    pub(crate) transfer_shares: allotment_volumes::Shares,
+    /// The files of all volumes, in a simulation.
+    pub(crate) simulated_contents: OnceLock<Arc<dyn allotment_volumes::Contents>>,
     reports: Reports,
     metrics: Metrics,
     server: OnceLock<WeakApiServer>,
@@ -108,6 +111,8 @@ impl VirtualClusters {
             sources: Sources(store),
             ledgers: Default::default(),
             machines: OnceLock::new(),
+            transfer_shares: Default::default(),
+            simulated_contents: OnceLock::new(),
             reports: Reports::default(),
             metrics: Metrics::default(),
             server: OnceLock::new(),
@@ -134,6 +139,11 @@ impl VirtualClusters {
     /// Makes `client` the client of a host, for the simulation. The platform then opens no socket for that host.
     pub fn set_in_process_host(&self, name: &str, client: Client) {
         self.connections.in_process.lock().ignore_poison().insert(name.to_owned(), client);
+    }
+
+    /// Makes transfers use `contents` in place of commands in their Pods, for the simulation.
+    pub fn set_volume_contents(&self, contents: Arc<dyn allotment_volumes::Contents>) {
+        self.simulated_contents.get_or_init(|| contents);
     }
 
     pub(crate) fn server(&self) -> Option<ApiServer> {

@@ -79,6 +79,7 @@ use crate::translate::mirror::{default_storage_class, is_permitted, is_selected}
 use crate::translate::namespace::Wiring;
 use crate::translate::traffic::has_rules;
 use crate::usage::Amounts;
+use crate::volumes::Transfers;
 use host_names::HostNames;
 pub(crate) use results::STOP_TIMEOUT;
 use state::ClusterState;
@@ -101,6 +102,7 @@ pub(crate) struct Leader {
     pub(crate) platform: Client,
     pub(crate) tenants: Arc<dyn Tenants>,
     pub(crate) env: Env,
+    pub(crate) transfers: Transfers,
     /// The controllers own the provider, so a strong reference would form a cycle.
     pub(crate) controllers: OnceLock<Weak<Controllers>>,
 }

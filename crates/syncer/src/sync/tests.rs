@@ -37,6 +37,7 @@ use super::*;
 use crate::replica::Directory;
 use crate::strict;
 use crate::translate::tests::{cluster, wiring};
+use crate::volumes::Volumes;
 
 /// The rate at which kube-controller-manager creates or deletes Pods by default.
 const UPSTREAM_PODS_PER_SECOND: usize = 20;
@@ -232,6 +233,7 @@ impl Fixture {
             platform: platform(traffic.clone()),
             tenants: Arc::new(Served(server.clone())),
             env: Env { clock: seams.clone(), entropy: seams },
+            transfers: Transfers::new(Volumes::new(replica.clone(), platform(traffic.clone())), Tasks::default()),
             controllers: OnceLock::new(),
         };
         let connection = Arc::new(Connection::for_test(host, config));

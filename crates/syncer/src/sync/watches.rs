@@ -32,6 +32,7 @@ use crate::translate::registry::announcement_source;
 use crate::translate::traffic::has_rules;
 use crate::translate::{dns, entries, mirror};
 use crate::views::Service;
+use crate::volumes::sweep_pods;
 
 /// The kinds of which the syncer watches its own objects. It cannot watch ConfigMaps and Secrets, because RBAC would
 /// then let it read all of the host's.
@@ -89,6 +90,7 @@ impl Syncer {
             lists.extend((kind != Kind::Event).then_some(listed));
         }
         tasks.push(self.clone().watch_store(throttle).boxed());
+        tasks.push(sweep_pods(self.connection.clone(), self.leader.replica.platform.clone()).boxed());
         let syncer = self.clone();
         tasks.push(Box::pin(async move {
             futures::future::join_all(lists.iter().map(CancellationToken::cancelled)).await;

@@ -3,12 +3,15 @@
 //! A tenant's constraints mean what they would mean for the Nodes and Pods that it sees. A private node label is
 //! therefore replaced with one that no node has, and Pod selectors match only the cluster's own Pods.
 
+use std::collections::BTreeMap;
+
 use allotment_fields::Fields as _;
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
 use allotment_workloads::Object;
 
 use super::mirror::PUBLIC_NODE_LABELS;
+use super::pod::host_labels;
 use super::{entries, items_mut, list_of};
 use crate::names::{NAMESPACE, tenant_key};
 use crate::settings::Settings;
@@ -46,6 +49,43 @@ pub(super) fn apply(pod: &Object, spec: &mut Value, settings: &Settings) {
     let tolerations = source.tolerations().iter().filter(|toleration| is_copied_toleration(toleration));
     spec.set("tolerations", list_of(settings.tolerations.iter().chain(tolerations).cloned()));
     place(spec, settings);
+}
+
+/// Returns the rules with which a transfer Pod goes where `pod` could, if it has any. They select only other transfer
+/// Pods, by their [`stand_in_labels`].
+pub(crate) fn stand_in_rules(pod: &Object) -> Option<Value> {
+    let source = Pod(pod);
+    let selected: Vec<Value> =
+        source.node_selector().map(|(key, value)| requirement(&node_key(key), "In", value)).collect();
+    let mut affinity = source.affinity().clone();
+    // The tenant's other Pods do not run yet, so none can attract this one.
+    affinity.take_field("podAffinity");
+    node_affinity(&mut affinity, &selected, "");
+    let stand_in_term = |term: &mut Value| {
+        pod_term(pod, term);
+        for expression in items_mut(term, "labelSelector.matchExpressions") {
+            expression.set("key", tenant_key(expression.text("key")));
+        }
+    };
+    items_mut(&mut affinity, &format!("podAntiAffinity.{REQUIRED}")).iter_mut().for_each(stand_in_term);
+    for weighted in items_mut(&mut affinity, &format!("podAntiAffinity.{PREFERRED}")) {
+        stand_in_term(weighted.field_mut("podAffinityTerm"));
+    }
+    let mut constraints = source.spread_constraints().to_vec();
+    constraints.iter_mut().for_each(stand_in_term);
+    if entries(&affinity, "").next().is_none() && constraints.is_empty() {
+        return None;
+    }
+    let mut rules = json!({});
+    rules.set("affinity", affinity);
+    rules.set("topologySpreadConstraints", list_of(constraints));
+    Some(rules)
+}
+
+/// Returns the labels of the transfer Pod for `pod`. No Service or policy of the tenant selects them.
+pub(crate) fn stand_in_labels(pod: &Object) -> BTreeMap<String, String> {
+    let labels = host_labels(pod.namespace(), pod.labels());
+    labels.iter().map(|(key, value)| (tenant_key(key), value.text("").to_owned())).collect()
 }
 
 /// Applies the operator's node selector and RuntimeClass.

@@ -19,7 +19,8 @@ async fn fixture() -> Fixture {
     connection.settings.image_pull_secrets = vec!["registry".into(), "kubeconfig".into()];
     let (replica, tenants, env) = (old.replica.clone(), old.tenants.clone(), old.env.clone());
     let (platform, id) = (fixture.api("v-quiet").client, replica.platform.clone());
-    let leader = Leader { replica, platform, tenants, env, controllers: OnceLock::new() };
+    let transfers = Transfers::new(Volumes::new(replica.clone(), platform.clone()), Default::default());
+    let leader = Leader { replica, platform, tenants, env, transfers, controllers: OnceLock::new() };
     fixture.syncer = Arc::new(Syncer::new(Arc::new(leader), "other", Arc::new(connection), wiring()));
     let tasks = Tasks::default();
     fixture.syncer.tasks().into_iter().for_each(|task| tasks.spawn(task));

@@ -1,0 +1,104 @@
+//! Finds the claims of a cluster that have data, and the rules that place them.
+
+use std::collections::BTreeMap;
+
+use allotment_fields::Fields as _;
+use allotment_machinery::json::Value;
+use allotment_volumes::{Claim, ClaimUse, Failure, Group, Place, Placement, PodUse, is_unfilled};
+use allotment_workloads::{Kind, Object};
+use tracing::warn;
+
+use super::Volumes;
+use crate::names::{SOURCE_UID, Source, VirtualCluster};
+use crate::replica::parse;
+use crate::translate::pod::References;
+use crate::translate::scheduling;
+use crate::translate::volume_history::{Left, holds_data};
+
+const CLAIM: Kind = Kind::PersistentVolumeClaim;
+/// Annotation on a host's claim: the node for which the scheduler has asked for its volume.
+const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
+
+/// The claims of a cluster whose content can travel. A claim without a volume has none, and is left out.
+pub(crate) struct Plan {
+    pub(crate) groups: Vec<Group>,
+    /// The tenant's claim for each [`Claim::name`].
+    pub(crate) claims: BTreeMap<String, Object>,
+    /// The host's claim for each [`Claim::name`].
+    pub(crate) copies: BTreeMap<String, Object>,
+}
+
+impl Volumes {
+    /// Reads the claims of a cluster from its host. A claim can get its volume until the cluster's Pods have stopped,
+    /// so only a plan from after that is complete.
+    pub(crate) async fn plan(&self, cluster: &VirtualCluster) -> Result<Plan, Failure> {
+        let site = self.site(&Place { host: cluster.host.clone(), namespace: cluster.namespace.clone() }).await?;
+        let on_host = site.request(site.api().list(CLAIM, &cluster.namespace)).await?;
+        let mut claims = BTreeMap::new();
+        let mut copies = BTreeMap::new();
+        for claim in self.objects(cluster, CLAIM, Some).await? {
+            let described = describe(&claim);
+            let is_own = |copy: &&Object| cluster.owns(copy) && copy.annotation(SOURCE_UID) == Some(claim.uid());
+            let Some(copy) = on_host.iter().filter(is_own).find(|it| it.name() == described.name) else { continue };
+            if is_unfilled(copy) {
+                return Err(Failure::transient("it is still being filled").of_claim(&described));
+            }
+            if Left::of(copy).is_some() {
+                let message = "it has an older volume than the one that it used last; see its Events";
+                return Err(Failure::permanent(message).of_claim(&described));
+            }
+            if holds_data(copy) {
+                copies.insert(described.name.clone(), copy.clone());
+                claims.insert(described.name, claim);
+            }
+        }
+        let pods = self.objects(cluster, Kind::Pod, |pod| use_of(&pod)).await?;
+        let uses: Vec<ClaimUse> = claims.iter().map(|(name, claim)| claim_use(claim, copies.get(name))).collect();
+        Ok(Plan { groups: allotment_volumes::group(&uses, &pods), claims, copies })
+    }
+
+    /// Maps the objects of a cluster, with one of them parsed at a time.
+    async fn objects<T>(
+        &self,
+        cluster: &VirtualCluster,
+        kind: Kind,
+        map: impl Fn(Object) -> Option<T>,
+    ) -> Result<Vec<T>, Failure> {
+        let entries = self.replica.sources.entries(&cluster.tenant, kind, None).await.map_err(|error| {
+            warn!(cluster = %cluster.key, %error, "failed to read the objects for a transfer");
+            Failure::transient("the cluster's objects cannot be read; the platform's log has details")
+        })?;
+        Ok(entries.iter().filter_map(|entry| map(parse(&entry.body())?)).collect())
+    }
+}
+
+/// Groups a tenant's claims by its Pods alone, as for the objects of a file.
+pub(crate) fn groups(claims: &[Object], pods: &[Object]) -> Vec<Group> {
+    let claims: Vec<ClaimUse> = claims.iter().map(|claim| claim_use(claim, None)).collect();
+    let pods: Vec<PodUse> = pods.iter().filter_map(use_of).collect();
+    allotment_volumes::group(&claims, &pods)
+}
+
+fn describe(claim: &Object) -> Claim {
+    let title = format!("{}/{}", claim.namespace(), claim.name());
+    Claim { name: Source::of(CLAIM, claim).copy_name(), title, uid: claim.uid().to_owned() }
+}
+
+fn claim_use(claim: &Object, copy: Option<&Object>) -> ClaimUse {
+    let is_multi_node = |mode: &Value| matches!(mode.as_str(), Some("ReadWriteMany" | "ReadOnlyMany"));
+    ClaimUse {
+        claim: describe(claim),
+        is_multi_node: claim.list("spec.accessModes").iter().any(is_multi_node),
+        node: copy.and_then(|copy| copy.annotation(SELECTED_NODE)).map(str::to_owned),
+    }
+}
+
+fn use_of(pod: &Object) -> Option<PodUse> {
+    let sources = References::of(pod).sources;
+    let claims: Vec<String> = sources.iter().filter(|it| it.kind == CLAIM).map(Source::copy_name).collect();
+    if claims.is_empty() {
+        return None;
+    }
+    let rules = scheduling::stand_in_rules(pod).map(|rules| rules.to_string()).unwrap_or_default();
+    Some(PodUse { claims, placement: Placement { labels: scheduling::stand_in_labels(pod), rules } })
+}
