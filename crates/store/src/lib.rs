@@ -44,7 +44,7 @@ pub use encryption::{DecryptError, KeyFileError, KeyId, Keyring};
 pub use etcd::{Etcd, EtcdError, EtcdOptions, with_one_read_barrier};
 pub use export::{ArchiveError, Export, verify_archive};
 #[doc(hidden)]
-pub use export::{Records, Summary, TransferError};
+pub use export::{Records, Summary, TransferError, chunks};
 pub use footprint::Part;
 pub use history::{EVENT_COST, HistoryLimits};
 

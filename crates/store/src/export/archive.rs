@@ -1,16 +1,15 @@
 //! The backup file: a store's content as a sequence of bytes.
 //!
-//! A file consists of [`HEADER`], chunks, an empty chunk, and the SHA-256 of all of these. A chunk is a little-endian
-//! length of 4 bytes and a payload of records. In an encrypted file, each payload is a [`Keyring`] envelope that is
-//! bound to its position. The checksum covers the ciphertext, so verifying a file needs no key.
+//! The payload of each [chunk](super::chunks) holds records. In an encrypted file, each payload is a [`Keyring`]
+//! envelope that is bound to its position. The checksum covers the ciphertext, so verifying a file needs no key.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, Read};
 use std::sync::Arc;
 
-use aws_lc_rs::digest::{self, SHA256, SHA256_OUTPUT_LEN};
 use bytes::Bytes;
 
+use super::chunks::{ChunkDecoder, ChunkEncoder, Decoded, Framing, FramingError};
 use super::{Collections, Export, Record};
 use crate::history::SharedTemplate;
 use crate::key::is_base;
@@ -21,8 +20,8 @@ use crate::{DecryptError, Entry, Keyring, Resource, Revision, Tenant};
 const HEADER: &[u8] = b"allotment-backup 1\n";
 /// The header of a file that holds bases.
 const BASES_HEADER: &[u8] = b"allotment-backup 2\n";
-/// The part of the header that is the same in every version.
-const MAGIC: &[u8] = b"allotment-backup ";
+const FRAMING: Framing =
+    Framing { magic: b"allotment-backup ", headers: &[HEADER, BASES_HEADER], max_chunk_bytes: MAX_CHUNK_BYTES };
 
 /// Target payload size of a chunk, which limits the memory for writing a file.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -60,6 +59,15 @@ pub enum ArchiveError {
     /// Reading failed.
     #[error(transparent)]
     Io(#[from] io::Error),
+}
+
+fn archive_error(error: FramingError) -> ArchiveError {
+    match error {
+        FramingError::Foreign => ArchiveError::Foreign,
+        FramingError::Newer => ArchiveError::Newer,
+        FramingError::Truncated => ArchiveError::Truncated,
+        FramingError::Damaged => ArchiveError::Damaged,
+    }
 }
 
 /// Verifies the checksum of a backup file, and returns whether the file is encrypted.
@@ -131,9 +139,8 @@ fn encryption_context(index: u64) -> Vec<u8> {
 
 /// An encoder of a backup file.
 pub(super) struct ArchiveWriter {
-    header: &'static [u8],
+    encoder: ChunkEncoder,
     keyring: Option<Keyring>,
-    checksum: digest::Context,
     /// The index and the payload of the next chunk.
     index: u64,
     payload: Vec<u8>,
@@ -143,11 +150,9 @@ pub(super) struct ArchiveWriter {
 
 impl ArchiveWriter {
     pub(super) fn new(keyring: Option<Keyring>) -> Self {
-        let checksum = digest::Context::new(&SHA256);
         ArchiveWriter {
-            header: HEADER,
+            encoder: ChunkEncoder::new(HEADER),
             keyring,
-            checksum,
             index: 0,
             payload: Vec::new(),
             revision: Revision(0),
@@ -161,8 +166,9 @@ impl ArchiveWriter {
         match record {
             Record::Template(template) => put_template(out, template),
             Record::Tenant(tenant, template) => {
-                if tenant.is_base() {
-                    self.header = BASES_HEADER;
+                // Bases come first, so the header has not been written yet.
+                if tenant.is_base() && self.index == 0 {
+                    self.encoder = ChunkEncoder::new(BASES_HEADER);
                 }
                 out.push(TENANT);
                 put_bytes(out, tenant.as_str().as_bytes());
@@ -193,9 +199,7 @@ impl ArchiveWriter {
         put_number(&mut self.payload, self.revision.0);
         put_number(&mut self.payload, self.objects);
         let last = self.take_chunk();
-        let empty = 0_u32.to_le_bytes();
-        self.checksum.update(&empty);
-        [last.as_slice(), &empty, self.checksum.finish().as_ref()].concat().into()
+        [last, self.encoder.finish()].concat().into()
     }
 
     fn take_chunk(&mut self) -> Vec<u8> {
@@ -203,75 +207,37 @@ impl ArchiveWriter {
         if let Some(keyring) = &self.keyring {
             payload = keyring.seal(&encryption_context(self.index), &payload);
         }
-        let header = if self.index == 0 { self.header } else { &[] };
-        let chunk = [header, &(payload.len() as u32).to_le_bytes(), &payload].concat();
-        self.checksum.update(&chunk);
         self.index += 1;
-        chunk
+        self.encoder.chunk(&[&payload])
     }
 }
 
 /// A reader of a file's chunks.
 struct Chunks<R> {
     file: R,
-    checksum: digest::Context,
+    decoder: ChunkDecoder,
     /// The number of chunks that were returned.
     count: u64,
 }
 
 impl<R: Read> Chunks<R> {
     fn new(file: R) -> Self {
-        Chunks { file, checksum: digest::Context::new(&SHA256), count: 0 }
+        Chunks { file, decoder: ChunkDecoder::new(FRAMING), count: 0 }
     }
 
     /// Returns the next payload, or `None` once the checksum has been verified. Do not call it again after that.
     fn next(&mut self) -> Result<Option<Vec<u8>>, ArchiveError> {
-        if self.count == 0 {
-            self.read_header()?;
+        loop {
+            let bytes = self.read(self.decoder.wanted())?;
+            match self.decoder.decode(&bytes).map_err(archive_error)? {
+                Decoded::Framing => {}
+                Decoded::Payload => {
+                    self.count += 1;
+                    return Ok(Some(bytes));
+                }
+                Decoded::End => return Ok(None),
+            }
         }
-        let prefix: [u8; 4] = self.read(4)?.try_into().map_err(|_| ArchiveError::Truncated)?;
-        let len = u32::from_le_bytes(prefix) as usize;
-        if len > MAX_CHUNK_BYTES {
-            return Err(ArchiveError::Damaged);
-        }
-        let payload = self.read(len)?;
-        if payload.len() != len {
-            return Err(ArchiveError::Truncated);
-        }
-        self.checksum.update(&prefix);
-        self.checksum.update(&payload);
-        if !payload.is_empty() {
-            self.count += 1;
-            return Ok(Some(payload));
-        }
-        self.verify_checksum()?;
-        Ok(None)
-    }
-
-    fn read_header(&mut self) -> Result<(), ArchiveError> {
-        let header = self.read(HEADER.len())?;
-        if header == HEADER || header == BASES_HEADER {
-            self.checksum.update(&header);
-            Ok(())
-        } else if HEADER.starts_with(&header) || BASES_HEADER.starts_with(&header) {
-            Err(ArchiveError::Truncated)
-        } else if header.starts_with(MAGIC) {
-            Err(ArchiveError::Newer)
-        } else {
-            Err(ArchiveError::Foreign)
-        }
-    }
-
-    fn verify_checksum(&mut self) -> Result<(), ArchiveError> {
-        // The extra byte makes the comparison fail if anything follows the checksum.
-        let stored = self.read(SHA256_OUTPUT_LEN + 1)?;
-        if stored.len() < SHA256_OUTPUT_LEN {
-            return Err(ArchiveError::Truncated);
-        }
-        if stored.as_slice() != self.checksum.clone().finish().as_ref() {
-            return Err(ArchiveError::Damaged);
-        }
-        Ok(())
     }
 
     /// Reads `len` bytes, or fewer at the end of the file.

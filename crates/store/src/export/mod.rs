@@ -2,6 +2,7 @@
 //! the backend. An [`Export`] holds the same content in memory.
 
 mod archive;
+pub mod chunks;
 mod import;
 mod records;
 
