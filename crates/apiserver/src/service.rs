@@ -10,6 +10,7 @@ mod pods;
 mod replicas;
 mod request_body;
 mod routes;
+mod streams;
 
 use std::borrow::Cow;
 use std::convert::Infallible;
@@ -56,6 +57,7 @@ pub use pods::PodService;
 pub(crate) use request_body::MAX_BODY_BYTES;
 use request_body::read_body;
 pub use routes::{RouteRequest, Routes};
+pub use streams::{StreamBody, StreamRequest, StreamRoutes};
 
 /// The timeout for reading the body of an in-process request.
 const BODY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -197,6 +199,10 @@ async fn serve(server: &ApiServer, request: Request<RequestBody>) -> Response<Re
     let (mut parts, body) = request.into_parts();
     if let Some(routes) = routes::of(server, &parts) {
         return finish(server, &parts, Box::pin(routes::serve(server, routes, &parts, body)).await);
+    }
+    if let Some(handler) = streams::of(server, &parts) {
+        let response = Box::pin(streams::serve(server, handler, &mut parts, body)).await;
+        return finish(server, &parts, response);
     }
     websocket::extract_token(&mut parts.headers);
     let query = Query::parse(parts.uri.query().unwrap_or_default());

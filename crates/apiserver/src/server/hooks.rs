@@ -18,6 +18,7 @@ pub(super) struct Hooks {
     audit_log: OnceLock<Option<AuditLog>>,
     tenant_names: OnceLock<TenantNames>,
     routes: OnceLock<Box<dyn crate::service::Routes>>,
+    stream_routes: OnceLock<Box<dyn crate::service::StreamRoutes>>,
     restrictions: OnceLock<Box<dyn Restrictions>>,
 }
 
@@ -60,6 +61,16 @@ impl ApiServer {
 
     pub(crate) fn routes(&self) -> Option<&dyn crate::service::Routes> {
         self.shared.hooks.routes.get().map(Box::as_ref)
+    }
+
+    /// Adds routes that stream their bodies. Only the first call has an effect.
+    #[doc(hidden)]
+    pub fn set_stream_routes(&self, routes: impl crate::service::StreamRoutes) {
+        self.shared.hooks.stream_routes.get_or_init(|| Box::new(routes));
+    }
+
+    pub(crate) fn stream_routes(&self) -> Option<&dyn crate::service::StreamRoutes> {
+        self.shared.hooks.stream_routes.get().map(Box::as_ref)
     }
 
     /// Sets the restrictions for the users of the platform tenant. Only the first call has an effect.

@@ -68,10 +68,14 @@ impl RouteRequest<'_> {
 
 /// Returns the owner's handler, if the request is for it.
 pub(super) fn of<'a>(server: &'a ApiServer, parts: &Parts) -> Option<&'a dyn Routes> {
-    let routes = server.routes()?;
-    let rest = parts.uri.path().strip_prefix(routes.prefix())?;
+    server.routes().filter(|routes| is_below(routes.prefix(), parts))
+}
+
+/// Returns whether a request may reach the routes with this prefix, and names one of them.
+pub(super) fn is_below(prefix: &str, parts: &Parts) -> bool {
+    let Some(rest) = parts.uri.path().strip_prefix(prefix) else { return false };
     let is_bound = parts.extensions.get::<ConnectionTenant>().is_some() || parts.extensions.get::<FromPod>().is_some();
-    (!is_bound && (rest.is_empty() || rest.starts_with('/'))).then_some(routes)
+    !is_bound && (rest.is_empty() || rest.starts_with('/'))
 }
 
 pub(super) async fn serve(

@@ -71,7 +71,7 @@ impl ApiServer {
         Some(self.find_holder(cluster, user.account(), cache))
     }
 
-    pub(super) fn find_holder(&self, cluster: &Tenant, user: &str, cache: Option<&CachedHolder>) -> Arc<Holder> {
+    pub(crate) fn find_holder(&self, cluster: &Tenant, user: &str, cache: Option<&CachedHolder>) -> Arc<Holder> {
         let party = self.storage().policy.get().map_or_else(Party::default, |policy| policy.party(cluster, user));
         let holder = self.ledger().holder(cluster, user, party);
         if let Some(cache) = cache {
