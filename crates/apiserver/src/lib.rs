@@ -42,5 +42,7 @@ pub use builtin::is_quota_resource;
 pub use builtin::limits::quota_usage;
 pub use builtin::pod_security::pod_security_violations;
 pub use controllers::is_simulated_resource;
+#[doc(hidden)]
+pub use endpoints::ImportValidator;
 pub use health::ReadinessCheck;
 pub use webhook::{AddressRange, AddressRangeError};

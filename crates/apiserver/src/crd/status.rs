@@ -57,7 +57,7 @@ impl NamesInUse {
         names
     }
 
-    fn add_kind(&mut self, kind: &Kind) {
+    pub(crate) fn add_kind(&mut self, kind: &Kind) {
         self.resources.extend([kind.plural.clone(), kind.singular.clone()]);
         self.resources.extend(kind.short_names.iter().cloned());
         self.kinds.extend([kind.kind.clone(), kind.list_kind.clone()]);

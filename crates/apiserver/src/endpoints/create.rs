@@ -362,7 +362,7 @@ fn check_no_version(object: &Map) -> Result<(), ApiError> {
     }
 }
 
-fn validate(cx: &Context, resource: &RegisteredResource, object: &Map) -> Result<(), ApiError> {
+pub(super) fn validate(cx: &Context, resource: &RegisteredResource, object: &Map) -> Result<(), ApiError> {
     check_kind(resource, None, object)?;
     let empty = Map::new();
     let metadata = object.get("metadata").and_then(Value::as_object).unwrap_or(&empty);

@@ -32,6 +32,11 @@ pub struct RegisteredResource {
 }
 
 impl RegisteredResource {
+    /// Selects the version at `index`, which need not be served.
+    pub(crate) fn new(kind: Arc<Kind>, index: usize) -> Self {
+        RegisteredResource { kind, index }
+    }
+
     /// Returns the requested version.
     pub fn version(&self) -> &Version {
         &self.kind.versions[self.index]

@@ -3,9 +3,14 @@
 
 use std::sync::Arc;
 
-use allotment_store::{Entry, StoreError, Tenant, Usage, Write};
+use allotment_cel::Dialect;
+use allotment_store::{Entry, StoreError, Template, Tenant, Usage, Write};
 
-use super::{ApiServer, TenantState};
+use super::{ApiServer, Context, TenantConfig, TenantState};
+use crate::auth::{AccessConfig, UserInfo};
+use crate::builtin::Minor;
+use crate::endpoints::ImportValidator;
+use crate::shares::{Priority, RequestShare};
 
 impl ApiServer {
     /// Checks that a base of `namespace` has room for these objects. `limit` covers all of its bases. `pending` is
@@ -45,6 +50,26 @@ impl ApiServer {
             entries.iter().map(|entry| entry.usage().footprint(&entry.resource)).sum(),
             pending,
         )
+    }
+
+    /// Returns a validator for the objects of a base of `namespace`, in the API of a Kubernetes version. The namespace
+    /// takes turns with the clusters for the CPU, and the memory counts toward the share of `user`.
+    #[doc(hidden)]
+    pub fn import_validator(&self, namespace: &str, user: &UserInfo, version: &str) -> ImportValidator {
+        // This tenant is never served, and has no key space.
+        let config = TenantConfig {
+            tenant: Tenant::base(namespace, "import"),
+            version: version.to_owned(),
+            server_url: String::new(),
+            root_ca_pem: "".into(),
+            access: AccessConfig::default(),
+            template: Arc::new(Template::empty()),
+        };
+        let registry = Arc::new(self.registry_of(Minor::closest(version)));
+        let state = Arc::new(TenantState::new(config, registry, Dialect::Kubernetes, self));
+        let holder = self.find_holder(&Tenant::platform(), user.account(), None);
+        let share = RequestShare::background(holder, Priority::Ordinary);
+        ImportValidator::new(Context::background_with(self.clone(), state, share))
     }
 
     /// Gives the copies of a new base the kinds that `source` has compiled. Each pair is an object of the source and

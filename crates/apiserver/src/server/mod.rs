@@ -56,6 +56,7 @@ pub(crate) use service_range::{ServiceNetwork, ip_family};
 pub use service_range::{ServiceRange, ServiceRangeError};
 pub use template::bootstrap_template;
 pub use tenant::{TenantConfig, TenantState};
+pub(crate) use versions::marker as version_marker;
 
 use crate::auth::{Aggregation, run_aggregation};
 use crate::controllers;

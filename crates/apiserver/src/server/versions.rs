@@ -27,7 +27,7 @@ pub(super) type EarlierRegistries = Mutex<BTreeMap<Minor, Registry>>;
 /// Returns the object that marks a tenant whose API depends on its version. The tenants of Allotment 0.2 and earlier
 /// lack it. They keep the newest API, because they may have stored any of its objects. They also keep the lenient
 /// dialect of CEL, because their rules may depend on it (docs/adr/cel-and-webhooks.md#cel-verdicts).
-pub(super) fn marker() -> Option<TemplateEntry> {
+pub(crate) fn marker() -> Option<TemplateEntry> {
     let object = json!({"metadata": {"name": MARKER_NAME, "uid": "5c1d6f0e-7b0a-8c55-9d3e-0a0000007100"}});
     let resource = Resource::new(MARKER_RESOURCE, "");
     let body = Encoded::of(object.as_object()?)?;
@@ -87,7 +87,7 @@ impl ApiServer {
         Some(lines)
     }
 
-    fn registry_of(&self, minor: Minor) -> Registry {
+    pub(super) fn registry_of(&self, minor: Minor) -> Registry {
         let newest = &self.shared.config.builtin;
         if minor == Minor::NEWEST {
             return newest.clone();

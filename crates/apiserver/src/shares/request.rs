@@ -80,7 +80,7 @@ impl RequestShare {
     }
 
     /// Returns a share without permits, for work that no request waits for.
-    pub(super) fn background(holder: Arc<Holder>, priority: Priority) -> Self {
+    pub(crate) fn background(holder: Arc<Holder>, priority: Priority) -> Self {
         RequestShare { holder: Some(holder), priority, ..RequestShare::default() }
     }
 
