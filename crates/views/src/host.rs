@@ -218,7 +218,7 @@ impl HostSummary {
         match (self.failure(), self.restriction()) {
             (Some(failure), _) => Some(format!("Host {name} is not ready ({}): {}", failure.reason, failure.message)),
             (None, _) if self.maintenance.is_some() => {
-                let actor = if self.serves_only_owner() { "you run" } else { "an operator runs" };
+                let actor = if self.serves_only_owner() { "you run" } else { "an administrator runs" };
                 Some(format!("Host {name} gets no new clusters until {actor} `allot host uncordon {name}`."))
             }
             (None, _) if self.ready.passed != Some(true) => Some(format!("Host {name} has not finished its checks.")),

@@ -146,7 +146,7 @@ async fn owner_works_as_in_kind_until_a_colleague_gets_access() {
     let node = nodes.patch("simulated", &PatchParams::default(), &label).await.expect_err("a rejection").to_string();
     for message in [pod, node] {
         assert!(
-            message.contains("--nodes 1") && !message.contains("tenant") && !message.contains("operator"),
+            message.contains("--nodes 1") && !message.contains("tenant") && !message.contains("administrator"),
             "{message}"
         );
     }

@@ -29,7 +29,7 @@ impl Audience {
     pub(crate) fn ask(self, action: &str) -> String {
         match self {
             Audience::Owner => action.to_owned(),
-            Audience::Tenant => format!("ask an operator to {action}"),
+            Audience::Tenant => format!("ask an administrator to {action}"),
         }
     }
 
@@ -37,7 +37,7 @@ impl Audience {
     pub(crate) fn can(self, action: &str) -> String {
         match self {
             Audience::Owner => format!("you can {action}"),
-            Audience::Tenant => format!("an operator can {action}"),
+            Audience::Tenant => format!("an administrator can {action}"),
         }
     }
 

@@ -8,7 +8,7 @@
 //! |---|---|---|
 //! | The request's label below the host's domain | `shop-5be479caf0c0.apps.example.com` | The one with that request |
 //! | The cluster's generated label below the host's domain | `shop-x7k2p-90d1c27be4a3.apps.example.com` | That one |
-//! | A team domain, which an operator grants to a namespace | `shop.example.com` | All that are requested there |
+//! | A team domain, which an administrator grants to a namespace | `shop.example.com` | All that are requested there |
 //!
 //! The first two are the cluster's *own* domains. Each label ends in a hash, which keeps clusters apart without a
 //! registry. The request's label is known before the cluster exists, so a chart can name it. A rule without a host name
@@ -56,7 +56,7 @@ impl Publisher<'_> {
         let name = if name.is_empty() { default } else { name };
         let Some(denial) = self.find_denial(object, name, &own_domains) else { return Some(name.to_owned()) };
         if denial == Denial::OutsideDomains {
-            // This is the only denial that an operator can lift, by granting a domain.
+            // This is the only denial that an administrator can lift, by granting a domain.
             result.need_host_name(name);
         }
         result.note(path, &format!("the host name {name} is not published, because {}", self.explain(denial, name)));
@@ -133,8 +133,8 @@ impl Publisher<'_> {
                 self.cluster.host
             ),
             Denial::OutsideDomains => format!(
-                "this cluster can use only {} and the names below; an operator can grant a domain with `allot create \
-                 host {} --team-domain NAMESPACE=DOMAIN`",
+                "this cluster can use only {} and the names below; an administrator can grant a domain with `allot \
+                 create host {} --team-domain NAMESPACE=DOMAIN`",
                 self.suggested_domains().join(", "),
                 self.cluster.host
             ),
