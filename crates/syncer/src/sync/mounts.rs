@@ -211,8 +211,10 @@ impl Scope<'_> {
             return None;
         }
         let report = |problem| Some(MountReport { mounts: requested.to_vec(), problem });
-        let machines = self.syncer.leader.replica.machines.get();
-        let Some(machines) = machines.filter(|_| self.settings.allows(Freedom::Mounts)) else {
+        if !self.settings.allows(Freedom::Mounts) {
+            return report(Some(WITHHELD.to_owned()));
+        }
+        let Some(machines) = self.syncer.leader.replica.machines.get() else {
             return report(Some(WITHHELD.to_owned()));
         };
         for mount in requested {

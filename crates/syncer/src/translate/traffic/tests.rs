@@ -87,7 +87,8 @@ fn all_kinds_publish_only_the_clusters_own_names() {
 
 #[test]
 fn rule_without_a_host_and_default_backend_get_the_clusters_name() {
-    let (own, fallback) = (own_name(), "defaultBackend: {service: {name: rest, port: {number: 80}}}");
+    let own = own_name();
+    let fallback = "defaultBackend: {service: {name: rest, port: {number: 80}}}";
     let rules =
         format!("rules: [{{http: {{paths: [{{path: /api, pathType: Prefix, {BACKEND}}}]}}}}, {{host: www.bank.test}}]");
     let result = ingress(OFFER, &format!("spec: {{{fallback}, {rules}, tls: [{{secretName: tls}}]}}"));
@@ -109,7 +110,8 @@ fn ingress_controller_gets_only_certificates_for_the_clusters_own_names() {
     let key = || RandomKeys.generate().unwrap();
     let authority = CertificateAuthority::new("ca", key(), 1 << 30, 100).unwrap();
     let issue = |common_name: &str, names: &[&str]| {
-        let (common_name, names) = (common_name.to_owned(), names.iter().map(|name| (*name).into()).collect());
+        let common_name = common_name.to_owned();
+        let names = names.iter().map(|name| (*name).into()).collect();
         let leaf = Leaf { common_name, organization: None, usage: LeafUsage::Server, names, lifetime_secs: 100 };
         authority.issue(&leaf, key(), 1 << 30).unwrap().certificate().to_pem()
     };
@@ -117,7 +119,8 @@ fn ingress_controller_gets_only_certificates_for_the_clusters_own_names() {
         let data = format!("data: {{tls.crt: {}, tls.key: a2V5, rsa.crt: b3RoZXI=}}", STANDARD.encode(chain));
         with_publisher(OFFER, |it| it.certificate(&object(Kind::Secret, &data), |name| name.ends_with(".shop.test")))
     };
-    let (own, neighbor) = (own_name(), format!("{}.apps.test", host_name::of_request("other", "shop")));
+    let own = own_name();
+    let neighbor = format!("{}.apps.test", host_name::of_request("other", "shop"));
     let chain = issue("Example Inc.", &[&own, "*.Shop.test", "localhost", "127.0.0.1"]) + &issue("issuer.test", &[]);
     let copy = publish(&format!("Bag Attributes\n{chain}")).unwrap();
     assert_eq!(copy.field("data"), &json!({"tls.crt": (STANDARD.encode(chain)), "tls.key": "a2V5"}));
@@ -144,7 +147,8 @@ fn certificate_for_a_foreign_name_stays_in_the_cluster() {
 
 #[test]
 fn copy_takes_no_name_of_its_source_and_nobody_takes_a_held_one() {
-    let (own, rules) = (own_name(), "rules: [{host: a.shop.test}, {host: b.shop.test}, {host: c.shop.test}");
+    let own = own_name();
+    let rules = "rules: [{host: a.shop.test}, {host: b.shop.test}, {host: c.shop.test}";
     let marked = format!("metadata: {{annotations: {{{SOURCE_HOST_NAMES}: a.shop.test {own}}}}}");
     let source = object(Kind::Ingress, &format!("{marked}, spec: {{{rules}, {{host: {own}}}]}}"));
     let result = with_publisher(OFFER, |it| {
@@ -226,14 +230,13 @@ fn only_allowed_annotations_with_matching_values_reach_the_host() {
     let annotations =
         format!("{nginx}/proxy-body-size: 8m, {nginx}/proxy-read-timeout: '1; x', a.test/b: c, meta.helm.sh/d: e");
     let fields = format!("metadata: {{annotations: {{{annotations}}}}}, spec: {{rules: [{{}}]}}");
-    let (result, warnings) = (
-        ingress(OFFER, &fields),
-        dropped_annotations(&settings(OFFER), Kind::Ingress, &object(Kind::Ingress, &fields)),
-    );
+    let result = ingress(OFFER, &fields);
+    let warnings = dropped_annotations(&settings(OFFER), Kind::Ingress, &object(Kind::Ingress, &fields));
     let dropped =
         ["metadata.annotations[a.test/b]".to_owned(), format!("metadata.annotations[{nginx}/proxy-read-timeout]")];
     assert_eq!(warnings.iter().filter_map(|it| it.split(':').next()).collect::<Vec<_>>(), dropped);
-    let (copy, size) = (Object::new(result.copy.unwrap()), format!("{nginx}/proxy-body-size"));
+    let copy = Object::new(result.copy.unwrap());
+    let size = format!("{nginx}/proxy-body-size");
     let foreign = entries(&copy, "metadata.annotations").filter(|(key, _)| !key.contains("allotment.dev/"));
     assert_eq!(foreign.map(|(key, _)| key).collect::<Vec<_>>(), [&size]);
     assert_eq!(copy.annotation(PASSED_ANNOTATIONS), Some(size.as_str()));
