@@ -19,6 +19,7 @@ use serde_json::json;
 
 use super::add::new_spec;
 use super::failed;
+use super::traffic::ensure_publishes_nothing;
 use crate::connection::PlatformClient;
 use crate::errors;
 use crate::listing::PAGE_SIZE;
@@ -43,6 +44,11 @@ impl Opening {
             keep.is_none() || !hosts.is_empty(),
             "--keep needs an owner's host, and `allot get hosts` shows you none; remove the flag"
         );
+        if let Some(keep) = keep {
+            for host in &hosts {
+                check_kept(platform, host, keep).await?;
+            }
+        }
         let api = Api::<HostConfig>::all(platform.client.clone());
         let params = PatchParams { field_manager: post_params().field_manager, ..PatchParams::default() };
         let mut announced = Vec::new();
@@ -85,6 +91,15 @@ impl Opening {
             }
         }
     }
+}
+
+/// Fails if `keep` gives a freedom back to a host that serves tenants, and so publishes inactive objects.
+async fn check_kept(platform: &PlatformClient, host: &HostConfig, keep: &[Freedom]) -> anyhow::Result<()> {
+    let mut changed = host.clone();
+    changed.spec.owner.get_or_insert_default().keep = keep.to_vec();
+    let names: Vec<&str> = keep.iter().map(|freedom| freedom.as_str()).collect();
+    let fix = format!("first run `allot create host {} --keep {} --yes`", host.name_any(), names.join(","));
+    ensure_publishes_nothing(platform, host, &changed, &fix).await
 }
 
 /// Returns whether a host's clusters have lost the freedoms that its spec withdraws.

@@ -184,19 +184,33 @@ impl Traffic {
         before: &HostConfig,
         after: &HostConfig,
     ) -> anyhow::Result<()> {
-        if self.publishes_inactive || !InactiveObject::may_publish(&before.spec, &after.spec) {
+        if self.publishes_inactive {
             return Ok(());
         }
-        let name = after.name_any();
-        let list = |cluster: Cluster| {
-            InactiveObject::published_by(&name, &before.spec, &after.spec, &cluster, host_name::of_request)
-        };
-        let objects = listing::list_with::<Cluster, _, _>(platform, None, list, drop).await?.concat();
-        ensure!(
-            objects.is_empty(),
-            "these inactive objects would become public, unless another cluster holds their names:\n  {}\nNothing was changed. To publish them, add --yes.",
-            objects.join("\n  ")
-        );
-        Ok(())
+        ensure_publishes_nothing(platform, before, after, "add --yes").await
     }
+}
+
+/// Fails if a change of a host would publish inactive objects. `fix` says how the user can publish them.
+pub(super) async fn ensure_publishes_nothing(
+    platform: &PlatformClient,
+    before: &HostConfig,
+    after: &HostConfig,
+    fix: &str,
+) -> anyhow::Result<()> {
+    if !InactiveObject::may_publish(&before.spec, &after.spec) {
+        return Ok(());
+    }
+    let name = after.name_any();
+    let list = |cluster: Cluster| {
+        InactiveObject::published_by(&name, &before.spec, &after.spec, &cluster, host_name::of_request)
+    };
+    let objects = listing::list_with::<Cluster, _, _>(platform, None, list, drop).await?.concat();
+    ensure!(
+        objects.is_empty(),
+        "these inactive objects would become public, unless another cluster holds their names:\n  {}\nNothing was \
+         changed. To publish them, {fix}.",
+        objects.join("\n  ")
+    );
+    Ok(())
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use allotment_api::hosts::Need;
+use allotment_api::hosts::{Freedom, Need};
 use allotment_controllers::framework::{Next, ReconcileError, is_conflict};
 use allotment_fields::Fields as _;
 use allotment_machinery::json;
@@ -78,7 +78,7 @@ impl Scope<'_> {
         }
     }
 
-    /// Tells the tenant and the host's operator if a Service would need more quota to be public.
+    /// Tells the tenant and the host's administrator if a Service would need more quota or a freedom to be public.
     async fn report_inactive(&self, source: &Source, service: Option<&Object>) {
         let inactive = service.and_then(|service| Inactive::of(self.settings, service));
         if let Some((service, inactive)) = service.zip(inactive) {
@@ -90,13 +90,16 @@ impl Scope<'_> {
             )
             .await;
         }
+        let mut needs = Vec::new();
+        if let Some(Inactive::Quota(entry)) = inactive {
+            needs.push(Need::Quota(entry.into()));
+        }
         if let Some(service) = service
             && let Some(message) = node_ports::withdrawal(self.settings, service)
         {
             self.warn(Kind::Service, service, "Inactive", message).await;
+            needs.push(Need::Freedom(Freedom::NodePorts));
         }
-        let needs =
-            if let Some(Inactive::Quota(entry)) = inactive { vec![Need::Quota(entry.into())] } else { Vec::new() };
         self.record_needs(source, needs);
     }
 

@@ -1,6 +1,9 @@
 //! Fixed node ports, and the names that only the owner's Pods resolve.
 
+use allotment_api::hosts::INACTIVE;
+use allotment_api::requests::Cluster;
 use k8s_openapi::api::core::v1::ConfigMap;
+use kube::ResourceExt as _;
 
 use super::*;
 use crate::harness::external_in_soak;
@@ -50,4 +53,19 @@ async fn fixed_port_and_local_names_last_until_the_host_serves_tenants() {
         other => Err(format!("{other:?}")),
     })
     .await;
+
+    let platform = &laptop.platform;
+    let clusters = Api::<Cluster>::all(laptop.admin.clone());
+    eventually(async || {
+        let all = clusters.list(&ListParams::default()).await?;
+        let waiting = all.iter().filter(|cluster| cluster.annotations().contains_key(INACTIVE)).count();
+        anyhow::ensure!(waiting == 2, "{waiting} clusters list inactive objects");
+        anyhow::Ok(())
+    })
+    .await;
+    platform.operate_until("create host lab --keep node-ports", 1, "Service default/web of cluster default/dev").await;
+    let fix = "first run `allot create host lab --keep node-ports --yes`";
+    platform.operate_until("share cluster dev --with bob --keep node-ports", 1, fix).await;
+    platform.operate("get hosts", "serves tenants, with none of the owner's freedoms");
+    platform.operate("create host lab --keep node-ports --yes", "with the owner's freedoms node-ports");
 }
