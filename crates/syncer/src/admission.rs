@@ -5,7 +5,7 @@
 //! | Hook | Purpose |
 //! |---|---|
 //! | `turn` | Locks the quotas for an update that can raise a request |
-//! | `mutate` | Replaces or rejects addresses that only the host can allocate |
+//! | `mutate` | Replaces or rejects the addresses and volumes that only the host can allocate |
 //! | `validate` | Protects what the platform maintains, and applies the policy |
 //! | `complete` | Gets a Service's addresses from the host |
 //! | `reserve` | Counts and measures a new object under the locks |
@@ -14,6 +14,7 @@ mod addresses;
 mod host_names;
 mod node_ports;
 mod saved_addresses;
+mod saved_fields;
 mod traffic;
 
 use allotment_api::reasons::HostCondition;
@@ -67,7 +68,8 @@ impl InProcessAdmission for VirtualClusters {
     }
 
     async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
-        let warnings = self.replace_saved_addresses(request).await?;
+        let mut warnings = self.replace_saved_addresses(request).await?;
+        warnings.extend(saved_fields::keep_platform_fields(request));
         self.reject_chosen_addresses(request).await?;
         Ok(warnings)
     }

@@ -81,7 +81,7 @@ fn foreign_address(service: &Value, old: &Value) -> Option<IpAddr> {
     written.into_iter().filter(|address| *address != Service(old).cluster_ip()).find_map(|address| address.parse().ok())
 }
 
-fn remove_cluster_ips(service: &mut Value) {
+pub(super) fn remove_cluster_ips(service: &mut Value) {
     service.take_field("spec.clusterIP");
     service.take_field("spec.clusterIPs");
     disown(service, |spec| {
@@ -111,8 +111,8 @@ fn remove_node_ports(service: &mut Value, ports: &[i64]) {
 
 /// Lets `remove` delete fields from each manager's part of the spec. A manager that kept a replaced field would
 /// conflict with every other one that applies the same manifest.
-fn disown(service: &mut Value, remove: impl Fn(&mut Value)) {
-    let mut managers = service.list("metadata.managedFields").to_vec();
+pub(super) fn disown(object: &mut Value, remove: impl Fn(&mut Value)) {
+    let mut managers = object.list("metadata.managedFields").to_vec();
     for manager in &mut managers {
         let mut spec = manager.take_field("fieldsV1.f:spec");
         remove(&mut spec);
@@ -121,7 +121,7 @@ fn disown(service: &mut Value, remove: impl Fn(&mut Value)) {
         }
     }
     managers.retain(|manager| !is_empty(manager.field("fieldsV1")));
-    service.set("metadata.managedFields", list_of(managers));
+    object.set("metadata.managedFields", list_of(managers));
 }
 
 fn is_empty(fields: &Value) -> bool {

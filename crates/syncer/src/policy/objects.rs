@@ -46,6 +46,7 @@ impl Policy<'_> {
     pub(super) fn check_claim(&self, claim: Claim<'_>, path: &Path, findings: &mut Findings) {
         let spec = claim.spec();
         findings.allow_only(spec, path, &[CLAIM_FIELDS, INACTIVE_CLAIM_FIELDS], |field| match field {
+            // Admission removes this field from a tenant's claim, but not from a template.
             "volumeName" => "a claim cannot choose among the host's volumes; remove the field",
             _ => UNSUPPORTED,
         });
