@@ -11,14 +11,17 @@ use allotment_workloads::{Kind, Object};
 
 use super::addresses::needs_address;
 use super::host_names::taken_warnings;
-use super::{host_unavailable, invalid, store_error};
+use super::{changes_annotations, host_unavailable, invalid, store_error};
 use crate::connections::within_timeout;
 use crate::names::{Source, VirtualCluster};
 use crate::policy::{backends, protection};
 use crate::replica::{self, VirtualClusters, request_of};
 use crate::settings::{Audience, Settings};
+use crate::translate::mirror::is_host_class;
 use crate::translate::services;
-use crate::translate::traffic::{Publication, Publisher, dropped_annotations, route};
+use crate::translate::traffic::{
+    Controllers, Publication, Publisher, classes_of, ignored_annotations, offered_classes, route,
+};
 use crate::views::{Metadata, Service};
 
 impl VirtualClusters {
@@ -41,10 +44,11 @@ impl VirtualClusters {
         let Publication { mut notes, used, copy, .. } =
             self.publish(kind, &object, cluster, settings, request_of(&stored)).await?;
         let backends: BTreeSet<&Source> = used.iter().filter(|source| source.kind == Kind::Service).collect();
+        let offered = self.ingress_controllers(cluster, &offered_classes(settings)).await?;
         for source in backends {
             let Some(service) = self.sources.get(request.tenant, source).await.map_err(store_error)? else { continue };
             let name = &source.name;
-            for ignored in backends::ignored(&service, settings) {
+            for ignored in backends::ignored(&service, settings, &offered) {
                 notes.push(format!("spec.rules: Service {name}: {}", ignored.warning));
             }
             if Service(&service).is_external_name() {
@@ -57,13 +61,14 @@ impl VirtualClusters {
             notes.extend(taken_warnings(platform, cluster, kind, copy).await);
         }
         notes.dedup();
-        if copy.is_some() {
-            notes.extend(dropped_annotations(settings, kind, &object));
+        if let Some(copy) = &copy {
+            let controllers = self.ingress_controllers(cluster, &classes_of(kind, copy)).await?;
+            notes.extend(ignored_annotations(settings, &controllers, kind, &object));
         }
         Ok(notes)
     }
 
-    /// Returns the warnings about a Service's new annotations that the host's controllers do not see.
+    /// Returns the warnings about a Service's new annotations that have no effect on the host's controllers.
     pub(super) async fn backend_warnings(
         &self,
         request: &AdmissionRequest<'_>,
@@ -73,10 +78,11 @@ impl VirtualClusters {
         let service = &*request.object;
         // The policy has reported those of a load balancer.
         let is_balanced = Service(service).is_load_balancer() && services::is_active(settings, service);
-        if is_balanced || settings.ingress.is_none() {
+        if is_balanced || settings.ingress.is_none() || !changes_annotations(request) {
             return Ok(Vec::new());
         }
-        let mut ignored = backends::ignored(service, settings);
+        let offered = self.ingress_controllers(cluster, &offered_classes(settings)).await?;
+        let mut ignored = backends::ignored(service, settings, &offered);
         ignored.retain(|it| Metadata(service).annotation(it.key) != Metadata(request.old).annotation(it.key));
         // A Service often precedes its Ingress, so a controller's annotations always count.
         let kinds = [Kind::Ingress, Kind::HTTPRoute, Kind::GRPCRoute];
@@ -138,6 +144,29 @@ impl VirtualClusters {
             }
         }
         if errors.is_empty() { Ok(()) } else { Err(invalid(request, &errors)) }
+    }
+
+    /// Returns the controllers of some of the host's IngressClasses.
+    async fn ingress_controllers(&self, cluster: &VirtualCluster, names: &[&str]) -> Result<Controllers, ApiError> {
+        let mut classes = Vec::new();
+        for name in names {
+            let source = Source::new(Kind::IngressClass, "", name);
+            match self.sources.get(&cluster.tenant, &source).await.map_err(store_error)? {
+                Some(copy) if is_host_class(&copy) => classes.push(Some(copy)),
+                // A new cluster may not have the copy yet.
+                _ => classes.push(self.read_host_class(cluster, name).await),
+            }
+        }
+        Ok(Controllers::of_classes(classes))
+    }
+
+    /// Reads an IngressClass from the host. The syncer's Events make up for a failure, so it does not block the write.
+    async fn read_host_class(&self, cluster: &VirtualCluster, name: &str) -> Option<Object> {
+        let (_, host) = self.locate(&cluster.tenant).await?;
+        if !host.is_ready() {
+            return None;
+        }
+        within_timeout(host.api.get(Kind::IngressClass, "", name)).await.ok()?
     }
 
     /// Returns whether an object for the host, of one of these kinds, leads to the Service of a request.

@@ -1,4 +1,4 @@
-//! Finds the annotations of a backend Service that the host's controllers would have read, but do not see.
+//! Finds the annotations of a backend Service that the host's controllers do not see, or do not know.
 //!
 //! Most annotations of a Service are notes, or are meant for programs in its cluster. Those cause no warning.
 
@@ -7,7 +7,7 @@ use allotment_workloads::Kind;
 
 use super::protection::{has_any, is_for_controller, may_restrict};
 use crate::settings::Settings;
-use crate::translate::traffic::dropped_annotation;
+use crate::translate::traffic::{Controllers, ignored_annotation};
 use crate::views::Metadata;
 
 /// Parts of the keys of notes, installers, monitoring and service meshes, separated by spaces.
@@ -30,7 +30,7 @@ impl Ignored<'_> {
 }
 
 /// Returns the annotations of a Service that deserve a warning if it is a backend.
-pub(crate) fn ignored<'a>(service: &'a Value, settings: &Settings) -> Vec<Ignored<'a>> {
+pub(crate) fn ignored<'a>(service: &'a Value, settings: &Settings, controllers: &Controllers) -> Vec<Ignored<'a>> {
     let mut ignored = Vec::new();
     for (key, value) in Metadata(service).annotations() {
         // By the convention of Kubernetes, a key without a prefix is the user's own note.
@@ -40,7 +40,7 @@ pub(crate) fn ignored<'a>(service: &'a Value, settings: &Settings) -> Vec<Ignore
         if is_status || (is_common && !may_restrict(key, value)) {
             continue;
         }
-        if let Some(warning) = dropped_annotation(settings, Kind::Service, key, value) {
+        if let Some(warning) = ignored_annotation(settings, controllers, Kind::Service, key, value) {
             ignored.push(Ignored { key, warning });
         }
     }
@@ -93,7 +93,7 @@ mod tests {
                 Fate::Passed
             } else if !backend_keys(&service, &settings).is_empty() {
                 Fate::Protects
-            } else if ignored(&service, &settings).is_empty() {
+            } else if ignored(&service, &settings, &Controllers::default()).is_empty() {
                 Fate::Quiet
             } else {
                 Fate::Warned

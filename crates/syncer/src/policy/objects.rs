@@ -8,7 +8,7 @@ use super::{Findings, Policy, UNSUPPORTED};
 use crate::translate::node_ports;
 use crate::translate::objects::CLAIM_FIELDS;
 use crate::translate::services::{Inactive, SERVICE_FIELDS};
-use crate::translate::traffic::dropped_annotations;
+use crate::translate::traffic::{Controllers, ignored_annotations};
 use crate::views::{Claim, Service};
 
 /// The fields of a Service that the syncer translates, or that take effect in the virtual cluster.
@@ -34,7 +34,12 @@ impl Policy<'_> {
         if let Some(inactive) = inactive {
             findings.warnings.push(inactive.describe(&self.cluster.host, self.settings.audience()));
         } else if service.is_load_balancer() {
-            findings.warnings.extend(dropped_annotations(self.settings, Kind::Service, service.0));
+            findings.warnings.extend(ignored_annotations(
+                self.settings,
+                &Controllers::default(),
+                Kind::Service,
+                service.0,
+            ));
         } else if !service.has_selector() && !service.is_external_name() && !service.is_headless() {
             let detail = "the cluster IP reaches only those endpoints that are Pods of this cluster; for other \
                           addresses, set clusterIP: None";

@@ -11,7 +11,9 @@ use allotment_workloads::Kind;
 use super::traffic::MAX_NOTES;
 use super::{Result, Scope, Work};
 use crate::names::{Source, digest};
-use crate::policy::{backends, protection};
+use crate::policy::backends::{self, Ignored};
+use crate::policy::protection;
+use crate::translate::traffic::{Controllers, offered_classes};
 
 /// Annotation on a copy: one of its backends has had an allowed annotation that may protect it.
 pub(super) const PROTECTED_BACKEND: &str = "virtual.allotment.dev/protected-backend";
@@ -19,13 +21,22 @@ pub(super) const PROTECTED_BACKEND: &str = "virtual.allotment.dev/protected-back
 const PROTECTION_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Scope<'_> {
+    /// Returns the controllers of some of the host's IngressClasses.
+    pub(super) fn ingress_controllers(&self, classes: &[&str]) -> Controllers {
+        Controllers::of_classes(classes.iter().map(|name| self.syncer.cache.get(Kind::IngressClass, "", name)))
+    }
+
+    fn ignored_of_backend<'a>(&self, service: &'a Value) -> Vec<Ignored<'a>> {
+        backends::ignored(service, self.settings, &self.ingress_controllers(&offered_classes(self.settings)))
+    }
+
     /// Enqueues the routes if an annotation of a Service has changed that may protect them, or that they must report.
     pub(super) fn recheck_backend(&self, source: &Source, service: Option<&Value>) {
         let mut annotations = Vec::new();
         if let Some(service) = service {
             let restrictions = protection::backend_restrictions(service);
             annotations.extend(restrictions.map(|(key, value)| format!("{key}={value}")));
-            annotations.extend(backends::ignored(service, self.settings).into_iter().map(|it| it.warning));
+            annotations.extend(self.ignored_of_backend(service).into_iter().map(|it| it.warning));
         }
         let has_changed = if annotations.is_empty() {
             self.state.memory().annotated_backends.remove(source).is_some()
@@ -44,7 +55,7 @@ impl Scope<'_> {
         let services: BTreeSet<&Source> = used.iter().filter(|source| source.kind == Kind::Service).collect();
         for source in services {
             let Some(service) = self.read(source).await? else { continue };
-            for ignored in backends::ignored(&service, self.settings).iter().take(MAX_NOTES) {
+            for ignored in self.ignored_of_backend(&service).iter().take(MAX_NOTES) {
                 self.warn(Kind::Service, &service, "AnnotationIgnored", &ignored.warning).await;
             }
             let copy = self.host.cached(Kind::Service, &source.copy_name());

@@ -145,7 +145,7 @@ impl Scope<'_> {
             }
             return self.unpublish(source).await;
         };
-        self.report_withdrawn_annotations(source, &object).await;
+        self.report_ignored_annotations(source, &object).await;
         if let Some(retry) = self.follow_backends(&used, &mut desired).await? {
             return Ok(retry);
         }
@@ -159,13 +159,14 @@ impl Scope<'_> {
         Ok(Next::Change)
     }
 
-    /// Reports the annotations that an object's copy is about to lose. Admission has not warned about them, if the
-    /// host's settings have changed since.
-    async fn report_withdrawn_annotations(&self, source: &Source, object: &Object) {
+    /// Reports the annotations that an object's copy is about to lose, or that its controller does not know. Admission
+    /// has not warned about them, if the host has changed since.
+    async fn report_ignored_annotations(&self, source: &Source, object: &Object) {
         let Some(copy) = self.host.cached(source.kind, &source.copy_name()) else { return };
+        let controllers = self.ingress_controllers(&traffic::classes_of(source.kind, &copy));
         for key in copy.annotation(PASSED_ANNOTATIONS).unwrap_or_default().split(' ') {
             let Some(value) = object.annotation(key) else { continue };
-            if let Some(warning) = traffic::dropped_annotation(self.settings, source.kind, key, value) {
+            if let Some(warning) = traffic::ignored_annotation(self.settings, &controllers, source.kind, key, value) {
                 self.warn(source.kind, object, "AnnotationIgnored", &warning).await;
             }
         }

@@ -85,3 +85,32 @@ async fn annotations_and_patterns_reach_the_host_only_while_it_allows_them() {
     send(&admin, "PATCH", host, allow(Value::Null)).await.expect("the entry can be removed");
     fixture.wait_for_copies(&copies, "/spec/ingressClassName", json!([])).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs kubectl"]
+async fn annotation_of_another_controller_gets_a_warning() {
+    external_in_soak!();
+    let fixture = Fixture::new().await;
+    let class = json!({"metadata": {"name": "traefik"}, "spec": {"controller": "traefik.io/ingress-controller"}});
+    send(&fixture.host, "POST", &format!("{NETWORKING}/ingressclasses"), class).await.expect("the class is valid");
+    let flags = "--domain apps.test --ingress-class traefik --ingress-namespace edge --allow-path-patterns";
+    fixture.add_new_host(flags, "IngressClass traefik");
+    let shop = fixture.create_shop().await;
+    let foreign = "has no effect, because it is meant for ingress-nginx, and the host's ingress controller is Traefik";
+
+    // This is the first write of a new cluster.
+    let nginx = "nginx.ingress.kubernetes.io";
+    let annotations =
+        format!("{nginx}/rewrite-target: /$2, {nginx}/use-regex: 'true', {TRAEFIK}/router.pathmatcher: PathRegexp");
+    let warnings = fixture.apply(&ingress("api", "/api(/|$)(.*)", &annotations));
+    for name in ["rewrite-target", "use-regex"] {
+        assert_contains(&warnings, &format!("[{nginx}/{name}]: {foreign}"));
+    }
+    assert_eq!(warnings.lines().count(), 2, "{warnings}");
+    wait_for_event(&shop, &format!("[{nginx}/rewrite-target]: {foreign}")).await;
+
+    fixture.apply(SERVICE);
+    let warnings = fixture.run_client("KUBECTL", &format!("annotate service web {nginx}/affinity=cookie"), 0);
+    assert_contains(&warnings, foreign);
+    wait_for_event(&shop, &format!("[{nginx}/affinity]: {foreign}")).await;
+}

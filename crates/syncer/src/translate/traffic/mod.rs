@@ -6,6 +6,7 @@
 //! [`domains`] has the rules for host names.
 
 mod certificate;
+mod controllers;
 mod domains;
 mod ingress;
 mod path_pattern;
@@ -25,6 +26,7 @@ use allotment_machinery::field::Path;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Kind, Object};
 
+pub(crate) use self::controllers::Controllers;
 pub(crate) use self::domains::describe_holder;
 use super::entries;
 use crate::names::{PASSED_ANNOTATIONS, Source, VirtualCluster};
@@ -140,6 +142,16 @@ pub(crate) fn parents(kind: Kind, object: &Object) -> Vec<Source> {
     Vec::from_iter(Ingress(object).class().map(|name| Source::new(Kind::IngressClass, "", name)))
 }
 
+/// Returns the host's IngressClasses whose controllers can read the annotations of a copy.
+pub(crate) fn classes_of(kind: Kind, copy: &Value) -> Vec<&str> {
+    if kind == Kind::Ingress { Vec::from_iter(Ingress(copy).class_field()) } else { Vec::new() }
+}
+
+/// Returns the host's IngressClasses whose controllers can read the annotations of a backend Service.
+pub(crate) fn offered_classes(settings: &Settings) -> Vec<&str> {
+    settings.ingress.iter().flat_map(|ingress| &ingress.classes).map(String::as_str).collect()
+}
+
 /// Gives a copy the allowed annotations of its source, and lists them so that an update can remove them.
 pub(super) fn pass_annotations(settings: &Settings, kind: Kind, source: &Value, copy: &mut Value) {
     let mut passed = Vec::new();
@@ -180,16 +192,35 @@ pub(crate) fn restricts_nothing(key: &str, value: &str) -> bool {
     }
 }
 
-/// Returns a warning for each annotation that the host does not see, unless it is meant for a tool in the cluster.
-pub(crate) fn dropped_annotations(settings: &Settings, kind: Kind, source: &Value) -> Vec<String> {
-    Metadata(source).annotations().filter_map(|(key, value)| dropped_annotation(settings, kind, key, value)).collect()
+/// Returns a warning for each annotation that has no effect on the host, unless it is meant for a tool in the cluster.
+pub(crate) fn ignored_annotations(
+    settings: &Settings,
+    controllers: &Controllers,
+    kind: Kind,
+    source: &Value,
+) -> Vec<String> {
+    let annotations = Metadata(source).annotations();
+    annotations.filter_map(|(key, value)| ignored_annotation(settings, controllers, kind, key, value)).collect()
 }
 
-/// Returns the warning of [`dropped_annotations`] for one annotation.
-pub(crate) fn dropped_annotation(settings: &Settings, kind: Kind, key: &str, value: &str) -> Option<String> {
+/// Returns the warning of [`ignored_annotations`] for one annotation.
+pub(crate) fn ignored_annotation(
+    settings: &Settings,
+    controllers: &Controllers,
+    kind: Kind,
+    key: &str,
+    value: &str,
+) -> Option<String> {
     // The class annotation takes effect through the class of the copy.
-    let is_needless = key == CLASS_ANNOTATION || is_for_tool(key) || restricts_nothing(key, value);
-    if is_needless || settings.annotations.allows(kind, key, value) {
+    if key == CLASS_ANNOTATION || is_for_tool(key) || restricts_nothing(key, value) {
+        return None;
+    }
+    let path = Path::new("metadata").child("annotations").key(key);
+    // Allowing such an annotation would not help, so this cause comes first.
+    if let Some(detail) = controllers.describe_foreign(key) {
+        return Some(format!("{path}: {detail}"));
+    }
+    if settings.annotations.allows(kind, key, value) {
         return None;
     }
     let fix = if AllowedAnnotations::names_host_object(kind, key) {
@@ -199,6 +230,5 @@ pub(crate) fn dropped_annotation(settings: &Settings, kind: Kind, key: &str, val
     } else {
         settings.audience().can("add it to spec.allowedAnnotations")
     };
-    let path = Path::new("metadata").child("annotations").key(key);
     Some(format!("{path}: the host does not see this annotation; {fix}"))
 }

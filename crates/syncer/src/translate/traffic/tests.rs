@@ -231,7 +231,8 @@ fn only_allowed_annotations_with_matching_values_reach_the_host() {
         format!("{nginx}/proxy-body-size: 8m, {nginx}/proxy-read-timeout: '1; x', a.test/b: c, meta.helm.sh/d: e");
     let fields = format!("metadata: {{annotations: {{{annotations}}}}}, spec: {{rules: [{{}}]}}");
     let result = ingress(OFFER, &fields);
-    let warnings = dropped_annotations(&settings(OFFER), Kind::Ingress, &object(Kind::Ingress, &fields));
+    let source = object(Kind::Ingress, &fields);
+    let warnings = ignored_annotations(&settings(OFFER), &Controllers::default(), Kind::Ingress, &source);
     let dropped =
         ["metadata.annotations[a.test/b]".to_owned(), format!("metadata.annotations[{nginx}/proxy-read-timeout]")];
     assert_eq!(warnings.iter().filter_map(|it| it.split(':').next()).collect::<Vec<_>>(), dropped);
