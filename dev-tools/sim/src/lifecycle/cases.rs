@@ -1,7 +1,7 @@
 //! Short scripts, each of which has shown a fault.
 
 use super::HOSTS;
-use super::script::{COPY, Consent, DEV, Quota, Removal, Script, Step};
+use super::script::{COPY, Consent, DEV, NEIGHBOR, Quota, Removal, Script, Step};
 
 /// Enough time for a move, a sleep or a takeover.
 const SETTLE: Step = Step::Wait(20_000);
@@ -27,6 +27,8 @@ pub enum Case {
     ResultDuringOutage,
     /// A backup from before a move takes over, after the first host has deleted its volume.
     RestoreAfterExpiry,
+    /// Two clusters load one tag. One of them sleeps, is copied and is restored, while the platform crashes.
+    LoadedImages,
     /// A deleted cluster is given back.
     Undelete,
     /// A cluster is deleted on a restored platform that waits for its takeover, so its data stays for a week.
@@ -37,7 +39,7 @@ pub enum Case {
 
 impl Case {
     /// All cases.
-    pub const ALL: [Case; 12] = [
+    pub const ALL: [Case; 13] = [
         Case::MoveBack,
         Case::OlderVolumeAccepted,
         Case::RestoreBeforeMove,
@@ -47,6 +49,7 @@ impl Case {
         Case::WakeWhileStopping,
         Case::ResultDuringOutage,
         Case::RestoreAfterExpiry,
+        Case::LoadedImages,
         Case::Undelete,
         Case::DeleteBeforeTakeover,
         Case::RemovalWhileDeleted,
@@ -74,6 +77,31 @@ impl Case {
             Case::RestoreAfterExpiry => {
                 &[Backup, leave, SETTLE, LongOutage, SETTLE, Restore, TakeOver, SETTLE, LongOutage, SETTLE]
             }
+            Case::LoadedImages => &[
+                LoadImage(DEV),
+                Create(NEIGHBOR),
+                LoadImage(NEIGHBOR),
+                Sleep(DEV),
+                SETTLE,
+                Crash(20),
+                Wake(DEV),
+                Wait(60_000),
+                ExpectLoadedImage(DEV),
+                Copy,
+                SETTLE,
+                ExpectLoadedImage(COPY),
+                Backup,
+                LoadImage(DEV),
+                Scale(DEV, 2),
+                SETTLE,
+                Restore,
+                TakeOver,
+                SETTLE,
+                Scale(DEV, 3),
+                Scale(NEIGHBOR, 2),
+                SETTLE,
+                ExpectLoadedImage(NEIGHBOR),
+            ],
             Case::Undelete => &[Delete(DEV), SETTLE, Undelete(DEV), Wait(400_000), Expect(DEV, first)],
             Case::DeleteBeforeTakeover => &[Backup, Restore, SETTLE, Delete(DEV), SETTLE, TakeOver, SETTLE],
             Case::RemovalWhileDeleted => &[

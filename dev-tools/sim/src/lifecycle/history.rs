@@ -6,6 +6,7 @@ use allotment_fields::Fields as _;
 use allotment_machinery::json::Value;
 use jiff::Timestamp;
 
+use super::images::Images;
 use super::script::Consent;
 use crate::invariants::MAX_STALENESS;
 
@@ -22,6 +23,7 @@ pub(crate) struct History {
     pub(super) zones: BTreeMap<String, Versions>,
     /// Each version of `spec.drain`, by the host's ProviderConfig.
     pub(super) drains: BTreeMap<String, Versions>,
+    pub(super) images: Images,
     pub(super) restored_at: Option<Timestamp>,
     pub(super) awaits_takeover: bool,
 }

@@ -45,6 +45,7 @@ struct Hosted<'a> {
 pub(crate) fn check_platform_write(model: &mut Model, event: &Event, now: Timestamp, violations: &mut Vec<String>) {
     let Some(mut history) = model.lifecycle.take() else { return };
     if event.kind != EventKind::Deleted {
+        violations.extend(history.images.check_platform_write(model, event, now).err());
         violations.extend(Check { model, history: &mut history, now }.platform_write(event).err());
     }
     model.lifecycle = Some(history);
@@ -59,6 +60,7 @@ pub(crate) fn check_cluster_write(model: &mut Model, write: Write<'_>, now: Time
         None => check.tenant_write(&write),
     };
     violations.extend(checked.err());
+    violations.extend(history.images.check_cluster_write(model, &write, now).err());
     model.lifecycle = Some(history);
     model.virtual_clusters.record(write);
 }

@@ -7,6 +7,7 @@ mod backup;
 mod bugs;
 mod cases;
 mod history;
+mod images;
 mod invariants;
 mod members;
 mod script;

@@ -11,6 +11,8 @@ use crate::virtual_clusters::HostName;
 const STREAM: u64 = 15;
 /// Random stream of the changes of members, which happen beside the other steps.
 const MEMBER_STREAM: u64 = 115;
+/// Random stream of the loads of images, which also happen beside the other steps.
+const IMAGE_STREAM: u64 = 116;
 const MIN_ACTIONS: usize = 4;
 const MAX_ACTIONS: usize = 24;
 /// Maximum number of store steps and host requests before a scheduled crash.
@@ -22,7 +24,7 @@ pub(super) const PLATFORM_ZONE: &str = "platform";
 pub(super) const ZONES: [&str; 3] = [HOSTS[0].config, PLATFORM_ZONE, HOSTS[1].config];
 pub(super) const DEV: Name = Name { team: TEAMS[0], cluster: "dev" };
 pub(super) const COPY: Name = Name { team: TEAMS[0], cluster: "copy" };
-const NEIGHBOR: Name = Name { team: TEAMS[1], cluster: "dev" };
+pub(super) const NEIGHBOR: Name = Name { team: TEAMS[1], cluster: "dev" };
 pub(super) const NAMES: [Name; 3] = [DEV, COPY, NEIGHBOR];
 
 /// The steps of one run.
@@ -63,6 +65,10 @@ pub(super) enum Step {
     SetQuota(&'static str, Quota),
     /// Lets a team's SeedBinding permit these of the [`ZONES`].
     Restrict(&'static str, &'static [&'static str]),
+    /// Loads a new build of the web server for the cluster, under the tag that all clusters use.
+    LoadImage(Name),
+    /// Fails unless the cluster runs a loaded build.
+    ExpectLoadedImage(Name),
     /// Adds a member to the cluster's team, and gives them personal access to the cluster.
     Admit(Name),
     Remove(Name, Removal),
@@ -128,13 +134,17 @@ impl Script {
     pub fn of_seed(seed: u64) -> Self {
         let mut rng = Rng::new(seed, STREAM);
         let mut member_rng = Rng::new(seed, MEMBER_STREAM);
-        let mut steps = vec![Step::Create(DEV), Step::Admit(DEV), Step::Wait(5_000)];
+        let mut image_rng = Rng::new(seed, IMAGE_STREAM);
+        let mut steps = vec![Step::Create(DEV), Step::LoadImage(DEV), Step::Admit(DEV), Step::Wait(5_000)];
         for _ in 0..MIN_ACTIONS + rng.below(MAX_ACTIONS - MIN_ACTIONS) {
             if rng.per_mille(150) {
                 steps.push(Step::Crash(rng.below(MAX_CRASH_STEPS)));
             }
             steps.push(random_action(&mut rng));
             steps.extend(random_member_change(&mut member_rng));
+            if image_rng.per_mille(200) {
+                steps.push(Step::LoadImage(*image_rng.pick(&NAMES)));
+            }
             let longest = *rng.pick(&[200, 3_000, 20_000, 20_000, 120_000]);
             steps.push(Step::Wait(rng.below(longest)));
         }

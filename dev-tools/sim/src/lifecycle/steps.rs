@@ -116,6 +116,8 @@ impl<'a> Actors<'a> {
                 let path = format!("{}/{team}", bindings_path(team));
                 self.admin().send(Method::PATCH, &path, render_binding(team, zones)).await;
             }
+            Step::LoadImage(name) => self.load_image(name).await,
+            Step::ExpectLoadedImage(name) => self.expect_loaded_image(name),
             Step::Admit(name) => self.admit(name).await,
             Step::Remove(name, removal) => self.remove(name, removal).await,
             Step::Drain(host, consent) => self.drain(host, consent, false).await,
