@@ -163,7 +163,7 @@ fn assert_refuses(fixture: &Fixture, command: &str, exit_code: i32) {
     assert_eq!(output.status.code(), Some(exit_code), "allot {command}: {error}");
 }
 
-fn previous() -> PathBuf {
+pub(crate) fn previous() -> PathBuf {
     std::env::var_os("ALLOTMENT_PREVIOUS_RELEASE").expect("ALLOTMENT_PREVIOUS_RELEASE is set").into()
 }
 

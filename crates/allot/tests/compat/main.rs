@@ -12,6 +12,7 @@ mod life_cycle;
 mod newer_data;
 mod objects;
 mod responses;
+mod rollback;
 mod rust_api;
 mod superset;
 
