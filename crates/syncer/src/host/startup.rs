@@ -5,7 +5,6 @@ use std::sync::Arc;
 use allotment_api::hosts::HostConfig;
 use allotment_api::reasons::{ConditionType, HostReason};
 use allotment_api::requests::Cluster;
-use allotment_controllers::framework::ObjectKey;
 use allotment_core::providers::is_starting;
 use allotment_core::providers::node_pool::NodesSummary;
 use kube::ResourceExt as _;
@@ -62,9 +61,7 @@ impl Hosts {
 
     /// Returns the Cluster of this platform that a host is.
     pub(super) fn cluster_of(&self, config: &HostConfig) -> Option<Arc<Cluster>> {
-        let reference = config.spec.host.cluster_ref.as_ref()?;
-        let key = ObjectKey::new(reference.namespace.as_ref()?, &reference.name);
-        self.leader.controllers()?.cluster(&key)
+        self.leader.cluster_of(config)
     }
 
     /// Reconciles the Clusters of a host if its start has begun or ended.

@@ -1,7 +1,6 @@
 //! Reads the images that were loaded for a cluster, and reports the problems of the Pods that use them.
 
 use allotment_api::requests::Cluster;
-use allotment_controllers::framework::ObjectKey;
 use allotment_core::loaded_images::LoadedImages;
 use allotment_core::state::DamagedState;
 use allotment_fields::Fields as _;
@@ -32,10 +31,8 @@ impl Scope<'_> {
     }
 
     fn has_local_nodes(&self) -> bool {
-        let Some(reference) = &self.syncer.connection.config.spec.host.cluster_ref else { return false };
         let Some(controllers) = self.syncer.leader.controllers() else { return false };
-        let key = ObjectKey::new(reference.namespace.clone().unwrap_or_default(), &reference.name);
-        let Some(host) = controllers.cluster(&key) else { return false };
+        let Some(host) = self.syncer.leader.cluster_of(&self.syncer.connection.config) else { return false };
         controllers.pools_of_cluster(&host).iter().any(|pool| pool.spec.template.source.local.is_some())
     }
 

@@ -49,6 +49,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
+use allotment_api::hosts::HostConfig;
+use allotment_api::requests::Cluster;
 use allotment_apiserver::registry::Registry;
 use allotment_apiserver::shares::{HostShare, HostWork};
 use allotment_controllers::Controllers;
@@ -110,6 +112,13 @@ pub(crate) struct Leader {
 impl Leader {
     pub(crate) fn controllers(&self) -> Option<Arc<Controllers>> {
         self.controllers.get()?.upgrade()
+    }
+
+    /// Returns the Cluster of this platform that a host is.
+    pub(crate) fn cluster_of(&self, host: &HostConfig) -> Option<Arc<Cluster>> {
+        let reference = host.spec.host.cluster_ref.as_ref()?;
+        let key = ObjectKey::new(reference.namespace.as_ref()?, &reference.name);
+        self.controllers()?.cluster(&key)
     }
 }
 

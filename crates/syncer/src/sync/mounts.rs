@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use allotment_api::hosts::Freedom;
 use allotment_api::nodes::Mount;
-use allotment_controllers::framework::{Next, ObjectKey, ReconcileError};
+use allotment_controllers::framework::{Next, ReconcileError};
 use allotment_core::nodes::mounts::{MountReport, REPORT, VOLUME_LABEL};
 use allotment_fields::Fields as _;
 use allotment_machinery::json::Value;
@@ -233,10 +233,8 @@ impl Scope<'_> {
 
     async fn host_admin(&self) -> Result<Api> {
         let missing = || ReconcileError::other("the host is no Cluster of this platform");
-        let reference = self.syncer.connection.config.spec.host.cluster_ref.as_ref().ok_or_else(missing)?;
-        let key = ObjectKey::new(reference.namespace.clone().unwrap_or_default(), &reference.name);
         let controllers = self.syncer.leader.controllers().ok_or_else(missing)?;
-        let cluster = controllers.cluster(&key).ok_or_else(missing)?;
+        let cluster = self.syncer.leader.cluster_of(&self.syncer.connection.config).ok_or_else(missing)?;
         Ok(Api::new(controllers.admin_access(&cluster).await.map_err(ReconcileError::other)?.client))
     }
 }
