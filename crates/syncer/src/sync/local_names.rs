@@ -31,7 +31,21 @@ impl Syncer {
 }
 
 impl Scope<'_> {
-    pub(super) async fn local_names(&self) -> LocalNames {
+    /// Creates the ConfigMap of CoreDNS, or updates the names in it.
+    pub(super) async fn ensure_dns_config(&self, mut desired: Value) -> Result<Object> {
+        let names = self.local_names().await;
+        names.apply(&mut desired);
+        let current = self.read_or_create(Kind::ConfigMap, desired).await?;
+        let mut next = current.to_value();
+        names.apply(&mut next);
+        self.report_names(&names, &current, &next).await;
+        if next != *current {
+            self.write_names(&current, next).await?;
+        }
+        Ok(current)
+    }
+
+    async fn local_names(&self) -> LocalNames {
         let has_machine = self.settings.allows(Freedom::Machine);
         let mut names = LocalNames { has_machine, controller: self.syncer.local_controller(), published: [].into() };
         if names.controller.is_none() {
@@ -45,7 +59,7 @@ impl Scope<'_> {
     }
 
     /// Tells the tenant about the names that the next state of the ConfigMap does not resolve.
-    pub(super) async fn report_names(&self, names: &LocalNames, current: &Object, next: &Value) {
+    async fn report_names(&self, names: &LocalNames, current: &Object, next: &Value) {
         for name in names.withdrawn_from(current) {
             let message = format!(
                 "Pods no longer reach {name}, because the host serves tenants or its settings have changed; an \
@@ -63,7 +77,7 @@ impl Scope<'_> {
     }
 
     /// Updates the ConfigMap. If the cluster rejects that, its Pods run on with the earlier names.
-    pub(super) async fn write_names(&self, current: &Object, next: Value) -> Result<()> {
+    async fn write_names(&self, current: &Object, next: Value) -> Result<()> {
         let Err(error) = self.tenant.update(Kind::ConfigMap, "", next).await else { return Ok(()) };
         let cause = match rejection(&error) {
             Some(message) => message,

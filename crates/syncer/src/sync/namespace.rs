@@ -159,31 +159,25 @@ impl Scope<'_> {
         Ok(*known.insert(cluster_ip(&objects[service])?))
     }
 
-    async fn ensure_dns_object(&self, kind: Kind, mut desired: Value) -> Result<Object> {
-        let source = Source::new(kind, Metadata(&desired).namespace(), Metadata(&desired).name());
-        let names = if kind == Kind::ConfigMap { Some(self.local_names().await) } else { None };
-        if let Some(names) = &names {
-            names.apply(&mut desired);
+    async fn ensure_dns_object(&self, kind: Kind, desired: Value) -> Result<Object> {
+        if kind == Kind::ConfigMap {
+            return self.ensure_dns_config(desired).await;
         }
-        let object = match self.read(&source).await? {
-            Some(object) => object,
-            None => self.tenant.create(kind, desired).await?,
-        };
+        let object = self.read_or_create(kind, desired).await?;
         let mut updated = object.to_value();
         dns::set_image(&mut updated, &self.settings.dns_image);
-        if let Some(names) = &names {
-            names.apply(&mut updated);
-            self.report_names(names, &object, &updated).await;
-        }
-        if updated == *object {
-            return Ok(object);
-        }
-        if names.is_some() {
-            self.write_names(&object, updated).await?;
-        } else {
+        if updated != *object {
             self.tenant.update(kind, "", updated).await?;
         }
         Ok(object)
+    }
+
+    pub(super) async fn read_or_create(&self, kind: Kind, desired: Value) -> Result<Object> {
+        let source = Source::new(kind, Metadata(&desired).namespace(), Metadata(&desired).name());
+        match self.read(&source).await? {
+            Some(object) => Ok(object),
+            None => Ok(self.tenant.create(kind, desired).await?),
+        }
     }
 
     /// Copies the status of the host's ResourceQuota to the Cluster, where the cluster's users can read it.

@@ -92,8 +92,16 @@ pub(super) struct Rejection {
 
 impl ClusterState {
     pub(super) fn new(cluster: VirtualCluster) -> Self {
-        let (api_address, dns_address, copying, network_policies, lanes, first_pass, memory) = Default::default();
-        ClusterState { cluster, api_address, dns_address, copying, network_policies, lanes, first_pass, memory }
+        ClusterState {
+            cluster,
+            api_address: Default::default(),
+            dns_address: Default::default(),
+            copying: Default::default(),
+            network_policies: Default::default(),
+            lanes: Lanes::default(),
+            first_pass: FirstPass::default(),
+            memory: Mutex::default(),
+        }
     }
 
     pub(super) fn memory(&self) -> MutexGuard<'_, Memory> {
