@@ -7,7 +7,7 @@ use std::sync::Arc;
 use allotment_api::hosts::HostConfig;
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::placement::Seed;
-use allotment_api::requests::Cluster;
+use allotment_api::requests::{Cluster, ClusterSnapshot};
 use allotment_core::dependents::{Item, blocked_message, describe};
 use allotment_core::metadata::{annotation, is_forced};
 use kube::Client;
@@ -69,10 +69,11 @@ impl Controllers {
             match item {
                 Item::Cluster(key) => refresher.refresh_object(key, identity::<Cluster>).await?,
                 Item::Seed(name) => refresher.refresh_object(&ObjectKey::cluster_wide(name), identity::<Seed>).await?,
+                Item::Snapshot(key) => refresher.refresh_object(key, identity::<ClusterSnapshot>).await?,
                 _ => {}
             }
         }
-        if cached.iter().any(|item| matches!(item, Item::Cluster(_))) {
+        if cached.iter().any(|item| matches!(item, Item::Cluster(_) | Item::Snapshot(_))) {
             refresher.refresh_kind(None, identity::<HostConfig>).await?;
         }
         let snapshot = &cache.read().snapshot;

@@ -3,6 +3,7 @@
 //! Any replica records activity in an annotation of the Cluster, and the leader records the sleep in another. A sleep
 //! remembers the activity that preceded it, so waking compares no clocks.
 
+use std::fmt;
 use std::time::Duration;
 
 use allotment_api::names::{ACTIVE_AT, SLEEP};
@@ -57,6 +58,44 @@ pub struct Record {
     /// The request's `wokenAt` before the sleep.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub woken_at: Option<Timestamp>,
+    /// Set while a transfer keeps the Pods stopped. The other fields then say what follows it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hold: Option<Hold>,
+}
+
+/// One uninterrupted stop of a cluster's Pods for a transfer of its volumes (docs/adr/volumes.md#the-hold).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Hold {
+    pub holder: Holder,
+    /// A random ID. Pods may have changed the volumes between two holds, so their data must not be mixed.
+    pub id: String,
+    pub since: Timestamp,
+    /// Whether the cluster slept before, and continues to do so afterwards.
+    pub was_asleep: bool,
+}
+
+/// The operation that reads the volumes of a held cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub enum Holder {
+    /// One version of a ClusterSnapshot in the namespace of the cluster's request.
+    Snapshot {
+        name: String,
+        id: String,
+    },
+    Move,
+}
+
+/// A request for a hold.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HoldRequest {
+    pub holder: Holder,
+    /// Whether the hold starts even while a Job runs.
+    pub interrupts_jobs: bool,
 }
 
 /// The desired state of a cluster.
@@ -89,6 +128,21 @@ impl Policy {
     }
 }
 
+impl fmt::Display for Holder {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Holder::Snapshot { name, .. } => write!(formatter, "snapshot {name}"),
+            Holder::Move => formatter.write_str("a move to another host"),
+        }
+    }
+}
+
+impl HoldRequest {
+    pub fn new(holder: Holder, interrupts_jobs: bool) -> Self {
+        HoldRequest { holder, interrupts_jobs }
+    }
+}
+
 impl Record {
     pub fn of(cluster: &Cluster) -> Result<Self, DamagedState> {
         state::read(&cluster.metadata, SLEEP)
@@ -106,6 +160,22 @@ impl Record {
     pub fn is_asleep(&self) -> bool {
         matches!(self.phase, Phase::Stopping | Phase::Asleep)
     }
+
+    /// Returns whether the Pods stop only for a hold, and therefore keep their room in the quotas.
+    pub fn resumes_after_hold(&self) -> bool {
+        self.hold.as_ref().is_some_and(|hold| !hold.was_asleep)
+    }
+
+    /// Returns the record with which a new hold starts.
+    pub fn with_hold(&self, holder: Holder, id: String, now: Timestamp) -> Record {
+        let was_asleep = self.is_asleep() && !self.resumes_after_hold();
+        let hold = Some(Hold { holder, id, since: now, was_asleep });
+        if self.is_asleep() {
+            return Record { hold, ..self.clone() };
+        }
+        // Release 0.4 knows no hold. It takes the differing time for activity, and wakes the cluster.
+        Record { phase: Phase::Stopping, active_at: Some(now), hold, ..Record::default() }
+    }
 }
 
 /// Parses an idle time. Returns `None` for `never`, and for an invalid one.
@@ -120,12 +190,15 @@ pub fn active_at(cluster: &Cluster) -> Result<Option<Timestamp>, DamagedState> {
     text.parse().map(Some).map_err(damaged)
 }
 
-/// Decides whether a cluster should sleep. `active_at` is its last recorded activity.
+/// Decides whether a cluster that nothing holds any more should sleep. `active_at` is its last recorded activity.
 pub fn decide(policy: &Policy, record: &Record, active_at: Option<Timestamp>, now: Timestamp) -> Verdict {
     let Policy { is_requested, woken_at, .. } = *policy;
-    let sleep = Record { phase: Phase::Stopping, is_requested, obstacle: None, active_at, woken_at };
+    let sleep = Record { phase: Phase::Stopping, is_requested, obstacle: None, active_at, woken_at, hold: None };
     if is_requested {
         return Verdict::Asleep(sleep);
+    }
+    if record.resumes_after_hold() {
+        return Verdict::Awake(None);
     }
     if record.is_asleep() {
         // The deletion of the request wakes nothing, but afterwards only activity can.
@@ -181,6 +254,19 @@ mod tests {
         assert!(sleeps(&Policy { is_requested: true, ..idle(100) }, true, 6));
         assert!(!sleeps(&idle(100), true, 5), "the request has ended the sleep");
         assert!(sleeps(&Policy::default(), true, 5) && !sleeps(&Policy::default(), false, 6));
+    }
+
+    #[test]
+    fn only_a_cluster_that_slept_before_a_hold_sleeps_after_it() {
+        let now = at(5).unwrap();
+        let hold = |record: &Record| record.with_hold(Holder::Move, "id".to_owned(), now);
+        let sleeps =
+            |record: &Record, active| matches!(decide(&idle(100), record, at(active), now), Verdict::Asleep(_));
+        let asleep = Record { phase: Phase::Asleep, active_at: at(1), ..Record::default() };
+        assert!(sleeps(&hold(&hold(&asleep)), 1));
+        assert!(!sleeps(&hold(&asleep), 2), "activity during the hold wakes it afterwards");
+        assert!(!sleeps(&hold(&hold(&Record::default())), 5));
+        assert!(!sleeps(&Record { hold: None, ..hold(&Record::default()) }, 1), "release 0.4 wakes it too");
     }
 
     #[test]

@@ -31,6 +31,8 @@ pub use crate::deprecated::providers::*;
 pub use crate::error::{KubeconfigFault, ProviderError, RunnerError};
 use crate::framework::ObjectKey;
 pub use crate::requests::cache::{AsConfig, Config, ConfigSettings, EXISTING, KIND, LOCAL};
+#[doc(hidden)]
+pub use crate::requests::snapshot_volumes::{SnapshotHosts, VolumeStep};
 pub(crate) use configs::ConfigController;
 pub(crate) use connection::probe_cluster;
 pub use external::{Deployments, ExternalProviders, NoopRunner, RunSpec, Runner, StateCallback};

@@ -18,6 +18,7 @@ use crate::fleet::FleetOptions;
 use crate::framework::{ConcurrencyKey, ObjectKey, Registry};
 use crate::instance::CurrentInstance;
 use crate::requests::cache::{KIND, NESTED, RequestsCache};
+use crate::requests::snapshot_volumes::SnapshotHosts;
 use crate::runtimes::logical::LogicalRuntime;
 use crate::tokens::TokenLifetimes;
 
@@ -31,6 +32,7 @@ pub struct ProviderRegistry {
     nested: Option<ControlPlaneOptions>,
     has_gardener: bool,
     logical_runtime: Option<Arc<LogicalRuntime>>,
+    pub(crate) snapshot_hosts: Option<Arc<dyn SnapshotHosts>>,
     admission_check: Option<Arc<dyn AdmissionCheck>>,
     token_lifetimes: Option<Arc<dyn TokenLifetimes>>,
     pub(crate) instance: CurrentInstance,
@@ -53,6 +55,7 @@ impl ProviderRegistry {
             nested: None,
             has_gardener: false,
             logical_runtime: None,
+            snapshot_hosts: None,
             admission_check: None,
             token_lifetimes: None,
             instance: CurrentInstance::default(),
@@ -72,6 +75,13 @@ impl ProviderRegistry {
     #[must_use]
     pub fn with_snapshots(self, runtime: Arc<LogicalRuntime>) -> Self {
         ProviderRegistry { logical_runtime: Some(runtime), ..self }
+    }
+
+    /// Lets ClusterSnapshots hold the content of claims.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_snapshot_hosts(self, hosts: Arc<dyn SnapshotHosts>) -> Self {
+        ProviderRegistry { snapshot_hosts: Some(hosts), ..self }
     }
 
     pub(crate) fn logical_runtime(&self) -> Option<Arc<LogicalRuntime>> {

@@ -1,4 +1,4 @@
-//! Keeps the ProviderConfig of a host while it has Clusters, whose Pods and volumes only it leads to. Also opens
+//! Keeps the ProviderConfig of a host while it has Clusters or the data of snapshots, which only it leads to. Also opens
 //! an owner's host to tenants once another person has access.
 
 use std::sync::Arc;
@@ -73,13 +73,16 @@ impl Reconcile for HostProtection {
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
         let Some(host) = self.cache.read().hosts.get(key).cloned() else { return Ok(Next::Change) };
-        let is_used = self.cache.read().snapshot.clusters_of_host(&key.name).next().is_some();
+        let is_used = {
+            let state = &self.cache.read().snapshot;
+            state.clusters_of_host(&key.name).next().is_some() || state.snapshots_on_host(&key.name).next().is_some()
+        };
         let is_terminating = host.metadata.deletion_timestamp.is_some();
         let is_forced = is_forced(&host.metadata);
         if is_used && is_terminating {
             let (reason, message) = match is_forced {
                 true => (EventReason::DeletedByForce, "its clusters' Pods and volumes stay on the host".to_owned()),
-                false => (EventReason::DeletionBlocked, blocked_message("the clusters that `allot delete host` lists")),
+                false => (EventReason::DeletionBlocked, blocked_message("what `allot delete host` lists")),
             };
             emit_warning(&self.client, &self.env, &*host, reason, &message).await?;
         }

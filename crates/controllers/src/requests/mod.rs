@@ -7,6 +7,7 @@ mod lifetimes;
 pub(crate) mod metrics;
 mod scheduler;
 mod setup;
+pub(crate) mod snapshot_volumes;
 mod snapshots;
 mod spares;
 

@@ -74,7 +74,14 @@ pub(crate) fn register(
     registry.task(defer_granted_access(cache.clone()));
     if let Some(runtime) = providers.logical_runtime() {
         registry.task(serve_requested_first(cache.clone(), runtime.clone()));
-        snapshots::register(registry, &cache, runtime, env.clone(), scheduling_lock.clone());
+        snapshots::register(
+            registry,
+            &cache,
+            runtime,
+            providers.snapshot_hosts.clone(),
+            env.clone(),
+            scheduling_lock.clone(),
+        );
     }
     let scheduler = Scheduler::new(client.clone(), cache.clone(), env.clone(), scheduling_lock.clone());
     let configs = ConfigController::new(cache.clone(), providers.clone());

@@ -1,5 +1,7 @@
 //! Takes and releases the data of ClusterSnapshots, following the plans of `allotment_core::snapshots`.
 
+mod volumes;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,8 +13,10 @@ use allotment_core::loaded_images::LoadedImages;
 use allotment_core::metadata::{annotation, has_finalizer, is_forced, whole_seconds};
 use allotment_core::requests::{copied_snapshot, is_provisioned};
 use allotment_core::snapshots::signatures::take_message;
+use allotment_core::snapshots::volumes::DataIndex;
 use allotment_core::snapshots::{
     SnapshotPlan, Stored, decide_replacement, decide_snapshot, desired_while_deleting, needs_replacement, taken_id,
+    volume_progress, with_details,
 };
 use allotment_macros::async_impl;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -22,6 +26,7 @@ use serde_json::json;
 
 use super::cache::{RequestsCache, State};
 use super::scheduler::SchedulingLock;
+use super::snapshot_volumes::SnapshotHosts;
 use crate::contract::ClusterContext;
 use crate::framework::{
     Env, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, Registry, Step, emit, error_chain, new_event,
@@ -44,12 +49,14 @@ pub(super) fn register(
     registry: &mut Registry,
     cache: &Arc<RequestsCache>,
     runtime: Arc<LogicalRuntime>,
+    hosts: Option<Arc<dyn SnapshotHosts>>,
     env: Env,
     scheduling_lock: SchedulingLock,
 ) {
     let client = registry.client.clone();
     let executor = Arc::new(Executor::new(client.clone(), MANAGER, cache.clone()));
-    let controller = SnapshotController { client, executor, cache: cache.clone(), runtime, env, scheduling_lock };
+    let controller =
+        SnapshotController { client, executor, cache: cache.clone(), runtime, hosts, env, scheduling_lock };
     registry.task(controller.clone().sweep_periodically());
     registry.controller(cache, &cache.queues.snapshots, controller);
 }
@@ -60,6 +67,8 @@ struct SnapshotController {
     executor: Arc<Executor<State>>,
     cache: Arc<RequestsCache>,
     runtime: Arc<LogicalRuntime>,
+    /// Unset if the platform runs no virtual clusters.
+    hosts: Option<Arc<dyn SnapshotHosts>>,
     env: Env,
     scheduling_lock: SchedulingLock,
 }
@@ -71,47 +80,68 @@ impl Reconcile for SnapshotController {
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
-        let cached = || self.cache.read().snapshots.get(key).cloned();
-        let Some((mut snapshot, store)) = cached().zip(self.runtime.tenants().snapshots()) else {
+        let Some((mut snapshot, store)) = self.cached(key).zip(self.runtime.tenants().snapshots()) else {
             return Ok(Next::Change);
         };
+        if snapshot.metadata.deletion_timestamp.is_some() {
+            return self.finalize(store, key).await;
+        }
+        let mut replacement = None;
         if needs_replacement(&snapshot) {
-            self.replace(store, &snapshot).await?;
-            snapshot = cached().unwrap_or(snapshot);
+            replacement = Some(self.replace(store, &snapshot).await?);
+            snapshot = self.cached(key).unwrap_or(snapshot);
         }
         let id = taken_id(&snapshot);
-        let stored = store.describe(&id).await.transpose().map_or(Stored::Absent, |it| to_stored(&snapshot, it));
-        let next = run_steps(MAX_STEPS, stored, |stored| self.step(store, key, &id, stored)).await?;
-        let Some(snapshot) = cached().filter(|it| it.spec.serial.is_some()) else { return Ok(next) };
-        let is_done = self.release(store, &snapshot, |id| !is_in_use(&snapshot, id), true).await?;
-        Ok(if is_done && !needs_replacement(&snapshot) { next } else { Next::After(RETRY_INTERVAL) })
+        let stored = self.describe(store, &snapshot, &id).await;
+        let step = |stored| self.step(store, key, &id, stored, replacement.as_ref());
+        let next = run_steps(MAX_STEPS, stored, step).await?;
+
+        let mut is_done = self.release_volumes(key).await.is_none();
+        let Some(snapshot) = self.cached(key) else { return Ok(next) };
+        if snapshot.spec.serial.is_some() {
+            is_done &= self.release(store, &snapshot, |id| !is_in_use(&snapshot, id), true).await?;
+        }
+        if !is_done || needs_replacement(&snapshot) {
+            return Ok(Next::After(RETRY_INTERVAL));
+        }
+        let has_data = !DataIndex::known(&snapshot).versions.is_empty();
+        Ok(if has_data && next == Next::Change { Next::After(volumes::CHECK_INTERVAL) } else { next })
     }
 }
 
 impl SnapshotController {
+    fn cached(&self, key: &ObjectKey) -> Option<Arc<ClusterSnapshot>> {
+        self.cache.read().snapshots.get(key).cloned()
+    }
+
+    /// Returns what the store and the hosts have of a version.
+    async fn describe(&self, store: &dyn Snapshots, snapshot: &ClusterSnapshot, id: &str) -> Stored {
+        let stored = store.describe(id).await.transpose().map_or(Stored::Absent, |it| to_stored(snapshot, it));
+        self.observe_volumes(snapshot, id, stored).await
+    }
+
     async fn step(
         &self,
         store: &dyn Snapshots,
         key: &ObjectKey,
         id: &str,
         stored: Stored,
+        replacement: Option<&Stored>,
     ) -> Result<Step<Stored>, ReconcileError> {
-        let cached = self.cache.read().snapshots.get(key).cloned();
-        let Some(snapshot) = cached.filter(|it| taken_id(it) == id) else {
-            return Ok(Step::AWAIT_CHANGE);
-        };
-        if snapshot.metadata.deletion_timestamp.is_some() {
-            return self.finalize(store, &snapshot).await.map(Step::Done);
-        }
-        Ok(match decide_snapshot(&snapshot, &stored, self.env.now()) {
+        // Such a change has caused another reconcile.
+        let is_current = |it: &Arc<ClusterSnapshot>| taken_id(it) == id && it.metadata.deletion_timestamp.is_none();
+        let Some(snapshot) = self.cached(key).filter(is_current) else { return Ok(Step::AWAIT_CHANGE) };
+        let now = self.env.now();
+        Ok(match decide_snapshot(&snapshot, &stored, now) {
             SnapshotPlan::Take => Step::Continue(self.take(store, &snapshot, id).await?),
             SnapshotPlan::Update(desired) => {
                 self.update(&snapshot, &desired).await?;
                 Step::Continue(stored)
             }
             SnapshotPlan::Report(desired) => {
+                let desired = with_details(&self.cache.read().snapshot, &snapshot, desired, replacement, now);
                 self.report(&snapshot, &desired).await?;
-                Step::Done(if matches!(stored, Stored::Delayed(_)) {
+                Step::Done(if matches!(stored, Stored::Delayed(_) | Stored::TakingVolumes(_)) {
                     Next::After(RETRY_INTERVAL)
                 } else {
                     Next::Change
@@ -122,14 +152,16 @@ impl SnapshotController {
     }
 
     /// Stores the objects that the spec asks for beside the current ones. One write then switches to them.
-    async fn replace(&self, store: &dyn Snapshots, snapshot: &ClusterSnapshot) -> Result<(), ReconcileError> {
+    async fn replace(&self, store: &dyn Snapshots, snapshot: &ClusterSnapshot) -> Result<Stored, ReconcileError> {
         let id = snapshot.desired_data_id();
-        let stored = match store.describe(&id).await.transpose() {
-            Some(result) => to_stored(snapshot, result),
-            None => self.take(store, snapshot, &id).await?,
+        let stored = match self.describe(store, snapshot, &id).await {
+            Stored::Absent => self.take(store, snapshot, &id).await?,
+            stored => stored,
         };
-        let Some(desired) = decide_replacement(snapshot, &stored) else { return Ok(()) };
-        Ok(self.update(snapshot, &desired).await?)
+        if let Some(desired) = decide_replacement(snapshot, &stored) {
+            self.update(snapshot, &desired).await?;
+        }
+        Ok(stored)
     }
 
     /// Releases the selected data of a snapshot. Returns `false` if it has kept some for an unfinished copy.
@@ -184,6 +216,12 @@ impl SnapshotController {
             Ok(images) => images.0,
             Err(damage) => return Ok(Stored::Refused(damage.to_string())),
         };
+        // The objects come last, so their marker also proves that the data is complete.
+        if snapshot.spec.with_volumes
+            && let Some(unfinished) = self.take_volumes(snapshot, &cluster, &mut request).await
+        {
+            return Ok(unfinished);
+        }
         Ok(to_stored(snapshot, without_worker(store.take(&request)).await))
     }
 
@@ -197,12 +235,19 @@ impl SnapshotController {
         with_timeout(clusters.get_opt(&key.name)).await
     }
 
-    async fn finalize(&self, store: &dyn Snapshots, snapshot: &ClusterSnapshot) -> Result<Next, ReconcileError> {
+    async fn finalize(&self, store: &dyn Snapshots, key: &ObjectKey) -> Result<Next, ReconcileError> {
+        let mut obstacle = self.release_volumes(key).await;
+        let is_terminating = |it: &Arc<ClusterSnapshot>| it.metadata.deletion_timestamp.is_some();
+        let Some(snapshot) = self.cached(key).filter(is_terminating) else { return Ok(Next::Change) };
+        let snapshot = &*snapshot;
         let metadata = &snapshot.metadata;
         let now = self.env.now();
         let may_wait = metadata.deletion_timestamp.as_ref().is_some_and(|since| now < since.0 + COPY_TIMEOUT);
         if !self.release(store, snapshot, |_| true, may_wait && !is_forced(metadata)).await? {
-            self.report(snapshot, &desired_while_deleting(snapshot, now)).await?;
+            obstacle.get_or_insert_with(|| "waiting for the copies that are being created".to_owned());
+        }
+        if let Some(obstacle) = obstacle {
+            self.report(snapshot, &desired_while_deleting(snapshot, &obstacle, now)).await?;
             return Ok(Next::After(RETRY_INTERVAL));
         }
         if has_finalizer(metadata, ClusterSnapshot::FINALIZER) {
@@ -230,7 +275,13 @@ impl SnapshotController {
     async fn report(&self, snapshot: &ClusterSnapshot, desired: &ClusterSnapshot) -> Result<(), kube::Error> {
         let Some(operation) = Operation::update_status(snapshot, desired)? else { return Ok(()) };
         self.executor.write::<ClusterSnapshot>(&ObjectKey::of(&snapshot.metadata), &operation).await?;
-        let is_normal = desired.usable_content().is_some() || desired.metadata.deletion_timestamp.is_some();
+        let is_taking = volume_progress(desired).is_some();
+        // Progress changes every second, so only its start is an Event.
+        if is_taking && volume_progress(snapshot).is_some() {
+            return Ok(());
+        }
+        let is_normal =
+            is_taking || desired.usable_content().is_some() || desired.metadata.deletion_timestamp.is_some();
         let type_ = if is_normal { "Normal" } else { "Warning" };
         let (reason, message) = desired.state();
         let event = new_event(self.env.now(), desired.object_ref(&()), type_, reason, message);
@@ -295,6 +346,8 @@ fn to_content(info: SnapshotInfo) -> Result<SnapshotContent, SnapshotError> {
         [info.objects, info.secrets, info.bytes].map(|count| i64::try_from(count).unwrap_or(i64::MAX));
     content.taken_at = Some(Time(whole_seconds(info.taken)));
     content.images = info.images;
+    content.claims = info.claims.and_then(|claims| i64::try_from(claims).ok());
+    content.volumes = info.volumes;
     content.revision = info.revision.to_string();
     (content.version, content.data_id) = (info.version, Some(info.id));
     Ok(content)

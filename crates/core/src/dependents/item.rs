@@ -33,15 +33,20 @@ pub enum Item {
     Shoot(ObjectKey),
     Secret(ObjectKey),
     Namespace(String),
+    /// A ClusterSnapshot with data on a host.
+    Snapshot(ObjectKey),
 }
 
 impl Item {
     /// Returns the namespace that contains the object, which is empty if it is cluster-scoped.
     pub fn namespace(&self) -> &str {
         match self {
-            Item::Access(key) | Item::Request(key) | Item::Cluster(key) | Item::Shoot(key) | Item::Secret(key) => {
-                &key.namespace
-            }
+            Item::Access(key)
+            | Item::Request(key)
+            | Item::Cluster(key)
+            | Item::Shoot(key)
+            | Item::Secret(key)
+            | Item::Snapshot(key) => &key.namespace,
             Item::PartOf(_) => PLANES_NAMESPACE,
             Item::Landscape
             | Item::Seed(_)
@@ -68,6 +73,7 @@ impl fmt::Display for Item {
             Item::Shoot(key) => write!(f, "Shoot {key}"),
             Item::Secret(key) => write!(f, "Secret {key}"),
             Item::Namespace(name) => write!(f, "namespace {name}"),
+            Item::Snapshot(key) => write!(f, "ClusterSnapshot {key}"),
         }
     }
 }

@@ -69,6 +69,7 @@ impl Snapshot {
         let mut found = self.tenants_outside_project(subject);
         for name in self.links.hosts.keys().filter(|name| self.needs(Item::Host((*name).clone()), subject)) {
             found.extend(self.clusters_of_host(name).cloned().map(Item::Cluster));
+            found.extend(self.snapshots_on_host(name).cloned().map(Item::Snapshot));
         }
         for (name, seed) in self.placement().seeds() {
             let is_candidate = !seed.is_externally_managed() || matches!(subject, Item::Seed(_));
@@ -159,7 +160,8 @@ impl Snapshot {
             | Item::Access(_)
             | Item::PartOf(_)
             | Item::Secret(_)
-            | Item::Namespace(_) => return None,
+            | Item::Namespace(_)
+            | Item::Snapshot(_) => return None,
         })
     }
 

@@ -38,7 +38,7 @@ const VIRTUAL_COPY: &str = "a virtual cluster, like the snapshot's source";
 /// The inputs of these rules.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CopyInputs {
-    snapshots: BTreeMap<ObjectKey, Arc<ClusterSnapshot>>,
+    pub(super) snapshots: BTreeMap<ObjectKey, Arc<ClusterSnapshot>>,
     /// Unset if no object can bypass admission.
     signing_key: Option<Arc<dyn SigningKey>>,
 }

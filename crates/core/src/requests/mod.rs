@@ -34,6 +34,7 @@ mod request;
 mod retention;
 mod select;
 mod snapshot;
+mod snapshot_data;
 mod spares;
 mod status;
 mod survival;

@@ -95,11 +95,17 @@ fn sleep(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> Op
     if let Err(damage) = active_at(cluster) {
         return Some(Report::of_damage(&damage));
     }
-    let Record { phase, is_requested, obstacle, .. } = match Record::of(cluster) {
+    let Record { phase, is_requested, obstacle, hold, .. } = match Record::of(cluster) {
         Ok(record) => record,
         Err(damage) => return Some(Report::of_damage(&damage)),
     };
     let report = |reason, message| Some(Report::new(phase == Phase::Asleep, reason, message));
+    if let Some(hold) = hold {
+        let state = if phase == Phase::Asleep { "are stopped" } else { "are stopping" };
+        let message = format!("the Pods {state} until {} has copied their volumes", hold.holder);
+        let obstacle = obstacle.map(|obstacle| format!("; {obstacle}")).unwrap_or_default();
+        return report(Reason::HeldForTransfer, format!("{message}{obstacle}"));
+    }
     match (phase, obstacle) {
         (Phase::Awake, None) => {
             let wants_sleep = snapshot.extensions.request.of(request).sleep.is_some();

@@ -6,6 +6,7 @@
 //! - An annotation records the outcome before the status reports it, so a snapshot is never taken twice.
 
 pub mod signatures;
+pub mod volumes;
 
 use allotment_api::hosts;
 use allotment_api::names::LOCAL_FINALIZER;
@@ -19,10 +20,12 @@ use crate::fleet;
 use crate::metadata::{annotation, has_finalizer};
 use crate::requests::{Snapshot, is_provisioned, supports_snapshots};
 use crate::write::ObjectKey;
+use volumes::DataIndex;
 
 /// The store's latest response in the current reconcile.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
+#[expect(clippy::large_enum_variant, reason = "a reconcile has one or two, and most are `Present`")]
 pub enum Stored {
     /// The store does not hold the snapshot.
     Absent,
@@ -32,6 +35,8 @@ pub enum Stored {
     Delayed(String),
     /// The operation failed for this cause, and a retry does not help.
     Refused(String),
+    /// The volumes are being copied, with this progress.
+    TakingVolumes(String),
 }
 
 /// The next step for a ClusterSnapshot that is not terminating.
@@ -67,6 +72,7 @@ pub fn decide_snapshot(snapshot: &ClusterSnapshot, stored: &Stored, now: Timesta
         (Stored::Present(_), false) => record(ClusterSnapshot::TAKEN, &taken_mark(snapshot)),
         (Stored::Refused(cause), false) => record(ClusterSnapshot::FAILURE, cause),
         (Stored::Delayed(cause), false) => report(SnapshotReason::Pending, &format!("{cause}; the platform retries")),
+        (Stored::TakingVolumes(progress), false) => report(SnapshotReason::TakingVolumes, progress),
         (Stored::Present(content), true) => {
             let failure = annotation(&snapshot.metadata, ClusterSnapshot::REPLACEMENT_FAILURE);
             let failure = failure.map(|cause| format!(", which was not replaced: {cause}")).unwrap_or_default();
@@ -79,7 +85,7 @@ pub fn decide_snapshot(snapshot: &ClusterSnapshot, stored: &Stored, now: Timesta
              restore a newer backup, or delete the snapshot and create it again",
         ),
         (Stored::Refused(cause), true) => report(SnapshotReason::DataLost, cause),
-        (Stored::Delayed(_), true) => SnapshotPlan::Report(snapshot.clone()),
+        (Stored::Delayed(_) | Stored::TakingVolumes(_), true) => SnapshotPlan::Report(snapshot.clone()),
     }
 }
 
@@ -107,20 +113,50 @@ pub fn decide_replacement(snapshot: &ClusterSnapshot, stored: &Stored) -> Option
     let (key, value) = match stored {
         Stored::Present(_) => (ClusterSnapshot::TAKEN, taken_mark(snapshot)),
         Stored::Refused(cause) => (ClusterSnapshot::REPLACEMENT_FAILURE, cause.clone()),
-        Stored::Absent | Stored::Delayed(_) => return None,
+        Stored::Absent | Stored::Delayed(_) | Stored::TakingVolumes(_) => return None,
     };
     let mut desired = snapshot.clone();
     desired.metadata.annotations.get_or_insert_default().insert(key.to_owned(), value);
     Some(desired)
 }
 
+/// Completes the status that [`decide_snapshot`] has planned. `replacement` is the state of the next version.
+pub fn with_details(
+    state: &Snapshot,
+    snapshot: &ClusterSnapshot,
+    mut desired: ClusterSnapshot,
+    replacement: Option<&Stored>,
+    now: Timestamp,
+) -> ClusterSnapshot {
+    let old = snapshot.status.as_ref().map_or(&[][..], |status| &status.conditions);
+    let Some(status) = &mut desired.status else { return desired };
+    status.conditions.retain(|it| it.type_ == ConditionType::Ready.as_str());
+    let generation = snapshot.metadata.generation;
+    if let Some(Stored::TakingVolumes(progress)) = replacement {
+        let reason = SnapshotReason::TakingVolumes.as_str();
+        let replacing = DesiredCondition::new(ConditionType::Progressing, true, reason, progress);
+        status.conditions.push(replacing.to_condition(old, generation, now));
+    }
+    let namespace = snapshot.metadata.namespace.as_deref().unwrap_or_default();
+    let violation = DataIndex::known(snapshot).hosts().find_map(|host| state.data_out_of_policy(host, namespace));
+    status.conditions.extend(violation.map(|it| it.to_condition(old, generation, now)));
+    desired
+}
+
+/// Returns the progress of the volumes that are being copied, for the first version or a later one.
+pub fn volume_progress(snapshot: &ClusterSnapshot) -> Option<&str> {
+    let mut conditions = snapshot.status.iter().flat_map(|status| &status.conditions);
+    let taking = conditions.find(|it| it.reason == SnapshotReason::TakingVolumes.as_str())?;
+    Some(&taking.message)
+}
+
 fn taken_mark(snapshot: &ClusterSnapshot) -> String {
     snapshot.spec.serial.map_or_else(|| "true".to_owned(), |serial| serial.to_string())
 }
 
-/// Returns a terminating snapshot with the status that it has while it waits for its unfinished copies.
-pub fn desired_while_deleting(snapshot: &ClusterSnapshot, now: Timestamp) -> ClusterSnapshot {
-    with_status(snapshot, SnapshotReason::Deleting, "waiting for the copies that are being created", None, now)
+/// Returns a terminating snapshot with the status that it has while it waits for `obstacle`.
+pub fn desired_while_deleting(snapshot: &ClusterSnapshot, obstacle: &str, now: Timestamp) -> ClusterSnapshot {
+    with_status(snapshot, SnapshotReason::Deleting, obstacle, None, now)
 }
 
 fn with_status(

@@ -179,6 +179,7 @@ async fn describe_for(client: &Client, user: &UserInfo, dependents: &BTreeSet<It
         let (group, resource) = match item {
             Item::Request(_) => (GROUP, "clusterrequests"),
             Item::Cluster(_) => (GROUP, "clusters"),
+            Item::Snapshot(_) => (GROUP, "clustersnapshots"),
             Item::Shoot(_) => (catalog::GROUP, "shoots"),
             Item::Seed(_) => (catalog::GROUP, "seeds"),
             _ => return None,

@@ -3,6 +3,7 @@
 //! A terminating object is copied as it is, and its deletion continues in the copy.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use allotment_api::names::{ACCESS_EPOCH, ACCESS_NAMESPACE, ACCESS_REQUEST};
 use allotment_apiserver::auth::claimed_origin;
@@ -131,6 +132,12 @@ impl Filter {
             _ => true,
         }
     }
+}
+
+/// Returns the UIDs of the PersistentVolumeClaims among `entries`.
+pub(super) fn claim_uids(entries: &[Arc<Entry>]) -> BTreeSet<String> {
+    let claims = entries.iter().filter(|entry| entry.resource.as_str() == "persistentvolumeclaims");
+    claims.map(|entry| metadata(&entry.body()).text("uid").to_owned()).collect()
 }
 
 /// Returns whether the key alone shows that an object belongs to one cluster.

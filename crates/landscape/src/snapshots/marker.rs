@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use allotment_api::requests::SnapshotVolumes;
 use allotment_controllers::runtimes::logical::{SnapshotError, SnapshotInfo};
 use allotment_machinery::json;
 use allotment_machinery::object::Encoded;
@@ -27,6 +28,10 @@ pub(super) struct Marker {
     pub(super) objects: u64,
     pub(super) secrets: u64,
     pub(super) bytes: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) claims: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) volumes: Option<SnapshotVolumes>,
 }
 
 impl Marker {
@@ -62,6 +67,8 @@ impl Marker {
         info.objects = self.objects;
         info.secrets = self.secrets;
         info.bytes = self.bytes;
+        info.claims = self.claims;
+        info.volumes = self.volumes;
         info.taken = Timestamp::from_second(self.taken).unwrap_or_default();
         info
     }

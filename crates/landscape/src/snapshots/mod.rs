@@ -185,6 +185,11 @@ impl StoredSnapshots {
             }
             yield_now().await;
         }
+        let claims = content::claim_uids(&kept);
+        // A new claim with the name of a deleted one must not get that one's data.
+        if request.copied_claims.iter().any(|uid| !claims.contains(uid)) {
+            return Err(SnapshotError::ClaimDeleted);
+        }
         let mut reservation = self.reserve(&request.namespace, &source.tenant, &kept)?;
 
         let base = Tenant::base(&request.namespace, &request.id);
@@ -213,6 +218,8 @@ impl StoredSnapshots {
             objects: kept.len() as u64,
             secrets: kept.iter().filter(|entry| entry.resource.as_str() == "secrets").count() as u64,
             bytes: self.store().usage(&base, &[]).bytes,
+            claims: Some(claims.len() as u64),
+            volumes: request.volumes.clone(),
         })
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
-use allotment_api::requests::Cluster;
+use allotment_api::requests::{Cluster, SnapshotVolumes};
 use async_trait::async_trait;
 use jiff::Timestamp;
 
@@ -56,6 +56,10 @@ pub struct SnapshotRequest {
     pub record: String,
     /// The digests of the images that were loaded for the source, by name. They are stored for the caller.
     pub images: BTreeMap<String, String>,
+    /// The data that was copied from the source's volumes. It is stored for the caller.
+    pub volumes: Option<SnapshotVolumes>,
+    /// The UIDs of the claims from which that data comes. The source must still have them.
+    pub copied_claims: Vec<String>,
 }
 
 impl SnapshotRequest {
@@ -67,6 +71,8 @@ impl SnapshotRequest {
             namespace: namespace.into(),
             record: record.into(),
             images: BTreeMap::new(),
+            volumes: None,
+            copied_claims: Vec::new(),
         }
     }
 }
@@ -95,6 +101,10 @@ pub struct SnapshotInfo {
     pub secrets: u64,
     /// The size of the objects as JSON.
     pub bytes: u64,
+    /// How many of the objects are PersistentVolumeClaims. Release 0.4 did not count them.
+    pub claims: Option<u64>,
+    /// See [`SnapshotRequest::volumes`].
+    pub volumes: Option<SnapshotVolumes>,
 }
 
 /// A failure of a [`Snapshots`] method.
@@ -127,4 +137,7 @@ pub enum SnapshotError {
     /// The store failed. Retry later.
     #[error("{0}")]
     Unavailable(String),
+    /// The source lacks one of [`SnapshotRequest::copied_claims`].
+    #[error("a claim of the source was deleted while its content was being copied; take the snapshot again")]
+    ClaimDeleted,
 }

@@ -41,6 +41,14 @@ impl Violation {
     pub(crate) fn concerns_platform(self) -> bool {
         matches!(self, Violation::PlatformOutside | Violation::PlatformUnknown)
     }
+
+    fn reason(self) -> LocationReason {
+        match self {
+            Violation::Reserved => LocationReason::SeedReserved,
+            Violation::Outside | Violation::PlatformOutside => LocationReason::LocationNotAllowed,
+            Violation::Unknown | Violation::Unscheduled | Violation::PlatformUnknown => LocationReason::LocationUnknown,
+        }
+    }
 }
 
 impl Snapshot {
@@ -146,14 +154,20 @@ impl Snapshot {
     pub(crate) fn out_of_policy(&self, cluster: &Cluster, namespace: &str) -> Option<DesiredCondition> {
         let reference = &cluster.spec.cluster_provider_ref;
         let violation = self.violation(&reference.name, &reference.profile, Some(cluster), namespace)?;
-        let reason = match violation {
-            Violation::Reserved => LocationReason::SeedReserved,
-            Violation::Outside | Violation::PlatformOutside => LocationReason::LocationNotAllowed,
-            Violation::Unknown | Violation::Unscheduled | Violation::PlatformUnknown => LocationReason::LocationUnknown,
-        };
         let subject = format!("Cluster {}", ObjectKey::of(&cluster.metadata));
         let message = self.describe_violation(violation, &subject, namespace);
-        Some(DesiredCondition::new(ConditionType::OutOfPolicy, true, reason.as_str(), message))
+        Some(DesiredCondition::new(ConditionType::OutOfPolicy, true, violation.reason().as_str(), message))
+    }
+
+    /// Returns the `OutOfPolicy` condition of a snapshot in `namespace` that has data on a host, if it applies.
+    pub(crate) fn data_out_of_policy(&self, host: &str, namespace: &str) -> Option<DesiredCondition> {
+        let violation = self.site_violation(&self.hosts.get(host)?.provider, host, None, namespace)?;
+        let message = format!(
+            "the snapshot's data is on host {host}, which the SeedBindings do not allow for namespace {namespace:?}; \
+             replace the snapshot from a cluster in an allowed location, or ask an administrator to move the data with \
+             `allot host drain {host} --with-volumes`"
+        );
+        Some(DesiredCondition::new(ConditionType::OutOfPolicy, true, violation.reason().as_str(), message))
     }
 
     /// Returns the `OutOfPolicy` condition of a Cluster that was created manually in a project, if it applies.
