@@ -1,6 +1,7 @@
 //! Field validation for ClusterSnapshots and for the objects that name one.
 
 use allotment_api::requests::ClusterSnapshot;
+use allotment_core::snapshots::volumes::DATA_INDEX;
 use allotment_core::write::ObjectKey;
 use allotment_fields::Fields as _;
 use allotment_machinery::field::{FieldError, Path};
@@ -24,7 +25,9 @@ pub enum SnapshotUse {
 /// Returns the annotations of a kind that no user can change after the object is created.
 pub fn protected_annotations(kind: &str) -> &'static [&'static str] {
     match kind {
-        "ClusterSnapshot" => &[ClusterSnapshot::SOURCE_UID, ClusterSnapshot::TAKEN, ClusterSnapshot::FAILURE],
+        "ClusterSnapshot" => {
+            &[ClusterSnapshot::SOURCE_UID, ClusterSnapshot::TAKEN, ClusterSnapshot::FAILURE, DATA_INDEX]
+        }
         "Cluster" => &[ClusterSnapshot::COPY_OF, ClusterSnapshot::COPY_OF_UID],
         _ => &[],
     }
@@ -54,6 +57,7 @@ pub fn snapshot_use(kind: &str, namespace: &str, new: &Value, old: &Value) -> Re
     }
     match kind {
         "ClusterSnapshot" if is_create || is_replaced => {
+            check_volume_fields(new, is_create)?;
             let name = new.text("spec.clusterRequestRef.name");
             let source = valid_key(namespace, name, &spec.child("clusterRequestRef"))?;
             Ok(Some(SnapshotUse::Take(source)))
@@ -105,6 +109,18 @@ pub fn check_copy(cluster: &Value, key: &ObjectKey, snapshot: Option<&ClusterSna
             let detail = format!("must be {expected:?}, as in the source of ClusterSnapshot {key}");
             return Err(FieldError::invalid(&Path::new("spec").child(parent).child(field), value, detail));
         }
+    }
+    Ok(())
+}
+
+fn check_volume_fields(snapshot: &Value, is_create: bool) -> Result<(), FieldError> {
+    if snapshot.flag("spec.interruptJobs") && !snapshot.flag("spec.withVolumes") {
+        let detail = "only a snapshot with volumes stops Pods; set spec.withVolumes, or remove the field";
+        return Err(FieldError::forbidden(&Path::new("spec").child("interruptJobs"), detail));
+    }
+    if is_create && annotation(snapshot, DATA_INDEX).is_some() {
+        let detail = "only the platform records where a snapshot's data is; remove the annotation";
+        return Err(FieldError::forbidden(&annotation_path(DATA_INDEX), detail));
     }
     Ok(())
 }
@@ -184,6 +200,17 @@ mod tests {
         check("ClusterRequest", r#"{"spec": {"snapshotRef": {"name": "s"}, "nodes": 1}}"#, "null", "spec.nodes");
         check("ClusterRequest", r#"{"spec": {"snapshotRef": {"name": "s"}, "dedicated": false}}"#, "null", "always");
         check("ClusterSnapshot", r#"{"spec": {"clusterRequestRef": {"name": "a"}}}"#, r#"{"spec": {}}"#, "immutable");
+    }
+
+    #[test]
+    fn only_the_platform_says_where_the_data_is() {
+        let spec = r#""spec": {"clusterRequestRef": {"name": "a"}, "withVolumes": true, "interruptJobs": true}"#;
+        let plain = format!("{{{spec}}}");
+        let forged = format!(r#"{{"metadata": {{"annotations": {{"{DATA_INDEX}": "{{}}"}}}}, {spec}}}"#);
+        check("ClusterSnapshot", &plain, "null", "Some(Take(");
+        check("ClusterSnapshot", &forged, "null", "only the platform");
+        check("ClusterSnapshot", &forged, &plain, "immutable");
+        check("ClusterSnapshot", &plain.replacen("true", "false", 1), "null", "spec.interruptJobs");
     }
 
     #[test]

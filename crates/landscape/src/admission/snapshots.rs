@@ -8,15 +8,18 @@ use std::sync::Arc;
 
 use allotment_admission::Denial;
 use allotment_admission::snapshots::{SnapshotUse, check_copy, protected_annotations, snapshot_use};
+use allotment_api::hosts;
 use allotment_api::names::GROUP;
 use allotment_api::requests::{Cluster, ClusterRequestGrant, ClusterSnapshot, ExtendedPurpose};
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_core::loaded_images::{LOADED_IMAGES, LoadedImages};
+use allotment_core::metadata::has_finalizer;
 use allotment_core::requests::{Object, Snapshot};
 use allotment_core::snapshots::check_source;
 use allotment_core::snapshots::signatures::{copy_message, offer_message, take_message, use_message};
 use allotment_core::write::ObjectKey;
+use allotment_fields::Fields as _;
 use allotment_macros::async_impl;
 use kube::{Api, Client, ResourceExt as _};
 use serde::de::DeserializeOwned;
@@ -169,7 +172,15 @@ impl SnapshotAdmission {
             }
         }
         let state = with_timeout(read_source(self.client()?, source)).await?;
-        let uid = check_source(&state, source, &request.user.groups).map_err(deny)?.uid().unwrap_or_default();
+        let cluster = check_source(&state, source, &request.user.groups).map_err(deny)?;
+        if request.object.flag("spec.withVolumes") && !has_finalizer(&cluster.metadata, hosts::FINALIZER) {
+            let message = format!(
+                "spec.withVolumes: the cluster of ClusterRequest {source} is a logical cluster, which runs no Pods and \
+                 has no volumes; omit --with-volumes, or remove the field"
+            );
+            return Err(denial_error(Denial::Forbidden(message), request));
+        }
+        let uid = cluster.uid().unwrap_or_default();
         let message = Some(take_message(namespace, &uid));
         Ok(Approval { mark: Some((ClusterSnapshot::SOURCE_UID, uid)), message, ..Approval::default() })
     }
