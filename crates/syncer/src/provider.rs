@@ -189,7 +189,8 @@ impl VirtualProvider {
         // The newer version of the Cluster causes another reconcile.
         let is_current = |it: &Arc<Cluster>| it.spec.cluster_provider_ref.profile == cluster.host;
         let Some(object) = controllers.cluster(&cluster.key).filter(is_current) else { return Ok(None) };
-        let lifecycle = Lifecycle { hosts, runtime, controllers, context, cluster: &cluster, object };
+        let lifecycle =
+            Lifecycle { hosts, runtime, controllers, context, cluster: &cluster, object, requested_hold: None };
         match Box::pin(lifecycle.reconcile()).await? {
             Handover::Now => {
                 hosts.follow_mounts(&cluster);

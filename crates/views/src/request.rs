@@ -60,6 +60,7 @@ pub fn lifecycle_state(request: &ExtendedClusterRequest) -> Option<(&'static str
                 LifecycleReason::HostDrained => "Moving",
                 LifecycleReason::StoppingPods => "Stopping",
                 LifecycleReason::SleepRequested | LifecycleReason::Idle => "Sleeping",
+                LifecycleReason::HeldForTransfer => "Held",
                 LifecycleReason::Waking => "Waking",
                 LifecycleReason::Upgrading => "Upgrading",
                 _ => return None,

@@ -257,6 +257,7 @@ pub(super) fn tone(state: &str) -> Tone {
         "Pending" => Tone::Warning,
         "Denied" | "Unhealthy" | "Lost" | "DeletionBlocked" | "Withdrawn" | "Failed" | "DataLost" => Tone::Bad,
         "Creating" | "Starting" | "WaitingForRelease" | "Upgrading" | "Stopping" | "Waking" | "Moving" => Tone::Info,
+        "Held" | "TakingVolumes" => Tone::Info,
         _ => Tone::Neutral,
     }
 }

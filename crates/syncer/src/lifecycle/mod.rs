@@ -4,6 +4,7 @@
 //! - Each step is recorded on the Cluster before it has an effect, and can be repeated.
 //! - Release 0.3 rejects the cluster's record from before the first step until after the last one.
 
+pub(crate) mod hold;
 mod move_volumes;
 mod moves;
 mod sleep;
@@ -18,7 +19,7 @@ use allotment_controllers::Controllers;
 use allotment_controllers::providers::{ClusterContext, ProviderError};
 use allotment_controllers::runtimes::logical::LogicalRuntime;
 use allotment_core::requests::Move;
-use allotment_core::sleep::{Phase, Record, active_at};
+use allotment_core::sleep::{HoldRequest, Phase, Record, active_at};
 use allotment_core::state::DamagedState;
 use allotment_workloads::Kind;
 use jiff::Timestamp;
@@ -44,6 +45,8 @@ pub(crate) struct Lifecycle<'a> {
     pub(crate) cluster: &'a VirtualCluster,
     /// The Cluster, as of the latest write.
     pub(crate) object: Arc<Cluster>,
+    /// The hold that a move has asked for in this reconcile.
+    pub(crate) requested_hold: Option<HoldRequest>,
 }
 
 /// Whether the syncer of a Cluster's host may have it.
@@ -90,7 +93,9 @@ impl Lifecycle<'_> {
         self.runtime.record_images(self.context, &self.object).await?;
         let is_on_host = self.reconcile_move(state.moving).await?;
         self.report_volumes().await?;
-        self.reconcile_sleep(state.sleep, state.active_at).await?;
+        if !self.reconcile_hold(&state.sleep).await? {
+            self.reconcile_sleep(state.sleep, state.active_at).await?;
+        }
         if is_on_host { self.reconcile_takeover().await } else { Ok(Handover::Later) }
     }
 

@@ -53,7 +53,9 @@ impl Lifecycle<'_> {
             }
             _ => return Ok(()),
         };
-        if next.is_asleep() && record.is_asleep() && (record.phase == Phase::Asleep || self.has_stopped().await?) {
+        // The Pods of a hold have yet to give up their room.
+        let was_asleep = record.phase == Phase::Asleep && !record.resumes_after_hold();
+        if next.is_asleep() && record.is_asleep() && (was_asleep || self.has_stopped(&next).await?) {
             next.phase = Phase::Asleep;
         }
         if next.phase == Phase::Stopping {
@@ -81,7 +83,7 @@ impl Lifecycle<'_> {
             let is_awaited = |pod: &Object| {
                 let is_blocked = pod.condition("PodScheduled").is_some_and(|it| it.text("reason") == "Unschedulable");
                 let may_start = !is_finished(pod) && !pod.is_terminating() && !is_blocked;
-                matches!(Mark::of(pod), Some(Mark::Stopping | Mark::Sleeping | Mark::Moving))
+                matches!(Mark::of(pod), Some(Mark::Stopping | Mark::Sleeping | Mark::Moving | Mark::Held))
                     || (may_wait && may_start && !pod.is("Ready"))
             };
             if self.find(Kind::Pod, |pod| is_awaited(pod).then(String::new)).await?.is_some() {
@@ -103,7 +105,7 @@ impl Lifecycle<'_> {
         Ok(next)
     }
 
-    fn outage(&self) -> Option<String> {
+    pub(super) fn outage(&self) -> Option<String> {
         let host = &self.cluster.host;
         let is_down = self.hosts.config(host).is_none_or(|config| !has_passed(&config, HostCondition::Connected));
         let fix = self.hosts.audience(host).can("check `allot get hosts`");
@@ -111,8 +113,11 @@ impl Lifecycle<'_> {
     }
 
     /// Returns whether the host has no Pod of the cluster, and will get none.
-    async fn has_stopped(&self) -> Result<bool> {
-        let is_active = |pod: &Object| (!is_stopped(pod) && !pod.is_terminating()).then(String::new);
+    pub(super) async fn has_stopped(&self, record: &Record) -> Result<bool> {
+        let is_active = |pod: &Object| {
+            let must_give_up_room = Mark::of(pod) == Some(Mark::Held) && !record.resumes_after_hold();
+            ((!is_stopped(pod) || must_give_up_room) && !pod.is_terminating()).then(String::new)
+        };
         let is_empty =
             || self.hosts.syncer(&self.cluster.host).is_some_and(|it| it.has_no_pods(&self.cluster.namespace));
         Ok(is_empty() && self.find(Kind::Pod, is_active).await?.is_none() && is_empty())

@@ -70,6 +70,10 @@ impl VirtualClusters {
                 ));
             }
             self.report(tenant, &cluster).await;
+            // A transfer can take much longer than a client waits.
+            if let Some(hold) = &record.hold {
+                return Err(format!("the cluster runs no Pod until {} has copied its volumes", hold.holder));
+            }
             let is_ready = match record.phase {
                 Phase::Awake => true,
                 Phase::Waking => record.obstacle.is_some() || self.has_started(tenant, needs).await,

@@ -28,8 +28,9 @@ impl Scope<'_> {
 
     /// Enqueues all Pods if the sleep has changed, beginning with the namespaces of CoreDNS and of webhooks.
     pub(super) async fn follow_sleep(&self) -> Result<()> {
-        let Some(current) = self.sleep().map(|record| (record.phase, record.active_at)) else { return Ok(()) };
-        if self.state.memory().sleep != current && matches!(current.0, Phase::Stopping | Phase::Waking) {
+        let Some(mut current) = self.sleep() else { return Ok(()) };
+        current.obstacle = None;
+        if self.state.memory().sleep != current && matches!(current.phase, Phase::Stopping | Phase::Waking) {
             let sources = &self.syncer.leader.replica.sources;
             let mut pods = self.keys(Kind::Pod).await?;
             let webhooks = webhook_pods::find_services(sources, &self.cluster.tenant).await;
@@ -71,8 +72,15 @@ impl Scope<'_> {
             }
             return Ok(true);
         }
-        self.rewrite(Kind::Pod, pod, |pod| stop_pod(pod, Mark::Sleeping, copy.as_ref(), self.now())).await?;
+        // A Pod that has not been on the host must still pass the quotas.
+        let has_room = copy.is_some() || pod.has("status.startTime") || Mark::of(pod).is_some();
+        let goal = if has_room && self.resumes_after_hold() { Mark::Held } else { Mark::Sleeping };
+        self.rewrite(Kind::Pod, pod, |pod| stop_pod(pod, goal, copy.as_ref(), self.now())).await?;
         Ok(true)
+    }
+
+    fn resumes_after_hold(&self) -> bool {
+        self.sleep().is_some_and(|record| record.resumes_after_hold())
     }
 
     fn must_stop(&self, pod: &Object) -> bool {
@@ -82,7 +90,8 @@ impl Scope<'_> {
             // The copy may be ending already, so a wake cannot undo the stop.
             Some(Mark::Stopping) => true,
             Some(Mark::Sleeping) => false,
-            Some(Mark::AwaitingQuota | Mark::Moving | Mark::Restarting) => is_asleep(),
+            Some(Mark::AwaitingQuota | Mark::Held) => is_asleep() && !self.resumes_after_hold(),
+            Some(Mark::Moving | Mark::Restarting) => is_asleep(),
             None => !is_stopped(pod) && is_asleep(),
         }
     }
@@ -93,7 +102,7 @@ impl Scope<'_> {
         if self.sleep().is_none_or(|record| record.is_asleep()) {
             return Ok(Next::Change);
         }
-        if Mark::of(pod) != Some(Mark::Moving) {
+        if !matches!(Mark::of(pod), Some(Mark::Moving | Mark::Held)) {
             return self.request_room(Kind::Pod, pod).await;
         }
         self.rewrite(Kind::Pod, pod, |pod| Mark::Restarting.set(pod)).await?;

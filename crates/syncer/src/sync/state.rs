@@ -53,8 +53,8 @@ pub(super) struct Memory {
     pub(super) has_manual_endpoints: bool,
     /// The ClusterRequest for which the work that depends on it was last enqueued.
     pub(super) request: Option<ObjectKey>,
-    /// The phase of the sleep for which the Pods were last enqueued, and the activity before it.
-    pub(super) sleep: (allotment_core::sleep::Phase, Option<Timestamp>),
+    /// The sleep for which the Pods were last enqueued, without its obstacle.
+    pub(super) sleep: allotment_core::sleep::Record,
     /// The quota for which the namespace was last enqueued.
     pub(super) quota: Option<allotment_machinery::json::Map>,
     /// The last report about the mounts, as JSON.

@@ -67,7 +67,7 @@ pub(crate) fn counts_against_quota(kind: Kind, object: &Value) -> bool {
 /// Returns whether an object has been on a host, and keeps its room even if the quota has been lowered since.
 pub(crate) fn keeps_its_room(kind: Kind, object: &Value) -> bool {
     match kind {
-        Kind::Pod => matches!(Mark::of(object), Some(Mark::Moving | Mark::Restarting)),
+        Kind::Pod => matches!(Mark::of(object), Some(Mark::Moving | Mark::Restarting | Mark::Held)),
         _ => volume_history::has_left_a_volume(object),
     }
 }

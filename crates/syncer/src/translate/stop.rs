@@ -28,10 +28,13 @@ pub(crate) enum Mark {
     Moving,
     /// The Pod gets a new copy, in the room that it has kept.
     Restarting,
+    /// A snapshot or a move reads the cluster's volumes. The Pod keeps its room.
+    Held,
 }
 
 impl Mark {
-    const ALL: [Mark; 5] = [Mark::Stopping, Mark::Sleeping, Mark::AwaitingQuota, Mark::Moving, Mark::Restarting];
+    const ALL: [Mark; 6] =
+        [Mark::Stopping, Mark::Sleeping, Mark::AwaitingQuota, Mark::Moving, Mark::Restarting, Mark::Held];
 
     pub(crate) fn of(pod: &Value) -> Option<Mark> {
         if has_final_phase(pod) {
@@ -57,16 +60,18 @@ impl Mark {
             Mark::AwaitingQuota => "AwaitingQuota",
             Mark::Moving => "Moving",
             Mark::Restarting => "Restarting",
+            Mark::Held => "HeldForTransfer",
         }
     }
 
     fn message(self) -> &'static str {
         match self {
-            Mark::Stopping => "the host stops the Pod, because the cluster sleeps or moves",
+            Mark::Stopping => "the host stops the Pod, because the cluster sleeps, moves or has its volumes copied",
             Mark::Sleeping => "the cluster sleeps",
             Mark::AwaitingQuota => "the Pod waits for room in a quota",
             Mark::Moving => "the cluster moves to another host",
-            Mark::Restarting => "the Pod starts again after a move or a restore",
+            Mark::Restarting => "the Pod starts again after a move, a restore or a copy of its volumes",
+            Mark::Held => "a snapshot or a move copies the cluster's volumes",
         }
     }
 }
@@ -83,7 +88,7 @@ pub(crate) fn runs_to_completion(pod: &Value) -> bool {
 /// Returns whether a Pod must not have a copy. It survives the loss of one.
 pub(crate) fn is_stopped(pod: &Value) -> bool {
     match Mark::of(pod) {
-        Some(Mark::Sleeping | Mark::AwaitingQuota | Mark::Moving) => true,
+        Some(Mark::Sleeping | Mark::AwaitingQuota | Mark::Moving | Mark::Held) => true,
         Some(Mark::Stopping | Mark::Restarting) => false,
         None => has_final_phase(pod) && !pod.has("spec.nodeName"),
     }

@@ -1,0 +1,175 @@
+//! Stops a cluster's Pods while a snapshot or a move reads its volumes (docs/adr/volumes.md#the-hold).
+//!
+//! A hold is a part of the record of a sleep, so the syncer stops and resumes the Pods in the same way.
+//!
+//! # Guarantees
+//! - One holder has a cluster at a time, and nothing wakes the cluster meanwhile.
+//! - A hold ends in the first reconcile in which its holder does not ask for it, so it cannot outlive the holder.
+
+use std::time::Duration;
+
+use allotment_api::names::SLEEP;
+use allotment_controllers::framework::ObjectKey;
+use allotment_core::sleep::{HoldRequest, Holder, Phase, Record};
+use allotment_store::StoreError;
+use allotment_workloads::{Kind, Object, is_finished};
+use serde_json::json;
+
+use super::{Lifecycle, RECHECK_INTERVAL, Result, failed};
+use crate::host::Hosts;
+use crate::names::VirtualCluster;
+use crate::replica::request_of;
+use crate::translate::stop::{is_stopped, runs_to_completion};
+
+/// The state of a hold, as one holder sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum HoldState {
+    /// The hold does not start, because this work would fail. The text is like `Job shop/seed`. No Pod has stopped.
+    Blocked(String),
+    /// Another holder has the cluster, or the Pods are stopping. The message says which.
+    Waiting(String),
+    /// No Pod of the cluster runs. Data that was read under a hold with another ID may be outdated.
+    Held { id: String },
+}
+
+impl HoldState {
+    /// Returns the state of the hold that `request` asks for. `record` is the Cluster's.
+    pub(crate) async fn observe(
+        hosts: &Hosts,
+        cluster: &VirtualCluster,
+        record: &Record,
+        request: &HoldRequest,
+    ) -> std::result::Result<Self, StoreError> {
+        let Some(hold) = &record.hold else {
+            return Ok(match find_running_work(hosts, cluster, record, request).await? {
+                Some(work) => HoldState::Blocked(work),
+                None => HoldState::stopping(record),
+            });
+        };
+        if hold.holder != request.holder {
+            return Ok(HoldState::Waiting(format!("waiting until {} has copied the volumes", hold.holder)));
+        }
+        // After a restore, the record can be older than the Pods on the host.
+        let is_empty = hosts.syncer(&cluster.host).is_some_and(|it| it.has_no_pods(&cluster.namespace));
+        if record.phase != Phase::Asleep || !is_empty {
+            return Ok(HoldState::stopping(record));
+        }
+        Ok(HoldState::Held { id: hold.id.clone() })
+    }
+
+    fn stopping(record: &Record) -> Self {
+        let obstacle = record.hold.as_ref().and(record.obstacle.clone());
+        HoldState::Waiting(obstacle.unwrap_or_else(|| "waiting for the Pods to stop".to_owned()))
+    }
+}
+
+impl Lifecycle<'_> {
+    /// Asks for the hold of a move. The move must ask again in every reconcile until it has read the volumes.
+    pub(super) async fn hold_for_move(&mut self, interrupts_jobs: bool) -> Result<HoldState> {
+        let request = HoldRequest::new(Holder::Move, interrupts_jobs);
+        let record = Record::of(&self.object).map_err(failed)?;
+        let state = HoldState::observe(self.hosts, self.cluster, &record, &request).await.map_err(failed)?;
+        self.requested_hold = Some(request);
+        Ok(state)
+    }
+
+    /// Returns the snapshot that reads the cluster's volumes, or is about to. A move without a hold must wait for it.
+    pub(super) fn find_holding_snapshot(&self) -> Option<Holder> {
+        self.snapshot_holds().into_iter().next().map(|request| request.holder)
+    }
+
+    fn snapshot_holds(&self) -> Vec<HoldRequest> {
+        self.controllers.try_with_snapshot(|it| it.snapshot_holds(&self.object)).unwrap_or_default()
+    }
+
+    /// Starts or continues a hold. Returns `false` if there is none, so that the rules of a sleep apply.
+    pub(super) async fn reconcile_hold(&mut self, record: &Record) -> Result<bool> {
+        let mut requests = self.snapshot_holds();
+        requests.extend(self.requested_hold.take());
+        let continues = record.hold.as_ref().is_some_and(|hold| requests.iter().any(|it| it.holder == hold.holder));
+        let mut next = if continues {
+            record.clone()
+        } else {
+            let Some(holder) = self.select_holder(record, requests).await? else { return Ok(false) };
+            let env = &self.hosts.leader.env;
+            record.with_hold(holder, env.entropy.uid(), env.now())
+        };
+        // The syncer must have seen the record first, or it could still start a Pod.
+        if record.phase == Phase::Stopping && self.has_stopped(&next).await? {
+            next.phase = Phase::Asleep;
+        }
+        next.obstacle = if next.phase == Phase::Stopping { self.outage() } else { None };
+        // The syncer reports each change of a Pod. This covers its restart.
+        self.requeue(if next.phase == record.phase { RECHECK_INTERVAL } else { Duration::ZERO });
+        self.patch(json!({"metadata": {"annotations": {SLEEP: next.encode()}}})).await?;
+        if next != *record {
+            self.notify_holder(&next);
+        }
+        Ok(true)
+    }
+
+    /// Returns the first holder that no running work blocks.
+    async fn select_holder(&self, record: &Record, requests: Vec<HoldRequest>) -> Result<Option<Holder>> {
+        for request in requests {
+            if find_running_work(self.hosts, self.cluster, record, &request).await.map_err(failed)?.is_none() {
+                return Ok(Some(request.holder));
+            }
+        }
+        Ok(None)
+    }
+
+    fn notify_holder(&self, record: &Record) {
+        if let Some(Holder::Snapshot { name, .. }) = record.hold.as_ref().map(|hold| &hold.holder)
+            && let Some(request) = request_of(&self.object)
+        {
+            self.controllers.reconcile_snapshot(&ObjectKey::new(request.namespace, name));
+        }
+    }
+}
+
+/// Names a Job or a Pod that a new hold would make fail, unless the request accepts that.
+async fn find_running_work(
+    hosts: &Hosts,
+    cluster: &VirtualCluster,
+    record: &Record,
+    request: &HoldRequest,
+) -> std::result::Result<Option<String>, StoreError> {
+    // A sleep or an earlier hold already stops all Pods.
+    if request.interrupts_jobs || record.is_asleep() {
+        return Ok(None);
+    }
+    hosts.leader.replica.sources.find_map(&cluster.tenant, Kind::Pod, describe_running_work).await
+}
+
+fn describe_running_work(pod: &Object) -> Option<String> {
+    if !runs_to_completion(pod) || is_finished(pod) || is_stopped(pod) || pod.is_terminating() {
+        return None;
+    }
+    Some(match pod.controller().filter(|owner| owner.kind == Kind::Job.name()) {
+        Some(job) => format!("Job {}/{}", pod.namespace(), job.name),
+        None => format!("Pod {}/{}", pod.namespace(), pod.name()),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::translate::tests::object;
+
+    #[test]
+    fn only_work_that_would_fail_blocks_a_hold() {
+        let owner = "ownerReferences: [{kind: Job, name: seed, uid: u, controller: true}]";
+        for (policy, status, expected) in [
+            ("Never", "phase: Running", Some("Job shop/seed")),
+            ("OnFailure", "phase: Pending", Some("Job shop/seed")),
+            ("Never", "phase: Pending, reason: AwaitingQuota", None),
+            ("Never", "phase: Succeeded", None),
+            ("Always", "phase: Running", None),
+        ] {
+            let text = format!(
+                "metadata: {{namespace: shop, name: a, {owner}}}, spec: {{restartPolicy: {policy}}}, status: {{{status}}}"
+            );
+            assert_eq!(describe_running_work(&object(Kind::Pod, &text)).as_deref(), expected, "{policy}, {status}");
+        }
+    }
+}
