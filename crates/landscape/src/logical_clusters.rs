@@ -329,7 +329,7 @@ impl LogicalClusters {
         }
         let hosts = optional.hosts.then(|| Arc::new(self.virtual_provider(tasks, client)));
         if let Some(provider) = &hosts {
-            providers = providers.with_provider(provider.clone());
+            providers = providers.with_provider(provider.clone()).with_snapshot_hosts(provider.snapshot_hosts());
         }
         let mut builder = ControllersBuilder::new(tasks, client, env).requests(settings, providers);
         if optional.hosts {

@@ -161,8 +161,14 @@ impl HostNamespace<'_> {
 
     /// Ensures the namespace itself, and the platform's permissions in it.
     pub(crate) async fn ensure_access(&self, settings: &Settings, user: &str) -> Result<()> {
-        let [(_, namespace), (_, binding), (_, account)] = namespace::access(self.cluster, settings, user);
+        let [(_, namespace), ..] = namespace::access(self.cluster, settings, user);
         self.ensure(Kind::Namespace, namespace).await?;
+        self.ensure_permissions(settings, user).await
+    }
+
+    /// Ensures the platform's permissions in a namespace that exists, and the ServiceAccount of its Pods.
+    pub(crate) async fn ensure_permissions(&self, settings: &Settings, user: &str) -> Result<()> {
+        let [_, (_, binding), (_, account)] = namespace::access(self.cluster, settings, user);
         self.ensure(Kind::RoleBinding, binding).await?;
         // The ServiceAccount is the first object that needs the binding, so its write shows when that takes effect.
         for polls in 0..MAX_BINDING_POLLS {

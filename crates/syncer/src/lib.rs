@@ -21,6 +21,8 @@ mod quotas;
 mod relay;
 mod replica;
 mod settings;
+mod snapshot_data;
+mod snapshots;
 #[cfg(test)]
 mod strict;
 mod sync;

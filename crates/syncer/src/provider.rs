@@ -15,6 +15,7 @@ use allotment_controllers::instance::read_instance;
 use allotment_controllers::providers::local::Local;
 use allotment_controllers::providers::{
     AdminAccess, ClusterContext, Config, ConfigSettings, Health, Offers, Provider, ProviderError, Readiness, Removal,
+    SnapshotHosts,
 };
 use allotment_controllers::runtimes::logical::{LogicalRuntime, Tenants};
 use allotment_core::nodes::mounts::MOUNTS_TRAIT;
@@ -35,6 +36,7 @@ use crate::lifecycle::{Handover, Lifecycle};
 use crate::names::{Source, VirtualCluster};
 use crate::policy::network_policy::MODE_NAMESPACE;
 use crate::replica::{VirtualClusters, webhook_pods};
+use crate::snapshots::HostedSnapshots;
 use crate::sync::Leader;
 use crate::volumes::{Transfers, Volumes};
 
@@ -85,6 +87,11 @@ impl VirtualProvider {
     pub fn start(&self, controllers: &Arc<Controllers>) {
         self.hosts.leader.controllers.get_or_init(|| Arc::downgrade(controllers));
         self.hosts.start();
+    }
+
+    /// Returns the hosts as the controller of ClusterSnapshots uses them.
+    pub fn snapshot_hosts(&self) -> Arc<dyn SnapshotHosts> {
+        Arc::new(HostedSnapshots::new(self.hosts.clone()))
     }
 
     fn profile(&self, config: &HostConfig) -> Profile {

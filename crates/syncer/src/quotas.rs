@@ -7,6 +7,7 @@
 //! 2. The first [`FREE_DNS_PODS`] small Pods of CoreDNS pass, because a full quota must not break DNS.
 //! 3. For each quota, the check sums the stored objects of the clusters that the quota covers. Objects that sleep or
 //!    wait for room do not count ([`crate::translate::room`]).
+//!    A team's sum also has the storage of its snapshots.
 //! 4. [`crate::budget`] compares that sum, plus the object, with the limit of each resource.
 //!
 //! Admission runs the check when an object is created or grows, and rejects the write. The syncer runs it again before
@@ -20,6 +21,7 @@
 //! The stored objects are the only record of the usage, so no crash can leave a counter wrong.
 
 mod report;
+mod snapshots;
 
 use std::borrow::Cow;
 
@@ -63,6 +65,8 @@ struct Limit {
     hard: Quota,
     /// The clusters whose objects count against the quota.
     accounts: Vec<Account>,
+    /// The storage that the data of snapshots reserves.
+    snapshots: Amounts,
 }
 
 /// An object that asks for room.
@@ -114,9 +118,12 @@ impl VirtualClusters {
     /// Takes the lock under which the Pods and claims of a cluster are measured, if a quota applies to it.
     pub(crate) async fn lock_quotas(&self, tenant: &Tenant) -> Result<Option<AdmissionGuard>, ApiError> {
         let Some(limits) = self.limits(tenant) else { return Ok(None) };
-        // All clusters of a team share its quota, so they share the lock of the team's namespace.
-        let lock = self.sources.0.lock(&format!("quota/{}", limits.namespace), LockMode::Exclusive).await;
-        Ok(Some(Box::new(lock.map_err(unavailable)?)))
+        self.lock_namespace(&limits.namespace).await.map(Some).map_err(unavailable)
+    }
+
+    /// Takes the lock of a team's namespace. All of its clusters and snapshots share one quota.
+    async fn lock_namespace(&self, namespace: &str) -> Result<AdmissionGuard, StoreError> {
+        Ok(Box::new(self.sources.0.lock(&format!("quota/{namespace}"), LockMode::Exclusive).await?))
     }
 
     /// Rejects a write that would take an amount beyond a quota. The caller holds the lock.
@@ -153,7 +160,7 @@ impl VirtualClusters {
             requested = requested.minus(&stored.amounts);
         }
         for limit in &limits.all {
-            let mut used = self.sum(&limit.accounts, kind, revision).await?;
+            let mut used = self.sum(&limit.accounts, kind, revision).await?.plus(&limit.snapshots);
             if matches!(standing, Standing::Counted) {
                 // The sum includes the object, which must not count twice.
                 used = used.minus(&requested);
@@ -172,8 +179,12 @@ impl VirtualClusters {
         let audience = Audience::of(limits.as_ref().and_then(|limits| limits.own.host.owner.as_ref()));
         let advice = format!("see `allot top teams`, and delete some or {}", audience.ask("run `allot quota`"));
         let is_storage = kind == Kind::PersistentVolumeClaim;
-        if is_storage && limits.is_some_and(|limits| self.has_released(&limits.namespace)) {
+        let Some(limits) = limits else { return advice };
+        if is_storage && self.has_released(&limits.namespace) {
             return format!("{advice}{RELEASED_HINT}");
+        }
+        if is_storage && limits.all.iter().any(|limit| !limit.snapshots.is_zero()) {
+            return format!("{advice}. The data of snapshots counts too; see `allot get snapshots`");
         }
         advice
     }
@@ -213,7 +224,8 @@ impl VirtualClusters {
             let own = self.account_of(snapshot, &key, cluster)?;
             let mut all = Vec::new();
             if let Some(hard) = snapshot.cluster_quota(&key) {
-                all.push(Limit { subject: format!("cluster {}", request.name), hard, accounts: vec![own.clone()] });
+                let subject = format!("cluster {}", request.name);
+                all.push(Limit { subject, hard, accounts: vec![own.clone()], snapshots: Amounts::default() });
             }
             all.extend(self.team_limit(snapshot, &request.namespace));
             // A quota without amounts limits nothing, so it needs no lock and no sums.
@@ -236,7 +248,8 @@ impl VirtualClusters {
             }
         }
         let subject = format!("team {}", team.project.name_any());
-        Some(Limit { subject, hard: quota.resources.clone(), accounts })
+        let snapshots = snapshots::storage(snapshot.snapshot_storage(namespace));
+        Some(Limit { subject, hard: quota.resources.clone(), accounts, snapshots })
     }
 
     /// Sums what the stored objects of one kind use in several clusters.

@@ -14,8 +14,10 @@ use kube::api::{Patch, PatchParams};
 use kube::{Client, ResourceExt as _};
 use tracing::debug;
 
+use super::snapshots::storage;
 use crate::replica::VirtualClusters;
 use crate::replica::ledger::Account;
+use crate::usage::Amounts;
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -26,6 +28,7 @@ struct Team {
     has_quota: bool,
     requests: usize,
     accounts: Vec<Account>,
+    snapshots: Amounts,
 }
 
 impl VirtualClusters {
@@ -60,9 +63,10 @@ impl VirtualClusters {
             let accounts = by_namespace.remove(namespace.as_str()).unwrap_or_default();
             let reported = ProjectStatusExtensions::of(&team.project).usage;
             let has_quota = team.extensions.quota.is_some();
-            if has_quota || reported.is_some() || !accounts.is_empty() {
+            let snapshots = storage(snapshot.snapshot_storage(&namespace));
+            if has_quota || reported.is_some() || !accounts.is_empty() || !snapshots.is_zero() {
                 let requests = snapshot.count_requests(&namespace);
-                teams.push(Team { name: team.project.name_any(), reported, has_quota, requests, accounts });
+                teams.push(Team { name: team.project.name_any(), reported, has_quota, requests, accounts, snapshots });
             }
         }
         teams
@@ -72,7 +76,7 @@ impl VirtualClusters {
         let revision = self.sources.0.revision().await?;
         let pods = self.sum(&team.accounts, Kind::Pod, revision).await?;
         let claims = self.sum(&team.accounts, Kind::PersistentVolumeClaim, revision).await?;
-        let used = pods.plus(&claims);
+        let used = pods.plus(&claims).plus(&team.snapshots);
         if !team.has_quota && used.is_zero() {
             return Ok(None);
         }

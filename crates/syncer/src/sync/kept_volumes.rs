@@ -19,6 +19,7 @@ use super::sweep::list;
 use super::{Result, Syncer};
 use crate::cache::parse;
 use crate::names::{CLUSTER, CLUSTER_ID, DELETE_AFTER, Source};
+use crate::snapshot_data::DataRecord;
 use crate::translate::remove_annotation;
 use crate::translate::volume_history::{self, Left, holds_data};
 
@@ -79,6 +80,11 @@ impl Syncer {
         for namespace in self.cache.list(Kind::Namespace, "", usize::MAX) {
             let name = namespace.name();
             let cluster = namespace.annotation(CLUSTER).unwrap_or_default();
+            if let Ok(Some(record)) = DataRecord::of(&namespace) {
+                let describe = |end| format!("namespace {name} of ClusterSnapshot {} until {end}", record.snapshot);
+                kept.extend(deadline(&namespace).map(describe));
+                continue;
+            }
             if let Some(end) = deadline(&namespace) {
                 kept.push(match namespace.annotation(HAS_NEWER_DATA) {
                     Some(_) => format!(

@@ -33,6 +33,7 @@ mod rejections;
 mod results;
 mod shared_services;
 mod sleep;
+mod snapshot_data;
 mod state;
 mod sweep;
 #[cfg(test)]

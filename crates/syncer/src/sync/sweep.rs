@@ -18,6 +18,7 @@ use super::{Result, Syncer};
 use crate::api::Api;
 use crate::connections::{REQUEST_TIMEOUT, within_timeout};
 use crate::names::{CLUSTER, CLUSTER_ID, CLUSTER_UID, VirtualCluster};
+use crate::snapshot_data::DATA_RECORD;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// The interval while a cluster moves. The move does not wait for a lost host.
@@ -27,8 +28,13 @@ impl Syncer {
     /// Deletes the namespace of a cluster that has another host, or whose Cluster and data are both gone. Either alone
     /// can be missing after a partial restore.
     pub(super) async fn sweep(&self, name: &str) -> Result<Next> {
-        let namespace = self.cache.get(Kind::Namespace, "", name).filter(|namespace| !namespace.is_terminating());
-        let Some(namespace) = namespace else { return Ok(Next::Change) };
+        let Some(namespace) = self.cache.get(Kind::Namespace, "", name) else { return Ok(Next::Change) };
+        if namespace.annotation(DATA_RECORD).is_some() {
+            return self.sweep_snapshot_data(&namespace).await;
+        }
+        if namespace.is_terminating() {
+            return Ok(Next::Change);
+        }
         let key = namespace.annotation(CLUSTER).and_then(ObjectKey::parse);
         let Some((key, id)) = key.zip(namespace.annotation(CLUSTER_ID)) else { return Ok(Next::Change) };
         let cluster =

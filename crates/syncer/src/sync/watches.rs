@@ -196,8 +196,8 @@ impl Syncer {
             _ => object.namespace(),
         };
         let Some(state) = self.state(namespace) else {
-            // A host that returns can report a Pod of a cluster that has left it.
-            return if matches!(kind, Kind::Namespace | Kind::Pod) {
+            // A host that returns can report a Pod of a cluster that has left it. A claim can hold a snapshot's data.
+            return if matches!(kind, Kind::Namespace | Kind::Pod | Kind::PersistentVolumeClaim) {
                 self.queue.add(Work::Namespace.key(namespace))
             };
         };
