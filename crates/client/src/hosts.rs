@@ -6,6 +6,7 @@ mod in_cluster;
 pub mod nearby;
 pub mod opening;
 mod platform_address;
+mod snapshot_data;
 mod survey;
 mod target;
 mod traffic;
@@ -153,6 +154,8 @@ pub fn remove<'a>(scope: &'a Scope, name: &'a str, force: bool) -> LocalBoxFutur
                     .map_err(|error| failed(name, &error))?;
             } else if let Some(clusters) = describe_clusters(&scope.platform, &host).await? {
                 bail!("cannot remove host {name}, because it has {clusters}");
+            } else if let Some(snapshots) = snapshot_data::describe(&scope.platform, name).await {
+                bail!("cannot remove host {name}, because it has {snapshots}");
             } else if let Some(kept) = HostSummary::new(&host).kept_volumes {
                 bail!("cannot remove host {name}, because {}; wait, or pass --force to leave them there", kept.message);
             }

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use allotment_api::reasons::{ClusterConditionReason, ConditionType, LifetimeReason};
+use allotment_api::reasons::{ClusterConditionReason, ConditionType, LifetimeReason, SnapshotReason};
 use allotment_api::requests::{Cluster, ClusterRequestGrant, ExtendedClusterRequest};
 use allotment_controllers::framework::is_conflict;
 use allotment_core::lifetimes::expiry::DATA_KEPT;
@@ -214,6 +214,7 @@ impl Scope {
 fn deletion_blocker(object: &serde_json::Value) -> Option<&str> {
     let blocker = object["status"]["conditions"].as_array()?.iter().find(|it| {
         it["reason"] == ClusterConditionReason::Taken.as_str()
+            || (object["kind"] == "ClusterSnapshot" && it["reason"] == SnapshotReason::Deleting.as_str())
             || (it["type"] == ConditionType::DeletionBlocked.as_str() && it["status"] == "True")
     });
     blocker?["message"].as_str()

@@ -4,9 +4,12 @@ use allotment_api::reasons::SnapshotReason;
 use allotment_api::requests::{ClusterSnapshot, ExtendedClusterRequest, ExtendedPurpose, ObjectRef, SnapshotContent};
 use allotment_controllers::framework::is_conflict;
 use allotment_core::requests::named_snapshot;
+use allotment_core::snapshots::volume_progress;
+use allotment_core::snapshots::volumes::DataIndex;
 use allotment_machinery::names::{dns1123_label, dns1123_subdomain};
 use allotment_system::exit::{Code, Failure};
-use allotment_views::snapshots::SnapshotSummary;
+use allotment_system::terminal::note;
+use allotment_views::snapshots::{SnapshotSummary, deletion_warning};
 use anyhow::anyhow;
 use kube::ResourceExt as _;
 use kube::api::{Patch, PatchParams};
@@ -16,6 +19,8 @@ use crate::listing::{ListError, PAGE_SIZE};
 use crate::reader::Reader;
 use crate::scope::{Scope, post_params};
 use crate::wait::{self, WaitStatus};
+
+const NO_VOLUMES: &str = "this platform cannot copy volumes; upgrade it, or omit --with-volumes";
 
 /// Lists the snapshots in one namespace or all.
 pub async fn list(reader: &impl Reader, namespace: Option<&str>) -> Result<Vec<SnapshotSummary>, ListError> {
@@ -51,43 +56,64 @@ pub fn parse_reference(text: &str) -> Result<ObjectRef, String> {
     Ok(ObjectRef { name: name.to_owned(), namespace: namespace.map(str::to_owned) })
 }
 
-/// Takes a snapshot of the ClusterRequest `cluster`, and waits until it is ready.
+/// The cluster from which a snapshot is taken, and what it includes.
+#[derive(Clone, Copy, Debug)]
+pub struct Source<'a> {
+    /// The name of the ClusterRequest.
+    pub cluster: &'a str,
+    pub with_volumes: bool,
+    pub interrupts_jobs: bool,
+}
+
+/// Creates a ClusterSnapshot.
 ///
 /// An existing snapshot is an error, because it would not hold the cluster's current objects. A failed one is replaced.
-pub async fn create(scope: &Scope, name: &str, cluster: &str) -> Result<SnapshotContent, Failure> {
-    let api = scope.api::<ClusterSnapshot>();
+pub async fn submit(scope: &Scope, name: &str, source: Source<'_>) -> Result<ClusterSnapshot, Failure> {
     let namespace = &scope.namespace;
-    let delete = format!("`allot delete snapshot {}`", scope.arguments(name));
     let existing = scope.get::<ClusterSnapshot>(name).await?;
     if let Some(failed) = existing.filter(|it| it.annotations().contains_key(ClusterSnapshot::FAILURE)) {
         scope.delete(&failed).await?;
     }
-    api.create(&post_params(), &ClusterSnapshot::of_request(name, cluster)).await.map_err(|error| {
+    let mut desired = ClusterSnapshot::of_request(name, source.cluster);
+    desired.spec.with_volumes = source.with_volumes;
+    desired.spec.interrupt_jobs = source.interrupts_jobs;
+    let created = scope.api().create(&post_params(), &desired).await.map_err(|error| {
         if is_conflict(&error) {
+            let delete = delete_command(scope, name);
             anyhow!("snapshot {namespace}/{name} already exists; choose another name, pass --replace, or run {delete}")
         } else {
             scope.error::<ClusterSnapshot>(name, &error)
         }
     })?;
-    let check = |snapshot: &ClusterSnapshot| match snapshot.state() {
-        (reason, message) if reason == SnapshotReason::Pending.as_str() => WaitStatus::Pending(message.to_owned()),
-        _ => WaitStatus::Done,
-    };
-    let snapshot = wait::until(api, name, scope.remaining(), check).await?;
-    snapshot.usable_content().cloned().ok_or_else(|| {
-        let (_, cause) = snapshot.state();
-        Failure::new(Code::Denied, format!("snapshot {namespace}/{name}: {cause}\nhint: to remove it, run {delete}"))
-    })
+    if created.spec.with_volumes != source.with_volumes {
+        scope.delete(&created).await?;
+        return Err(anyhow!(NO_VOLUMES).into());
+    }
+    Ok(created)
 }
 
-/// Like [`create`], but replaces the objects of an existing snapshot. Copies get the old ones until then.
-pub async fn replace(scope: &Scope, name: &str, cluster: &str) -> Result<SnapshotContent, Failure> {
+/// Like [`submit`], but asks an existing snapshot for a new version. Copies get the old one until that is complete.
+pub async fn submit_replacement(scope: &Scope, name: &str, source: Source<'_>) -> Result<ClusterSnapshot, Failure> {
     let existing = scope.get::<ClusterSnapshot>(name).await?;
     let Some(existing) = existing.filter(|it| !it.annotations().contains_key(ClusterSnapshot::FAILURE)) else {
-        return create(scope, name, cluster).await;
+        return submit(scope, name, source).await;
     };
+    if has_data(&existing) && !source.with_volumes {
+        return Err(anyhow!(
+            "snapshot {name} holds the data of volumes, which this replacement would delete; pass --with-volumes, or \
+             first run {}",
+            delete_command(scope, name)
+        )
+        .into());
+    }
     let serial = Some(existing.spec.serial.unwrap_or(0).saturating_add(1));
-    let patch = serde_json::json!({"metadata": {"uid": existing.uid()}, "spec": {"serial": serial, "clusterRequestRef": {"name": cluster}}});
+    let patch = serde_json::json!({"metadata": {"uid": existing.uid()}, "spec": {
+        "serial": serial,
+        "clusterRequestRef": {"name": source.cluster},
+        "withVolumes": source.with_volumes.then_some(true),
+        "interruptJobs": source.interrupts_jobs.then_some(true),
+        "fromFile": null,
+    }});
     let patched = scope.api::<ClusterSnapshot>().patch(name, &PatchParams::default(), &Patch::Merge(patch)).await;
     let patched = patched.map_err(|error| scope.error::<ClusterSnapshot>(name, &error))?;
     if patched.spec.serial != serial {
@@ -95,19 +121,80 @@ pub async fn replace(scope: &Scope, name: &str, cluster: &str) -> Result<Snapsho
             anyhow!("this platform cannot replace snapshots; upgrade it, or delete snapshot {name} first").into()
         );
     }
-    let failure =
-        |snapshot: &ClusterSnapshot| snapshot.annotations().get(ClusterSnapshot::REPLACEMENT_FAILURE).cloned();
-    let check = |it: &ClusterSnapshot| match it.spec.serial >= serial
-        && (failure(it).is_some() || it.data_id() == it.desired_data_id())
-    {
-        true => WaitStatus::Done,
-        false => WaitStatus::Pending("waiting for the new objects".to_owned()),
+    if patched.spec.with_volumes != source.with_volumes {
+        return Err(anyhow!(NO_VOLUMES).into());
+    }
+    Ok(patched)
+}
+
+/// Returns whether a submitted snapshot keeps an earlier version until its new one is complete.
+pub fn is_replacement(submitted: &ClusterSnapshot) -> bool {
+    submitted.annotations().contains_key(ClusterSnapshot::TAKEN)
+}
+
+/// Waits until the submitted version is taken or has failed, and returns the snapshot.
+pub async fn wait_for_outcome(scope: &Scope, submitted: &ClusterSnapshot) -> Result<ClusterSnapshot, Failure> {
+    let check = |snapshot: &ClusterSnapshot| {
+        let (reason, message) = snapshot.state();
+        let is_pending = if is_replacement(submitted) {
+            let has_ended = replacement_failure(snapshot).is_some() || snapshot.data_id() == snapshot.desired_data_id();
+            snapshot.spec.serial < submitted.spec.serial || !has_ended
+        } else {
+            [SnapshotReason::Pending, SnapshotReason::TakingVolumes].iter().any(|it| it.as_str() == reason)
+        };
+        if !is_pending || snapshot.metadata.deletion_timestamp.is_some() {
+            return WaitStatus::Done;
+        }
+        let otherwise = if is_replacement(submitted) { "waiting for the new objects" } else { message };
+        WaitStatus::Pending(volume_progress(snapshot).unwrap_or(otherwise).to_owned())
     };
-    let snapshot = wait::until(scope.api(), name, scope.remaining(), check).await?;
-    snapshot.usable_content().filter(|_| failure(&snapshot).is_none()).cloned().ok_or_else(|| {
-        let cause = failure(&snapshot).unwrap_or_else(|| snapshot.state().1.to_owned());
-        Failure::new(Code::Denied, format!("snapshot {}/{name} was not replaced: {cause}", scope.namespace))
+    wait::until(scope.api(), &submitted.name_any(), scope.remaining(), check).await
+}
+
+/// Returns the content of the version that [`wait_for_outcome`] has waited for.
+pub fn outcome(scope: &Scope, snapshot: &ClusterSnapshot) -> Result<SnapshotContent, Failure> {
+    let namespace = &scope.namespace;
+    let name = snapshot.name_any();
+    if let Some(cause) = replacement_failure(snapshot) {
+        return Err(Failure::new(Code::Denied, format!("snapshot {namespace}/{name} was not replaced: {cause}")));
+    }
+    snapshot.usable_content().cloned().ok_or_else(|| {
+        let (_, cause) = snapshot.state();
+        let delete = delete_command(scope, &name);
+        Failure::new(Code::Denied, format!("snapshot {namespace}/{name}: {cause}\nhint: to remove it, run {delete}"))
     })
+}
+
+/// Says how to follow a submitted version with volumes, and how to cancel it.
+pub fn describe_continuation(scope: &Scope, submitted: &ClusterSnapshot) -> String {
+    let name = submitted.name_any();
+    let cancel = if is_replacement(submitted) {
+        let failure = ClusterSnapshot::REPLACEMENT_FAILURE;
+        format!(
+            "To cancel it and keep the earlier version, run `kubectl annotate clustersnapshot {name} -n {} \
+             {failure}=cancelled` on the platform",
+            scope.namespace
+        )
+    } else {
+        format!("To cancel it, run {}", delete_command(scope, &name))
+    };
+    format!(
+        "The platform goes on with the snapshot, and starts the Pods again afterwards. To follow it, run `allot explain \
+         snapshot {}`. {cancel}.",
+        scope.arguments(&name)
+    )
+}
+
+fn replacement_failure(snapshot: &ClusterSnapshot) -> Option<&String> {
+    snapshot.annotations().get(ClusterSnapshot::REPLACEMENT_FAILURE)
+}
+
+fn has_data(snapshot: &ClusterSnapshot) -> bool {
+    !DataIndex::known(snapshot).versions.is_empty()
+}
+
+fn delete_command(scope: &Scope, name: &str) -> String {
+    format!("`allot delete snapshot {}`", scope.arguments(name))
 }
 
 /// Deletes a snapshot, waits until it is gone, and returns the message for the user.
@@ -115,6 +202,9 @@ pub async fn delete(scope: &Scope, name: &str) -> anyhow::Result<String> {
     let Some(snapshot) = scope.get::<ClusterSnapshot>(name).await? else {
         return Ok(format!("Snapshot {name} does not exist in namespace {}.", scope.namespace));
     };
+    if let Some(warning) = deletion_warning(&snapshot) {
+        note(&warning);
+    }
     scope.delete(&snapshot).await?;
     let mut message = format!("Deleted snapshot {name}. Its copies are not affected.");
     let purposes = scope.platform.list::<ExtendedPurpose>(None, PAGE_SIZE).await.unwrap_or_default();

@@ -1,6 +1,10 @@
 //! The state of ClusterSnapshots, and what users must know about their copies.
 
-use allotment_api::requests::{ClusterSnapshot, SnapshotContent};
+use allotment_api::reasons::ConditionType;
+use allotment_api::requests::{ClusterSnapshot, SnapshotContent, SnapshotVolumes};
+use allotment_core::conditions;
+use allotment_core::snapshots::volume_progress;
+use allotment_core::snapshots::volumes::{DataIndex, pending_id};
 use k8s_openapi::jiff::Timestamp;
 use serde::Serialize;
 
@@ -21,12 +25,22 @@ pub struct SnapshotSummary {
     /// Set while the snapshot is ready.
     pub content: Option<SnapshotContent>,
     pub created: Option<Timestamp>,
+    /// Set while the volumes are being copied, for the first version or for a replacement.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress: Option<String>,
+    /// Set if the data is on a host that the namespace must not use.
+    #[serde(rename = "outOfPolicy", skip_serializing_if = "Option::is_none")]
+    pub out_of_policy: Option<String>,
 }
 
 impl SnapshotSummary {
     pub fn of(snapshot: &ClusterSnapshot) -> Self {
         let (reason, message) = snapshot.state();
         let content = snapshot.usable_content();
+        let reported = snapshot.status.as_ref().map_or(&[][..], |status| &status.conditions);
+        // The condition of a terminating snapshot says what the deletion waits for.
+        let ready = conditions::find(reported, ConditionType::Ready).filter(|ready| ready.reason == reason);
+        let message = ready.map_or(message, |ready| &ready.message);
         SnapshotSummary {
             name: snapshot.metadata.name.clone().unwrap_or_default(),
             namespace: snapshot.metadata.namespace.clone().unwrap_or_default(),
@@ -35,6 +49,8 @@ impl SnapshotSummary {
             source: snapshot.spec.cluster_request_ref.name.clone(),
             content: content.cloned(),
             created: snapshot.metadata.creation_timestamp.as_ref().map(|time| time.0),
+            progress: volume_progress(snapshot).map(str::to_owned),
+            out_of_policy: conditions::find(reported, ConditionType::OutOfPolicy).map(|it| it.message.clone()),
         }
     }
 
@@ -53,6 +69,10 @@ impl SnapshotSummary {
         ]
     }
 
+    fn volumes(&self) -> Option<&SnapshotVolumes> {
+        self.content.as_ref()?.volumes.as_ref()
+    }
+
     /// Returns the text of `allot explain snapshot`.
     pub fn explain(&self) -> String {
         let SnapshotSummary { name, namespace, status, message, source, .. } = self;
@@ -63,20 +83,54 @@ impl SnapshotSummary {
             lines.extend(
                 content.taken_at.as_ref().map(|at| format!("Taken:    {}, at revision {}", at.0, content.revision)),
             );
+            lines.extend(self.volumes().map(|volumes| format!("Volumes:  {}", describe_volumes(volumes))));
+            lines.extend(self.progress.as_ref().map(|progress| format!("Replacement: {progress}")));
             lines.extend(notes(content));
         }
+        lines.extend(self.out_of_policy.as_ref().map(|message| format!("warning: OutOfPolicy: {message}")));
         format::lines(&lines)
     }
 }
 
 /// Returns the table of `allot get snapshots`.
 pub fn table(snapshots: &[SnapshotSummary], with_namespace: bool, wide: bool, now: Timestamp) -> String {
-    let heading = with_namespace.then_some("NAMESPACE").into_iter().chain(COLUMNS).chain(wide.then_some("MESSAGE"));
+    let with_volumes = snapshots.iter().any(|snapshot| snapshot.volumes().is_some());
+    let mut heading = Vec::from_iter(with_namespace.then_some("NAMESPACE"));
+    heading.extend(COLUMNS);
+    heading.extend(with_volumes.then_some("VOLUMES"));
+    heading.extend(wide.then_some("MESSAGE"));
     let row = |snapshot: &SnapshotSummary| -> Vec<String> {
-        let namespace = with_namespace.then(|| snapshot.namespace.clone());
-        namespace.into_iter().chain(snapshot.cells(now)).chain(wide.then(|| snapshot.message.clone())).collect()
+        let mut cells = Vec::from_iter(with_namespace.then(|| snapshot.namespace.clone()));
+        cells.extend(snapshot.cells(now));
+        if with_volumes {
+            let describe = |it: &SnapshotVolumes| format!("{} on {}", format::size(it.bytes.unsigned_abs()), it.host);
+            cells.push(snapshot.volumes().map_or_else(|| "-".to_owned(), describe));
+        }
+        cells.extend(wide.then(|| snapshot.message.clone()));
+        cells
     };
-    format::table(&heading.collect::<Vec<_>>(), &snapshots.iter().map(row).collect::<Vec<_>>())
+    format::table(&heading, &snapshots.iter().map(row).collect::<Vec<_>>())
+}
+
+/// Describes the data of a snapshot's volumes.
+pub fn describe_volumes(volumes: &SnapshotVolumes) -> String {
+    let claims = if volumes.claims == 1 { "1 claim".to_owned() } else { format!("{} claims", volumes.claims) };
+    let size = format::size(volumes.bytes.unsigned_abs());
+    let reserved = format::size(volumes.reserved_bytes.unsigned_abs());
+    format!("{size} from {claims}, in {reserved} of storage on host {}", volumes.host)
+}
+
+/// Returns what the user must know before a snapshot is deleted, if that deletes data or cancels a transfer.
+pub fn deletion_warning(snapshot: &ClusterSnapshot) -> Option<String> {
+    let name = snapshot.metadata.name.as_deref().unwrap_or_default();
+    if let Some(volumes) = snapshot.usable_content().and_then(|content| content.volumes.as_ref()) {
+        return Some(format!("This deletes the volume data of snapshot {name}: {}.", describe_volumes(volumes)));
+    }
+    if snapshot.spec.with_volumes && pending_id(snapshot).is_some() {
+        return Some(format!("This cancels snapshot {name}, and deletes the data that it has copied so far."));
+    }
+    let host = DataIndex::known(snapshot).hosts().next()?.to_owned();
+    Some(format!("This deletes the volume data that snapshot {name} has on host {host}."))
 }
 
 /// Describes a snapshot's data in a few words.
@@ -86,6 +140,9 @@ pub fn describe(content: &SnapshotContent) -> String {
     format!("{kind} cluster, Kubernetes {}, {} objects, {size}", content.version, content.objects)
 }
 
+const COPY_WITH_VOLUMES: &str = "A copy starts its workloads again, with new addresses and with this data in its \
+                                 volumes. It takes no host name from another cluster.";
+
 /// Returns what the owner of a snapshot must know.
 pub fn notes(content: &SnapshotContent) -> Vec<String> {
     let secrets = match content.secrets {
@@ -94,7 +151,16 @@ pub fn notes(content: &SnapshotContent) -> Vec<String> {
         count => Some(format!("{count} Secrets")),
     };
     let secrets = secrets.map(|secrets| format!("The snapshot contains {secrets}, which every copy gets."));
-    secrets.into_iter().chain(content.is_virtual.then(|| VIRTUAL_COPY.to_owned())).collect()
+    let mut notes = Vec::from_iter(secrets);
+    if content.volumes.is_some() {
+        notes.push(COPY_WITH_VOLUMES.to_owned());
+    } else if content.is_virtual {
+        notes.push(VIRTUAL_COPY.to_owned());
+    }
+    if content.is_virtual && content.volumes.is_none() && content.claims.is_some_and(|claims| claims > 0) {
+        notes.push("To include the data in the volumes, take the snapshot with --with-volumes.".to_owned());
+    }
+    notes
 }
 
 /// Returns what the user of a copy must know. `snapshot` is `NAMESPACE/NAME`.

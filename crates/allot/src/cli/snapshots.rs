@@ -12,21 +12,29 @@ use super::{ExplainFormat, Format, ObjectArgs, namespace, object_name};
 #[command(after_help = "\
 Examples:
   allot create snapshot golden --cluster base
+  allot create snapshot golden --cluster base --with-volumes
   allot create cluster pr-123 --from golden
 
 The cluster must be a dedicated logical or virtual cluster to which you can get full access. The snapshot includes its \
-Secrets, but not the data in its volumes. It never changes, and outlives the cluster.")]
+Secrets, and with --with-volumes the data in its volumes. It never changes, and outlives the cluster.")]
 pub(crate) struct CreateSnapshot {
     #[command(flatten)]
     pub(crate) object: ObjectArgs,
     /// Name of the cluster, in the same namespace
     #[arg(long, value_name = "CLUSTER", value_parser = object_name)]
     pub(crate) cluster: String,
-    /// Replace the objects of an existing snapshot. Copies get the old ones until then
+    /// Also copy the data in the volumes of a virtual cluster. Its Pods stop meanwhile
+    #[arg(long)]
+    pub(crate) with_volumes: bool,
+    /// Stop the Pods even while a Job runs, whose Pods then fail
+    #[arg(long, requires = "with_volumes")]
+    pub(crate) interrupt_jobs: bool,
+    /// Replace the content of an existing snapshot. Copies get the old content until then
     #[arg(long)]
     pub(crate) replace: bool,
-    /// Maximum time to wait
+    /// Maximum time to wait. With --with-volumes, the default is 1h
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration::parse, allow_hyphen_values = true)]
+    #[arg(default_value_if("with_volumes", "true", "1h"))]
     pub(crate) timeout: Duration,
 }
 
@@ -70,7 +78,8 @@ pub(crate) struct ExplainSnapshot {
 Examples:
   allot delete snapshot golden
 
-The snapshot's copies keep all their objects. It is not an error if the snapshot does not exist.")]
+This deletes the snapshot's volume data, and cancels a snapshot that is being taken. Its copies keep their objects and \
+their data. It is not an error if the snapshot does not exist.")]
 pub(crate) struct DeleteSnapshot {
     /// Names of the snapshots
     #[arg(value_name = "NAME", value_parser = object_name, required = true)]

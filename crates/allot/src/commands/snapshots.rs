@@ -1,11 +1,14 @@
 //! `allot create snapshot`, `get snapshots`, `explain snapshot` and `delete snapshot`.
 
+use allotment_api::requests::SnapshotContent;
 use allotment_client::connection::{self, Target};
+use allotment_client::errors;
 use allotment_client::scope::Scope;
-use allotment_client::snapshots;
+use allotment_client::snapshots::{self, Source};
 use allotment_system::duration;
-use allotment_system::exit::Outcome;
-use allotment_views::snapshots::{describe, notes, table};
+use allotment_system::exit::{Code, Failure, Outcome};
+use allotment_system::signal::stop_signal;
+use allotment_views::snapshots::{describe, describe_volumes, notes, table};
 use jiff::Timestamp;
 use tokio::time::Instant;
 
@@ -17,16 +20,48 @@ pub(super) async fn create(target: &Target, arguments: CreateSnapshot) -> Outcom
     let name = &arguments.object.name;
     let platform = connection::discover(target).await?.connect().await?;
     let scope = Scope::new(platform, arguments.object.namespace.as_deref(), arguments.timeout);
-    let content = match arguments.replace {
-        true => snapshots::replace(&scope, name, &arguments.cluster).await?,
-        false => snapshots::create(&scope, name, &arguments.cluster).await?,
-    };
+    let cluster = &arguments.cluster;
+    let source = Source { cluster, with_volumes: arguments.with_volumes, interrupts_jobs: arguments.interrupt_jobs };
+    let content = take(&scope, name, source, arguments.replace).await?;
     note(&format!("Created snapshot {name} in {} ({}).", duration::human(started.elapsed()), describe(&content)));
+    if let Some(volumes) = &content.volumes {
+        note(&format!("Its volumes have {}.", describe_volumes(volumes)));
+    }
     for line in notes(&content) {
         note(&line);
     }
     note(&format!("\n  allot create cluster NAME --from {}", scope.arguments(name)));
     Ok(())
+}
+
+/// Takes a snapshot of a cluster, and waits for it.
+async fn take(scope: &Scope, name: &str, source: Source<'_>, replaces: bool) -> Result<SnapshotContent, Failure> {
+    let stop = stop_signal()?;
+    if source.with_volumes {
+        note(&format!("The Pods of cluster {} stop until its volumes are copied.", source.cluster));
+    }
+    let mut continuation = None;
+    let taking = async {
+        let submitted = if replaces {
+            snapshots::submit_replacement(scope, name, source).await?
+        } else {
+            snapshots::submit(scope, name, source).await?
+        };
+        continuation = source.with_volumes.then(|| snapshots::describe_continuation(scope, &submitted));
+        snapshots::wait_for_outcome(scope, &submitted).await
+    };
+    let ended = tokio::select! {
+        biased;
+        () = stop => Err(Failure::new(Code::Interrupted, "interrupted")),
+        ended = Box::pin(taking) => ended,
+    };
+    match (ended, continuation) {
+        (Ok(snapshot), _) => snapshots::outcome(scope, &snapshot),
+        (Err(failure), Some(continuation)) => {
+            Err(Failure::new(failure.code, format!("{}\nhint: {continuation}", errors::describe(&failure.error))))
+        }
+        (Err(failure), None) => Err(failure),
+    }
 }
 
 pub(super) async fn get(target: &Target, arguments: GetSnapshots) -> Outcome {

@@ -97,11 +97,23 @@ pub(super) async fn change(
     Ok(Reply::message(format!("Submitted the change of cluster {}.", request.name_any())))
 }
 
-/// Takes a snapshot, and opens the form that requests its copy.
+/// Takes a snapshot, and opens the form that requests its copy. One with volumes takes longer, so its own page opens.
 pub(super) async fn copy(scope: &Scope, request: &ExtendedClusterRequest, form: &Form) -> Result<Reply, Problem> {
     let snapshot = form.object_name("snapshot", "Snapshot name")?;
     let source = request.name_any();
-    snapshots::create(scope, snapshot, &source).await.map_err(|failure| failure.error)?;
+    let with_volumes = !form.get("with-volumes").is_empty();
+    let interrupts_jobs = !form.get("interrupt-jobs").is_empty();
+    if interrupts_jobs && !with_volumes {
+        return Err(invalid("Interrupt Jobs", "only a snapshot with volumes stops Pods"));
+    }
+    let wanted = snapshots::Source { cluster: &source, with_volumes, interrupts_jobs };
+    let submitted = snapshots::submit(scope, snapshot, wanted).await.map_err(|failure| failure.error)?;
+    if with_volumes {
+        let page = url(&["snapshots", &scope.namespace, snapshot], &[]);
+        return Ok(Reply::message(format!("Started snapshot {snapshot}.")).open(page));
+    }
+    let ended = snapshots::wait_for_outcome(scope, &submitted).await.map_err(|failure| failure.error)?;
+    snapshots::outcome(scope, &ended).map_err(|failure| failure.error)?;
     let from = format!("{}/{snapshot}", scope.namespace);
     let name = format!("{source}-copy");
     let purposes = request.spec.base.purposes.join(",");

@@ -114,7 +114,9 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
     let actions = html! {
         @if offers_access { (request_actions::share(cx, &key, &row.uid, &sharing)) }
         @if !is_granted && may(Action::EDIT) { (request_actions::edit(cx, &key)) }
-        @if is_dedicated == Some(true) && may(Action::SNAPSHOT) { (request_actions::copy(cx, &key, &row.uid)) }
+        @if is_dedicated == Some(true) && may(Action::SNAPSHOT) {
+            (request_actions::copy(cx, &key, &row.uid, has_trait(VIRTUAL)))
+        }
         @if is_dedicated == Some(true) && may(Action::PATCH) { (request_actions::upgrade(cx, &key, &row.uid)) }
         @if has_trait(VIRTUAL) && may(Action::PATCH) {
             (request_actions::sleep_or_wake(cx, &key, &row.uid, matches!(row.state.as_str(), "Stopping" | "Sleeping")))

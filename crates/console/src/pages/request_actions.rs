@@ -76,20 +76,36 @@ fn recipients(prefers_personal: bool) -> Markup {
     }
 }
 
-pub(super) fn copy(cx: &Context, key: &ObjectKey, uid: &str) -> Markup {
+pub(super) fn copy(cx: &Context, key: &ObjectKey, uid: &str, has_volumes: bool) -> Markup {
     let fields = identify(key, uid);
     let name = format!("{}-{}", key.name, cx.now.strftime("%Y%m%d-%H%M%S"));
     let button = Button { label: "Copy cluster", action: "copy", fields: &fields, is_destructive: false };
     let input = html! { input id="snapshot" name="snapshot" value=(name) required spellcheck="false"; };
     let body = html! {
-        p {
-            "This saves the cluster's objects in a snapshot, including its applications' Secrets, but not the data in "
-            "its volumes. Next, you name the copy."
-        }
+        p { "This saves the cluster's objects in a snapshot, including its applications' Secrets. Next, you name the copy." }
         (ui::field("snapshot", "Snapshot name", "The snapshot serves further copies until you delete it.", input))
+        @if has_volumes { (volume_options()) }
         (ui::command(cx, &["allot", "create", "snapshot", "NAME", "--cluster", &key.name, "-n", &key.namespace]))
     };
     ui::dialog("copy", &button, &format!("Copy cluster {key}"), body)
+}
+
+fn volume_options() -> Markup {
+    let choices = [
+        ("with-volumes", "Include the data in the volumes", "The cluster's Pods stop until the data is copied."),
+        ("interrupt-jobs", "Interrupt Jobs", "Stop the Pods even while a Job runs, whose Pods then fail."),
+    ];
+    html! {
+        fieldset {
+            legend { "Volumes" }
+            @for (name, label, hint) in choices {
+                label.choice {
+                    input type="checkbox" name=(name) value="true";
+                    span { strong { (label) } span.small.muted { (hint) } }
+                }
+            }
+        }
+    }
 }
 
 pub(super) fn extend(cx: &Context, key: &ObjectKey, uid: &str) -> Markup {

@@ -2,7 +2,7 @@
 
 use allotment_api::requests::ClusterSnapshot;
 use allotment_core::write::ObjectKey;
-use allotment_views::snapshots::{SnapshotSummary, describe, notes};
+use allotment_views::snapshots::{SnapshotSummary, deletion_warning, describe, describe_volumes, notes};
 use kube::ResourceExt as _;
 use maud::{Markup, html};
 
@@ -42,16 +42,23 @@ pub(crate) async fn list(cx: &Context) -> View {
 pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
     let snapshot = cx.get::<ClusterSnapshot>(namespace, name).await?;
     let summary = SnapshotSummary::of(&snapshot);
+    let volumes = summary.content.as_ref().and_then(|content| content.volumes.as_ref());
     let facts = [
         ("Source", ui::text(&summary.source)),
         ("Content", lists::optional(summary.content.as_ref().map(|content| ui::sentence(&describe(content))))),
+        ("Volumes", lists::optional(volumes.map(|volumes| ui::text(&describe_volumes(volumes))))),
         ("Created", ui::time(cx, summary.created)),
     ];
     let notes = summary.content.as_ref().map(notes).unwrap_or_default();
     let body = html! {
-        @if summary.content.is_none() {
+        @if let Some(progress) = &summary.progress {
+            (ui::notice(Tone::Info, "The source's Pods stop until its volumes are copied", ui::sentence(progress)))
+        } @else if summary.content.is_none() {
             @let cause = ui::explained(&summary.message, &summary.status);
             (ui::notice(summaries::tone(&summary.status), "This snapshot cannot be copied", cause))
+        }
+        @if let Some(message) = &summary.out_of_policy {
+            (ui::notice(Tone::Warning, "Warning", ui::explained(message, "OutOfPolicy")))
         }
         @if !notes.is_empty() { (ui::notice(Tone::Info, "About its copies", notes.join(" "))) }
         (ui::card("Details", ui::facts(facts)))
@@ -67,6 +74,7 @@ fn actions(cx: &Context, snapshot: &ClusterSnapshot, may_request: bool) -> Marku
     let fields = access::identify(&key, &uid);
     let button = Button { label: "Delete snapshot", action: "delete-snapshot", fields: &fields, is_destructive: true };
     let body = html! {
+        @if let Some(warning) = deletion_warning(snapshot) { p { (warning) } }
         p { "Its copies are not affected. You cannot undo this." }
         (ui::command(cx, &["allot", "delete", "snapshot", &key.name, "-n", &key.namespace]))
     };
