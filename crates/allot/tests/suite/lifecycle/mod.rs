@@ -10,6 +10,7 @@ mod moves;
 mod quotas;
 mod simulated_volumes;
 mod sleep;
+mod snapshots;
 mod upgrades;
 
 use std::fmt::Debug;
