@@ -67,6 +67,8 @@ GROUPS = {
     "login": {"docs/operations/authentication.md": 8},
     # The tests of the node run these pages, because they need a host.
     "pods": {"README.md": 12, "docs/tasks/run-pods.md": 12},
+    # Like the group `pods`, in a soak run.
+    "volumes": {"docs/tasks/copy-a-cluster-with-its-data.md": 13},
     "bootstrap": {"docs/tasks/bootstrap-a-landscape.md": 3},
     # These pages share one kube-apiserver and one directory, and each builds on those before it.
     "beside": {"docs/operations/run-on-kubernetes.md": 15, "docs/tasks/use-private-profiles.md": 33,
@@ -195,7 +197,8 @@ def select(name):
     """Returns the group and path of each page that an argument names."""
     if name in GROUPS:
         return [(name, document) for document in GROUPS[name]]
-    pages = [(group, document) for group in GROUPS if group not in ("beside", "bootstrap", "pods") for document in GROUPS[group]]
+    pages = [(group, document) for group in GROUPS if group not in ("beside", "bootstrap", "pods", "volumes")
+             for document in GROUPS[group]]
     return [page for page in pages if pathlib.Path(page[1]).stem == name] or sys.exit(
         f"{name}: choose one of the groups {', '.join(GROUPS)}, "
         f"or one of the pages {', '.join(pathlib.Path(document).stem for _, document in pages)}")
@@ -203,7 +206,7 @@ def select(name):
 
 RUNNERS = {"standalone": run_standalone, "default-address": run_on_default_address, "platform": run_on_platform,
            "replicas": run_on_etcd, "offline": run, "login": run_standalone, "pods": run_standalone,
-           "bootstrap": run_beside, "beside": run_beside}
+           "volumes": run_standalone, "bootstrap": run_beside, "beside": run_beside}
 
 selected = dict.fromkeys(page for name in sys.argv[2:] or sys.exit(__doc__) for page in select(name))
 if os.environ.get("ALLOTMENT_BESIDE") == "short":

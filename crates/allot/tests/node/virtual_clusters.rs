@@ -169,11 +169,21 @@ fn chart_makes_its_own_cluster_a_host() {
 #[test]
 #[ignore = "needs a kubelet"]
 fn commands_of_the_guides_work() {
+    run_guides("pods");
+}
+
+#[test]
+#[ignore = "soak(node): needs a kubelet"]
+fn commands_of_the_guides_with_volumes_work() {
+    run_guides("volumes");
+}
+
+fn run_guides(group: &str) {
     let Some(host) = Kubectl::host() else { return };
     import_images();
     let (dir, assets) = (TempDir::new().expect("a temporary directory"), node_assets());
     let mut command = Command::new("python3");
-    command.arg(format!("{ROOT}/tests/clients/documents.py")).args([ROOT, "pods"]).current_dir(dir.path());
+    command.arg(format!("{ROOT}/tests/clients/documents.py")).args([ROOT, group]).current_dir(dir.path());
     command
         .env("ALLOT", ALLOT)
         .env("KUBECTL", assets.join("conda/bin/kubectl"))
