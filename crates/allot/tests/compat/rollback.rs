@@ -49,8 +49,8 @@ async fn owners_host_rolls_back_as_documented() {
 
     let fixture = fixture.switch_to(previous()).await.serve(&command).await;
     run_pod(&dev, "second").await;
-    // The last release also takes the digest from the Pod that runs.
-    wait_for_copies(&host, CORE, "pods", IMAGE, json!(["web:1", "web:1"])).await;
+    // The existing Pod keeps its build.
+    wait_for_copies(&host, CORE, "pods", IMAGE, json!([pinned, "web:1"])).await;
     wait_for_copies(&host, CORE, "services", "/spec/type", json!(["ClusterIP"])).await;
     wait_for_copies(&host, NETWORKING, "ingresses", "/spec/rules/0/host", json!([])).await;
     fixture.assert_runs("create host lab --node-ports 1 --yes");
@@ -59,7 +59,7 @@ async fn owners_host_rolls_back_as_documented() {
     let _fixture = fixture.switch_to(ALLOT).await.serve(&command).await;
     assert_eq!(get(&admin, HOST).await["spec"]["owner"], json!({"servesTenants": true}));
     run_pod(&dev, "third").await;
-    wait_for_copies(&host, CORE, "pods", IMAGE, json!(["web:1", "web:1", pinned])).await;
+    wait_for_copies(&host, CORE, "pods", IMAGE, json!([pinned, "web:1", pinned])).await;
 }
 
 async fn create_cluster(fixture: &Fixture, name: &str, flags: &str) -> Client {
