@@ -41,7 +41,8 @@ pub fn check(transfer: &Transfer, destination: Destination<'_>) -> Result<(), Fa
             return refuse("a block volume cannot be copied; use a claim with the volumeMode Filesystem".to_owned());
         }
         let class = target.text("spec.storageClassName");
-        if destination.storage_classes.iter().all(|known| known != class) {
+        // The empty name stands for static volumes, which need no StorageClass.
+        if !class.is_empty() && destination.storage_classes.iter().all(|known| known != class) {
             return refuse(format!(
                 "host {host} has no StorageClass {class:?}; use another host, or ask an administrator to add the class"
             ));
