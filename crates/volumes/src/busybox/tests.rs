@@ -1,6 +1,6 @@
 //! Runs the commands with a real BusyBox, in directories that stand for the mounts of containers.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Stdio;
 
 use futures::TryStreamExt as _;
@@ -9,6 +9,7 @@ use tokio::io::AsyncWriteExt as _;
 use super::*;
 use crate::transfer::Place;
 
+const TEST_NODE_BUSYBOX: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/assets/node/debian/bin/busybox");
 const NO_LIMIT: Room = Room { limit: u64::MAX, needed: 0 };
 const ODD_FILES: &str = r#"
 mkdir -p volume/empty volume/lost+found 'volume/a b/-c' && cd volume
@@ -29,13 +30,9 @@ struct Local {
 }
 
 impl Local {
-    fn new() -> Option<Busybox<Local>> {
-        let busybox = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/assets/node/debian/bin/busybox");
-        if !busybox.exists() {
-            allotment_skip::skip("the assets for nodes, which include BusyBox, are missing");
-            return None;
-        }
-        Some(Busybox(Local { busybox, root: tempfile::tempdir().unwrap() }))
+    fn create() -> Busybox<Local> {
+        let busybox = std::env::var_os("ALLOTMENT_BUSYBOX").map_or(TEST_NODE_BUSYBOX.into(), PathBuf::from);
+        Busybox(Local { busybox, root: tempfile::tempdir().unwrap() })
     }
 
     /// Creates the directories of a container, and runs a script there.
@@ -74,8 +71,9 @@ fn mount(pod: &str) -> Mount {
 }
 
 #[tokio::test]
+#[ignore = "needs BusyBox"]
 async fn files_arrive_unchanged_in_an_emptied_volume() {
-    let Some(contents) = Local::new() else { return };
+    let contents = Local::create();
     contents.0.shell("source", ODD_FILES).await;
     contents.0.shell("target", "mkdir volume/.old; echo old > volume/.old/file").await;
     let archive = contents.read(&mount("source")).await.unwrap();
@@ -91,8 +89,9 @@ async fn files_arrive_unchanged_in_an_emptied_volume() {
 }
 
 #[tokio::test]
+#[ignore = "needs BusyBox"]
 async fn lack_of_space_and_a_cut_archive_are_failures() {
-    let Some(contents) = Local::new() else { return };
+    let contents = Local::create();
     for pod in ["source", "full", "cut"] {
         contents.0.shell(pod, "echo text > volume/file").await;
     }
