@@ -113,8 +113,12 @@ impl Scheduler {
         let Some(request) = state.requests.get(key) else { return Vec::new() };
         let event = |found: &Condition| {
             let type_ = match LifecycleCondition::from_text(&found.type_) {
-                Some(_) if found.reason == LifecycleReason::StateDamaged.as_str() => "Warning",
-                Some(_) => "Normal",
+                Some(_) => match LifecycleReason::from_text(&found.reason) {
+                    // The progress changes every second.
+                    Some(LifecycleReason::CopyingVolumes) => return None,
+                    Some(LifecycleReason::StateDamaged | LifecycleReason::TransferFailed) => "Warning",
+                    _ => "Normal",
+                },
                 None if ApiGroupCondition::from_text(&found.type_).is_some() => (found.status == "False"
                     && found.reason != ApiGroupReason::Verifying.as_str())
                 .then_some("Warning")?,

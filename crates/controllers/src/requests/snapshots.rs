@@ -11,7 +11,7 @@ use allotment_api::names::CLUSTER_NAME;
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterSnapshot, SnapshotContent};
 use allotment_core::loaded_images::LoadedImages;
 use allotment_core::metadata::{annotation, has_finalizer, is_forced, whole_seconds};
-use allotment_core::requests::{copied_snapshot, is_provisioned};
+use allotment_core::requests::{Filling, copied_snapshot, is_provisioned};
 use allotment_core::snapshots::signatures::take_message;
 use allotment_core::snapshots::volumes::DataIndex;
 use allotment_core::snapshots::{
@@ -261,8 +261,10 @@ impl SnapshotController {
     async fn has_unfinished_copies(&self, uid: &str) -> bool {
         // The scheduler may be creating a copy that it chose before the deletion.
         let _guard = self.scheduling_lock.lock().await;
-        let is_unfinished =
-            |cluster: &Cluster| !is_provisioned(cluster) && cluster.metadata.deletion_timestamp.is_none();
+        let is_unfinished = |cluster: &Cluster| {
+            (!is_provisioned(cluster) || Filling::is_unfinished(cluster))
+                && cluster.metadata.deletion_timestamp.is_none()
+        };
         self.cache.read().clusters.iter().any(|(_, it)| copied_snapshot(it) == Some(uid) && is_unfinished(it))
     }
 

@@ -20,6 +20,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::aggregate::{Aggregated, TraitRequirement};
 use super::expressions::Expression;
+use super::filling::{FILLING, Filling};
 use super::findings::Findings;
 use super::select::Refusal;
 use super::snapshot::Snapshot;
@@ -247,6 +248,7 @@ impl CopySource<'_> {
         annotations.extend(signature.map(|signature| (ClusterSnapshot::SIGNATURE.to_owned(), signature)));
         let images = LoadedImages(self.content.images.clone()).encode();
         annotations.extend(images.map(|images| (LOADED_IMAGES.to_owned(), images)));
+        annotations.extend(Filling::initial(self.content).map(|state| (FILLING.to_owned(), state.encode())));
         annotations.extend([
             (ClusterSnapshot::COPY_OF.to_owned(), self.key.to_string()),
             (ClusterSnapshot::COPY_OF_UID.to_owned(), self.uid.to_owned()),

@@ -19,6 +19,7 @@ mod copies;
 mod deprecated;
 mod displacement;
 mod expressions;
+mod filling;
 mod findings;
 mod forecast;
 mod limits;
@@ -54,6 +55,8 @@ pub(crate) use copies::supports_snapshots;
 pub use copies::{copied_snapshot, named_snapshot};
 pub use deprecated::*;
 pub use expressions::{Constancy, Equivalences, Expression, format_entry};
+#[doc(hidden)]
+pub use filling::{FILLING, Filling};
 pub use findings::{Findings, MAX_FINDINGS};
 pub use forecast::{Forecast, forecast, forecast_with_all_findings};
 pub use limits::NamespaceUsage;

@@ -1,10 +1,11 @@
-//! The conditions with which a request reports an upgrade, a sleep or a move of its Cluster.
+//! The conditions with which a request reports an upgrade, a sleep, a move or the filling of its Cluster.
 
 use allotment_api::reasons::{LifecycleCondition as Type, LifecycleReason as Reason};
 use allotment_api::requests::{Cluster, ClusterRequest};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 
+use super::filling::Filling;
 use super::moves::Move;
 use super::snapshot::{Snapshot, running_version};
 use super::upgrades::{UpgradeError, current_version, is_confirmed, requested_version};
@@ -45,6 +46,7 @@ pub(super) fn conditions(
         (Type::VersionApplied, version(snapshot, request, cluster)),
         (Type::Sleeping, sleep(snapshot, request, cluster)),
         (Type::Moving, moving(cluster)),
+        (Type::VolumesFilled, filling(request, cluster)),
     ];
     let mut conditions = Vec::new();
     for (type_, report) in reports {
@@ -133,6 +135,25 @@ fn sleep(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> Op
             report(Reason::Waking, obstacle.unwrap_or_else(|| "the Pods are starting".to_owned()))
         }
     }
+}
+
+fn filling(request: &ClusterRequest, cluster: &Cluster) -> Option<Report> {
+    Some(match Filling::of(cluster) {
+        Err(damage) => Report::of_damage(&damage),
+        Ok(state) => match state? {
+            Filling::Progress(progress) => {
+                Report::new(false, Reason::CopyingVolumes, format!("copying the snapshot's volumes: {progress}"))
+            }
+            Filling::Failure(cause) => {
+                let message = format!(
+                    "the snapshot's volumes were not copied, so no Pod starts: {cause}. The platform tries again; to \
+                     give up, run `{}`",
+                    command("delete", request)
+                );
+                Report::new(false, Reason::TransferFailed, message)
+            }
+        },
+    })
 }
 
 fn moving(cluster: &Cluster) -> Option<Report> {

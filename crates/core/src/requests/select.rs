@@ -18,6 +18,7 @@ use self::refusal::Obstacle;
 pub use self::refusal::Refusal;
 use super::aggregate::{Aggregated, Contradiction, TraitRequirement, aggregate};
 use super::copies::starts_from;
+use super::filling::Filling;
 use super::findings::{Audience, Unmet};
 use super::limits::is_from_operator;
 use super::local_nodes::{effective_spec, has_local_nodes, may_use_local_nodes};
@@ -345,6 +346,10 @@ impl Snapshot {
     fn best_spare(&self, search: &Search<'_>) -> Option<ObjectKey> {
         let purposes = search.purposes;
         let spares = self.spares.get(purposes)?.iter();
+        // The claims of a spare are on the host already. Those of a new copy wait for room.
+        if search.copy_of.is_some_and(|id| !self.has_room_for_copy(id, search.from)) {
+            return None;
+        }
         let eligible = spares.filter_map(|key| {
             let cluster = self.clusters.get(key).filter(|cluster| self.is_available(cluster, search))?;
             let reference = &cluster.spec.cluster_provider_ref;
@@ -361,9 +366,9 @@ impl Snapshot {
                 reservations: self.cluster_reservations(cluster),
             };
             let rank = self.rank_shape(&shape, search)?;
-            Some((!fleet::is_usable(cluster), rank, key))
+            Some((!fleet::is_usable(cluster), Filling::is_unfinished(cluster), rank, key))
         });
-        eligible.min().map(|(_, _, key)| key.clone())
+        eligible.min().map(|(.., key)| key.clone())
     }
 
     /// Returns the profiles to consider for a new Cluster, each with its provider and name.

@@ -23,6 +23,7 @@ use serde_json::Value;
 use super::aggregate::{Aggregated, aggregate};
 use super::copies::copied_snapshot;
 use super::displacement::is_claimed;
+use super::filling::Filling;
 use super::local_nodes::may_use_local_nodes;
 use super::new_cluster::{free_name, new_cluster};
 use super::plan::PurposePlan;
@@ -64,9 +65,27 @@ impl<'a> Ranked<'a> {
         self.spares.iter().filter(|(usefulness, ..)| *usefulness == Usefulness::Available).map(|(_, _, key)| *key)
     }
 
-    /// Counts the available spares, without those that wait for a usable release payload.
+    /// Counts the available spares, without those that wait for a usable release payload or for their volumes.
     fn count_ready(&self, snapshot: &Snapshot) -> usize {
-        self.available().filter_map(|key| snapshot.clusters.get(key)).filter(|it| !fleet::lacks_payload(it)).count()
+        let available = self.available().filter_map(|key| snapshot.clusters.get(key));
+        available.filter(|it| !fleet::lacks_payload(it) && !Filling::is_unfinished(it)).count()
+    }
+
+    /// Returns why the pool is not ready, if that is because a spare lacks its volumes. A failure comes first.
+    fn describe_filling(&self, snapshot: &Snapshot) -> Option<(SparesReason, String)> {
+        let mut description = None;
+        for key in self.available() {
+            match snapshot.clusters.get(key).and_then(|cluster| Filling::of(cluster).ok().flatten()) {
+                Some(Filling::Failure(cause)) => {
+                    return Some((SparesReason::Unhealthy, format!("the volumes of {key} were not copied: {cause}")));
+                }
+                Some(Filling::Progress(_)) => {
+                    description = Some((SparesReason::Making, "the volumes of the others are being copied".to_owned()));
+                }
+                None => {}
+            }
+        }
+        description
     }
 
     /// Returns the spares that can serve requests now or after they recover.
@@ -110,7 +129,11 @@ pub fn decide_purpose(
         PoolState::Full { again } => {
             let ready = ranked.count_ready(snapshot);
             let message = format!("{ready} of {} spare Clusters are available", ranked.warm);
-            if ready < ranked.warm {
+            if ready < ranked.warm
+                && let Some((reason, cause)) = ranked.describe_filling(snapshot)
+            {
+                ((reason, format!("{message}, because {cause}")), again)
+            } else if ready < ranked.warm {
                 let fix = "the others lack a usable release payload; correct spec.release of their ProviderConfig";
                 ((SparesReason::Unhealthy, format!("{message}, because {fix}")), again)
             } else {
@@ -303,7 +326,7 @@ fn rank<'a>(snapshot: &'a Snapshot, name: &str, requirements: Option<&Aggregated
             let usefulness = requirements
                 .filter(|_| copied_snapshot(cluster) == copy_of)
                 .map_or(Usefulness::Useless, |requirements| usefulness(snapshot, cluster, requirements, now));
-            Some((usefulness, !fleet::is_usable(cluster), key))
+            Some((usefulness, !fleet::is_usable(cluster) || Filling::is_unfinished(cluster), key))
         })
         .collect();
     spares.sort_unstable();

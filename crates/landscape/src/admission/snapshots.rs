@@ -15,7 +15,7 @@ use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_core::loaded_images::{LOADED_IMAGES, LoadedImages};
 use allotment_core::metadata::has_finalizer;
-use allotment_core::requests::{Object, Snapshot};
+use allotment_core::requests::{FILLING, Filling, Object, Snapshot};
 use allotment_core::snapshots::check_source;
 use allotment_core::snapshots::signatures::{copy_message, offer_message, take_message, use_message};
 use allotment_core::write::ObjectKey;
@@ -49,6 +49,8 @@ struct Approval {
     warning: Option<String>,
     /// The loaded images that a new Cluster inherits from its snapshot.
     images: Option<String>,
+    /// The state with which a new Cluster waits for the volumes of its snapshot.
+    filling: Option<Filling>,
 }
 
 #[async_impl]
@@ -71,9 +73,12 @@ impl InProcessAdmission for SnapshotAdmission {
             set_annotation(request.object, ClusterSnapshot::REPLACEMENT_FAILURE, None);
         }
         if matches!(request.resource, SNAPSHOTS | "clusters") {
-            let Approval { mark, images, .. } = self.approve(request).await?;
+            let Approval { mark, images, filling, .. } = self.approve(request).await?;
             if let Some((key, value)) = mark {
                 set_annotation(request.object, key, Some(value));
+            }
+            if let Some(filling) = filling {
+                set_annotation(request.object, FILLING, Some(filling.encode()));
             }
             if images.is_some() {
                 set_annotation(request.object, LOADED_IMAGES, images);
@@ -133,12 +138,18 @@ impl SnapshotAdmission {
             Some(SnapshotUse::Take(source)) => self.approve_source(request, &source).await,
             Some(SnapshotUse::Request(key)) => {
                 self.require_use(request, "spec.snapshotRef", &key).await?;
-                Ok(Approval { message: Some(use_message(request.namespace, &key)), ..Approval::default() })
+                let snapshot = self.read_snapshot(&key).await?;
+                let warning = snapshot.and_then(|snapshot| warn_of_empty_claims(&key, &snapshot));
+                Ok(Approval { message: Some(use_message(request.namespace, &key)), warning, ..Approval::default() })
             }
             Some(SnapshotUse::Purpose(key)) => {
                 self.require_use(request, "spec.snapshotRef", &key).await?;
                 let warning = match self.read_snapshot(&key).await?.filter(|it| it.usable_content().is_some()) {
-                    Some(_) => format!("all who can request this Purpose get the Secrets in ClusterSnapshot {key}"),
+                    Some(snapshot) => {
+                        let empty =
+                            warn_of_empty_claims(&key, &snapshot).map(|it| format!("; {it}")).unwrap_or_default();
+                        format!("all who can request this Purpose get the Secrets in ClusterSnapshot {key}{empty}")
+                    }
                     None => format!("requests for this Purpose are denied until ClusterSnapshot {key} is ready"),
                 };
                 let purpose = serde_json::from_slice::<ExtendedPurpose>(&request.object.to_vec()).ok();
@@ -151,9 +162,11 @@ impl SnapshotAdmission {
                 check_copy(request.object, &key, snapshot.as_deref()).map_err(invalid)?;
                 let content = snapshot.as_deref().and_then(ClusterSnapshot::usable_content);
                 let images = content.and_then(|content| LoadedImages(content.images.clone()).encode());
+                let filling = content.and_then(Filling::initial);
+                let warning = snapshot.as_deref().and_then(|snapshot| warn_of_empty_claims(&key, snapshot));
                 let mark = snapshot.map(|it| (ClusterSnapshot::COPY_OF_UID, it.data_id().to_owned()));
                 let message = mark.as_ref().map(|(_, uid)| copy_message(request.namespace, uid));
-                Ok(Approval { mark, message, warning: None, images })
+                Ok(Approval { mark, message, warning, images, filling })
             }
             Some(other) => Err(denial_error(Denial::Forbidden(format!("no rule allows {other:?}")), request)),
         }
@@ -215,6 +228,19 @@ impl SnapshotAdmission {
     fn client(&self) -> Result<&Client, LookupError> {
         self.0.client().ok_or(LookupError::NoClient)
     }
+}
+
+/// Returns the warning for a copy of a snapshot that has claims, but not their content.
+fn warn_of_empty_claims(key: &ObjectKey, snapshot: &ClusterSnapshot) -> Option<String> {
+    let content = snapshot.usable_content()?;
+    // A snapshot of an earlier release does not say whether it has claims.
+    if !content.is_virtual || content.volumes.is_some() || content.claims == Some(0) {
+        return None;
+    }
+    Some(format!(
+        "the claims of a copy are empty, because ClusterSnapshot {key} has no volumes; to copy their data, take the \
+         snapshot with --with-volumes (spec.withVolumes)"
+    ))
 }
 
 /// Reads the objects that [`check_source`] needs. A standby's cache could still lack a new cluster.

@@ -1,0 +1,61 @@
+//! The state of a copy whose claims do not have the snapshot's data yet (docs/adr/volumes.md#copies).
+//!
+//! A Cluster has this state from its creation, and loses it once. Its Pods wait until then.
+
+use allotment_api::catalog::Amount;
+use allotment_api::requests::{Cluster, Extensions as _, SnapshotContent};
+use allotment_api::tenancy::{ProjectStatusExtensions, TeamQuota};
+use serde::{Deserialize, Serialize};
+
+use super::snapshot::Snapshot;
+use crate::metadata::annotation;
+use crate::state::{self, DamagedState};
+
+/// Annotation on a Cluster: its [`Filling`].
+#[doc(hidden)]
+pub const FILLING: &str = "virtual.allotment.dev/filling";
+
+/// How far the claims of a copy are.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub enum Filling {
+    /// The text is like `120 MiB of 500 MiB`, or says what the transfer waits for.
+    Progress(String),
+    /// The last attempt has failed, for this cause.
+    Failure(String),
+}
+
+impl Filling {
+    /// Returns the state with which a copy of this content starts.
+    pub fn initial(content: &SnapshotContent) -> Option<Self> {
+        let has_data = content.volumes.as_ref().is_some_and(|volumes| volumes.claims > 0);
+        has_data.then(|| Filling::Progress("waiting for the transfer to start".to_owned()))
+    }
+
+    pub fn of(cluster: &Cluster) -> Result<Option<Self>, DamagedState> {
+        state::read(&cluster.metadata, FILLING)
+    }
+
+    /// Returns whether a Cluster's claims may lack the snapshot's data. A damaged state counts, too.
+    pub fn is_unfinished(cluster: &Cluster) -> bool {
+        annotation(&cluster.metadata, FILLING).is_some()
+    }
+
+    /// Returns the value of the annotation.
+    pub fn encode(&self) -> String {
+        serde_json::to_string(self).unwrap_or_default()
+    }
+}
+
+impl Snapshot {
+    /// Returns whether the quota of a namespace's team has room for the volumes of a copy of this data.
+    pub(super) fn has_room_for_copy(&self, data_id: &str, namespace: &str) -> bool {
+        let storage = |quota: &TeamQuota| Some(Amount::quantity(quota.resources.storage.as_ref()?)?.units());
+        let Some(team) = self.team_in(namespace) else { return true };
+        let Some(limit) = team.extensions.quota.as_ref().and_then(storage) else { return true };
+        let used = ProjectStatusExtensions::of(&team.project).usage.as_ref().and_then(storage).unwrap_or(0);
+        self.snapshot_data(data_id).is_none_or(|data| used.saturating_add(data.reserved_bytes) <= limit)
+    }
+}
