@@ -34,6 +34,7 @@ const SIZE: &str = "spec.resources.requests.storage";
 
 impl Scope<'_> {
     pub(super) async fn sync_claim(&self, source: &Source) -> Result<Next> {
+        self.follow_filling();
         let claim = self.read(source).await?;
         let name = source.copy_name();
         let is_own = |copy: &Object| copy.annotation(SOURCE_UID) == claim.as_ref().map(Object::uid);
@@ -185,7 +186,9 @@ impl Scope<'_> {
         }
         let default = self.storage_classes().into_iter().next().unwrap_or_default();
         let class = Claim(claim).storage_class().unwrap_or(&default);
-        self.host.create(CLAIM, objects::claim(self.cluster, claim, class)).await?;
+        let mut copy = objects::claim(self.cluster, claim, class);
+        self.mark_for_filling(claim, &mut copy).await?;
+        self.host.create(CLAIM, copy).await?;
         Ok(Next::Change)
     }
 

@@ -22,8 +22,8 @@ use crate::quotas::{Demand, Standing};
 use crate::settings::quantity;
 use crate::translate::namespace::GUARD;
 use crate::translate::room::{self, Surplus};
-use crate::translate::status;
 use crate::translate::stop::runs_to_completion;
+use crate::translate::{dns, status};
 use crate::usage::{entries_on_host, surplus_on_host};
 
 /// The interval at which a waiting object asks for room, which another cluster of its team can free.
@@ -42,6 +42,13 @@ impl Scope<'_> {
     pub(super) async fn check_before_host(&self, kind: Kind, object: &Object) -> Result<Option<Refusal>> {
         if let Some(violations) = self.violations(kind, object) {
             return Ok(Some(Refusal::Waits(violations)));
+        }
+        // Pods without claims wait too, so that they leave room for the transfer Pods, and do not miss their database.
+        if kind == Kind::Pod
+            && !dns::is_pod(object.namespace(), object.name())
+            && let Some(cause) = self.describe_filling()
+        {
+            return Ok(Some(Refusal::Waits(cause)));
         }
         if kind == Kind::Pod && runs_to_completion(object) && self.has_unknown_work().await? {
             let message =

@@ -13,6 +13,7 @@ mod claims;
 mod data;
 mod dispatcher;
 mod dns_priority;
+mod filling;
 mod finished_pods;
 mod first_pass;
 mod gate;
@@ -205,6 +206,7 @@ impl Syncer {
         self.cache.forget_all(Kind::Event, &cluster.namespace);
         self.queue.add(Work::Namespace.key(&cluster.namespace));
         drop(clusters);
+        self.leader.transfers.cancel(&filling::transfer_id(cluster));
         let woken = self.host_names.lock().ignore_poison().forget(&cluster.namespace);
         self.enqueue_holders(woken);
     }
@@ -331,6 +333,7 @@ impl Syncer {
             Work::NetworkPolicies => Box::pin(scope.sync_network_policies()).await,
             Work::SharedServices => return Box::pin(scope.sync_shared_services()).await,
             Work::Announcement => return Box::pin(scope.sync_announcement()).await,
+            Work::Filling => return Box::pin(scope.sync_filling()).await,
             Work::Mounts => return Box::pin(scope.sync_mounts()).await,
             Work::Nodes => Box::pin(scope.sync_nodes()).await,
             Work::Classes => Box::pin(scope.sync_classes()).await,

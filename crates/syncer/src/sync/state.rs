@@ -12,6 +12,7 @@ use jiff::Timestamp;
 use kube::core::Status;
 use tokio::time::Instant;
 
+use super::filling::FillMemory;
 use super::first_pass::FirstPass;
 use super::lanes::Lanes;
 use super::network_policies::Applied;
@@ -49,6 +50,7 @@ pub(super) struct Memory {
     /// The time until which each Pod waits for CoreDNS.
     pub(super) dns_deadlines: BTreeMap<Source, Instant>,
     pub(super) unknown_work: UnknownWork,
+    pub(super) filling: FillMemory,
     /// Whether a Service has a cluster IP but no selector.
     pub(super) has_manual_endpoints: bool,
     /// The ClusterRequest for which the work that depends on it was last enqueued.

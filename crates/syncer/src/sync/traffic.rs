@@ -82,6 +82,7 @@ impl Scope<'_> {
     /// Enqueues the work that depends on the cluster's request, if that has changed.
     pub(super) fn follow_request(&self) {
         self.follow_mounts();
+        self.follow_filling();
         let previous_quota = self.state.memory().quota.replace(self.settings.quota.clone());
         if previous_quota.is_some_and(|previous| previous != self.settings.quota) {
             self.enqueue(&Work::Namespace);

@@ -39,6 +39,8 @@ pub(super) enum Work {
     Announcement,
     /// The claims of withdrawn mounts, and the report in the Cluster's annotation.
     Mounts,
+    /// The data of a copy's claims, and the report in the Cluster's annotation.
+    Filling,
     Nodes,
     /// The StorageClasses and IngressClasses.
     Classes,
@@ -64,6 +66,7 @@ const NAMED: &[(&str, Work)] = &[
     ("shared-services", Work::SharedServices),
     ("announcement", Work::Announcement),
     ("mounts", Work::Mounts),
+    ("filling", Work::Filling),
     ("nodes", Work::Nodes),
     ("classes", Work::Classes),
 ];

@@ -6,7 +6,7 @@ use allotment_machinery::json::Value;
 use allotment_workloads::{Kind, Object};
 
 use super::pick;
-use crate::names::{Source, VirtualCluster};
+use crate::names::{SOURCE, SOURCE_UID, Source, VirtualCluster};
 
 /// The Secret types that kubelets and ingress controllers need. The host would fill in a ServiceAccount token.
 const SECRET_TYPES: [&str; 3] = ["kubernetes.io/dockerconfigjson", "kubernetes.io/dockercfg", "kubernetes.io/tls"];
@@ -32,6 +32,16 @@ pub(crate) fn claim(cluster: &VirtualCluster, source: &Object, class: &str) -> V
     copy.set("spec", pick(source.field("spec"), CLAIM_FIELDS));
     copy.set("spec.storageClassName", class);
     copy
+}
+
+/// Returns a new host claim with the source and the spec of an existing one.
+pub(crate) fn claim_like(cluster: &VirtualCluster, copy: &Object) -> Value {
+    let mut claim = cluster.object(copy.name());
+    for key in [SOURCE, SOURCE_UID] {
+        claim.set_entry("metadata.annotations", key, copy.annotation(key).unwrap_or_default());
+    }
+    claim.set("spec", pick(copy.field("spec"), CLAIM_FIELDS));
+    claim
 }
 
 /// Returns a tenant's claim that matches a host claim.

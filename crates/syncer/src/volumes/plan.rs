@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use allotment_core::requests::Filling;
 use allotment_fields::Fields as _;
 use allotment_machinery::json::Value;
 use allotment_volumes::{Claim, ClaimUse, Failure, Group, Place, Placement, PodUse, is_unfilled};
@@ -32,6 +33,16 @@ impl Volumes {
     /// Reads the claims of a cluster from its host. A claim can get its volume until the cluster's Pods have stopped,
     /// so only a plan from after that is complete.
     pub(crate) async fn plan(&self, cluster: &VirtualCluster) -> Result<Plan, Failure> {
+        // A claim that waits for its data can be missing on the host, and would pass for an empty one.
+        match self.replica.cluster_of(&cluster.tenant).map(|object| Filling::of(&object)) {
+            Some(Ok(None)) => {}
+            Some(Ok(Some(Filling::Failure(cause)))) => {
+                return Err(Failure::permanent(format!("the cluster lacks the volumes of its own snapshot: {cause}")));
+            }
+            Some(Err(damage)) => return Err(Failure::permanent(damage.to_string())),
+            Some(Ok(Some(_))) => return Err(Failure::transient("waiting until the cluster's own claims are filled")),
+            None => return Err(Failure::transient("waiting for the cluster to be served")),
+        }
         let site = self.site(&Place { host: cluster.host.clone(), namespace: cluster.namespace.clone() }).await?;
         let on_host = site.request(site.api().list(CLAIM, &cluster.namespace)).await?;
         let mut claims = BTreeMap::new();
