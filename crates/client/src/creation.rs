@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use allotment_api::names::UPGRADE_TO;
-use allotment_api::reasons::{ConditionType, RequestReadyReason};
+use allotment_api::reasons::{ConditionType, LifecycleCondition, LifecycleReason, RequestReadyReason};
 use allotment_api::requests::{
     ClusterRequestSpec, ExtendedAccessRequest, ExtendedClusterRequest, ExtendedClusterRequestSpec, NameRef,
     RequestExtensions,
@@ -13,7 +13,7 @@ use allotment_core::{conditions, lifetimes};
 use allotment_system::exit::{Code, Failure};
 use allotment_system::terminal::note;
 use allotment_views::denial::Denial;
-use allotment_views::request::granted;
+use allotment_views::request::{failed_filling, granted, lifecycle_condition};
 use anyhow::{anyhow, bail};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{DeleteParams, ObjectMeta, Preconditions};
@@ -24,6 +24,7 @@ use crate::errors;
 use crate::request_spec::DEFAULT_PURPOSE;
 use crate::scope::{Scope, post_params};
 use crate::teams::{default_purpose, suggest_namespaces};
+use crate::wait::{self, WaitStatus};
 use crate::{request_status, requests, snapshots};
 
 const MAX_WITHDRAWALS: usize = 3;
@@ -118,7 +119,8 @@ pub async fn ensure_request(
             }
             let is_ready =
                 existing.status.as_ref().is_some_and(|status| ConditionType::Ready.is_true(&status.base.conditions));
-            if is_ready && extensions.snapshot_ref.is_some() && !is_unfinished(scope, &existing).await? {
+            let is_filled = lifecycle_condition(&existing, LifecycleCondition::VolumesFilled).is_none();
+            if is_ready && is_filled && extensions.snapshot_ref.is_some() && !is_unfinished(scope, &existing).await? {
                 note(&format!(
                     "warning: an existing cluster is not copied again, even if its snapshot was replaced; for a new \
                      copy, first run `allot delete cluster {}`",
@@ -282,6 +284,35 @@ pub async fn wait_with_hint(
     }
     request_status::check_with_advice(&scope.platform, &request).await?;
     Ok(request)
+}
+
+/// Waits until the claims of a copy have the snapshot's data, and shows the progress. The error for a timeout ends
+/// with `hint`.
+pub async fn wait_for_volumes(
+    scope: &Scope,
+    request: ExtendedClusterRequest,
+    hint: &str,
+) -> Result<ExtendedClusterRequest, Failure> {
+    let check = |request: &ExtendedClusterRequest| match lifecycle_condition(request, LifecycleCondition::VolumesFilled)
+    {
+        Some((LifecycleReason::CopyingVolumes, progress)) if is_current(request) => {
+            WaitStatus::Pending(progress.to_owned())
+        }
+        _ => WaitStatus::Done,
+    };
+    if lifecycle_condition(&request, LifecycleCondition::VolumesFilled).is_none() {
+        return Ok(request);
+    }
+    let name = request.name_any();
+    let waited = wait::until(scope.api(), &name, scope.remaining(), check).await;
+    let request = waited.map_err(|failure| anyhow!("{}\nhint: {hint}", errors::describe(&failure.error)))?;
+    if !is_current(&request) || is_lost(&request) {
+        return Err(anyhow!("cluster {name} was deleted before it had its volumes").into());
+    }
+    match failed_filling(&request) {
+        Some(cause) => Err(anyhow!("cluster {name}: {cause}").into()),
+        None => Ok(request),
+    }
 }
 
 fn is_lost(request: &ExtendedClusterRequest) -> bool {

@@ -51,8 +51,11 @@ pub fn lifecycle_condition(
     Some((LifecycleReason::from_text(&found.reason)?, &found.message))
 }
 
-/// Returns the state of a cluster whose API is ready, if its Pods are stopped or its version changes.
+/// Returns the state of a cluster whose API is ready, if its Pods are stopped or wait for volumes, or its version changes.
 pub fn lifecycle_state(request: &ExtendedClusterRequest) -> Option<(&'static str, &str)> {
+    if let Some((reason, message)) = lifecycle_condition(request, LifecycleCondition::VolumesFilled) {
+        return Some((if reason == LifecycleReason::CopyingVolumes { "Filling" } else { "FillFailed" }, message));
+    }
     [LifecycleCondition::Moving, LifecycleCondition::Sleeping, LifecycleCondition::VersionApplied].into_iter().find_map(
         |type_| {
             let (reason, message) = lifecycle_condition(request, type_)?;
@@ -68,6 +71,12 @@ pub fn lifecycle_state(request: &ExtendedClusterRequest) -> Option<(&'static str
             Some((state, message))
         },
     )
+}
+
+/// Returns why a copy lacks the volumes of its snapshot, if waiting may not help.
+pub fn failed_filling(request: &ExtendedClusterRequest) -> Option<&str> {
+    let (reason, message) = lifecycle_condition(request, LifecycleCondition::VolumesFilled)?;
+    (reason != LifecycleReason::CopyingVolumes).then_some(message)
 }
 
 pub fn as_value(request: &ExtendedClusterRequest, grant: &GrantLookup) -> serde_json::Value {

@@ -169,8 +169,8 @@ pub fn copy_notes(snapshot: &str, is_virtual: bool) -> Vec<String> {
     std::iter::once(origin).chain(is_virtual.then(|| VIRTUAL_COPY.to_owned())).collect()
 }
 
-const VIRTUAL_COPY: &str = "A copy starts its workloads again, with new addresses and empty volumes. It takes no host \
-                            name from another cluster.";
+const VIRTUAL_COPY: &str =
+    "A copy starts its workloads again, with new addresses. It takes no host name from another cluster.";
 
 fn cluster_type(content: &SnapshotContent) -> &'static str {
     if content.is_virtual { "virtual" } else { "logical" }

@@ -9,7 +9,7 @@ use allotment_core::conditions;
 use allotment_core::write::ObjectKey;
 use allotment_views::denial::Denial;
 use allotment_views::rejection::Rejections;
-use allotment_views::request::lifecycle_state;
+use allotment_views::request::{failed_filling, lifecycle_state};
 use allotment_views::team::{TeamSummary, usage_without_pods};
 use kube::ResourceExt as _;
 use maud::{Markup, html};
@@ -172,7 +172,9 @@ async fn notices(cx: &Context, request: &ExtendedClusterRequest, state: &str) ->
         .into_iter()
         .filter_map(|(kind, value)| conditions::find(&status.conditions, kind).filter(|found| found.status == value));
     html! {
-        @if let Some((_, message)) = lifecycle_state(request).filter(|(found, _)| *found == state) {
+        @if let Some(message) = failed_filling(request) {
+            (ui::notice(Tone::Warning, "The volumes were not copied", ui::sentence(message)))
+        } @else if let Some((_, message)) = lifecycle_state(request).filter(|(found, _)| *found == state) {
             (ui::notice(Tone::Info, state, ui::sentence(message)))
         } @else if status.status == Some(Verdict::Granted) && !matches!(state, "Ready" | "Deleting") {
             (ui::notice(summaries::tone(state), "The cluster is not ready", ui::sentence(&status.message)))

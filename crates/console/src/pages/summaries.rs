@@ -255,8 +255,12 @@ pub(super) fn tone(state: &str) -> Tone {
     match state {
         "Ready" | "Granted" => Tone::Good,
         "Pending" => Tone::Warning,
-        "Denied" | "Unhealthy" | "Lost" | "DeletionBlocked" | "Withdrawn" | "Failed" | "DataLost" => Tone::Bad,
-        "Creating" | "Starting" | "WaitingForRelease" | "Upgrading" | "Stopping" | "Waking" | "Moving" => Tone::Info,
+        "Denied" | "Unhealthy" | "Lost" | "DeletionBlocked" | "Withdrawn" | "Failed" | "DataLost" | "FillFailed" => {
+            Tone::Bad
+        }
+        "Creating" | "Starting" | "WaitingForRelease" | "Upgrading" | "Stopping" | "Waking" | "Filling" | "Moving" => {
+            Tone::Info
+        }
         "Held" | "TakingVolumes" => Tone::Info,
         _ => Tone::Neutral,
     }

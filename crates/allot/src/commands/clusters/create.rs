@@ -4,9 +4,10 @@
 use std::time::Duration;
 
 use allotment_api::nodes::Mount;
+use allotment_api::reasons::LifecycleCondition;
 use allotment_api::requests::{ExtendedClusterRequest, RequestExtensions};
 use allotment_client::connection::{self, Target};
-use allotment_client::creation::{check_prefix, ensure_request, is_unfinished, wait_until_ready};
+use allotment_client::creation::{check_prefix, ensure_request, is_unfinished, wait_for_volumes, wait_until_ready};
 use allotment_client::local_nodes::registry;
 use allotment_client::own_access::Entrance;
 use allotment_client::role_access::Granted;
@@ -18,9 +19,11 @@ use allotment_processes::nodes::check_mount;
 use allotment_system::daemon::Daemon;
 use allotment_system::duration;
 use allotment_system::exit::{Code, Failure, Outcome};
-use allotment_views::request::lifecycle_state;
+use allotment_system::signal::stop_signal;
+use allotment_views::request::{lifecycle_condition, lifecycle_state};
 use anyhow::{Context as _, anyhow};
 use serde_json::json;
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::access::{self, Access};
@@ -41,6 +44,22 @@ pub(super) struct Prepared {
 
 /// Creates the cluster, or refreshes the kubeconfig of an existing one.
 pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
+    let (announce, announced) = oneshot::channel();
+    // A prompt does not return for a signal that has a handler, so the handler comes only with the wait for volumes.
+    let interruption = async {
+        let Ok(message) = announced.await else { return std::future::pending().await };
+        stop_signal()?.await;
+        Outcome::Err(Failure::new(Code::Interrupted, message))
+    };
+    tokio::select! {
+        biased;
+        outcome = interruption => outcome,
+        outcome = Box::pin(create(target, arguments, announce)) => outcome,
+    }
+}
+
+/// Takes the steps of the command. `announce` gets the message for Ctrl-C, if volumes are being copied.
+async fn create(target: &Target, arguments: CreateCluster, announce: oneshot::Sender<String>) -> Outcome {
     let started = Instant::now();
     let name = arguments.object.name.as_str();
     let flags = &arguments.flags;
@@ -53,6 +72,13 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
     let is_submitted = submit(&scope, name, flags, arguments.lifetime, &[]).await?;
     let wait = async |scope: &Scope| wait_until_ready(scope, name, is_submitted).await;
     let request = wait_or_offer(&mut scope, name, flags, wait).await?;
+    let next_steps = format!(
+        "run this command again to keep waiting, or `allot delete cluster {}` to cancel",
+        scope.arguments(name)
+    );
+    if lifecycle_condition(&request, LifecycleCondition::VolumesFilled).is_some() {
+        _ = announce.send(format!("interrupted, but the platform continues to copy the volumes; {next_steps}"));
+    }
     // To the user, a cluster is also new if an earlier run stopped before it had requested access.
     let is_new = is_submitted || is_unfinished(&scope, &request).await?;
 
@@ -63,6 +89,8 @@ pub(crate) async fn run(target: &Target, arguments: CreateCluster) -> Outcome {
     let entrance = Entrance::of(&scope, name, granted).await?;
     let kubeconfig = entrance.kubeconfig(flags.access.static_token);
     let path = kubeconfig_output::write(&scope, name, &arguments.destination, &kubeconfig)?;
+    // The kubeconfig comes first, so that the user can look at a copy that fails.
+    let request = wait_for_volumes(&scope, request, &next_steps).await?;
 
     let details = granted.describe();
     if is_new {

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use allotment_api::requests::ExtendedClusterRequest;
 use allotment_client::connection::Target;
-use allotment_client::creation::wait_with_hint;
+use allotment_client::creation::{wait_for_volumes, wait_with_hint};
 use allotment_client::lifetimes::{Extension, extend, limits};
 use allotment_client::own_access::Entrance;
 use allotment_client::requests::NoRoom;
@@ -255,6 +255,7 @@ impl TemporaryCluster {
         let entrance = Entrance::of(&scope, name, granted).await?;
         write_private(kubeconfig, entrance.kubeconfig(flags.access.static_token).as_bytes())?;
         self.namespaces.get_or_init(|| granted.namespaces());
+        let request = wait_for_volumes(&scope, request, TIMEOUT_HINT).await?;
 
         note(&format!("Created cluster {name} in {} ({}).", duration::human(started.elapsed()), granted.describe()));
         for line in &access.notes {
