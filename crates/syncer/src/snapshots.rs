@@ -14,21 +14,17 @@ use allotment_controllers::instance::read_instance;
 use allotment_controllers::providers::{ClusterContext, SnapshotHosts, VolumeStep};
 use allotment_core::metadata::is_forced;
 use allotment_core::requests::Move;
-use allotment_core::sleep::{HoldRequest, Holder, Phase, Record};
+use allotment_core::sleep::{HoldRequest, Holder, Record};
 use allotment_core::snapshots::volumes::{DataEntry, DataIndex, Presence};
 use allotment_macros::async_impl;
 use allotment_volumes::{Failure, Place, Status, Transfer};
-use jiff::SignedDuration;
 use kube::ResourceExt as _;
 
 use crate::connections::has_passed;
 use crate::host::Hosts;
-use crate::lifecycle::hold::HoldState;
+use crate::lifecycle::hold::{HoldState, check_stop};
 use crate::names::VirtualCluster;
 use crate::snapshot_data::{ClaimSpec, DataRecord, DataStore, SnapshotData, find_missing_claim, unavailable};
-
-/// The time in which the source's Pods must stop. One Pod on a broken node must not keep the others stopped.
-const STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
 
 /// The leader's implementation of [`SnapshotHosts`].
 pub(crate) struct HostedSnapshots {
@@ -185,7 +181,7 @@ impl Taking<'_> {
                  --interrupt-jobs (spec.interruptJobs)"
             ))),
             HoldState::Waiting(cause) if entry.is_some() => {
-                self.check_stop(&sleep, &request.holder)?;
+                check_stop(&sleep, &request.holder, self.hosts.leader.env.now())?;
                 Ok(VolumeStep::Waiting(cause))
             }
             HoldState::Held { id: attempt } if entry.is_some() => self.copy(attempt).await,
@@ -194,17 +190,6 @@ impl Taking<'_> {
                 Ok(VolumeStep::Waiting("waiting for the Pods to stop".to_owned()))
             }
         }
-    }
-
-    fn check_stop(&self, sleep: &Record, holder: &Holder) -> Result<(), Failure> {
-        let Some(hold) = sleep.hold.as_ref().filter(|hold| hold.holder == *holder) else { return Ok(()) };
-        if sleep.phase == Phase::Stopping && self.hosts.leader.env.now().duration_since(hold.since) > STOP_TIMEOUT {
-            return Err(Failure::permanent(format!(
-                "the source's Pods have not stopped within {} minutes; `kubectl get pods -A` shows which are Stopping",
-                STOP_TIMEOUT.as_mins()
-            )));
-        }
-        Ok(())
     }
 
     /// Checks the claims that have data now, and reserves their storage. That asks for the hold.

@@ -60,7 +60,9 @@ pub fn lifecycle_state(request: &ExtendedClusterRequest) -> Option<(&'static str
         |type_| {
             let (reason, message) = lifecycle_condition(request, type_)?;
             let state = match reason {
-                LifecycleReason::HostDrained => "Moving",
+                LifecycleReason::HostDrained | LifecycleReason::MoveRequested | LifecycleReason::CopyingVolumes => {
+                    "Moving"
+                }
                 LifecycleReason::StoppingPods => "Stopping",
                 LifecycleReason::SleepRequested | LifecycleReason::Idle => "Sleeping",
                 LifecycleReason::HeldForTransfer => "Held",
@@ -77,6 +79,14 @@ pub fn lifecycle_state(request: &ExtendedClusterRequest) -> Option<(&'static str
 pub fn failed_filling(request: &ExtendedClusterRequest) -> Option<&str> {
     let (reason, message) = lifecycle_condition(request, LifecycleCondition::VolumesFilled)?;
     (reason != LifecycleReason::CopyingVolumes).then_some(message)
+}
+
+/// Returns why the move that a request asks for was refused, or has failed.
+pub fn failed_move(request: &ExtendedClusterRequest) -> Option<&str> {
+    match lifecycle_condition(request, LifecycleCondition::Moving)? {
+        (LifecycleReason::MoveRefused | LifecycleReason::TransferFailed, message) => Some(message),
+        _ => None,
+    }
 }
 
 pub fn as_value(request: &ExtendedClusterRequest, grant: &GrantLookup) -> serde_json::Value {

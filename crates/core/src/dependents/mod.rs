@@ -35,6 +35,8 @@ pub(crate) struct Links {
     configs: BTreeMap<Item, Item>,
     /// The Clusters that are moving away from each host.
     pub(crate) leaving: BTreeMap<String, BTreeSet<ObjectKey>>,
+    /// The Clusters whose volumes are being copied to each host.
+    pub(crate) arriving: BTreeMap<String, BTreeSet<ObjectKey>>,
     /// The Clusters that store the landscape.
     pub(crate) stores: BTreeSet<ObjectKey>,
     uid_hash: Option<fn(&str) -> String>,

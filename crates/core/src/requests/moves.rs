@@ -1,57 +1,36 @@
-//! Selects the new host of a virtual Cluster whose host is drained (docs/adr/virtual-clusters.md#moves).
+//! Selects the new host of a virtual Cluster that moves (docs/adr/virtual-clusters.md#moves).
 
-use allotment_api::names::MOVE;
-use allotment_api::requests::{Cluster, ClusterProviderRef};
+use allotment_api::requests::{Cluster, ClusterProviderRef, ClusterRequest};
 use allotment_api::traits::ADMINISTRATORS_ONLY;
-use serde::{Deserialize, Serialize};
 
 use super::aggregate::{Aggregated, aggregate};
 use super::limits::is_from_operator;
 use super::local_nodes::effective_spec;
+use super::move_state::Move;
 use super::select::{Consumer, unmet_traits};
 use super::snapshot::{ProfileEntry, Snapshot};
 use super::virtual_clusters::has_trait;
 use crate::catalog::join_truncated;
-use crate::state::{self, DamagedState};
+use crate::nodes::mounts::MOUNTS_TRAIT;
 
 /// Maximum number of hosts that a message describes.
 const MAX_DESCRIBED: usize = 5;
+const UNISOLATED: &str = "serves only administrators";
+const EXCLUDED: &str = "is excluded by a SeedBinding or by a restriction of its ClusterProvider";
 
-/// The content of the Cluster's annotation. A Cluster that neither moves nor should move has none.
-#[doc(hidden)]
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-#[non_exhaustive]
-pub struct Move {
-    /// The previous host, once the Cluster names the new one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub from: Option<String>,
-    /// Why the move cannot start or finish, with the fix.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub obstacle: Option<String>,
+/// The hosts that can take a Cluster, starting with the best one, and the obstacles of the others.
+pub(super) struct Ranking {
+    pub(super) hosts: Vec<ClusterProviderRef>,
+    obstacles: Vec<String>,
 }
 
-impl Move {
-    pub fn new(from: Option<String>, obstacle: Option<String>) -> Self {
-        Move { from, obstacle }
-    }
-
-    pub fn of(cluster: &Cluster) -> Result<Self, DamagedState> {
-        state::read(&cluster.metadata, MOVE)
-    }
-
-    /// Returns the host that the Cluster is known to be leaving. It is for indexes; an action needs [`Self::of`].
-    pub fn known_origin(cluster: &Cluster) -> Option<String> {
-        Move::of(cluster).ok()?.from
-    }
-
-    /// Returns the value of the annotation.
-    pub fn encode(&self) -> Option<String> {
-        if *self == Move::default() {
-            return None;
-        }
-        serde_json::to_string(self).ok()
-    }
+/// The hosts to consider.
+struct Search<'a> {
+    from: &'a str,
+    /// The only one, if any.
+    to: Option<&'a str>,
+    /// Tells whether a host is the same cluster as `from`.
+    is_same: &'a dyn Fn(&str) -> bool,
 }
 
 /// A Cluster's requirements for its host.
@@ -59,6 +38,20 @@ struct Needs<'a> {
     requirements: Aggregated,
     consumer: Consumer<'a>,
     may_be_unisolated: bool,
+    /// The host on which the Cluster has a place, because its volumes are being copied there.
+    destination: Option<String>,
+}
+
+impl Ranking {
+    /// Returns the best host, or else each host's obstacle. `to` is the only host that was considered, if any.
+    pub(super) fn into_best(self, to: Option<&str>) -> Result<ClusterProviderRef, String> {
+        match (self.hosts.into_iter().next(), to) {
+            (Some(best), _) => Ok(best),
+            _ if !self.obstacles.is_empty() => Err(join_truncated(self.obstacles, MAX_DESCRIBED)),
+            (None, Some(to)) => Err(format!("host {to} does not exist")),
+            (None, None) => Err("there is no other host; add one with `allot create host`".to_owned()),
+        }
+    }
 }
 
 impl Snapshot {
@@ -71,35 +64,96 @@ impl Snapshot {
         to: Option<&str>,
         is_same: &dyn Fn(&str) -> bool,
     ) -> Result<ClusterProviderRef, String> {
-        let needs = self.needs_of(cluster)?;
-        let mut ranked = Vec::new();
-        let mut obstacles = Vec::new();
-        let others = self.hosts.iter().filter(|(name, _)| **name != cluster.spec.cluster_provider_ref.profile);
-        for (name, host) in others.filter(|(name, _)| to.is_none_or(|to| to == *name)) {
-            let checked = match self.profile_named(&host.provider, name).filter(|profile| profile.ready) {
-                None => Err("is not ready".to_owned()),
-                Some(_) if host.is_cordoned => Err("is cordoned".to_owned()),
-                Some(_) if is_same(name) => Err("is the same cluster as the current host".to_owned()),
-                Some(profile) => self.check_host(profile, &needs).map(|()| profile),
-            };
-            match checked {
-                Ok(profile) => {
-                    ranked.push((self.rank_profile(&needs.requirements, profile, false), &host.provider, name))
-                }
-                Err(obstacle) => obstacles.push(format!("host {name} {obstacle}")),
+        self.rank_hosts(cluster, self.request_of(cluster), to, is_same)?.into_best(to)
+    }
+
+    /// Like [`Self::select_host`], for the data that a snapshot in `namespace` has on the host `from`.
+    #[doc(hidden)]
+    pub fn select_data_host(
+        &self,
+        namespace: &str,
+        from: &str,
+        to: Option<&str>,
+        is_same: &dyn Fn(&str) -> bool,
+    ) -> Result<String, String> {
+        let is_unisolated = |profile: &ProfileEntry| has_trait(&profile.profile, ADMINISTRATORS_ONLY);
+        let current = self.hosts.get(from).and_then(|host| self.profile_named(&host.provider, from));
+        let check = |profile: &ProfileEntry| {
+            if is_unisolated(profile) && !current.is_some_and(is_unisolated) {
+                Err(UNISOLATED.to_owned())
+            } else if !self.admits_namespace(profile, namespace) {
+                Err(EXCLUDED.to_owned())
+            } else {
+                Ok(())
             }
-        }
-        match (ranked.into_iter().min(), to) {
-            (Some((_, provider, name)), _) => Ok(ClusterProviderRef { name: provider.clone(), profile: name.clone() }),
-            _ if !obstacles.is_empty() => Err(join_truncated(obstacles, MAX_DESCRIBED)),
-            (None, Some(to)) => Err(format!("host {to} does not exist")),
-            (None, None) => Err("there is no other host; add one with `allot create host`".to_owned()),
+        };
+        let lacks_capacity = |profile: &ProfileEntry| self.lacks_capacity(&profile.provider, &profile.profile.name);
+        let ranking = self.search_hosts(&Search { from, to, is_same }, &check, lacks_capacity);
+        Ok(ranking.into_best(to)?.profile)
+    }
+
+    /// Counts the Clusters of a host whose volumes a drain copies now.
+    #[doc(hidden)]
+    pub fn count_drain_transfers(&self, host: &str) -> usize {
+        let is_drained = |cluster: &&Cluster| {
+            let transfer = Move::of(cluster).ok().and_then(|state| state.transfer);
+            cluster.spec.cluster_provider_ref.profile == host && transfer.is_some_and(|it| !it.is_requested)
+        };
+        self.links.arriving.values().flatten().filter_map(|key| self.cluster(key)).filter(is_drained).count()
+    }
+
+    /// Counts the Clusters whose volumes are being copied to a profile's host. Each has its place there already.
+    pub(crate) fn count_arrivals(&self, provider: &str, profile: &str) -> usize {
+        match self.links.arriving.get(profile) {
+            Some(keys) if self.hosts.get(profile).is_some_and(|host| host.provider == provider) => keys.len(),
+            _ => 0,
         }
     }
 
+    pub(super) fn rank_hosts(
+        &self,
+        cluster: &Cluster,
+        request: Option<&ClusterRequest>,
+        to: Option<&str>,
+        is_same: &dyn Fn(&str) -> bool,
+    ) -> Result<Ranking, String> {
+        let needs = self.needs_of(cluster, request)?;
+        let check = |profile: &ProfileEntry| self.check_host(profile, &needs);
+        let search = Search { from: &cluster.spec.cluster_provider_ref.profile, to, is_same };
+        Ok(self.search_hosts(&search, &check, |profile| self.rank_profile(&needs.requirements, profile, false)))
+    }
+
+    fn search_hosts<R: Ord>(
+        &self,
+        search: &Search<'_>,
+        check: &dyn Fn(&ProfileEntry) -> Result<(), String>,
+        rank: impl Fn(&ProfileEntry) -> R,
+    ) -> Ranking {
+        let mut ranked = Vec::new();
+        let mut obstacles = Vec::new();
+        let others = self.hosts.iter().filter(|(name, _)| *name != search.from);
+        for (name, host) in others.filter(|(name, _)| search.to.is_none_or(|to| to == *name)) {
+            let checked = match self.profile_named(&host.provider, name).filter(|profile| profile.ready) {
+                None => Err("is not ready".to_owned()),
+                Some(_) if host.is_cordoned => Err("is cordoned".to_owned()),
+                Some(_) if (search.is_same)(name) => Err("is the same cluster as the current host".to_owned()),
+                Some(profile) => check(profile).map(|()| profile),
+            };
+            match checked {
+                Ok(profile) => ranked.push((rank(profile), &host.provider, name)),
+                Err(obstacle) => obstacles.push(format!("host {name} {obstacle}")),
+            }
+        }
+        ranked.sort();
+        let hosts = ranked
+            .into_iter()
+            .map(|(_, provider, name)| ClusterProviderRef { name: provider.clone(), profile: name.clone() })
+            .collect();
+        Ranking { hosts, obstacles }
+    }
+
     /// Unlike a new request, a Cluster does not depend on its snapshot, or on its Purposes allowing the namespace.
-    fn needs_of<'a>(&self, cluster: &'a Cluster) -> Result<Needs<'a>, String> {
-        let request = self.request_of(cluster);
+    fn needs_of<'a>(&self, cluster: &'a Cluster, request: Option<&ClusterRequest>) -> Result<Needs<'a>, String> {
         let spec = request.map(|request| effective_spec(self, request)).unwrap_or_default();
         let purposes = cluster.spec.purposes.iter().filter_map(|name| Some((name.as_str(), self.purpose(name)?)));
         let requirements = aggregate(&spec, &purposes.collect::<Vec<_>>(), &self.equivalences);
@@ -110,27 +164,37 @@ impl Snapshot {
             requirements: requirements.map_err(|_| "the traits of its request and Purposes contradict each other")?,
             consumer: namespace.map_or(Consumer::Pool, Consumer::Request),
             may_be_unisolated: request.map_or_else(was_unisolated, is_from_operator),
+            destination: Move::known_destination(cluster),
         })
     }
 
     fn may_move_to(&self, profile: &ProfileEntry, consumer: Consumer<'_>, requirements: &Aggregated) -> bool {
-        let Consumer::Request(namespace) = consumer else {
-            return self.may_use(consumer, requirements, &profile.provider, profile);
-        };
+        match consumer {
+            Consumer::Request(namespace) => self.admits_namespace(profile, namespace),
+            Consumer::Pool => self.may_use(consumer, requirements, &profile.provider, profile),
+        }
+    }
+
+    fn admits_namespace(&self, profile: &ProfileEntry, namespace: &str) -> bool {
         // A move leaves the control plane where it is.
         let is_permitted = self.profile_denial(profile, namespace).is_none_or(|denial| denial.concerns_platform());
         is_permitted && self.restrictions_allow(profile, namespace)
     }
 
     fn check_host(&self, profile: &ProfileEntry, needs: &Needs<'_>) -> Result<(), String> {
-        let Needs { requirements, consumer, may_be_unisolated } = needs;
+        let Needs { requirements, consumer, may_be_unisolated, destination } = needs;
+        let name = &profile.profile.name;
+        let has_place = destination.as_ref() == Some(name);
         if let Some((_, written)) = unmet_traits(profile, requirements).first() {
+            if written == MOUNTS_TRAIT {
+                return Err("offers no mounts, so the cluster must give up its own with --no-mounts".to_owned());
+            }
             Err(format!("does not satisfy the trait {written}"))
         } else if !may_be_unisolated && has_trait(&profile.profile, ADMINISTRATORS_ONLY) {
-            Err("serves only administrators".to_owned())
+            Err(UNISOLATED.to_owned())
         } else if !self.may_move_to(profile, *consumer, requirements) {
-            Err("is excluded by a SeedBinding or by a restriction of its ClusterProvider".to_owned())
-        } else if self.profile_is_full(&profile.provider, &profile.profile.name, profile, &[]) {
+            Err(EXCLUDED.to_owned())
+        } else if !has_place && self.profile_is_full(&profile.provider, name, profile, &[]) {
             Err("has reached its maxClusters".to_owned())
         } else {
             Ok(())

@@ -6,7 +6,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 
 use super::filling::Filling;
-use super::moves::Move;
+use super::move_state::{HandledMove, Move, MoveOutcome};
+use super::requested_moves::NOT_VIRTUAL;
 use super::snapshot::{Snapshot, running_version};
 use super::upgrades::{UpgradeError, current_version, is_confirmed, requested_version};
 use super::versions::Version;
@@ -45,7 +46,7 @@ pub(super) fn conditions(
     let reports = [
         (Type::VersionApplied, version(snapshot, request, cluster)),
         (Type::Sleeping, sleep(snapshot, request, cluster)),
-        (Type::Moving, moving(cluster)),
+        (Type::Moving, moving(snapshot, request, cluster)),
         (Type::VolumesFilled, filling(request, cluster)),
     ];
     let mut conditions = Vec::new();
@@ -156,13 +157,52 @@ fn filling(request: &ClusterRequest, cluster: &Cluster) -> Option<Report> {
     })
 }
 
-fn moving(cluster: &Cluster) -> Option<Report> {
-    match Move::of(cluster) {
-        Ok(Move { from: None, .. }) => None,
-        Ok(_) => {
-            let message = "the cluster moves to another host; its Pods restart, and its Services get new addresses";
-            Some(Report::new(true, Reason::HostDrained, message.to_owned()))
-        }
-        Err(damage) => Some(Report::of_damage(&damage)),
+fn moving(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> Option<Report> {
+    let (state, handled) = match (Move::of(cluster), HandledMove::of(cluster)) {
+        (Ok(state), Ok(handled)) => (state, handled),
+        (Err(damage), _) | (_, Err(damage)) => return Some(Report::of_damage(&damage)),
+    };
+    if state.from.is_some() || state.transfer.is_some() {
+        return Some(running_move(state));
     }
+    let target = snapshot.extensions.request.of(request).move_to.clone()?;
+    if !snapshot.has_host(cluster) {
+        return Some(Report::new(false, Reason::MoveRefused, NOT_VIRTUAL.to_owned()));
+    }
+    let host = &target.host;
+    let Some(handled) = handled.filter(|handled| handled.target == target) else {
+        let wait = state.progress.map(|cause| format!(": {cause}")).unwrap_or_default();
+        return Some(Report::new(
+            true,
+            Reason::MoveRequested,
+            format!("the move to host {host} has not started{wait}"),
+        ));
+    };
+    let retry = format!("`{} --to {host}`", command("move", request));
+    match handled.outcome {
+        MoveOutcome::Moved => None,
+        MoveOutcome::Refused(cause) => {
+            let message = format!("the cluster cannot move to host {host}: {cause}. To try again, run {retry}");
+            Some(Report::new(false, Reason::MoveRefused, message))
+        }
+        MoveOutcome::Failed(cause) => {
+            let message = format!(
+                "the move to host {host} failed, so the cluster stays on its host with its data: {cause}. To try \
+                 again, run {retry}"
+            );
+            Some(Report::new(false, Reason::TransferFailed, message))
+        }
+    }
+}
+
+fn running_move(state: Move) -> Report {
+    let is_requested = state.transfer.as_ref().is_some_and(|transfer| transfer.is_requested);
+    let cause = if is_requested { Reason::MoveRequested } else { Reason::HostDrained };
+    let (None, Some(transfer)) = (state.from, state.transfer) else {
+        let message = "the cluster moves to another host; its Pods restart, and its Services get new addresses";
+        return Report::new(true, cause, message.to_owned());
+    };
+    let reason = if transfer.attempt.is_some() { Reason::CopyingVolumes } else { cause };
+    let progress = state.progress.map(|progress| format!(": {progress}")).unwrap_or_default();
+    Report::new(true, reason, format!("the cluster moves to host {}{progress}", transfer.to))
 }

@@ -307,7 +307,8 @@ impl Snapshot {
             lacks_capacity: self.lacks_capacity(&key.0, &key.1),
             position: position(requirements, &key.0, &key.1),
         };
-        (rank, by_strategy(requirements.strategy, self.tenants_of_profile.get(&key).copied().unwrap_or_default()))
+        let tenants = self.tenants_of_profile.get(&key).copied().unwrap_or_default();
+        (rank, by_strategy(requirements.strategy, tenants + self.count_arrivals(&key.0, &key.1)))
     }
 
     /// Checks what the indexes leave open: the provisioning deadline, a cordon, SeedBindings and claimed API groups.
@@ -464,7 +465,7 @@ impl Snapshot {
             return false;
         };
         let freed = freed.iter().filter(|cluster| has_profile(cluster, provider, name)).count();
-        self.clusters_of_profile(provider, name).saturating_sub(freed) >= limit
+        self.clusters_of_profile(provider, name).saturating_sub(freed) + self.count_arrivals(provider, name) >= limit
     }
 }
 

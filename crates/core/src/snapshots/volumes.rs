@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Stored, needs_replacement, taken_id};
 use crate::metadata::annotation;
+use crate::requests::Move;
 use crate::write::ObjectKey;
 
 /// The annotation with a [`DataIndex`]. Only the platform can write it.
@@ -40,6 +41,9 @@ pub struct DataEntry {
     pub other_host: Option<String>,
     /// The storage that counts against the team's quota, in bytes.
     pub reserved_bytes: i64,
+    /// The progress or the obstacle of a drain that moves the data.
+    #[serde(default, skip_serializing_if = "Move::is_empty")]
+    pub drain: Move,
 }
 
 /// An index that does not parse.
@@ -90,7 +94,7 @@ impl DataIndex {
 
 impl DataEntry {
     pub fn new(host: &str, reserved_bytes: i64) -> Self {
-        DataEntry { host: host.to_owned(), other_host: None, reserved_bytes }
+        DataEntry { host: host.to_owned(), other_host: None, reserved_bytes, drain: Move::default() }
     }
 
     pub fn hosts(&self) -> impl Iterator<Item = &str> {

@@ -12,7 +12,9 @@ use allotment_api::names::SLEEP;
 use allotment_controllers::framework::ObjectKey;
 use allotment_core::sleep::{HoldRequest, Holder, Phase, Record};
 use allotment_store::StoreError;
+use allotment_volumes::Failure;
 use allotment_workloads::{Kind, Object, is_finished};
+use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
 use super::{Lifecycle, RECHECK_INTERVAL, Result, failed};
@@ -20,6 +22,9 @@ use crate::host::Hosts;
 use crate::names::VirtualCluster;
 use crate::replica::request_of;
 use crate::translate::stop::{is_stopped, runs_to_completion};
+
+/// The time in which the Pods must stop. One Pod on a broken node must not keep the others stopped.
+const STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
 
 /// The state of a hold, as one holder sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -125,6 +130,18 @@ impl Lifecycle<'_> {
             self.controllers.reconcile_snapshot(&ObjectKey::new(request.namespace, name));
         }
     }
+}
+
+/// Fails if the Pods have not stopped for a holder in time.
+pub(crate) fn check_stop(record: &Record, holder: &Holder, now: Timestamp) -> std::result::Result<(), Failure> {
+    let Some(hold) = record.hold.as_ref().filter(|hold| hold.holder == *holder) else { return Ok(()) };
+    if record.phase == Phase::Stopping && now.duration_since(hold.since) > STOP_TIMEOUT {
+        return Err(Failure::permanent(format!(
+            "the cluster's Pods have not stopped within {} minutes; `kubectl get pods -A` shows which are Stopping",
+            STOP_TIMEOUT.as_mins()
+        )));
+    }
+    Ok(())
 }
 
 /// Names a Job or a Pod that a new hold would make fail, unless the request accepts that.

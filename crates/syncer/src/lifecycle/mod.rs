@@ -5,6 +5,8 @@
 //! - Release 0.3 rejects the cluster's record from before the first step until after the last one.
 
 pub(crate) mod hold;
+pub(crate) mod move_checks;
+mod move_transfer;
 mod move_volumes;
 mod moves;
 mod sleep;
@@ -18,7 +20,7 @@ use allotment_api::requests::Cluster;
 use allotment_controllers::Controllers;
 use allotment_controllers::providers::{ClusterContext, ProviderError};
 use allotment_controllers::runtimes::logical::LogicalRuntime;
-use allotment_core::requests::Move;
+use allotment_core::requests::{HandledMove, Move};
 use allotment_core::sleep::{HoldRequest, Phase, Record, active_at};
 use allotment_core::state::DamagedState;
 use allotment_workloads::Kind;
@@ -63,13 +65,19 @@ pub(crate) enum Handover {
 /// The state in the annotations of a Cluster.
 struct State {
     moving: Move,
+    handled_move: Option<HandledMove>,
     sleep: Record,
     active_at: Option<Timestamp>,
 }
 
 impl State {
     fn of(cluster: &Cluster) -> std::result::Result<Self, DamagedState> {
-        Ok(State { moving: Move::of(cluster)?, sleep: Record::of(cluster)?, active_at: active_at(cluster)? })
+        Ok(State {
+            moving: Move::of(cluster)?,
+            handled_move: HandledMove::of(cluster)?,
+            sleep: Record::of(cluster)?,
+            active_at: active_at(cluster)?,
+        })
     }
 
     fn is_running_in_place(&self) -> bool {
@@ -91,7 +99,7 @@ impl Lifecycle<'_> {
             }
         };
         self.runtime.record_images(self.context, &self.object).await?;
-        let is_on_host = self.reconcile_move(state.moving).await?;
+        let is_on_host = self.reconcile_move(state.moving, state.handled_move).await?;
         self.report_volumes().await?;
         if !self.reconcile_hold(&state.sleep).await? {
             self.reconcile_sleep(state.sleep, state.active_at).await?;

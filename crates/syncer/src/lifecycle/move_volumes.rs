@@ -1,4 +1,4 @@
-//! Checks what a move would do to the data of each claim, before any Pod stops, and records what it has done.
+//! Checks what a move without a transfer would do to the data of each claim, before any Pod stops, and records what it has done.
 
 use allotment_api::hosts::HostDrain;
 use allotment_fields::Fields as _;
@@ -31,8 +31,11 @@ struct Observed<'a> {
 impl Lifecycle<'_> {
     /// Gives each claim the operator's consent to the volume that it gets on the host `to`, or returns the obstacle.
     pub(super) async fn prepare_volumes(&self, drain: &HostDrain, to: &str) -> Result<Option<String>> {
-        let entries = self.sources().entries(&self.cluster.tenant, CLAIM, None).await.map_err(failed)?;
-        let claims: Vec<Object> = entries.iter().filter_map(|entry| parse(&entry.body())).collect();
+        // Such a copy would keep its claim from getting a volume there.
+        if self.hosts.syncer(to).is_some_and(|target| !target.incoming_claims(&self.cluster.namespace).is_empty()) {
+            return Ok(Some(format!("host {to} has not deleted the unfinished copies of an earlier move yet")));
+        }
+        let claims = self.claims().await?;
         if claims.is_empty() {
             return Ok(None);
         }
@@ -93,13 +96,18 @@ impl Lifecycle<'_> {
         .await
     }
 
+    pub(super) async fn claims(&self) -> Result<Vec<Object>> {
+        let entries = self.sources().entries(&self.cluster.tenant, CLAIM, None).await.map_err(failed)?;
+        Ok(entries.iter().filter_map(|entry| parse(&entry.body())).collect())
+    }
+
     /// Returns the cluster's volumes on a host, as far as they are known.
     fn volumes_on(&self, host: &str) -> Vec<Object> {
         self.hosts.syncer(host).map(|syncer| syncer.volumes(&self.cluster.namespace)).unwrap_or_default()
     }
 
     /// Returns the default StorageClass that the cluster has from its host.
-    async fn default_class(&self) -> Result<Option<String>> {
+    pub(super) async fn default_class(&self) -> Result<Option<String>> {
         let is_default = |class: &Object| class.annotation(DEFAULT_STORAGE_CLASS) == Some("true");
         let found = self.find(Kind::StorageClass, |it| is_default(it).then(|| it.name().to_owned())).await?;
         let Some(name) = found else { return Ok(None) };
@@ -118,6 +126,7 @@ fn find_volume<'a>(copies: &'a [Object], source: &Source) -> Option<&'a Object> 
 fn decide<'a>(observed: &Observed<'a>, drain: &HostDrain) -> std::result::Result<Option<Left<'a>>, String> {
     let Observed { claim, current, kept, class, host, offered } = *observed;
     let name = format!("{}/{}", claim.namespace(), claim.name());
+    let copy = if drain.host_is_lost { "" } else { "to copy its data, pass --with-volumes; " };
     if let Some(kept) = kept {
         let Some(left) = Left::of(kept) else {
             return Err(format!("host {host} has not released its earlier volume of claim {name} yet"));
@@ -128,14 +137,16 @@ fn decide<'a>(observed: &Observed<'a>, drain: &HostDrain) -> std::result::Result
             return Ok(Some(left));
         }
         return Err(format!(
-            "claim {name} would get its older volume on host {host}, which was last used at {}; to accept that, pass \
-             --accept-older-volumes",
+            "claim {name} would get its older volume on host {host}, which was last used at {}; {copy}to accept the \
+             older one, pass --accept-older-volumes",
             left.date()
         ));
     }
     // A claim that is still pending here can be bound on the host.
     if !drain.accept_empty_volumes {
-        return Err(format!("the volume of claim {name} would be empty; to accept that, pass --accept-empty-volumes"));
+        return Err(format!(
+            "the volume of claim {name} would be empty; {copy}to accept an empty one, pass --accept-empty-volumes"
+        ));
     }
     let fix = format!("add one with `allot create host {host} --storage-class`, or select another host with --to");
     match class {
@@ -164,7 +175,7 @@ mod tests {
         };
         let (claim, older, newer) = (volume(2), volume(1), volume(3));
         for (kept, class, settings, expected) in [
-            (None, None, "{}", "--accept-empty-volumes"),
+            (None, None, "{}", "--with-volumes; to accept an empty one, pass --accept-empty-volumes"),
             (None, None, r#"{"acceptEmptyVolumes": true}"#, "moves"),
             (None, Some("fast"), r#"{"acceptEmptyVolumes": true}"#, "does not offer the StorageClass"),
             (Some(&older), None, r#"{"acceptEmptyVolumes": true}"#, "last used at 2026-01-01T00:00:00Z"),

@@ -7,6 +7,7 @@
 //!   Pod that was stopped for a sleep or a move is never lost.
 //! - A cluster's backlog delays neither other clusters nor its own deletions. An idle cluster has no task and no timer.
 
+mod arrivals;
 mod backends;
 mod budgets;
 mod claims;

@@ -23,6 +23,8 @@ use crate::snapshot_data::DATA_RECORD;
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// The interval while a cluster moves. The move does not wait for a lost host.
 const MOVE_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval while a move fills the namespace. The move may end without telling this host.
+const ARRIVAL_INTERVAL: Duration = Duration::from_secs(10);
 
 impl Syncer {
     /// Deletes the namespace of a cluster that has another host, or whose Cluster and data are both gone. Either alone
@@ -37,6 +39,8 @@ impl Syncer {
         }
         let key = namespace.annotation(CLUSTER).and_then(ObjectKey::parse);
         let Some((key, id)) = key.zip(namespace.annotation(CLUSTER_ID)) else { return Ok(Next::Change) };
+        // A claim that is known before the Cluster is read cannot belong to a later move.
+        let incoming = self.incoming_claims(name);
         let cluster =
             kube::Api::<Cluster>::namespaced(self.leader.platform.clone(), &key.namespace).get_opt(&key.name).await?;
         let is_owner = |it: &Cluster| Some(&*ClusterContext::of(it, None).uid) == namespace.annotation(CLUSTER_UID);
@@ -46,6 +50,9 @@ impl Syncer {
             Some(cluster) if !Move::of(&cluster).is_ok_and(|state| state.from.is_none()) => {
                 return Ok(Next::After(MOVE_INTERVAL));
             }
+            Some(cluster) if Move::of(&cluster).is_ok_and(|state| state.destination() == Some(self.name.as_str())) => {
+                return Ok(Next::After(ARRIVAL_INTERVAL));
+            }
             Some(cluster) if cluster.spec.cluster_provider_ref.profile != self.name => {
                 Retention { end, has_moved: true, age: self.age_of(&namespace, &cluster, end).await? }
             }
@@ -54,6 +61,7 @@ impl Syncer {
             }
             _ => return Ok(Next::After(CHECK_INTERVAL)),
         };
+        self.delete_claims(&incoming).await?;
         let Some(deadline) = self.retire(&namespace, &key, retention).await? else { return Ok(Next::Change) };
         // No watch tells this host when the cluster goes back to older volumes.
         let remaining = self.leader.env.until(deadline);

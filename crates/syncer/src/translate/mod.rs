@@ -5,6 +5,7 @@
 pub(crate) mod dns;
 pub(crate) mod environment;
 pub(crate) mod images;
+pub(crate) mod incoming;
 pub(crate) mod local_names;
 pub(crate) mod metrics;
 pub(crate) mod mirror;

@@ -10,6 +10,7 @@ use allotment_volumes::is_unfilled;
 use allotment_workloads::Object;
 use jiff::Timestamp;
 
+use super::incoming::is_incoming;
 use super::mounts::is_mount_claim;
 use super::remove_annotation;
 use crate::views::Claim;
@@ -17,7 +18,7 @@ use crate::views::Claim;
 /// Annotation on a copy: when its cluster stopped using it. On a tenant's claim: the same for the volume that it has
 /// just left, until the claim has had its Warning.
 const LEFT_AT: &str = "virtual.allotment.dev/left-at";
-/// Annotation on a copy: when its cluster returned to it.
+/// Annotation on a copy: when its cluster returned to it, or arrived with its data.
 const USED_SINCE: &str = "virtual.allotment.dev/used-since";
 /// Annotation on a tenant's claim: the [`LEFT_AT`] of the volume that it may return to.
 pub(crate) const ACCEPT: &str = "virtual.allotment.dev/accept-volume-from";
@@ -56,10 +57,10 @@ pub(crate) fn has_left_a_volume(claim: &Value) -> bool {
 }
 
 /// Returns whether a claim on a host has a volume that is not being deleted. The data of a mount is elsewhere, and so is
-/// that of a claim that a transfer has not filled.
+/// that of a claim that a transfer has not filled, or that a move has not handed over.
 pub(crate) fn holds_data(copy: &Value) -> bool {
     let has_volume = !Claim(copy).volume_name().is_empty() && !copy.has("metadata.deletionTimestamp");
-    has_volume && !is_mount_claim(copy) && !is_unfilled(copy)
+    has_volume && !is_mount_claim(copy) && !is_unfilled(copy) && !is_incoming(copy)
 }
 
 pub(crate) fn leave(object: &mut Value, time: Timestamp) {

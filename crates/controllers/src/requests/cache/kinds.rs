@@ -49,8 +49,8 @@ impl Cached<State> for ClusterRequest {
             queues.expiry.add(change.key.clone());
         }
         let settings = |side: &Option<Arc<Self>>| {
-            let RequestExtensions { quota, sleep, mounts, .. } = RequestExtensions::of(side.as_deref()?);
-            Some((quota, sleep, mounts))
+            let RequestExtensions { quota, sleep, mounts, move_to, .. } = RequestExtensions::of(side.as_deref()?);
+            Some((quota, sleep, mounts, move_to))
         };
         let is_for_provider = |it: &&Arc<Self>| {
             let [before, after] = [&change.before, &change.after].map(|side| settings(side).unwrap_or_default());

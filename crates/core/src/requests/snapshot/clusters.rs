@@ -17,7 +17,7 @@ use crate::nodes::mounts;
 use crate::providers::node_pool::{node_problem, node_version};
 use crate::requests::cluster::stores_landscape;
 use crate::requests::copies::{copy_failure, copy_progress};
-use crate::requests::moves::Move;
+use crate::requests::move_state::Move;
 use crate::requests::request::tenant_of;
 use crate::requests::spares::{counted_for, is_spare};
 use crate::write::ObjectKey;
@@ -128,6 +128,9 @@ impl Snapshot {
                 if let Some(host) = Move::known_origin(cluster) {
                     set_member(&mut self.links.leaving, host, key, present);
                 }
+                if let Some(host) = Move::known_destination(cluster) {
+                    set_member(&mut self.links.arriving, host, key, present);
+                }
                 self.dirty_purposes.extend(cluster.spec.purposes.iter().cloned());
             }
             self.count_tenants(profile_key(cluster), tenants.iter().filter(|tenant| !tenant.released).count(), present);
@@ -205,6 +208,11 @@ impl Snapshot {
     fn profile_capacity_changed(&self, change: &Change<'_>) -> bool {
         let has_limit =
             |cluster: &&Cluster| self.profile_of(cluster).is_some_and(|profile| profile.profile.max_clusters.is_some());
+        // A move that ends early frees the place that it had on its new host.
+        let destination = change.old.and_then(Move::known_destination);
+        if destination.is_some() && destination != change.new.and_then(Move::known_destination) {
+            return true;
+        }
         change.old.map(profile_key) != change.new.map(profile_key) && change.both().any(|cluster| has_limit(&cluster))
     }
 
