@@ -22,6 +22,7 @@ mod relay;
 mod replica;
 mod settings;
 mod snapshot_data;
+mod snapshot_drains;
 mod snapshots;
 #[cfg(test)]
 mod strict;

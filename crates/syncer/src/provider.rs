@@ -36,6 +36,7 @@ use crate::lifecycle::{Handover, Lifecycle};
 use crate::names::{Source, VirtualCluster};
 use crate::policy::network_policy::MODE_NAMESPACE;
 use crate::replica::{VirtualClusters, webhook_pods};
+use crate::snapshot_drains::SnapshotDrains;
 use crate::snapshots::HostedSnapshots;
 use crate::sync::Leader;
 use crate::volumes::{Transfers, Volumes};
@@ -86,7 +87,7 @@ impl VirtualProvider {
     /// Starts reconciling the hosts. `controllers` are those that use this provider.
     pub fn start(&self, controllers: &Arc<Controllers>) {
         self.hosts.leader.controllers.get_or_init(|| Arc::downgrade(controllers));
-        self.hosts.start();
+        self.hosts.start(Arc::new(SnapshotDrains::new(self.hosts.clone())));
     }
 
     /// Returns the hosts as the controller of ClusterSnapshots uses them.

@@ -64,6 +64,8 @@ pub(crate) struct Hosts {
     tasks: Tasks,
     listeners: Arc<PodListeners>,
     queue: Arc<Queue<ObjectKey>>,
+    /// The ClusterSnapshots whose data may have to leave its host.
+    snapshot_queue: Arc<Queue<ObjectKey>>,
     state: Mutex<State>,
     /// Held while a Cluster gets a new host.
     pub(crate) selecting: tokio::sync::Mutex<()>,
@@ -148,12 +150,14 @@ impl Hosts {
             tasks,
             listeners,
             queue: Arc::default(),
+            snapshot_queue: Arc::default(),
             state: Mutex::default(),
             selecting: Default::default(),
         }
     }
 
-    pub(crate) fn start(self: &Arc<Self>) {
+    pub(crate) fn start(self: &Arc<Self>, snapshot_drains: Arc<dyn Reconcile>) {
+        self.tasks.spawn(run_controller(snapshot_drains, self.snapshot_queue.clone(), MAX_CONCURRENCY));
         self.tasks.spawn(run_controller(self.clone(), self.queue.clone(), MAX_CONCURRENCY));
         self.tasks.spawn(self.leader.replica.clone().report_team_usage(self.leader.platform.clone()));
         let hosts = self.clone();
@@ -253,6 +257,12 @@ impl Hosts {
     /// Updates the status of a host without waiting for the next check.
     pub(crate) fn recheck(&self, name: &str) {
         self.queue.add(ObjectKey::cluster_wide(name));
+    }
+
+    fn enqueue_snapshots(&self, host: &str) {
+        let Some(controllers) = self.leader.controllers() else { return };
+        let keys = controllers.try_with_snapshot(|it| it.snapshots_on_host(host).cloned().collect::<Vec<_>>());
+        keys.into_iter().flatten().for_each(|key| self.snapshot_queue.add(key));
     }
 
     /// Starts syncing a cluster that is served.
@@ -456,6 +466,7 @@ impl Reconcile for Hosts {
             self.stop_host(&key.name);
             return Ok(Next::Change);
         };
+        self.enqueue_snapshots(&key.name);
         if self.awaits_cache(&config) {
             return Ok(Next::After(START_POLL_INTERVAL));
         }
