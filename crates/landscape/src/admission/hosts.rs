@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use allotment_api::hosts::{GROUP, HostConfigSpec, InactiveObject};
+use allotment_api::hosts::{GROUP, HostConfigSpec, HostDrain, InactiveObject};
 use allotment_api::requests::Cluster;
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::providers::host_name;
+use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::Value;
 use allotment_macros::async_impl;
 use kube::Api;
@@ -32,17 +33,42 @@ impl InProcessAdmission for HostAdmission {
         let Some(spec) = changed else { return Ok(Vec::new()) };
         let decode = |spec: &Value| serde_json::from_slice::<HostConfigSpec>(&spec.to_vec());
         let spec = decode(spec).map_err(|error| ApiError::bad_request(format!("spec: {error}")))?;
-        let errors = allotment_syncer::validate_config(request.name, &spec);
+        let old = request.old.get("spec").and_then(|old| decode(old).ok());
+        let mut errors = allotment_syncer::validate_config(request.name, &spec);
+        if old.as_ref().is_none_or(|old| old.drain != spec.drain) {
+            errors.extend(spec.drain.iter().flat_map(find_contradictions));
+        }
         if !errors.is_empty() {
             return Err(ApiError::invalid(GROUP, request.kind, request.name, &errors));
         }
-        match request.old.get("spec").and_then(|old| decode(old).ok()) {
+        match old {
             Some(old) if InactiveObject::may_publish(&old, &spec) => {
                 Ok(self.list_published(request.name, &old, &spec).await)
             }
             _ => Ok(Vec::new()),
         }
     }
+}
+
+/// Returns an error for each setting of a drain that could have no effect beside the others.
+fn find_contradictions(drain: &HostDrain) -> Vec<FieldError> {
+    let mut errors = Vec::new();
+    let mut forbid = |field: &str, detail: &str| {
+        errors.push(FieldError::forbidden(&Path::new("spec").child("drain").child(field), detail));
+    };
+    if drain.with_volumes && drain.host_is_lost {
+        forbid("hostIsLost", "the volumes of a lost host cannot be copied; remove this field or withVolumes");
+    }
+    if drain.with_volumes && drain.accept_empty_volumes {
+        forbid("acceptEmptyVolumes", "each claim gets a copy of its data; remove this field or withVolumes");
+    }
+    if drain.with_volumes && drain.accept_older_volumes {
+        forbid("acceptOlderVolumes", "each claim gets a copy of its data; remove this field or withVolumes");
+    }
+    if drain.interrupt_jobs && !drain.with_volumes {
+        forbid("interruptJobs", "a drain without withVolumes never waits for Jobs; remove this field");
+    }
+    errors
 }
 
 impl HostAdmission {

@@ -25,6 +25,7 @@ pub(crate) mod lifetimes;
 pub(crate) mod local_nodes;
 mod locks;
 pub(crate) mod lookup;
+pub(crate) mod moves;
 pub(crate) mod nodes;
 pub(crate) mod offers;
 pub(crate) mod own_clusters;

@@ -18,6 +18,7 @@ use crate::admission::direct_clusters::DirectClusters;
 use crate::admission::event_rate::EVENT_GROUPS;
 use crate::admission::lifetimes::Lifetimes;
 use crate::admission::local_nodes::LocalNodeMarks;
+use crate::admission::moves::Moves;
 use crate::admission::offers::Offers;
 use crate::admission::own_clusters::OwnClusters;
 use crate::admission::request_defaults::RequestDefaults;
@@ -76,6 +77,7 @@ pub(crate) const AREA: Area = Area {
             limits,
             Box::new(TeamRequests::new(context.clone(), claims)),
             offers,
+            Box::new(Moves(context.clone())),
             Box::new(DirectClusters(context)),
         ]))
     },
