@@ -27,6 +27,7 @@ mod line;
 mod load;
 mod local;
 mod mounts;
+mod moves;
 mod nodes;
 mod objects;
 mod oidc;
@@ -92,6 +93,7 @@ pub(crate) use lifetimes::{Extend, ExtendCluster, Run};
 pub(crate) use line::Line;
 pub(crate) use load::{DeleteImages, GetImages, Load, LoadImage, NodeSelection};
 pub(crate) use local::{Doctor, Down, Logs, Status, Uninstall};
+pub(crate) use moves::{Move, MoveCluster};
 pub(crate) use nodes::{NodeCluster, NodeCommand, NodeJoin, NodeList, NodeRemove};
 pub(crate) use objects::{ByNoun, DeleteObjects, ExplainObject, GetObjects};
 pub(crate) use orphans::{Orphan, OrphanArgs, OrphanList};
@@ -195,6 +197,9 @@ pub(crate) enum Command {
     /// Start the Pods of a sleeping cluster
     #[command(subcommand)]
     Wake(Wake),
+    /// Move a cluster and its volumes to another host
+    #[command(subcommand)]
+    Move(Move),
     /// Run a command with a temporary cluster
     Run(Box<Run>),
     /// Sign in to a platform, and make it the default

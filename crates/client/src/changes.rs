@@ -48,6 +48,22 @@ fn is_uncoded_upgrade_finding(warning: &str) -> bool {
     warning.contains("does not accept") || warning.contains("could not be checked")
 }
 
+/// Applies a merge patch to a request, unless another one has taken its name.
+pub(crate) async fn patch_request(
+    scope: &Scope,
+    request: &ExtendedClusterRequest,
+    mut patch: Value,
+    dry_run: bool,
+) -> anyhow::Result<ExtendedClusterRequest> {
+    let name = request.name_any();
+    patch["metadata"]["uid"] = json!(request.uid());
+    let field_manager = post_params().field_manager;
+    let field_validation = Some(ValidationDirective::Strict);
+    let params = PatchParams { field_manager, field_validation, dry_run, ..PatchParams::default() };
+    let patched = scope.api::<ExtendedClusterRequest>().patch(&name, &params, &Patch::Merge(patch)).await;
+    patched.map_err(|error| scope.error::<ExtendedClusterRequest>(&name, &error))
+}
+
 impl Change<'_> {
     /// Writes the change into the request, and returns the result.
     pub async fn submit(
@@ -56,14 +72,7 @@ impl Change<'_> {
         request: &ExtendedClusterRequest,
         dry_run: bool,
     ) -> anyhow::Result<ExtendedClusterRequest> {
-        let name = request.name_any();
-        let mut patch = self.patch(request);
-        patch["metadata"]["uid"] = json!(request.uid());
-        let field_manager = post_params().field_manager;
-        let field_validation = Some(ValidationDirective::Strict);
-        let params = PatchParams { field_manager, field_validation, dry_run, ..PatchParams::default() };
-        let patched = scope.api::<ExtendedClusterRequest>().patch(&name, &params, &Patch::Merge(patch)).await;
-        patched.map_err(|error| scope.error::<ExtendedClusterRequest>(&name, &error))
+        patch_request(scope, request, self.patch(request), dry_run).await
     }
 
     fn patch(self, request: &ExtendedClusterRequest) -> Value {

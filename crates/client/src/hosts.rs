@@ -34,7 +34,7 @@ use crate::reader::Reader;
 use crate::scope::Scope;
 
 pub use add::{Added, Addition, Settings, Source};
-pub use drain::{drain, set_cordoned, start_drain};
+pub use drain::{drain, set_cordoned, snapshots_on, start_drain};
 pub use host_role::MANIFESTS;
 pub use in_cluster::ensure_in_cluster;
 pub use target::HostTarget;

@@ -34,6 +34,7 @@ pub mod manifests;
 pub mod members;
 pub mod merge;
 pub mod mounts;
+pub mod moves;
 pub mod nodes;
 pub mod nouns;
 pub mod offboarding;

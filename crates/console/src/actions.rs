@@ -48,6 +48,8 @@ async fn dispatch(console: &Console, action: &str, form: &Form) -> Result<Reply,
         "upgrade" => requests::change(&scope, &form.object(&cx).await?, Change::Upgrade(form.get("version"))).await,
         "sleep" => requests::change(&scope, &form.object(&cx).await?, Change::Sleep).await,
         "wake" => requests::change(&scope, &form.object(&cx).await?, Change::Wake).await,
+        "move" => requests::move_cluster(&scope, &form.object(&cx).await?, form).await,
+        "cancel-move" => requests::cancel_move(&scope, &form.object(&cx).await?).await,
         "copy" => requests::copy(&scope, &form.object(&cx).await?, form).await,
         "preview-access" => {
             let render = |words: Vec<String>| ui::command(&cx, &words.iter().map(String::as_str).collect::<Vec<_>>());
@@ -87,6 +89,7 @@ async fn dispatch(console: &Console, action: &str, form: &Form) -> Result<Reply,
         "drain" => {
             let mut drain = HostDrain::default();
             drain.to = Some(form.get("to").to_owned()).filter(|to| !to.is_empty());
+            drain.with_volumes = form.get("copy") == "true";
             drain.accept_empty_volumes = form.get("volumes") == "true";
             drain.accept_older_volumes = form.get("older") == "true";
             drain.host_is_lost = form.get("lost") == "true";

@@ -76,7 +76,7 @@ fn source(path: &[&str], id: &str) -> Option<Source> {
     let noun = match (path, id) {
         (_, "context") => return Some(Source::Contexts),
         (["assets", ..], _) | (["host", "add"] | ["create", "host"], "cluster") | (["create", ..], "name") => None,
-        (["host", "drain"], "to") => Noun::find("host"),
+        (["host", "drain"] | ["move", "cluster"], "to") => Noun::find("host"),
         (_, "version") => return Some(Source::Versions),
         (_, "traits") => return Some(Source::Traits),
         (["get", "kubeconfig"] | ["list"], "name") => Noun::find("cluster"),

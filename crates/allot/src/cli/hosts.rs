@@ -43,13 +43,14 @@ pub(crate) struct HostCordon {
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
 Examples:
-  allot host drain old --to new
+  allot host drain old --to new --with-volumes
   allot host drain old --lost --accept-empty-volumes
 
 A moved cluster keeps its name, objects and kubeconfigs. Its Pods restart, and its Services get new addresses. The \
 placement rules of its namespace apply.
 
-Exits with 0 when the host has no clusters, and 1 if some cannot move or on timeout.")]
+Exits with 0 when the host has no clusters, and with --with-volumes no data of snapshots. Exits with 1 if some cannot \
+move, or on timeout.")]
 pub(crate) struct HostDrain {
     /// Name of the host
     #[arg(value_name = "NAME", value_parser = namespace)]
@@ -57,6 +58,12 @@ pub(crate) struct HostDrain {
     /// Host that takes the clusters [default: the best one for each]
     #[arg(long, value_name = "HOST", value_parser = namespace)]
     pub(crate) to: Option<String>,
+    /// Copy the data of claims and snapshots to the new host. A cluster's Pods stop meanwhile
+    #[arg(long, conflicts_with_all = ["accept_empty_volumes", "accept_older_volumes", "lost"])]
+    pub(crate) with_volumes: bool,
+    /// With --with-volumes, stop a cluster's Pods even while a Job runs, whose Pods then fail
+    #[arg(long, requires = "with_volumes", conflicts_with_all = ["accept_empty_volumes", "accept_older_volumes", "lost"])]
+    pub(crate) interrupt_jobs: bool,
     /// Also move clusters with volumes. They get empty ones, and this host keeps the old ones for seven days
     #[arg(long)]
     pub(crate) accept_empty_volumes: bool,

@@ -11,6 +11,7 @@ use allotment_client::locations;
 use allotment_client::scope::Scope;
 use allotment_client::wait::STARTUP_TIMEOUT;
 use allotment_system::exit::{Code, Failure, Outcome};
+use allotment_system::signal::stop_signal;
 use allotment_views::host::{self, ADD_HOST, HostSummary};
 use anyhow::anyhow;
 use jiff::Timestamp;
@@ -190,10 +191,13 @@ pub(crate) async fn cordon(target: &Target, HostCordon { name }: HostCordon, is_
 
 /// Moves the clusters of a host.
 pub(crate) async fn drain(target: &Target, arguments: HostDrain) -> Outcome {
-    let HostDrain { name, to, accept_empty_volumes, accept_older_volumes, lost, timeout } = arguments;
+    let HostDrain { name, to, with_volumes, interrupt_jobs, accept_empty_volumes, accept_older_volumes, lost, timeout } =
+        arguments;
     let scope = Scope::new(connection::discover_strictly(target).await?.connect().await?, None, timeout);
     let mut drain = allotment_api::hosts::HostDrain::default();
     drain.to = to;
+    drain.with_volumes = with_volumes;
+    drain.interrupt_jobs = interrupt_jobs;
     drain.accept_empty_volumes = accept_empty_volumes;
     drain.accept_older_volumes = accept_older_volumes;
     drain.host_is_lost = lost;
@@ -201,12 +205,39 @@ pub(crate) async fn drain(target: &Target, arguments: HostDrain) -> Outcome {
         "The Pods of a moved cluster restart, and its Services get new addresses. The new host needs its \
           images, and a --domain to publish its routes.",
     );
-    hosts::drain(&scope, &name, &drain, &|line| note(line)).await?;
+    if with_volumes {
+        note(
+            "The Pods of each cluster stop until its volumes are copied. The copies replace any volumes that the new \
+             host has kept from an earlier stay.",
+        );
+    }
+    let stop = stop_signal()?;
+    let report = |line: &str| note(line);
+    tokio::select! {
+        biased;
+        () = stop => {
+            let message = format!(
+                "interrupted, but the drain continues. To follow it, run this command again. To cancel it, run `allot \
+                 host uncordon {name}`."
+            );
+            return Err(Failure::new(Code::Interrupted, message));
+        }
+        drained = Box::pin(hosts::drain(&scope, &name, &drain, &report)) => drained?,
+    }
     let start = if lost { " from its return" } else { "" };
-    let kept = accept_empty_volumes.then(|| format!(" It keeps the old volumes for seven days{start}."));
+    let keeps_volumes = accept_empty_volumes || with_volumes;
+    let kept = keeps_volumes.then(|| format!(" It keeps the old volumes for seven days{start}."));
     note(&format!("Host {name} has no clusters.{}", kept.unwrap_or_default()));
     if accept_older_volumes {
         note("A volume stays there without a deadline for as long as its claim uses an older one.");
+    }
+    match hosts::snapshots_on(&scope, &name).await {
+        Ok(None) => {}
+        Ok(Some(names)) if lost => note(&format!("warning: these snapshots have their data on the lost host: {names}")),
+        Ok(Some(names)) => {
+            note(&format!("It still has the data of these snapshots: {names}. To move it, pass --with-volumes."))
+        }
+        Err(error) => note(&format!("warning: cannot tell whether the host has the data of snapshots: {error}")),
     }
     Ok(())
 }

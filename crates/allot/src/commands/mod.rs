@@ -126,6 +126,7 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         Command::Sleep(Sleep::Cluster(arguments)) => Box::pin(clusters::sleep::sleep(target, arguments)),
         Command::Undelete(Undelete::Cluster(arguments)) => Box::pin(clusters::undelete::run(target, arguments)),
         Command::Wake(Wake::Cluster(arguments)) => Box::pin(clusters::sleep::wake(target, arguments)),
+        Command::Move(crate::cli::Move::Cluster(arguments)) => Box::pin(clusters::moves::run(target, arguments)),
         Command::Run(arguments) => Box::pin(clusters::run::run(target, *arguments)),
         Command::Node(command) => Box::pin(clusters::nodes::run(target, command)),
         Command::Get(Get::Nodes(arguments)) => Box::pin(clusters::nodes::run(target, NodeCommand::List(arguments))),

@@ -6,6 +6,7 @@ use allotment_api::reasons::Verdict;
 use allotment_api::requests::{ExtendedClusterRequest, ExtendedClusterRequestSpec};
 use allotment_client::changes::Change;
 use allotment_client::lifetimes::{self, Extension};
+use allotment_client::moves::{self, Destination};
 use allotment_client::scope::{Scope, post_params};
 use allotment_client::{request_spec, request_status, snapshots};
 use kube::ResourceExt as _;
@@ -95,6 +96,22 @@ pub(super) async fn change(
 ) -> Result<Reply, Problem> {
     change.submit(scope, request, false).await?;
     Ok(Reply::message(format!("Submitted the change of cluster {}.", request.name_any())))
+}
+
+pub(super) async fn move_cluster(
+    scope: &Scope,
+    request: &ExtendedClusterRequest,
+    form: &Form,
+) -> Result<Reply, Problem> {
+    let host = form.object_name("host", "New host")?;
+    let interrupts_jobs = form.get("jobs") == "true";
+    moves::submit(scope, request, Destination { host, interrupts_jobs }).await?;
+    Ok(Reply::message(format!("Submitted the move of cluster {}.", request.name_any())))
+}
+
+pub(super) async fn cancel_move(scope: &Scope, request: &ExtendedClusterRequest) -> Result<Reply, Problem> {
+    moves::cancel(scope, request).await?;
+    Ok(Reply::message(format!("Withdrew the move of cluster {}.", request.name_any())))
 }
 
 /// Takes a snapshot, and opens the form that requests its copy. One with volumes takes longer, so its own page opens.

@@ -112,6 +112,7 @@ fn actions(cx: &Context, name: &str, is_cordoned: bool) -> Markup {
     let drain = html! {
         p { "This moves all clusters to other hosts. Their Pods restart, and their Services get new addresses." }
         (ui::field("to", "New host", "By default, the best one for each cluster.", html! { input id="to" name="to"; }))
+        (checkbox("copy", "true", false, "Copy the volumes", "The Pods stop meanwhile. Select none of the others."))
         (checkbox("volumes", "true", false, "Accept empty volumes", "This host keeps the old ones for seven days."))
         (checkbox("older", "true", false, "Accept older volumes", "The new host has them from an earlier stay."))
         (checkbox("lost", "true", false, "The host is lost", "If its Pods still run, they run on both hosts."))

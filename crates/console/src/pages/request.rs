@@ -9,7 +9,7 @@ use allotment_core::conditions;
 use allotment_core::write::ObjectKey;
 use allotment_views::denial::Denial;
 use allotment_views::rejection::Rejections;
-use allotment_views::request::{failed_filling, lifecycle_state};
+use allotment_views::request::{failed_filling, failed_move, lifecycle_state};
 use allotment_views::team::{TeamSummary, usage_without_pods};
 use kube::ResourceExt as _;
 use maud::{Markup, html};
@@ -120,6 +120,11 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         @if is_dedicated == Some(true) && may(Action::PATCH) { (request_actions::upgrade(cx, &key, &row.uid)) }
         @if has_trait(VIRTUAL) && may(Action::PATCH) {
             (request_actions::sleep_or_wake(cx, &key, &row.uid, matches!(row.state.as_str(), "Stopping" | "Sleeping")))
+            @if row.state != "Moving" {
+                (request_actions::move_to_host(cx, &key, &row.uid))
+            } @else if request.spec.extensions.move_to.is_some() {
+                (request_actions::cancel_move(cx, &key, &row.uid))
+            }
         }
         @if row.deadline.is_some() && may(Action::PATCH) { (request_actions::extend(cx, &key, &row.uid)) }
         @if may(Action::DELETE) { (request_actions::delete(cx, &key, &row, is_dedicated == Some(false))) }
@@ -178,6 +183,9 @@ async fn notices(cx: &Context, request: &ExtendedClusterRequest, state: &str) ->
             (ui::notice(Tone::Info, state, ui::sentence(message)))
         } @else if status.status == Some(Verdict::Granted) && !matches!(state, "Ready" | "Deleting") {
             (ui::notice(summaries::tone(state), "The cluster is not ready", ui::sentence(&status.message)))
+        }
+        @if let Some(message) = failed_move(request) {
+            (ui::notice(Tone::Warning, "The cluster has not moved", ui::sentence(message)))
         }
         @for caveat in caveats { (ui::notice(Tone::Warning, "Warning", ui::explained(&caveat.message, &caveat.reason))) }
     }

@@ -4,6 +4,7 @@ use allotment_core::write::ObjectKey;
 use maud::{Markup, html};
 
 use super::access::{self, identify};
+use super::request_form::checkbox;
 use super::summaries::RequestRow;
 use crate::context::Context;
 use crate::location::url;
@@ -146,6 +147,30 @@ pub(super) fn sleep_or_wake(cx: &Context, key: &ObjectKey, uid: &str, is_asleep:
     let button = Button { label, action, fields: &fields, is_destructive: false };
     let body = html! { p { (text) } (ui::command(cx, &["allot", action, "cluster", &key.name, "-n", &key.namespace])) };
     ui::dialog(action, &button, &format!("{label}: cluster {key}"), body)
+}
+
+pub(super) fn move_to_host(cx: &Context, key: &ObjectKey, uid: &str) -> Markup {
+    let fields = identify(key, uid);
+    let button = Button { label: "Move", action: "move", fields: &fields, is_destructive: false };
+    let input = html! { input id="new-host" name="host" required spellcheck="false"; };
+    let body = html! {
+        p { "The Pods stop until the volumes are on the new host, and the Services get new addresses." }
+        (ui::field("new-host", "New host", "The copies replace volumes that it has kept from an earlier stay.", input))
+        (checkbox("jobs", "true", false, "Interrupt Jobs", "The Pods of running Jobs fail."))
+        p.small.muted { "This command lists the hosts that can take the cluster:" }
+        (ui::command(cx, &["allot", "move", "cluster", &key.name, "-n", &key.namespace]))
+    };
+    ui::dialog("move", &button, &format!("Move cluster {key}"), body)
+}
+
+pub(super) fn cancel_move(cx: &Context, key: &ObjectKey, uid: &str) -> Markup {
+    let fields = identify(key, uid);
+    let button = Button { label: "Cancel move", action: "cancel-move", fields: &fields, is_destructive: false };
+    let body = html! {
+        p { "The Pods start again on the old host, unless the volumes have been copied already." }
+        (ui::command(cx, &["allot", "move", "cluster", &key.name, "-n", &key.namespace, "--cancel"]))
+    };
+    ui::dialog("cancel-move", &button, &format!("Cancel the move of cluster {key}"), body)
 }
 
 pub(super) fn delete(cx: &Context, key: &ObjectKey, request: &RequestRow, is_shared: bool) -> Markup {

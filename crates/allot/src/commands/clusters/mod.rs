@@ -10,6 +10,7 @@ pub(crate) mod extend;
 pub(crate) mod get;
 pub(crate) mod kubeconfig;
 mod kubeconfig_output;
+pub(crate) mod moves;
 pub(crate) mod nodes;
 pub(crate) mod run;
 pub(crate) mod selection;
