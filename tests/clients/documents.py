@@ -65,6 +65,8 @@ GROUPS = {
     "offline": {"docs/integrations/release-profiles.md": 6, "docs/tasks/test-an-operator.md": 3},
     # The end-to-end suite runs this page, because it needs an OIDC issuer.
     "login": {"docs/operations/authentication.md": 8},
+    # The end-to-end suite runs these pages in this order, because they need two hosts with volumes.
+    "moves": {"docs/tasks/move-a-cluster.md": 3, "docs/operations/drain-a-host.md": 1},
     # The tests of the node run these pages, because they need a host.
     "pods": {"README.md": 12, "docs/tasks/run-pods.md": 12},
     # Like the group `pods`, in a soak run.
@@ -134,6 +136,11 @@ def run_on_platform(document):
         return run(document)
     finally:
         subprocess.run(["allot", "down"], env=env, capture_output=True, timeout=120)
+
+
+def run_on_given_platform(document):
+    env.update(KUBECONFIG=os.environ["KUBECONFIG"])
+    return run(document)
 
 
 def run_beside(document):
@@ -206,7 +213,7 @@ def select(name):
 
 RUNNERS = {"standalone": run_standalone, "default-address": run_on_default_address, "platform": run_on_platform,
            "replicas": run_on_etcd, "offline": run, "login": run_standalone, "pods": run_standalone,
-           "volumes": run_standalone, "bootstrap": run_beside, "beside": run_beside}
+           "volumes": run_standalone, "moves": run_on_given_platform, "bootstrap": run_beside, "beside": run_beside}
 
 selected = dict.fromkeys(page for name in sys.argv[2:] or sys.exit(__doc__) for page in select(name))
 if os.environ.get("ALLOTMENT_BESIDE") == "short":
