@@ -13,6 +13,7 @@ mod simulated_volumes;
 mod sleep;
 mod snapshots;
 mod upgrades;
+mod volume_moves;
 
 use std::fmt::Debug;
 
