@@ -9,13 +9,14 @@ use allotment_api::names::GROUP;
 use allotment_api::requests::{ClusterRequest, ExtendedClusterRequest};
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
+use allotment_controllers::MOVED_FROM;
 use allotment_core::requests::{MoveOptions, Snapshot};
 use allotment_fields::Fields as _;
 use allotment_machinery::field::FieldError;
 use allotment_machinery::names::dns1123_label;
 use allotment_macros::async_impl;
 
-use super::context::{Context, caller, denial_error};
+use super::context::{Context, denial_error};
 use super::request_limits::writes_object;
 use super::upgrades::{changes, path};
 
@@ -62,7 +63,9 @@ impl Moves {
     fn find_denial(&self, request: &AdmissionRequest<'_>) -> Option<String> {
         let host = request.object.field(HOST).as_str()?;
         // A landscape that moves to another API server brings its requests as they are.
-        if !changes(request, "spec.moveTo") || self.0.config.is_platform(&caller(request.user)) {
+        let is_copy = request.operation == AdmissionOperation::Create
+            && request.object.entry("metadata.annotations", MOVED_FROM).is_some();
+        if is_copy || !changes(request, "spec.moveTo") {
             return None;
         }
         if let Some(fault) = dns1123_label(host).into_iter().next() {

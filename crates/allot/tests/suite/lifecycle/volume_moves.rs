@@ -111,7 +111,7 @@ async fn tenant_moves_a_cluster_with_its_data_and_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "soak(cases): needs root and BusyBox"]
+#[ignore = "soak(slow): needs root and BusyBox"]
 async fn failed_and_cancelled_moves_leave_the_source_and_a_crash_delays_the_next() {
     let mut fixture = Fixture::new().await;
     let setup = Setup::new(&fixture).await;
@@ -164,7 +164,7 @@ async fn failed_and_cancelled_moves_leave_the_source_and_a_crash_delays_the_next
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "soak(cases): needs root and BusyBox"]
+#[ignore = "soak(slow): needs root and BusyBox"]
 async fn drain_moves_the_data_of_a_snapshot_within_its_teams_rules() {
     let fixture = Fixture::new().await;
     let setup = Setup::new(&fixture).await;
