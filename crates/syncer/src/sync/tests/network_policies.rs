@@ -13,7 +13,7 @@ impl Fixture {
         self.api("v-busy").send(Method::PATCH, &kind.path(namespace, name), Some(patch)).await.unwrap();
     }
 
-    async fn enforce(&self, mode: &str) {
+    pub(super) async fn enforce(&self, mode: &str) {
         self.label(Kind::Namespace, "", "kube-system", NETWORK_POLICIES, mode).await;
     }
 
