@@ -50,7 +50,10 @@ impl Volumes {
         for claim in self.objects(cluster, CLAIM, Some).await? {
             let described = describe(&claim);
             let is_own = |copy: &&Object| cluster.owns(copy) && copy.annotation(SOURCE_UID) == Some(claim.uid());
-            let Some(copy) = on_host.iter().filter(is_own).find(|it| it.name() == described.name) else { continue };
+            let Some(copy) = on_host.iter().filter(is_own).find(|it| it.name() == described.name) else {
+                check_absence(&claim).map_err(|failure| failure.of_claim(&described))?;
+                continue;
+            };
             if is_unfilled(copy) {
                 return Err(Failure::transient("it is still being filled").of_claim(&described));
             }
@@ -88,6 +91,16 @@ pub(crate) fn groups(claims: &[Object], pods: &[Object]) -> Vec<Group> {
     let claims: Vec<ClaimUse> = claims.iter().map(|claim| claim_use(claim, None)).collect();
     let pods: Vec<PodUse> = pods.iter().filter_map(use_of).collect();
     allotment_volumes::group(&claims, &pods)
+}
+
+/// Checks that a claim without a copy on the host has had no data. Otherwise its target would be empty without a word.
+fn check_absence(claim: &Object) -> Result<(), Failure> {
+    match claim.text("status.phase") {
+        _ if claim.is_terminating() => Ok(()),
+        "Lost" => Err(Failure::permanent("it has lost its volume; see its Events")),
+        "Bound" => Err(Failure::transient("its volume is not known yet")),
+        _ => Ok(()),
+    }
 }
 
 fn describe(claim: &Object) -> Claim {
