@@ -246,6 +246,12 @@ impl LogicalClusters {
         self.virtual_clusters.set_in_process_host(name, client);
     }
 
+    /// Makes transfers use `contents` in place of commands in their Pods. Call it before the controllers start.
+    #[doc(hidden)]
+    pub fn set_volume_contents(&self, contents: Arc<dyn allotment_syncer::Contents>) {
+        self.virtual_clusters.set_volume_contents(contents);
+    }
+
     /// On a shared store, starts serving the clusters that any leader has created. Call it after
     /// [`LogicalClusters::set_serving_certificates`], and before accepting connections.
     pub fn serve_shared_clusters(&self) {

@@ -32,6 +32,7 @@ mod usage;
 mod views;
 mod volumes;
 
+pub use allotment_volumes::Contents;
 pub use host::PodListeners;
 pub use provider::{ProviderOptions, VirtualProvider};
 pub use replica::{Directory, VirtualClusters, is_virtual};
