@@ -27,6 +27,8 @@ pub(crate) const MAX_STALENESS: SignedDuration = SignedDuration::from_secs(30);
 const MAX_WRITES: u64 = 5_000;
 /// The same for the life cycle, in which Pods start many times.
 const MAX_LIFECYCLE_WRITES: u64 = 20_000;
+/// The line in a trace at which a [`PlannedCrash`] has happened.
+pub(crate) const CRASHED: &str = "crashed";
 /// Annotation of Grants that the workload forges.
 pub(crate) const FORGED: &str = "simulation/forged";
 
@@ -38,6 +40,28 @@ pub(crate) struct Report {
     pub(crate) violations: Vec<String>,
     pub(crate) writes: u64,
     pub(crate) last_write: Option<Timestamp>,
+    pub(crate) planned_crash: Option<PlannedCrash>,
+}
+
+/// A crash that follows a number of writes, to any store or volume.
+#[derive(Debug)]
+pub(crate) struct PlannedCrash {
+    pub(crate) writes_left: usize,
+    /// The token that kills the process.
+    pub(crate) crashed: CancellationToken,
+}
+
+impl Report {
+    /// Counts one write, and kills the process if that was its last.
+    pub(crate) fn count_toward_crash(&mut self) {
+        let Some(crash) = &mut self.planned_crash else { return };
+        crash.writes_left = crash.writes_left.saturating_sub(1);
+        if crash.writes_left == 0 {
+            crash.crashed.cancel();
+            self.planned_crash = None;
+            self.trace.lines.push(CRASHED.to_owned());
+        }
+    }
 }
 
 /// A store observer that checks the invariants on every write.
@@ -52,6 +76,10 @@ pub(crate) struct InvariantChecker {
 impl InvariantChecker {
     pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
         InvariantChecker { clock, report: Mutex::default(), runaway: CancellationToken::new() }
+    }
+
+    pub(crate) fn now(&self) -> Timestamp {
+        self.clock.now()
     }
 
     /// Locks the results. Never hold the guard across an await.
@@ -76,6 +104,7 @@ impl Observer for InvariantChecker {
             return;
         }
         report.trace.record(seen);
+        report.count_toward_crash();
         match seen {
             ObservedWrite::Object(event) => {
                 let mut violations = Vec::new();

@@ -31,7 +31,7 @@ pub use allotment_testutil::rng::Rng;
 pub use bugs::Bug;
 pub use deprecated::*;
 pub use entropy::SeededEntropy;
-pub use lifecycle::{Case, LifecycleBug, Script, simulate_lifecycle};
+pub use lifecycle::{Case, LifecycleBug, Script, Sweep, simulate_lifecycle};
 pub use simulation::{Outcome, simulate, simulate_catalog, simulate_chain, simulate_placement, simulate_virtual};
 pub use thread::run;
 pub use time::SimulatedClock;

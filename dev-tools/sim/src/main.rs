@@ -4,7 +4,7 @@ use std::panic::catch_unwind;
 use std::process::ExitCode;
 
 use allotment_sim::{
-    Bug, Case, LifecycleBug, Outcome, Script, SyncerBug, simulate, simulate_catalog, simulate_chain,
+    Bug, Case, LifecycleBug, Outcome, Script, Sweep, SyncerBug, simulate, simulate_catalog, simulate_chain,
     simulate_lifecycle, simulate_placement, simulate_virtual,
 };
 use clap::{Parser, ValueEnum};
@@ -41,6 +41,14 @@ enum Command {
         /// A bug to inject, such as QuotaIgnored
         bug: Option<String>,
     },
+    /// Repeat an operation on volumes, with a crash after each of its writes
+    Sweep {
+        /// Such as Move
+        name: String,
+        /// The distance between two crashes, in writes
+        #[arg(long, default_value = "1")]
+        step: std::num::NonZeroUsize,
+    },
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -51,6 +59,7 @@ enum Scenario {
     Chain,
     Virtual,
     Lifecycle,
+    Volumes,
 }
 
 fn main() -> ExitCode {
@@ -60,6 +69,7 @@ fn main() -> ExitCode {
             check(scenario, (first..=last).step_by(step.get()).collect(), !no_shorten)
         }
         Command::Case { name, bug } => case(&name, bug.as_deref()),
+        Command::Sweep { name, step } => sweep(&name, step.get()),
     };
     result.map_or_else(
         |message| {
@@ -79,15 +89,21 @@ fn case(name: &str, bug: Option<&str>) -> Result<(), String> {
     print(&simulate_lifecycle(&case.script(), find_bug(&LifecycleBug::ALL, bug)?))
 }
 
+fn sweep(name: &str, distance: usize) -> Result<(), String> {
+    let crashes = find(&Sweep::ALL, name)?.check(distance)?;
+    println!("the invariants hold for {crashes} crashes");
+    Ok(())
+}
+
 fn print(outcome: &Outcome) -> Result<(), String> {
     outcome.trace.lines.iter().for_each(|line| println!("{line}"));
     verdict(outcome)
 }
 
 /// Prints the shortest script that still fails.
-fn print_shortest(seed: u64) {
+fn print_shortest(script: Script) {
     let run = |script: &Script| verdict(&simulate_lifecycle(script, None));
-    let shortest = Script::of_seed(seed).shorten(|script| run(script).is_err());
+    let shortest = script.shorten(|script| run(script).is_err());
     eprintln!("the shortest failing script that was found is {shortest}\n{}", run(&shortest).err().unwrap_or_default());
 }
 
@@ -102,10 +118,9 @@ fn check(scenario: Scenario, seeds: Vec<u64>, shortens: bool) -> Result<(), Stri
         return Err("the range has no seeds; the first must not exceed the last".to_owned());
     }
     if let Some(first) = failed.first() {
-        match scenario {
-            Scenario::Lifecycle if shortens => print_shortest(*first),
-            Scenario::Lifecycle => failed.iter().for_each(|seed| eprintln!("{}", Script::of_seed(*seed))),
-            _ => {}
+        match scenario.script(*first) {
+            Some(script) if shortens => print_shortest(script),
+            _ => failed.iter().filter_map(|seed| scenario.script(*seed)).for_each(|script| eprintln!("{script}")),
         }
         return Err(format!("seeds {failed:?} failed; reproduce one with the command `trace`"));
     }
@@ -127,7 +142,16 @@ impl Scenario {
             Scenario::Chain => simulate_chain(seed, platform_bug()?),
             Scenario::Virtual => simulate_virtual(seed, find_bug(&SyncerBug::ALL, bug)?),
             Scenario::Lifecycle => simulate_lifecycle(&Script::of_seed(seed), find_bug(&LifecycleBug::ALL, bug)?),
+            Scenario::Volumes => simulate_lifecycle(&Script::with_volumes(seed), find_bug(&LifecycleBug::ALL, bug)?),
         })
+    }
+
+    fn script(self, seed: u64) -> Option<Script> {
+        match self {
+            Scenario::Lifecycle => Some(Script::of_seed(seed)),
+            Scenario::Volumes => Some(Script::with_volumes(seed)),
+            _ => None,
+        }
     }
 }
 

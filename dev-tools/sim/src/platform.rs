@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::bugs::{Bug, InjectedBug};
 use crate::entropy::SeededEntropy;
-use crate::invariants::InvariantChecker;
+use crate::invariants::{InvariantChecker, PlannedCrash};
 use crate::keys::{FixedKeys, authority};
 use crate::lifecycle;
 use crate::network::{Losses, Network};
@@ -224,6 +224,11 @@ impl SimulatedPlatform {
             let link = host.link(crashed.clone(), self.crash_timer.clone());
             landscape.clusters().set_in_process_host(host.name.config, link);
         }
+        if matches!(self.scenario, Scenario::Lifecycle(_)) {
+            let hosts = self.hosts.clone();
+            let disks = lifecycle::Disks { checker: self.checker.clone(), hosts, crashed: crashed.clone() };
+            landscape.clusters().set_volume_contents(Arc::new(disks));
+        }
         if landscape.ensure().await.is_err() {
             landscape.server().stopping().cancel();
             crashed.cancel();
@@ -255,6 +260,14 @@ impl SimulatedPlatform {
     pub(crate) fn kill_after(&self, steps: u64) {
         if let Some(process) = &self.process {
             self.crash_timer.arm(steps, process.crashed.clone());
+        }
+    }
+
+    /// Kills the process after this many writes, of which the last has taken effect.
+    pub(crate) fn kill_after_writes(&self, writes: usize) {
+        if let Some(process) = &self.process {
+            let crash = PlannedCrash { writes_left: writes, crashed: process.crashed.clone() };
+            self.checker.report().planned_crash = Some(crash);
         }
     }
 

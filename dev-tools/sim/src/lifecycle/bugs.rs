@@ -1,4 +1,4 @@
-//! The injected bugs of the life cycle. Each brings back a fault that a release has had.
+//! The injected bugs of the life cycle. Most bring back a fault that a release has had.
 
 use super::Case;
 use crate::bugs::Bug;
@@ -19,17 +19,26 @@ pub enum LifecycleBug {
     RestoreUnnoticed,
     /// A Pod that stops for a sleep is reported as failed while it still runs.
     PodFailedEarly,
+    /// A claim whose archive has ended early passes its verification.
+    VerificationSkipped,
+    /// A claim that is read a second time yields its first archive.
+    ArchiveOutdated,
+    /// A claim yields the archive of another team's claim with the same name.
+    ArchiveOfOtherTeam,
 }
 
 impl LifecycleBug {
     /// All bugs.
-    pub const ALL: [LifecycleBug; 6] = [
+    pub const ALL: [LifecycleBug; 9] = [
         LifecycleBug::VolumeHistoryLost,
         LifecycleBug::QuotaIgnored,
         LifecycleBug::DefaultsUncounted,
         LifecycleBug::GraceSkipped,
         LifecycleBug::RestoreUnnoticed,
         LifecycleBug::PodFailedEarly,
+        LifecycleBug::VerificationSkipped,
+        LifecycleBug::ArchiveOutdated,
+        LifecycleBug::ArchiveOfOtherTeam,
     ];
 
     /// Returns a case that shows the bug, and a part of the violation.
@@ -41,6 +50,9 @@ impl LifecycleBug {
             LifecycleBug::GraceSkipped => (Case::Undelete, "was deleted within its grace"),
             LifecycleBug::RestoreUnnoticed => (Case::CronJobBeforeTakeover, "was created before the takeover"),
             LifecycleBug::PodFailedEarly => (Case::WakeWhileStopping, "runs at once with"),
+            LifecycleBug::VerificationSkipped => (Case::CutStream, "mounts a half-filled claim"),
+            LifecycleBug::ArchiveOutdated => (Case::MoveAfterSnapshot, "reads the counter 2 instead of 4"),
+            LifecycleBug::ArchiveOfOtherTeam => (Case::SnapshotsOfTwoTeams, "mounts the data of garden-blog"),
         }
     }
 
@@ -52,6 +64,9 @@ impl LifecycleBug {
             LifecycleBug::GraceSkipped => Some(Bug::GraceSkipped),
             LifecycleBug::PodFailedEarly => Some(Bug::PodFailedEarly),
             LifecycleBug::VolumeHistoryLost | LifecycleBug::RestoreUnnoticed => None,
+            LifecycleBug::VerificationSkipped | LifecycleBug::ArchiveOutdated | LifecycleBug::ArchiveOfOtherTeam => {
+                None
+            }
         }
     }
 

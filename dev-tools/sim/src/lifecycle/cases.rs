@@ -1,7 +1,7 @@
-//! Short scripts, each of which has shown a fault.
+//! Short scripts, most of which have shown a fault.
 
 use super::HOSTS;
-use super::script::{COPY, Consent, DEV, NEIGHBOR, Quota, Removal, Script, Step};
+use super::script::{COPY, Consent, Cut, DEV, Goal, Jobs, NEIGHBOR, Quota, Removal, Script, Step};
 
 /// Enough time for a move, a sleep or a takeover.
 const SETTLE: Step = Step::Wait(20_000);
@@ -35,11 +35,31 @@ pub enum Case {
     DeleteBeforeTakeover,
     /// A member is removed while their cluster is deleted, and the cluster is then given back.
     RemovalWhileDeleted,
+    /// The platform crashes during a snapshot with volumes, a copy and a move. It is a sample of the sweeps.
+    CrashesInTransfers,
+    /// The archive of a move ends early, first without an error.
+    CutStream,
+    /// A move and a copy find their target's disk full, and succeed once it has room.
+    FullDisk,
+    /// A database goes on after its snapshot, and then moves.
+    MoveAfterSnapshot,
+    /// Two teams have a snapshot and a claim with the same names.
+    SnapshotsOfTwoTeams,
+    /// A snapshot is deleted while its copy is being filled.
+    DeletionDuringCopy,
+    /// A backup from before a move takes over, and the cluster is told to move again with its older volume.
+    MoveOntoNewerData,
+    /// A backup from the middle of a move takes over, after the database has gone on on its first host.
+    RestoreDuringMove,
+    /// A snapshot is requested of a cluster whose claim has lost its volume.
+    SnapshotOfLostVolume,
+    /// One team exports a snapshot, and the other imports and copies it.
+    FileForOtherTeam,
 }
 
 impl Case {
     /// All cases.
-    pub const ALL: [Case; 13] = [
+    pub const ALL: [Case; 23] = [
         Case::MoveBack,
         Case::OlderVolumeAccepted,
         Case::RestoreBeforeMove,
@@ -53,6 +73,16 @@ impl Case {
         Case::Undelete,
         Case::DeleteBeforeTakeover,
         Case::RemovalWhileDeleted,
+        Case::CrashesInTransfers,
+        Case::CutStream,
+        Case::FullDisk,
+        Case::MoveAfterSnapshot,
+        Case::SnapshotsOfTwoTeams,
+        Case::DeletionDuringCopy,
+        Case::MoveOntoNewerData,
+        Case::RestoreDuringMove,
+        Case::SnapshotOfLostVolume,
+        Case::FileForOtherTeam,
     ];
 
     /// Returns the steps. The cluster starts on the first host.
@@ -61,6 +91,13 @@ impl Case {
 
         let [first, second] = HOSTS;
         let leave = Drain(first, Consent::EMPTY);
+        let snapshot = Snapshot(DEV, Jobs::Spare);
+        let snapshot_taken = Await(Goal::Snapshot(DEV, first));
+        let move_away = Move(DEV, second, Jobs::Spare);
+        let moved = Await(Goal::Database(DEV, second));
+        let stayed = Await(Goal::Database(DEV, first));
+        let copied = Await(Goal::Database(COPY, first));
+        let half_filled = Await(Goal::HalfFilledClaim);
         let steps: &[Step] = match self {
             Case::MoveBack => &[leave, SETTLE, Drain(second, Consent::EMPTY), SETTLE, Expect(DEV, second)],
             Case::OlderVolumeAccepted => {
@@ -114,6 +151,81 @@ impl Case {
                 Undelete(DEV),
                 SETTLE,
             ],
+            Case::CrashesInTransfers => &[
+                snapshot,
+                half_filled,
+                Outage(1_000),
+                snapshot_taken,
+                CopyWithVolumes,
+                half_filled,
+                Outage(1_000),
+                copied,
+                move_away,
+                half_filled,
+                // The claim has all of its data, but is not marked as filled yet.
+                CrashAfterWrites(1),
+                moved,
+            ],
+            Case::CutStream => {
+                &[CutStreams(1, Cut::Silently), move_away, SETTLE, CutStreams(1, Cut::WithError), move_away, moved]
+            }
+            Case::FullDisk => &[
+                snapshot,
+                snapshot_taken,
+                FillDisk(first),
+                FillDisk(second),
+                CopyWithVolumes,
+                move_away,
+                SETTLE,
+                stayed,
+                RepairDisks,
+                move_away,
+                moved,
+                copied,
+            ],
+            Case::MoveAfterSnapshot => &[snapshot, snapshot_taken, stayed, move_away, moved],
+            Case::SnapshotsOfTwoTeams => &[
+                Create(NEIGHBOR),
+                SETTLE,
+                Snapshot(NEIGHBOR, Jobs::Spare),
+                SETTLE,
+                snapshot,
+                snapshot_taken,
+                CopyWithVolumes,
+                copied,
+            ],
+            Case::DeletionDuringCopy => {
+                &[snapshot, snapshot_taken, CopyWithVolumes, half_filled, DeleteSnapshot(DEV), Outage(60_000), copied]
+            }
+            Case::MoveOntoNewerData => &[Backup, move_away, moved, Restore, TakeOver, SETTLE, move_away, SETTLE],
+            Case::SnapshotOfLostVolume => &[
+                Backup,
+                move_away,
+                moved,
+                LongOutage,
+                SETTLE,
+                Restore,
+                TakeOver,
+                SETTLE,
+                snapshot,
+                SETTLE,
+                CopyWithVolumes,
+                SETTLE,
+            ],
+            Case::FileForOtherTeam => &[
+                Create(NEIGHBOR),
+                SETTLE,
+                Snapshot(NEIGHBOR, Jobs::Spare),
+                SETTLE,
+                Export(NEIGHBOR),
+                Import(DEV),
+                snapshot_taken,
+                CopyWithVolumes,
+                copied,
+            ],
+            Case::RestoreDuringMove => {
+                &[move_away, half_filled, Backup, CancelMove(DEV), stayed, Restore, TakeOver, SETTLE, SETTLE]
+            }
         };
         Script { seed: 1, has_faults: false, steps: [&[Create(DEV), Wait(10_000)], steps].concat() }
     }

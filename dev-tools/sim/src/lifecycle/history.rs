@@ -6,8 +6,10 @@ use allotment_fields::Fields as _;
 use allotment_machinery::json::Value;
 use jiff::Timestamp;
 
+use super::disks::DiskFaults;
 use super::images::Images;
 use super::script::Consent;
+use super::volumes::{Content, DatabaseWrite, Handover};
 use crate::invariants::MAX_STALENESS;
 
 /// The syncer's mark on a volume that its cluster has left.
@@ -23,6 +25,13 @@ pub(crate) struct History {
     pub(super) zones: BTreeMap<String, Versions>,
     /// Each version of `spec.drain`, by the host's ProviderConfig.
     pub(super) drains: BTreeMap<String, Versions>,
+    /// The files on each volume of both hosts, by its name.
+    pub(super) volumes: BTreeMap<String, Content>,
+    /// The last write before each version of a snapshot with volumes was requested, by the ID of its data.
+    pub(super) snapshots: BTreeMap<String, DatabaseWrite>,
+    /// The data that teams have got through a file.
+    pub(super) handovers: BTreeSet<Handover>,
+    pub(super) disk_faults: DiskFaults,
     pub(super) images: Images,
     pub(super) restored_at: Option<Timestamp>,
     pub(super) awaits_takeover: bool,
@@ -30,14 +39,13 @@ pub(crate) struct History {
 
 #[derive(Debug, Default)]
 pub(super) struct ClusterHistory {
-    /// The number of times that the database has started. Each start writes this number to its volume.
+    /// The number of writes that the database has made.
     pub(super) counter: u64,
-    /// The counter on each volume, by its name.
-    pub(super) volumes: BTreeMap<String, u64>,
     /// The volumes that the database has left for an older one.
     pub(super) newer_volumes: BTreeSet<String>,
     /// What has been agreed to since the database last changed its volume.
     pub(super) consent: Consent,
+    pub(super) has_had_consent: bool,
     /// Whether the claim has had a Warning since the database last started.
     pub(super) is_warned: bool,
     /// The Jobs that have succeeded.
@@ -60,6 +68,7 @@ impl History {
     pub(super) fn add_consent(&mut self, tenant: &str, consent: Consent) {
         let cluster = self.cluster(tenant);
         cluster.consent = cluster.consent.or(consent);
+        cluster.has_had_consent |= consent != Consent::default();
     }
 
     pub(super) fn record_restore(&mut self, now: Timestamp) {
@@ -84,6 +93,12 @@ impl History {
     pub(super) fn permits(&self, team: &str, wanted: &[&str], now: Timestamp) -> bool {
         let has_all = |zones: &Value| wanted.iter().all(|zone| zones.list("values").contains(&Value::from(*zone)));
         self.zones.get(team).is_none_or(|versions| versions.recent(now).any(has_all))
+    }
+
+    /// Returns whether the data of a snapshot can be gone although a copy needs it.
+    pub(super) fn may_have_lost_snapshots(&self) -> bool {
+        let mut drains = self.drains.values().flat_map(|versions| &versions.0);
+        self.restored_at.is_some() || drains.any(|(_, drain)| drain.flag("hostIsLost"))
     }
 
     /// Returns whether an operator has declared a host lost at some time after `start`.

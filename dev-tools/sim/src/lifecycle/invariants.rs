@@ -1,7 +1,8 @@
 //! The invariants of the life cycle that are checked on every write.
 
 use allotment_api::hosts::GROUP as HOST_GROUP;
-use allotment_api::requests::Cluster;
+use allotment_api::requests::{Cluster, ClusterSnapshot};
+use allotment_core::requests::copied_snapshot;
 use allotment_fields::Fields as _;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
@@ -9,13 +10,14 @@ use allotment_machinery::quantity::Quantity;
 use allotment_store::{Event, EventKind};
 use allotment_workloads::{Kind, Object, is_finished};
 use jiff::{SignedDuration, Timestamp};
+use kube::ResourceExt as _;
 
 use super::HOSTS;
 use super::history::History;
-use super::script::Consent;
 use super::steps::CRON_JOB;
+use super::volumes::Database;
 use crate::model::Model;
-use crate::virtual_clusters::model::{CLAIM, CLUSTER_ID, SOURCE, SOURCE_UID, Write, claim_names, describe};
+use crate::virtual_clusters::model::{CLAIM, SOURCE, SOURCE_UID, Write, claim_names, describe};
 use crate::virtual_clusters::{HostName, WORK_IMAGE};
 
 /// The `idleGrace` of the Purpose, less the second that timestamps can lose.
@@ -86,9 +88,22 @@ impl<'a> Check<'a> {
                 self.history.awaits_takeover = false;
             }
             "clusters.cluster.openmcp.cloud" => return self.cluster_write(&Object::new(object())),
+            "clustersnapshots.cluster.openmcp.cloud" => {
+                self.record_snapshot(&serde_json::from_slice(&entry.body()).expect("the object is a ClusterSnapshot"));
+            }
             _ => {}
         }
         Ok(())
+    }
+
+    fn record_snapshot(&mut self, snapshot: &ClusterSnapshot) {
+        let source = snapshot.annotations().get(ClusterSnapshot::SOURCE_UID);
+        let tenant = source.and_then(|uid| self.model.storage_tenant(uid));
+        if snapshot.spec.with_volumes
+            && let Some(database) = tenant.and_then(|tenant| self.database_of(&tenant))
+        {
+            self.history.request_snapshot(&snapshot.desired_data_id(), database);
+        }
     }
 
     /// A backup can hold the record of an earlier takeover.
@@ -150,6 +165,10 @@ impl<'a> Check<'a> {
             |phase| object.text("status.phase") == phase && before.is_none_or(|it| it.text("status.phase") != phase);
         let is_deleted =
             (write.after.is_none() || object.is_terminating()) && before.is_some_and(|it| !it.is_terminating());
+        let runs = |pod: Option<&Object>| pod.is_some_and(|pod| pod.text("status.phase") == "Running");
+        if write.kind == Kind::Pod && runs(before) && !runs(write.after.as_ref()) {
+            self.record_stop(hosted);
+        }
         let checked = match write.kind {
             Kind::Pod | CLAIM if before.is_none() => self.check_quota(write.kind, hosted),
             Kind::Pod if enters("Running") => self.check_start(hosted),
@@ -165,10 +184,12 @@ impl<'a> Check<'a> {
 
     /// Checks that a new Pod or claim fits the quota of its team, with the amounts that the hosts reserve.
     fn check_quota(&mut self, kind: Kind, new: Hosted<'_>) -> Checked {
+        // A move fills its claims before the cluster has its new host.
+        let is_ahead = !self.is_on_own_host(&new);
         let cluster = self.history.cluster(new.tenant);
         let keeps_room = match kind {
             Kind::Pod => cluster.restarting_pods.contains(new.object.annotation(SOURCE_UID).unwrap_or_default()),
-            _ => cluster.has_moved,
+            _ => cluster.has_moved || is_ahead,
         };
         if keeps_room {
             return Ok(());
@@ -211,33 +232,18 @@ impl<'a> Check<'a> {
         if let Some(rival) = self.all(Kind::Pod).find(is_rival) {
             return Err(format!("runs at once with {} on host {}", rival.object.name(), rival.host.config));
         }
-        let Some(claim) = claim_names(pod.object).next() else { return Ok(()) };
-        let claim = self.model.virtual_clusters.get(pod.host.tenant, CLAIM, pod.object.namespace(), claim);
-        claim.map_or(Ok(()), |claim| self.check_data(pod.tenant, claim.text("spec.volumeName")))
+        let Some(volume) = self.volume_of(pod) else { return Ok(()) };
+        let snapshot = self.cluster_of(pod.tenant).and_then(copied_snapshot);
+        let Some(database) = self.database_of(pod.tenant) else { return Ok(()) };
+        self.history.start_database(&database, snapshot, volume)
     }
 
-    /// Compares the counter on a volume with the last one that was written, and then writes the next.
-    fn check_data(&mut self, tenant: &str, volume: &str) -> Checked {
-        let cluster = self.history.cluster(tenant);
-        let found = cluster.volumes.get(volume).copied().unwrap_or(0);
-        let newest = cluster.counter;
-        let is_warned = std::mem::take(&mut cluster.is_warned);
-        if found != newest {
-            let consent = std::mem::take(&mut cluster.consent);
-            // A volume that was never written to is empty, whenever the cluster has left it.
-            let has_consent = if found == 0 { consent != Consent::default() } else { consent.older };
-            if !has_consent {
-                return Err(format!("reads the counter {found} instead of {newest} without consent"));
-            }
-            if !is_warned {
-                return Err(format!("reads the counter {found} instead of {newest} without a Warning"));
-            }
-            let newer = cluster.volumes.iter().filter(|(_, counter)| found > 0 && **counter > found);
-            cluster.newer_volumes = newer.map(|(name, _)| name.clone()).collect();
+    fn record_stop(&mut self, pod: Hosted<'_>) {
+        if let Some(volume) = self.volume_of(pod)
+            && let Some(database) = self.database_of(pod.tenant)
+        {
+            self.history.stop_database(&database, volume);
         }
-        cluster.counter += 1;
-        cluster.volumes.insert(volume.to_owned(), cluster.counter);
-        Ok(())
     }
 
     fn record_success(&mut self, pod: Hosted<'_>) {
@@ -253,9 +259,18 @@ impl<'a> Check<'a> {
     /// Checks that no volume with the newest data ends before its Cluster, unless someone has agreed to an empty one.
     fn check_volume_deletion(&mut self, claim: Hosted<'_>) -> Checked {
         let is_in_use = self.cluster_of(claim.tenant).is_some_and(|it| it.metadata.deletion_timestamp.is_none());
-        let cluster = self.history.cluster(claim.tenant);
         let volume = claim.object.text("spec.volumeName");
-        let is_newest = cluster.volumes.get(volume) == Some(&cluster.counter) || cluster.newer_volumes.contains(volume);
+        let has_newest_data = |volume: &str| self.history.has_newest_data(claim.tenant, volume);
+        let is_duplicate = |other: Hosted<'_>| {
+            let other_volume = other.object.text("spec.volumeName");
+            other.tenant == claim.tenant
+                && other_volume != volume
+                && !other.object.is_terminating()
+                && has_newest_data(other_volume)
+        };
+        let is_only_copy = has_newest_data(volume) && !self.all(CLAIM).any(is_duplicate);
+        let cluster = self.history.cluster(claim.tenant);
+        let is_newest = is_only_copy || cluster.newer_volumes.contains(volume);
         if is_in_use && is_newest && !cluster.consent.empty {
             return Err("was deleted although it has newer data than the claim's other volumes".to_owned());
         }
@@ -280,7 +295,18 @@ impl<'a> Check<'a> {
     }
 
     fn tenant_of(&self, host: HostName, object: &Object) -> Option<&'a str> {
-        self.model.virtual_clusters.get(host.tenant, Kind::Namespace, "", object.namespace())?.annotation(CLUSTER_ID)
+        self.model.virtual_clusters.tenant_on(host.tenant, object)
+    }
+
+    /// Returns the name of the volume that a Pod mounts.
+    fn volume_of(&self, pod: Hosted<'_>) -> Option<&'a str> {
+        let claim = claim_names(pod.object).next()?;
+        let claim = self.model.virtual_clusters.get(pod.host.tenant, CLAIM, pod.object.namespace(), claim)?;
+        Some(claim.text("spec.volumeName"))
+    }
+
+    fn database_of(&self, tenant: &str) -> Option<Database> {
+        Some(Database { team: self.team_of(tenant)?.to_owned(), tenant: tenant.to_owned() })
     }
 
     fn cluster_of(&self, tenant: &str) -> Option<&'a Cluster> {

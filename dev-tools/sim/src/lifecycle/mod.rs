@@ -6,19 +6,27 @@
 mod backup;
 mod bugs;
 mod cases;
+mod disks;
+mod files;
 mod history;
 mod images;
 mod invariants;
+mod leftovers;
 mod members;
 mod script;
 mod steady_state;
 mod steps;
+mod sweeps;
+mod transfers;
+mod volumes;
 
 pub use bugs::LifecycleBug;
 pub use cases::Case;
+pub(crate) use disks::Disks;
 pub(crate) use history::History;
 pub(crate) use invariants::{check_cluster_write, check_platform_write};
 pub use script::Script;
+pub use sweeps::Sweep;
 
 use crate::platform::{Scenario, SimulatedPlatform};
 use crate::simulation::{Outcome, has_violations, run};

@@ -13,10 +13,14 @@ const STREAM: u64 = 15;
 const MEMBER_STREAM: u64 = 115;
 /// Random stream of the loads of images, which also happen beside the other steps.
 const IMAGE_STREAM: u64 = 116;
+/// Random stream of the scripts in which volumes travel.
+const VOLUME_STREAM: u64 = 117;
 const MIN_ACTIONS: usize = 4;
 const MAX_ACTIONS: usize = 24;
 /// Maximum number of store steps and host requests before a scheduled crash.
 const MAX_CRASH_STEPS: usize = 300;
+/// The same in writes, which is about as many as a move has.
+const MAX_CRASH_WRITES: usize = 120;
 
 pub(super) const TEAMS: [&str; 2] = ["shop", "blog"];
 /// The location of the platform. That of a host is the host's name.
@@ -51,6 +55,26 @@ pub(super) enum Step {
     Create(Name),
     /// Takes a snapshot of [`DEV`], and creates [`COPY`] from it.
     Copy,
+    /// Takes or replaces the one snapshot with volumes that a cluster's team has.
+    Snapshot(Name, Jobs),
+    DeleteSnapshot(Name),
+    /// Creates [`COPY`] from its team's snapshot with volumes.
+    CopyWithVolumes,
+    /// Writes the snapshot of a cluster's team to the one file that both teams can read.
+    Export(Name),
+    /// Makes that file the snapshot of a cluster's team.
+    Import(Name),
+    /// Moves one cluster with its volumes.
+    Move(Name, HostName, Jobs),
+    CancelMove(Name),
+    /// Like [`Step::Drain`], but the volumes and the data of snapshots follow.
+    DrainWithVolumes(HostName, Jobs),
+    /// Leaves no room on a host for the content of a claim.
+    FillDisk(HostName),
+    /// Empties the disks, and cuts no more streams.
+    RepairDisks,
+    /// Ends this many of the next archives early.
+    CutStreams(usize, Cut),
     Scale(Name, usize),
     RunJob(Name),
     AddCronJob(Name),
@@ -84,6 +108,10 @@ pub(super) enum Step {
     TakeOver,
     /// Kills the platform after this many store steps and host requests.
     Crash(usize),
+    /// Kills the platform after this many writes, to a store or to a volume.
+    CrashAfterWrites(usize),
+    /// Cancels such a crash, if it has not happened.
+    CancelCrash,
     /// Stops the platform for this many milliseconds.
     Outage(usize),
     /// Stops the platform for longer than any volume is kept.
@@ -94,6 +122,37 @@ pub(super) enum Step {
     Expect(Name, HostName),
     /// Fails unless the member has an account in the cluster.
     ExpectMember(Name),
+    /// Waits for a goal, and fails if that takes minutes.
+    Await(Goal),
+}
+
+/// A state for which a script waits.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Goal {
+    /// The cluster is on this host, and runs its database there.
+    Database(Name, HostName),
+    /// The team's snapshot has the version that was requested last, and its data is on this host.
+    Snapshot(Name, HostName),
+    NoSnapshot(Name),
+    /// The request's Cluster is gone.
+    NoCluster(Name),
+    HalfFilledClaim,
+    NoHalfFilledClaim,
+}
+
+/// What a transfer does about a running Job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Jobs {
+    Spare,
+    Interrupt,
+}
+
+/// How an archive ends early.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Cut {
+    WithError,
+    /// Only the verification of the target can notice it.
+    Silently,
 }
 
 /// How far a member's removal goes.
@@ -146,6 +205,25 @@ impl Script {
                 steps.push(Step::LoadImage(*image_rng.pick(&NAMES)));
             }
             let longest = *rng.pick(&[200, 3_000, 20_000, 20_000, 120_000]);
+            steps.push(Step::Wait(rng.below(longest)));
+        }
+        Script { seed, has_faults: rng.per_mille(500), steps }
+    }
+
+    /// Returns a random script in which half of the actions let volumes travel, or disturb them.
+    pub fn with_volumes(seed: u64) -> Self {
+        let mut rng = Rng::new(seed, VOLUME_STREAM);
+        let mut steps = vec![Step::Create(DEV), Step::Wait(10_000)];
+        if rng.per_mille(500) {
+            steps.extend([Step::Snapshot(DEV, Jobs::Spare), Step::Wait(rng.below(30_000)), Step::Export(DEV)]);
+        }
+        for _ in 0..MIN_ACTIONS + rng.below(MAX_ACTIONS - MIN_ACTIONS) {
+            if rng.per_mille(200) {
+                steps.push(Step::CrashAfterWrites(rng.below(MAX_CRASH_WRITES)));
+            }
+            steps.push(if rng.per_mille(500) { random_transfer(&mut rng) } else { random_action(&mut rng) });
+            // A transfer takes about ten seconds, so most actions arrive during one.
+            let longest = *rng.pick(&[200, 3_000, 10_000, 20_000, 60_000]);
             steps.push(Step::Wait(rng.below(longest)));
         }
         Script { seed, has_faults: rng.per_mille(500), steps }
@@ -204,6 +282,26 @@ fn random_action(rng: &mut Rng) -> Step {
         94..98 => Step::TakeOver,
         98 => Step::Outage(rng.below(120_000)),
         _ => Step::LongOutage,
+    }
+}
+
+fn random_transfer(rng: &mut Rng) -> Step {
+    let name = if rng.per_mille(600) { DEV } else { *rng.pick(&NAMES) };
+    let host = *rng.pick(&HOSTS);
+    let jobs = *rng.pick(&[Jobs::Spare, Jobs::Interrupt]);
+    match rng.below(100) {
+        0..15 => Step::Snapshot(name, jobs),
+        15..21 => Step::DeleteSnapshot(name),
+        21..35 => Step::CopyWithVolumes,
+        35..39 => Step::Export(name),
+        39..44 => Step::Import(*rng.pick(&NAMES)),
+        44..64 => Step::Move(name, host, jobs),
+        64..70 => Step::CancelMove(name),
+        70..82 => Step::DrainWithVolumes(host, jobs),
+        82..86 => Step::RepairHost(host),
+        86..90 => Step::FillDisk(host),
+        90..94 => Step::RepairDisks,
+        _ => Step::CutStreams(1 + rng.below(4), *rng.pick(&[Cut::WithError, Cut::Silently])),
     }
 }
 

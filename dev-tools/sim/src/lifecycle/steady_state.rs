@@ -1,6 +1,6 @@
 //! The invariants of the life cycle that hold after the platform and the hosts have converged.
 
-use allotment_api::reasons::ConditionType;
+use allotment_api::reasons::{ConditionType, LifecycleCondition};
 use allotment_fields::Fields as _;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
@@ -9,7 +9,8 @@ use http::Method;
 use jiff::{SignedDuration, Timestamp};
 
 use super::HOSTS;
-use super::script::{NAMES, Name, PLATFORM_ZONE, Quota, Step, TEAMS};
+use super::leftovers::find_leftovers;
+use super::script::{COPY, NAMES, Name, PLATFORM_ZONE, Quota, Step, TEAMS};
 use super::steps::{Actors, CRON_JOB, key};
 use crate::model::Model;
 use crate::simulation::{converge_after, has_violations};
@@ -17,6 +18,8 @@ use crate::virtual_clusters::model::{CLAIM, CLUSTER_ID};
 
 /// Time without writes that counts as convergence. The syncer retries a rejected object after a minute.
 const QUIET_PERIOD: SignedDuration = SignedDuration::from_secs(70);
+/// The longest time until a copy repeats a transfer that has failed.
+const MAX_RETRY_MINUTES: usize = 15;
 
 /// The violations of a phase. They are empty if the checker has already recorded one.
 type Checked = Result<(), Vec<String>>;
@@ -25,6 +28,7 @@ type Checked = Result<(), Vec<String>>;
 pub(super) async fn check(actors: &mut Actors<'_>) -> Checked {
     actors.has_faults = false;
     actors.platform.enable_faults(false);
+    actors.take(Step::CancelCrash).await;
     actors.take(Step::Wait(10_000)).await;
     if actors.with_history(|history| history.awaits_takeover) {
         for name in NAMES {
@@ -32,7 +36,7 @@ pub(super) async fn check(actors: &mut Actors<'_>) -> Checked {
         }
         actors.take(Step::TakeOver).await;
     }
-    let repairs = HOSTS.map(Step::RepairHost).into_iter();
+    let repairs = HOSTS.map(Step::RepairHost).into_iter().chain([Step::RepairDisks]);
     let quotas = TEAMS.map(|team| Step::SetQuota(team, Quota::Unlimited));
     for step in repairs.chain(quotas).chain(NAMES.map(Step::Wake)) {
         actors.take(step).await;
@@ -41,6 +45,7 @@ pub(super) async fn check(actors: &mut Actors<'_>) -> Checked {
         actors.send(name, Method::DELETE, &Kind::CronJob.path("default", CRON_JOB), json!({})).await;
     }
     converge(actors).await?;
+    finish_copy(actors).await?;
     if NAMES.into_iter().any(|name| actors.waits_on_older_volume(name)) {
         for name in NAMES {
             actors.take(Step::AcceptOlderVolume(name)).await;
@@ -52,7 +57,24 @@ pub(super) async fn check(actors: &mut Actors<'_>) -> Checked {
         verdict(actors, name, find_idle_work(actors, name).await)?;
         verdict(actors, name, actors.find_blocked_account(name).await)?;
     }
-    Ok(())
+    let leftovers = find_leftovers(actors).await;
+    if leftovers.is_empty() { Ok(()) } else { Err(leftovers) }
+}
+
+/// Waits until a copy has its data. If a restore or a lost host may have taken that data, its user gives up instead.
+async fn finish_copy(actors: &mut Actors<'_>) -> Checked {
+    if !is_unfilled(actors, COPY) {
+        return Ok(());
+    }
+    for _ in 0..=MAX_RETRY_MINUTES {
+        if is_unfilled(actors, COPY) {
+            actors.take(Step::Wait(60_000)).await;
+        }
+    }
+    if is_unfilled(actors, COPY) && actors.with_history(|history| history.may_have_lost_snapshots()) {
+        actors.take(Step::DeleteNow(COPY)).await;
+    }
+    converge(actors).await
 }
 
 async fn converge(actors: &mut Actors<'_>) -> Checked {
@@ -134,6 +156,13 @@ fn find_misreported_places(model: &Model, now: Timestamp) -> Vec<String> {
         }
     }
     violations
+}
+
+fn is_unfilled(actors: &Actors<'_>, name: Name) -> bool {
+    let report = actors.platform.checker.report();
+    let status = report.model.requests.get(&key(name)).and_then(|request| request.status.as_ref());
+    let mut conditions = status.iter().flat_map(|status| &status.conditions);
+    conditions.any(|condition| condition.type_ == LifecycleCondition::VolumesFilled.as_str())
 }
 
 fn is_ready(actors: &Actors<'_>, name: Name) -> bool {

@@ -15,6 +15,7 @@ use http::Method;
 use tokio::time::sleep;
 
 use super::backup::Backup;
+use super::files::File;
 use super::history::{History, LEFT_AT};
 use super::script::{COPY, Consent, DEV, Name, PLATFORM_ZONE, Quota, Step, TEAMS, ZONES};
 use super::{HOSTS, LifecycleBug};
@@ -39,6 +40,7 @@ pub(super) struct Actors<'a> {
     pub(super) has_faults: bool,
     bug: Option<LifecycleBug>,
     backup: Option<Backup>,
+    pub(super) file: Option<File>,
     /// The number of steps so far, which makes names unique.
     pub(super) serial: u64,
 }
@@ -53,7 +55,8 @@ impl<'a> Actors<'a> {
         for host in HOSTS {
             add_host(platform, host.config).await;
         }
-        let actors = Actors { platform, has_faults, bug, backup: None, serial: 0 };
+        let actors = Actors { platform, has_faults, bug, backup: None, file: None, serial: 0 };
+        actors.with_history(|history| history.disk_faults.bug = bug);
         for team in TEAMS {
             let project = json!({
                 "apiVersion": "core.gardener.cloud/v1beta1", "kind": "Project", "metadata": {"name": team}, "spec": {},
@@ -89,6 +92,18 @@ impl<'a> Actors<'a> {
         match step {
             Step::Create(name) => self.create(name).await,
             Step::Copy => self.copy().await,
+            Step::Snapshot(name, jobs) => self.take_snapshot(name, jobs).await,
+            Step::DeleteSnapshot(name) => self.delete_snapshot(name).await,
+            Step::CopyWithVolumes => self.copy_with_volumes().await,
+            Step::Export(name) => self.export(name).await,
+            Step::Import(name) => self.import(name).await,
+            Step::Move(name, host, jobs) => self.move_cluster(name, host, jobs).await,
+            Step::CancelMove(name) => self.patch_request(name, json!({"spec": {"moveTo": null}})).await,
+            Step::DrainWithVolumes(host, jobs) => self.drain_with_volumes(host, jobs).await,
+            Step::FillDisk(host) => self.with_history(|history| _ = history.disk_faults.full.insert(host.config)),
+            Step::RepairDisks => self.with_history(|history| history.disk_faults.repair()),
+            Step::CutStreams(count, cut) => self.with_history(|history| history.disk_faults.cuts = vec![cut; count]),
+            Step::Await(goal) => self.await_goal(goal).await,
             Step::Scale(name, replicas) => {
                 let patch = json!({"spec": {"replicas": (replicas as i64)}});
                 self.send(name, Method::PATCH, &Kind::Deployment.path("default", "web"), patch).await;
@@ -133,6 +148,8 @@ impl<'a> Actors<'a> {
             Step::Restore => self.restore().await,
             Step::TakeOver => self.take_over().await,
             Step::Crash(steps) => self.platform.kill_after(steps as u64),
+            Step::CrashAfterWrites(writes) => self.platform.kill_after_writes(writes),
+            Step::CancelCrash => self.platform.checker.report().planned_crash = None,
             Step::Outage(millis) => {
                 self.platform.kill();
                 sleep(Duration::from_millis(millis as u64)).await;
@@ -160,7 +177,7 @@ impl<'a> Actors<'a> {
         }
     }
 
-    async fn wait(&mut self, mut remaining: Duration) {
+    pub(super) async fn wait(&mut self, mut remaining: Duration) {
         while !remaining.is_zero() {
             let part = remaining.min(RESTART_INTERVAL);
             sleep(part).await;
@@ -191,7 +208,7 @@ impl<'a> Actors<'a> {
     }
 
     /// Requests a cluster, and access to it.
-    async fn request(&self, name: Name, spec: Value) {
+    pub(super) async fn request(&self, name: Name, spec: Value) {
         let metadata = json!({"name": (name.cluster)});
         let request = json!({"apiVersion": API_VERSION, "kind": "ClusterRequest", "metadata": metadata, "spec": spec});
         self.admin().send(Method::POST, &path(name, "clusterrequests"), request).await;
@@ -203,7 +220,7 @@ impl<'a> Actors<'a> {
         self.admin().send(Method::POST, &path(name, "accessrequests"), access).await;
     }
 
-    async fn patch_request(&self, name: Name, patch: Value) {
+    pub(super) async fn patch_request(&self, name: Name, patch: Value) {
         self.admin().send(Method::PATCH, &request_path(name), patch).await;
     }
 
@@ -246,11 +263,12 @@ impl<'a> Actors<'a> {
         }
         let drain = json!({
             "acceptEmptyVolumes": (consent.empty), "acceptOlderVolumes": (consent.older), "hostIsLost": is_lost,
+            "withVolumes": null, "interruptJobs": null, "requestedAt": null,
         });
         self.set_drain(host, drain).await;
     }
 
-    async fn set_drain(&self, host: HostName, drain: Value) {
+    pub(super) async fn set_drain(&self, host: HostName, drain: Value) {
         let path = format!("{}/{}", configs_path(), host.config);
         self.admin().send(Method::PATCH, &path, json!({"spec": {"drain": drain}})).await;
     }

@@ -60,6 +60,7 @@ pub(crate) struct SimulatedHost {
     flaky_resource: &'static str,
     bug: Option<SyncerBug>,
     has_faults: AtomicBool,
+    is_reachable: AtomicBool,
     tasks: Tasks,
 }
 
@@ -122,6 +123,7 @@ impl SimulatedHost {
             flaky_resource,
             bug,
             has_faults: AtomicBool::new(false),
+            is_reachable: AtomicBool::new(true),
             tasks: Tasks::default(),
         };
         let admin = host.admin();
@@ -156,6 +158,7 @@ impl SimulatedHost {
     /// Enables or disables store and network faults. Either ends an outage.
     pub(crate) fn enable_faults(&self, enabled: bool) {
         self.has_faults.store(enabled, Ordering::Relaxed);
+        self.is_reachable.store(true, Ordering::Relaxed);
         self.memory.set_faults(if enabled { FAULTS } else { NO_FAULTS });
         self.network.set_losses(if enabled { LOSSES } else { Losses::default() });
         self.flaky_network.set_losses(if enabled { FLAKY_LOSSES } else { Losses::default() });
@@ -163,8 +166,13 @@ impl SimulatedHost {
 
     /// Starts or ends an outage. The node and the operator still reach the API server.
     pub(crate) fn set_reachable(&self, is_reachable: bool) {
+        self.is_reachable.store(is_reachable, Ordering::Relaxed);
         let usual = if self.has_faults.load(Ordering::Relaxed) { LOSSES } else { Losses::default() };
         self.network.set_losses(if is_reachable { usual } else { OUTAGE });
+    }
+
+    pub(crate) fn is_reachable(&self) -> bool {
+        self.is_reachable.load(Ordering::Relaxed)
     }
 
     /// Discards the history of events, so that a watch that is behind has to list again.

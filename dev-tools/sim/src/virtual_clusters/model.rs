@@ -7,9 +7,11 @@ use allotment_fields::Fields as _;
 use allotment_machinery::json::{self, Value};
 use allotment_store::{Event, EventKind};
 use allotment_syncer::is_virtual;
+use allotment_volumes::TRANSFER_LABEL;
 use allotment_workloads::{Kind, Object};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use jiff::Timestamp;
 use tokio::sync::Notify;
 
 use super::{HostName, invariants};
@@ -39,6 +41,8 @@ pub(crate) struct VirtualModel {
     pub(crate) origins: BTreeMap<String, String>,
     /// The UIDs of the host objects that the operator has tried to delete.
     pub(crate) deleted_by_operator: BTreeSet<String>,
+    /// When each transfer Pod has last run a command, by its UID.
+    pub(crate) last_commands: BTreeMap<String, Timestamp>,
     /// Wakes the nodes.
     pub(crate) host_changed: Arc<Notify>,
 }
@@ -136,7 +140,12 @@ impl VirtualModel {
 
     /// Returns the virtual cluster whose namespace holds a host object.
     pub(crate) fn tenant_of(&self, object: &Object) -> Option<&str> {
-        self.namespace_of(object)?.annotation(CLUSTER_ID)
+        self.tenant_on(HOST, object)
+    }
+
+    /// Like [`Self::tenant_of`], for the host with this storage tenant.
+    pub(crate) fn tenant_on(&self, host: &str, object: &Object) -> Option<&str> {
+        self.get(host, Kind::Namespace, "", object.namespace())?.annotation(CLUSTER_ID)
     }
 
     /// Returns the source of a host object, unless it was deleted or replaced.
@@ -175,6 +184,10 @@ impl VirtualModel {
 
 pub(crate) fn is_foreign(object: &Object) -> bool {
     object.annotation(FOREIGN).is_some()
+}
+
+pub(crate) fn is_transfer_pod(pod: &Object) -> bool {
+    pod.label(TRANSFER_LABEL).is_some()
 }
 
 pub(crate) fn is_running(pod: &Object) -> bool {

@@ -14,7 +14,7 @@ use http::Method;
 use jiff::{SignedDuration, Timestamp};
 
 use super::client::{JsonClient, path};
-use super::model::{CLAIM, VirtualModel, claim_names};
+use super::model::{CLAIM, VirtualModel, claim_names, is_transfer_pod};
 use crate::invariants::InvariantChecker;
 
 /// Maximum time before the node reacts to a change.
@@ -28,6 +28,8 @@ pub(crate) const WORK_IMAGE: &str = "work";
 /// Only the syncer sets this on a workload, to a time that has passed.
 const DEADLINE: &str = "spec.activeDeadlineSeconds";
 const WORK_TIME: SignedDuration = SignedDuration::from_secs(40);
+/// The time without a command after which a transfer Pod ends.
+const IDLE_TIME: SignedDuration = SignedDuration::from_secs(30);
 
 pub(crate) struct Node {
     /// The host's storage tenant.
@@ -46,6 +48,7 @@ enum Action {
     Start,
     Work,
     Succeed,
+    EndIdlePod,
     Expire,
     Stop,
     Publish,
@@ -105,6 +108,7 @@ impl Node {
                     self.client.delete(Kind::Pod, object, json!(0_i64)).await;
                 }
             }
+            Action::EndIdlePod => self.client.patch_status(Kind::Pod, object, json!({"phase": "Succeeded"})).await,
             Action::Expire => self.client.patch_status(Kind::Pod, object, expired()).await,
             Action::Stop => self.client.delete(Kind::Pod, object, json!(0_i64)).await,
             Action::Publish => {
@@ -159,7 +163,9 @@ fn decide(model: &VirtualModel, host: &str, now: Timestamp) -> Vec<(Action, Obje
             Some(if now < end { Action::Work } else { Action::Succeed })
         } else if pod.is_terminating() {
             Some(Action::Stop)
-        } else if pod.has(DEADLINE) && pod.has("spec.nodeName") && pod.label("probe").is_none() {
+        } else if let Some(end) = end_of_idle_time(model, pod) {
+            Some(if now < end { Action::Work } else { Action::EndIdlePod })
+        } else if pod.has(DEADLINE) && pod.has("spec.nodeName") && !is_own_pod(pod) {
             (!is_finished(pod)).then_some(Action::Expire)
         } else if !pod.has("spec.nodeName") {
             claim_names(pod).all(is_bound).then_some(Action::Schedule)
@@ -172,6 +178,20 @@ fn decide(model: &VirtualModel, host: &str, now: Timestamp) -> Vec<(Action, Obje
     let pods = model.all(host, Kind::Pod).filter_map(|pod| Some((for_pod(pod)?, pod.clone())));
     let ingresses = model.all(host, Kind::Ingress).filter(|ingress| !ingress.has("status.loadBalancer.ingress"));
     claims.chain(pods).chain(ingresses.map(|ingress| (Action::Publish, ingress.clone()))).collect()
+}
+
+/// Returns whether a Pod does the platform's own work, and so has a deadline from its start.
+fn is_own_pod(pod: &Object) -> bool {
+    pod.label("probe").is_some() || is_transfer_pod(pod)
+}
+
+/// Returns when a running transfer Pod ends, unless it gets another command.
+fn end_of_idle_time(model: &VirtualModel, pod: &Object) -> Option<Timestamp> {
+    if !is_transfer_pod(pod) || is_finished(pod) {
+        return None;
+    }
+    let last_command = model.last_commands.get(pod.uid()).copied();
+    Some(last_command.or(pod.time("status.startTime"))? + IDLE_TIME)
 }
 
 /// Returns the status of a Pod that has passed its deadline, whatever its containers have returned.

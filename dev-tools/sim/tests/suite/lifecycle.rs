@@ -1,16 +1,19 @@
 //! The life cycle of virtual clusters: its short cases, its injected bugs and a few random scripts.
 
-use allotment_sim::{Case, LifecycleBug, Script, simulate_lifecycle};
+use allotment_sim::{Case, LifecycleBug, Script, Sweep, simulate_lifecycle};
 
 /// The cases that no end-to-end test repeats. The soak run has the others too.
-const REGULAR_CASES: [Case; 6] = [
+const REGULAR_CASES: [Case; 7] = [
     Case::RestoreBeforeMove,
     Case::CronJobBeforeTakeover,
     Case::WakeWhileStopping,
     Case::ResultDuringOutage,
     Case::DeleteBeforeTakeover,
     Case::RemovalWhileDeleted,
+    Case::CrashesInTransfers,
 ];
+/// The bugs that only the soak run injects, because they need several transfers.
+const SLOW_BUGS: [LifecycleBug; 2] = [LifecycleBug::ArchiveOutdated, LifecycleBug::ArchiveOfOtherTeam];
 const SEEDS: [u64; 2] = [1, 2];
 
 fn is_soak() -> bool {
@@ -19,6 +22,11 @@ fn is_soak() -> bool {
 
 fn violations(script: &Script) -> Vec<String> {
     simulate_lifecycle(script, None).violations
+}
+
+fn check_sweep(sweep: Sweep) {
+    let crashes = sweep.check(1).unwrap_or_else(|failure| panic!("{failure}"));
+    assert!(crashes > 0, "the operation wrote nothing");
 }
 
 #[test]
@@ -39,8 +47,56 @@ fn invariants_hold_in_random_scripts() {
 }
 
 #[test]
+#[ignore = "soak(slow): crashes after every write"]
+fn snapshot_survives_every_crash() {
+    check_sweep(Sweep::Snapshot);
+}
+
+#[test]
+#[ignore = "soak(slow): crashes after every write"]
+fn replacement_of_a_snapshot_survives_every_crash() {
+    check_sweep(Sweep::Replacement);
+}
+
+#[test]
+#[ignore = "soak(slow): crashes after every write"]
+fn deletion_of_a_snapshot_survives_every_crash() {
+    check_sweep(Sweep::SnapshotDeletion);
+}
+
+#[test]
+#[ignore = "soak(slow): crashes after every write"]
+fn copy_survives_every_crash() {
+    check_sweep(Sweep::Copy);
+}
+
+#[test]
+#[ignore = "soak(slow): crashes after every write"]
+fn move_survives_every_crash() {
+    check_sweep(Sweep::Move);
+}
+
+#[test]
+#[ignore = "soak(slow): crashes after every write"]
+fn cancellation_survives_every_crash() {
+    check_sweep(Sweep::Cancellation);
+}
+
+#[test]
+#[ignore = "soak(slow): crashes after every write"]
+fn drain_survives_every_crash() {
+    check_sweep(Sweep::Drain);
+}
+
+#[test]
+#[ignore = "soak(slow): crashes after every write"]
+fn import_survives_every_crash() {
+    check_sweep(Sweep::Import);
+}
+
+#[test]
 fn finds_injected_bugs() {
-    for bug in LifecycleBug::ALL {
+    for bug in LifecycleBug::ALL.into_iter().filter(|bug| is_soak() || !SLOW_BUGS.contains(bug)) {
         let (case, symptom) = bug.symptom();
         let found = simulate_lifecycle(&case.script(), Some(bug)).violations;
         assert!(found.first().is_some_and(|first| first.contains(symptom)), "{bug:?}: {found:?}");
