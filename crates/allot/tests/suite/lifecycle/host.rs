@@ -95,7 +95,7 @@ impl Drop for Host {
 }
 
 /// Returns a manifest that identifies a host.
-pub(super) fn config(name: &str) -> Value {
+pub(crate) fn config(name: &str) -> Value {
     let version = format!("{}/v1alpha1", allotment_api::hosts::GROUP);
     json!({"apiVersion": version, "kind": "ProviderConfig", "metadata": {"name": name}})
 }
@@ -109,6 +109,14 @@ async fn run_kubelet(host: Client, started: Arc<Mutex<Vec<String>>>) {
         // The host is unavailable while its platform restarts.
         let _ = bind_claims(&host).await;
         let _ = sync_pods(&host, &mut *started.lock().await).await;
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// Binds the claims of a host that runs no tenant's Pod.
+pub(crate) async fn run_binder(host: Client) {
+    loop {
+        let _ = bind_claims(&host).await;
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

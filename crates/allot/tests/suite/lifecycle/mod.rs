@@ -3,7 +3,7 @@
 mod copies;
 mod damaged_state;
 mod deletions;
-mod host;
+pub(crate) mod host;
 mod images;
 mod locations;
 mod maintenance;

@@ -11,6 +11,7 @@ use kube::api::ListParams;
 use serde_json::{Value, json};
 
 use super::platform::{LEDGER, MEMBER, ON_VAULT, RuleFixture, object};
+use super::volumes::{HOSTS, IMPORTED, SEEDED, VolumeHosts};
 use super::{Rule, Way};
 use crate::agent::fixture::secret_text;
 use crate::garden::Verb::{Create, Get, List, Merge};
@@ -52,6 +53,9 @@ impl Cell<'_> {
             return assert_eq!(self.create_shoot(violation).await, None);
         }
         let _node = if way == Way::Host { Some(self.platform.add_host().await) } else { None };
+        if way == Way::Import {
+            VolumeHosts::import(self.platform, self.rule);
+        }
         self.admin().can(Create, &self.purpose()).await;
         let spares = self.wait_for_spare().await;
 
@@ -60,6 +64,14 @@ impl Cell<'_> {
         let cluster = &request["status"]["clusterRef"]["name"];
         assert!(spares.is_none_or(|names| names.contains(cluster)), "{way:?} did not take the spare");
         let config_maps = self.access(Attempt::ALLOWED, &request).await.expect("access");
+        if let Some(volumes) = &self.platform.volumes {
+            volumes.check_data(self.platform, &request).await;
+            if way == Way::Move {
+                VolumeHosts::move_cluster(self.platform, self.rule, &request).await;
+                volumes.check_data(self.platform, &request).await;
+                eventually(async || config_maps.list(&ListParams::default()).await).await;
+            }
+        }
 
         if self.rule != Rule::ClusterLimit {
             self.wait_for_spare().await;
@@ -95,15 +107,16 @@ impl Cell<'_> {
 
     /// Returns a Purpose that has the rule, and offers only this way.
     fn purpose(&self) -> Value {
-        let profile = match (self.way, self.rule) {
-            (Way::Host, _) => "lab",
-            (Way::Shoot | Way::SpareShoot | Way::SharedShoot, _) => "ledger",
-            (_, Rule::LocalNodes) => "marked",
-            _ => "local",
+        let profiles: &[&str] = match (self.way, self.rule) {
+            (Way::Host, _) => &["lab"],
+            (Way::VolumeCopy | Way::Import | Way::Move, _) => &HOSTS,
+            (Way::Shoot | Way::SpareShoot | Way::SharedShoot, _) => &["ledger"],
+            (_, Rule::LocalNodes) => &["marked"],
+            _ => &["local"],
         };
         let traits = Vec::from_iter((self.rule == Rule::LocalNodes).then(|| json!({"trait": LOCAL_NODES})));
         let ceiling = json!([{"apiGroups": [""], "resources": ["*"], "verbs": ["*"], "scope": "PrefixedNamespaces"}]);
-        let spec = json!({"profiles": [profile], "traits": traits, "warm": self.has_spare().then_some(1),
+        let spec = json!({"profiles": profiles, "traits": traits, "warm": self.has_spare().then_some(1),
             "dedicated": !matches!(self.way, Way::Sharing | Way::SharedShoot), "permissionCeiling": ceiling});
         let mut purpose = object("Purpose", &self.name(), spec);
         merge_apply(&mut purpose, &self.rule.purpose());
@@ -154,7 +167,12 @@ impl Cell<'_> {
     }
 
     async fn request(&self, attempt: Attempt) -> Option<Value> {
-        let snapshot = (self.way == Way::Copy).then(|| json!({"namespace": "default", "name": "golden"}));
+        let snapshot = match self.way {
+            Way::Copy => json!({"namespace": "default", "name": "golden"}),
+            Way::VolumeCopy | Way::Move => json!({"namespace": "default", "name": SEEDED}),
+            Way::Import => json!({"namespace": "garden-ledger", "name": IMPORTED}),
+            _ => Value::Null,
+        };
         let spec = json!({"purposes": [self.name()], "lifetime": attempt.lifetime, "snapshotRef": snapshot,
             "apiGroups": self.rule.api_group(attempt).map(|group| [group])});
         self.submit(attempt, &object("ClusterRequest", &self.key(attempt), spec), is_granted).await

@@ -6,6 +6,7 @@
 
 mod cell;
 mod platform;
+mod volumes;
 
 use allotment_api::nodes::names::LOCAL_NODES_VERB;
 use futures::future::join_all;
@@ -65,9 +66,18 @@ enum Way {
     Personal,
     /// A request that comes back from a backup.
     Restore,
+    /// A request for a copy of a snapshot with volumes.
+    VolumeCopy,
+    /// A request for a copy of a snapshot that a member has made of a file.
+    Import,
+    /// A request whose cluster then moves to another host, with its volume.
+    Move,
 }
 
-/// All ways but [`Way::Restore`], which stops the platform.
+/// The ways that need transfer Pods, and so have a platform of their own.
+const VOLUME_WAYS: [Way; 3] = [Way::VolumeCopy, Way::Import, Way::Move];
+
+/// All other ways but [`Way::Restore`], which stops the platform.
 const CONCURRENT_WAYS: [Way; 11] = [
     Way::Request,
     Way::Spare,
@@ -85,8 +95,10 @@ const CONCURRENT_WAYS: [Way; 11] = [
 /// Returns why a rule does not apply to a way.
 fn exemption(rule: Rule, way: Way) -> Option<&'static str> {
     match (rule, way) {
-        (Rule::LocalNodes, Way::Copy) => Some("only clusters without nodes of their own have snapshots"),
-        (Rule::LocalNodes, Way::Host) => Some("the Pods of a virtual cluster cannot be privileged"),
+        (Rule::LocalNodes, Way::Copy | Way::VolumeCopy | Way::Import) => {
+            Some("only clusters without nodes of their own have snapshots")
+        }
+        (Rule::LocalNodes, Way::Host | Way::Move) => Some("the Pods of a virtual cluster cannot be privileged"),
         (Rule::LocalNodes, Way::Personal) => Some("only logical and virtual clusters have personal access"),
         (Rule::RequestLimit | Rule::ClusterLimit | Rule::TeamQuota, Way::ClusterRef) => {
             Some("access adds no request and no Cluster")
@@ -104,6 +116,10 @@ fn exemption(rule: Rule, way: Way) -> Option<&'static str> {
 }
 
 impl Rule {
+    fn concerns_places(self) -> bool {
+        matches!(self, Rule::Reservation | Rule::Lock)
+    }
+
     /// Returns the API group that an attempt asks for.
     fn api_group(self, attempt: Attempt) -> Option<&'static str> {
         match self {
@@ -164,6 +180,15 @@ async fn check_row(rule: Rule) {
     check(Way::Restore).await;
 }
 
+async fn check_row_with_volumes(rule: Rule) {
+    let platform = RuleFixture::with_volumes(rule).await;
+    for way in VOLUME_WAYS {
+        if exemption(rule, way).is_none() {
+            Cell { platform: &platform, rule, way }.check().await;
+        }
+    }
+}
+
 #[tokio::test]
 async fn reservation_holds_on_every_way() {
     external_in_soak!();
@@ -222,4 +247,47 @@ async fn permission_for_api_groups_holds_on_every_way() {
 async fn ownership_of_an_api_group_holds_on_every_way() {
     external_in_soak!();
     check_row(Rule::OwnedGroup).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "soak(slow): needs root and BusyBox"]
+async fn reservation_holds_on_the_ways_with_volumes() {
+    check_row_with_volumes(Rule::Reservation).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root and BusyBox"]
+async fn lock_holds_on_the_ways_with_volumes() {
+    external_in_soak!();
+    check_row_with_volumes(Rule::Lock).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "soak(slow): needs root and BusyBox"]
+async fn lifetime_holds_on_the_ways_with_volumes() {
+    check_row_with_volumes(Rule::Lifetime).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "soak(slow): needs root and BusyBox"]
+async fn ceiling_holds_on_the_ways_with_volumes() {
+    check_row_with_volumes(Rule::Ceiling).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "soak(slow): needs root and BusyBox"]
+async fn request_limit_holds_on_the_ways_with_volumes() {
+    check_row_with_volumes(Rule::RequestLimit).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "soak(slow): needs root and BusyBox"]
+async fn cluster_limit_holds_on_the_ways_with_volumes() {
+    check_row_with_volumes(Rule::ClusterLimit).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "soak(slow): needs root and BusyBox"]
+async fn team_quota_holds_on_the_ways_with_volumes() {
+    check_row_with_volumes(Rule::TeamQuota).await;
 }

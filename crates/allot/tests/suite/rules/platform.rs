@@ -1,5 +1,7 @@
 //! The platform of one row: two projects, and a profile for each way to get a cluster.
 
+use std::path::PathBuf;
+
 use allotment_api::names::API_VERSION;
 use allotment_api::nodes::names::LOCAL_NODES_ROLE;
 use allotment_api::traits::LOCAL_NODES;
@@ -8,6 +10,7 @@ use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
 use super::Rule;
+use super::volumes::VolumeHosts;
 use crate::agent::fixture::Garden as Example;
 use crate::create_cluster::check_command;
 use crate::garden::Verb::{Create, Merge};
@@ -24,6 +27,8 @@ pub(super) const ON_VAULT: &str = "name.seed.gardener.cloud/vault";
 
 pub(super) struct RuleFixture {
     pub(super) garden: Garden,
+    /// Present in a row of the ways with volumes.
+    pub(super) volumes: Option<VolumeHosts>,
     server: Mutex<Option<Server>>,
     env: TestEnv,
 }
@@ -44,20 +49,31 @@ fn provider_config(provider: &str, name: &str, spec: Value) -> Value {
 
 impl RuleFixture {
     pub(super) async fn start(rule: Rule) -> Self {
+        let platform = RuleFixture::start_without_rule().await;
+        platform.check("create cluster source", "Created");
+        platform.check("create snapshot golden --cluster source", "Created");
+        platform.establish(rule).await;
+        platform
+    }
+
+    pub(super) async fn with_volumes(rule: Rule) -> Self {
+        let mut platform = RuleFixture::start_without_rule().await;
+        platform.volumes = Some(VolumeHosts::start(&platform).await);
+        platform.establish(rule).await;
+        platform
+    }
+
+    async fn start_without_rule() -> Self {
         let env = TestEnv::new();
         let server = Mutex::new(Some(Server::start(&env).await));
         Example::create(&env).await.add_provider().await;
-        let platform = RuleFixture { garden: Garden::new(&env).await, server, env };
+        let platform = RuleFixture { garden: Garden::new(&env).await, volumes: None, server, env };
         for team in [LEDGER, BLOG] {
             let members = json!({"spec": {"members": [member(team, "admin")]}});
             platform.garden.admin.can(Merge(members), &manifest("Project", team, json!({}))).await;
             platform.bind(team, "allotment:snapshots-use").await;
         }
-        let login = platform.check("invite member --team ledger", "Invited");
-        platform.check_as_member(login.trim().trim_start_matches("allot "), "Logged in");
-        platform.check("create cluster source", "Created");
-        platform.check("create snapshot golden --cluster source", "Created");
-        platform.establish(rule).await;
+        platform.log_in_member(LEDGER);
         platform
     }
 
@@ -127,10 +143,27 @@ impl RuleFixture {
 
     /// Runs a command with the login of [`MEMBER`].
     pub(super) fn check_as_member(&self, line: &str, expect: &str) -> String {
-        check_command(allot(&self.env).env("HOME", self.env.path().join("member")), line, 0, expect)
+        self.check_as(LEDGER, line, 0, expect)
     }
 
-    fn check(&self, line: &str, expect: &str) -> String {
+    /// Invites an administrator of a team, and logs them in.
+    pub(super) fn log_in_member(&self, team: &str) {
+        let login = self.check(&format!("invite member --team {team}"), "Invited");
+        self.check_as(team, login.trim().trim_start_matches("allot "), 0, "Logged in");
+    }
+
+    /// Runs a command with the login of a team's invited member.
+    pub(super) fn check_as(&self, team: &str, line: &str, code: i32, expect: &str) -> String {
+        check_command(allot(&self.env).env("HOME", self.path(&format!("{team}-member"))), line, code, expect)
+    }
+
+    /// Returns a file in the directory in which [`Self::check`] runs its commands.
+    pub(super) fn path(&self, name: &str) -> PathBuf {
+        self.env.path().join(name)
+    }
+
+    /// Runs a command as the platform's administrator.
+    pub(super) fn check(&self, line: &str, expect: &str) -> String {
         let mut command = allot(&self.env);
         check_command(command.current_dir(self.env.path()).env("KUBECONFIG", self.env.kubeconfig()), line, 0, expect)
     }
