@@ -11,11 +11,10 @@ use allotment_controllers::client::StreamResponse;
 use allotment_server::transfer::Side;
 use allotment_store::verify_archive;
 use allotment_system::exit::{Code, Failure, Outcome};
-use allotment_system::files::sync_dir;
+use allotment_system::files::NewFile;
 use anyhow::{Context as _, anyhow, bail};
 use http::StatusCode;
 use http_body_util::BodyExt as _;
-use tempfile::NamedTempFile;
 
 use super::location;
 use crate::cli::Backup;
@@ -33,7 +32,8 @@ pub(crate) async fn run(target: &Target, arguments: Backup) -> Outcome {
         return Err(Failure::new(Code::Usage, message));
     }
     let cannot_write = || format!("cannot write the backup {}", path.display());
-    let mut file = temporary_file(&path).with_context(cannot_write)?;
+    let output = Output::create(&path).with_context(cannot_write)?;
+    let mut file = output.as_file();
     if is_direct {
         let keyring = encryption.keyring()?;
         let mut source = location(data_dir, &etcd, &encryption, Side::Source).await?;
@@ -49,8 +49,8 @@ pub(crate) async fn run(target: &Target, arguments: Backup) -> Outcome {
     }
     let size = file.stream_position()?;
     file.rewind()?;
-    let is_encrypted = verify_archive(BufReader::new(file.as_file())).context("the backup is incomplete")?;
-    publish(file, &path).with_context(cannot_write)?;
+    let is_encrypted = verify_archive(BufReader::new(file)).context("the backup is incomplete")?;
+    output.publish().with_context(cannot_write)?;
     let name = if is_stdout(&path) { "the backup".into() } else { path.to_string_lossy() };
     let size = size >> 10;
     note(&match is_encrypted {
@@ -64,29 +64,40 @@ fn is_stdout(path: &Path) -> bool {
     path == Path::new("-")
 }
 
-fn parent(path: &Path) -> &Path {
-    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+/// The destination of a backup, which gets it only once it is verified.
+enum Output {
+    File(NewFile),
+    /// A temporary file for standard output.
+    Stdout(File),
 }
 
-/// Creates the file that becomes `path` once it is complete. Its mode is 0600.
-fn temporary_file(path: &Path) -> anyhow::Result<NamedTempFile> {
-    match is_stdout(path) {
-        true if io::stdout().is_terminal() => bail!("standard output is a terminal; redirect it to a file"),
-        true => Ok(NamedTempFile::with_prefix("allot-backup-")?),
-        false if path.symlink_metadata().is_ok() => bail!("the file exists; choose another name"),
-        false => Ok(NamedTempFile::with_prefix_in(".allot-backup-", parent(path))?),
+impl Output {
+    fn create(path: &Path) -> anyhow::Result<Self> {
+        match is_stdout(path) {
+            true if io::stdout().is_terminal() => bail!("standard output is a terminal; redirect it to a file"),
+            true => Ok(Output::Stdout(tempfile::tempfile()?)),
+            false => Ok(Output::File(NewFile::create(path)?)),
+        }
     }
-}
 
-fn publish(file: NamedTempFile, path: &Path) -> io::Result<()> {
-    if is_stdout(path) {
-        allotment_client::kubeconfig_file::protect_stdout();
-        io::copy(&mut File::open(file.path())?, &mut io::stdout().lock())?;
-        return io::stdout().flush();
+    fn as_file(&self) -> &File {
+        match self {
+            Output::File(file) => file.as_file(),
+            Output::Stdout(file) => file,
+        }
     }
-    file.as_file().sync_all()?;
-    file.persist_noclobber(path)?;
-    sync_dir(parent(path))
+
+    fn publish(self) -> io::Result<()> {
+        match self {
+            Output::File(file) => file.publish(),
+            Output::Stdout(mut file) => {
+                allotment_client::kubeconfig_file::protect_stdout();
+                file.rewind()?;
+                io::copy(&mut file, &mut io::stdout().lock())?;
+                io::stdout().flush()
+            }
+        }
+    }
 }
 
 /// Passes the backup to `write` as it arrives.
