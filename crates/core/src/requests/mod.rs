@@ -72,6 +72,8 @@ pub use released::{DELETE_RELEASED, SKIP_IDLE_GRACE, asks_to_delete_released, wa
 pub use request::{decide_request, first_grant_status, tenant_of};
 pub use requested_moves::MoveOptions;
 pub use retention::{RETENTION, Takeover, describe_retention};
+#[doc(hidden)]
+pub use select::{ImportTarget, Importer};
 pub use select::{Placement, Refusal, counts_against};
 pub use snapshot::{
     DEFAULT_PROVISIONING_DEADLINE_SECS, DirtyKeys, MAX_TENANT_RECORDS, Object, ObjectKind, Snapshot, TeamEntry,

@@ -1,6 +1,7 @@
 //! Selects a Cluster or profile for a request: filter the candidates with reasons, rank them and take the best.
 
 mod explain;
+mod imports;
 mod mismatch;
 mod offers;
 mod refusal;
@@ -14,6 +15,7 @@ use allotment_api::requests::{Cluster, ClusterRequest, PurposeSpec, Strategy};
 use allotment_api::traits::{ADMINISTRATORS_ONLY, LOCAL_NODES};
 use k8s_openapi::jiff::Timestamp;
 
+pub use self::imports::{ImportTarget, Importer};
 use self::refusal::Obstacle;
 pub use self::refusal::Refusal;
 use super::aggregate::{Aggregated, Contradiction, TraitRequirement, aggregate};

@@ -5,7 +5,9 @@
 //! - A snapshot is taken only from the Cluster that admission has checked.
 //! - An annotation records the outcome before the status reports it, so a snapshot is never taken twice.
 
+pub mod file;
 pub mod signatures;
+pub mod upload;
 pub mod volumes;
 
 use allotment_api::hosts;
@@ -37,6 +39,8 @@ pub enum Stored {
     Refused(String),
     /// The volumes are being copied, with this progress.
     TakingVolumes(String),
+    /// The snapshot waits for its file, or receives it. The text says which.
+    AwaitingFile(String),
 }
 
 /// The next step for a ClusterSnapshot that is not terminating.
@@ -73,6 +77,7 @@ pub fn decide_snapshot(snapshot: &ClusterSnapshot, stored: &Stored, now: Timesta
         (Stored::Refused(cause), false) => record(ClusterSnapshot::FAILURE, cause),
         (Stored::Delayed(cause), false) => report(SnapshotReason::Pending, &format!("{cause}; the platform retries")),
         (Stored::TakingVolumes(progress), false) => report(SnapshotReason::TakingVolumes, progress),
+        (Stored::AwaitingFile(progress), false) => report(SnapshotReason::AwaitingFile, progress),
         (Stored::Present(content), true) => {
             let failure = annotation(&snapshot.metadata, ClusterSnapshot::REPLACEMENT_FAILURE);
             let failure = failure.map(|cause| format!(", which was not replaced: {cause}")).unwrap_or_default();
@@ -85,7 +90,9 @@ pub fn decide_snapshot(snapshot: &ClusterSnapshot, stored: &Stored, now: Timesta
              restore a newer backup, or delete the snapshot and create it again",
         ),
         (Stored::Refused(cause), true) => report(SnapshotReason::DataLost, cause),
-        (Stored::Delayed(_) | Stored::TakingVolumes(_), true) => SnapshotPlan::Report(snapshot.clone()),
+        (Stored::Delayed(_) | Stored::TakingVolumes(_) | Stored::AwaitingFile(_), true) => {
+            SnapshotPlan::Report(snapshot.clone())
+        }
     }
 }
 
@@ -113,7 +120,7 @@ pub fn decide_replacement(snapshot: &ClusterSnapshot, stored: &Stored) -> Option
     let (key, value) = match stored {
         Stored::Present(_) => (ClusterSnapshot::TAKEN, taken_mark(snapshot)),
         Stored::Refused(cause) => (ClusterSnapshot::REPLACEMENT_FAILURE, cause.clone()),
-        Stored::Absent | Stored::Delayed(_) | Stored::TakingVolumes(_) => return None,
+        Stored::Absent | Stored::Delayed(_) | Stored::TakingVolumes(_) | Stored::AwaitingFile(_) => return None,
     };
     let mut desired = snapshot.clone();
     desired.metadata.annotations.get_or_insert_default().insert(key.to_owned(), value);

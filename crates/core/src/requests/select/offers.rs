@@ -161,7 +161,7 @@ impl Snapshot {
     }
 }
 
-fn request_for(purpose: &str, metadata: ObjectMeta) -> ClusterRequest {
+pub(super) fn request_for(purpose: &str, metadata: ObjectMeta) -> ClusterRequest {
     let spec = ClusterRequestSpec { purposes: vec![purpose.to_owned()], ..ClusterRequestSpec::default() };
     ClusterRequest { metadata, spec, status: None }
 }
