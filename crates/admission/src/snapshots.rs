@@ -1,6 +1,7 @@
 //! Field validation for ClusterSnapshots and for the objects that name one.
 
 use allotment_api::requests::ClusterSnapshot;
+use allotment_core::snapshots::upload::UPLOAD;
 use allotment_core::snapshots::volumes::DATA_INDEX;
 use allotment_core::write::ObjectKey;
 use allotment_fields::Fields as _;
@@ -26,7 +27,7 @@ pub enum SnapshotUse {
 pub fn protected_annotations(kind: &str) -> &'static [&'static str] {
     match kind {
         "ClusterSnapshot" => {
-            &[ClusterSnapshot::SOURCE_UID, ClusterSnapshot::TAKEN, ClusterSnapshot::FAILURE, DATA_INDEX]
+            &[ClusterSnapshot::SOURCE_UID, ClusterSnapshot::TAKEN, ClusterSnapshot::FAILURE, DATA_INDEX, UPLOAD]
         }
         "Cluster" => &[ClusterSnapshot::COPY_OF, ClusterSnapshot::COPY_OF_UID],
         _ => &[],
@@ -60,6 +61,10 @@ pub fn snapshot_use(kind: &str, namespace: &str, new: &Value, old: &Value) -> Re
             check_volume_fields(new, is_create)?;
             let name = new.text("spec.clusterRequestRef.name");
             let source = valid_key(namespace, name, &spec.child("clusterRequestRef"))?;
+            if new.flag("spec.fromFile") {
+                // The upload of the file checks its user's permissions.
+                return check_file_fields(new, is_create).map(|()| None);
+            }
             Ok(Some(SnapshotUse::Take(source)))
         }
         "ClusterSnapshot" if changes(&["spec"]) => Err(FieldError::forbidden(
@@ -121,6 +126,24 @@ fn check_volume_fields(snapshot: &Value, is_create: bool) -> Result<(), FieldErr
     if is_create && annotation(snapshot, DATA_INDEX).is_some() {
         let detail = "only the platform records where a snapshot's data is; remove the annotation";
         return Err(FieldError::forbidden(&annotation_path(DATA_INDEX), detail));
+    }
+    Ok(())
+}
+
+fn check_file_fields(snapshot: &Value, is_create: bool) -> Result<(), FieldError> {
+    let spec = Path::new("spec");
+    if snapshot.flag("spec.withVolumes") {
+        let detail = "with spec.fromFile, the file decides whether the snapshot has volumes; remove the field";
+        return Err(FieldError::forbidden(&spec.child("withVolumes"), detail));
+    }
+    if !is_create {
+        let detail = "a file cannot replace the content of a snapshot; create another ClusterSnapshot, or remove the \
+                      field to take the new content from a cluster";
+        return Err(FieldError::forbidden(&spec.child("fromFile"), detail));
+    }
+    if annotation(snapshot, UPLOAD).is_some() {
+        let detail = "only the platform records the upload of a file; remove the annotation";
+        return Err(FieldError::forbidden(&annotation_path(UPLOAD), detail));
     }
     Ok(())
 }

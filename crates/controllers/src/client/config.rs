@@ -148,6 +148,23 @@ impl ClientConfig {
         }
     }
 
+    /// Keeps the credentials and the proxy, and addresses another server. `authority` has its CAs as PEM.
+    ///
+    /// # Errors
+    /// Fails if the URL is malformed, or would send the credentials without TLS.
+    #[doc(hidden)]
+    pub fn for_server(self, url: &str, authority: Option<&str>) -> Result<Self, ConfigError> {
+        let server = parse_server(url)?;
+        if !is_https(&server) {
+            return Err(invalid("cannot send its credentials to a server without TLS"));
+        }
+        // The environment can exempt only one of the two servers from its proxy.
+        let has_own_proxy = self.proxy.is_some() && matches!(Proxy::from_environment(&self.server), Ok(None));
+        let proxy = if has_own_proxy { self.proxy } else { Proxy::from_environment(&server).ok().flatten() };
+        let authority = authority.map(|pem| Source::Inline(pem.as_bytes().to_vec().into()));
+        Ok(ClientConfig { server, authority, tls_server_name: None, is_insecure: false, proxy, ..self })
+    }
+
     /// Sets which throttled requests are repeated. The default is [`Retry::Reads`].
     #[must_use]
     pub fn with_retry(self, retry: Retry) -> Self {

@@ -8,11 +8,13 @@ use std::time::Duration;
 
 use allotment_api::hosts;
 use allotment_api::names::CLUSTER_NAME;
+use allotment_api::reasons::SnapshotReason;
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterSnapshot, SnapshotContent};
 use allotment_core::loaded_images::LoadedImages;
 use allotment_core::metadata::{annotation, has_finalizer, is_forced, whole_seconds};
 use allotment_core::requests::{Filling, copied_snapshot, is_provisioned};
 use allotment_core::snapshots::signatures::take_message;
+use allotment_core::snapshots::upload::{awaits_file, observe_upload};
 use allotment_core::snapshots::volumes::DataIndex;
 use allotment_core::snapshots::{
     SnapshotPlan, Stored, decide_replacement, decide_snapshot, desired_while_deleting, needs_replacement, taken_id,
@@ -141,11 +143,13 @@ impl SnapshotController {
             SnapshotPlan::Report(desired) => {
                 let desired = with_details(&self.cache.read().snapshot, &snapshot, desired, replacement, now);
                 self.report(&snapshot, &desired).await?;
-                Step::Done(if matches!(stored, Stored::Delayed(_) | Stored::TakingVolumes(_)) {
-                    Next::After(RETRY_INTERVAL)
-                } else {
-                    Next::Change
-                })
+                let is_changing = match stored {
+                    Stored::Delayed(_) | Stored::TakingVolumes(_) => true,
+                    // No write reports that the replica of an upload has died.
+                    Stored::AwaitingFile(_) => !awaits_file(&snapshot),
+                    _ => false,
+                };
+                Step::Done(if is_changing { Next::After(RETRY_INTERVAL) } else { Next::Change })
             }
             _ => Step::AWAIT_CHANGE,
         })
@@ -194,6 +198,9 @@ impl SnapshotController {
         snapshot: &ClusterSnapshot,
         id: &str,
     ) -> Result<Stored, ReconcileError> {
+        if snapshot.spec.from_file {
+            return Ok(observe_upload(snapshot, self.env.now()));
+        }
         let namespace = snapshot.namespace().unwrap_or_default();
         let source_uid = annotation(&snapshot.metadata, ClusterSnapshot::SOURCE_UID).unwrap_or_default();
         let message = || take_message(&namespace, source_uid);
@@ -277,9 +284,9 @@ impl SnapshotController {
     async fn report(&self, snapshot: &ClusterSnapshot, desired: &ClusterSnapshot) -> Result<(), kube::Error> {
         let Some(operation) = Operation::update_status(snapshot, desired)? else { return Ok(()) };
         self.executor.write::<ClusterSnapshot>(&ObjectKey::of(&snapshot.metadata), &operation).await?;
-        let is_taking = volume_progress(desired).is_some();
+        let is_taking = has_progress(desired);
         // Progress changes every second, so only its start is an Event.
-        if is_taking && volume_progress(snapshot).is_some() {
+        if is_taking && has_progress(snapshot) {
             return Ok(());
         }
         let is_normal =
@@ -320,6 +327,11 @@ impl SnapshotController {
         }
         Ok(())
     }
+}
+
+/// Returns whether a snapshot's status reports the progress of its volumes or of its file.
+fn has_progress(snapshot: &ClusterSnapshot) -> bool {
+    volume_progress(snapshot).is_some() || snapshot.state().0 == SnapshotReason::AwaitingFile.as_str()
 }
 
 /// Returns whether copies get the data with this ID, or are about to.
