@@ -23,6 +23,7 @@ mod replica;
 mod settings;
 mod snapshot_data;
 mod snapshot_drains;
+mod snapshot_files;
 mod snapshots;
 #[cfg(test)]
 mod strict;
@@ -37,4 +38,5 @@ pub use host::PodListeners;
 pub use provider::{ProviderOptions, VirtualProvider};
 pub use replica::{Directory, VirtualClusters, is_virtual};
 pub use settings::validate_config;
+pub use snapshot_files::{FileClaims, FileData, FileVolumes};
 pub use translate::reset::copy_rule;

@@ -87,9 +87,9 @@ impl Volumes {
 }
 
 /// Groups a tenant's claims by its Pods alone, as for the objects of a file.
-pub(crate) fn groups(claims: &[Object], pods: &[Object]) -> Vec<Group> {
+pub(crate) fn groups(claims: &[Object], pods: impl Iterator<Item = Object>) -> Vec<Group> {
     let claims: Vec<ClaimUse> = claims.iter().map(|claim| claim_use(claim, None)).collect();
-    let pods: Vec<PodUse> = pods.iter().filter_map(use_of).collect();
+    let pods: Vec<PodUse> = pods.filter_map(|pod| use_of(&pod)).collect();
     allotment_volumes::group(&claims, &pods)
 }
 
