@@ -39,6 +39,7 @@ use crate::metrics::ControllerMetrics;
 use crate::owners::Owners;
 use crate::prefixes::PrefixPolicy;
 use crate::quotas::Quotas;
+use crate::snapshots::SnapshotFiles;
 use crate::tenants::{LogicalTenants, SharedTenants};
 use crate::workloads::Workloads;
 
@@ -179,6 +180,7 @@ impl LogicalClusters {
             index,
             quotas.clone(),
         ));
+        server.set_stream_routes(SnapshotFiles::new(&tenants.snapshots, directory.clone(), virtual_clusters.clone()));
         let shared = is_shared.then(|| Arc::new(SharedTenants::new(tenants.clone())));
         let nested = Arc::new(NestedLogicalRuntime::new(tenants.clone()));
         LogicalClusters {

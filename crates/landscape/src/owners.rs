@@ -159,7 +159,7 @@ pub(crate) fn sole_part(cluster: &Cluster) -> Option<OwnedPart> {
 }
 
 /// Returns the party of a user of the platform. Each provider's ServiceAccount is one of its own.
-fn platform_party(user: &str) -> String {
+pub(crate) fn platform_party(user: &str) -> String {
     if let Some((team, _)) = allotment_api::tenancy::names::login_of_user(user) {
         return format!("the set of invited users of team {team}");
     }

@@ -28,6 +28,7 @@ use serde_json::{Value, json};
 use tracing::warn;
 
 use self::failures::Failures;
+pub(crate) use self::personal::review_token;
 use crate::directory::ClusterDirectory;
 
 const FIELD_MANAGER: &str = "allot-logins";

@@ -15,7 +15,7 @@ use allotment_machinery::names::dns1123_subdomain;
 use allotment_syncer::Directory as _;
 use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec};
 use kube::api::PostParams;
-use kube::{Api, ResourceExt as _};
+use kube::{Api, Client, ResourceExt as _};
 
 use super::{ADMITTED_BY, Logins, failed, starting, unauthorized};
 use crate::admission::lookup::{Permission, is_allowed};
@@ -29,27 +29,13 @@ impl Logins {
     /// Asks the platform API who the caller is.
     pub(super) async fn authenticate(&self, request: &RouteRequest<'_>) -> Result<UserInfo, ApiError> {
         let token = request.bearer_token.ok_or_else(|| unauthorized("the request has no token; run `allot login`"))?;
-        let spec = TokenReviewSpec { token: token.to_owned(), audiences: None };
-        let reviews = Api::all(self.client()?.clone());
-        let review = reviews.create(&PostParams::default(), &TokenReview { spec, ..TokenReview::default() }).await;
-        let status = review.map_err(failed)?.status.unwrap_or_default();
-        let user = if status.authenticated == Some(true) { status.user } else { None };
-        let Some(user) = user else {
-            let cause = status.error.unwrap_or_else(|| "invalid bearer token".to_owned());
-            return Err(unauthorized(format!("the platform rejects your token: {cause}; run `allot login` again")));
-        };
-        let name = user.username.unwrap_or_default();
+        let user = review_token(self.client()?, token).await?;
         // The token of an invited user belongs to a ServiceAccount, whose own groups must not count.
-        if let Some((team, account)) = login_of_user(&name) {
+        if let Some((team, account)) = login_of_user(&user.name) {
             let name = self.invited_user(team, account).await?;
             return Ok(UserInfo { name, groups: vec![GROUP_AUTHENTICATED.to_owned()], ..UserInfo::default() });
         }
-        Ok(UserInfo {
-            name,
-            uid: user.uid.unwrap_or_default(),
-            groups: user.groups.unwrap_or_default(),
-            extra: user.extra.unwrap_or_default(),
-        })
+        Ok(user)
     }
 
     pub(super) fn list_access(&self, user: &UserInfo) -> Result<Vec<PersonalAccess>, ApiError> {
@@ -131,6 +117,25 @@ impl Logins {
         let token = Token { token: minted.token.to_string(), expires_at: minted.expires };
         Ok(ClusterToken { path: format!("/clusters/{}", tenant.as_str()), token })
     }
+}
+
+/// Asks the platform API whose token this is.
+pub(crate) async fn review_token(platform: &Client, token: &str) -> Result<UserInfo, ApiError> {
+    let spec = TokenReviewSpec { token: token.to_owned(), audiences: None };
+    let reviews = Api::all(platform.clone());
+    let review = reviews.create(&PostParams::default(), &TokenReview { spec, ..TokenReview::default() }).await;
+    let status = review.map_err(failed)?.status.unwrap_or_default();
+    let user = if status.authenticated == Some(true) { status.user } else { None };
+    let Some(user) = user else {
+        let cause = status.error.unwrap_or_else(|| "invalid bearer token".to_owned());
+        return Err(unauthorized(format!("the platform rejects your token: {cause}; run `allot login` again")));
+    };
+    Ok(UserInfo {
+        name: user.username.unwrap_or_default(),
+        uid: user.uid.unwrap_or_default(),
+        groups: user.groups.unwrap_or_default(),
+        extra: user.extra.unwrap_or_default(),
+    })
 }
 
 fn describe(access: &AccessRequest, prefix: String) -> Option<PersonalAccess> {

@@ -64,6 +64,11 @@ impl Filter {
         is_kept
     }
 
+    /// Records the UID of an object that is left out for another reason.
+    pub(super) fn forget(&mut self, uid: String) {
+        self.lost_uids.insert(uid);
+    }
+
     fn keeps(&self, entry: &Entry) -> bool {
         if is_identity(entry) {
             return false;

@@ -4,6 +4,7 @@
 //! marker. A base without a marker is thus unfinished or released, and is dropped once it has no copies.
 
 mod content;
+mod files;
 mod marker;
 #[cfg(test)]
 mod tests;
@@ -31,6 +32,7 @@ use crate::admission::KeyedLocks;
 use crate::owners::sole_part;
 use crate::quotas::Quotas;
 use content::Filter;
+pub(crate) use files::SnapshotFiles;
 use marker::Marker;
 
 /// How often the leader retries dropping the bases without a marker.
@@ -190,22 +192,10 @@ impl StoredSnapshots {
         if request.copied_claims.iter().any(|uid| !claims.contains(uid)) {
             return Err(SnapshotError::ClaimDeleted);
         }
-        let mut reservation = self.reserve(&request.namespace, &source.tenant, &kept)?;
+        let reservation = self.reserve(&request.namespace, &source.tenant, &kept)?;
 
         let base = Tenant::base(&request.namespace, &request.id);
-        for tenant in [base.clone(), marker::tenant()] {
-            let template = Arc::new(Template::empty());
-            self.store().commit(Write::Instantiate { tenant, template }).await.map_err(unavailable)?;
-        }
-        let mut pairs = Vec::with_capacity(kept.len());
-        for batch in batches(&kept) {
-            let _turn = self.batches.acquire().await.map_err(unavailable)?;
-            let mut writes: FuturesUnordered<_> = batch.iter().map(|entry| self.put(&base, &filter, entry)).collect();
-            while let Some(pair) = writes.try_next().await? {
-                pairs.extend(pair);
-            }
-            reservation.release(footprint(batch));
-        }
+        let pairs = self.write_objects(&base, &filter, &kept, reservation).await?;
         self.server.share_kinds(source, &base, &pairs);
         Ok(Marker {
             id: request.id.clone(),
@@ -221,6 +211,37 @@ impl StoredSnapshots {
             claims: Some(claims.len() as u64),
             volumes: request.volumes.clone(),
         })
+    }
+
+    /// Creates a base, and returns each object with its counterpart there. The caller must hold the locks.
+    async fn write_objects(
+        &self,
+        base: &Tenant,
+        filter: &Filter,
+        kept: &[Arc<Entry>],
+        mut reservation: Reservation<'_>,
+    ) -> Result<Vec<(Arc<Entry>, Arc<Entry>)>, SnapshotError> {
+        for tenant in [base.clone(), marker::tenant()] {
+            let template = Arc::new(Template::empty());
+            self.store().commit(Write::Instantiate { tenant, template }).await.map_err(unavailable)?;
+        }
+        let mut pairs = Vec::with_capacity(kept.len());
+        for batch in batches(kept) {
+            let _turn = self.batches.acquire().await.map_err(unavailable)?;
+            let mut writes: FuturesUnordered<_> = batch.iter().map(|entry| self.put(base, filter, entry)).collect();
+            while let Some(pair) = writes.try_next().await? {
+                pairs.extend(pair);
+            }
+            reservation.release(footprint(batch));
+        }
+        Ok(pairs)
+    }
+
+    /// Finishes a snapshot.
+    async fn write_marker(&self, marker: &Marker) -> Result<(), SnapshotError> {
+        let body = marker.encode().ok_or_else(|| unavailable("failed to encode the snapshot's marker"))?;
+        let write = Write::Put { key: marker::key(&marker.id), expect: Expect::Absent, body };
+        self.store().commit(write).await.map(drop).map_err(unavailable)
     }
 
     /// Checks the limits, and keeps concurrent snapshots from counting on the same free space.
@@ -322,9 +343,7 @@ impl Snapshots for StoredSnapshots {
         self.sweep(&request.namespace).await.map_err(unavailable)?;
         // A failure leaves a base without a marker, which the sweep drops.
         let marker = self.write_base(request, &source).await.inspect_err(|_| self.request_sweep())?;
-        let body = marker.encode().ok_or_else(|| unavailable("failed to encode the snapshot's marker"))?;
-        let write = Write::Put { key: marker::key(&request.id), expect: Expect::Absent, body };
-        self.store().commit(write).await.map_err(unavailable)?;
+        self.write_marker(&marker).await?;
         Ok(marker.into_info())
     }
 

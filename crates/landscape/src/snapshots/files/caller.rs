@@ -1,0 +1,151 @@
+//! Authenticates and authorizes the caller of the route.
+//!
+//! In external mode, the platform API has the users. The route then checks their credentials as an extension API
+//! server does: a token with a TokenReview, and a certificate against the CAs that the API server publishes.
+
+use allotment_apiserver::auth::{GROUP_AUTHENTICATED, UserInfo};
+use allotment_apiserver::service::StreamRequest;
+use allotment_apiserver::status::ApiError;
+use allotment_core::access::people::describe_block;
+use allotment_pki::CaBundle;
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::{Api, Client};
+
+use super::{Transfer, api_failure};
+use crate::admission::lookup::{Permission, is_allowed};
+use crate::logins::review_token;
+use crate::owners::platform_party;
+
+const AUTHENTICATION_NAMESPACE: &str = "kube-system";
+const AUTHENTICATION_CONFIG_MAP: &str = "extension-apiserver-authentication";
+const IMPERSONATE_USER: &str = "impersonate-user";
+const IMPERSONATE_GROUP: &str = "impersonate-group";
+/// Maximum impersonated groups, each of which costs a request to the platform API.
+const MAX_GROUPS: usize = 16;
+
+/// An authenticated caller.
+pub(super) struct Caller {
+    /// The user after impersonation.
+    pub(super) user: UserInfo,
+    /// The users whose blocks the platform API does not enforce.
+    unchecked: Vec<String>,
+}
+
+impl Caller {
+    /// Returns the name under which the caller shares limits with their other identities.
+    pub(super) fn party(&self) -> String {
+        platform_party(&self.user.name)
+    }
+}
+
+pub(super) async fn authenticate(request: &StreamRequest<'_>, platform: &Client) -> Result<Caller, ApiError> {
+    if let Some(user) = &request.user {
+        request.admit(user)?;
+        return Ok(Caller { user: UserInfo::clone(user), unchecked: Vec::new() });
+    }
+    let authenticated = check_credentials(request, platform).await;
+    request.audit_user(authenticated.as_ref().ok());
+    let authenticated = authenticated?;
+    request.admit(&authenticated)?;
+    let mut unchecked = vec![authenticated.name.clone()];
+    let Some(user) = impersonate(request, platform, &authenticated).await? else {
+        return Ok(Caller { user: authenticated, unchecked });
+    };
+    request.audit_impersonation(&user);
+    unchecked.push(user.name.clone());
+    Ok(Caller { user, unchecked })
+}
+
+impl Transfer<'_> {
+    pub(super) async fn has_permission(&self, permission: Permission<'_>) -> Result<bool, ApiError> {
+        is_allowed(&self.platform, &self.caller.user, permission).await.map_err(api_failure)
+    }
+
+    /// Refuses a caller who is blocked in the snapshot's namespace, or on the whole platform.
+    pub(super) fn check_blocks(&self) -> Result<(), ApiError> {
+        for user in &self.caller.unchecked {
+            if let Some(block) = self.with_state(|state| state.find_block(&self.key.namespace, user).cloned())? {
+                return Err(forbidden(describe_block(&block.namespace, user)));
+            }
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn forbidden(message: String) -> ApiError {
+    ApiError::new(403, "Forbidden", message)
+}
+
+async fn check_credentials(request: &StreamRequest<'_>, platform: &Client) -> Result<UserInfo, ApiError> {
+    // As in the API server, a valid certificate wins over a token.
+    let by_certificate =
+        if request.has_certificate() { Some(check_certificate(request, platform).await) } else { None };
+    match (by_certificate, request.bearer_token()) {
+        (Some(Ok(user)), _) => Ok(user),
+        (_, Some(token)) => review_token(platform, token).await,
+        (Some(Err(error)), None) => Err(error),
+        (None, None) => Err(unauthorized("the request has neither a token nor a client certificate".to_owned())),
+    }
+}
+
+async fn check_certificate(request: &StreamRequest<'_>, platform: &Client) -> Result<UserInfo, ApiError> {
+    let config_maps = Api::<ConfigMap>::namespaced(platform.clone(), AUTHENTICATION_NAMESPACE);
+    let published = match config_maps.get_opt(AUTHENTICATION_CONFIG_MAP).await {
+        Err(kube::Error::Api(status)) if status.code == 403 => {
+            return Err(unauthorized(format!(
+                "the platform cannot verify client certificates; use a token, or ask an administrator to bind the Role \
+                 {AUTHENTICATION_NAMESPACE}/{AUTHENTICATION_CONFIG_MAP}-reader to the platform's ServiceAccount"
+            )));
+        }
+        result => result.map_err(api_failure)?,
+    };
+    let pem = published.and_then(|config_map| config_map.data?.remove("client-ca-file"));
+    let authorities = pem.and_then(|pem| CaBundle::from_pem(&pem).ok()).unwrap_or_default();
+    let user = request.certificate_user(&authorities);
+    user.ok_or_else(|| unauthorized("the platform API does not trust your client certificate; use a token".to_owned()))
+}
+
+/// Returns the user whom the request impersonates, as that of an invited user does.
+async fn impersonate(
+    request: &StreamRequest<'_>,
+    platform: &Client,
+    authenticated: &UserInfo,
+) -> Result<Option<UserInfo>, ApiError> {
+    let headers = &request.parts.headers;
+    let texts = |name: &str| -> Vec<String> {
+        headers.get_all(name).iter().map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned()).collect()
+    };
+    let Some(name) = texts(IMPERSONATE_USER).into_iter().next() else { return Ok(None) };
+    let groups = texts(IMPERSONATE_GROUP);
+    if name.is_empty() || groups.len() > MAX_GROUPS || groups.iter().any(String::is_empty) {
+        return Err(ApiError::bad_request(format!("impersonate one named user, with at most {MAX_GROUPS} groups")));
+    }
+
+    let account = name.strip_prefix("system:serviceaccount:").and_then(|rest| rest.split_once(':'));
+    let permission =
+        |resource, namespace, name| Permission { verb: "impersonate", group: "", resource, namespace, name };
+    let mut needed = vec![match account {
+        Some((namespace, account)) => permission("serviceaccounts", namespace, account),
+        None => permission("users", "", name.as_str()),
+    }];
+    needed.extend(groups.iter().map(|group| permission("groups", "", group.as_str())));
+    for permission in needed {
+        let denial = format!("user {:?} cannot impersonate {:?}", authenticated.name, permission.name);
+        if !is_allowed(platform, authenticated, permission).await.map_err(api_failure)? {
+            return Err(forbidden(denial));
+        }
+    }
+
+    let mut user = match account {
+        Some((namespace, account)) if groups.is_empty() => UserInfo::service_account(namespace, account, ""),
+        _ => UserInfo { name: name.clone(), groups, ..UserInfo::default() },
+    };
+    if !user.is_in(GROUP_AUTHENTICATED) {
+        user.groups.push(GROUP_AUTHENTICATED.to_owned());
+    }
+    Ok(Some(user))
+}
+
+fn unauthorized(message: String) -> ApiError {
+    ApiError::new(401, "Unauthorized", message)
+}

@@ -1,0 +1,90 @@
+//! Reads the records of an uploaded file, with one of them in memory at a time.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use allotment_apiserver::service::StreamBody;
+use allotment_apiserver::status::ApiError;
+use allotment_core::snapshots::file::{self, Manifest, Record, RecordDecoder, RecordError};
+use allotment_store::chunks::{Framing, StreamDecoder};
+use bytes::{Buf as _, Bytes};
+use futures::StreamExt as _;
+
+use super::refused;
+
+pub(super) const FRAMING: Framing =
+    Framing { magic: file::MAGIC, headers: &[file::HEADER], max_chunk_bytes: file::MAX_RECORD_BYTES };
+/// The time in which a record must arrive. An upload holds a share and a reservation, so it must not stand still.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The reader of one upload.
+pub(super) struct Reader {
+    body: StreamBody,
+    /// The rest of the body's last frame.
+    rest: Bytes,
+    chunks: StreamDecoder,
+    records: RecordDecoder,
+    /// The bytes of the objects and archives so far.
+    pub(super) done: Arc<AtomicU64>,
+}
+
+impl Reader {
+    /// Reads the manifest.
+    pub(super) async fn open(body: StreamBody) -> Result<(Self, Manifest), ApiError> {
+        let chunks = StreamDecoder::new(FRAMING);
+        let mut reader =
+            Reader { body, rest: Bytes::new(), chunks, records: RecordDecoder::default(), done: Arc::default() };
+        match reader.next().await? {
+            Record::Manifest(manifest) => Ok((reader, manifest)),
+            _ => Err(unexpected()),
+        }
+    }
+
+    /// Returns the next record, which the manifest must have announced. Only [`Reader::finish`] proves that it is intact.
+    pub(super) async fn next(&mut self) -> Result<Record, ApiError> {
+        let payload = self.next_payload().await?.ok_or_else(unexpected)?;
+        let record = self.records.decode(payload).map_err(flawed)?;
+        self.done.store(self.records.done(), Ordering::Relaxed);
+        Ok(record)
+    }
+
+    /// Checks that the file ends here, with the checksum of all its records.
+    pub(super) async fn finish(mut self) -> Result<(), ApiError> {
+        match self.next_payload().await? {
+            None => self.records.finish().map_err(flawed),
+            Some(_) => Err(unexpected()),
+        }
+    }
+
+    async fn next_payload(&mut self) -> Result<Option<Vec<u8>>, ApiError> {
+        let stalled = |_| refused(format!("the upload has stalled for {} seconds", RECORD_TIMEOUT.as_secs()));
+        tokio::time::timeout(RECORD_TIMEOUT, self.read_payload()).await.map_err(stalled)?
+    }
+
+    async fn read_payload(&mut self) -> Result<Option<Vec<u8>>, ApiError> {
+        loop {
+            let mut piece = &self.rest[..];
+            let payload = self.chunks.next(&mut piece).map_err(flawed)?;
+            let consumed = self.rest.len() - piece.len();
+            self.rest.advance(consumed);
+            if payload.is_some() {
+                return Ok(payload);
+            }
+            match self.body.next().await {
+                Some(Ok(frame)) => self.rest = frame,
+                Some(Err(_)) => return Err(refused("the upload was interrupted; run the command again")),
+                None => return self.chunks.finish().map(|()| None).map_err(flawed),
+            }
+        }
+    }
+}
+
+/// Returns the error for a record that the manifest does not announce at this place.
+pub(super) fn unexpected() -> ApiError {
+    flawed(RecordError::Unexpected)
+}
+
+fn flawed(flaw: impl std::fmt::Display) -> ApiError {
+    refused(format!("{flaw}; {}", file::ADVICE))
+}

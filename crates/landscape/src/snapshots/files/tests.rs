@@ -1,0 +1,252 @@
+//! Reads recorded, crafted and randomly damaged files.
+
+use std::sync::Arc;
+
+use allotment_apiserver::auth::UserInfo;
+use allotment_apiserver::service::StreamBody;
+use allotment_core::snapshots::file::{self, ImportOptions, Record};
+use allotment_fields::Fields as _;
+use allotment_store::Memory;
+use allotment_store::chunks::{ChunkEncoder, StreamDecoder};
+use allotment_testutil::rng::Rng;
+use bytes::Bytes;
+use futures::{StreamExt as _, stream};
+use serde_json::{Value, json};
+
+use super::objects::{Destination, Rejection};
+use super::reader::{FRAMING, Reader};
+use crate::Landscape;
+use crate::embedded::tests::replicas_on;
+use crate::quotas::Quotas;
+use crate::snapshots::StoredSnapshots;
+
+/// A file of format 1. Every later release must read it, so never change it.
+const RECORDING: &[u8] = include_bytes!("data/snapshot-1");
+
+struct Fixture {
+    snapshots: StoredSnapshots,
+    _landscape: Landscape,
+}
+
+/// What a file would have stored.
+#[derive(Debug)]
+struct Imported {
+    objects: Vec<Value>,
+    archives: Vec<u8>,
+    warnings: Vec<String>,
+}
+
+impl Fixture {
+    async fn new() -> Self {
+        let store = Memory::default();
+        let landscape = Landscape::serve(replicas_on(store.clone())()).await.unwrap();
+        let quotas = Quotas::new(Arc::default(), Arc::new(store), landscape.clusters().template());
+        Fixture { snapshots: StoredSnapshots::new(landscape.server().clone(), Arc::new(quotas)), _landscape: landscape }
+    }
+
+    async fn import(&self, body: StreamBody, options: &ImportOptions) -> Result<Imported, Rejection> {
+        let user = UserInfo { name: "jane".to_owned(), ..UserInfo::default() };
+        let destination =
+            Destination { snapshots: &self.snapshots, namespace: "team", id: "id", user: &user, version: "1.36.0" };
+        let (mut reader, manifest) = Reader::open(body).await?;
+        let received = destination.receive(&mut reader, &manifest, options).await?;
+        let mut archives = Vec::new();
+        for _ in manifest.volumes.iter().flatten() {
+            while let Record::Data(part) = reader.next().await? {
+                archives.extend(part);
+            }
+        }
+        reader.finish().await?;
+        let stored = received.kept.iter().map(|entry| received.filter.render(entry).unwrap());
+        let objects = stored.map(|encoded| serde_json::from_slice(&encoded.bytes).unwrap()).collect();
+        Ok(Imported { objects, archives, warnings: received.warnings() })
+    }
+}
+
+impl Imported {
+    fn find(&self, name: &str) -> Option<&Value> {
+        self.objects.iter().find(|object| object.text("metadata.name") == name)
+    }
+}
+
+/// Returns a body that arrives in frames of this size.
+fn body(file: &[u8], frame_bytes: usize) -> StreamBody {
+    let frames: Vec<Bytes> = file.chunks(frame_bytes).map(Bytes::copy_from_slice).collect();
+    stream::iter(frames).map(Ok).boxed()
+}
+
+fn recorded_payloads() -> Vec<Vec<u8>> {
+    let mut decoder = StreamDecoder::new(FRAMING);
+    let mut rest = RECORDING;
+    std::iter::from_fn(|| decoder.next(&mut rest).unwrap()).collect()
+}
+
+/// Returns a file with a correct checksum.
+fn seal(payloads: &[Vec<u8>]) -> Vec<u8> {
+    let mut encoder = ChunkEncoder::new(file::HEADER);
+    let mut sealed: Vec<u8> = payloads.iter().flat_map(|payload| encoder.chunk(&[payload])).collect();
+    sealed.extend(encoder.finish());
+    sealed
+}
+
+/// Returns the recording with one more object. By default, that is `default/extra`.
+fn with_object(resource: &str, mut object: Value) -> StreamBody {
+    for (field, value) in [("name", "extra"), ("namespace", "default"), ("uid", "extra")] {
+        if object.entry("metadata", field).is_none() {
+            object.set_entry("metadata", field, value);
+        }
+    }
+    let mut payloads = recorded_payloads();
+    let mut manifest: Value = serde_json::from_slice(&payloads[0][1..]).unwrap();
+    let count = manifest.int("objects").unwrap();
+    manifest.set("objects", count + 1);
+    payloads[0] = format!("M{manifest}").into_bytes();
+    payloads.insert(1 + count as usize, format!("O{resource}\n{object}").into_bytes());
+    body(&seal(&payloads), 1000)
+}
+
+#[tokio::test(start_paused = true)]
+async fn format_1_is_readable() {
+    let imported = Fixture::new().await.import(body(RECORDING, 7), &ImportOptions::default()).await.unwrap();
+    assert_eq!(imported.objects.len(), 6);
+    let owner = &imported.find("database").unwrap().list("metadata.ownerReferences")[0];
+    assert_eq!(owner.text("uid"), imported.find("shop").unwrap().text("metadata.uid"));
+    assert_eq!(imported.find("seed").unwrap().int("status.succeeded"), Some(1));
+    assert!(imported.archives.starts_with(b"volume/\0") && imported.archives.len() == 2560);
+    assert_eq!(seal(&recorded_payloads()), RECORDING);
+}
+
+#[tokio::test(start_paused = true)]
+async fn invalid_object_fails_the_import_or_is_left_out() {
+    let fixture = Fixture::new().await;
+    let mut skipping = ImportOptions::default();
+    skipping.skips_invalid = true;
+    for (resource, object, expected) in [
+        ("configmaps", json!({"data": {"hidden/key": ""}}), "hidden/key"),
+        ("configmaps", json!({"metadata": {"name": "../extra"}}), "metadata.name"),
+        ("configmaps", json!({"metadata": {"namespace": "other"}}), "lacks its namespace"),
+        ("configmaps", json!({"metadata": {"uid": "a/b"}}), "metadata.uid"),
+        ("configmaps", json!({"data": {"large": "x".repeat(1_600_000)}}), "exceeds the limit"),
+        ("secrets", json!({"metadata": {"name": "database"}}), "same name or UID"),
+        ("pods", json!({"spec": {"containers": []}}), "spec.containers"),
+        ("widgets.example.com", json!({"spec": {"size": 0}}), "spec.size"),
+        ("widgets.example.com", json!({"spec": {"size": 13}}), "self.size != 13"),
+        ("gadgets.example.com", json!({}), "defines its kind"),
+        ("tokenreviews.authentication.k8s.io", json!({}), "defines its kind"),
+        ("markers", json!({}), "defines its kind"),
+    ] {
+        let rejection = fixture.import(with_object(resource, object.clone()), &ImportOptions::default()).await;
+        let Rejection { error, public_cause } = rejection.unwrap_err();
+        assert!(error.message.contains(expected) && !public_cause.contains(expected), "{error}\n{public_cause}");
+
+        let imported = fixture.import(with_object(resource, object), &skipping).await.unwrap();
+        assert!(imported.objects.len() == 6 && imported.warnings[0].contains(expected), "{:?}", imported.warnings);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn objects_lose_credentials_and_the_marks_of_the_platform() {
+    let fixture = Fixture::new().await;
+    let import = async |resource: &str, object: Value| {
+        let imported = fixture.import(with_object(resource, object), &ImportOptions::default()).await.unwrap();
+        imported.find("extra").cloned().unwrap_or_default()
+    };
+
+    // `stringData` becomes `data` only in the validation.
+    let metadata = json!({"annotations": {"kubernetes.io/service-account.name": "app"}});
+    let type_ = "kubernetes.io/service-account-token";
+    let secret = import("secrets", json!({"metadata": metadata, "type": type_, "stringData": {"token": "t"}})).await;
+    assert!(secret.has("type") && !secret.has("data") && !secret.has("stringData"), "{secret}");
+
+    let role = json!({"kind": "ClusterRole", "name": "admin"});
+    let binding = json!({"roleRef": role, "subjects": [{"kind": "User", "name": "system:anonymous"}]});
+    assert_eq!(import("rolebindings.rbac.authorization.k8s.io", binding).await, Value::Null);
+
+    let marks = json!({"virtual.allotment.dev/left-at": "x", "allotment.dev/access": "a/1", "not-allotment.dev/a": ""});
+    let marked = import("configmaps", json!({"metadata": {"annotations": marks}})).await;
+    let expected = json!({"allotment.dev/access": "imported/ended", "not-allotment.dev/a": ""});
+    assert_eq!(*marked.field("metadata.annotations"), expected);
+
+    // A Pod that claims to have been on a host would keep its room beyond the quota.
+    let spec = json!({"nodeName": "node", "containers": [{"name": "main", "image": "app"}]});
+    let pod = import("pods", json!({"spec": spec, "status": {"phase": "Running", "reason": "Moving"}})).await;
+    assert!(!pod.has("spec.nodeName") && pod.text("status.reason") != "Moving", "{pod}");
+
+    let spec = json!({"type": "LoadBalancer", "externalTrafficPolicy": "Local", "ports": [{"port": 80}]});
+    assert!(!import("services", json!({"spec": spec})).await.field("spec").is_null());
+}
+
+#[tokio::test(start_paused = true)]
+async fn endless_file_is_refused_after_a_few_bytes() {
+    let fixture = Fixture::new().await;
+    let endless = |start: Vec<u8>| body(&start, 64).chain(stream::pending()).boxed();
+    let long_record = [file::HEADER, u32::MAX.to_le_bytes().as_slice()].concat();
+    for (body, expected) in [
+        (endless(long_record), "damaged"),
+        (endless([RECORDING, b"more".as_slice()].concat()), "damaged"),
+        (endless(b"allotment-snapshot 2\n".to_vec()), "newer release"),
+        (endless(b"allotment-backup 1\n0000".to_vec()), "another kind"),
+        (endless(RECORDING[..1000].to_vec()), "stalled"),
+    ] {
+        let error = fixture.import(body, &ImportOptions::default()).await.unwrap_err().error;
+        assert!(error.message.contains(expected), "{error}");
+    }
+}
+
+/// Changes, inserts, repeats or removes a few bytes.
+fn damage(rng: &mut Rng, bytes: &mut Vec<u8>) {
+    let start = rng.below(bytes.len());
+    let end = bytes.len().min(start + 1 + rng.below(40));
+    match rng.below(5) {
+        0 => bytes[start] ^= 1 << rng.below(8),
+        1 => bytes.insert(start, rng.choose(b"\0\xff\n\"{}[]:,-09".as_slice())),
+        2 => *bytes = [&bytes[..end], &bytes[start..]].concat(),
+        3 => *bytes = [&bytes[..start], &bytes[end..]].concat(),
+        _ => bytes.truncate(start),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn any_damage_is_refused() {
+    for seed in 0..2000 {
+        let rng = &mut Rng::from_seed(seed);
+        let mut damaged = RECORDING.to_vec();
+        damage(rng, &mut damaged);
+        let read = async {
+            let (mut reader, _) = Reader::open(body(&damaged, 200 + rng.below(4000))).await?;
+            while reader.next().await? != Record::EndOfVolume {}
+            reader.finish().await
+        };
+        assert_eq!(read.await.map_err(|error| error.code), Err(422), "seed {seed}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn damage_under_a_correct_checksum_is_refused_or_yields_valid_objects() {
+    let fixture = Fixture::new().await;
+    let mut accepted = 0;
+    for seed in 0..300 {
+        let rng = &mut Rng::from_seed(seed);
+        let mut payloads = recorded_payloads();
+        let index = rng.below(payloads.len());
+        let other = rng.below(payloads.len());
+        match rng.below(8) {
+            0 => payloads.swap(index, other),
+            1 => payloads.insert(index, payloads[other].clone()),
+            _ => damage(rng, &mut payloads[index]),
+        }
+        payloads.retain(|payload| !payload.is_empty());
+        let mut options = ImportOptions::default();
+        options.skips_invalid = rng.percent(50);
+        match fixture.import(body(&seal(&payloads), 4096), &options).await {
+            Ok(imported) => {
+                let is_named = |object: &Value| object.has("metadata.name") && object.has("metadata.uid");
+                assert!(imported.objects.iter().all(is_named), "seed {seed}");
+                accepted += 1;
+            }
+            Err(Rejection { error, .. }) => assert_eq!(error.code, 422, "seed {seed}: {error}"),
+        }
+    }
+    assert!((30..270).contains(&accepted), "{accepted}");
+    assert_eq!(*fixture.snapshots.reserved.lock().unwrap(), 0);
+}
