@@ -111,7 +111,7 @@ pub(crate) use requests::{
 pub(crate) use serve::{Controllers, Lifetimes, Up};
 pub(crate) use settings::Settings;
 pub(crate) use sleep::{Sleep, SleepCluster, Wake};
-pub(crate) use snapshots::{CreateSnapshot, DeleteSnapshot, ExplainSnapshot, GetSnapshots};
+pub(crate) use snapshots::{CreateSnapshot, DeleteSnapshot, ExplainSnapshot, Export, ExportSnapshot, GetSnapshots};
 pub(crate) use store::{Backup, Engine, Restore, Store, StoreCheck, StoreMigrate, StoreNewKey, StoreRepair};
 pub(crate) use substitute::check_substitute_flags;
 pub(crate) use undelete::{Undelete, UndeleteCluster};
@@ -182,6 +182,9 @@ pub(crate) enum Command {
     /// Get a deleted cluster back
     #[command(subcommand)]
     Undelete(Undelete),
+    /// Write a snapshot of a cluster to a file
+    #[command(subcommand)]
+    Export(Export),
     /// Give a colleague access to a cluster
     #[command(subcommand)]
     Share(Share),

@@ -94,6 +94,12 @@ impl PlatformClient {
         PlatformClient::new(Selection { config, context, kubeconfig, files }, on_warning)
     }
 
+    /// Returns a client that sends the user's credentials to the platform's own listener, in external mode.
+    pub(crate) fn for_server(&self, server: &allotment_api::tenancy::login::Endpoint) -> anyhow::Result<kube::Client> {
+        let config = self.config.clone().for_server(&server.url, server.ca.as_deref());
+        config.and_then(|config| config.client()).map_err(|error| unusable(&self.files, &error))
+    }
+
     /// Builds the client without contacting the server.
     fn open(target: &Target, on_warning: OnWarning) -> anyhow::Result<Self> {
         PlatformClient::new(select(target)?, on_warning)

@@ -62,6 +62,7 @@ pub mod shoot_files;
 pub mod shoot_kubeconfig;
 pub mod sign_in;
 pub mod simulated_rollouts;
+pub mod snapshot_files;
 pub mod snapshots;
 pub mod teams;
 pub mod tree;

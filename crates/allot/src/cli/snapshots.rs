@@ -1,9 +1,11 @@
-//! Arguments of `create snapshot`, `get snapshots`, `explain snapshot` and `delete snapshot`.
+//! Arguments of `create snapshot`, `get snapshots`, `explain snapshot`, `export snapshot` and `delete snapshot`.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use allotment_system::duration;
-use clap::Args;
+use clap::builder::ArgPredicate;
+use clap::{Args, Subcommand};
 
 use super::{ExplainFormat, Format, ObjectArgs, namespace, object_name};
 
@@ -13,6 +15,7 @@ use super::{ExplainFormat, Format, ObjectArgs, namespace, object_name};
 Examples:
   allot create snapshot golden --cluster base
   allot create snapshot golden --cluster base --with-volumes
+  allot create snapshot golden --from-file golden.snapshot
   allot create cluster pr-123 --from golden
 
 The cluster must be a dedicated logical or virtual cluster to which you can get full access. The snapshot includes its \
@@ -21,8 +24,17 @@ pub(crate) struct CreateSnapshot {
     #[command(flatten)]
     pub(crate) object: ObjectArgs,
     /// Name of the cluster, in the same namespace
-    #[arg(long, value_name = "CLUSTER", value_parser = object_name)]
-    pub(crate) cluster: String,
+    #[arg(long, value_name = "CLUSTER", value_parser = object_name, required_unless_present = "from_file")]
+    pub(crate) cluster: Option<String>,
+    /// Take the content from a file that `allot export snapshot` wrote, or with - from standard input
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["cluster", "with_volumes", "interrupt_jobs", "replace"])]
+    pub(crate) from_file: Option<PathBuf>,
+    /// Give all claims of the file this StorageClass
+    #[arg(long, value_name = "NAME", value_parser = object_name, conflicts_with = "cluster")]
+    pub(crate) storage_class: Option<String>,
+    /// Leave out the file's objects that are invalid on this platform, instead of failing
+    #[arg(long, conflicts_with = "cluster")]
+    pub(crate) skip_invalid: bool,
     /// Also copy the data in the volumes of a virtual cluster. Its Pods stop meanwhile
     #[arg(long)]
     pub(crate) with_volumes: bool,
@@ -32,9 +44,38 @@ pub(crate) struct CreateSnapshot {
     /// Replace the content of an existing snapshot. Copies get the old content until then
     #[arg(long)]
     pub(crate) replace: bool,
-    /// Maximum time to wait. With --with-volumes, the default is 1h
+    /// Maximum time to wait. With --with-volumes, the default is 1h, and with --from-file 6h
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration::parse, allow_hyphen_values = true)]
     #[arg(default_value_if("with_volumes", "true", "1h"))]
+    #[arg(default_value_if("from_file", ArgPredicate::IsPresent, "6h"))]
+    pub(crate) timeout: Duration,
+}
+
+/// `allot export`
+#[derive(Debug, Subcommand)]
+pub(crate) enum Export {
+    /// Write a snapshot to a file, with the data of its volumes
+    #[command(alias = "snapshots")]
+    Snapshot(ExportSnapshot),
+}
+
+/// `allot export snapshot`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot export snapshot golden golden.snapshot
+  allot create snapshot golden --from-file golden.snapshot
+
+You need the verb `use` on the snapshot. The file holds the cluster's Secrets, and is not encrypted. It gets mode 0600, \
+and appears only once it is complete.")]
+pub(crate) struct ExportSnapshot {
+    #[command(flatten)]
+    pub(crate) object: ObjectArgs,
+    /// New file to write, or - for standard output
+    #[arg(value_name = "FILE")]
+    pub(crate) file: PathBuf,
+    /// Maximum time for the download
+    #[arg(long, value_name = "DURATION", default_value = "6h", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) timeout: Duration,
 }
 

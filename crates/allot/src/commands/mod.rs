@@ -35,6 +35,7 @@ mod request;
 mod request_spec;
 mod setup;
 mod simulate;
+mod snapshot_files;
 mod snapshots;
 mod store;
 mod substitutes;
@@ -61,8 +62,8 @@ use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
 
 use crate::cli::{
-    AssetsCommand, Catalog, ChannelsCommand, Cli, Command, Connect, CpCommand, Create, Delete, Explain, Extend, Get,
-    Host, Line, NodeCommand, Orphan, PlacementCommand, Share, ShootCommand, Sleep, Store, Undelete, Upgrade, Wake,
+    AssetsCommand, Catalog, ChannelsCommand, Cli, Command, Connect, CpCommand, Create, Delete, Explain, Export, Extend,
+    Get, Host, Line, NodeCommand, Orphan, PlacementCommand, Share, ShootCommand, Sleep, Store, Undelete, Upgrade, Wake,
 };
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -94,6 +95,10 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         Command::Create(Create::Manifests(arguments)) => {
             Box::pin(async move { release::create_manifests(&arguments).await })
         }
+        // An import has its own deadline, because it cleans up afterwards.
+        Command::Create(Create::Snapshot(arguments)) if arguments.from_file.is_some() => {
+            Box::pin(snapshots::create(target, arguments))
+        }
         Command::Create(Create::Snapshot(arguments)) => {
             Box::pin(with_timeout(arguments.timeout, Box::pin(snapshots::create(target, arguments))))
         }
@@ -106,6 +111,7 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         Command::Login(arguments) => Box::pin(login::login(arguments)),
         Command::Logout(arguments) => Box::pin(login::logout(arguments)),
         Command::Whoami(arguments) => Box::pin(login::whoami(target, arguments)),
+        Command::Export(Export::Snapshot(arguments)) => Box::pin(snapshot_files::export(target, arguments)),
         Command::Get(Get::Snapshots(arguments)) => Box::pin(snapshots::get(target, arguments)),
         Command::Explain(Explain::Snapshot(arguments)) => Box::pin(snapshots::explain(target, arguments)),
         Command::Delete(Delete::Snapshot(arguments)) => {

@@ -12,6 +12,7 @@ use allotment_views::snapshots::{describe, describe_volumes, notes, table};
 use jiff::Timestamp;
 use tokio::time::Instant;
 
+use super::snapshot_files;
 use crate::cli::{CreateSnapshot, DeleteSnapshot, ExplainSnapshot, GetSnapshots};
 use crate::output::{self, note};
 
@@ -20,9 +21,15 @@ pub(super) async fn create(target: &Target, arguments: CreateSnapshot) -> Outcom
     let name = &arguments.object.name;
     let platform = connection::discover(target).await?.connect().await?;
     let scope = Scope::new(platform, arguments.object.namespace.as_deref(), arguments.timeout);
-    let cluster = &arguments.cluster;
-    let source = Source { cluster, with_volumes: arguments.with_volumes, interrupts_jobs: arguments.interrupt_jobs };
-    let content = take(&scope, name, source, arguments.replace).await?;
+    let content = match &arguments.from_file {
+        Some(path) => Box::pin(snapshot_files::import(&scope, &arguments, path)).await?,
+        None => {
+            let cluster = arguments.cluster.as_deref().unwrap_or_default();
+            let source =
+                Source { cluster, with_volumes: arguments.with_volumes, interrupts_jobs: arguments.interrupt_jobs };
+            take(&scope, name, source, arguments.replace).await?
+        }
+    };
     note(&format!("Created snapshot {name} in {} ({}).", duration::human(started.elapsed()), describe(&content)));
     if let Some(volumes) = &content.volumes {
         note(&format!("Its volumes have {}.", describe_volumes(volumes)));

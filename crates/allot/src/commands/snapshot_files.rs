@@ -1,0 +1,123 @@
+//! `allot export snapshot` and `allot create snapshot --from-file`.
+
+use std::fs::File;
+use std::io::{self, IsTerminal as _};
+use std::os::fd::AsFd as _;
+use std::path::Path;
+
+use allotment_api::requests::SnapshotContent;
+use allotment_client::connection::{self, Target};
+use allotment_client::errors;
+use allotment_client::kubeconfig_file::protect_stdout;
+use allotment_client::scope::Scope;
+use allotment_client::snapshot_files::{self, Import, Source};
+use allotment_core::snapshots::file::{ImportOptions, Manifest};
+use allotment_machinery::printable::counted;
+use allotment_system::duration;
+use allotment_system::exit::{Code, Failure, Outcome};
+use allotment_system::files::NewFile;
+use allotment_system::signal::stop_signal;
+use anyhow::{Context as _, anyhow};
+use tokio::io::BufWriter;
+
+use crate::cli::{CreateSnapshot, ExportSnapshot};
+use crate::output::note;
+
+/// The size of one write to the file.
+const BUFFER_BYTES: usize = 256 << 10;
+
+pub(super) async fn export(target: &Target, arguments: ExportSnapshot) -> Outcome {
+    let stop = stop_signal()?;
+    let ExportSnapshot { object, file: path, timeout } = arguments;
+    let cannot_write = || format!("cannot write {}", path.display());
+    let new_file = if is_stream(&path) { None } else { Some(NewFile::create(&path).with_context(cannot_write)?) };
+    let file = match &new_file {
+        Some(file) => file.as_file().try_clone()?,
+        None => private_stdout()?,
+    };
+    let mut out = BufWriter::with_capacity(BUFFER_BYTES, tokio::fs::File::from_std(file));
+    let exporting = async {
+        let platform = connection::discover_strictly(target).await?.connect().await?;
+        let scope = Scope::new(platform, object.namespace.as_deref(), timeout);
+        snapshot_files::export(&scope, &object.name, &mut out).await
+    };
+    let result = if new_file.is_some() { "no file was written" } else { "the output is incomplete" };
+    let manifest = tokio::select! {
+        biased;
+        () = stop => Err(Failure::new(Code::Interrupted, format!("interrupted; {result}, and the snapshot is unchanged"))),
+        () = tokio::time::sleep(timeout) => {
+            Err(anyhow!("timed out after {}, so {result}; raise --timeout", duration::human(timeout)).into())
+        }
+        manifest = Box::pin(exporting) => manifest,
+    }?;
+
+    let mut title = "the file".to_owned();
+    if let Some(file) = new_file {
+        file.publish().with_context(cannot_write)?;
+        title = path.display().to_string();
+    }
+    note(&format!("Wrote {title} ({}). It is not encrypted, and holds the cluster's Secrets.", describe(&manifest)));
+    if manifest.is_virtual && manifest.volumes.is_none() {
+        note("warning: the snapshot has no data of volumes; to include it, take the snapshot with --with-volumes");
+    }
+    if !manifest.images.is_empty() {
+        note(&format!("warning: the file does not hold the loaded images {}", manifest.images.join(", ")));
+    }
+    Ok(())
+}
+
+/// Fills a snapshot from a file, and waits for it. A failure leaves no snapshot that this command has created.
+pub(super) async fn import(scope: &Scope, arguments: &CreateSnapshot, path: &Path) -> Result<SnapshotContent, Failure> {
+    let stop = stop_signal()?;
+    let mut options = ImportOptions::default();
+    options.skips_invalid = arguments.skip_invalid;
+    options.storage_class.clone_from(&arguments.storage_class);
+    let mut import = Import::new(scope, &arguments.object.name);
+    let importing = async { import.run(open(path).await?, &options).await };
+    let result = tokio::select! {
+        biased;
+        () = stop => Err(Failure::new(Code::Interrupted, "interrupted; the upload has ended, and nothing of it is kept")),
+        () = tokio::time::sleep(scope.remaining()) => {
+            Err(anyhow!("timed out after {}; raise --timeout", duration::human(arguments.timeout)).into())
+        }
+        content = Box::pin(importing) => content,
+    };
+    let Err(failure) = result else { return result };
+    match import.clean_up().await {
+        Some(hint) => Err(Failure::new(failure.code, format!("{}\nhint: {hint}", errors::describe(&failure.error)))),
+        None => Err(failure),
+    }
+}
+
+async fn open(path: &Path) -> Result<Source, Failure> {
+    if !is_stream(path) {
+        let file = tokio::fs::File::open(path).await.with_context(|| format!("cannot read {}", path.display()))?;
+        return Source::open(file, &path.display().to_string()).await;
+    }
+    if io::stdin().is_terminal() {
+        return Err(Failure::new(Code::Usage, "standard input is a terminal; pipe the file into the command"));
+    }
+    let stdin = File::from(io::stdin().as_fd().try_clone_to_owned()?);
+    Source::open(tokio::fs::File::from_std(stdin), "standard input").await
+}
+
+fn private_stdout() -> Result<File, Failure> {
+    if io::stdout().is_terminal() {
+        return Err(Failure::new(Code::Usage, "standard output is a terminal; redirect it to a file or a program"));
+    }
+    protect_stdout();
+    Ok(File::from(io::stdout().as_fd().try_clone_to_owned()?))
+}
+
+fn is_stream(path: &Path) -> bool {
+    path == Path::new("-")
+}
+
+fn describe(manifest: &Manifest) -> String {
+    let objects = counted(usize::try_from(manifest.objects).unwrap_or(usize::MAX), "object");
+    let size = allotment_views::format::size(manifest.total_bytes());
+    match &manifest.volumes {
+        Some(volumes) => format!("{objects} and {}, {size}", counted(volumes.len(), "volume")),
+        None => format!("{objects}, {size}"),
+    }
+}
