@@ -3,6 +3,7 @@
 mod copies;
 mod damaged_state;
 mod deletions;
+mod files;
 pub(crate) mod host;
 mod images;
 mod locations;

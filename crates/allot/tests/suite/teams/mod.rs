@@ -41,7 +41,7 @@ impl Fixture {
         Fixture::start(TestEnv::new(), &[]).await
     }
 
-    async fn start(env: TestEnv, flags: &[&str]) -> Self {
+    pub(crate) async fn start(env: TestEnv, flags: &[&str]) -> Self {
         let fixture = Fixture { server: Server::start_with(&env, flags).await, env };
         fixture.operate("create team shop", "Created team shop with the namespace garden-shop");
         fixture

@@ -1,0 +1,29 @@
+#!/bin/sh
+# Writes a virtual cluster and the data of its volumes to a new file in DIR, and keeps the newest KEEP files.
+# The cluster's Pods stop while the snapshot is taken, but not during the export.
+#
+# Usage: backup-cluster.sh NAMESPACE CLUSTER DIR [KEEP]
+set -eu
+
+namespace=$1
+cluster=$2
+dir=$3
+keep=${4:-7}
+snapshot=$cluster-backup
+if ! [ "$keep" -ge 1 ]; then
+  echo "KEEP must be a number of at least 1" >&2
+  exit 64
+fi
+
+# --replace takes over the snapshot of a run that has failed.
+allot create snapshot "$snapshot" -n "$namespace" --cluster "$cluster" --with-volumes --replace --timeout 6h
+allot export snapshot "$snapshot" -n "$namespace" "$dir/${namespace}_${cluster}_$(date -u +%Y%m%dT%H%M%SZ).snapshot"
+# The snapshot's data counts against the team's storage quota.
+allot delete snapshot "$snapshot" -n "$namespace"
+
+# The names sort by time. A failure above ends the script, so it never deletes an old file without writing a new one.
+set -- "$dir/${namespace}_${cluster}_"????????T??????Z.snapshot
+while [ "$#" -gt "$keep" ]; do
+  rm -- "$1"
+  shift
+done
