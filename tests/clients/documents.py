@@ -49,7 +49,7 @@ GROUPS = {
     # These pages start their own platform on the default address, so they take turns, also between runs.
     "default-address": {"docs/tasks/use-the-gardener-provider.md": 7, "docs/tasks/omit-control-plane-operators.md": 12,
                         "docs/tasks/run-operators-on-workers.md": 8, "docs/tasks/run-a-control-plane.md": 20,
-                        "docs/operations/backup-and-restore.md": 14, "docs/operations/encryption.md": 10},
+                        "docs/operations/backup-and-restore.md": 23, "docs/operations/encryption.md": 10},
     # These pages get a new platform on a free port.
     "platform": {"docs/tasks/let-clusters-expire.md": 10, "docs/tasks/run-tests-in-a-cluster.md": 3,
                  "docs/tasks/connect-argo-cd-or-flux.md": 7, "docs/tasks/undo-a-deletion.md": 3,
