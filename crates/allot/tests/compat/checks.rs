@@ -5,9 +5,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
 
-use crate::corrections::{
-    correct_cluster_health, correct_etcd_versions, correct_trait_meanings, ignore_host_object_count,
-};
+use crate::corrections::{correct_cluster_health, correct_etcd_versions, ignore_host_object_count};
 use crate::etcd::Etcd;
 use crate::fixture::Fixture;
 pub(crate) use crate::life_cycle::{login_keeps_its_team_and_its_cluster, move_finishes, sleeping_cluster_wakes};
@@ -49,7 +47,6 @@ pub(crate) async fn commands_keep_their_exit_codes_and_json_output(fixture: Fixt
     for mut case in fixture.json_lines("commands.jsonl") {
         correct_etcd_versions(&mut case);
         correct_cluster_health(&mut case);
-        correct_trait_meanings(&mut case);
         ignore_host_object_count(&mut case);
         if case["command"] == "version -o json" {
             case["stdout"]["version"] = env!("CARGO_PKG_VERSION").into();

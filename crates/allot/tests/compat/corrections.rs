@@ -1,6 +1,6 @@
 //! Wrong results in the recordings, which later versions have corrected.
 
-use allotment_api::traits::{COMPUTE, KNOWN_TRAITS};
+use allotment_api::traits::COMPUTE;
 use allotment_core::controlplanes::BUILT_IN_VERSION;
 use serde_json::Value;
 
@@ -38,21 +38,6 @@ pub(crate) fn correct_cluster_health(value: &mut Value) {
             fields.retain(|field, value| field != "notReady" || *value != "ClusterUnhealthy");
             fields.values_mut().for_each(correct_cluster_health);
         }
-        _ => {}
-    }
-}
-
-/// Replaces the meanings of two traits, which were incomplete for an owner's host.
-pub(crate) fn correct_trait_meanings(value: &mut Value) {
-    const CORRECTED: [&str; 2] = ["allotment.dev/administrators-only", "virtual.allotment.dev/feature/<x>"];
-    for known in KNOWN_TRAITS.iter().filter(|known| CORRECTED.contains(&known.name)) {
-        if value["trait"] == known.name && value["meaning"].is_string() {
-            value["meaning"] = known.meaning.into();
-        }
-    }
-    match value {
-        Value::Array(items) => items.iter_mut().for_each(correct_trait_meanings),
-        Value::Object(fields) => fields.values_mut().for_each(correct_trait_meanings),
         _ => {}
     }
 }
