@@ -27,7 +27,7 @@ use futures::StreamExt as _;
 use kube::Client;
 
 use crate::replica::VirtualClusters;
-pub(crate) use plan::{Plan, groups};
+pub(crate) use plan::groups;
 use pods::Located;
 pub(crate) use pods::sweep_pods;
 use site::Site;

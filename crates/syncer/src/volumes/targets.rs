@@ -88,15 +88,15 @@ impl Site {
         self.delete(self.claim(name).await?).await
     }
 
-    /// Deletes the claims whose state matches, and the Pods that write to them.
-    pub(super) async fn delete_targets(&self, matches: impl Fn(&Fill) -> bool) -> Result<(), Failure> {
+    /// Deletes the claims of a transfer, and the Pods that write to them.
+    pub(super) async fn delete_targets(&self, id: &str) -> Result<(), Failure> {
         // The platform has permissions only in namespaces that exist.
         let namespace = self.request(self.api().get(Kind::Namespace, "", &self.place.namespace)).await?;
         if namespace.is_none_or(|namespace| namespace.is_terminating()) {
             return Ok(());
         }
         let mut claims = self.request(self.api().list(CLAIM, &self.place.namespace)).await?;
-        claims.retain(|claim| Fill::of(claim).is_ok_and(|state| state.as_ref().is_some_and(&matches)));
+        claims.retain(|claim| Fill::of(claim).is_ok_and(|state| state.is_some_and(|it| it.transfer() == id)));
         let names: Vec<String> = claims.iter().map(|claim| claim.name().to_owned()).collect();
         self.stop_writers(&names).await?;
         for claim in claims {

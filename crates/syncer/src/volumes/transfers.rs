@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use allotment_controllers::framework::Tasks;
 use allotment_machinery::sync::IgnorePoison as _;
-use allotment_volumes::{Failure, Fill, Place, Status, Transfer};
+use allotment_volumes::{Failure, Place, Status, Transfer};
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::warn;
@@ -82,18 +82,11 @@ impl Transfers {
         }
     }
 
-    /// Stops a transfer, and deletes the Pods and the unfinished claims of its target. The source's Pods end by
-    /// themselves. It also works for a transfer of an earlier term, and for a namespace that is gone.
-    pub(crate) async fn abandon(&self, id: &str, target: &Place) -> Result<(), Failure> {
-        self.forget(id).await;
-        let is_unfinished = |state: &Fill| matches!(state, Fill::Filling { transfer } if transfer == id);
-        self.volumes.site(target).await?.delete_targets(is_unfinished).await
-    }
-
-    /// Like [`Self::abandon`], but also deletes the claims that the transfer has filled. Nobody may have used them.
+    /// Stops a transfer, and deletes its target claims with their Pods, also those that it has filled. Nobody may have
+    /// used them. It also works for a transfer of an earlier term, and for a namespace that is gone.
     pub(crate) async fn discard(&self, id: &str, target: &Place) -> Result<(), Failure> {
         self.forget(id).await;
-        self.volumes.site(target).await?.delete_targets(|state| state.transfer() == id).await
+        self.volumes.site(target).await?.delete_targets(id).await
     }
 
     /// Spawns the task of a transfer. It starts once the task of an outdated version has ended.
