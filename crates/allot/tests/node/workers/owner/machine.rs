@@ -10,7 +10,7 @@ use std::time::Duration;
 use allotment_testutil::polling::eventually_blocking;
 
 use crate::harness::Kubectl;
-use crate::workers::fixture::PlatformWithNodes;
+use crate::workers::fixture::{PlatformWithNodes, image_archive};
 use crate::workers::user::{Laptop, ORDINARY_USER, commands_of};
 
 const PAGE: &str = "docs/tasks/run-local-nodes.md";
@@ -218,6 +218,8 @@ fn host_without_an_owner_closes_the_nodes_of_the_owner() {
     let kubeconfig = platform.home.join("real").display().to_string();
     platform.allot(&format!("create cluster real --nodes 1 --static --write-kubeconfig {kubeconfig}"));
     assert!(admin.run(pool).contains("reachMachine"));
+    // The host's checks need this image, and the sandbox has no registry.
+    platform.allot(&format!("load image {} --cluster real", image_archive("busybox")));
 
     // The second host finds nodes that are closed already, as after the deletion of an owner's host.
     for name in ["first", "second"] {
@@ -233,6 +235,6 @@ fn host_without_an_owner_closes_the_nodes_of_the_owner() {
             other => Err(format!("{other:?}")),
         });
         platform.allot(&format!("delete cluster {name} --now"));
-        platform.allot("delete host lab");
+        eventually_blocking(|| platform.try_allot("delete host lab"));
     }
 }
