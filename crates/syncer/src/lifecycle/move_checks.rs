@@ -14,6 +14,7 @@ use crate::host::Hosts;
 use crate::names::{Source, VirtualCluster};
 use crate::sync::Syncer;
 use crate::translate::incoming::{self, is_incoming};
+use crate::translate::reset::reset_claim;
 use crate::translate::volume_history::{Left, has_left_a_volume, has_newer_data, holds_data};
 use crate::views::Claim;
 
@@ -101,7 +102,10 @@ impl Lifecycle<'_> {
         for (name, claim) in &plan.claims {
             let named = Claim(claim).storage_class().filter(|class| Some(*class) != default_class.as_deref());
             let class = select_class(named, &offered, &place.host).map_err(|cause| refuse(claim, &cause))?;
-            if let Some(violation) = target.syncer.find_claim_violation(&target.cluster, claim) {
+            // The policy is for claims that have no volume yet.
+            let mut unbound = claim.to_value();
+            reset_claim(&mut unbound);
+            if let Some(violation) = target.syncer.find_claim_violation(&target.cluster, &unbound) {
                 return Err(refuse(claim, &format!("host {} does not permit it: {violation}", place.host)));
             }
             targets.insert(name.clone(), incoming::claim(&target.cluster, claim, class));
