@@ -11,6 +11,7 @@ mod registry;
 use std::fs;
 
 use super::user::{Laptop, ORDINARY_USER, commands_of};
+use super::volumes;
 use crate::helm;
 
 const PAGE: &str = "docs/get-started/coming-from-kind-or-vcluster.md";
@@ -38,6 +39,9 @@ fn owner_works_as_in_kind_until_a_colleague_gets_access() {
     // The withdrawn host names become public again, which needs the flag.
     laptop.wait_for("allot create host local --owner-only --yes", "with every freedom");
     laptop.wait_for("curl --silent --max-time 5 --header 'Host: localhost' http://127.0.0.1:7080", "from the chart");
+
+    volumes::start_seeding(&laptop);
+    volumes::works(&laptop);
 }
 
 /// Follows the page's example, which leaves the cluster `dev` with the mount `./src:/src`.
