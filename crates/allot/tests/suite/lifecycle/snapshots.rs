@@ -87,13 +87,14 @@ async fn data_survives_a_crash_and_outlives_its_source() {
     tenant.cannot(forge, &snapshot("golden"), &["immutable"]).await;
 
     volume.write("rows", "later");
-    jane.can("delete cluster dev --now", "Deleted");
+    jane.can("delete cluster dev --now", "cluster dev");
+    until("the host has only the snapshot's volume", async || host.volumes().await.len() == 1).await;
     let copy = jane.cluster("copy --from golden").await;
     wait_for_phase(&copy, "db-0", "Running").await;
     assert_eq!(host.volume(&copy, "data-db-0").await.read("rows").as_deref(), Some("seeded"));
     assert_eq!(host.count_starts("finishes").await, 1);
 
-    jane.can("delete cluster copy --now", "Deleted");
+    jane.can("delete cluster copy --now", "cluster copy");
     fixture.operate_until("delete host lab", 1, "allot delete snapshot golden -n garden-shop").await;
     jane.can("delete snapshot golden", "This deletes the volume data of snapshot golden");
     wait_for_versions(&host, 0).await;
