@@ -256,9 +256,8 @@ async fn reservation_holds_on_the_ways_with_volumes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and BusyBox"]
+#[ignore = "soak(slow): needs root and BusyBox"]
 async fn lock_holds_on_the_ways_with_volumes() {
-    external_in_soak!();
     check_row_with_volumes(Rule::Lock).await;
 }
 
