@@ -250,7 +250,7 @@ fn run_backup_script(fixture: &Fixture, kubeconfig: &Path) -> PathBuf {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "soak(cases): needs root and BusyBox"]
+#[ignore = "soak(slow): needs root and BusyBox"]
 async fn import_leaves_nothing_after_a_crash_of_the_platform() {
     let fixture = Fixture::new().await;
     let host = Host::with_volumes(&fixture, "standard").await;
