@@ -2,33 +2,36 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
 
-use allotment_testutil::polling::TIMEOUT;
+use allotment_testutil::polling::eventually;
 use anyhow::Result;
-use tokio::sync::watch;
 
 use super::container;
+
+const NO_LIMIT: usize = usize::MAX;
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The volumes of a node.
 pub struct Storage {
     pub(super) dir: PathBuf,
     is_full: AtomicBool,
     commands: AtomicUsize,
-    throttle: watch::Sender<Throttle>,
+    throttle: Arc<Throttle>,
 }
 
-#[derive(Clone, Copy, Default)]
 struct Throttle {
     /// The number of bytes after which a stream waits.
-    limit: Option<usize>,
-    is_reached: bool,
+    limit: AtomicUsize,
+    is_reached: AtomicBool,
 }
 
 impl Storage {
     pub(super) fn create(dir: &Path) -> Result<Self> {
         container::create_image(&dir.join("image"))?;
-        let throttle = watch::Sender::new(Throttle::default());
+        let throttle = Arc::new(Throttle { limit: AtomicUsize::new(NO_LIMIT), is_reached: AtomicBool::new(false) });
         Ok(Storage { dir: dir.to_owned(), is_full: AtomicBool::new(false), commands: AtomicUsize::new(0), throttle })
     }
 
@@ -49,7 +52,8 @@ impl Storage {
     /// Choose more bytes than a checksum or a size takes, such as 64 KiB, and write a file that is much larger.
     #[must_use]
     pub fn stall_after(&self, bytes: usize) -> Stall {
-        self.throttle.send_replace(Throttle { limit: Some(bytes), is_reached: false });
+        self.throttle.is_reached.store(false, Ordering::SeqCst);
+        self.throttle.limit.store(bytes, Ordering::SeqCst);
         Stall(self.throttle.clone())
     }
 
@@ -68,31 +72,28 @@ impl Storage {
 
     /// Waits until a stream that has carried `bytes` may go on.
     pub(super) async fn wait_while_stalled(&self, bytes: usize) {
-        let may_flow = |throttle: &Throttle| throttle.limit.is_none_or(|limit| bytes < limit);
-        if may_flow(&self.throttle.borrow()) {
-            return;
+        while bytes >= self.throttle.limit.load(Ordering::SeqCst) {
+            self.throttle.is_reached.store(true, Ordering::SeqCst);
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
-        self.throttle.send_modify(|throttle| throttle.is_reached = true);
-        // The sender lives as long as `self`.
-        let _ = self.throttle.subscribe().wait_for(may_flow).await;
     }
 }
 
 /// A guard that keeps streams waiting.
-pub struct Stall(watch::Sender<Throttle>);
+pub struct Stall(Arc<Throttle>);
 
 impl Stall {
     /// Waits until a stream has stalled, so that its transfer has begun and cannot end.
     pub async fn reached(&self) {
-        let mut changes = self.0.subscribe();
-        let is_reached = tokio::time::timeout(TIMEOUT, changes.wait_for(|throttle| throttle.is_reached)).await.is_ok();
-        assert!(is_reached, "no stream has stalled within {TIMEOUT:?}");
+        let is_reached = &self.0.is_reached;
+        eventually(async || if is_reached.load(Ordering::SeqCst) { Ok(()) } else { Err("no stream has stalled") })
+            .await;
     }
 }
 
 impl Drop for Stall {
     fn drop(&mut self) {
-        self.0.send_replace(Throttle::default());
+        self.0.limit.store(NO_LIMIT, Ordering::SeqCst);
     }
 }
 
