@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result};
 
 use crate::artifacts::{self, Artifact};
 use crate::node::add_ons;
-use crate::requirements::Requirement::{self, Clients, Kubelet, Kubernetes, Utilities};
+use crate::requirements::Requirement::{self, Busybox, Clients, Kubelet, Kubernetes, Utilities};
 use crate::run::output;
 use crate::runner::{Job, Plan, Weight};
 
@@ -104,7 +104,7 @@ fn requirements(suite: &str, ignored: Option<&str>) -> Result<Vec<Requirement>> 
     match ignored {
         _ if suite == NODE => Ok(vec![Kubelet]),
         // The reason of a soak test says why it is slow.
-        Some(reason) if reason.starts_with("soak(") => Ok(vec![Clients, Utilities, Kubernetes]),
+        Some(reason) if reason.starts_with("soak(") => Ok(vec![Clients, Utilities, Busybox, Kubernetes]),
         Some(reason) => Requirement::named_in(reason),
         None => Ok(Vec::new()),
     }
