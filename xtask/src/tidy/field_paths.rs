@@ -51,6 +51,8 @@ const OTHER_NAMES: &[&str] = &[
     // The name of a resource, and a field of `/version`.
     "nodes",
     "gitVersion",
+    // A key of managed fields.
+    "f:volumeName",
     // The keys of resource lists.
     "cpu",
     "memory",
