@@ -88,3 +88,41 @@ async fn withdrawal_waits_for_the_pods_of_the_registry() {
     sleep(SETTLE).await;
     assert_eq!(fixture.syncer.find_outdated(), None);
 }
+
+#[tokio::test(start_paused = true)]
+async fn cluster_beyond_its_share_loses_its_traffic_and_does_not_hold_the_withdrawal() {
+    let mut fixture = Fixture::without_clusters(32 << 20, "9").await;
+    let syncer = restart(&mut fixture, "{}", None).await;
+    fixture.create_pod("v-busy", "first", 0).await;
+    sleep(SETTLE * 2).await;
+    let host = fixture.api("host");
+    let policies = async || {
+        let all = host.list(Kind::NetworkPolicy, &namespace("v-busy")).await.unwrap();
+        all.iter().map(|policy| policy.name().to_owned()).collect::<Vec<_>>()
+    };
+    let before = policies().await;
+
+    drop(syncer);
+    fixture.enforce("Enforced").await;
+    let tenant = fixture.api("v-busy");
+    let names: Vec<String> = (0..40).map(|index| format!("p{index}")).collect();
+    for name in &names {
+        let mut policy =
+            parse(&format!("{{metadata: {{name: {name}, namespace: default}}, spec: {{podSelector: {{}}}}}}"));
+        policy.set_entry("metadata.annotations", "padding", "x".repeat(100_000));
+        tenant.create(Kind::NetworkPolicy, policy).await.unwrap();
+    }
+    let _syncer = restart(&mut fixture, OPENED, None).await;
+    sleep(SETTLE * 6).await;
+    assert_eq!(fixture.syncer.find_outdated(), None);
+    assert_eq!(policies().await, ["allot-deny"]);
+    let events = tenant.list(Kind::Event, "default").await.unwrap();
+    assert!(events.iter().any(|event| event.text("message").starts_with("all traffic")));
+
+    for name in &names {
+        tenant.send(Method::DELETE, &Kind::NetworkPolicy.path("default", name), None).await.unwrap();
+    }
+    sleep(SETTLE * 24).await;
+    let after = policies().await;
+    assert!(before.iter().all(|name| after.contains(name)), "{after:?}");
+}
