@@ -85,13 +85,8 @@ impl Scope<'_> {
         self.prepare().await?;
         let mut applied = self.state.network_policies.lock().await;
         applied.take();
-        let result = self.apply_policies(self.observe_policies().await?).await;
-        if let Err(error) = &result
-            && !matches!(error, ReconcileError::Api(_))
-        {
-            Box::pin(self.isolate_for_withdrawal()).await?;
-        }
-        *applied = Some(result?);
+        let observed = self.observe_policies().await?;
+        *applied = Some(self.apply_policies(observed).await?);
         Ok(())
     }
 
@@ -173,7 +168,11 @@ impl Scope<'_> {
         let mut policies = Vec::new();
         let mut namespaces = Vec::new();
         for entry in &observed.policies {
-            policies.extend(self.parse(entry).await?);
+            let parsed = self.parse(entry).await;
+            if parsed.is_err() {
+                Box::pin(self.isolate_for_withdrawal()).await?;
+            }
+            policies.extend(parsed?);
         }
         for entry in &observed.namespaces {
             let body = entry.body();
@@ -192,7 +191,11 @@ impl Scope<'_> {
             namespaces: &namespaces,
             classes: &classes,
         });
-        self.turn.keep(compiled.policies.iter().map(heap_size).sum::<usize>() as u64).map_err(ReconcileError::other)?;
+        let size: usize = compiled.policies.iter().map(heap_size).sum();
+        if let Err(error) = self.turn.keep(size as u64) {
+            Box::pin(self.isolate_for_withdrawal()).await?;
+            return Err(ReconcileError::other(error));
+        }
         let cached = self.map_copies(KIND, |policy| Some(policy.clone())).await;
         if !Transition::new(self.cluster, &cached, &compiled.policies, false).is_empty() {
             self.write_policies(&compiled.policies, stale).await?;
