@@ -57,8 +57,10 @@ mod tests {
     use crate::translate::volume_history::{holds_data, was_taken_back};
 
     fn incoming(uid: &str, size: &str) -> Value {
-        let text = format!("metadata: {{name: a, uid: {uid}}}, spec: {{resources: {{requests: {{storage: {size}}}}}}}");
-        claim(&cluster(), &object(Kind::PersistentVolumeClaim, &text), "standard")
+        let text = format!("spec: {{resources: {{requests: {{storage: {size}}}}}}}");
+        let mut source = object(Kind::PersistentVolumeClaim, &text).to_value();
+        source.set("metadata.uid", uid);
+        claim(&cluster(), &Object::new(source), "standard")
     }
 
     #[test]
