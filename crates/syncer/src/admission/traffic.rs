@@ -166,7 +166,9 @@ impl VirtualClusters {
         if !host.is_ready() {
             return None;
         }
-        within_timeout(host.api.get(Kind::IngressClass, "", name)).await.ok()?
+        // The platform's role on a host permits only lists and watches of this kind.
+        let classes = within_timeout(host.api.list(Kind::IngressClass, "")).await.ok()?;
+        classes.into_iter().find(|class| class.name() == name)
     }
 
     /// Returns whether an object for the host, of one of these kinds, leads to the Service of a request.
