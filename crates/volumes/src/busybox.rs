@@ -64,7 +64,7 @@ list
 wait $!
 "#;
 
-/// What a command does next.
+/// The next item in the output of a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
     /// It has written these bytes to its standard output.

@@ -10,7 +10,7 @@ const MAX_QUOTED_CHARS: usize = 200;
 #[error("{message}")]
 pub struct Failure {
     pub message: String,
-    /// Whether another attempt can succeed although nobody changes anything.
+    /// Whether another attempt can succeed without a user's action.
     pub is_transient: bool,
 }
 

@@ -34,7 +34,7 @@ pub struct Placement {
     pub rules: String,
 }
 
-/// What decides the group of a claim.
+/// The properties of a claim that determine its group.
 #[derive(Clone, Debug)]
 pub struct ClaimUse {
     pub claim: Claim,

@@ -21,7 +21,7 @@ pub struct Inventory {
     pub digest: u64,
 }
 
-/// What a transfer keeps of a file, apart from its name and content.
+/// The metadata of a file that a transfer preserves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Attributes {
     pub(crate) mode: u64,

@@ -134,7 +134,7 @@ async fn patch(scope: &Scope, name: &str, spec: Value) -> anyhow::Result<HostCon
     api.patch(name, &params, &Patch::Merge(json!({"spec": spec}))).await.map_err(|error| failed(name, &error))
 }
 
-/// Lists everything that a drain could move, whichever host has it. What is being copied comes first.
+/// Lists everything that a drain could move, whichever host has it. Running transfers come first.
 async fn residents(scope: &Scope, host: &str, drain: &HostDrain) -> anyhow::Result<Vec<Resident>> {
     let clusters = listing::all::<Cluster>(&scope.platform, None).await?;
     let mut residents: Vec<_> = clusters.iter().map(|cluster| Resident::of_cluster(cluster, host)).collect();

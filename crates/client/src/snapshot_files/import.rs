@@ -55,7 +55,7 @@ pub struct Import<'a> {
     unfinished: Option<ClusterSnapshot>,
 }
 
-/// What the task that reads the file has to report.
+/// The results of the task that reads the file.
 #[derive(Default)]
 struct Sent {
     bytes: u64,

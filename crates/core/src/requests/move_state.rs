@@ -20,7 +20,7 @@ pub struct Move {
     /// Why the move cannot start or finish, with the fix.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<String>,
-    /// What the move does or waits for, if that needs no action.
+    /// The current step of the move, if it needs no action from a user.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub progress: Option<String>,
     /// The copy of the volumes. It exists from before the Pods stop until the new host has the cluster.

@@ -1,4 +1,4 @@
-//! What the data of ClusterSnapshots means for clusters, hosts and quotas (docs/adr/volumes.md#snapshot-data).
+//! The effects of the data of ClusterSnapshots on clusters, hosts and quotas (docs/adr/volumes.md#snapshot-data).
 
 use std::sync::Arc;
 

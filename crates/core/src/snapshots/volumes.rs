@@ -5,7 +5,7 @@
 //!
 //! # Guarantees
 //! - The index lists a version before its host gets it, and until its deletion has started there.
-//! - An index names only its own snapshot's data, whoever has written it.
+//! - An index names only its own snapshot's data, even if it is forged.
 
 use std::collections::BTreeMap;
 
@@ -52,7 +52,7 @@ pub struct DataEntry {
 #[non_exhaustive]
 pub struct DamagedIndex(ObjectKey);
 
-/// What the hosts have of a version that was taken with its volumes.
+/// The state of a snapshot version's volume data on the hosts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Presence {

@@ -32,7 +32,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 const FIRST_RETRY_DELAY: Duration = Duration::from_secs(15);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(900);
 
-/// What the syncer remembers about the filling of one copy.
+/// The syncer's in-memory state for the filling of one copy.
 #[derive(Clone, Default)]
 pub(super) struct FillMemory {
     /// Whether this syncer has ended the filling. The cached Cluster can be behind.
@@ -43,7 +43,7 @@ pub(super) struct FillMemory {
     failures: u32,
     /// When the failed transfer of these claims is repeated.
     retry: Option<(Instant, BTreeMap<String, Value>)>,
-    /// The failure that the waiting Pods were last told.
+    /// The failure that was last reported on the waiting Pods.
     announced: Option<String>,
 }
 
@@ -227,7 +227,7 @@ impl Scope<'_> {
         Ok(Outcome::Filled)
     }
 
-    /// Describes a claim that the check before the host has not let through.
+    /// Explains why a claim has not been created on the host.
     fn explain_missing_copy(&self, claim: &Object) -> Failure {
         let title = format!("{}/{}", claim.namespace(), claim.name());
         if let Some(violations) = self.violations(CLAIM, claim) {

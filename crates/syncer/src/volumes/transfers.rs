@@ -82,8 +82,8 @@ impl Transfers {
         }
     }
 
-    /// Stops a transfer, and deletes its target claims with their Pods, also those that it has filled. Nobody may have
-    /// used them. It also works for a transfer of an earlier term, and for a namespace that is gone.
+    /// Stops a transfer, and deletes its target claims with their Pods, including the filled ones. No tenant's Pod
+    /// may have used them. It also works for a transfer of an earlier term, and for a namespace that is gone.
     pub(crate) async fn discard(&self, id: &str, target: &Place) -> Result<(), Failure> {
         self.forget(id).await;
         self.volumes.site(target).await?.delete_targets(id).await

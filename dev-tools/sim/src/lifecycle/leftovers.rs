@@ -1,4 +1,4 @@
-//! What transfers must not leave behind, once the platform and the hosts have converged.
+//! Checks that transfers leave nothing behind, once the platform and the hosts have converged.
 
 use allotment_api::names::MOVE;
 use allotment_api::reasons::SnapshotReason;

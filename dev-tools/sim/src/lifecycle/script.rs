@@ -140,7 +140,7 @@ pub(super) enum Goal {
     NoHalfFilledClaim,
 }
 
-/// What a transfer does about a running Job.
+/// The policy of a transfer for a running Job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Jobs {
     Spare,

@@ -121,7 +121,7 @@ impl Output<'_> {
 
     async fn send(&self, channel: u8, data: &[u8]) {
         let message = Message::binary([&[channel][..], data].concat());
-        // Output that nobody reads is discarded.
+        // Unread output is discarded.
         let _ = self.sink.lock().await.send(message).await;
     }
 }

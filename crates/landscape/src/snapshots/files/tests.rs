@@ -28,7 +28,7 @@ struct Fixture {
     _landscape: Landscape,
 }
 
-/// What a file would have stored.
+/// The result of a test import.
 #[derive(Debug)]
 struct Imported {
     objects: Vec<Value>,
