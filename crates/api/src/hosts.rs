@@ -168,8 +168,8 @@ pub struct HostConfigSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1024))]
     pub dns_image: Option<String>,
-    /// The image of BusyBox, which checks the host and writes `/etc/hosts` for Pods with a subdomain. Defaults to
-    /// `docker.io/library/busybox:1.37.0`.
+    /// The image of BusyBox, which checks the host, transfers the content of claims, and writes `/etc/hosts` for Pods
+    /// with a subdomain. Defaults to `docker.io/library/busybox:1.37.0`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1024))]
     pub busybox_image: Option<String>,

@@ -37,7 +37,7 @@ string_enums! {
         Shareable,
         /// The add-ons and the outbound access of the host's local nodes work. The condition exists only while it is false.
         AddOns,
-        /// The host's clusters have exactly the freedoms that `spec.owner` gives them. The condition needs that field.
+        /// The host's clusters have exactly the freedoms that `spec.owner` gives them. Only an owner's host has the condition.
         Freedoms,
         /// The platform can attach GRPCRoutes to the host's Gateways. The condition needs a true `Routes`.
         GrpcRoutes,

@@ -61,7 +61,8 @@ pub struct ClusterSnapshotSpec {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct ClusterSnapshotStatus {
-    /// Conditions: `Ready`, which is true while new clusters can be copied from the snapshot.
+    /// Conditions: `Ready`, which is true while new clusters can be copied from the snapshot, `Progressing`
+    /// while its content is replaced, and `OutOfPolicy` if a location policy forbids the host that keeps its data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "super::conditions_schema")]
     pub conditions: Vec<Condition>,
