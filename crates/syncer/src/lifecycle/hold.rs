@@ -10,6 +10,9 @@ use std::time::Duration;
 
 use allotment_api::names::SLEEP;
 use allotment_controllers::framework::ObjectKey;
+use allotment_controllers::instance::read_instance;
+use allotment_controllers::providers::ProviderError;
+use allotment_core::instance::Instance;
 use allotment_core::sleep::{HoldRequest, Holder, Phase, Record};
 use allotment_store::StoreError;
 use allotment_volumes::Failure;
@@ -44,9 +47,9 @@ impl HoldState {
         cluster: &VirtualCluster,
         record: &Record,
         request: &HoldRequest,
-    ) -> std::result::Result<Self, StoreError> {
+    ) -> std::result::Result<Self, ProviderError> {
         let Some(hold) = &record.hold else {
-            return Ok(match find_running_work(hosts, cluster, record, request).await? {
+            return Ok(match find_running_work(hosts, cluster, record, request).await.map_err(failed)? {
                 Some(work) => HoldState::Blocked(work),
                 None => HoldState::stopping(record),
             });
@@ -59,7 +62,8 @@ impl HoldState {
         if record.phase != Phase::Asleep || !is_empty {
             return Ok(HoldState::stopping(record));
         }
-        Ok(HoldState::Held { id: hold.id.clone() })
+        let instance = read_instance(&hosts.leader.platform).await?;
+        Ok(HoldState::Held { id: content_id(&hold.id, &instance) })
     }
 
     fn stopping(record: &Record) -> Self {
@@ -73,7 +77,7 @@ impl Lifecycle<'_> {
     pub(super) async fn hold_for_move(&mut self, interrupts_jobs: bool) -> Result<HoldState> {
         let request = HoldRequest::new(Holder::Move, interrupts_jobs);
         let record = Record::of(&self.object).map_err(failed)?;
-        let state = HoldState::observe(self.hosts, self.cluster, &record, &request).await.map_err(failed)?;
+        let state = HoldState::observe(self.hosts, self.cluster, &record, &request).await?;
         self.requested_hold = Some(request);
         Ok(state)
     }
@@ -129,6 +133,16 @@ impl Lifecycle<'_> {
         {
             self.controllers.reconcile_snapshot(&ObjectKey::new(request.namespace, name));
         }
+    }
+}
+
+/// Returns the identity of the volumes' content during a hold.
+///
+/// A restore brings back a hold that the original platform may have ended, so Pods may have run under the same ID.
+fn content_id(hold: &str, instance: &Instance) -> String {
+    match instance.restored_at.max(instance.taken_over_at) {
+        Some(time) => format!("{hold}-{}", time.as_millisecond()),
+        None => hold.to_owned(),
     }
 }
 
@@ -188,5 +202,15 @@ mod tests {
             );
             assert_eq!(describe_running_work(&object(Kind::Pod, &text)).as_deref(), expected, "{policy}, {status}");
         }
+    }
+
+    #[test]
+    fn data_from_before_a_restore_or_a_takeover_is_not_reused() {
+        let time = |second| Timestamp::from_second(second).unwrap();
+        let restored = Instance::restored("new".to_owned(), time(1), false);
+        let mut taken_over = restored.clone();
+        taken_over.taken_over_at = Some(time(2));
+        let ids = [Instance::default(), restored, taken_over].map(|instance| content_id("hold", &instance));
+        assert_eq!(std::collections::BTreeSet::from(ids).len(), 3);
     }
 }
