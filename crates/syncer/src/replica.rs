@@ -75,7 +75,10 @@ pub struct VirtualClusters {
     pub(crate) ledgers: Ledgers,
     /// The machines of local nodes, if the platform can have any.
     pub(crate) machines: OnceLock<Arc<dyn LocalMachines>>,
-    pub(crate) transfer_shares: allotment_volumes::Shares,
+    /// The slots for copying the data of snapshots.
+    pub(crate) copy_shares: allotment_volumes::Shares,
+    /// A client sets the pace of a snapshot file, so files have their own slots.
+    pub(crate) file_shares: allotment_volumes::Shares,
     /// The files of all volumes, in a simulation.
     pub(crate) simulated_contents: OnceLock<Arc<dyn allotment_volumes::Contents>>,
     reports: Reports,
@@ -111,7 +114,8 @@ impl VirtualClusters {
             sources: Sources(store),
             ledgers: Default::default(),
             machines: OnceLock::new(),
-            transfer_shares: Default::default(),
+            copy_shares: Default::default(),
+            file_shares: Default::default(),
             simulated_contents: OnceLock::new(),
             reports: Reports::default(),
             metrics: Metrics::default(),

@@ -14,6 +14,7 @@ mod pod;
 mod refusals;
 mod shares;
 mod transfer;
+mod turns;
 
 pub use busybox::{Busybox, Exec, Output, Outputs};
 pub use contents::{Chunks, Contents, Mount, Room};
@@ -25,3 +26,4 @@ pub use pod::{TRANSFER_LABEL, TransferPod};
 pub use refusals::{Destination, check, claim_size};
 pub use shares::{Share, Shares};
 pub use transfer::{Place, Progress, Sizes, Status, Transfer, format_bytes};
+pub use turns::{Applicant, Turns};

@@ -9,7 +9,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 const MAX_TRANSFERS_OF_TEAM: usize = 4;
 const MAX_TRANSFERS_OF_HOST: usize = 16;
 
-/// The slots for the transfers of one replica. Each transfer has one stream at a time.
+/// The slots for one kind of transfer on one replica. Each transfer has one stream at a time.
 #[derive(Debug, Default)]
 pub struct Shares {
     teams: Slots,
@@ -36,6 +36,13 @@ impl Shares {
             permits.extend(self.hosts.of(host, MAX_TRANSFERS_OF_HOST).acquire_owned().await);
         }
         Share { _permits: permits }
+    }
+
+    /// Takes a slot of a team and one of a host, if both are free now.
+    pub(crate) fn try_acquire(&self, team: &str, host: &str) -> Option<Share> {
+        let of_team = self.teams.of(team, MAX_TRANSFERS_OF_TEAM).try_acquire_owned().ok()?;
+        let of_host = self.hosts.of(host, MAX_TRANSFERS_OF_HOST).try_acquire_owned().ok()?;
+        Some(Share { _permits: vec![of_team, of_host] })
     }
 }
 

@@ -32,6 +32,7 @@ pub struct Transfer {
     /// The desired target claim for each [`Claim::name`].
     pub targets: BTreeMap<String, Value>,
     /// Whether others can read the source at the same time, as with a snapshot. Its Pods then end by themselves.
+    /// Otherwise the source is a held cluster, whose [turn](crate::Turns) is the transfer's share.
     pub is_source_shared: bool,
     /// Whether a target claim with other data is deleted first, as in a move back. Otherwise it counts as filled.
     pub replaces_targets: bool,

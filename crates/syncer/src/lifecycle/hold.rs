@@ -4,6 +4,7 @@
 //!
 //! # Guarantees
 //! - One holder has a cluster at a time, and nothing wakes the cluster meanwhile.
+//! - A hold starts only when the cluster has its turn, so no stopped Pod waits for another cluster's transfer.
 //! - A hold ends in the first reconcile in which its holder does not ask for it, so it cannot outlive the holder.
 
 use std::time::Duration;
@@ -15,7 +16,7 @@ use allotment_controllers::providers::ProviderError;
 use allotment_core::instance::Instance;
 use allotment_core::sleep::{HoldRequest, Holder, Phase, Record};
 use allotment_store::StoreError;
-use allotment_volumes::Failure;
+use allotment_volumes::{Applicant, Failure};
 use allotment_workloads::{Kind, Object, is_finished};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
@@ -28,6 +29,8 @@ use crate::translate::stop::{is_stopped, runs_to_completion};
 
 /// The time in which the Pods must stop. One Pod on a broken node must not keep the others stopped.
 const STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
+/// The interval at which a waiting cluster asks for its turn.
+const TURN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The state of a hold, as one holder sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,6 +54,9 @@ impl HoldState {
         let Some(hold) = &record.hold else {
             return Ok(match find_running_work(hosts, cluster, record, request).await.map_err(failed)? {
                 Some(work) => HoldState::Blocked(work),
+                None if hosts.leader.transfers.turns.is_waiting(&cluster.uid) => {
+                    HoldState::Waiting("waiting for other transfers to end; no Pod has been stopped".to_owned())
+                }
                 None => HoldState::stopping(record),
             });
         };
@@ -97,9 +103,18 @@ impl Lifecycle<'_> {
         requests.extend(self.requested_hold.take());
         let continues = record.hold.as_ref().is_some_and(|hold| requests.iter().any(|it| it.holder == hold.holder));
         let mut next = if continues {
+            // A hold of an earlier leader continues without a turn if it must.
+            self.take_turn();
             record.clone()
         } else {
-            let Some(holder) = self.select_holder(record, requests).await? else { return Ok(false) };
+            let Some(holder) = self.select_holder(record, requests).await? else {
+                self.hosts.leader.transfers.turns.release(&self.cluster.uid);
+                return Ok(false);
+            };
+            if !self.take_turn() {
+                self.requeue(TURN_INTERVAL);
+                return Ok(false);
+            }
             let env = &self.hosts.leader.env;
             record.with_hold(holder, env.entropy.uid(), env.now())
         };
@@ -115,6 +130,16 @@ impl Lifecycle<'_> {
             self.notify_holder(&next);
         }
         Ok(true)
+    }
+
+    fn take_turn(&self) -> bool {
+        let applicant = Applicant { uid: &self.cluster.uid, team: self.team(), host: &self.cluster.host };
+        self.hosts.leader.transfers.turns.take(applicant)
+    }
+
+    /// Returns the namespace of the team whose share the cluster's transfers take.
+    pub(super) fn team(&self) -> &str {
+        self.object.spec.tenants.last().map_or(&self.cluster.key.namespace, |tenant| &tenant.namespace)
     }
 
     /// Returns the first holder that no running work blocks.

@@ -113,10 +113,9 @@ impl Lifecycle<'_> {
         // A claim has been deleted, replaced or resized since its copy began.
         let is_wanted = |copy: &Object| targets.get(copy.name()).is_some_and(|it| incoming::is_current(copy, it));
         outdated.extend(on_target.into_iter().filter(|copy| is_incoming(copy) && !is_wanted(copy)));
-        let team = self.object.spec.tenants.last().map_or(&self.cluster.key.namespace, |tenant| &tenant.namespace);
         let transfer = Transfer {
             id: id.to_owned(),
-            team: team.clone(),
+            team: self.team().to_owned(),
             source: Place { host: self.cluster.host.clone(), namespace: self.cluster.namespace.clone() },
             target: place,
             groups: plan.groups,

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use allotment_volumes::{Claim, Failure, Inventory, Mount, Progress, Room, Sizes, Status, Step, Transfer, TransferPod};
+use allotment_volumes::{
+    Claim, Failure, Inventory, Mount, Progress, Room, Share, Sizes, Status, Step, Transfer, TransferPod,
+};
 use futures::future::join_all;
 use futures::{StreamExt as _, TryStreamExt as _};
 
@@ -29,9 +31,8 @@ struct Sites {
 
 impl Attempt<'_> {
     pub(super) async fn run(&self) -> Result<Sizes, Failure> {
-        let Transfer { team, source, target, .. } = self.transfer;
-        self.report_wait("other transfers to end".to_owned());
-        let _share = self.volumes.replica.transfer_shares.acquire(team, &[&source.host, &target.host]).await;
+        let Transfer { source, target, .. } = self.transfer;
+        let _share = self.await_share().await;
         self.report_wait("a transfer Pod to start".to_owned());
         let sites = Sites { source: self.volumes.site(source).await?, target: self.volumes.site(target).await? };
         let mut sizes = self.prepare_targets(&sites.target).await?;
@@ -57,6 +58,16 @@ impl Attempt<'_> {
             sites.target.stop_pod(&writer).await;
         }
         Ok(sizes)
+    }
+
+    async fn await_share(&self) -> Option<Share> {
+        let Transfer { team, source, target, is_source_shared, .. } = self.transfer;
+        // A held cluster has waited for its turn before its Pods stopped.
+        if !is_source_shared {
+            return None;
+        }
+        self.report_wait("other transfers to end".to_owned());
+        Some(self.volumes.replica.copy_shares.acquire(team, &[&source.host, &target.host]).await)
     }
 
     /// Starts the deletion of the Pods that no other transfer uses, so that the tenant's Pods can have the volumes.

@@ -70,7 +70,7 @@ impl Volumes {
 
     /// Returns the archive of a claim that no Pod writes to. The stream holds a share of the team until it is dropped.
     pub(crate) async fn read(&self, team: &str, place: &Place, claim: &Claim) -> Result<Chunks, Failure> {
-        let share = self.replica.transfer_shares.acquire(team, &[&place.host]).await;
+        let share = self.replica.file_shares.acquire(team, &[&place.host]).await;
         let site = self.site(place).await?;
         let name = |failure: Failure| failure.of_claim(claim);
         site.check_source(&claim.name).await.map_err(name)?;
@@ -91,7 +91,7 @@ impl Volumes {
     /// The claim is placed by itself, which suits a snapshot's data, because no tenant's Pod mounts that.
     pub(crate) async fn fill(&self, import: Import<'_>, archive: Chunks) -> Result<u64, Failure> {
         let Import { id, team, place, claim, target } = import;
-        let _share = self.replica.transfer_shares.acquire(team, &[&place.host]).await;
+        let _share = self.replica.file_shares.acquire(team, &[&place.host]).await;
         let site = self.site(place).await?;
         let group = Group { claims: vec![claim.clone()], placement: Default::default() };
         let pod = TransferPod::writer(place, &group);

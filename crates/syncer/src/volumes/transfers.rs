@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use allotment_controllers::framework::Tasks;
 use allotment_machinery::sync::IgnorePoison as _;
-use allotment_volumes::{Failure, Place, Status, Transfer};
+use allotment_volumes::{Failure, Place, Status, Transfer, Turns};
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::warn;
@@ -25,6 +25,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// The running and the recently ended transfers, by their ID.
 pub(crate) struct Transfers {
     pub(crate) volumes: Volumes,
+    pub(crate) turns: Turns,
     tasks: Tasks,
     known: Mutex<BTreeMap<String, Known>>,
 }
@@ -46,7 +47,7 @@ struct Shared {
 
 impl Transfers {
     pub(crate) fn new(volumes: Volumes, tasks: Tasks) -> Self {
-        Transfers { volumes, tasks, known: Mutex::default() }
+        Transfers { volumes, turns: Turns::default(), tasks, known: Mutex::default() }
     }
 
     /// Starts a transfer unless it is known, and returns its state. After a crash, it skips the claims that are filled.
