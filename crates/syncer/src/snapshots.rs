@@ -18,11 +18,12 @@ use allotment_core::sleep::{HoldRequest, Holder, Record};
 use allotment_core::snapshots::volumes::{DataEntry, DataIndex, Presence};
 use allotment_macros::async_impl;
 use allotment_volumes::{Failure, Place, Status, Transfer};
+use jiff::Timestamp;
 use kube::ResourceExt as _;
 
 use crate::connections::has_passed;
 use crate::host::Hosts;
-use crate::lifecycle::hold::{HoldState, check_stop};
+use crate::lifecycle::hold::{HoldState, STALL_TIMEOUT, check_stop};
 use crate::names::VirtualCluster;
 use crate::snapshot_data::{ClaimSpec, DataRecord, DataStore, SnapshotData, find_missing_claim, unavailable};
 
@@ -221,6 +222,8 @@ impl Taking<'_> {
             None => {
                 // Pods may have written to the claims since an earlier attempt, and others may have got a volume.
                 transfers.forget(&transfer_id(self.id)).await;
+                let deleted_at = self.store.deleted_at(host, self.id).await?;
+                check_deletion(&self.store.place(host, self.id), deleted_at, self.hosts.leader.env.now())?;
                 self.prepare(attempt).await?
             }
         };
@@ -260,6 +263,18 @@ fn transfer_id(id: &str) -> String {
     format!("snapshot/{id}")
 }
 
+/// Fails if the stopped Pods have waited too long for the host to delete the data of an earlier attempt.
+fn check_deletion(place: &Place, deleted_at: Option<Timestamp>, now: Timestamp) -> Result<(), Failure> {
+    if deleted_at.is_none_or(|time| now.duration_since(time) <= STALL_TIMEOUT) {
+        return Ok(());
+    }
+    let Place { host, namespace } = place;
+    Err(Failure::permanent(format!(
+        "host {host} does not finish deleting the data of an earlier attempt in its namespace {namespace}; take the \
+         snapshot again"
+    )))
+}
+
 fn complete(data: &SnapshotData) -> VolumeStep {
     let claims = data.record.claims().map(|claim| claim.uid.clone()).collect();
     VolumeStep::Complete { volumes: data.summary(), claims }
@@ -275,4 +290,19 @@ fn require_connection(hosts: &Hosts, host: &str) -> Result<(), Failure> {
 
 fn damaged(damage: impl fmt::Display) -> Failure {
     Failure::permanent(damage.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stuck_deletion_ends_the_snapshot_and_so_its_hold() {
+        let place = Place { host: "lab".to_owned(), namespace: "data".to_owned() };
+        let start = Timestamp::UNIX_EPOCH;
+        assert_eq!(check_deletion(&place, None, Timestamp::MAX), Ok(()));
+        assert_eq!(check_deletion(&place, Some(start), start + STALL_TIMEOUT), Ok(()));
+        let failure = check_deletion(&place, Some(start), start + STALL_TIMEOUT * 2).unwrap_err();
+        assert!(!failure.is_transient, "{failure}");
+    }
 }

@@ -29,6 +29,8 @@ use crate::translate::stop::{is_stopped, runs_to_completion};
 
 /// The time in which the Pods must stop. One Pod on a broken node must not keep the others stopped.
 const STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
+/// The time for which stopped Pods wait for an obstacle that should pass by itself.
+pub(crate) const STALL_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 /// The interval at which a waiting cluster asks for its turn.
 const TURN_INTERVAL: Duration = Duration::from_secs(1);
 

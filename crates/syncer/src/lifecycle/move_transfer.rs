@@ -11,10 +11,9 @@ use allotment_core::requests::{Move, MoveOrder, MoveTransfer};
 use allotment_core::sleep::{Holder, Record};
 use allotment_volumes::{Failure, Place, Status, Transfer};
 use allotment_workloads::Object;
-use jiff::SignedDuration;
 use tracing::warn;
 
-use super::hold::{HoldState, check_stop};
+use super::hold::{HoldState, STALL_TIMEOUT, check_stop};
 use super::move_checks::{Planned, Target};
 use super::moves::Step;
 use super::{Lifecycle, Result};
@@ -26,8 +25,6 @@ const MAX_DRAIN_TRANSFERS: usize = 4;
 const BUSY: &str = "waiting until the volumes of other clusters are copied";
 /// The shortest time between two writes of the progress. Each write causes a reconcile.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
-/// The time for which stopped Pods wait for an obstacle that should pass by itself.
-const STALL_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
 /// The state of a transfer after one reconcile.
 enum Stage {

@@ -24,6 +24,7 @@ use allotment_machinery::json::Value;
 use allotment_store::Tenant;
 use allotment_volumes::{Failure, Place, Sizes};
 use allotment_workloads::{Kind, Object};
+use jiff::Timestamp;
 use kube::api::{Patch, PatchParams};
 use kube::{Client, ResourceExt as _};
 use tracing::warn;
@@ -102,6 +103,13 @@ impl DataStore {
         let connection = self.connect(host).await?;
         let found = self.read_namespace(&connection, id).await?.filter(|(namespace, _)| !namespace.is_terminating());
         Ok(found.map(|(_, record)| SnapshotData { place: self.place(host, id), record }))
+    }
+
+    /// Returns when a host began to delete a version's data, if it has not finished.
+    pub(crate) async fn deleted_at(&self, host: &str, id: &str) -> Result<Option<Timestamp>, Failure> {
+        let connection = self.connect(host).await?;
+        let found = self.read_namespace(&connection, id).await?;
+        Ok(found.and_then(|(namespace, _)| namespace.time("metadata.deletionTimestamp")))
     }
 
     /// Lists the claims that a host has for a version.
