@@ -77,6 +77,9 @@ impl Scope<'_> {
         }
         let claim = self.set_finalizer(&claim, finalizers::add).await?;
         let result = match copy {
+            Some(copy) if is_unfilled(&copy) && Claim(&claim).phase() == "Bound" => {
+                self.end_filling(&claim, &copy).await
+            }
             // The tenant sees nothing of a volume until it is filled.
             Some(copy) if is_unfilled(&copy) => Ok(Next::Change),
             Some(copy) => self.follow_claim(&claim, &copy).await,

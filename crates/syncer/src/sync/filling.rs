@@ -12,7 +12,7 @@ use allotment_controllers::framework::{Next, ReconcileError};
 use allotment_core::requests::{FILLING, Filling, copied_snapshot};
 use allotment_machinery::backoff::exponential;
 use allotment_machinery::json::Value;
-use allotment_volumes::{Failure, Fill, Place, Status, Transfer, is_unfilled};
+use allotment_volumes::{FILL, Failure, Fill, Place, Status, Transfer, is_unfilled};
 use allotment_workloads::{Kind, Object};
 use tokio::time::Instant;
 
@@ -21,7 +21,7 @@ use crate::names::{SOURCE_UID, Source, VirtualCluster};
 use crate::replica::request_of;
 use crate::snapshot_data::{DataStore, SnapshotData};
 use crate::translate::volume_history::has_left_a_volume;
-use crate::translate::{objects, room};
+use crate::translate::{objects, remove_annotation};
 use crate::views::Claim;
 
 const CLAIM: Kind = Kind::PersistentVolumeClaim;
@@ -105,6 +105,17 @@ impl Scope<'_> {
         Ok(())
     }
 
+    /// Gives up the filling of a claim that release 0.4 has bound. Pods may have written to it, so no fill may empty it.
+    pub(super) async fn end_filling(&self, claim: &Object, copy: &Object) -> Result<Next> {
+        let message = "an earlier release has used the claim before it had all of the snapshot's data, so files may be \
+                       missing; for complete data, create the cluster again";
+        self.try_warn(CLAIM, claim, "IncompleteVolume", message).await?;
+        let mut released = copy.to_value();
+        remove_annotation(&mut released, FILL);
+        self.host.update(CLAIM, "", released).await?;
+        Ok(Next::Change)
+    }
+
     pub(super) async fn sync_filling(&self) -> Result<Next> {
         let Some(unfilled) = self.unfilled() else { return Ok(Next::Change) };
         self.announce(unfilled.state.as_ref());
@@ -181,9 +192,9 @@ impl Scope<'_> {
             return Ok(Outcome::Filled);
         }
         if let Some(missing) = wanted.iter().find(|candidate| !candidate.is_on_host) {
-            return Err(self.explain_missing_copy(&missing.claim));
+            return Err(self.explain_missing_copy(&missing.claim).await);
         }
-        let transfer = self.transfer(unfilled, &data);
+        let transfer = self.transfer(unfilled, &data, &wanted);
         let memory = self.state.memory().filling.clone();
         // Without the claim that has failed, the others may succeed at once.
         if let Some((time, failed)) = &memory.retry
@@ -228,22 +239,24 @@ impl Scope<'_> {
     }
 
     /// Explains why a claim has not been created on the host.
-    fn explain_missing_copy(&self, claim: &Object) -> Failure {
+    async fn explain_missing_copy(&self, claim: &Object) -> Failure {
         let title = format!("{}/{}", claim.namespace(), claim.name());
         if let Some(violations) = self.violations(CLAIM, claim) {
             return Failure::permanent(format!("claim {title}: {violations}"));
         }
-        let wanted =
-            if room::counts_against_quota(CLAIM, claim) { "the host to take" } else { "room in the quota for" };
+        let wanted = if self.lacks_room(CLAIM, claim).await { "room in the quota for" } else { "the host to take" };
         Failure::transient(format!("waiting for {wanted} claim {title}; see its Events"))
     }
 
     /// Returns the transfer into the snapshot's claims on the host. It includes the filled ones, so that it stays the same.
-    fn transfer(&self, unfilled: &Unfilled, data: &SnapshotData) -> Transfer {
+    fn transfer(&self, unfilled: &Unfilled, data: &SnapshotData, wanted: &[&Candidate]) -> Transfer {
         let mut targets = BTreeMap::new();
         for claim in data.record.claims() {
             let is_own = |copy: &Object| copy.annotation(SOURCE_UID) == Some(&claim.uid) && !copy.is_terminating();
-            if let Some(copy) = self.host.cached(CLAIM, &claim.name).filter(is_own) {
+            let Some(copy) = self.host.cached(CLAIM, &claim.name).filter(is_own) else { continue };
+            // A fill empties its claim, so it must not reach one that a Pod may have used.
+            let is_wanted = wanted.iter().any(|candidate| candidate.claim.uid() == claim.uid);
+            if is_wanted || !is_unfilled(&copy) {
                 targets.insert(claim.name.clone(), objects::claim_like(self.cluster, &copy));
             }
         }

@@ -100,6 +100,14 @@ impl Scope<'_> {
         Ok(Next::After(ROOM_RETRY_INTERVAL))
     }
 
+    /// Returns whether an object waits because a quota is full. A new one is uncounted for a moment in any case.
+    pub(super) async fn lacks_room(&self, kind: Kind, object: &Object) -> bool {
+        if room::counts_against_quota(kind, object) {
+            return false;
+        }
+        matches!(self.find_excess(kind, object, Standing::Uncounted).await, Ok(Some(_)))
+    }
+
     /// Records what the host adds to a Pod's requests. Returns whether that has changed, which causes the next reconcile.
     async fn record_surplus(&self, pod: &Object) -> Result<bool> {
         let rules = self.host_rules(None);

@@ -1,5 +1,7 @@
 //! The volumes of a cluster whose objects come from a backup.
 
+use allotment_volumes::{FILL, Fill};
+
 use super::*;
 use crate::names::{DELETE_AFTER, SOURCE_UID};
 use crate::translate::objects::source_claim;
@@ -118,4 +120,19 @@ async fn volume_outlives_a_deletion_and_a_deadline_before_the_takeover() {
     kept.set_entry("metadata.annotations", DELETE_AFTER, in_drill);
     fixture.api("host").update(CLAIM, "", kept).await.unwrap();
     assert!(fixture.settled_claim().await.1.is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn claim_that_an_earlier_release_has_bound_is_never_filled() {
+    let fixture = Fixture::new(1 << 30).await;
+    fixture.bind_claim().await;
+    let copy = fixture.settled_claim().await.1.unwrap();
+    let mut unfilled = copy.to_value();
+    Fill::Filling { transfer: "copy".to_owned() }.record_on(&mut unfilled);
+    fixture.api("host").update(CLAIM, "", unfilled).await.unwrap();
+
+    fixture.bound_claim(&copy).await;
+    assert_eq!(fixture.settled_claim().await.1.unwrap().annotation(FILL), None);
+    let events = fixture.api("v-busy").list(Kind::Event, "default").await.unwrap();
+    assert!(events.iter().any(|event| event.text("reason") == "IncompleteVolume"));
 }
