@@ -13,7 +13,7 @@ use crate::settings::BASIC_RESOURCES;
 use crate::translate::entries;
 use crate::translate::environment::HOSTS_NAME;
 use crate::translate::pod::{CONTAINER_FIELDS, CONTAINER_LISTS, COPIED_FIELDS};
-use crate::translate::scheduling::is_copied_toleration;
+use crate::translate::scheduling::{MAX_NODE_TERMS, has_too_many_node_terms, is_copied_toleration};
 use crate::translate::volumes::{PROJECTION_FIELDS, VOLUME_FIELDS};
 use crate::views::{Container, Pod, Volume};
 
@@ -183,6 +183,13 @@ fn check_scheduling(pod: Pod<'_>, path: &Path, findings: &mut Findings) {
 }
 
 fn check_affinity(pod: Pod<'_>, path: &Path, findings: &mut Findings) {
+    if has_too_many_node_terms(pod) {
+        let detail = format!(
+            "a Pod can have {MAX_NODE_TERMS} required terms, and each counts once for every entry of nodeSelector; \
+             remove terms or entries"
+        );
+        findings.forbid(&path.child("affinity").child("nodeAffinity"), detail);
+    }
     for kind in ["podAffinity", "podAntiAffinity"] {
         let required = format!("affinity.{kind}.requiredDuringSchedulingIgnoredDuringExecution");
         for (path, term) in items(pod.spec(), path, &required) {

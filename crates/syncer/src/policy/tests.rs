@@ -152,6 +152,10 @@ fn fields_of_later_versions(cases: &mut Cases) {
 
 fn large_objects(cases: &mut Cases) {
     cases.check(Kind::Pod, &format!("containers: [{}]", "{name: a},".repeat(101)), &["spec.containers"]);
+    let terms = format!("{{nodeSelectorTerms: [{}]}}", "{},".repeat(129));
+    let affinity = format!("affinity: {{nodeAffinity: {{requiredDuringSchedulingIgnoredDuringExecution: {terms}}}}}");
+    cases.check(Kind::Pod, &affinity, &[]);
+    cases.check(Kind::Pod, &format!("nodeSelector: {{a: one, b: two}}, {affinity}"), &["spec.affinity.nodeAffinity"]);
     cases.check(
         Kind::Job,
         &format!("template: {{metadata: {{annotations: {{a: {}}}}}}}", "x".repeat(256 << 10)),

@@ -19,6 +19,17 @@ use crate::views::Pod;
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
+/// The limit for the required node affinity terms times the entries of the node selector. A copy repeats the selector
+/// in each term, so a small Pod could otherwise have a huge copy.
+pub(crate) const MAX_NODE_TERMS: usize = 256;
+
+/// Returns whether a Pod exceeds [`MAX_NODE_TERMS`].
+pub(crate) fn has_too_many_node_terms(pod: Pod<'_>) -> bool {
+    let terms = pod.affinity().list(&format!("nodeAffinity.{REQUIRED}.nodeSelectorTerms")).len();
+    // Without a selector, each term can still get the node's name.
+    let repeated = pod.node_selector().count().max(1);
+    terms.saturating_mul(repeated) > MAX_NODE_TERMS
+}
 
 /// Returns whether a toleration is copied. These only set how long a Pod stays on a node that has failed.
 pub(crate) fn is_copied_toleration(toleration: &Value) -> bool {
@@ -55,6 +66,10 @@ pub(super) fn apply(pod: &Object, spec: &mut Value, settings: &Settings) {
 /// Pods, by their [`stand_in_labels`].
 pub(crate) fn stand_in_rules(pod: &Object) -> Option<Value> {
     let source = Pod(pod);
+    // The Pods of a file have not passed the policy. It keeps this one off every host, so its rules place nothing.
+    if has_too_many_node_terms(source) {
+        return None;
+    }
     let selected: Vec<Value> =
         source.node_selector().map(|(key, value)| requirement(&node_key(key), "In", value)).collect();
     let mut affinity = source.affinity().clone();
@@ -174,7 +189,22 @@ fn pod_term(pod: &Object, term: &mut Value) {
 
 #[cfg(test)]
 mod tests {
+    use allotment_workloads::Kind;
+
     use super::*;
+    use crate::translate::tests::object;
+
+    #[test]
+    fn pod_with_too_many_node_terms_has_no_stand_in_rules() {
+        let has_rules = |count: usize| {
+            let terms = vec!["{matchExpressions: [{key: c, operator: Exists}]}"; count].join(", ");
+            let affinity = format!("{{nodeAffinity: {{{REQUIRED}: {{nodeSelectorTerms: [{terms}]}}}}}}");
+            let pod = object(Kind::Pod, &format!("spec: {{nodeSelector: {{a: one, b: two}}, affinity: {affinity}}}"));
+            stand_in_rules(&pod).is_some()
+        };
+        assert!(has_rules(MAX_NODE_TERMS / 2));
+        assert!(!has_rules(MAX_NODE_TERMS / 2 + 1));
+    }
 
     #[test]
     fn tells_full_nodes_from_a_wrong_selector() {
