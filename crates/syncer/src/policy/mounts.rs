@@ -14,6 +14,8 @@ use crate::views::{Container, Pod, Volume};
 /// The reason why the mounts of a request have no effect on its host.
 pub(crate) const WITHHELD: &str = "the host gives its clusters no mounts, as it does once it serves other people; its \
     owner can add `mounts` to spec.owner.keep of its ProviderConfig, or use a cluster with --nodes 1";
+/// The longest path on Linux. A copy repeats the path in each container's use of the volume.
+const MAX_PATH_BYTES: usize = 4096;
 
 impl Policy<'_> {
     /// Returns whether the rules of this module decide on `hostPath` volumes. Otherwise the type is simply forbidden.
@@ -41,6 +43,11 @@ impl Policy<'_> {
         for (at, volume) in items(pod.spec(), path, "volumes") {
             let volume = Volume(volume);
             let Some(host_path) = volume.host_path() else { continue };
+            if host_path.len() > MAX_PATH_BYTES {
+                let detail = format!("a path can have {MAX_PATH_BYTES} bytes; use a shorter one");
+                findings.forbid(&at.child("hostPath"), detail);
+                continue;
+            }
             let Some(place) = Place::of(volume, self.settings.mounts()) else {
                 findings.forbid(&at.child("hostPath"), self.explain_missing(host_path));
                 continue;

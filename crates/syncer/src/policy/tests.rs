@@ -182,12 +182,14 @@ fn volumes(cases: &mut Cases) {
 fn host_paths_need_a_mount(cases: &mut Cases) {
     let debugger = "ephemeralContainers: [{name: a, volumeMounts: [{name: v, mountPath: /a}]}]";
     let rejected: &[&str] = &["spec.volumes[0].hostPath"];
+    let long_path = format!("/src/{}", "a".repeat(4096));
     for (config, path, fields, expected) in [
         ("owner: {}", "/src/web", "", &[][..]),
         ("owner: {}", "/src", debugger, &[]),
         ("owner: {}", "/src/web", debugger, &["spec.ephemeralContainers[0].volumeMounts"]),
         ("owner: {}", "/src/../etc", "", rejected),
         ("owner: {}", "/mnt/allot", "", rejected),
+        ("owner: {}", long_path.as_str(), "", rejected),
         ("owner: {servesTenants: true, keep: [mounts]}", "/src", "", &[]),
         ("owner: {servesTenants: true}", "/src", "", rejected),
         ("", "/src", "", rejected),
