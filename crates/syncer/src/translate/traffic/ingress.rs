@@ -15,6 +15,9 @@ use crate::names::Source;
 use crate::translate::{list_of, pick};
 use crate::views::{Ingress, IngressPath, IngressRule};
 
+/// The limit for the TLS entries without hosts times the rules. Each such entry gets the names of all rules.
+const MAX_IMPLIED_TLS_HOSTS: usize = 10_000;
+
 /// A field that keeps a whole Ingress off the host.
 struct Unsupported {
     path: Path,
@@ -186,6 +189,13 @@ fn find_pattern(ingress: Ingress<'_>) -> Option<Path> {
 fn find_unsupported(ingress: Ingress<'_>) -> Option<Unsupported> {
     const RESOURCE: &str = "the host's controller would read a resource of the host; use a Service";
     let spec = Path::new("spec");
+    let without_hosts = ingress.tls().filter(|tls| !tls.has_hosts()).count();
+    if without_hosts.saturating_mul(ingress.rules().count()) > MAX_IMPLIED_TLS_HOSTS {
+        let problem = format!(
+            "its entries without hosts stand for more than {MAX_IMPLIED_TLS_HOSTS} names; list the hosts of each entry"
+        );
+        return Some(Unsupported { path: spec.child("tls"), problem });
+    }
     if ingress.default_backend().is_some_and(|backend| backend.is_resource()) {
         return Some(Unsupported {
             path: spec.child("defaultBackend").child("resource"),

@@ -15,6 +15,8 @@ use crate::views::Route;
 const CONTROLLER: &str = "virtual.allotment.dev/host";
 /// The fields that tell the parents of a copy apart.
 const PARENT_FIELDS: [&str; 4] = ["name", "namespace", "port", "sectionName"];
+/// The Gateway API's limit, which a tenant can remove from its CRD. Each entry repeats a message that can be long.
+const MAX_PARENTS: usize = 32;
 
 impl Publisher<'_> {
     /// Returns a route's status. `copy` is its host object, or the reason why it has none.
@@ -23,7 +25,7 @@ impl Publisher<'_> {
         // The entries of the cluster's own controllers stay.
         let mut parents = current.to_vec();
         parents.retain(|parent| parent.text("controllerName") != CONTROLLER);
-        for HostParent { source, on_host } in self.host_parents(route) {
+        for HostParent { source, on_host } in self.host_parents(route).into_iter().take(MAX_PARENTS) {
             let conditions: Vec<Value> = match copy {
                 Err(reason) => vec![false_condition(route, "Accepted", "UnsupportedValue", reason)],
                 Ok(copy) => {

@@ -311,6 +311,20 @@ fn backends_in_other_namespaces_need_a_grant_and_never_leave_the_cluster() {
 }
 
 #[test]
+fn status_of_a_route_has_a_limited_number_of_parents() {
+    let source = route(&format!("parentRefs: [{}]", ["{name: main}"; 33].join(", ")));
+    let status = with_publisher(OFFER, |publisher| publisher.route_status(&source, Err("a cause"), &[]));
+    assert_eq!(status.list("parents").len(), 32);
+}
+
+#[test]
+fn ingress_whose_certificates_imply_too_many_names_is_not_published() {
+    let entries = ["{}"; 101].join(", ");
+    let result = ingress(OFFER, &format!("spec: {{rules: [{entries}], tls: [{entries}]}}"));
+    assert_eq!(outcome(Kind::Ingress, &result), (vec![], vec!["spec.tls"]));
+}
+
+#[test]
 fn grant_permits_only_the_kind_that_it_names() {
     let source = route("parentRefs: [{name: main}], rules: [{backendRefs: [{name: api, namespace: granted}]}]");
     let from = "{group: gateway.networking.k8s.io, kind: GRPCRoute, namespace: shop}";
