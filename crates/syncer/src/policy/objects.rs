@@ -61,15 +61,17 @@ impl Policy<'_> {
         }
         let Some(permitted) = self.storage_classes else { return };
         let path = path.child("storageClassName");
+        let host = &self.cluster.host;
         if permitted.is_empty() {
-            let host = &self.cluster.host;
             let fix = self.settings.audience().ask(&format!("run `allot create host {host} --storage-class NAME`"));
             findings.keep_pending(&path, &format!("the host offers no StorageClass; {fix}"));
         } else if let Some(class) = claim.storage_class()
             && !permitted.iter().any(|name| name == class)
         {
-            let fix = format!("remove the field, or use one of {permitted:?}");
-            findings.keep_pending(&path, &format!("the host does not offer {class:?}; {fix}"));
+            // The class of a stored claim cannot change, and only the snapshot's own claim gets a copy's data.
+            let offer = self.settings.audience().ask(&format!("add the class to spec.storageClasses of host {host}"));
+            let replace = format!("replace the claim with an empty one that names no class or one of {permitted:?}");
+            findings.keep_pending(&path, &format!("the host does not offer {class:?}; {offer}, or {replace}"));
         }
     }
 }

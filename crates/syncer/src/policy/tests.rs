@@ -291,6 +291,9 @@ fn claims(cases: &mut Cases) {
     let kind = Kind::PersistentVolumeClaim;
     let findings = cases.check_object("", Some(&[]), kind, &object(kind, "spec: {}"), &["~spec.storageClassName"]);
     assert_eq!(findings.pending, findings.warnings);
+    let copied = object(kind, "spec: {storageClassName: fast}");
+    let findings = cases.check_object("", Some(&["standard".to_owned()]), kind, &copied, &["~spec.storageClassName"]);
+    assert!(findings.pending[0].contains("add the class to spec.storageClasses of host lab"), "{findings:?}");
 }
 
 fn budgets_warn_on_a_host_with_an_old_role(cases: &mut Cases) {
