@@ -43,6 +43,8 @@ async fn owners_host_rolls_back_as_documented() {
     wait_for_copies(&host, GATEWAY_API, "grpcroutes", "/spec/parentRefs/0/name", json!(["main"])).await;
 
     fixture.assert_runs("create host lab --owner-only=false --keep none");
+    let owner = get(&admin, HOST).await["spec"]["owner"].take();
+    assert_eq!(owner["servesTenants"], json!(true));
     let route = http::Request::delete(format!("{GATEWAY_API}/namespaces/default/grpcroutes/web")).body(Vec::new());
     dev.request_text(route.expect("a valid request")).await.expect("the route exists");
     wait_for_copies(&host, GATEWAY_API, "grpcroutes", "/kind", json!([])).await;
@@ -57,7 +59,7 @@ async fn owners_host_rolls_back_as_documented() {
     wait_for_copies(&host, CORE, "services", "/spec/type", json!(["NodePort"])).await;
 
     let _fixture = fixture.switch_to(ALLOT).await.serve(&command).await;
-    assert_eq!(get(&admin, HOST).await["spec"]["owner"], json!({"servesTenants": true}));
+    assert_eq!(get(&admin, HOST).await["spec"]["owner"], owner);
     run_pod(&dev, "third").await;
     wait_for_copies(&host, CORE, "pods", IMAGE, json!([pinned, "web:1", pinned])).await;
 }
