@@ -214,7 +214,7 @@ impl FileVolumes {
             }
         }
         let id = snapshot.desired_data_id();
-        Ok(DataRecord {
+        let mut record = DataRecord {
             snapshot: ObjectKey::of(&snapshot.metadata).to_string(),
             // A snapshot accepts only one upload.
             attempt: format!("file/{id}"),
@@ -222,7 +222,9 @@ impl FileVolumes {
             groups: claims.groups.clone(),
             specs,
             sizes: None,
-        })
+        };
+        record.mark_default_class(&offered);
+        Ok(record)
     }
 
     async fn read_again(&self, snapshot: &ClusterSnapshot) -> Result<ClusterSnapshot, Failure> {

@@ -197,7 +197,7 @@ impl Taking<'_> {
     async fn prepare(&self, attempt: String) -> Result<DataRecord, Failure> {
         let volumes = &self.hosts.leader.transfers.volumes;
         let plan = volumes.plan(&self.cluster).await?;
-        let record = DataRecord {
+        let mut record = DataRecord {
             snapshot: ObjectKey::of(&self.snapshot.metadata).to_string(),
             id: self.id.to_owned(),
             attempt,
@@ -205,6 +205,8 @@ impl Taking<'_> {
             specs: plan.copies.iter().map(|(name, copy)| (name.clone(), ClaimSpec::of(copy))).collect(),
             sizes: None,
         };
+        let syncer = self.hosts.syncer(&self.cluster.host).ok_or_else(|| unavailable(&self.cluster.host))?;
+        record.mark_default_class(&syncer.storage_classes());
         record.encode()?;
         volumes.check(&self.transfer(&record), None).await?;
         self.store.reserve(self.snapshot, self.id, &self.cluster.host, record.reserved_bytes()).await?;

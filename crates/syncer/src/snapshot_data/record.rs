@@ -41,6 +41,9 @@ pub(crate) struct ClaimSpec {
     /// The requested storage, as a quantity.
     pub(crate) size: String,
     pub(crate) storage_class: String,
+    /// Whether the class is its host's default, which can have another name on another host.
+    #[serde(default)]
+    pub(crate) is_default_class: bool,
     pub(crate) is_block: bool,
 }
 
@@ -64,6 +67,13 @@ impl DataRecord {
             return Err(Failure::permanent(message));
         }
         Ok(text)
+    }
+
+    /// Marks the claims that have the default class, which is the first that a host offers.
+    pub(crate) fn mark_default_class(&mut self, offered: &[String]) {
+        for spec in self.specs.values_mut() {
+            spec.is_default_class = offered.first() == Some(&spec.storage_class);
+        }
     }
 
     pub(crate) fn snapshot_key(&self) -> Option<ObjectKey> {
@@ -97,6 +107,7 @@ impl ClaimSpec {
             access_modes: modes.map(str::to_owned).collect(),
             size: claim.text("spec.resources.requests.storage").to_owned(),
             storage_class: claim.text("spec.storageClassName").to_owned(),
+            is_default_class: false,
             is_block: claim.text("spec.volumeMode") == "Block",
         }
     }

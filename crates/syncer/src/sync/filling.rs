@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use allotment_controllers::framework::{Next, ReconcileError};
 use allotment_core::requests::{FILLING, Filling, copied_snapshot};
+use allotment_fields::Fields as _;
 use allotment_machinery::backoff::exponential;
 use allotment_machinery::json::Value;
 use allotment_volumes::{FILL, Failure, Fill, Place, Status, Transfer, is_unfilled};
@@ -192,6 +193,7 @@ impl Scope<'_> {
             return Ok(Outcome::Filled);
         }
         if let Some(missing) = wanted.iter().find(|candidate| !candidate.is_on_host) {
+            self.replace_default_class(&data, &missing.claim).await?;
             return Err(self.explain_missing_copy(&missing.claim).await);
         }
         let transfer = self.transfer(unfilled, &data, &wanted);
@@ -236,6 +238,20 @@ impl Scope<'_> {
             }
         }
         Ok(Outcome::Filled)
+    }
+
+    /// Lets a claim with the default class of the snapshot's host get that of its own host, as a move does. The failure
+    /// is transient, and says that the claim has changed.
+    async fn replace_default_class(&self, data: &SnapshotData, claim: &Object) -> std::result::Result<(), Failure> {
+        let Some(class) = Claim(claim).storage_class() else { return Ok(()) };
+        let spec = data.record.specs.get(&Source::of(CLAIM, claim).copy_name());
+        let is_default = spec.is_some_and(|spec| spec.is_default_class);
+        if !is_default || self.syncer.storage_classes().iter().any(|offered| offered == class) {
+            return Ok(());
+        }
+        let rewritten = self.rewrite(CLAIM, claim, |claim| drop(claim.take_field("spec.storageClassName"))).await;
+        let cause = if rewritten.is_ok() { "the host's default StorageClass" } else { "the platform's store" };
+        Err(Failure::transient(format!("waiting for {cause}")))
     }
 
     /// Explains why a claim has not been created on the host.

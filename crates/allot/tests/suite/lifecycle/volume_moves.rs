@@ -109,6 +109,12 @@ async fn tenant_moves_a_cluster_with_its_data_and_back() {
     let rebuilt = admin.wait_for(&request("dev"), |it| it["status"]["status"] == "Granted").await;
     assert!(!rebuilt["status"]["conditions"].to_string().contains("Moving"), "{rebuilt}");
     assert_eq!(setup.host().await, "old");
+
+    // A copy on another host gets the data too, and that host's default class.
+    jane.can("create snapshot golden --cluster dev --with-volumes", "");
+    fixture.operate("host cordon old", "");
+    let copy = jane.cluster("copy --from golden").await;
+    assert_eq!(new.volume(&copy, CLAIM).await.read("rows").as_deref(), Some("second"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
