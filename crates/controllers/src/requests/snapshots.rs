@@ -12,7 +12,7 @@ use allotment_api::reasons::SnapshotReason;
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterSnapshot, SnapshotContent};
 use allotment_core::loaded_images::LoadedImages;
 use allotment_core::metadata::{annotation, has_finalizer, is_forced, whole_seconds};
-use allotment_core::requests::{Filling, copied_snapshot, is_provisioned};
+use allotment_core::requests::{copied_snapshot, is_provisioned};
 use allotment_core::snapshots::signatures::take_message;
 use allotment_core::snapshots::upload::{awaits_file, observe_upload};
 use allotment_core::snapshots::volumes::DataIndex;
@@ -184,7 +184,8 @@ impl SnapshotController {
         };
         let later = listed.into_iter().map(|info| info.id).filter(|id| id.starts_with(&format!("{uid}-")));
         for id in later.chain([uid.clone()]).filter(|id| is_selected(id)).collect::<Vec<_>>() {
-            if may_wait && self.has_unfinished_copies(&id).await {
+            // A provisioned copy has the objects, even if it still waits for the volumes.
+            if may_wait && self.has_copy(&id, |copy| !is_provisioned(copy)).await {
                 return Ok(false);
             }
             store.release(&id).await.map_err(ReconcileError::other)?;
@@ -265,14 +266,13 @@ impl SnapshotController {
         Ok(Next::Change)
     }
 
-    async fn has_unfinished_copies(&self, uid: &str) -> bool {
+    /// Returns whether the version `id` has a copy that `is_selected` accepts and that is not terminating.
+    async fn has_copy(&self, id: &str, is_selected: impl Fn(&Cluster) -> bool) -> bool {
         // The scheduler may be creating a copy that it chose before the deletion.
         let _guard = self.scheduling_lock.lock().await;
-        let is_unfinished = |cluster: &Cluster| {
-            (!is_provisioned(cluster) || Filling::is_unfinished(cluster))
-                && cluster.metadata.deletion_timestamp.is_none()
-        };
-        self.cache.read().clusters.iter().any(|(_, it)| copied_snapshot(it) == Some(uid) && is_unfinished(it))
+        let is_copy =
+            |cluster: &Cluster| copied_snapshot(cluster) == Some(id) && cluster.metadata.deletion_timestamp.is_none();
+        self.cache.read().clusters.iter().any(|(_, it)| is_copy(it) && is_selected(it))
     }
 
     async fn update(&self, snapshot: &ClusterSnapshot, desired: &ClusterSnapshot) -> Result<(), kube::Error> {

@@ -30,6 +30,7 @@ use crate::conditions;
 use crate::loaded_images::{LOADED_IMAGES, LoadedImages};
 use crate::metadata::annotation;
 use crate::snapshots::signatures::{SigningKey, copy_message, offer_message, signature_of, use_message};
+use crate::snapshots::volumes::DataIndex;
 use crate::write::ObjectKey;
 
 /// The requirements of a copy as findings show them. No trait has such a name.
@@ -102,10 +103,15 @@ impl Snapshot {
     pub fn set_cluster_snapshot(&mut self, key: ObjectKey, snapshot: Option<Arc<ClusterSnapshot>>) {
         let users = self.purposes.iter().filter(|(_, it)| self.snapshot_of_purpose(it).as_ref() == Some(&key));
         let users: Vec<String> = users.map(|(name, _)| name.clone()).collect();
-        match snapshot {
+        let new_index = snapshot.as_deref().map(DataIndex::known).unwrap_or_default();
+        let old = match snapshot {
             Some(snapshot) => self.copies.snapshots.insert(key, snapshot),
             None => self.copies.snapshots.remove(&key),
         };
+        let old_index = old.as_deref().map(DataIndex::known).unwrap_or_default();
+        if !old_index.versions.keys().eq(new_index.versions.keys()) {
+            self.enqueue_unfilled();
+        }
         self.enqueue_copies(&users);
     }
 

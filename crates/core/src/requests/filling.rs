@@ -5,6 +5,7 @@
 use allotment_api::catalog::Amount;
 use allotment_api::requests::{Cluster, Extensions as _, SnapshotContent};
 use allotment_api::tenancy::{ProjectStatusExtensions, TeamQuota};
+use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::snapshot::Snapshot;
@@ -14,6 +15,12 @@ use crate::state::{self, DamagedState};
 /// Annotation on a Cluster: its [`Filling`].
 #[doc(hidden)]
 pub const FILLING: &str = "virtual.allotment.dev/filling";
+
+/// The time after its creation for which a copy keeps data that its snapshot no longer needs.
+const KEEP_TIMEOUT_SECS: i64 = 3600;
+/// The additional time for each GiB that the data reserves, so that a large transfer can finish.
+const KEEP_SECS_PER_GIB: i64 = 60;
+const GIB: i64 = 1 << 30;
 
 /// How far the claims of a copy are.
 #[doc(hidden)]
@@ -41,6 +48,16 @@ impl Filling {
     /// Returns whether a Cluster's claims may lack the snapshot's data. A damaged state counts, too.
     pub fn is_unfinished(cluster: &Cluster) -> bool {
         annotation(&cluster.metadata, FILLING).is_some()
+    }
+
+    /// Returns whether the deletion of a snapshot's data must wait for this copy of it.
+    ///
+    /// The wait is limited, because the data uses the quota of the snapshot's team, and a copy can be stuck for ever.
+    pub fn keeps_data(cluster: &Cluster, reserved_bytes: i64, now: Timestamp) -> bool {
+        let Some(created) = &cluster.metadata.creation_timestamp else { return false };
+        let age_secs = now.as_second() - created.0.as_second();
+        let timeout_secs = KEEP_TIMEOUT_SECS + reserved_bytes / GIB * KEEP_SECS_PER_GIB;
+        Filling::is_unfinished(cluster) && age_secs < timeout_secs
     }
 
     /// Returns the value of the annotation.

@@ -5,6 +5,7 @@ use allotment_api::requests::{Cluster, ClusterRequest};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 
+use super::copies::copied_snapshot;
 use super::filling::Filling;
 use super::move_state::{HandledMove, Move, MoveOutcome};
 use super::requested_moves::NOT_VIRTUAL;
@@ -47,7 +48,7 @@ pub(super) fn conditions(
         (Type::VersionApplied, version(snapshot, request, cluster)),
         (Type::Sleeping, sleep(snapshot, request, cluster)),
         (Type::Moving, moving(snapshot, request, cluster)),
-        (Type::VolumesFilled, filling(request, cluster)),
+        (Type::VolumesFilled, filling(snapshot, request, cluster)),
     ];
     let mut conditions = Vec::new();
     for (type_, report) in reports {
@@ -138,12 +139,23 @@ fn sleep(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> Op
     }
 }
 
-fn filling(request: &ClusterRequest, cluster: &Cluster) -> Option<Report> {
+fn filling(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> Option<Report> {
+    let has_source = || copied_snapshot(cluster).is_some_and(|id| snapshot.snapshot_data(id).is_some());
     Some(match Filling::of(cluster) {
         Err(damage) => Report::of_damage(&damage),
         Ok(state) => match state? {
             Filling::Progress(progress) => {
                 Report::new(false, Reason::CopyingVolumes, format!("copying the snapshot's volumes: {progress}"))
+            }
+            // No further attempt can succeed.
+            Filling::Failure(_) if !has_source() => {
+                let message = format!(
+                    "the snapshot was replaced or deleted before its volumes were copied, so their data is gone and \
+                     no Pod starts; run `{}` and create the cluster again, or delete its Pending claims to start \
+                     without the data",
+                    command("delete", request)
+                );
+                Report::new(false, Reason::TransferFailed, message)
             }
             Filling::Failure(cause) => {
                 let message = format!(

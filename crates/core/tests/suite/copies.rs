@@ -4,9 +4,12 @@ use std::sync::Arc;
 
 use allotment_api::requests::{ClusterSnapshot, ExtendedPurpose};
 use allotment_api::traits::{COMPUTE, VIRTUAL};
+use allotment_core::requests::{FILLING, Filling};
 use allotment_core::snapshots::check_source;
 use allotment_core::snapshots::signatures::{SigningKey, offer_message};
+use allotment_core::snapshots::volumes::DATA_INDEX;
 use allotment_core::write::ObjectKey;
+use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::store::{Names, Scheduler, Store, converge, landscape, provider, purpose, request};
@@ -49,6 +52,17 @@ impl Fixture {
             "status": {"content": content}});
         let snapshot = Arc::new(serde_json::from_value(snapshot).expect("a snapshot"));
         self.scheduler.snapshot.set_cluster_snapshot(ObjectKey::new("team", "golden"), Some(snapshot));
+        self.converge();
+    }
+
+    /// Lets the index of `team/golden` list 1 GiB of data.
+    fn add_snapshot_data(&mut self) {
+        let key = ObjectKey::new("team", "golden");
+        let mut snapshot = ClusterSnapshot::clone(self.scheduler.snapshot.cluster_snapshot(&key).expect("a snapshot"));
+        let id = snapshot.data_id().to_owned();
+        let index = json!({id: {"host": "lab", "reservedBytes": 1 << 30}});
+        snapshot.metadata.annotations = Some([(DATA_INDEX.to_owned(), index.to_string())].into());
+        self.scheduler.snapshot.set_cluster_snapshot(key, Some(Arc::new(snapshot)));
         self.converge();
     }
 
@@ -171,6 +185,30 @@ fn spares_serve_only_the_requests_for_their_snapshot() {
     assert_eq!(fixture.request("b", plain()), "allot-clusters local 1.35.1 two");
     fixture.store.edit("Purpose", "", "ci", &json!({"spec": {"snapshotRef": null, "warm": 0}}));
     assert_eq!(fixture.request("c", plain()), "team local 1.36.3 -");
+}
+
+#[test]
+fn stuck_copy_keeps_the_data_for_a_limited_time_and_then_reports_its_loss() {
+    let mut fixture = Fixture::new();
+    fixture.set_snapshot("one", Some("local"));
+    fixture.add_snapshot_data();
+    fixture.request("a", copy("mcp"));
+    fixture.store.provision();
+    let key = fixture.store.all("Cluster").next().expect("the copy").0.clone();
+    let failure = Filling::Failure("the disk is full".to_owned()).encode();
+    fixture.store.edit("Cluster", &key.namespace, &key.name, &json!({"metadata": {"annotations": {FILLING: failure}}}));
+    fixture.converge();
+
+    let cluster = fixture.scheduler.snapshot.cluster(&key).expect("the copy");
+    for (minutes, gib, expected) in [(59, 0, true), (60, 0, false), (159, 100, true), (160, 100, false)] {
+        let now = Timestamp::from_second(fixture.store.now + minutes * 60).expect("a time");
+        assert_eq!(Filling::keeps_data(cluster, gib << 30, now), expected, "{minutes} minutes, {gib} GiB");
+    }
+
+    let status = |it: &Fixture| it.store.get("ClusterRequest", "team", "a").expect("the request")["status"].to_string();
+    assert!(status(&fixture).contains("The platform tries again"), "{}", status(&fixture));
+    fixture.set_snapshot("two", Some("local"));
+    assert!(status(&fixture).contains("their data is gone"), "{}", status(&fixture));
 }
 
 #[test]

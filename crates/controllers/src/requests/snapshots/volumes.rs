@@ -5,6 +5,7 @@ use std::time::Duration;
 use allotment_api::names::FORCE_DELETE;
 use allotment_api::requests::{Cluster, ClusterSnapshot};
 use allotment_core::metadata::is_forced;
+use allotment_core::requests::Filling;
 use allotment_core::snapshots::Stored;
 use allotment_core::snapshots::volumes::{DataIndex, Presence, is_needed, with_data, without_data};
 
@@ -49,19 +50,21 @@ impl SnapshotController {
         with_data(snapshot, content, presence)
     }
 
-    /// Deletes the data that no copy will read. Returns what the rest of it waits for.
+    /// Deletes the data that neither the snapshot nor a recent copy needs. Returns what the rest of it waits for.
     pub(super) async fn release_volumes(&self, key: &ObjectKey) -> Option<String> {
         let hosts = self.hosts.as_ref()?;
-        let ids = DataIndex::known(&*self.cached(key)?).versions.into_keys();
+        let versions = DataIndex::known(&*self.cached(key)?).versions;
+        let now = self.env.now();
         let mut obstacle = None;
-        for id in ids {
+        for (id, entry) in versions {
             // Each release changes the snapshot.
             let snapshot = self.cached(key)?;
             if is_needed(&snapshot, &id) {
                 continue;
             }
-            let cause = if !is_forced(&snapshot.metadata) && self.has_unfinished_copies(&id).await {
-                Err("waiting for the copies whose claims are being filled".to_owned())
+            let keeps_data = |copy: &Cluster| Filling::keeps_data(copy, entry.reserved_bytes, now);
+            let cause = if !is_forced(&snapshot.metadata) && self.has_copy(&id, keeps_data).await {
+                Err("waiting a limited time for the copies whose claims are being filled".to_owned())
             } else {
                 without_worker(hosts.release(&snapshot, &id)).await
             };

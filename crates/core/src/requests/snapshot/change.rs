@@ -14,6 +14,7 @@ use super::waiting::needs_own_group;
 use super::{ProfileEntry, Snapshot, in_namespace, set_member, tenant_key};
 use crate::access::people::holder_of;
 use crate::metadata::annotation;
+use crate::requests::Filling;
 use crate::requests::copies::supports_snapshots;
 use crate::requests::expressions::Equivalences;
 use crate::requests::limits::is_operator_created;
@@ -315,6 +316,15 @@ impl Snapshot {
     pub(in crate::requests) fn enqueue_copies(&mut self, purposes: &[String]) {
         self.dirty_clusters.extend(purposes.iter().filter_map(|name| self.unused_spares.get(name)).flatten().cloned());
         self.enqueue_waiting();
+    }
+
+    /// Enqueues the requests of unfilled copies, because they report whether their snapshot's data still exists.
+    pub(in crate::requests) fn enqueue_unfilled(&mut self) {
+        for cluster in self.by_provider.values().flatten().filter_map(|key| self.clusters.get(key)) {
+            if Filling::is_unfinished(cluster) {
+                self.dirty_requests.extend(cluster.spec.tenants.iter().map(tenant_key));
+            }
+        }
     }
 
     /// Enqueues the requests that wait for any of these Purposes, and the Purposes that want spares.
