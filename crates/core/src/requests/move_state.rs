@@ -109,12 +109,13 @@ impl Move {
         drain: Option<&'a HostDrain>,
     ) -> Option<MoveOrder<'a>> {
         let drain = drain.filter(|drain| self.failed_drain.as_ref() != Some(drain)).map(MoveOrder::Drain);
-        // A tenant must not keep a drain from finishing by restarting its transfer.
-        let is_draining = self.transfer.as_ref().is_some_and(|transfer| !transfer.is_requested);
-        if is_draining && drain.is_some_and(MoveOrder::has_volumes) {
-            return drain;
+        let request = requested.map(MoveOrder::Request);
+        // This transfer already empties the host, and a drain without volumes would lose the data that it carries.
+        if self.transfer.as_ref().is_some_and(|transfer| transfer.is_requested) {
+            return request.or(drain);
         }
-        requested.map(MoveOrder::Request).or(drain)
+        // A tenant must not delay a drain with a move that waits, or that it repeats.
+        drain.or(request)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -195,15 +196,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn request_goes_first_unless_a_drain_copies_and_a_failed_drain_waits_for_a_change() {
+    fn drain_goes_first_unless_a_request_copies_and_a_failed_drain_waits_for_a_change() {
         let target: MoveTarget = from_value(json!({"host": "b"})).unwrap();
         let copying = json!({"transfer": {"to": "c", "isRequested": false}});
+        let moving = json!({"transfer": {"to": "b", "isRequested": true}});
+        let waiting = json!({"progress": "waiting until the cluster's own claims are filled"});
         let failed = json!({"failedDrain": {"withVolumes": true}});
         for (state, requested, drain, expected) in [
             (&json!({}), None, Value::Null, "none"),
-            (&json!({}), Some(&target), json!({}), "request"),
+            (&json!({}), Some(&target), Value::Null, "request"),
+            (&json!({}), Some(&target), json!({}), "drain"),
+            (&waiting, Some(&target), json!({"acceptEmptyVolumes": true}), "drain"),
+            (&moving, Some(&target), json!({"acceptEmptyVolumes": true}), "request"),
+            (&moving, None, json!({"withVolumes": true}), "drain"),
             (&copying, Some(&target), json!({"withVolumes": true}), "drain"),
-            (&copying, Some(&target), json!({"withVolumes": true, "hostIsLost": true}), "request"),
+            (&copying, Some(&target), json!({"withVolumes": true, "hostIsLost": true}), "drain"),
             (&copying, None, Value::Null, "none"),
             (&failed, None, json!({"withVolumes": true}), "none"),
             (&failed, Some(&target), json!({"withVolumes": true}), "request"),

@@ -67,21 +67,32 @@ impl Lifecycle<'_> {
             self.requeue(Duration::ZERO);
             return Ok(true);
         }
-        let Some(order) = order else {
+        let Some(mut order) = order else {
             let has_failed = drain.is_some() && state.failed_drain == drain;
             if !has_failed && state != Move::default() {
                 self.record_move(&Move::default()).await?;
             }
             return Ok(true);
         };
-        let step = match (&state.transfer, order) {
+        let mut step = match (&state.transfer, order) {
             (Some(transfer), _) => Box::pin(self.continue_transfer(&state, transfer, order)).await?,
             (None, MoveOrder::Drain(drain)) if !order.has_volumes() => self.start_move(drain).await?,
             (None, _) => Box::pin(self.start_transfer(order)).await?,
         };
+        // The tenant can still move a cluster that the drain cannot move.
+        let is_drain_blocked = !order.is_requested() && state.transfer.is_none() && matches!(step, Step::Blocked(_));
+        if is_drain_blocked && let Some(target) = &requested {
+            order = MoveOrder::Request(target);
+            step = Box::pin(self.start_transfer(order)).await?;
+        }
         match step {
             Step::Committed => return Ok(false),
             Step::Continues => {}
+            // A waiting request would hide the drain's obstacle from the administrator.
+            Step::Waits(cause) if order.is_requested() && drain.is_some() => {
+                let cause = format!("its host is being drained, and the move cannot start now ({cause})");
+                self.record_obstacle(&state, order, cause).await?;
+            }
             Step::Waits(cause) => {
                 let mut next = Move::default();
                 next.progress = Some(cause);
@@ -119,8 +130,12 @@ impl Lifecycle<'_> {
             MoveOrder::Request(target) => {
                 let outcome = if has_stopped_pods { MoveOutcome::Failed(cause) } else { MoveOutcome::Refused(cause) };
                 let handled = HandledMove::new(target, outcome).encode();
-                self.patch(json!({"metadata": {"annotations": {MOVE: null, HandledMove::ANNOTATION: handled}}}))
-                    .await?;
+                // A drain that has failed must not stop the Pods again because of this refusal.
+                let mut next = Move::default();
+                next.obstacle.clone_from(&state.obstacle);
+                next.failed_drain.clone_from(&state.failed_drain);
+                let annotations = json!({MOVE: next.encode(), HandledMove::ANNOTATION: handled});
+                self.patch(json!({"metadata": {"annotations": annotations}})).await?;
             }
             MoveOrder::Drain(drain) => {
                 let mut next = Move::default();
