@@ -8,9 +8,11 @@ use allotment_api::tenancy::{ProjectStatusExtensions, TeamQuota};
 use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::copies::copied_snapshot;
 use super::snapshot::Snapshot;
 use crate::metadata::annotation;
 use crate::state::{self, DamagedState};
+use crate::write::ObjectKey;
 
 /// Annotation on a Cluster: its [`Filling`].
 #[doc(hidden)]
@@ -20,6 +22,8 @@ pub const FILLING: &str = "virtual.allotment.dev/filling";
 const KEEP_TIMEOUT_SECS: i64 = 3600;
 /// The additional time for each GiB that the data reserves, so that a large transfer can finish.
 const KEEP_SECS_PER_GIB: i64 = 60;
+/// The time after its Grant for which a copy can be missing in its team's reported usage. Reports are seconds apart.
+const REPORT_DELAY_SECS: i64 = 30;
 const GIB: i64 = 1 << 30;
 
 /// How far the claims of a copy are.
@@ -68,11 +72,32 @@ impl Filling {
 
 impl Snapshot {
     /// Returns whether the quota of a namespace's team has room for the volumes of a copy of this data.
-    pub(super) fn has_room_for_copy(&self, data_id: &str, namespace: &str) -> bool {
+    pub(super) fn has_room_for_copy(&self, data_id: &str, namespace: &str, now: Timestamp) -> bool {
         let storage = |quota: &TeamQuota| Some(Amount::quantity(quota.resources.storage.as_ref()?)?.units());
         let Some(team) = self.team_in(namespace) else { return true };
         let Some(limit) = team.extensions.quota.as_ref().and_then(storage) else { return true };
-        let used = ProjectStatusExtensions::of(&team.project).usage.as_ref().and_then(storage).unwrap_or(0);
-        self.snapshot_data(data_id).is_none_or(|data| used.saturating_add(data.reserved_bytes) <= limit)
+        let Some(data) = self.snapshot_data(data_id) else { return true };
+        let reported = ProjectStatusExtensions::of(&team.project).usage.as_ref().and_then(storage).unwrap_or(0);
+        // A recent copy can count twice. The request then gets a new copy, whose claims pass the exact check.
+        let used = reported.saturating_add(self.storage_of_recent_copies(namespace, now));
+        used.saturating_add(data.reserved_bytes) <= limit
+    }
+
+    /// Returns the bytes of the copies that a namespace has got so recently that its reported usage can lack them.
+    fn storage_of_recent_copies(&self, namespace: &str, now: Timestamp) -> i64 {
+        let from_first = self.request_keys.range(ObjectKey::new(namespace, "")..);
+        let mut bytes: i64 = 0;
+        for key in from_first.take_while(|key| key.namespace == namespace) {
+            // A request has its Cluster before it has a Grant.
+            let granted_at = self.grants.get(key).and_then(|grant| grant.metadata.creation_timestamp.as_ref());
+            if granted_at.is_some_and(|time| now.as_second() - time.0.as_second() > REPORT_DELAY_SECS) {
+                continue;
+            }
+            let Some(cluster) = self.request(key).and_then(|request| self.cluster_of_tenant(request)) else { continue };
+            if let Some(data) = copied_snapshot(cluster).and_then(|id| self.snapshot_data(id)) {
+                bytes = bytes.saturating_add(data.reserved_bytes);
+            }
+        }
+        bytes
     }
 }

@@ -90,7 +90,7 @@ impl Snapshot {
             || crate::metadata::has_finalizer(&cluster.metadata, allotment_api::hosts::FINALIZER)
     }
 
-    fn cluster_of_tenant(&self, request: &ClusterRequest) -> Option<&Cluster> {
+    pub(super) fn cluster_of_tenant(&self, request: &ClusterRequest) -> Option<&Cluster> {
         self.cluster(self.tenancies.get(request.metadata.uid.as_ref()?)?.first()?)
     }
 

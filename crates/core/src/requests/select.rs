@@ -350,7 +350,7 @@ impl Snapshot {
         let purposes = search.purposes;
         let spares = self.spares.get(purposes)?.iter();
         // The claims of a spare are on the host already. Those of a new copy wait for room.
-        if search.copy_of.is_some_and(|id| !self.has_room_for_copy(id, search.from)) {
+        if search.copy_of.is_some_and(|id| !self.has_room_for_copy(id, search.from, search.now)) {
             return None;
         }
         let eligible = spares.filter_map(|key| {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use allotment_api::requests::{ClusterSnapshot, ExtendedPurpose};
+use allotment_api::tenancy::ExtendedProject;
 use allotment_api::traits::{COMPUTE, VIRTUAL};
 use allotment_core::requests::{FILLING, Filling};
 use allotment_core::snapshots::check_source;
@@ -185,6 +186,26 @@ fn spares_serve_only_the_requests_for_their_snapshot() {
     assert_eq!(fixture.request("b", plain()), "allot-clusters local 1.35.1 two");
     fixture.store.edit("Purpose", "", "ci", &json!({"spec": {"snapshotRef": null, "warm": 0}}));
     assert_eq!(fixture.request("c", plain()), "team local 1.36.3 -");
+}
+
+#[test]
+fn burst_takes_only_the_spares_that_fit_into_the_storage_quota() {
+    let mut fixture = Fixture::new();
+    let team = json!({"metadata": {"name": "team"}, "spec": {"namespace": "team", "quota": {"storage": "1Gi"}}});
+    let team: ExtendedProject = serde_json::from_value(team).expect("a Project");
+    fixture.scheduler.snapshot.set_team("team", Some(Arc::new(team.fold())), true);
+    fixture.set_snapshot("one", Some("local"));
+    fixture.add_snapshot_data();
+    let reference = json!({"namespace": "team", "name": "golden"});
+    fixture.put(purpose("ci", json!({"dedicated": true, "warm": 2, "profiles": ["local"], "snapshotRef": reference})));
+    assert_eq!(fixture.request("a", json!({"purposes": ["ci"]})), "allot-clusters local 1.35.1 one");
+    assert_eq!(fixture.request("b", json!({"purposes": ["ci"]})), "team local 1.35.1 one");
+
+    // Later, only the report counts, and it shows no storage.
+    fixture.store.provision();
+    fixture.converge();
+    fixture.store.now += 31;
+    assert_eq!(fixture.request("c", json!({"purposes": ["ci"]})), "allot-clusters local 1.35.1 one");
 }
 
 #[test]
