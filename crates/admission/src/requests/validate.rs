@@ -305,6 +305,7 @@ fn cluster_request(
     if let Ok(aggregated) = &resolved {
         let lost = aggregated.wishes_lost.iter();
         report.warnings.extend(lost.map(|lost| format!("spec.traits: an optional trait is overridden: {lost}")));
+        report.warnings.extend(snapshot.inherited_snapshot_warning(&candidate));
     }
     if request.dry_run {
         let wants_all = object.entry("metadata.annotations", ALL_FINDINGS) == Some("true");

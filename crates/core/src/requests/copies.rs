@@ -30,7 +30,7 @@ use crate::conditions;
 use crate::loaded_images::{LOADED_IMAGES, LoadedImages};
 use crate::metadata::annotation;
 use crate::snapshots::signatures::{SigningKey, copy_message, offer_message, signature_of, use_message};
-use crate::snapshots::volumes::DataIndex;
+use crate::snapshots::volumes::{DataIndex, warn_of_empty_claims};
 use crate::write::ObjectKey;
 
 /// The requirements of a copy as findings show them. No trait has such a name.
@@ -152,6 +152,17 @@ impl Snapshot {
             return Err(refusal(CopyReason::SnapshotNotAllowed, message.to_owned()));
         }
         self.copy_source(own, &request.spec.purposes)
+    }
+
+    /// Returns the warning for a request that would get a copy with empty claims from one of its Purposes.
+    #[doc(hidden)]
+    pub fn inherited_snapshot_warning(&self, request: &ClusterRequest) -> Option<String> {
+        // The check of the permission to use a named snapshot has its own warning.
+        if named_snapshot(request).is_some() {
+            return None;
+        }
+        let source = self.source_of_request(request).ok()??;
+        warn_of_empty_claims(&source.key, source.content)
     }
 
     /// Returns the UID of the snapshot of a request that [`Snapshot::resolve`] accepts.

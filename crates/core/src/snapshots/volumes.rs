@@ -165,6 +165,18 @@ pub fn without_data(snapshot: &ClusterSnapshot, id: &str, content: SnapshotConte
     Stored::Refused(cause.to_owned())
 }
 
+/// Returns the warning for a copy of a snapshot that has claims, but not their content.
+pub fn warn_of_empty_claims(key: &ObjectKey, content: &SnapshotContent) -> Option<String> {
+    // A snapshot of an earlier release does not say whether it has claims.
+    if !content.is_virtual || content.volumes.is_some() || content.claims == Some(0) {
+        return None;
+    }
+    Some(format!(
+        "the claims of a copy are empty, because ClusterSnapshot {key} has no volumes; to copy their data, take the \
+         snapshot with --with-volumes (spec.withVolumes)"
+    ))
+}
+
 #[cfg(test)]
 mod tests {
     use allotment_api::requests::SnapshotVolumes;

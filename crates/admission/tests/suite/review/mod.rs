@@ -5,7 +5,9 @@ mod ownership;
 use std::sync::Arc;
 
 use allotment_admission::{Caller, Config, Denial, Operation, Request, Reviewed, review};
+use allotment_api::requests::ExtendedPurpose;
 use allotment_core::requests::{Object, Snapshot};
+use allotment_core::write::ObjectKey;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -432,5 +434,25 @@ fn malformed_and_reserved_api_groups_are_invalid() {
     for (pattern, is_valid) in [("*", true), ("*.io", true), ("a.io", true), ("a*.io", false), ("node.k8s.io", false)] {
         let purpose = Write::create("Purpose", json!({"tenantAPIGroups": [{"group": pattern}]}));
         assert_eq!(purpose.review(None).is_ok(), is_valid, "{pattern}");
+    }
+}
+
+#[test]
+fn request_is_warned_if_its_purpose_copies_claims_without_their_data() {
+    let reference = json!({"namespace": "team", "name": "golden"});
+    let purpose = json!({"metadata": {"name": "ci"}, "spec": {"dedicated": true, "snapshotRef": reference}});
+    let purpose: ExtendedPurpose = serde_json::from_value(purpose).expect("a Purpose");
+    let mut state = Snapshot::new();
+    state.apply(Object::Purpose(Arc::new(purpose.fold())));
+    for (claims, expected) in [(1, true), (0, false)] {
+        let content = json!({"clusterProviderRef": {"name": "virtual", "profile": "lab"}, "virtual": true,
+            "version": "1.35.1", "revision": "1", "objects": 1, "secrets": 0, "bytes": 1, "claims": claims});
+        let golden = json!({"metadata": {"uid": "u"}, "spec": {"clusterRequestRef": {"name": "base"}},
+            "status": {"content": content}});
+        let golden = Arc::new(serde_json::from_value(golden).expect("a snapshot"));
+        state.set_cluster_snapshot(ObjectKey::new("team", "golden"), Some(golden));
+        let write = Write::create("ClusterRequest", json!({"purposes": ["ci"]}));
+        let warnings = write.review(Some(&state)).expect("the request is admitted").warnings;
+        assert_eq!(warnings.iter().any(|it| it.contains("--with-volumes")), expected, "{warnings:?}");
     }
 }
