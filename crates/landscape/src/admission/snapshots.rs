@@ -18,6 +18,7 @@ use allotment_core::metadata::has_finalizer;
 use allotment_core::requests::{FILLING, Filling, Object, Snapshot};
 use allotment_core::snapshots::check_source;
 use allotment_core::snapshots::signatures::{copy_message, offer_message, take_message, use_message};
+use allotment_core::snapshots::volumes::warn_of_empty_claims;
 use allotment_core::write::ObjectKey;
 use allotment_fields::Fields as _;
 use allotment_macros::async_impl;
@@ -139,15 +140,18 @@ impl SnapshotAdmission {
             Some(SnapshotUse::Request(key)) => {
                 self.require_use(request, "spec.snapshotRef", &key).await?;
                 let snapshot = self.read_snapshot(&key).await?;
-                let warning = snapshot.and_then(|snapshot| warn_of_empty_claims(&key, &snapshot));
+                let warning = snapshot.and_then(|snapshot| warn_of_empty_claims(&key, snapshot.usable_content()?));
                 Ok(Approval { message: Some(use_message(request.namespace, &key)), warning, ..Approval::default() })
             }
             Some(SnapshotUse::Purpose(key)) => {
                 self.require_use(request, "spec.snapshotRef", &key).await?;
                 let warning = match self.read_snapshot(&key).await?.filter(|it| it.usable_content().is_some()) {
                     Some(snapshot) => {
-                        let empty =
-                            warn_of_empty_claims(&key, &snapshot).map(|it| format!("; {it}")).unwrap_or_default();
+                        let empty = snapshot
+                            .usable_content()
+                            .and_then(|it| warn_of_empty_claims(&key, it))
+                            .map(|it| format!("; {it}"))
+                            .unwrap_or_default();
                         format!("all who can request this Purpose get the Secrets in ClusterSnapshot {key}{empty}")
                     }
                     None => format!("requests for this Purpose are denied until ClusterSnapshot {key} is ready"),
@@ -163,7 +167,8 @@ impl SnapshotAdmission {
                 let content = snapshot.as_deref().and_then(ClusterSnapshot::usable_content);
                 let images = content.and_then(|content| LoadedImages(content.images.clone()).encode());
                 let filling = content.and_then(Filling::initial);
-                let warning = snapshot.as_deref().and_then(|snapshot| warn_of_empty_claims(&key, snapshot));
+                let warning =
+                    snapshot.as_deref().and_then(|snapshot| warn_of_empty_claims(&key, snapshot.usable_content()?));
                 let mark = snapshot.map(|it| (ClusterSnapshot::COPY_OF_UID, it.data_id().to_owned()));
                 let message = mark.as_ref().map(|(_, uid)| copy_message(request.namespace, uid));
                 Ok(Approval { mark, message, warning, images, filling })
@@ -228,19 +233,6 @@ impl SnapshotAdmission {
     fn client(&self) -> Result<&Client, LookupError> {
         self.0.client().ok_or(LookupError::NoClient)
     }
-}
-
-/// Returns the warning for a copy of a snapshot that has claims, but not their content.
-fn warn_of_empty_claims(key: &ObjectKey, snapshot: &ClusterSnapshot) -> Option<String> {
-    let content = snapshot.usable_content()?;
-    // A snapshot of an earlier release does not say whether it has claims.
-    if !content.is_virtual || content.volumes.is_some() || content.claims == Some(0) {
-        return None;
-    }
-    Some(format!(
-        "the claims of a copy are empty, because ClusterSnapshot {key} has no volumes; to copy their data, take the \
-         snapshot with --with-volumes (spec.withVolumes)"
-    ))
 }
 
 /// Reads the objects that [`check_source`] needs. A standby's cache could still lack a new cluster.

@@ -93,7 +93,9 @@ impl DataStore {
         let controllers = self.replica.directory.controllers().filter(|controllers| controllers.has_snapshot());
         let entry = controllers.and_then(|it| it.try_with_snapshot(|state| state.snapshot_data(id)));
         let entry = entry.ok_or_else(|| Failure::transient("the platform has not listed the snapshots yet"))?;
-        let gone = || Failure::permanent("the snapshot's data is gone; see `allot get snapshots`");
+        let gone = || {
+            Failure::permanent("the snapshot was replaced or deleted, or has lost its data; see `allot get snapshots`")
+        };
         let host = entry.ok_or_else(gone)?.host;
         self.read(&host, id).await?.filter(|data| data.record.is_complete()).ok_or_else(gone)
     }
