@@ -150,7 +150,7 @@ impl<'a> Destination<'a> {
         options: &ImportOptions,
     ) -> Result<Entry, ApiError> {
         let TemplateEntry { resource, namespace, name, mut body } = validator.validate(resource, body).await?;
-        let class = options.storage_class.as_deref().filter(|_| resource.as_str() == CLAIMS);
+        let class = if resource.as_str() == CLAIMS { options.storage_class.as_deref() } else { None };
         let has_platform_annotations = metadata(&body.bytes)
             .map("annotations")
             .is_some_and(|annotations| annotations.iter().any(|(key, _)| is_platform_annotation(key)));
