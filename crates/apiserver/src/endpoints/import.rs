@@ -33,19 +33,29 @@ pub struct ImportValidator {
     custom: BTreeMap<String, Arc<Kind>>,
     /// The names that those kinds use, by group.
     names: BTreeMap<String, NamesInUse>,
+    /// The kind that the last object defines, until the caller keeps that object.
+    last_defined: Option<Kind>,
     interner: Interner,
 }
 
 impl ImportValidator {
     pub(crate) fn new(cx: Context) -> Self {
-        ImportValidator { cx, custom: BTreeMap::new(), names: BTreeMap::new(), interner: Interner::default() }
+        ImportValidator {
+            cx,
+            custom: BTreeMap::new(),
+            names: BTreeMap::new(),
+            last_defined: None,
+            interner: Interner::default(),
+        }
     }
 
     /// Validates an object of a storage resource, and returns it with its defaults and without unknown fields.
+    /// A CRD defines its kind only after [`ImportValidator::keep_last`].
     ///
     /// # Errors
     /// 429 if the user has no memory left. Any other error is about the object, and can quote it.
     pub async fn validate(&mut self, resource: &str, body: &[u8]) -> Result<TemplateEntry, ApiError> {
+        self.last_defined = None;
         if let Some(marker) = version_marker().filter(|marker| marker.resource.as_str() == resource) {
             return Ok(marker);
         }
@@ -57,11 +67,16 @@ impl ImportValidator {
         let defaults = kind.versions.iter().map(|version| version.schema.default_cost(cost)).max();
         let _memory = self.cx.share.reserve_parsing(cost + defaults.unwrap_or_default()).await?;
         let Validated { entry, defined } = self.cx.metered(Box::pin(self.validate_as(kind, body))).await??;
-        if let Some(kind) = defined {
+        self.last_defined = defined;
+        Ok(entry)
+    }
+
+    /// Records that the import keeps the last object. The caller must count it, because a compiled CRD stays in memory.
+    pub fn keep_last(&mut self) {
+        if let Some(kind) = self.last_defined.take() {
             self.names.entry(kind.group.clone()).or_default().add_kind(&kind);
             self.custom.insert(kind.resource().as_str().to_owned(), Arc::new(kind));
         }
-        Ok(entry)
     }
 
     fn find_kind(&self, resource: &str) -> Result<Arc<Kind>, ApiError> {

@@ -116,6 +116,7 @@ impl<'a> Destination<'a> {
                     // Defaults can make an object larger than it is in the file.
                     bytes = bytes.max(entry.body_len() as u64);
                     if objects.filter.observe(&entry) {
+                        validator.keep_last();
                         unreserved = unreserved + entry.usage();
                         objects.kept.push(Arc::new(entry));
                     }

@@ -96,12 +96,19 @@ fn with_object(resource: &str, mut object: Value) -> StreamBody {
             object.set_entry("metadata", field, value);
         }
     }
+    with_records(vec![format!("O{resource}\n{object}")])
+}
+
+/// Returns the recording with these records of objects after its own.
+fn with_records(records: Vec<String>) -> StreamBody {
     let mut payloads = recorded_payloads();
     let mut manifest: Value = serde_json::from_slice(&payloads[0][1..]).unwrap();
     let count = manifest.int("objects").unwrap();
-    manifest.set("objects", count + 1);
+    manifest.set("objects", count + records.len() as i64);
     payloads[0] = format!("M{manifest}").into_bytes();
-    payloads.insert(1 + count as usize, format!("O{resource}\n{object}").into_bytes());
+    for (index, record) in records.into_iter().enumerate() {
+        payloads.insert(1 + count as usize + index, record.into_bytes());
+    }
     body(&seal(&payloads), 1000)
 }
 
@@ -249,4 +256,19 @@ async fn damage_under_a_correct_checksum_is_refused_or_yields_valid_objects() {
     }
     assert!((30..270).contains(&accepted), "{accepted}");
     assert_eq!(*fixture.snapshots.reserved.lock().unwrap(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn crd_that_is_left_out_defines_no_kind() {
+    // This CRD is valid, but has the UID of the recorded one.
+    let recorded = String::from_utf8(recorded_payloads().remove(1)).unwrap();
+    let crd = recorded.replace("widget", "gadget").replace("Widget", "Gadget");
+    let gadget = json!({"metadata": {"name": "extra", "namespace": "default", "uid": "extra"}});
+    let upload = with_records(vec![crd, format!("Ogadgets.example.com\n{gadget}")]);
+    let mut skipping = ImportOptions::default();
+    skipping.skips_invalid = true;
+
+    let Imported { objects, warnings, .. } = Fixture::new().await.import(upload, &skipping).await.unwrap();
+    assert_eq!(objects.len(), 6);
+    assert!(warnings[0].contains("same name or UID") && warnings[1].contains("defines its kind"), "{warnings:?}");
 }
