@@ -12,13 +12,24 @@ use crate::builtin::Minor;
 use crate::endpoints::ImportValidator;
 use crate::shares::{Priority, RequestShare};
 
+/// The objects that snapshots and imports in progress have yet to store.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default)]
+pub struct PendingBases {
+    /// The footprint in all namespaces.
+    pub footprint: u64,
+    /// The footprint in the namespace that is checked.
+    pub own_footprint: u64,
+    pub own_usage: Usage,
+}
+
 impl ApiServer {
-    /// Checks that a base of `namespace` has room for these objects. `limit` covers all of its bases. `pending` is
-    /// the footprint that other bases are about to add.
+    /// Calls [`ApiServer::check_base_room`] with a `pending` footprint that belongs to other namespaces.
     ///
     /// # Errors
     /// A message that names the limit and the fix.
     #[doc(hidden)]
+    #[deprecated(note = "use `check_base_room`")]
     pub fn check_base_storage(
         &self,
         namespace: &str,
@@ -26,10 +37,26 @@ impl ApiServer {
         entries: &[Arc<Entry>],
         pending: u64,
     ) -> Result<(), String> {
+        self.check_base_room(namespace, limit, entries, PendingBases { footprint: pending, ..PendingBases::default() })
+    }
+
+    /// Checks that a base of `namespace` has room for these objects. `limit` covers all of its bases.
+    ///
+    /// # Errors
+    /// A message that names the limit and the fix.
+    #[doc(hidden)]
+    pub fn check_base_room(
+        &self,
+        namespace: &str,
+        limit: Usage,
+        entries: &[Arc<Entry>],
+        pending: PendingBases,
+    ) -> Result<(), String> {
         let store = self.store();
+        let note = if pending.own_usage.objects > 0 { ". Snapshots and imports in progress count too" } else { "" };
         let added = entries.iter().fold(Usage::default(), |sum, entry| sum + entry.usage());
         let own = store.bases().into_iter().filter(|base| base.as_base().is_some_and(|(owner, _)| owner == namespace));
-        let held = own.fold(Usage::default(), |sum, base| sum + store.usage(&base, &[]));
+        let held = own.fold(pending.own_usage, |sum, base| sum + store.usage(&base, &[]));
         for (unit, held, added, limit) in
             [("bytes", held.bytes, added.bytes, limit.bytes), ("objects", held.objects, added.objects, limit.objects)]
         {
@@ -37,19 +64,17 @@ impl ApiServer {
                 return Err(format!(
                     "exceeded quota: the snapshots of namespace {namespace} use {held} of their limit of {limit} {unit}, \
                      and this one adds {added}; delete snapshots and their copies, or ask an operator to raise \
-                     --tenant-max-{unit}"
+                     --tenant-max-{unit}{note}"
                 ));
             }
         }
         // An object takes space in the log and in the store's next snapshot file.
-        if store.disk_space().is_some_and(|space| space.available < space.reserved + 2 * (added.bytes + pending)) {
+        let needed = 2 * (added.bytes + pending.footprint);
+        if store.disk_space().is_some_and(|space| space.available < space.reserved + needed) {
             return Err("the server's disk has no room for the snapshot; ask an operator to free space".to_owned());
         }
-        self.check_base_share(
-            namespace,
-            entries.iter().map(|entry| entry.usage().footprint(&entry.resource)).sum(),
-            pending,
-        )
+        let growth = entries.iter().map(|entry| entry.usage().footprint(&entry.resource)).sum();
+        self.check_base_share(namespace, growth, pending).map_err(|message| message + note)
     }
 
     /// Returns a validator for the objects of a base of `namespace`, in the API of a Kubernetes version. The namespace

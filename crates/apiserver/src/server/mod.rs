@@ -40,6 +40,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub use admission::{AdmissionGuard, AdmissionOperation, AdmissionRequest, InProcessAdmission};
+pub use bases::PendingBases;
 pub use context::Context;
 pub(crate) use cpu::{INLINE_STEPS, Meter};
 use flow_control::FlowControl;

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::ledger::owner_limit;
 use super::{OwnedPart, PlatformScope, SharePolicy};
-use crate::server::ApiServer;
+use crate::server::{ApiServer, PendingBases};
 use crate::status::{ApiError, ErrorSubject};
 
 /// How long the owners' footprints are reused, unless the total changes by [`CENSUS_PRECISION`].
@@ -120,10 +120,10 @@ impl ApiServer {
     }
 
     /// Checks that the share of a namespace has room for a base with the footprint `growth`.
-    pub(crate) fn check_base_share(&self, namespace: &str, growth: u64, pending: u64) -> Result<(), String> {
-        let Some(Scarcity { used, free }) = self.scarce_storage(growth, pending) else { return Ok(()) };
+    pub(crate) fn check_base_share(&self, namespace: &str, growth: u64, pending: PendingBases) -> Result<(), String> {
+        let Some(Scarcity { used, free }) = self.scarce_storage(growth, pending.footprint) else { return Ok(()) };
         let owner = PlatformScope::namespace_owner(namespace);
-        let held = self.owner_usage(&owner, used).total;
+        let held = self.owner_usage(&owner, used).total + pending.own_footprint;
         let limit = owner_limit(held, free);
         if held + growth <= limit {
             return Ok(());

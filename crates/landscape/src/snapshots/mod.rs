@@ -6,11 +6,12 @@
 mod content;
 mod files;
 mod marker;
+mod reservations;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use allotment_api::requests::Cluster;
@@ -20,7 +21,6 @@ use allotment_controllers::runtimes::logical::{SnapshotError, SnapshotInfo, Snap
 use allotment_core::requests::is_spare;
 use allotment_core::snapshots::signatures::copy_message;
 use allotment_machinery::object::Encoded;
-use allotment_machinery::sync::IgnorePoison as _;
 use allotment_macros::async_impl;
 use allotment_store::{Entry, Expect, Key, LockGuard, LockMode, Store, StoreError, Template, Tenant, Write};
 use allotment_syncer::is_virtual;
@@ -34,6 +34,7 @@ use crate::quotas::Quotas;
 use content::Filter;
 pub(crate) use files::SnapshotFiles;
 use marker::Marker;
+use reservations::{Reservation, Reservations};
 
 /// How often the leader retries dropping the bases without a marker.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
@@ -60,8 +61,7 @@ pub(crate) struct StoredSnapshots {
     batches: Semaphore,
     /// Held from the check of a copy until its write, so that the next check counts it.
     copying: tokio::sync::Mutex<()>,
-    /// The sum of all [`Reservation`]s.
-    reserved: Mutex<u64>,
+    reserved: Reservations,
     sweep_requested: Notify,
     /// Unset if no Cluster can bypass admission.
     pub(crate) admission_check: OnceLock<Arc<dyn AdmissionCheck>>,
@@ -75,7 +75,7 @@ impl StoredSnapshots {
             namespaces: KeyedLocks::new(),
             batches: Semaphore::new(MAX_BATCHES),
             copying: tokio::sync::Mutex::default(),
-            reserved: Mutex::default(),
+            reserved: Reservations::default(),
             sweep_requested: Notify::new(),
             admission_check: OnceLock::new(),
         }
@@ -232,7 +232,7 @@ impl StoredSnapshots {
             while let Some(pair) = writes.try_next().await? {
                 pairs.extend(pair);
             }
-            reservation.release(footprint(batch));
+            reservation.release(batch);
         }
         Ok(pairs)
     }
@@ -252,11 +252,8 @@ impl StoredSnapshots {
         entries: &[Arc<Entry>],
     ) -> Result<Reservation<'_>, SnapshotError> {
         let limit = self.quotas.snapshot_limit(source);
-        let bytes = footprint(entries);
-        let mut reserved = self.reserved.lock().ignore_poison();
-        self.server.check_base_storage(namespace, limit, entries, *reserved).map_err(SnapshotError::LimitExceeded)?;
-        *reserved += bytes;
-        Ok(Reservation { total: &self.reserved, bytes })
+        let check = |pending| self.server.check_base_room(namespace, limit, entries, pending);
+        self.reserved.reserve(namespace, entries, check).map_err(SnapshotError::LimitExceeded)
     }
 
     async fn copy(
@@ -278,7 +275,7 @@ impl StoredSnapshots {
         let _turn = self.copying.lock().await;
         let entries = self.store().list_tenant(&marker.base()).await.map_err(unavailable)?.entries;
         let stored = self.store().tenants().await.map_err(unavailable)?;
-        let pending = *self.reserved.lock().ignore_poison();
+        let pending = self.reserved.footprint();
         // A request that takes the waiting spare is checked as its owner.
         if cluster.is_some_and(is_spare) && !self.server.fits_spare_copy(&entries, &stored, pending) {
             return Err(unavailable("little storage is left, so the spare is not copied before a request takes it"));
@@ -387,29 +384,6 @@ impl Snapshots for StoredSnapshots {
     ) -> Result<(), SnapshotError> {
         self.copy(Some(cluster), id, tenant, version).await
     }
-}
-
-/// The footprint of the objects that a snapshot has yet to write.
-struct Reservation<'a> {
-    total: &'a Mutex<u64>,
-    bytes: u64,
-}
-
-impl Reservation<'_> {
-    fn release(&mut self, bytes: u64) {
-        self.bytes -= bytes;
-        *self.total.lock().ignore_poison() -= bytes;
-    }
-}
-
-impl Drop for Reservation<'_> {
-    fn drop(&mut self) {
-        self.release(self.bytes);
-    }
-}
-
-fn footprint(entries: &[Arc<Entry>]) -> u64 {
-    entries.iter().map(|entry| entry.usage().footprint(&entry.resource)).sum()
 }
 
 fn namespace_of(base: &Tenant) -> Option<&str> {

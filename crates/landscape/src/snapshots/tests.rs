@@ -157,7 +157,7 @@ async fn interrupted_snapshot_under_write_load_is_absent_or_consistent() {
     let copied = copied.iter().filter(|entry| entry.resource.as_str() == "configmaps").count();
     assert_eq!(copied, revisions.iter().filter(|revision| **revision <= info.revision).count());
     assert!(unfinished > 0 && copied < revisions.len(), "{unfinished} unfinished, {copied} copied");
-    assert_eq!(*fixture.snapshots.reserved.lock().unwrap(), 0);
+    assert_eq!(fixture.snapshots.reserved.footprint(), 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -168,7 +168,7 @@ async fn unfinished_snapshot_delays_only_its_own_namespace() {
     while fixture.store.bases().is_empty() {
         timeout(Duration::from_millis(1), &mut stalled).await.unwrap_err();
     }
-    assert!(*fixture.snapshots.reserved.lock().unwrap() > 0);
+    assert!(fixture.snapshots.reserved.footprint() > 0);
     timeout(SWEEP_INTERVAL, fixture.take("same")).await.unwrap_err();
     let other = SnapshotRequest::new("other", "source", "neighbor", "record");
     timeout(SWEEP_INTERVAL, fixture.snapshots.take(&other)).await.unwrap().unwrap();

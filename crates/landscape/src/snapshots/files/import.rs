@@ -176,6 +176,7 @@ impl Import<'_> {
     }
 
     async fn receive(&self, mut reader: Reader) -> Result<ImportReport, Rejection> {
+        self.sweep().await.map_err(store_failure)?;
         let mut objects = self.destination.receive(&mut reader, self.manifest, self.options).await?;
         let mut unpacked = None;
         if let Some(listed) = &self.manifest.volumes {
@@ -186,8 +187,7 @@ impl Import<'_> {
         if let Some(unpacked) = &unpacked {
             volumes = Some(self.unpacker.commit(unpacked).await?);
         }
-        objects.release();
-        self.store(&objects, volumes).await.map_err(store_failure)?;
+        self.store(&mut objects, volumes).await.map_err(store_failure)?;
         // This write makes the controller look, and fails if the snapshot has given up meanwhile.
         self.renew(self.manifest.total_bytes()).await?;
 
@@ -197,14 +197,23 @@ impl Import<'_> {
         Ok(report)
     }
 
+    /// Erases the namespace's released snapshots, which would count against the limit while the objects arrive.
+    async fn sweep(&self) -> Result<(), SnapshotError> {
+        let Destination { snapshots, namespace, .. } = self.destination;
+        let _local = snapshots.namespaces.exclusive(namespace.to_owned()).await;
+        let _fence = snapshots.fence(namespace).await.map_err(unavailable)?;
+        snapshots.sweep(namespace).await.map_err(unavailable)
+    }
+
     /// Writes the objects and then the marker.
-    async fn store(&self, objects: &Objects<'_>, volumes: Option<SnapshotVolumes>) -> Result<(), SnapshotError> {
+    async fn store(&self, objects: &mut Objects<'_>, volumes: Option<SnapshotVolumes>) -> Result<(), SnapshotError> {
         let Destination { snapshots, namespace, id, version, .. } = self.destination;
         let _local = snapshots.namespaces.exclusive(namespace.to_owned()).await;
         let _fence = snapshots.fence(namespace).await.map_err(unavailable)?;
         // Released snapshots would count against the limit.
         snapshots.sweep(namespace).await.map_err(unavailable)?;
         let base = self.destination.base();
+        objects.release();
         let reservation = snapshots.reserve(namespace, &base, &objects.kept)?;
         snapshots.write_objects(&base, &objects.filter, &objects.kept, reservation).await?;
 

@@ -19,7 +19,8 @@ use allotment_store::{Entry, Key, Revision, TemplateEntry, Tenant, Usage};
 use super::reader::{Reader, unexpected};
 use super::{refused, store_failure};
 use crate::snapshots::content::Filter;
-use crate::snapshots::{MAX_BATCH_BYTES, MAX_BATCH_OBJECTS, Reservation, StoredSnapshots};
+use crate::snapshots::reservations::Reservation;
+use crate::snapshots::{MAX_BATCH_BYTES, MAX_BATCH_OBJECTS, StoredSnapshots};
 
 pub(super) const CLAIMS: &str = "persistentvolumeclaims";
 /// The domain of the platform's annotations.
@@ -127,16 +128,23 @@ impl<'a> Destination<'a> {
             }
             received = received + Usage { objects: 1, bytes };
             if unreserved.objects >= MAX_BATCH_OBJECTS as u64 || unreserved.bytes >= MAX_BATCH_BYTES as u64 {
-                let batch = &objects.kept[objects.kept.len() - unreserved.objects as usize..];
-                let reservation = self.snapshots.reserve(self.namespace, &self.base(), batch);
-                objects.reservations.push(reservation.map_err(store_failure)?);
+                self.reserve_last(&mut objects, unreserved.objects as usize)?;
                 unreserved = Usage::default();
             }
             self.check_size(received)?;
             tokio::task::coop::consume_budget().await;
         }
+        self.reserve_last(&mut objects, unreserved.objects as usize)?;
         objects.check_namespaces(options)?;
         Ok(objects)
+    }
+
+    /// Counts the last `count` objects against the namespace's limits, together with those of its other imports.
+    fn reserve_last(&self, objects: &mut Objects<'a>, count: usize) -> Result<(), ApiError> {
+        let batch = &objects.kept[objects.kept.len() - count..];
+        let reservation = self.snapshots.reserve(self.namespace, &self.base(), batch).map_err(store_failure)?;
+        objects.reservations.push(reservation);
+        Ok(())
     }
 
     pub(super) fn base(&self) -> Tenant {

@@ -4,16 +4,18 @@ use std::sync::Arc;
 
 use allotment_apiserver::auth::UserInfo;
 use allotment_apiserver::service::StreamBody;
+use allotment_apiserver::shares::ShareLimits;
+use allotment_core::quota::TenantLimits;
 use allotment_core::snapshots::file::{self, ImportOptions, Record};
 use allotment_fields::Fields as _;
-use allotment_store::Memory;
 use allotment_store::chunks::{ChunkEncoder, StreamDecoder};
+use allotment_store::{Memory, Tenant};
 use allotment_testutil::rng::Rng;
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use serde_json::{Value, json};
 
-use super::objects::{Destination, Rejection};
+use super::objects::{Destination, Objects, Rejection};
 use super::reader::{FRAMING, Reader};
 use crate::Landscape;
 use crate::embedded::tests::replicas_on;
@@ -61,6 +63,18 @@ impl Fixture {
         let objects = stored.map(|encoded| serde_json::from_slice(&encoded.bytes).unwrap()).collect();
         Ok(Imported { objects, archives, warnings: received.warnings() })
     }
+}
+
+/// Receives the objects of an upload that then waits for its volumes.
+async fn receive<'a>(
+    fixture: &'a Fixture,
+    namespace: &'a str,
+    user: &'a UserInfo,
+    upload: StreamBody,
+) -> Result<Objects<'a>, Rejection> {
+    let destination = Destination { snapshots: &fixture.snapshots, namespace, id: "id", user, version: "1.36.0" };
+    let (mut reader, manifest) = Reader::open(upload).await?;
+    destination.receive(&mut reader, &manifest, &ImportOptions::default()).await
 }
 
 impl Imported {
@@ -255,7 +269,7 @@ async fn damage_under_a_correct_checksum_is_refused_or_yields_valid_objects() {
         }
     }
     assert!((30..270).contains(&accepted), "{accepted}");
-    assert_eq!(*fixture.snapshots.reserved.lock().unwrap(), 0);
+    assert_eq!(fixture.snapshots.reserved.footprint(), 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -271,4 +285,41 @@ async fn crd_that_is_left_out_defines_no_kind() {
     let Imported { objects, warnings, .. } = Fixture::new().await.import(upload, &skipping).await.unwrap();
     assert_eq!(objects.len(), 6);
     assert!(warnings[0].contains("same name or UID") && warnings[1].contains("defines its kind"), "{warnings:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn uploads_of_one_namespace_count_together() {
+    let user = UserInfo { name: "jane".to_owned(), ..UserInfo::default() };
+    let fixture = Fixture::new().await;
+    let limits = TenantLimits { max_objects: 20, ..TenantLimits::default() };
+    fixture.snapshots.quotas.defaults.set(limits).unwrap();
+    let limit = fixture.snapshots.quotas.snapshot_limit(&Tenant::base("team", "id")).objects;
+    let mut waiting = Vec::new();
+    for _ in 0..limit / 6 {
+        waiting.push(receive(&fixture, "team", &user, body(RECORDING, 4096)).await.unwrap());
+    }
+
+    let refusal = receive(&fixture, "team", &user, body(RECORDING, 4096)).await.err().unwrap().error;
+    assert!(refusal.message.contains("imports in progress"), "{refusal}");
+    assert!(receive(&fixture, "neighbor", &user, body(RECORDING, 4096)).await.is_ok());
+    waiting.pop();
+    assert!(receive(&fixture, "team", &user, body(RECORDING, 4096)).await.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn reservations_of_one_namespace_leave_storage_for_its_neighbors() {
+    let user = UserInfo { name: "jane".to_owned(), ..UserInfo::default() };
+    let fixture = Fixture::new().await;
+    let unlimited = TenantLimits { max_objects: 1 << 40, max_bytes: 1 << 40 };
+    fixture.snapshots.quotas.defaults.set(unlimited).unwrap();
+    let entries = receive(&fixture, "team", &user, body(RECORDING, 4096)).await.unwrap().kept;
+    let mut limits = ShareLimits::default();
+    limits.memory = Some(128 << 20);
+    fixture.snapshots.server.set_share_limits(limits);
+    assert_eq!(fixture.snapshots.server.share_limits(), limits);
+
+    let reserve = |namespace: &str| fixture.snapshots.reserve(namespace, &Tenant::base(namespace, "id"), &entries);
+    let waiting: Vec<_> = std::iter::from_fn(|| reserve("team").ok()).collect();
+    assert!(!waiting.is_empty());
+    assert!(reserve("neighbor").is_ok());
 }
