@@ -1,5 +1,6 @@
 //! The routes of the server's owner that stream their bodies. Their handler authorizes each caller.
 
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 
 use allotment_machinery::sync::IgnorePoison as _;
@@ -56,6 +57,11 @@ impl StreamRequest<'_> {
     /// Returns the request's token.
     pub fn bearer_token(&self) -> Option<&str> {
         auth::bearer_token(self.parts)
+    }
+
+    /// Returns the client's address.
+    pub fn peer(&self) -> Option<IpAddr> {
+        self.parts.extensions.get::<Arc<ConnectionState>>()?.peer()
     }
 
     /// Returns whether the client has presented a certificate.

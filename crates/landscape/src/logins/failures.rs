@@ -11,7 +11,6 @@ use std::time::Duration;
 use allotment_apiserver::status::{ApiError, Details};
 use allotment_machinery::sync::IgnorePoison as _;
 use futures::future::BoxFuture;
-use serde_json::Value;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -21,7 +20,7 @@ const MAX_ADDRESSES: usize = 4096;
 const MAX_CONCURRENCY: usize = 32;
 const MAX_SLOW_CONCURRENCY: usize = 2;
 
-pub(super) struct Failures {
+pub(crate) struct Failures {
     windows: Mutex<BTreeMap<Option<IpAddr>, Window>>,
     lane: Semaphore,
     slow_lane: Semaphore,
@@ -51,11 +50,11 @@ impl Default for Failures {
 
 impl Failures {
     /// Runs an attempt. Above the limit, a failure gets 429.
-    pub(super) async fn limit(
+    pub(crate) async fn limit<T>(
         &self,
         peer: Option<IpAddr>,
-        attempt: BoxFuture<'_, Result<Value, ApiError>>,
-    ) -> Result<Value, ApiError> {
+        attempt: BoxFuture<'_, Result<T, ApiError>>,
+    ) -> Result<T, ApiError> {
         let is_limited = self.count(peer, 0) >= MAX_FAILURES;
         let lane = if is_limited { &self.slow_lane } else { &self.lane };
         let _permit = lane.acquire().await;

@@ -27,7 +27,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tracing::warn;
 
-use self::failures::Failures;
+pub(crate) use self::failures::Failures;
 pub(crate) use self::personal::review_token;
 use crate::directory::ClusterDirectory;
 

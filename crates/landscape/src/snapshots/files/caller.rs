@@ -3,6 +3,8 @@
 //! In external mode, the platform API has the users. The route then checks their credentials as an extension API
 //! server does: a token with a TokenReview, and a certificate against the CAs that the API server publishes.
 
+use std::time::Duration;
+
 use allotment_apiserver::auth::{GROUP_AUTHENTICATED, UserInfo};
 use allotment_apiserver::service::StreamRequest;
 use allotment_apiserver::status::ApiError;
@@ -10,10 +12,11 @@ use allotment_core::access::people::describe_block;
 use allotment_pki::CaBundle;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Api, Client};
+use tokio::time::timeout;
 
 use super::{Transfer, api_failure};
 use crate::admission::lookup::{Permission, is_allowed};
-use crate::logins::review_token;
+use crate::logins::{Failures, review_token};
 use crate::owners::platform_party;
 
 const AUTHENTICATION_NAMESPACE: &str = "kube-system";
@@ -22,6 +25,8 @@ const IMPERSONATE_USER: &str = "impersonate-user";
 const IMPERSONATE_GROUP: &str = "impersonate-group";
 /// Maximum impersonated groups, each of which costs a request to the platform API.
 const MAX_GROUPS: usize = 16;
+/// The time for the check of credentials, including the wait behind other attempts.
+const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// An authenticated caller.
 pub(super) struct Caller {
@@ -38,12 +43,20 @@ impl Caller {
     }
 }
 
-pub(super) async fn authenticate(request: &StreamRequest<'_>, platform: &Client) -> Result<Caller, ApiError> {
+pub(super) async fn authenticate(
+    request: &StreamRequest<'_>,
+    platform: &Client,
+    failures: &Failures,
+) -> Result<Caller, ApiError> {
     if let Some(user) = &request.user {
         request.admit(user)?;
         return Ok(Caller { user: UserInfo::clone(user), unchecked: Vec::new() });
     }
-    let authenticated = check_credentials(request, platform).await;
+    let attempt = failures.limit(request.peer(), Box::pin(check_credentials(request, platform)));
+    let authenticated = match timeout(AUTHENTICATION_TIMEOUT, attempt).await {
+        Ok(result) => result,
+        Err(_) => Err(ApiError::unavailable("the platform is busy; retry")),
+    };
     request.audit_user(authenticated.as_ref().ok());
     let authenticated = authenticated?;
     request.admit(&authenticated)?;

@@ -34,6 +34,7 @@ use tracing::warn;
 
 use super::StoredSnapshots;
 use crate::directory::ClusterDirectory;
+use crate::logins::Failures;
 
 /// The audit annotations that name the direction and the snapshot.
 const AUDIT_DIRECTION: &str = "allotment.dev/snapshot-file";
@@ -47,6 +48,7 @@ pub(crate) struct SnapshotFiles {
     virtual_clusters: Arc<VirtualClusters>,
     /// The files that each party can transfer at once. Further ones wait.
     shares: Shares,
+    failures: Failures,
 }
 
 /// One request for the file of a snapshot.
@@ -66,7 +68,7 @@ impl StreamRoutes for SnapshotFiles {
 
     async fn handle(&self, request: &StreamRequest<'_>, body: StreamBody) -> Result<StreamBody, ApiError> {
         let platform = self.directory.platform.get().ok_or_else(starting)?.clone();
-        let caller = caller::authenticate(request, &platform).await?;
+        let caller = caller::authenticate(request, &platform, &self.failures).await?;
         let key = parse_path(request.parts.uri.path()).ok_or_else(ApiError::unknown_resource)?;
         request.audit(AUDIT_SNAPSHOT, &key.to_string());
         let snapshots = self.snapshots.upgrade().ok_or_else(starting)?;
@@ -97,7 +99,13 @@ impl SnapshotFiles {
         directory: Arc<ClusterDirectory>,
         virtual_clusters: Arc<VirtualClusters>,
     ) -> Self {
-        SnapshotFiles { snapshots: Arc::downgrade(snapshots), directory, virtual_clusters, shares: Shares::default() }
+        SnapshotFiles {
+            snapshots: Arc::downgrade(snapshots),
+            directory,
+            virtual_clusters,
+            shares: Shares::default(),
+            failures: Failures::default(),
+        }
     }
 }
 

@@ -17,10 +17,10 @@ use serde_json::{Value, json};
 
 use super::objects::{Destination, Objects, Rejection};
 use super::reader::{FRAMING, Reader};
-use crate::Landscape;
 use crate::embedded::tests::replicas_on;
 use crate::quotas::Quotas;
 use crate::snapshots::StoredSnapshots;
+use crate::{Landscape, client_of};
 
 /// A file of format 1. Every later release must read it, so never change it.
 const RECORDING: &[u8] = include_bytes!("data/snapshot-1");
@@ -322,4 +322,20 @@ async fn reservations_of_one_namespace_leave_storage_for_its_neighbors() {
     let waiting: Vec<_> = std::iter::from_fn(|| reserve("team").ok()).collect();
     assert!(!waiting.is_empty());
     assert!(reserve("neighbor").is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn failed_authentications_are_limited_in_external_mode() {
+    let fixture = Fixture::new().await;
+    let server = &fixture.snapshots.server;
+    // Without the platform API, the route checks the credentials itself.
+    server.remove_tenant(&Tenant::platform()).await.unwrap();
+    let client = client_of(server, &Tenant::platform(), UserInfo::default());
+    let mut codes = Vec::new();
+    for _ in 0..30 {
+        let request = http::Request::get(file::route("team", "golden")).body(kube::client::Body::empty()).unwrap();
+        codes.push(client.send(request).await.unwrap().status().as_u16());
+    }
+    codes.dedup();
+    assert_eq!(codes, [401, 429]);
 }
