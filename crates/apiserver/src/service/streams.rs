@@ -48,6 +48,8 @@ pub struct StreamRequest<'a> {
     pub parts: &'a Parts,
     /// The caller after impersonation. It is unset if another server has the platform API.
     pub user: Option<Arc<UserInfo>>,
+    /// The authenticated user, if that is not [`StreamRequest::user`].
+    pub impersonator: Option<Arc<UserInfo>>,
     info: &'a RequestInfo,
     audit: Mutex<Audit>,
     share: Mutex<RequestShare>,
@@ -125,13 +127,27 @@ pub(super) async fn serve(
     let info = RequestInfo::parse(&parts.method, parts.uri.path(), &Query::parse(""));
     let mut audit = Audit::begin(server, &Tenant::platform(), parts, &info);
     let mut user = None;
+    let mut impersonator = None;
     if let Some(platform) = server.tenant(&Tenant::platform()) {
         match authenticate_and_authorize(server, &platform, parts, &info, &mut audit).await {
-            Ok((_, effective)) => user = Some(effective),
+            Ok((authenticated, effective)) => {
+                if authenticated != effective {
+                    impersonator = Some(authenticated);
+                }
+                user = Some(effective);
+            }
             Err(error) => return audit.responded(status_response(&error, Accept::default())),
         }
     }
-    let request = StreamRequest { server, parts, user, info: &info, audit: Mutex::new(audit), share: Mutex::default() };
+    let request = StreamRequest {
+        server,
+        parts,
+        user,
+        impersonator,
+        info: &info,
+        audit: Mutex::new(audit),
+        share: Mutex::default(),
+    };
     let body = body.into_data_stream().map_err(|()| ApiError::bad_request("the request body ended unexpectedly"));
     let mut response = match handler.handle(&request, body.boxed()).await {
         Ok(frames) => response(200, "application/octet-stream", ResponseBody::relayed(frames)),

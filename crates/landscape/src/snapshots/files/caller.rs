@@ -32,6 +32,8 @@ const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(20);
 pub(super) struct Caller {
     /// The user after impersonation.
     pub(super) user: UserInfo,
+    /// The user whose permission to impersonate must last as long as an export.
+    impersonator: Option<UserInfo>,
     /// The users whose blocks the platform API does not enforce.
     unchecked: Vec<String>,
 }
@@ -50,7 +52,14 @@ pub(super) async fn authenticate(
 ) -> Result<Caller, ApiError> {
     if let Some(user) = &request.user {
         request.admit(user)?;
-        return Ok(Caller { user: UserInfo::clone(user), unchecked: Vec::new() });
+        let mut impersonator = None;
+        // A constrained impersonation has other verbs, and works without this permission.
+        if let Some(authenticated) = &request.impersonator
+            && is_allowed(platform, authenticated, permission_to_impersonate(&user.name)).await.map_err(api_failure)?
+        {
+            impersonator = Some(UserInfo::clone(authenticated));
+        }
+        return Ok(Caller { user: UserInfo::clone(user), impersonator, unchecked: Vec::new() });
     }
     let attempt = failures.limit(request.peer(), Box::pin(check_credentials(request, platform)));
     let authenticated = match timeout(AUTHENTICATION_TIMEOUT, attempt).await {
@@ -62,16 +71,22 @@ pub(super) async fn authenticate(
     request.admit(&authenticated)?;
     let mut unchecked = vec![authenticated.name.clone()];
     let Some(user) = impersonate(request, platform, &authenticated).await? else {
-        return Ok(Caller { user: authenticated, unchecked });
+        return Ok(Caller { user: authenticated, impersonator: None, unchecked });
     };
     request.audit_impersonation(&user);
     unchecked.push(user.name.clone());
-    Ok(Caller { user, unchecked })
+    Ok(Caller { user, impersonator: Some(authenticated), unchecked })
 }
 
-impl Transfer<'_> {
+impl Transfer {
     pub(super) async fn has_permission(&self, permission: Permission<'_>) -> Result<bool, ApiError> {
         is_allowed(&self.platform, &self.caller.user, permission).await.map_err(api_failure)
+    }
+
+    /// Refuses a caller who can no longer impersonate their user, such as one whose invitation was revoked.
+    pub(super) async fn check_impersonation(&self) -> Result<(), ApiError> {
+        let Some(impersonator) = &self.caller.impersonator else { return Ok(()) };
+        require_impersonation(&self.platform, impersonator, permission_to_impersonate(&self.caller.user.name)).await
     }
 
     /// Refuses a caller who is blocked in the snapshot's namespace, or on the whole platform.
@@ -134,22 +149,13 @@ async fn impersonate(
         return Err(ApiError::bad_request(format!("impersonate one named user, with at most {MAX_GROUPS} groups")));
     }
 
-    let account = name.strip_prefix("system:serviceaccount:").and_then(|rest| rest.split_once(':'));
-    let permission =
-        |resource, namespace, name| Permission { verb: "impersonate", group: "", resource, namespace, name };
-    let mut needed = vec![match account {
-        Some((namespace, account)) => permission("serviceaccounts", namespace, account),
-        None => permission("users", "", name.as_str()),
-    }];
-    needed.extend(groups.iter().map(|group| permission("groups", "", group.as_str())));
-    for permission in needed {
-        let denial = format!("user {:?} cannot impersonate {:?}", authenticated.name, permission.name);
-        if !is_allowed(platform, authenticated, permission).await.map_err(api_failure)? {
-            return Err(forbidden(denial));
-        }
+    require_impersonation(platform, authenticated, permission_to_impersonate(&name)).await?;
+    for group in &groups {
+        let permission = Permission { verb: "impersonate", group: "", resource: "groups", namespace: "", name: group };
+        require_impersonation(platform, authenticated, permission).await?;
     }
 
-    let mut user = match account {
+    let mut user = match parse_service_account(&name) {
         Some((namespace, account)) if groups.is_empty() => UserInfo::service_account(namespace, account, ""),
         _ => UserInfo { name: name.clone(), groups, ..UserInfo::default() },
     };
@@ -157,6 +163,27 @@ async fn impersonate(
         user.groups.push(GROUP_AUTHENTICATED.to_owned());
     }
     Ok(Some(user))
+}
+
+fn permission_to_impersonate(user: &str) -> Permission<'_> {
+    let of_user = Permission { verb: "impersonate", group: "", resource: "users", namespace: "", name: user };
+    match parse_service_account(user) {
+        Some((namespace, name)) => Permission { resource: "serviceaccounts", namespace, name, ..of_user },
+        None => of_user,
+    }
+}
+
+async fn require_impersonation(platform: &Client, user: &UserInfo, permission: Permission<'_>) -> Result<(), ApiError> {
+    let denial = format!("user {:?} cannot impersonate {:?}", user.name, permission.name);
+    if !is_allowed(platform, user, permission).await.map_err(api_failure)? {
+        return Err(forbidden(denial));
+    }
+    Ok(())
+}
+
+/// Returns the namespace and the name of a user that is a ServiceAccount.
+fn parse_service_account(user: &str) -> Option<(&str, &str)> {
+    user.strip_prefix("system:serviceaccount:")?.split_once(':')
 }
 
 fn unauthorized(message: String) -> ApiError {

@@ -1,6 +1,7 @@
 //! Streams a snapshot as a file.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use allotment_api::names::GROUP;
 use allotment_api::requests::ClusterSnapshot;
@@ -12,13 +13,17 @@ use allotment_core::write::ObjectKey;
 use allotment_store::Entry;
 use allotment_store::chunks::ChunkEncoder;
 use allotment_syncer::{FileData, FileVolumes};
-use allotment_volumes::Failure;
+use allotment_volumes::{Failure, Share};
 use bytes::Bytes;
-use futures::channel::mpsc;
-use futures::{FutureExt as _, SinkExt as _, StreamExt as _, TryStreamExt as _, stream};
+use futures::future::BoxFuture;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use jiff::Timestamp;
+use tokio::sync::mpsc;
+use tokio::time::sleep;
+use tokio_util::task::TaskTracker;
 
 use super::caller::forbidden;
+use super::pace::Pace;
 use super::{Transfer, refused, store_failure, volume_failure};
 use crate::admission::lookup::Permission;
 use crate::snapshots::marker::Marker;
@@ -27,6 +32,8 @@ use crate::snapshots::unavailable;
 const CRDS: &str = "customresourcedefinitions.apiextensions.k8s.io";
 /// Maximum size of a record with a part of an archive.
 const DATA_BYTES: usize = 256 << 10;
+/// The interval at which an export repeats its authorization. An external API server reports no changes.
+const AUTHORIZATION_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The content of a file.
 pub(super) struct Content {
@@ -47,13 +54,14 @@ pub(super) struct Data {
 struct Writer {
     encoder: ChunkEncoder,
     pieces: mpsc::Sender<Bytes>,
+    pace: Pace,
 }
 
-impl Transfer<'_> {
-    pub(super) async fn export(&self) -> Result<StreamBody, ApiError> {
+impl Transfer {
+    pub(super) async fn export(self) -> Result<StreamBody, ApiError> {
         self.authorize_export().await?;
         let party = self.caller.party();
-        let share = self.files.shares.acquire(&party, &[]).await;
+        let share = self.shares.acquire(&party, &[]).await;
         let snapshot = self.read_snapshot().await?;
         let marker = self.read_marker(&snapshot).await?;
         let listed = self.snapshots.store().list_tenant(&marker.base()).await;
@@ -73,11 +81,31 @@ impl Transfer<'_> {
             manifest.volumes = Some(found.claims().map(|(claim, bytes)| volume(&claim.title, bytes)).collect());
             data = Some(Data { volumes, found, party });
         }
-        let pieces = encode(Content { manifest, objects, data }).inspect(move |_| {
-            let _held = &share;
-        });
-        // The client notices that the checksum is missing.
-        Ok(pieces.take_until(self.snapshots.server.stopping().clone().cancelled_owned()).boxed())
+        let server = self.snapshots.server.clone();
+        let interrupted = Box::pin(self.until_interrupted());
+        Ok(encode(server.tasks(), Content { manifest, objects, data }, share, interrupted))
+    }
+
+    /// Returns the cause once the export must end.
+    async fn until_interrupted(self) -> Failure {
+        match self.snapshots.server.stopping().run_until_cancelled(self.until_denied()).await {
+            Some(denial) => Failure::permanent(denial.message),
+            None => Failure::transient("the platform is stopping; run the command again"),
+        }
+    }
+
+    async fn until_denied(&self) -> ApiError {
+        loop {
+            sleep(AUTHORIZATION_INTERVAL).await;
+            for result in [self.authorize_export().await, self.check_impersonation().await] {
+                // A short failure of the platform API must not end an export of hours.
+                if let Err(error) = result
+                    && error.code == 403
+                {
+                    return error;
+                }
+            }
+        }
     }
 
     async fn authorize_export(&self) -> Result<(), ApiError> {
@@ -126,33 +154,51 @@ fn volume(title: &str, bytes: u64) -> Volume {
 }
 
 /// Returns the pieces of a file. Each is produced when the client has taken the previous one.
-pub(super) fn encode(content: Content) -> StreamBody {
-    let (pieces, receiver) = mpsc::channel(0);
-    let writer = Writer { encoder: ChunkEncoder::new(file::HEADER), pieces };
-    let writing = Box::pin(writer.write_file(content)).into_stream().flat_map(|()| stream::empty());
-    stream::select(receiver.map(Ok), writing).boxed()
+///
+/// A stalled client does not poll its response, so a task of its own has the content and the share, and ends the export.
+pub(super) fn encode(
+    tasks: &TaskTracker,
+    content: Content,
+    share: Share,
+    interrupted: BoxFuture<'static, Failure>,
+) -> StreamBody {
+    let (pieces, mut receiver) = mpsc::channel(1);
+    let writer = Writer { encoder: ChunkEncoder::new(file::HEADER), pieces, pace: Pace::new() };
+    let task = tasks.spawn(async move {
+        let _share = share;
+        writer.write_file(content, interrupted).await
+    });
+    let records = stream::poll_fn(move |cx| receiver.poll_recv(cx)).map(Ok);
+    let end = stream::once(task).map_err(|_| ApiError::internal("the export has failed"));
+    records.chain(end).boxed()
 }
 
 impl Writer {
-    /// Ends the file with its checksum, or else with the cause of the failure. The response has long begun by then.
-    async fn write_file(mut self, content: Content) {
-        match self.write_records(content).await {
-            // The receiver lives as long as this future.
-            Ok(()) => _ = self.pieces.send(self.encoder.finish().into()).await,
-            Err(failure) => self.write(&[&[file::FAILURE], failure.message.as_bytes()]).await,
+    /// Returns the last piece: the checksum, or else the cause of the failure. The response has long begun by then.
+    async fn write_file(mut self, content: Content, interrupted: BoxFuture<'static, Failure>) -> Bytes {
+        let client = self.pieces.clone();
+        let result = tokio::select! {
+            biased;
+            () = client.closed() => Err(disconnected()),
+            failure = interrupted => Err(failure),
+            result = Box::pin(self.write_records(content)) => result,
+        };
+        match result {
+            Ok(()) => self.encoder.finish().into(),
+            Err(failure) => self.encoder.chunk(&[&[file::FAILURE], failure.message.as_bytes()]).into(),
         }
     }
 
     async fn write_records(&mut self, content: Content) -> Result<(), Failure> {
         let Content { manifest, mut objects, data } = content;
-        self.write(&[&[file::MANIFEST], serde_json::json!(manifest).to_string().as_bytes()]).await;
+        self.write(&[&[file::MANIFEST], serde_json::json!(manifest).to_string().as_bytes()]).await?;
         // An import validates each custom resource against its CRD.
         objects.sort_by_key(|entry| entry.resource.as_str() != CRDS);
         for entry in objects {
             let resource = entry.resource.as_str();
             let damaged = || Failure::permanent(format!("{resource} {}/{} is damaged", entry.namespace, entry.name));
             let body = entry.encoded().ok_or_else(damaged)?;
-            self.write(&[&[file::OBJECT], resource.as_bytes(), b"\n", &body.bytes]).await;
+            self.write(&[&[file::OBJECT], resource.as_bytes(), b"\n", &body.bytes]).await?;
         }
         let Some(Data { volumes, found, party }) = data else { return Ok(()) };
         let claims: Vec<_> = found.claims().map(|(claim, _)| claim.clone()).collect();
@@ -160,16 +206,27 @@ impl Writer {
             let mut archive = volumes.read(&party, &found, &claim).await?;
             while let Some(chunk) = archive.try_next().await? {
                 for part in chunk.chunks(DATA_BYTES) {
-                    self.write(&[&[file::DATA], part]).await;
+                    self.write(&[&[file::DATA], part]).await?;
                 }
             }
-            self.write(&[&[file::END_OF_VOLUME]]).await;
+            self.write(&[&[file::END_OF_VOLUME]]).await?;
+            self.pace.reset();
         }
         Ok(())
     }
 
-    async fn write(&mut self, record: &[&[u8]]) {
-        // The receiver lives as long as this future.
-        let _ = self.pieces.send(self.encoder.chunk(record).into()).await;
+    async fn write(&mut self, record: &[&[u8]]) -> Result<(), Failure> {
+        // The encoder must see only records that are sent, so the wait comes first.
+        let room =
+            self.pace.wait(self.pieces.reserve()).await.map_err(|error| Failure::transient(error.to_string()))?;
+        let room = room.map_err(|_| disconnected())?;
+        let piece: Bytes = self.encoder.chunk(record).into();
+        self.pace.record(piece.len());
+        room.send(piece);
+        Ok(())
     }
+}
+
+fn disconnected() -> Failure {
+    Failure::transient("the client has disconnected")
 }

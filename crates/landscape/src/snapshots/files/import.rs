@@ -44,7 +44,7 @@ const MAX_NAMED_IMAGES: usize = 10;
 
 /// An upload that its snapshot has accepted.
 struct Import<'a> {
-    transfer: &'a Transfer<'a>,
+    transfer: &'a Transfer,
     snapshot: &'a ClusterSnapshot,
     manifest: &'a Manifest,
     options: &'a ImportOptions,
@@ -53,10 +53,10 @@ struct Import<'a> {
     unpacker: Unpacker<'a>,
 }
 
-impl Transfer<'_> {
+impl Transfer {
     pub(super) async fn import(&self, body: StreamBody, options: &ImportOptions) -> Result<StreamBody, ApiError> {
         self.authorize_import().await?;
-        let _share = self.files.shares.acquire(&self.caller.party(), &[]).await;
+        let _share = self.shares.acquire(&self.caller.party(), &[]).await;
         let snapshot = self.read_snapshot().await?;
         let (reader, manifest) = Reader::open(body).await?;
         let target = self.select_target(&manifest).await?;

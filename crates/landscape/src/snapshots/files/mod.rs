@@ -5,11 +5,13 @@
 //! - Permissions are checked before any object is read, so a denial does not reveal whether a snapshot exists.
 //! - The data of volumes passes through in chunks. The objects of an import count against the storage share from
 //!   their arrival.
+//! - A stalled or slow client loses its slots, and so does an export whose caller loses the permission.
 
 mod caller;
 mod export;
 mod import;
 mod objects;
+mod pace;
 mod reader;
 #[cfg(test)]
 mod tests;
@@ -47,13 +49,15 @@ pub(crate) struct SnapshotFiles {
     directory: Arc<ClusterDirectory>,
     virtual_clusters: Arc<VirtualClusters>,
     /// The files that each party can transfer at once. Further ones wait.
-    shares: Shares,
+    shares: Arc<Shares>,
     failures: Failures,
 }
 
 /// One request for the file of a snapshot.
-struct Transfer<'a> {
-    files: &'a SnapshotFiles,
+struct Transfer {
+    directory: Arc<ClusterDirectory>,
+    virtual_clusters: Arc<VirtualClusters>,
+    shares: Arc<Shares>,
     snapshots: Arc<StoredSnapshots>,
     platform: Client,
     key: ObjectKey,
@@ -72,7 +76,15 @@ impl StreamRoutes for SnapshotFiles {
         let key = parse_path(request.parts.uri.path()).ok_or_else(ApiError::unknown_resource)?;
         request.audit(AUDIT_SNAPSHOT, &key.to_string());
         let snapshots = self.snapshots.upgrade().ok_or_else(starting)?;
-        let transfer = Transfer { files: self, snapshots, platform, key, caller };
+        let transfer = Transfer {
+            directory: self.directory.clone(),
+            virtual_clusters: self.virtual_clusters.clone(),
+            shares: self.shares.clone(),
+            snapshots,
+            platform,
+            key,
+            caller,
+        };
         let result = match request.parts.method {
             Method::GET => {
                 request.audit(AUDIT_DIRECTION, "export");
@@ -103,13 +115,13 @@ impl SnapshotFiles {
             snapshots: Arc::downgrade(snapshots),
             directory,
             virtual_clusters,
-            shares: Shares::default(),
+            shares: Arc::default(),
             failures: Failures::default(),
         }
     }
 }
 
-impl Transfer<'_> {
+impl Transfer {
     fn api(&self) -> Api<ClusterSnapshot> {
         Api::namespaced(self.platform.clone(), &self.key.namespace)
     }
@@ -126,12 +138,12 @@ impl Transfer<'_> {
     }
 
     fn with_state<T>(&self, read: impl FnOnce(&Snapshot) -> T) -> Result<T, ApiError> {
-        let controllers = self.files.directory.controllers.with_complete_snapshot().ok_or_else(starting)?;
+        let controllers = self.directory.controllers.with_complete_snapshot().ok_or_else(starting)?;
         Ok(controllers.with_snapshot(read))
     }
 
     fn volumes(&self) -> FileVolumes {
-        FileVolumes::new(self.files.virtual_clusters.clone(), self.platform.clone())
+        FileVolumes::new(self.virtual_clusters.clone(), self.platform.clone())
     }
 }
 

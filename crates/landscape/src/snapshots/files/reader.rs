@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use allotment_apiserver::service::StreamBody;
 use allotment_apiserver::status::ApiError;
@@ -11,16 +10,16 @@ use allotment_store::chunks::{Framing, StreamDecoder};
 use bytes::{Buf as _, Bytes};
 use futures::StreamExt as _;
 
+use super::pace::Pace;
 use super::refused;
 
 pub(super) const FRAMING: Framing =
     Framing { magic: file::MAGIC, headers: &[file::HEADER], max_chunk_bytes: file::MAX_RECORD_BYTES };
-/// The time in which a record must arrive. An upload holds a share and a reservation, so it must not stand still.
-const RECORD_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The reader of one upload.
 pub(super) struct Reader {
     body: StreamBody,
+    pace: Pace,
     /// The rest of the body's last frame.
     rest: Bytes,
     chunks: StreamDecoder,
@@ -33,8 +32,14 @@ impl Reader {
     /// Reads the manifest.
     pub(super) async fn open(body: StreamBody) -> Result<(Self, Manifest), ApiError> {
         let chunks = StreamDecoder::new(FRAMING);
-        let mut reader =
-            Reader { body, rest: Bytes::new(), chunks, records: RecordDecoder::default(), done: Arc::default() };
+        let mut reader = Reader {
+            body,
+            pace: Pace::new(),
+            rest: Bytes::new(),
+            chunks,
+            records: RecordDecoder::default(),
+            done: Arc::default(),
+        };
         match reader.next().await? {
             Record::Manifest(manifest) => Ok((reader, manifest)),
             _ => Err(unexpected()),
@@ -46,6 +51,9 @@ impl Reader {
         let payload = self.next_payload().await?.ok_or_else(unexpected)?;
         let record = self.records.decode(payload).map_err(flawed)?;
         self.done.store(self.records.done(), Ordering::Relaxed);
+        if record == Record::EndOfVolume {
+            self.pace.reset();
+        }
         Ok(record)
     }
 
@@ -58,11 +66,6 @@ impl Reader {
     }
 
     async fn next_payload(&mut self) -> Result<Option<Vec<u8>>, ApiError> {
-        let stalled = |_| refused(format!("the upload has stalled for {} seconds", RECORD_TIMEOUT.as_secs()));
-        tokio::time::timeout(RECORD_TIMEOUT, self.read_payload()).await.map_err(stalled)?
-    }
-
-    async fn read_payload(&mut self) -> Result<Option<Vec<u8>>, ApiError> {
         loop {
             let mut piece = &self.rest[..];
             let payload = self.chunks.next(&mut piece).map_err(flawed)?;
@@ -71,8 +74,12 @@ impl Reader {
             if payload.is_some() {
                 return Ok(payload);
             }
-            match self.body.next().await {
-                Some(Ok(frame)) => self.rest = frame,
+            let frame = self.pace.wait(self.body.next()).await.map_err(|error| refused(error.to_string()))?;
+            match frame {
+                Some(Ok(frame)) => {
+                    self.pace.record(frame.len());
+                    self.rest = frame;
+                }
                 Some(Err(_)) => return Err(refused("the upload was interrupted; run the command again")),
                 None => return self.chunks.finish().map(|()| None).map_err(flawed),
             }

@@ -1,20 +1,27 @@
 //! Reads recorded, crafted and randomly damaged files.
 
+use std::future::pending;
 use std::sync::Arc;
+use std::time::Duration;
 
 use allotment_apiserver::auth::UserInfo;
 use allotment_apiserver::service::StreamBody;
 use allotment_apiserver::shares::ShareLimits;
 use allotment_core::quota::TenantLimits;
-use allotment_core::snapshots::file::{self, ImportOptions, Record};
+use allotment_core::snapshots::file::{self, ImportOptions, Manifest, Record};
 use allotment_fields::Fields as _;
 use allotment_store::chunks::{ChunkEncoder, StreamDecoder};
 use allotment_store::{Memory, Tenant};
 use allotment_testutil::rng::Rng;
+use allotment_volumes::{Failure, Shares};
 use bytes::Bytes;
-use futures::{StreamExt as _, stream};
+use futures::future::BoxFuture;
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use serde_json::{Value, json};
+use tokio::time::sleep;
+use tokio_util::task::TaskTracker;
 
+use super::export::{Content, encode};
 use super::objects::{Destination, Objects, Rejection};
 use super::reader::{FRAMING, Reader};
 use crate::embedded::tests::replicas_on;
@@ -338,4 +345,50 @@ async fn failed_authentications_are_limited_in_external_mode() {
     }
     codes.dedup();
     assert_eq!(codes, [401, 429]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn upload_needs_a_minimum_rate() {
+    let fixture = Fixture::new().await;
+    let paced = |upload: StreamBody, frame_time: Duration| {
+        upload.then(move |frame| sleep(frame_time).map(move |()| frame)).boxed()
+    };
+    let options = ImportOptions::default();
+
+    // Each record arrives within two minutes, but the rate is 33 bytes per second.
+    let trickle = paced(body(RECORDING, 100), Duration::from_secs(3));
+    let error = fixture.import(trickle, &options).await.unwrap_err().error;
+    assert!(error.message.contains("minimum of 16 KiB/s"), "{error}");
+
+    // This upload takes 150 seconds, at 20 kB per second.
+    let large = |name: &str| {
+        let metadata = json!({"name": name, "namespace": "default", "uid": name});
+        format!("Oconfigmaps\n{}", json!({"metadata": metadata, "data": {"large": "x".repeat(1_000_000)}}))
+    };
+    let slow = paced(with_records(vec![large("a"), large("b"), large("c")]), Duration::from_millis(50));
+    fixture.import(slow, &options).await.unwrap();
+}
+
+/// Starts an export that its client does not read, and returns the body once the export has freed its slot.
+async fn export_without_reading(interrupted: BoxFuture<'static, Failure>) -> String {
+    let user = UserInfo { name: "jane".to_owned(), ..UserInfo::default() };
+    let fixture = Fixture::new().await;
+    let objects = receive(&fixture, "team", &user, body(RECORDING, 4096)).await.unwrap().kept;
+    let shares = Shares::default();
+    let share = shares.acquire("jane", &[]).await;
+    let _other_slots: Vec<_> = std::iter::from_fn(|| shares.acquire("jane", &[]).now_or_never()).collect();
+
+    let content = Content { manifest: Manifest::default(), objects, data: None };
+    let response = encode(&TaskTracker::new(), content, share, interrupted);
+    tokio::time::timeout(Duration::from_secs(3600), shares.acquire("jane", &[])).await.unwrap();
+    let pieces: Vec<Bytes> = response.try_collect().await.unwrap();
+    String::from_utf8_lossy(&pieces.concat()).into_owned()
+}
+
+#[tokio::test(start_paused = true)]
+async fn stalled_or_revoked_export_frees_its_slot_and_reports_the_cause() {
+    let stalled = export_without_reading(Box::pin(pending::<Failure>())).await;
+    assert!(stalled.contains("Fthe connection has stalled"), "{stalled}");
+    let revoked = export_without_reading(Box::pin(async { Failure::permanent("access was revoked") })).await;
+    assert!(revoked.ends_with("Faccess was revoked"), "{revoked}");
 }
