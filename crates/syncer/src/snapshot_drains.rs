@@ -133,17 +133,21 @@ impl Version<'_> {
         let transfers = &self.hosts.leader.transfers;
         if !target.record.is_complete() {
             // The reconciles poll.
-            let progress = match transfers.drive(&self.transfer(&source, to, &target.record), || {}) {
-                Status::Waiting(cause) => Some(format!("waiting for {cause}")),
-                Status::Running(progress) => Some(format!("copied {progress} to host {to}")),
+            match transfers.drive(&self.transfer(&source, to, &target.record), || {}) {
+                Status::Waiting(cause) => {
+                    desired.drain.progress = Some(format!("waiting for {cause}"));
+                    return Ok(());
+                }
+                Status::Running(progress) => {
+                    desired.drain.progress = Some(format!("copied {progress} to host {to}"));
+                    return Ok(());
+                }
                 Status::Failed(failure) => {
                     return Err(Failure::permanent(format!("{failure}. To try again, repeat the drain")));
                 }
-                Status::Done(sizes) => self.store.commit(&target, sizes).await.map(|_| None)?,
-            };
-            if progress.is_some() {
-                desired.drain.progress = progress;
-                return Ok(());
+                Status::Done(sizes) => {
+                    self.store.commit(&target, sizes).await?;
+                }
             }
         }
         transfers.forget(&self.transfer_id(to)).await;

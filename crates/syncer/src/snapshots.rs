@@ -5,7 +5,7 @@
 //! recorded its outcome. All state is in that index and on the host, so any reconcile can continue the work.
 
 use std::fmt;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use allotment_api::reasons::HostCondition;
 use allotment_api::requests::{Cluster, ClusterSnapshot, SnapshotVolumes};
@@ -232,7 +232,11 @@ impl Taking<'_> {
         let data = self.store.create(host, &record).await?;
         let controllers = self.hosts.leader.controllers.get().cloned().unwrap_or_default();
         let key = ObjectKey::of(&self.snapshot.metadata);
-        let notify = move || drop(Weak::upgrade(&controllers).inspect(|it| it.reconcile_snapshot(&key)));
+        let notify = move || {
+            if let Some(controllers) = controllers.upgrade() {
+                controllers.reconcile_snapshot(&key);
+            }
+        };
         match transfers.drive(&self.transfer(&data.record), notify) {
             Status::Waiting(cause) => Ok(VolumeStep::Waiting(format!("waiting for {cause}"))),
             Status::Running(progress) => Ok(VolumeStep::Waiting(format!("copying the volumes: {progress}"))),

@@ -163,7 +163,11 @@ impl Lifecycle<'_> {
         target.syncer.prepare_arrival(&target.cluster).await.map_err(|error| self.unwritable(to, &error))?;
         let controllers = self.hosts.leader.controllers.get().cloned().unwrap_or_default();
         let key = self.cluster.key.clone();
-        let notify = move || drop(controllers.upgrade().inspect(|it| it.reconcile_cluster(&key, Duration::ZERO)));
+        let notify = move || {
+            if let Some(controllers) = controllers.upgrade() {
+                controllers.reconcile_cluster(&key, Duration::ZERO);
+            }
+        };
         let progress = match transfers.drive(&transfer, notify) {
             Status::Waiting(cause) => format!("waiting for {cause}"),
             Status::Running(progress) => format!("copied {progress}"),

@@ -160,7 +160,9 @@ impl DataStore {
         let api = kube::Api::<ClusterSnapshot>::namespaced(self.platform.clone(), &namespace);
         let updated = within_timeout(api.patch(&name, &PatchParams::default(), &patch)).await;
         let updated = updated.map_err(|_| Failure::transient("waiting to record the place of the data"))?;
-        self.replica.directory.controllers().inspect(|controllers| controllers.observe_snapshot(updated));
+        if let Some(controllers) = self.replica.directory.controllers() {
+            controllers.observe_snapshot(updated);
+        }
         Ok(())
     }
 
