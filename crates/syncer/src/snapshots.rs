@@ -136,9 +136,7 @@ impl HostedSnapshots {
 
     async fn delete_on(&self, host: &str, id: &str) -> Result<(), Failure> {
         // The data stays until the host is added again.
-        if self.is_removed(host)
-            || self.hosts.config(host).is_some_and(|it| it.spec.drain.is_some_and(|it| it.host_is_lost))
-        {
+        if self.is_removed(host) || self.hosts.is_declared_lost(host) {
             return Ok(());
         }
         require_connection(&self.hosts, host)?;

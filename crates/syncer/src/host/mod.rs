@@ -212,6 +212,12 @@ impl Hosts {
         self.state.lock().ignore_poison().configs.as_ref()?.get(name).cloned()
     }
 
+    /// Returns whether a drain says that a host is lost.
+    pub(crate) fn is_declared_lost(&self, name: &str) -> bool {
+        let drain = self.config(name).and_then(|config| config.spec.drain);
+        drain.is_some_and(|drain| drain.host_is_lost)
+    }
+
     /// Returns the reader of the messages about a host.
     pub(crate) fn audience(&self, name: &str) -> Audience {
         Audience::of(self.config(name).and_then(|config| config.spec.owner).as_ref())

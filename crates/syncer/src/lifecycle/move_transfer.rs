@@ -231,7 +231,7 @@ impl Lifecycle<'_> {
         self.hosts.leader.transfers.forget(attempt).await;
         let host = &self.cluster.host;
         // The next drain decides about the volumes of a lost host.
-        if self.hosts.config(host).is_some_and(|config| config.spec.drain.is_some_and(|drain| drain.host_is_lost)) {
+        if self.hosts.is_declared_lost(host) {
             return Ok(None);
         }
         let syncer = match self.hosts.listed_syncer(host) {
