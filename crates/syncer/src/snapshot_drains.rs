@@ -112,7 +112,7 @@ impl Version<'_> {
         if let Some(to) = &drain.to {
             self.hosts.listed_syncer(to)?;
         }
-        let to = self.select_host(drain.to.as_deref()).map_err(Failure::permanent)?;
+        let to = self.select_host(drain.to.as_deref())?;
         let record = self.record_on(&to, &source)?;
         self.hosts.leader.transfers.volumes.check(&self.transfer(&source, &to, &record), None).await?;
         desired.other_host = Some(to);
@@ -192,12 +192,15 @@ impl Version<'_> {
         Err(Failure::permanent(format!("host {host} no longer has all of its data; replace or delete the snapshot")))
     }
 
-    fn select_host(&self, to: Option<&str>) -> Result<String, String> {
-        let controllers = self.hosts.leader.controllers().ok_or("the controllers are not running")?;
+    fn select_host(&self, to: Option<&str>) -> Result<String, Failure> {
+        let Some(controllers) = self.hosts.leader.controllers() else {
+            return Err(Failure::permanent("the controllers are not running"));
+        };
         let namespace = self.snapshot.namespace().unwrap_or_default();
         let same = self.hosts.names_of_same_cluster(&self.entry.host);
         let is_same = |name: &str| same.iter().any(|same| same == name);
-        controllers.with_snapshot(|it| it.select_data_host(&namespace, &self.entry.host, to, &is_same))
+        let selected = controllers.with_snapshot(|it| it.select_data_host(&namespace, &self.entry.host, to, &is_same));
+        selected.map_err(Failure::permanent)
     }
 
     /// Returns the description of the data on the host `to`, with that host's StorageClasses.
