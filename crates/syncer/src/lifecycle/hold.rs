@@ -134,7 +134,7 @@ impl Lifecycle<'_> {
         Ok(true)
     }
 
-    fn take_turn(&self) -> bool {
+    pub(super) fn take_turn(&self) -> bool {
         let applicant = Applicant { uid: &self.cluster.uid, team: self.team(), host: &self.cluster.host };
         self.hosts.leader.transfers.turns.take(applicant)
     }

@@ -55,8 +55,9 @@ impl Lifecycle<'_> {
         }
         let hosts = self.hosts;
         // Each choice must count the previous ones.
-        let _turn = hosts.selecting.lock().await;
-        if !order.is_requested() && self.is_drain_busy() {
+        let _selecting = hosts.selecting.lock().await;
+        // A cluster that waits for its team's turn must not take one of the drain's slots.
+        if !order.is_requested() && (self.is_drain_busy() || !self.take_turn()) {
             return Ok(Step::Waits(BUSY.to_owned()));
         }
         if self.select_host(order.host()).is_ok_and(|selected| selected.profile == to) {
@@ -195,7 +196,7 @@ impl Lifecycle<'_> {
 
     async fn commit_transfer(&mut self, transfer: MoveTransfer, order: MoveOrder<'_>) -> Result<Step> {
         let hosts = self.hosts;
-        let _turn = hosts.selecting.lock().await;
+        let _selecting = hosts.selecting.lock().await;
         match self.select_host(Some(&transfer.to)) {
             Ok(to) => self.commit_move(to, Some(transfer), order).await,
             Err(obstacle) => Ok(Step::Blocked(obstacle)),

@@ -168,7 +168,7 @@ impl Lifecycle<'_> {
             }
         }
         // Each choice must count the previous ones toward maxClusters.
-        let _turn = hosts.selecting.lock().await;
+        let _selecting = hosts.selecting.lock().await;
         let to = match self.select_host(drain.to.as_deref()) {
             Ok(to) => to,
             Err(obstacle) => return Ok(Step::Blocked(obstacle)),
