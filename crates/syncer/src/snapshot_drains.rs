@@ -205,13 +205,12 @@ impl Version<'_> {
 
     /// Returns the description of the data on the host `to`, with that host's StorageClasses.
     fn record_on(&self, to: &str, source: &SnapshotData) -> Result<DataRecord, Failure> {
-        let default_class = self.hosts.listed_syncer(&self.entry.host)?.storage_classes().into_iter().next();
         let offered = self.hosts.listed_syncer(to)?.storage_classes();
         let mut record = source.record.clone();
         record.sizes = None;
         for claim in source.record.claims() {
             let Some(spec) = record.specs.get_mut(&claim.name) else { continue };
-            let named = Some(spec.storage_class.as_str()).filter(|class| Some(*class) != default_class.as_deref());
+            let named = (!spec.is_default_class).then_some(spec.storage_class.as_str());
             let class = select_class(named, &offered, to).map_err(|cause| Failure::permanent(cause).of_claim(claim))?;
             spec.storage_class = class.to_owned();
         }
