@@ -76,12 +76,13 @@ pub(super) async fn import(scope: &Scope, arguments: &CreateSnapshot, path: &Pat
     let importing = async { import.run(open(path).await?, &options).await };
     let result = tokio::select! {
         biased;
-        () = stop => Err(Failure::new(Code::Interrupted, "interrupted; the upload has ended, and nothing of it is kept")),
+        () = stop => None,
         () = tokio::time::sleep(scope.remaining()) => {
-            Err(anyhow!("timed out after {}; raise --timeout", duration::human(arguments.timeout)).into())
+            Some(Err(anyhow!("timed out after {}; raise --timeout", duration::human(arguments.timeout)).into()))
         }
-        content = Box::pin(importing) => content,
+        content = Box::pin(importing) => Some(content),
     };
+    let result = result.unwrap_or_else(|| Err(import.interruption()));
     let Err(failure) = result else { return result };
     match import.clean_up().await {
         Some(hint) => Err(Failure::new(failure.code, format!("{}\nhint: {hint}", errors::describe(&failure.error)))),

@@ -53,6 +53,7 @@ pub struct Import<'a> {
     name: &'a str,
     /// The snapshot that this command has created, until its file has arrived.
     unfinished: Option<ClusterSnapshot>,
+    has_arrived: bool,
 }
 
 /// The results of the task that reads the file.
@@ -112,7 +113,7 @@ impl Source {
 
 impl<'a> Import<'a> {
     pub fn new(scope: &'a Scope, name: &'a str) -> Self {
-        Import { scope, name, unfinished: None }
+        Import { scope, name, unfinished: None, has_arrived: false }
     }
 
     /// Fills the snapshot, and waits until it is ready. After an error or a cancellation, call [`Import::clean_up`].
@@ -121,6 +122,7 @@ impl<'a> Import<'a> {
         self.ensure_snapshot(&source.manifest).await?;
         let report = self.upload(&client, source, options).await?;
         self.unfinished = None;
+        self.has_arrived = true;
         for warning in &report.warnings {
             note(&format!("warning: {warning}"));
         }
@@ -132,6 +134,18 @@ impl<'a> Import<'a> {
         };
         let snapshot = wait::until(self.scope.api(), self.name, self.scope.remaining(), check).await?;
         crate::snapshots::outcome(self.scope, &snapshot)
+    }
+
+    /// Returns the failure for a user who has cancelled [`Import::run`].
+    pub fn interruption(&self) -> Failure {
+        if !self.has_arrived {
+            return Failure::new(Code::Interrupted, "interrupted; the upload has ended, and nothing of it is kept");
+        }
+        let delete = format!("`allot delete snapshot {}`", self.scope.arguments(self.name));
+        Failure::new(
+            Code::Interrupted,
+            format!("interrupted after the upload, so the snapshot stays; to remove it, run {delete}"),
+        )
     }
 
     /// Deletes the snapshot that a failed import has created. Returns what the user must do if that fails.
