@@ -4,13 +4,13 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Result, anyhow};
 use serde_json::json;
 
 use super::bench::{Bench, IMAGE, POLL_INTERVAL};
 use crate::end_to_end::platform::NAMESPACE;
 use crate::end_to_end::pods::output;
-use crate::end_to_end::rest::{get, wait_until};
+use crate::end_to_end::rest::wait_until;
 use crate::figure::{grouped, growth, kibibytes, megabytes, p50};
 use crate::row::{Ratio, Row};
 use crate::scale::scaled;
@@ -77,9 +77,8 @@ async fn measure_transfer(bench: &Bench<'_>, content: &str, write: &str) -> Resu
     take_snapshot(bench, "base").await?;
 
     let started = Instant::now();
-    let create = format!("create cluster copy -n {NAMESPACE} --purpose figures --from golden --no-wait");
-    bench.allot(&create)?;
-    let peak = wait_for_volumes(bench).await?;
+    let create = format!("create cluster copy -n {NAMESPACE} --purpose figures --from golden --timeout 30m");
+    let peak = peak_memory_during(bench, &create)?;
     Row::new(format!("Filling a copy's claim with {content}"), started.elapsed())
         .versus("a new Pod and `tar | tar`", Some((start + pipe).into()), Ratio::AtMost(1.25))
         .beside("`tar | tar` alone", Some(pipe.into()))
@@ -90,18 +89,18 @@ async fn measure_transfer(bench: &Bench<'_>, content: &str, write: &str) -> Resu
     delete_copy(bench, "copy").await
 }
 
-/// Waits until the volumes of `copy` are filled. Returns the platform's highest anonymous memory meanwhile, in KiB.
-async fn wait_for_volumes(bench: &Bench<'_>) -> Result<u64> {
-    let path = format!("/apis/cluster.openmcp.cloud/v1alpha1/namespaces/{NAMESPACE}/clusterrequests/copy");
-    let peak = std::cell::Cell::new(0);
-    wait_until("the copy's volumes", POLL_INTERVAL / 2, async || {
-        peak.set(peak.get().max(bench.server.anonymous()?));
-        let request = get(&bench.platform, &path).await?;
-        let mut conditions = request["status"]["conditions"].as_array().into_iter().flatten();
-        Ok(conditions.any(|it| it["type"] == "VolumesFilled" && it["status"] == "True"))
+/// Runs `allot`. Returns the platform's highest anonymous memory meanwhile, in KiB.
+fn peak_memory_during(bench: &Bench<'_>, arguments: &str) -> Result<u64> {
+    std::thread::scope(|scope| {
+        let command = scope.spawn(|| bench.allot(arguments));
+        let mut peak = bench.server.anonymous()?;
+        while !command.is_finished() {
+            std::thread::sleep(POLL_INTERVAL / 2);
+            peak = peak.max(bench.server.anonymous()?);
+        }
+        command.join().map_err(|_| anyhow!("the command's thread panicked"))??;
+        Ok(peak)
     })
-    .await?;
-    Ok(peak.get())
 }
 
 /// Takes the snapshot `golden`, and deletes its source.
