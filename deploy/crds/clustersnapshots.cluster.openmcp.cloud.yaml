@@ -79,7 +79,7 @@ spec:
             nullable: true
             properties:
               conditions:
-                description: 'Conditions: `Ready`, which is true while new clusters can be copied from the snapshot.'
+                description: 'Conditions: `Ready`, which is true while new clusters can be copied from the snapshot, `Progressing` while its content is replaced, and `OutOfPolicy` if a location policy forbids the host that keeps its data.'
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
