@@ -98,7 +98,7 @@ async fn copies_wait_for_room_report_failures_and_serve_as_spares() {
     let jane = fixture.person("jane");
     jane.can("create snapshot bare --cluster dev", "");
     jane.can("create cluster empty --from bare", "take the snapshot with --with-volumes");
-    jane.can("delete cluster empty --now", "Deleted");
+    jane.can("delete cluster empty --now", "Released");
 
     host.storage().set_full(true);
     let file = fixture.env.path().join("failed");
@@ -117,7 +117,7 @@ async fn copies_wait_for_room_report_failures_and_serve_as_spares() {
     fixture.operate("quota team shop --storage 3Gi", "storage=3Gi");
     jane.sees("top teams", "3Gi/3Gi").await;
     jane.cannot("create cluster late --purpose seeded --timeout 3s", "room in the quota for claim default/data-db-0");
-    jane.can("delete cluster late --now", "Deleted");
+    jane.can("delete cluster late --now", "Released");
     fixture.operate("quota team shop --storage 99Gi", "storage=99Gi");
     let stall = host.storage().stall_after(STALL_BYTES);
     assert_seeded(&host, &jane.cluster("warm --purpose seeded").await).await;
