@@ -182,6 +182,10 @@ async fn check_row(rule: Rule) {
 
 async fn check_row_with_volumes(rule: Rule) {
     let platform = RuleFixture::with_volumes(rule).await;
+    if rule == Rule::Reservation {
+        // No Seed reserves the second host, so it would rightly take the other team's copy.
+        platform.check(&format!("host cordon {}", volumes::HOSTS[1]), "");
+    }
     for way in VOLUME_WAYS {
         if exemption(rule, way).is_none() {
             Cell { platform: &platform, rule, way }.check().await;

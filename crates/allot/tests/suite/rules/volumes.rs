@@ -72,6 +72,9 @@ impl VolumeHosts {
         let to = if from == HOSTS[0] { HOSTS[1] } else { HOSTS[0] };
         let user = platform.garden.user(LEDGER).await;
         let order = || Merge(json!({"spec": {"moveTo": {"host": to}}}));
+        if rule == Rule::Reservation {
+            platform.check(&format!("host uncordon {to}"), "");
+        }
         if rule.concerns_places() {
             user.cannot(order(), request, &["host south is excluded by a SeedBinding"]).await;
             place_on_vault(platform, to).await;
