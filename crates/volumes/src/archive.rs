@@ -87,9 +87,14 @@ impl Scanner {
         Ok(())
     }
 
+    /// Returns whether the archive's end marker has arrived.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.end_blocks >= 2
+    }
+
     /// Ends the output, if the archive is complete.
     pub(crate) fn finish(&mut self, output: &mut Vec<u8>) -> Result<Inventory, Failure> {
-        if self.end_blocks < 2 || self.inventory.entries == 0 || !self.records.is_empty() {
+        if !self.has_ended() || self.inventory.entries == 0 || !self.records.is_empty() {
             return Err(Failure::transient("its archive ends too early"));
         }
         if let Some(repairs) = self.repairs.take() {

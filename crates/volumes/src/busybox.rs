@@ -11,6 +11,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, stream};
+use tokio::sync::oneshot;
 
 use crate::archive::{Scanner, too_large};
 use crate::contents::{Chunks, Contents, Mount, Room};
@@ -35,7 +36,12 @@ list() { busybox find volume -exec busybox stat -c '%f %u %g %Y %s %h' {} +; }
 "#;
 const KEEP_ALIVE: &str = "";
 const MEASURE: &str = "list";
-const READ: &str = "exec busybox tar c -f - volume";
+/// It ends only once the platform confirms the archive with a line. containerd drops the output that a slow reader has
+/// not taken a few seconds after a command's end, and still reports success.
+const READ: &str = r#"
+busybox tar c -f - volume
+read -r -t 3600 confirmation
+"#;
 /// Its second argument is the free space that it needs, in KiB. Creating `started` lets a container fill only once,
 /// so a late command of an earlier leader empties nothing.
 const FILL: &str = r#"
@@ -97,16 +103,11 @@ impl<E: Exec> Contents for Busybox<E> {
     }
 
     async fn read(&self, mount: &Mount) -> Result<Chunks, Failure> {
-        let outputs = self.0.run(mount, command(READ, 0), None).await?;
-        let archive = stream::try_unfold((outputs, Scanner::checking()), |(mut outputs, mut scanner)| async move {
-            // A container runtime can lose the end of the output and still report success.
-            let Some(data) = next_data(&mut outputs).await? else {
-                return scanner.finish(&mut Vec::new()).map(|_| None);
-            };
-            scanner.push(&data, &mut Vec::new())?;
-            Ok(Some((data, (outputs, scanner))))
-        });
-        Ok(archive.boxed())
+        let (confirm, confirmed) = oneshot::channel();
+        let input = stream::once(confirmed).map(|_| Ok(Bytes::from_static(b"\n")));
+        let outputs = self.0.run(mount, command(READ, 0), Some(input.boxed())).await?;
+        let reader = Reader { outputs, scanner: Scanner::checking(), confirm: Some(confirm) };
+        Ok(stream::try_unfold(reader, Reader::next).boxed())
     }
 
     async fn fill(&self, mount: &Mount, archive: Chunks, room: Room) -> Result<Inventory, Failure> {
@@ -122,6 +123,10 @@ impl<E: Exec> Contents for Busybox<E> {
         };
         let input = stream::try_unfold(input, Input::next).boxed();
         let arrived = read_listing(self.0.run(mount, command(FILL, room.needed / 1024), Some(input)).await?).await?;
+        // A container runtime can lose the end of the listing.
+        if sent.get().is_some_and(|sent| arrived.entries < sent.entries) {
+            return Err(Failure::transient("the new volume lists fewer files than it has got"));
+        }
         // BusyBox ignores a failure to set an owner, a mode or a time.
         if sent.get() != Some(&arrived) {
             return Err(Failure::permanent(
@@ -130,6 +135,31 @@ impl<E: Exec> Contents for Busybox<E> {
             ));
         }
         Ok(arrived)
+    }
+}
+
+/// The standard output of [`READ`].
+struct Reader {
+    outputs: Outputs,
+    scanner: Scanner,
+    /// Lets the command end.
+    confirm: Option<oneshot::Sender<()>>,
+}
+
+impl Reader {
+    async fn next(mut self) -> Result<Option<(Bytes, Self)>, Failure> {
+        let data = tokio::time::timeout(STALL_TIMEOUT, next_data(&mut self.outputs)).await.map_err(|_| stalled())?;
+        let Some(data) = data? else {
+            self.scanner.finish(&mut Vec::new())?;
+            return Ok(None);
+        };
+        self.scanner.push(&data, &mut Vec::new())?;
+        if self.scanner.has_ended()
+            && let Some(confirm) = self.confirm.take()
+        {
+            _ = confirm.send(());
+        }
+        Ok(Some((data, self)))
     }
 }
 
@@ -147,8 +177,7 @@ impl Input {
         if self.sent.get().is_some() {
             return Ok(None);
         }
-        let stalled = |_| Failure::transient(format!("its archive has sent nothing for {STALL_TIMEOUT:?}"));
-        let chunks = tokio::time::timeout(STALL_TIMEOUT, self.archive.next()).await.map_err(stalled)?;
+        let chunks = self.archive.next().await;
         let mut checked = Vec::new();
         let Some(chunks) = chunks else {
             let inventory = self.scanner.finish(&mut checked)?;
@@ -162,6 +191,10 @@ impl Input {
         let framed = self.frames.encode(&checked);
         Ok(Some((framed.into(), self)))
     }
+}
+
+fn stalled() -> Failure {
+    Failure::transient(format!("its archive has sent nothing for {STALL_TIMEOUT:?}"))
 }
 
 fn command(script: &str, kibibytes: u64) -> Vec<String> {

@@ -4,12 +4,14 @@ use std::path::PathBuf;
 use std::process::Stdio;
 
 use futures::TryStreamExt as _;
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::*;
 use crate::transfer::Place;
 
 const TEST_NODE_BUSYBOX: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/assets/node/debian/bin/busybox");
+/// The Pod whose runtime drops the unread output of a command that has ended.
+const HASTY: &str = "hasty";
 const NO_LIMIT: Room = Room { limit: u64::MAX, needed: 0 };
 const ODD_FILES: &str = r#"
 mkdir -p volume/empty volume/lost+found 'volume/a b/-c' && cd volume
@@ -52,16 +54,45 @@ impl Exec for Local {
         let arguments = command[1..].iter().map(|it| if it == ROOT { root.to_str().unwrap() } else { it.as_str() });
         let mut process = tokio::process::Command::new(&self.busybox);
         process.args(arguments).env("PATH", self.busybox.parent().unwrap());
-        let mut child = process.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut child = process
+            .kill_on_drop(true)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
         // The input stays open, as with version 4 of the protocol.
         let mut stdin = child.stdin.take().unwrap();
         let mut input = input.unwrap_or_else(|| stream::empty().boxed());
-        while let Some(chunk) = input.try_next().await? {
-            _ = stdin.write_all(&chunk).await;
+        let sending = async move {
+            while let Some(chunk) = input.try_next().await? {
+                _ = stdin.write_all(&chunk).await;
+            }
+            std::future::pending().await
+        };
+        let process = Process { child, drops_unread_output: mount.pod == HASTY };
+        Ok(stream::select(stream::once(sending), stream::unfold(process, Process::next)).boxed())
+    }
+}
+
+struct Process {
+    child: tokio::process::Child,
+    drops_unread_output: bool,
+}
+
+impl Process {
+    async fn next(mut self) -> Option<(Result<Output, Failure>, Self)> {
+        let mut data = vec![0; if self.drops_unread_output { 512 } else { 64 << 10 }];
+        let is_dropped = self.drops_unread_output && self.child.try_wait().unwrap().is_some();
+        let length = if is_dropped { 0 } else { self.child.stdout.as_mut()?.read(&mut data).await.unwrap() };
+        if length > 0 {
+            data.truncate(length);
+            return Some((Ok(Output::Data(data.into())), self));
         }
-        let output = child.wait_with_output().await.unwrap();
-        let exit = Output::Exit { code: output.status.code().unwrap().into(), errors: output.stderr };
-        Ok(stream::iter([Ok(Output::Data(output.stdout.into())), Ok(exit)]).boxed())
+        let mut errors = Vec::new();
+        self.child.stderr.take()?.read_to_end(&mut errors).await.unwrap();
+        let code = self.child.wait().await.unwrap().code().unwrap().into();
+        Some((Ok(Output::Exit { code, errors }), self))
     }
 }
 
@@ -99,7 +130,23 @@ async fn lack_of_space_and_a_cut_archive_are_failures() {
     let full = contents.fill(&mount("full"), archive, Room { limit: u64::MAX, needed: 1 << 60 }).await;
     assert!(full.unwrap_err().message.contains("too little free space"));
 
-    let archive = contents.read(&mount("source")).await.unwrap().map_ok(|chunk| chunk.slice(..chunk.len() - 1024));
-    let cut = contents.fill(&mount("cut"), archive.boxed(), NO_LIMIT).await;
+    let archive = contents.read(&mount("source")).await.unwrap();
+    let archive = archive.try_collect::<Vec<Bytes>>().await.unwrap().concat();
+    let start = Bytes::copy_from_slice(&archive[..archive.len() - 1024]);
+    let cut = contents.fill(&mount("cut"), stream::iter([Ok(start)]).boxed(), NO_LIMIT).await;
     assert!(cut.unwrap_err().message.contains("ends too early"));
+}
+
+#[tokio::test]
+#[ignore = "needs BusyBox"]
+async fn slow_reader_gets_the_end_of_an_archive() {
+    let contents = Local::create();
+    contents.0.shell(HASTY, "echo text > volume/file").await;
+    let mut archive = contents.read(&mount(HASTY)).await.unwrap();
+    let mut length = 0;
+    while let Some(chunk) = archive.try_next().await.unwrap() {
+        length += chunk.len();
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    assert_eq!(length, 5 * 512);
 }
