@@ -14,7 +14,7 @@ pub(crate) const COUNT_ROWS: &str = "kubectl exec db-0 -- psql -Atc 'select coun
 /// if the seed Job has run again, and prints nothing otherwise.
 pub(crate) const VERIFY: &str = r#"kubectl rollout status statefulset/db --timeout 10m > /dev/null
 kubectl exec db-0 -- sh -c 'grep -q "Bad checksums: *0" /tmp/checksums || ! cat /tmp/checksums >&2'
-kubectl exec db-0 -- pg_amcheck --install-missing --heapallindexed postgres
+kubectl exec db-0 -- sh -c 'PGOPTIONS=--client-min-messages=warning pg_amcheck --install-missing --heapallindexed postgres'
 [ "$(kubectl get job seed -o jsonpath={.status.succeeded}/{.status.active})" = 1/ ]"#;
 
 /// Builds the image. The action is `push` for a laptop's registry, or `import` for the test nodes.
