@@ -49,11 +49,12 @@ fn source_survives_a_full_disk_and_a_killed_platform() {
     let Some(mut platform) = PlatformWithHost::start() else { return };
     let disk = Disk::mount();
     let base = seed(&platform);
-    // The file makes a transfer last long enough to be interrupted.
-    base.run("exec db-0 -- dd if=/dev/urandom of=/data/filler bs=1M count=300");
+    // The file makes a transfer last long enough to be interrupted. It stays below the transfer Pod's memory limit,
+    // which includes what the Pod writes to a tmpfs.
+    base.run("exec db-0 -- dd if=/dev/urandom of=/data/filler bs=1M count=120");
     let checksum = base.run("exec db-0 -- md5sum /data/filler");
 
-    disk.resize("450M");
+    disk.resize("250M");
     let error = platform.try_allot(SNAPSHOT).expect_err("the disk has no room for a second copy");
     assert!(error.contains("free space"), "{error}");
     assert_eq!(count_verified_rows(&base), SEEDED_ROWS);

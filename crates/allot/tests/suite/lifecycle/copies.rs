@@ -102,7 +102,7 @@ async fn copies_wait_for_room_report_failures_and_serve_as_spares() {
 
     host.storage().set_full(true);
     let file = fixture.env.path().join("failed");
-    let line = format!("create cluster failed --from golden --static-token --write-kubeconfig {}", file.display());
+    let line = format!("create cluster failed --from golden --static --write-kubeconfig {}", file.display());
     jane.cannot(&line, "claim default/data-db-0: ");
     let failed = client(&file).await;
     wait_for_event(&failed, "volumes were not copied").await;
