@@ -155,6 +155,12 @@ pub async fn wait_for_outcome(scope: &Scope, submitted: &ClusterSnapshot) -> Res
 pub fn outcome(scope: &Scope, snapshot: &ClusterSnapshot) -> Result<SnapshotContent, Failure> {
     let namespace = &scope.namespace;
     let name = snapshot.name_any();
+    if snapshot.metadata.deletion_timestamp.is_some() {
+        return Err(Failure::new(
+            Code::Denied,
+            format!("snapshot {namespace}/{name} was deleted, which has cancelled it"),
+        ));
+    }
     if let Some(cause) = replacement_failure(snapshot) {
         return Err(Failure::new(Code::Denied, format!("snapshot {namespace}/{name} was not replaced: {cause}")));
     }

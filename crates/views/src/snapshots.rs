@@ -152,7 +152,9 @@ pub fn notes(content: &SnapshotContent) -> Vec<String> {
     };
     let secrets = secrets.map(|secrets| format!("The snapshot contains {secrets}, which every copy gets."));
     let mut notes = Vec::from_iter(secrets);
-    if content.volumes.is_some() {
+    if content.volumes.as_ref().is_some_and(|volumes| volumes.claims == 0) {
+        notes.push("No claim of the cluster had a volume, so the snapshot holds no data.".to_owned());
+    } else if content.volumes.is_some() {
         notes.push(COPY_WITH_VOLUMES.to_owned());
     } else if content.is_virtual {
         notes.push(VIRTUAL_COPY.to_owned());

@@ -31,7 +31,7 @@ pub(super) async fn create(target: &Target, arguments: CreateSnapshot) -> Outcom
         }
     };
     note(&format!("Created snapshot {name} in {} ({}).", duration::human(started.elapsed()), describe(&content)));
-    if let Some(volumes) = &content.volumes {
+    if let Some(volumes) = content.volumes.as_ref().filter(|volumes| volumes.claims > 0) {
         note(&format!("Its volumes have {}.", describe_volumes(volumes)));
     }
     for line in notes(&content) {
@@ -44,9 +44,6 @@ pub(super) async fn create(target: &Target, arguments: CreateSnapshot) -> Outcom
 /// Takes a snapshot of a cluster, and waits for it.
 async fn take(scope: &Scope, name: &str, source: Source<'_>, replaces: bool) -> Result<SnapshotContent, Failure> {
     let stop = stop_signal()?;
-    if source.with_volumes {
-        note(&format!("The Pods of cluster {} stop until its volumes are copied.", source.cluster));
-    }
     let mut continuation = None;
     let taking = async {
         let submitted = if replaces {
@@ -54,7 +51,10 @@ async fn take(scope: &Scope, name: &str, source: Source<'_>, replaces: bool) -> 
         } else {
             snapshots::submit(scope, name, source).await?
         };
-        continuation = source.with_volumes.then(|| snapshots::describe_continuation(scope, &submitted));
+        if source.with_volumes {
+            note(&format!("The Pods of cluster {} stop until its volumes are copied.", source.cluster));
+            continuation = Some(snapshots::describe_continuation(scope, &submitted));
+        }
         snapshots::wait_for_outcome(scope, &submitted).await
     };
     let ended = tokio::select! {

@@ -110,6 +110,8 @@ async fn cancelled_or_failed_version_lets_the_pods_return_and_keeps_the_earlier_
     let admin = admin(&fixture).await;
     let jane = fixture.member("jane", "--team shop");
     let dev = jane.cluster("dev --pods").await;
+    jane.can(TAKE, "so the snapshot holds no data");
+    jane.can("delete snapshot golden", "Deleted");
     run_database(&dev).await;
     let volume = host.volume(&dev, "data-db-0").await;
     volume.write("rows", "first");
