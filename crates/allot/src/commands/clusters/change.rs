@@ -2,8 +2,9 @@
 
 use allotment_client::changes::{self, Change};
 use allotment_client::connection::{self, Target};
+use allotment_client::errors;
 use allotment_client::scope::Scope;
-use allotment_system::exit::Outcome;
+use allotment_system::exit::{Failure, Outcome};
 
 use crate::cli::ChangedCluster;
 use crate::output::note;
@@ -13,11 +14,19 @@ pub(super) async fn run(target: &Target, cluster: &ChangedCluster, change: Chang
     let scope = Scope::new(platform, cluster.object.namespace.as_deref(), cluster.timeout);
     let name = &cluster.object.name;
     let submitted = change.submit(&scope, &changes::get(&scope, name).await?, false).await?;
-    match cluster.no_wait {
-        true => {
-            note(&format!("Submitted the change. To follow it, run `allot explain cluster {}`.", scope.arguments(name)))
-        }
-        false => note(&change.describe(&change.wait(&scope, &submitted).await?)),
+    let follow = format!("To follow it, run `allot explain cluster {}`.", scope.arguments(name));
+    if cluster.no_wait {
+        note(&format!("Submitted the change. {follow}"));
+        return Ok(());
     }
+    let waited = change.wait(&scope, &submitted).await;
+    let changed = waited.map_err(|failure| {
+        if !scope.remaining().is_zero() {
+            return failure;
+        }
+        let cause = errors::describe(&failure.error);
+        Failure::new(failure.code, format!("{cause}\nhint: the change stays requested. {follow}"))
+    })?;
+    note(&change.describe(&changed));
     Ok(())
 }

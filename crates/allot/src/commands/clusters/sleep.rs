@@ -1,5 +1,6 @@
 //! `allot sleep cluster` and `allot wake cluster`.
 
+use allotment_api::reasons::LifecycleReason;
 use allotment_client::changes::Change;
 use allotment_client::connection::Target;
 use allotment_system::exit::Outcome;
@@ -41,7 +42,8 @@ fn describe_unready(pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref()?;
     let is_ready = status.conditions.iter().flatten().any(|it| it.type_ == "Ready" && it.status == "True");
     let has_finished = matches!(status.phase.as_deref(), Some("Succeeded" | "Failed"));
-    if is_ready || has_finished || pod.metadata.deletion_timestamp.is_some() {
+    let is_held = status.reason.as_deref() == Some(LifecycleReason::HeldForTransfer.as_str());
+    if is_ready || has_finished || is_held || pod.metadata.deletion_timestamp.is_some() {
         return None;
     }
     let mut containers = status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
@@ -70,5 +72,6 @@ mod tests {
         assert!(warning.starts_with("Pod shop/web is not ready (CrashLoopBackOff)"), "{warning}");
         assert_eq!(describe(json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]})), None);
         assert_eq!(describe(json!({"phase": "Succeeded"})), None);
+        assert_eq!(describe(json!({"phase": "Pending", "reason": "HeldForTransfer"})), None);
     }
 }

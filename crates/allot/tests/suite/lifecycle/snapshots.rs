@@ -129,6 +129,7 @@ async fn cancelled_or_failed_version_lets_the_pods_return_and_keeps_the_earlier_
     assert!(printed.starts_with("The Pods of cluster dev stop") && printed.contains("To cancel it"), "{printed}");
     let error = Api::<Pod>::default_namespaced(dev.clone()).logs("db-0", &Default::default()).await;
     assert!(error.expect_err("nothing wakes it").to_string().contains("until snapshot golden has copied"));
+    jane.cannot("wake cluster dev --timeout 2s", "the change stays requested");
     jane.can("delete snapshot golden", "This cancels snapshot golden");
     wait_for_phase(&dev, "db-0", "Running").await;
     drop(stall);
