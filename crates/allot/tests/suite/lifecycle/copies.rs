@@ -106,7 +106,7 @@ async fn copies_wait_for_room_report_failures_and_serve_as_spares() {
     jane.cannot(&line, "claim default/data-db-0: ");
     let failed = client(&file).await;
     wait_for_event(&failed, "volumes were not copied").await;
-    jane.cannot("create snapshot next --cluster failed --with-volumes", "lacks the volumes of its own snapshot");
+    jane.sees("create snapshot next --cluster failed --with-volumes", "lacks the volumes of its own snapshot").await;
     host.storage().set_full(false);
     assert_seeded(&host, &failed).await;
 

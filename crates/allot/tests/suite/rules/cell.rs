@@ -109,7 +109,6 @@ impl Cell<'_> {
     fn purpose(&self) -> Value {
         let profiles: &[&str] = match (self.way, self.rule) {
             (Way::Host, _) => &["lab"],
-            (Way::VolumeCopy | Way::Import, Rule::Reservation) => &HOSTS[..1],
             (Way::VolumeCopy | Way::Import | Way::Move, _) => &HOSTS,
             (Way::Shoot | Way::SpareShoot | Way::SharedShoot, _) => &["ledger"],
             (_, Rule::LocalNodes) => &["marked"],

@@ -183,8 +183,8 @@ async fn check_row(rule: Rule) {
 async fn check_row_with_volumes(rule: Rule) {
     let platform = RuleFixture::with_volumes(rule).await;
     if rule == Rule::Reservation {
-        // No Seed reserves the second host, so it would rightly take the other team's copy.
-        platform.check(&format!("host cordon {}", volumes::HOSTS[1]), "");
+        // Outside the reserved Seed, the second host would rightly take the other team's copy.
+        volumes::place_on_vault(&platform, volumes::HOSTS[1]).await;
     }
     for way in VOLUME_WAYS {
         if exemption(rule, way).is_none() {

@@ -66,16 +66,13 @@ impl VolumeHosts {
         }
     }
 
-    /// Moves a request's cluster to the other host, which a rule about places first refuses.
+    /// Moves a request's cluster to the other host, which a lock first refuses.
     pub(super) async fn move_cluster(platform: &RuleFixture, rule: Rule, request: &Value) {
         let from = cluster_of(platform, request).await["spec"]["clusterProviderRef"]["profile"].take();
         let to = if from == HOSTS[0] { HOSTS[1] } else { HOSTS[0] };
         let user = platform.garden.user(LEDGER).await;
         let order = || Merge(json!({"spec": {"moveTo": {"host": to}}}));
-        if rule == Rule::Reservation {
-            platform.check(&format!("host uncordon {to}"), "");
-        }
-        if rule.concerns_places() {
+        if rule == Rule::Lock {
             user.cannot(order(), request, &["host south is excluded by a SeedBinding"]).await;
             place_on_vault(platform, to).await;
         }
@@ -126,7 +123,7 @@ impl VolumeHosts {
     }
 }
 
-async fn place_on_vault(platform: &RuleFixture, host: &str) {
+pub(super) async fn place_on_vault(platform: &RuleFixture, host: &str) {
     platform.garden.admin.can(Merge(json!({"metadata": {"labels": {ON_VAULT: "true"}}})), &config(host)).await;
 }
 
