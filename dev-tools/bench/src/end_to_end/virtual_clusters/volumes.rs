@@ -20,7 +20,11 @@ const ROUNDS: usize = 5;
 const FILE_MEGABYTES: [usize; 2] = [200, 2000];
 const SMALL_FILES: usize = 50_000;
 const MAX_GROWTH_KIB: u64 = 64 << 10;
-const PIPE: &str = "kubectl exec source -- busybox tar c -C /volume . |
+const ARCHIVE_SIZE: &str = "kubectl exec source -- busybox sh -c 'busybox tar c -C /volume . | busybox wc -c'";
+/// The end of an archive is lost if its command ends too soon. So the command stays, and `head` ends the pipe at `$SIZE`.
+const PIPE: &str = "head -c $SIZE < <(
+        exec kubectl exec source -- busybox sh -c 'busybox tar c -C /volume .; busybox sleep 600' 2> /dev/null
+    ) |
     kubectl exec --stdin target -- busybox sh -c 'busybox tar x -C /volume && busybox sync -f /volume'";
 
 #[tokio::main]
@@ -68,7 +72,9 @@ async fn measure_transfer(bench: &Bench<'_>, content: &str, write: &str) -> Resu
     let host = Path::new(&bench.host_kubeconfig);
     shell(host, &fill)?;
     let start = shell(host, &start_pod("target"))?;
-    let pipe = shell(host, PIPE)?;
+    let size_file = bench.dir.path().join("size");
+    shell(host, &format!("{ARCHIVE_SIZE} > {}", size_file.display()))?;
+    let pipe = shell(host, &format!("SIZE=$(< {})\n{PIPE}", size_file.display()))?;
     shell(host, "kubectl delete pods,pvc source target")?;
 
     bench.create_cluster("base", " --pods").await?;
