@@ -1,7 +1,8 @@
 //! Prints objects in the selected format. Data goes to stdout, and everything else goes to stderr.
 
+use allotment_client::errors;
 use allotment_client::kubeconfig_file::protect_stdout;
-use allotment_system::exit::Outcome;
+use allotment_system::exit::{Failure, Outcome};
 use allotment_system::terminal::with_target_flags;
 use allotment_views::format::ordered;
 use serde::Serialize;
@@ -70,4 +71,10 @@ pub(crate) fn object(
         Some(Format::Name) => data(name),
         Some(Format::Wide) | None => data(&line()),
     }
+}
+
+/// Adds a line with the next step to a failure, and keeps its exit code.
+pub(crate) fn with_hint(failure: &Failure, hint: &str) -> Failure {
+    let cause = errors::describe(&failure.error);
+    Failure::new(failure.code, format!("{cause}\nhint: {hint}"))
 }

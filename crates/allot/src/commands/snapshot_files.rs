@@ -7,7 +7,6 @@ use std::path::Path;
 
 use allotment_api::requests::SnapshotContent;
 use allotment_client::connection::{self, Target};
-use allotment_client::errors;
 use allotment_client::kubeconfig_file::protect_stdout;
 use allotment_client::scope::Scope;
 use allotment_client::snapshot_files::{self, Import, Source};
@@ -21,7 +20,7 @@ use anyhow::{Context as _, anyhow};
 use tokio::io::BufWriter;
 
 use crate::cli::{CreateSnapshot, ExportSnapshot};
-use crate::output::note;
+use crate::output::{note, with_hint};
 
 /// The size of one write to the file.
 const BUFFER_BYTES: usize = 256 << 10;
@@ -85,7 +84,7 @@ pub(super) async fn import(scope: &Scope, arguments: &CreateSnapshot, path: &Pat
     let result = result.unwrap_or_else(|| Err(import.interruption()));
     let Err(failure) = result else { return result };
     match import.clean_up().await {
-        Some(hint) => Err(Failure::new(failure.code, format!("{}\nhint: {hint}", errors::describe(&failure.error)))),
+        Some(hint) => Err(with_hint(&failure, &hint)),
         None => Err(failure),
     }
 }

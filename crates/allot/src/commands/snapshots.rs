@@ -2,7 +2,6 @@
 
 use allotment_api::requests::SnapshotContent;
 use allotment_client::connection::{self, Target};
-use allotment_client::errors;
 use allotment_client::scope::Scope;
 use allotment_client::snapshots::{self, Source};
 use allotment_system::duration;
@@ -64,9 +63,7 @@ async fn take(scope: &Scope, name: &str, source: Source<'_>, replaces: bool) -> 
     };
     match (ended, continuation) {
         (Ok(snapshot), _) => snapshots::outcome(scope, &snapshot),
-        (Err(failure), Some(continuation)) => {
-            Err(Failure::new(failure.code, format!("{}\nhint: {continuation}", errors::describe(&failure.error))))
-        }
+        (Err(failure), Some(continuation)) => Err(output::with_hint(&failure, &continuation)),
         (Err(failure), None) => Err(failure),
     }
 }

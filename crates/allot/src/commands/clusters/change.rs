@@ -2,12 +2,11 @@
 
 use allotment_client::changes::{self, Change};
 use allotment_client::connection::{self, Target};
-use allotment_client::errors;
 use allotment_client::scope::Scope;
-use allotment_system::exit::{Failure, Outcome};
+use allotment_system::exit::Outcome;
 
 use crate::cli::ChangedCluster;
-use crate::output::note;
+use crate::output::{note, with_hint};
 
 pub(super) async fn run(target: &Target, cluster: &ChangedCluster, change: Change<'_>) -> Outcome {
     let platform = connection::discover_strictly(target).await?.connect().await?;
@@ -24,8 +23,7 @@ pub(super) async fn run(target: &Target, cluster: &ChangedCluster, change: Chang
         if !scope.remaining().is_zero() {
             return failure;
         }
-        let cause = errors::describe(&failure.error);
-        Failure::new(failure.code, format!("{cause}\nhint: the change stays requested. {follow}"))
+        with_hint(&failure, &format!("the change stays requested. {follow}"))
     })?;
     note(&change.describe(&changed));
     Ok(())

@@ -13,7 +13,7 @@ use allotment_client::own_access::Entrance;
 use allotment_client::role_access::Granted;
 use allotment_client::roles::Role;
 use allotment_client::scope::Scope;
-use allotment_client::{errors, kind_provider, local_nodes, mounts, request_status, simulated_rollouts};
+use allotment_client::{kind_provider, local_nodes, mounts, request_status, simulated_rollouts};
 use allotment_core::lifetimes;
 use allotment_processes::nodes::check_mount;
 use allotment_system::daemon::Daemon;
@@ -33,7 +33,7 @@ use crate::cli::{ClusterFlags, CreateCluster};
 use crate::commands::hosts::local_host;
 use crate::commands::release::Installation;
 use crate::commands::{local, request_spec, setup};
-use crate::output::note;
+use crate::output::{note, with_hint};
 
 /// The result of the steps that come before the request.
 pub(super) struct Prepared {
@@ -89,9 +89,8 @@ async fn create(target: &Target, arguments: CreateCluster, announce: oneshot::Se
     let entrance = Entrance::of(&scope, name, granted).await?;
     let kubeconfig = entrance.kubeconfig(flags.access.static_token);
     let path = kubeconfig_output::write(&scope, name, &arguments.destination, &kubeconfig).map_err(|failure| {
-        let cause = errors::describe(&failure.error);
         let hint = format!("cluster {name} exists; remove the cause, and run this command again for its kubeconfig");
-        Failure::new(failure.code, format!("{cause}\nhint: {hint}"))
+        with_hint(&failure, &hint)
     })?;
     // The kubeconfig comes first, so that the user can look at a copy that fails.
     let request = wait_for_volumes(&scope, request, &next_steps).await?;
