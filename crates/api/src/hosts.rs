@@ -320,6 +320,11 @@ pub struct IngressSettings {
     /// of those controllers to the Pods of every cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reachable_from_pods: bool,
+    /// The port at which the controllers reach the platform with the requests for sleeping clusters. Set it if a
+    /// firewall or a forwarded port lies between them. By default, the platform chooses a free one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 65535))]
+    pub visit_port: Option<i32>,
 }
 
 /// A Gateway of the host.
@@ -362,6 +367,9 @@ pub struct HostStatus {
     /// `IP:PORT` on which the platform listens for the host's Pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listen_address: Option<String>,
+    /// `IP:PORT` at which the host's ingress controllers reach the platform with the requests for sleeping clusters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub visit_address: Option<String>,
     /// The DNS servers of the host's nodes, which Pods can reach.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nameservers: Vec<String>,

@@ -41,6 +41,8 @@ string_enums! {
         Freedoms,
         /// The platform can attach GRPCRoutes to the host's Gateways. The condition needs a true `Routes`.
         GrpcRoutes,
+        /// A visit can wake the host's clusters. Only a host with `spec.ingress` has the condition.
+        Visits,
     }
 
     /// Values of the label `virtual.allotment.dev/network-policies` on the namespace `kube-system` of a virtual cluster.
@@ -97,5 +99,7 @@ string_enums! {
         ServesTenants,
         /// The platform is still withdrawing freedoms from the host's clusters.
         Withdrawing,
+        /// The Pods of clusters can reach the port for visits, so one cluster could wake another.
+        VisitPortOpen,
     }
 }

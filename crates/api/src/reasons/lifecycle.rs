@@ -29,7 +29,7 @@ string_enums! {
         StoppingPods,
         /// The cluster sleeps until you run `allot wake cluster`.
         SleepRequested,
-        /// The cluster sleeps until a person writes to it or connects to a Pod.
+        /// The cluster sleeps until it has activity. The message says what wakes it.
         Idle,
         /// The Pods are starting again.
         Waking,
@@ -59,6 +59,8 @@ string_enums! {
         MoveRequested,
         /// The cluster stays on its host. Remove the cause in the message, then run `allot move cluster` again.
         MoveRefused,
+        /// The Pods run, but the routes lead to the platform. The cluster sleeps unless it gets a visit.
+        AwaitingVisit,
     }
 
     /// Values of `status.conditions[].type` for the maintenance of a Shoot. Each change also causes an Event.

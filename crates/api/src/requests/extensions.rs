@@ -90,6 +90,14 @@ pub struct SleepSettings {
     /// A change of this time counts as activity, so it ends an idle sleep.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub woken_at: Option<Time>,
+    /// If true, an HTTP request to a published host name wakes the cluster and keeps it awake, and most writes do not.
+    /// The idle time defaults to the Purposes' `sleepAfterIdle`, or else to 30 minutes. It replaces their `wakeOnVisit`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub on_visit: Option<bool>,
+    /// If true, a new cluster starts in an idle sleep, so it runs no Pod before its first activity. You can set it only
+    /// when you create the request.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub start_asleep: bool,
 }
 
 impl SleepSettings {
@@ -174,6 +182,10 @@ pub struct PurposeExtensions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub sleep_after_idle: Option<String>,
+    /// The default of a request's `spec.sleep.onVisit`. If true, virtual clusters with published routes sleep too, and
+    /// an HTTP request wakes them. If a request has several Purposes, one is enough.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub wake_on_visit: bool,
     /// API groups that the tenants of a shared Cluster may own. An owner can request access to its CRDs and their
     /// objects beyond `permissionCeiling`. All Purposes of a Cluster must permit a group. If unset, tenants own none.
     #[serde(default, rename = "tenantAPIGroups", skip_serializing_if = "Vec::is_empty")]
