@@ -3,6 +3,8 @@
 //! Any replica records activity in an annotation of the Cluster, and the leader records the sleep in another. A sleep
 //! remembers the activity that preceded it, so waking compares no clocks.
 
+pub mod visits;
+
 use std::fmt;
 use std::time::Duration;
 
@@ -11,6 +13,7 @@ use allotment_api::requests::{Cluster, PurposeExtensions, SleepSettings};
 use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use self::visits::WakeFailure;
 use crate::lifetimes;
 use crate::metadata::annotation;
 use crate::state::{self, DamagedState};
@@ -18,6 +21,10 @@ use crate::state::{self, DamagedState};
 /// The shortest idle time.
 pub const MIN_IDLE_TIME: Duration = Duration::from_secs(1);
 const MAX_REPORT_INTERVAL: Duration = Duration::from_secs(60);
+/// The idle time of a cluster that wakes on a visit, unless its request or a Purpose sets one.
+const DEFAULT_VISIT_IDLE_TIME: Duration = Duration::from_mins(30);
+/// The time in which an ingress controller applies a changed route. The listener sees no visit before that.
+const ROUTE_DELAY: Duration = Duration::from_secs(5);
 
 /// The settings of a cluster's request and Purposes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -26,9 +33,13 @@ pub struct Policy {
     pub has_request: bool,
     pub is_requested: bool,
     pub idle_time: Option<Duration>,
-    /// Whether the idle time is a Purpose's, which skips clusters with published routes or CronJobs.
+    /// Whether only a Purpose asks for the sleep. It skips clusters with CronJobs, or with traffic that it cannot see.
     pub is_default: bool,
     pub woken_at: Option<Timestamp>,
+    /// Whether an HTTP request to a published name is activity, and a write is not.
+    pub on_visit: bool,
+    /// Whether the cluster sleeps until its first activity.
+    pub starts_asleep: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,6 +72,12 @@ pub struct Record {
     /// Set while a transfer keeps the Pods stopped. The other fields then say what follows it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hold: Option<Hold>,
+    /// Set while the cluster's routes lead to the platform's listener for visits.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub listening_since: Option<Timestamp>,
+    /// Set while a wake cannot return the routes to the Pods. `obstacle` has the details.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failure: Option<WakeFailure>,
 }
 
 /// One uninterrupted stop of a cluster's Pods for a transfer of its volumes (docs/adr/volumes.md#the-hold).
@@ -104,21 +121,28 @@ pub struct HoldRequest {
 pub enum Verdict {
     /// The cluster is awake, and must be checked again at this time.
     Awake(Option<Timestamp>),
-    /// The cluster sleeps with this record, unless one of its objects keeps it awake.
+    /// The cluster sleeps or listens with this record, unless one of its objects keeps it awake.
     Idle(Record),
     Asleep(Record),
 }
 
 impl Policy {
-    pub(crate) fn new<'a>(own: Option<&SleepSettings>, purposes: impl Iterator<Item = &'a PurposeExtensions>) -> Self {
-        let own_time = own.and_then(|own| own.after_idle.as_deref());
-        let default = || purposes.filter_map(|purpose| parse_idle_time(purpose.sleep_after_idle.as_ref()?)).min();
+    pub(crate) fn new(own: Option<&SleepSettings>, purposes: &[&PurposeExtensions]) -> Self {
+        let own = own.cloned().unwrap_or_default();
+        let on_visit = own.on_visit.unwrap_or_else(|| purposes.iter().any(|purpose| purpose.wake_on_visit));
+        let of_purposes = purposes.iter().filter_map(|purpose| parse_idle_time(purpose.sleep_after_idle.as_ref()?));
+        let idle_time = match &own.after_idle {
+            Some(text) => parse_idle_time(text),
+            None => of_purposes.min().or(on_visit.then_some(DEFAULT_VISIT_IDLE_TIME)),
+        };
         Policy {
             has_request: true,
-            is_requested: own.is_some_and(|own| own.requested),
-            idle_time: own_time.map_or_else(default, parse_idle_time),
-            is_default: own_time.is_none(),
-            woken_at: own.and_then(|own| Some(own.woken_at.as_ref()?.0)),
+            is_requested: own.requested,
+            idle_time,
+            is_default: own.after_idle.is_none() && own.on_visit != Some(true),
+            woken_at: own.woken_at.map(|time| time.0),
+            on_visit,
+            starts_asleep: own.start_asleep,
         }
     }
 
@@ -161,6 +185,30 @@ impl Record {
         matches!(self.phase, Phase::Stopping | Phase::Asleep)
     }
 
+    /// Returns whether the cluster's routes lead to the listener for visits.
+    pub fn is_listening(&self) -> bool {
+        self.listening_since.is_some()
+    }
+
+    /// Returns whether the Pods still run, while the listener finds out whether the cluster has visitors.
+    pub fn is_checking_for_visits(&self) -> bool {
+        self.phase == Phase::Awake && self.is_listening()
+    }
+
+    /// Returns the time at which the Pods stop unless the listener gets a visit, while it checks for one.
+    pub fn end_of_check(&self, policy: &Policy) -> Option<Timestamp> {
+        if !self.is_checking_for_visits() {
+            return None;
+        }
+        let end = self.listening_since?.checked_add(policy.idle_time? + ROUTE_DELAY);
+        Some(end.unwrap_or(Timestamp::MAX))
+    }
+
+    /// Returns whether the cluster sleeps with its routes at the listener. A hold of an awake cluster does not count.
+    pub fn awaits_visit(&self) -> bool {
+        self.is_asleep() && self.is_listening()
+    }
+
     /// Returns whether the Pods stop only for a hold, and therefore keep their room in the quotas.
     pub fn resumes_after_hold(&self) -> bool {
         self.hold.as_ref().is_some_and(|hold| !hold.was_asleep)
@@ -193,29 +241,48 @@ pub fn active_at(cluster: &Cluster) -> Result<Option<Timestamp>, DamagedState> {
 /// Decides whether a cluster that nothing holds any more should sleep. `active_at` is its last recorded activity.
 pub fn decide(policy: &Policy, record: &Record, active_at: Option<Timestamp>, now: Timestamp) -> Verdict {
     let Policy { is_requested, woken_at, .. } = *policy;
-    let sleep = Record { phase: Phase::Stopping, is_requested, obstacle: None, active_at, woken_at, hold: None };
+    let listening_since = policy.on_visit.then(|| record.listening_since.unwrap_or(now));
+    let sleep =
+        Record { phase: Phase::Stopping, is_requested, active_at, woken_at, listening_since, ..Record::default() };
     if is_requested {
         return Verdict::Asleep(sleep);
     }
     if record.resumes_after_hold() {
         return Verdict::Awake(None);
     }
-    if record.is_asleep() {
+    let is_unused = policy.starts_asleep && active_at.is_none() && woken_at.is_none();
+    if is_unused || record.is_asleep() {
         // The deletion of the request wakes nothing, but afterwards only activity can.
         let is_unchanged = !record.is_requested && policy.idle_time.is_some() && record.woken_at == woken_at;
-        let continues = record.active_at == active_at && (is_unchanged || !policy.has_request);
-        return if continues { Verdict::Asleep(sleep) } else { Verdict::Awake(None) };
+        let continues = is_unused || (record.active_at == active_at && (is_unchanged || !policy.has_request));
+        if !continues {
+            return Verdict::Awake(None);
+        }
+        // Writes do not wake a cluster that waits for a visit, so an obstacle can appear during its sleep.
+        return if policy.on_visit { Verdict::Idle(sleep) } else { Verdict::Asleep(sleep) };
     }
     // The idle time starts once the Pods run, or cannot start.
     if record.phase == Phase::Waking && record.obstacle.is_none() {
         return Verdict::Awake(None);
     }
     let Some(idle_time) = policy.idle_time else { return Verdict::Awake(None) };
-    let last = active_at.unwrap_or(now).max(woken_at.unwrap_or(Timestamp::MIN));
-    match last.checked_add(idle_time + policy.report_interval()).ok() {
-        Some(due) if due <= now => Verdict::Idle(sleep),
+    let after = |start: Timestamp, wait: Duration, next: Record| match start.checked_add(wait).ok() {
+        Some(due) if due <= now => Verdict::Idle(next),
         due => Verdict::Awake(due),
+    };
+    if let Some(end) = record.end_of_check(policy) {
+        let is_silent = policy.on_visit && record.active_at == active_at && record.woken_at == woken_at;
+        if !is_silent {
+            return Verdict::Awake(None);
+        }
+        return Verdict::Idle(if end <= now { sleep } else { record.clone() });
     }
+    let last = active_at.unwrap_or(now).max(woken_at.unwrap_or(Timestamp::MIN));
+    // The platform has not seen the visits of this idle time, so it listens for a second one.
+    if policy.on_visit && !record.is_listening() {
+        return after(last, idle_time, Record { phase: Phase::Awake, ..sleep });
+    }
+    after(last, idle_time + policy.report_interval(), sleep)
 }
 
 #[cfg(test)]
@@ -276,8 +343,53 @@ mod tests {
         for (own, expected) in
             [("{}", Some(3600)), (r#"{"afterIdle": "3h"}"#, Some(10_800)), (r#"{"afterIdle": "never"}"#, None)]
         {
-            let policy = Policy::new(Some(&serde_json::from_str(own).unwrap()), purposes.iter());
+            let policy = Policy::new(Some(&serde_json::from_str(own).unwrap()), &Vec::from_iter(&purposes));
             assert_eq!((policy.idle_time, policy.is_default), (expected.map(Duration::from_secs), own == "{}"));
         }
+    }
+
+    #[test]
+    fn request_or_any_purpose_turns_visits_on() {
+        let cases = [
+            (r#"{"onVisit": true}"#, "[]", true, Some(1800), false),
+            (r#"{"onVisit": true}"#, r#"[{"sleepAfterIdle": "2h"}]"#, true, Some(7200), false),
+            ("{}", r#"[{}, {"wakeOnVisit": true}]"#, true, Some(1800), true),
+            (r#"{"onVisit": false}"#, r#"[{"wakeOnVisit": true}]"#, false, None, true),
+        ];
+        for (own, purposes, on_visit, seconds, is_default) in cases {
+            let purposes: Vec<PurposeExtensions> = serde_json::from_str(purposes).unwrap();
+            let policy = Policy::new(Some(&serde_json::from_str(own).unwrap()), &Vec::from_iter(&purposes));
+            assert_eq!(policy.on_visit, on_visit, "{own}");
+            assert_eq!(policy.idle_time, seconds.map(Duration::from_secs), "{own}");
+            assert_eq!(policy.is_default, is_default, "{own}");
+        }
+    }
+
+    #[test]
+    fn preview_sleeps_only_after_a_second_idle_time_without_a_visit() {
+        let policy = Policy { on_visit: true, ..idle(100) };
+        let check = |record: &Record, active, now| decide(&policy, record, at(active), at(now).unwrap());
+        assert_eq!(check(&Record::default(), 0, 99), Verdict::Awake(at(100)));
+        let Verdict::Idle(listening) = check(&Record::default(), 0, 100) else { panic!("it must listen") };
+        assert!(listening.is_checking_for_visits());
+        assert_eq!(check(&listening, 0, 204), Verdict::Idle(listening.clone()));
+        assert_eq!(check(&listening, 150, 500), Verdict::Awake(None), "a visit starts the first idle time again");
+        let Verdict::Idle(asleep) = check(&listening, 0, 205) else { panic!("it must sleep") };
+        assert!(asleep.awaits_visit());
+        assert_eq!(check(&asleep, 0, 9000), Verdict::Idle(asleep.clone()), "the record must not change");
+        assert_eq!(check(&asleep, 300, 300), Verdict::Awake(None));
+        let turned_off = decide(&idle(100), &listening, at(0), at(205).unwrap());
+        assert_eq!(turned_off, Verdict::Awake(None));
+    }
+
+    #[test]
+    fn cluster_starts_asleep_only_before_its_first_activity() {
+        let policy = Policy { has_request: true, starts_asleep: true, ..Policy::default() };
+        let now = at(5).unwrap();
+        let Verdict::Asleep(record) = decide(&policy, &Record::default(), None, now) else { panic!("it must sleep") };
+        assert_eq!(decide(&policy, &record, None, now), Verdict::Asleep(record.clone()));
+        assert_eq!(decide(&policy, &record, at(5), now), Verdict::Awake(None));
+        assert_eq!(decide(&Policy { woken_at: at(5), ..policy.clone() }, &record, None, now), Verdict::Awake(None));
+        assert_eq!(decide(&policy, &Record::default(), at(1), now), Verdict::Awake(None));
     }
 }

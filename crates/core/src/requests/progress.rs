@@ -99,7 +99,7 @@ fn sleep(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> Op
     if let Err(damage) = active_at(cluster) {
         return Some(Report::of_damage(&damage));
     }
-    let Record { phase, is_requested, obstacle, hold, .. } = match Record::of(cluster) {
+    let Record { phase, is_requested, obstacle, hold, listening_since, .. } = match Record::of(cluster) {
         Ok(record) => record,
         Err(damage) => return Some(Report::of_damage(&damage)),
     };
@@ -111,6 +111,10 @@ fn sleep(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> Op
         return report(Reason::HeldForTransfer, format!("{message}{obstacle}"));
     }
     match (phase, obstacle) {
+        (Phase::Awake, None) if listening_since.is_some() => {
+            let message = "the Pods run, but stop unless the cluster gets a visit within its idle time";
+            report(Reason::AwaitingVisit, message.to_owned())
+        }
         (Phase::Awake, None) => {
             let wants_sleep = snapshot.extensions.request.of(request).sleep.is_some();
             if !wants_sleep || snapshot.profile_of(cluster)?.is_virtual {
@@ -126,6 +130,14 @@ fn sleep(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> Op
         (Phase::Asleep, _) if is_requested => {
             let wake = command("wake", request);
             report(Reason::SleepRequested, format!("the Pods are stopped until you run `{wake}`"))
+        }
+        (Phase::Asleep, obstacle) if listening_since.is_some() => {
+            let wake = command("wake", request);
+            let message = match obstacle {
+                Some(obstacle) => format!("the Pods are stopped until you run `{wake}`, because {obstacle}"),
+                None => format!("the Pods are stopped until a URL of the cluster gets a visit, or you run `{wake}`"),
+            };
+            report(Reason::Idle, message)
         }
         (Phase::Asleep, _) => {
             let wake = command("wake", request);

@@ -141,6 +141,8 @@ pub struct Snapshot {
     pub(crate) by_provider: BTreeMap<String, BTreeSet<ObjectKey>>,
     /// Clusters by provider and profile, including terminating ones.
     pub(crate) by_profile: BTreeMap<(String, String), BTreeSet<ObjectKey>>,
+    /// Virtual Clusters by their published host names.
+    by_host_name: BTreeMap<String, BTreeSet<ObjectKey>>,
     /// Manually created Clusters, by Purpose.
     pub(crate) manually_created: BTreeMap<String, BTreeSet<ObjectKey>>,
     /// Active tenant counts, by provider and profile.
@@ -224,6 +226,7 @@ impl Snapshot {
             by_purpose: BTreeMap::new(),
             by_provider: BTreeMap::new(),
             by_profile: BTreeMap::new(),
+            by_host_name: BTreeMap::new(),
             manually_created: BTreeMap::new(),
             tenants_of_profile: BTreeMap::new(),
             tenancies: KeyMap::new(),

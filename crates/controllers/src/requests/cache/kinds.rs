@@ -143,8 +143,11 @@ impl Cached<State> for Purpose {
     }
 
     fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
-        let idle_time = |side: &Option<Arc<Self>>| PurposeExtensions::of(side.as_deref()?).sleep_after_idle;
-        if idle_time(&change.before) != idle_time(&change.after) {
+        let sleep = |side: &Option<Arc<Self>>| {
+            let extensions = side.as_deref().map(PurposeExtensions::of).unwrap_or_default();
+            (extensions.sleep_after_idle, extensions.wake_on_visit)
+        };
+        if sleep(&change.before) != sleep(&change.after) {
             state.snapshot.virtual_clusters().for_each(|(key, ..)| queues.provisioning.add(key.clone()));
         }
         // The webhooks of the groups' owners can end, although their Clusters do not change.

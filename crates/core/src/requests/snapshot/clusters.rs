@@ -36,6 +36,7 @@ impl Snapshot {
         let old = self.clusters.remove(&key);
         let new = cluster;
         self.index_claims(&key, new.as_deref());
+        self.index_host_names(&key, old.as_deref(), new.as_deref());
         let change = Change::between(old.as_deref(), new.as_deref());
         self.index(&key, &change);
         self.record_deletion(&change);

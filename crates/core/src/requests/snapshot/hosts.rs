@@ -9,11 +9,13 @@ use allotment_api::reasons::{HostCondition, HostReason};
 use allotment_api::requests::{Cluster, ClusterRequest};
 use allotment_machinery::quantity::Quantity;
 
-use super::{Snapshot, tenant_key};
+use super::{Snapshot, set_member, tenant_key};
 use crate::lifetimes::EXEMPT_NAMESPACES;
 use crate::metadata::annotation;
 use crate::requests::retention::recorded_end;
 use crate::sleep::Policy;
+use crate::sleep::visits::published_names;
+use crate::write::ObjectKey;
 
 /// A host is full once less than this percentage of a resource is free.
 const MIN_FREE_PERCENT: i128 = 10;
@@ -93,7 +95,25 @@ impl Snapshot {
         let is_exempt = request.metadata.namespace.as_deref().is_some_and(|it| EXEMPT_NAMESPACES.contains(&it));
         let purposes = cluster.spec.purposes.iter().filter(|_| !is_exempt).filter_map(|name| self.purposes.get(name));
         let purposes: Vec<_> = purposes.map(|purpose| self.extensions.purpose.of(purpose)).collect();
-        Policy::new(self.extensions.request.of(request).sleep.as_ref(), purposes.iter().map(|it| &**it))
+        let purposes: Vec<_> = purposes.iter().map(|it| &**it).collect();
+        Policy::new(self.extensions.request.of(request).sleep.as_ref(), &purposes)
+    }
+
+    /// Returns the Cluster that has published a host name on a host. An exact name wins over a wildcard.
+    pub fn cluster_with_name(&self, host: &str, name: &str) -> Option<&ObjectKey> {
+        let wildcards = name.match_indices('.').map(|(dot, _)| format!("*{}", &name[dot..]));
+        let patterns = [name.to_owned()].into_iter().chain(wildcards);
+        let mut keys = patterns.filter_map(|pattern| self.by_host_name.get(&pattern)).flatten();
+        keys.find(|key| self.cluster(key).is_some_and(|cluster| cluster.spec.cluster_provider_ref.profile == host))
+    }
+
+    pub(super) fn index_host_names(&mut self, key: &ObjectKey, old: Option<&Cluster>, new: Option<&Cluster>) {
+        for name in old.into_iter().flat_map(published_names) {
+            set_member(&mut self.by_host_name, name.to_owned(), key, false);
+        }
+        for name in new.into_iter().flat_map(published_names) {
+            set_member(&mut self.by_host_name, name.to_owned(), key, true);
+        }
     }
 }
 
