@@ -136,6 +136,7 @@ impl Connection {
         Wiring {
             user: self.user.clone(),
             platform,
+            visits: None,
             platform_namespace: self
                 .config
                 .spec

@@ -22,6 +22,7 @@ use allotment_controllers::framework::{Env, ObjectKey};
 use allotment_controllers::instance::CurrentInstance;
 use allotment_controllers::nodes::LocalMachines;
 use allotment_controllers::providers::ClusterContext;
+use allotment_core::sleep::Record;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_machinery::object::Encoded;
@@ -235,6 +236,14 @@ impl PodHost for VirtualClusters {
     fn is_asleep(&self, tenant: &Tenant) -> bool {
         // While another instance of the platform has the Pods, Jobs would pile up here and all start at the takeover.
         self.cluster_of(tenant).is_none_or(|cluster| !is_awake(&cluster) || self.runs_elsewhere(&cluster))
+    }
+
+    fn wakes_on_visit(&self, tenant: &Tenant) -> bool {
+        self.cluster_of(tenant).and_then(|cluster| self.sleep_policy(&cluster)).is_some_and(|policy| policy.on_visit)
+    }
+
+    fn awaits_visit(&self, tenant: &Tenant) -> bool {
+        self.cluster_of(tenant).is_some_and(|cluster| Record::of(&cluster).is_ok_and(|record| record.awaits_visit()))
     }
 
     fn follows_activity(&self, tenant: &Tenant) -> bool {

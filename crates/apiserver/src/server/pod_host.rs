@@ -47,6 +47,16 @@ pub trait PodHost: Debug + Send + Sync + 'static {
         false
     }
 
+    /// Returns whether only those writes are activity that need one of the tenant's webhooks.
+    fn wakes_on_visit(&self, _tenant: &Tenant) -> bool {
+        false
+    }
+
+    /// Returns whether the tenant sleeps until a visit. Its rollouts then do not wait for Pods, which cannot start.
+    fn awaits_visit(&self, _tenant: &Tenant) -> bool {
+        false
+    }
+
     /// Returns whether the host wants to hear of people's activity in the tenant. It must be cheap.
     fn follows_activity(&self, _tenant: &Tenant) -> bool {
         false

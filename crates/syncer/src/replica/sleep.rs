@@ -8,7 +8,7 @@ use allotment_api::names::{ACTIVE_AT, SLEEP};
 use allotment_api::requests::Cluster;
 use allotment_apiserver::server::NeededPods;
 use allotment_controllers::framework::ObjectKey;
-use allotment_core::sleep::{MIN_IDLE_TIME, Phase, Record, active_at};
+use allotment_core::sleep::{MIN_IDLE_TIME, Phase, Policy, Record, active_at};
 use allotment_fields::Fields as _;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_store::Tenant;
@@ -54,6 +54,10 @@ impl VirtualClusters {
     pub(crate) fn cluster_of(&self, tenant: &Tenant) -> Option<Arc<Cluster>> {
         let context = self.directory.cluster(tenant)?;
         self.directory.controllers()?.cluster(&ObjectKey::new(context.namespace, context.name))
+    }
+
+    pub(crate) fn sleep_policy(&self, cluster: &Cluster) -> Option<Policy> {
+        self.directory.controllers()?.try_with_snapshot(|snapshot| snapshot.sleep_policy(cluster))
     }
 
     /// Implements `PodHost::record_activity`.
@@ -109,16 +113,16 @@ impl VirtualClusters {
         }
     }
 
-    /// Writes the current time, unless the Cluster is awake and has a recent one.
-    async fn report(&self, tenant: &Tenant, cluster: &Cluster) {
+    /// Writes the current time, unless the Cluster is awake and has a recent one, or has one that ends its sleep.
+    pub(crate) async fn report(&self, tenant: &Tenant, cluster: &Cluster) {
         let (Some(server), Some(platform)) = (self.server(), self.directory.platform()) else { return };
         let Some(controllers) = self.directory.controllers() else { return };
-        let Some(policy) = controllers.try_with_snapshot(|snapshot| snapshot.sleep_policy(cluster)) else { return };
+        let Some(policy) = self.sleep_policy(cluster) else { return };
         // The leader reports damaged state, and a write here would hide it.
         let Ok(record) = Record::of(cluster) else { return };
         let Ok(last) = active_at(cluster) else { return };
         let now = server.clock().now();
-        let is_due = match record.is_asleep() {
+        let is_due = match record.is_asleep() || record.is_checking_for_visits() {
             true => record.active_at == last,
             false => last.is_some_and(|last| now.duration_since(last).unsigned_abs() >= policy.report_interval()),
         };

@@ -29,6 +29,8 @@ pub(crate) struct Wiring {
     pub(crate) user: String,
     /// The address at which Pods reach the platform.
     pub(crate) platform: SocketAddr,
+    /// The address at which the ingress controllers reach the listener for visits, if the host has one.
+    pub(crate) visits: Option<SocketAddr>,
     /// The platform's namespace, if it runs on the host. Some network plugins never match Pods by their address.
     pub(crate) platform_namespace: Option<String>,
     /// The DNS servers of the nodes.

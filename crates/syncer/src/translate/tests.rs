@@ -31,6 +31,7 @@ pub(crate) fn cluster() -> VirtualCluster {
 pub(crate) fn wiring() -> Wiring {
     let platform = "192.0.2.1:7444".parse().unwrap();
     Wiring {
+        visits: None,
         user: "syncer".into(),
         platform,
         platform_namespace: None,
