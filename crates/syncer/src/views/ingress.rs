@@ -85,6 +85,14 @@ impl<'a> IngressBackend<'a> {
         self.0.field("service.name").as_str()
     }
 
+    pub(crate) fn port_number(self) -> Option<i64> {
+        self.0.int("service.port.number")
+    }
+
+    pub(crate) fn port_name(self) -> &'a str {
+        self.0.text("service.port.name")
+    }
+
     pub(crate) fn is_resource(self) -> bool {
         self.0.has("resource")
     }

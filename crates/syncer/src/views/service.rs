@@ -93,6 +93,10 @@ impl<'a> ServicePort<'a> {
         self.0.text("protocol")
     }
 
+    pub(crate) fn app_protocol(self) -> &'a str {
+        self.0.text("appProtocol")
+    }
+
     pub(crate) fn number(self) -> &'a Value {
         self.0.field("port")
     }

@@ -16,6 +16,7 @@ mod route_status;
 #[cfg(test)]
 mod tests;
 pub(crate) mod urls;
+pub(crate) mod visits;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,6 +29,7 @@ use allotment_workloads::{Kind, Object};
 
 pub(crate) use self::controllers::Controllers;
 pub(crate) use self::domains::describe_holder;
+pub(crate) use self::route_status::is_reported_before_copy;
 use super::entries;
 use crate::names::{PASSED_ANNOTATIONS, Source, VirtualCluster};
 use crate::settings::{AllowedAnnotations, Settings};

@@ -237,6 +237,6 @@ fn gateway(route: &Object, parent: Reference<'_>) -> Option<Source> {
 }
 
 /// Returns the object that a reference names. The default namespace is that of the route.
-fn referent(kind: Kind, route: &Object, reference: Reference<'_>) -> Source {
+pub(super) fn referent(kind: Kind, route: &Object, reference: Reference<'_>) -> Source {
     Source::new(kind, reference.namespace().unwrap_or(route.namespace()), reference.name())
 }

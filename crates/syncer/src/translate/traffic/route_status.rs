@@ -55,6 +55,19 @@ impl Publisher<'_> {
     }
 }
 
+/// Returns whether a route has the status of its current spec, while the host's controller has yet to see the last change
+/// of its copy. That change was not the tenant's then.
+pub(crate) fn is_reported_before_copy(route: &Object, copy: &Object) -> bool {
+    let reported = observed_generations(route, |controller| controller == CONTROLLER);
+    let is_current = !reported.is_empty() && reported.iter().all(|it| *it == Some(generation(route)));
+    is_current && observed_generations(copy, |_| true).iter().any(|it| *it != Some(generation(copy)))
+}
+
+fn observed_generations(route: &Object, is_controller: fn(&str) -> bool) -> Vec<Option<i64>> {
+    let parents = Route(route).parent_statuses().iter().filter(|parent| is_controller(parent.text("controllerName")));
+    parents.flat_map(|parent| parent.list("conditions")).map(|condition| condition.int("observedGeneration")).collect()
+}
+
 /// Returns the conditions that the host's controller has reported for one parent of a copy.
 fn reported_conditions<'a>(copy: &'a Object, parent: &Value) -> &'a [Value] {
     for status in Route(copy).parent_statuses() {
