@@ -42,6 +42,7 @@ mod sweep;
 mod tests;
 mod tokens;
 mod traffic;
+mod visits;
 mod volume_changes;
 mod watches;
 mod withdrawals;
@@ -88,6 +89,8 @@ use crate::volumes::Transfers;
 use host_names::HostNames;
 pub(crate) use results::STOP_TIMEOUT;
 use state::ClusterState;
+pub(crate) use traffic::MAX_URLS;
+pub(crate) use visits::PublishedRoute;
 pub(crate) use watches::{OWNED_KINDS, SHARED_KINDS, optional_kinds};
 use work::Work;
 
@@ -190,7 +193,7 @@ impl Syncer {
         if let Some(state) = clusters.by_tenant.get(&cluster.tenant) {
             self.enqueue(state, &Work::Request);
         } else {
-            let state = Arc::new(ClusterState::new(cluster.clone()));
+            let state = Arc::new(ClusterState::new(cluster.clone(), self.leader.env.now()));
             clusters.by_namespace.insert(cluster.namespace.clone(), state.clone());
             clusters.by_tenant.insert(cluster.tenant.clone(), state.clone());
             self.enqueue(&state, &Work::Resync);
@@ -326,6 +329,7 @@ impl Syncer {
             }
             Work::Request => {
                 scope.follow_request();
+                scope.follow_visits();
                 Box::pin(scope.follow_sleep()).await
             }
             Work::Routes => Box::pin(scope.enqueue_routes()).await,
@@ -335,6 +339,7 @@ impl Syncer {
             Work::SharedServices => return Box::pin(scope.sync_shared_services()).await,
             Work::Announcement => return Box::pin(scope.sync_announcement()).await,
             Work::Filling => return Box::pin(scope.sync_filling()).await,
+            Work::Visits => return Box::pin(scope.sync_visits()).await,
             Work::Mounts => return Box::pin(scope.sync_mounts()).await,
             Work::Nodes => Box::pin(scope.sync_nodes()).await,
             Work::Classes => Box::pin(scope.sync_classes()).await,

@@ -79,7 +79,7 @@ impl Scope<'_> {
         found.into_iter().for_each(|source| self.enqueue(&Work::Object(source)));
     }
 
-    fn namespace(&self) -> Option<Object> {
+    pub(super) fn namespace(&self) -> Option<Object> {
         self.host.cached(Kind::Namespace, &self.cluster.namespace).filter(|namespace| !namespace.is_terminating())
     }
 
@@ -96,6 +96,7 @@ impl Scope<'_> {
             }
             self.syncer.queue.add_after(Work::Resync.key(&self.cluster.namespace), RESYNC_INTERVAL);
             self.enqueue(&Work::NetworkPolicies);
+            self.enqueue(&Work::Visits);
             self.prepare().await?;
         }
         Ok(())

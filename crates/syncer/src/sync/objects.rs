@@ -33,6 +33,7 @@ impl Scope<'_> {
         let service = self.read(source).await?;
         self.report_inactive(source, service.as_ref()).await;
         self.recheck_backend(source, service.as_deref());
+        self.report_visit_change();
         let mut next = Next::Change;
         let mut is_active =
             service.as_ref().is_some_and(|it| services::is_active(self.settings, it) && !self.is_unclaimed());

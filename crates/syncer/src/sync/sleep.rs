@@ -29,7 +29,10 @@ impl Scope<'_> {
     /// Enqueues all Pods if the sleep has changed, beginning with the namespaces of CoreDNS and of webhooks.
     pub(super) async fn follow_sleep(&self) -> Result<()> {
         let Some(mut current) = self.sleep() else { return Ok(()) };
+        // These change while the Pods start, and need no Pod to be enqueued.
         current.obstacle = None;
+        current.failure = None;
+        current.listening_since = None;
         if self.state.memory().sleep != current && matches!(current.phase, Phase::Stopping | Phase::Waking) {
             let sources = &self.syncer.leader.replica.sources;
             let mut pods = self.keys(Kind::Pod).await?;
@@ -44,11 +47,16 @@ impl Scope<'_> {
         Ok(())
     }
 
-    /// Lets the provider check whether the cluster has fallen asleep or woken up.
+    /// Lets the provider check whether the cluster has fallen asleep or woken up, or must wake for a Job.
     pub(super) fn report_sleep(&self) {
-        if self.sleep().is_some_and(|record| matches!(record.phase, Phase::Stopping | Phase::Waking)) {
-            self.syncer.leader.controllers().inspect(|it| it.reconcile_cluster(&self.cluster.key, REPORT_DELAY));
+        let Some(record) = self.sleep() else { return };
+        if matches!(record.phase, Phase::Stopping | Phase::Waking) || record.is_listening() {
+            self.reconcile_cluster_soon();
         }
+    }
+
+    pub(super) fn reconcile_cluster_soon(&self) {
+        self.syncer.leader.controllers().inspect(|it| it.reconcile_cluster(&self.cluster.key, REPORT_DELAY));
     }
 
     /// Takes the next step if a Pod must stop for a sleep. Returns whether it has. Each step causes the next reconcile.

@@ -16,10 +16,12 @@ use super::filling::FillMemory;
 use super::first_pass::FirstPass;
 use super::lanes::Lanes;
 use super::network_policies::Applied;
+use super::visits::VisitMode;
 use crate::names::{Source, VirtualCluster};
 
 pub(super) struct ClusterState {
     pub(super) cluster: VirtualCluster,
+    pub(super) added_at: Timestamp,
     /// The address of the API server's Service, once the namespace is complete. The lock serializes its creation.
     pub(super) api_address: tokio::sync::Mutex<Option<IpAddr>>,
     /// The address of CoreDNS, once its objects exist.
@@ -57,6 +59,8 @@ pub(super) struct Memory {
     pub(super) request: Option<ObjectKey>,
     /// The sleep for which the Pods were last enqueued, without its obstacle.
     pub(super) sleep: allotment_core::sleep::Record,
+    /// The mode for which the routes were last enqueued.
+    pub(super) visit_mode: VisitMode,
     /// The quota for which the namespace was last enqueued.
     pub(super) quota: Option<allotment_machinery::json::Map>,
     /// The last report about the mounts, as JSON.
@@ -93,9 +97,10 @@ pub(super) struct Rejection {
 }
 
 impl ClusterState {
-    pub(super) fn new(cluster: VirtualCluster) -> Self {
+    pub(super) fn new(cluster: VirtualCluster, now: Timestamp) -> Self {
         ClusterState {
             cluster,
+            added_at: now,
             api_address: Default::default(),
             dns_address: Default::default(),
             copying: Default::default(),

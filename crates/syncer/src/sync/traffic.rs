@@ -14,12 +14,13 @@ use allotment_store::Resource;
 use allotment_workloads::{Kind, Object};
 
 use super::host_names::Holder;
+use super::visits::VisitMode;
 use super::{Result, Scope, Syncer, Work};
 use crate::api::{code, rejection};
 use crate::names::{PASSED_ANNOTATIONS, Source};
 use crate::policy::protection;
 use crate::replica::request_of;
-use crate::translate::traffic::{self, Publication, Publisher, route, urls};
+use crate::translate::traffic::{self, Publication, Publisher, route, urls, visits};
 use crate::views::Route;
 
 /// The kinds whose copies hold host names.
@@ -28,7 +29,8 @@ pub(super) const ROUTE_KINDS: [Kind; 3] = [Kind::Ingress, Kind::HTTPRoute, Kind:
 const ROUTE_VERSIONS: [&str; 4] = ["v1", "v1beta1", "v1alpha3", "v1alpha2"];
 /// The time for which changes are collected before they are reported.
 const REPORT_DELAY: Duration = Duration::from_millis(500);
-const MAX_URLS: usize = 20;
+/// The listener for visits knows only the host names in these URLs.
+pub(crate) const MAX_URLS: usize = 20;
 /// The size of the list of inactive objects. The default quota allows fewer.
 const MAX_INACTIVE_BYTES: usize = 32 << 10;
 /// The Events about one object.
@@ -109,6 +111,7 @@ impl Scope<'_> {
     pub(super) async fn sync_route(&self, source: &Source) -> Result<Next> {
         self.recheck_unprotected();
         self.release_data();
+        self.report_visit_change();
         let Some(object) = self.read(source).await? else {
             self.reserve_names(source, Vec::new());
             self.record_needs(source, Vec::new());
@@ -150,8 +153,14 @@ impl Scope<'_> {
         if let Some(retry) = self.follow_backends(&used, &mut desired).await? {
             return Ok(retry);
         }
+        let mode = self.follow_visits();
+        if mode == VisitMode::Listening && self.ensure_listener_service().await? {
+            visits::lead_to_listener(source.kind, &mut desired);
+        }
         match self.copy(source, &object, desired, &used).await? {
             Err(retry) => return Ok(retry),
+            // A sleep must not change the tenant's route.
+            Ok(copy) if mode != VisitMode::Off && traffic::is_reported_before_copy(&object, &copy) => {}
             Ok(copy) if route::is_route(source.kind) => {
                 self.set_route_status(source.kind, &object, publisher.route_status(&object, Ok(&copy), &used)).await?;
             }
@@ -280,7 +289,10 @@ impl Scope<'_> {
     }
 
     pub(super) fn schedule_traffic_report(&self) {
-        self.syncer.queue.add_after(Work::Traffic.key(&self.cluster.namespace), REPORT_DELAY);
+        // The listener must know a new host name before the ingress controller does.
+        let is_listening = self.state.memory().visit_mode == VisitMode::Listening;
+        let delay = if is_listening { Duration::ZERO } else { REPORT_DELAY };
+        self.syncer.queue.add_after(Work::Traffic.key(&self.cluster.namespace), delay);
     }
 
     /// Lists the URLs and the inactive objects on the Cluster.

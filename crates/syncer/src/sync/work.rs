@@ -41,6 +41,8 @@ pub(super) enum Work {
     Mounts,
     /// The data of a copy's claims, and the report in the Cluster's annotation.
     Filling,
+    /// The Service that leads to the listener for visits.
+    Visits,
     Nodes,
     /// The StorageClasses and IngressClasses.
     Classes,
@@ -67,6 +69,7 @@ const NAMED: &[(&str, Work)] = &[
     ("announcement", Work::Announcement),
     ("mounts", Work::Mounts),
     ("filling", Work::Filling),
+    ("visits", Work::Visits),
     ("nodes", Work::Nodes),
     ("classes", Work::Classes),
 ];

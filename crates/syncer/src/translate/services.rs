@@ -14,7 +14,7 @@ use crate::names::{SOURCE, Source, VirtualCluster};
 use crate::settings::{Audience, Settings};
 use crate::views::{Pod, Service};
 
-pub(super) const SERVICE_NAME: &str = "kubernetes.io/service-name";
+pub(crate) const SERVICE_NAME: &str = "kubernetes.io/service-name";
 const HEALTH_CHECK_PORT: &str = "spec.healthCheckNodePort";
 /// Annotation on the copy of a NodePort or LoadBalancer Service: whether the host has allocated its node ports.
 const EXPOSED: &str = "virtual.allotment.dev/exposed";

@@ -1,0 +1,149 @@
+//! Points a cluster's routes at the listener for visits while the record of its sleep says so (docs/adr/visits.md).
+
+use std::collections::BTreeSet;
+
+use allotment_controllers::framework::{Next, ReconcileError};
+use allotment_core::sleep::Record;
+use allotment_fields::Fields as _;
+use allotment_workloads::Kind;
+use jiff::Timestamp;
+use tracing::debug;
+
+use super::backends::PROTECTED_BACKEND;
+use super::traffic::ROUTE_KINDS;
+use super::{REJECTION_RETRY_INTERVAL, Result, Scope, Syncer, Work};
+use crate::api::rejection;
+use crate::cache;
+use crate::names::{Source, VirtualCluster};
+use crate::translate::services::SERVICE_NAME;
+use crate::translate::traffic::visits::{VISIT_SERVICE, leads_to_pods, listener_objects};
+
+/// The part of a cluster's sleep that decides where its routes lead.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum VisitMode {
+    #[default]
+    Off,
+    /// The routes lead to the Pods. The listener's Service exists already, because the host's proxies learn of it late.
+    Prepared,
+    Listening,
+}
+
+/// The copy of an Ingress or a route, as far as a sleep depends on it.
+pub(crate) struct PublishedRoute {
+    pub(crate) source: Source,
+    pub(crate) leads_to_pods: bool,
+    /// Whether an annotation of a backend Service may protect it. The listener's Service has none.
+    pub(crate) has_protected_backend: bool,
+}
+
+impl Syncer {
+    /// Returns the time at which this syncer got a cluster. It knows nothing of earlier visits.
+    pub(crate) fn synced_since(&self, cluster: &VirtualCluster) -> Option<Timestamp> {
+        Some(self.state(&cluster.namespace)?.added_at)
+    }
+
+    pub(crate) fn published_routes(&self, cluster: &VirtualCluster) -> Vec<PublishedRoute> {
+        let mut routes = Vec::new();
+        for kind in ROUTE_KINDS {
+            for text in self.cache.texts(kind, &cluster.namespace, usize::MAX) {
+                let Some(copy) = cache::parse(&text).filter(|copy| cluster.owns(copy)) else { continue };
+                let Some(source) = Source::of_copy(&copy) else { continue };
+                let has_protected_backend = copy.annotation(PROTECTED_BACKEND).is_some();
+                routes.push(PublishedRoute {
+                    source,
+                    leads_to_pods: leads_to_pods(kind, &copy),
+                    has_protected_backend,
+                });
+            }
+        }
+        routes
+    }
+
+    /// Returns the copies of Services for which the host's own EndpointSlices list no ready Pod.
+    pub(crate) async fn services_without_endpoints(&self, cluster: &VirtualCluster) -> BTreeSet<String> {
+        // Without an answer, the Pods' own readiness decides.
+        let slices = super::sweep::list(&self.connection.api, Kind::EndpointSlice, &cluster.namespace).await;
+        let mut all = BTreeSet::new();
+        let mut ready = BTreeSet::new();
+        for slice in slices.unwrap_or_default() {
+            let Some(service) = slice.label(SERVICE_NAME) else { continue };
+            all.insert(service.to_owned());
+            if slice.list("endpoints").iter().any(|endpoint| endpoint.flag("conditions.ready")) {
+                ready.insert(service.to_owned());
+            }
+        }
+        &all - &ready
+    }
+}
+
+impl Scope<'_> {
+    /// Returns the mode, and enqueues its work if it has changed. Every reader calls this, so no route keeps a mode
+    /// that has lasted only a moment.
+    pub(super) fn follow_visits(&self) -> VisitMode {
+        let Some(mode) = self.observe_visit_mode() else { return self.state.memory().visit_mode };
+        let previous = std::mem::replace(&mut self.state.memory().visit_mode, mode);
+        if previous != mode {
+            self.enqueue(&Work::Visits);
+            self.enqueue(&Work::Routes);
+        }
+        mode
+    }
+
+    /// Lets the provider check whether the listener can still stand in for the cluster's routes.
+    pub(super) fn report_visit_change(&self) {
+        if self.follow_visits() != VisitMode::Off {
+            self.reconcile_cluster_soon();
+        }
+    }
+
+    /// Gives the cluster the listener's Service, or removes it.
+    pub(super) async fn sync_visits(&self) -> Result<Next> {
+        if self.follow_visits() == VisitMode::Off {
+            for kind in [Kind::Service, Kind::EndpointSlice] {
+                if let Some(object) = self.host.cached(kind, VISIT_SERVICE) {
+                    self.host.delete(kind, &object).await?;
+                }
+            }
+            return Ok(Next::Change);
+        }
+        // A cluster without a namespace publishes nothing, and a new namespace enqueues this work.
+        if self.namespace().is_none() || self.syncer.wiring.visits.is_none() {
+            return Ok(Next::Change);
+        }
+        let is_complete = self.ensure_listener_service().await?;
+        Ok(if is_complete { Next::Change } else { Next::After(REJECTION_RETRY_INTERVAL) })
+    }
+
+    /// Returns whether the cluster has the listener's Service. If its routes cannot use it, the provider wakes it.
+    pub(super) async fn ensure_listener_service(&self) -> Result<bool> {
+        let Some(address) = self.syncer.wiring.visits else {
+            return Ok(self.host.cached(Kind::Service, VISIT_SERVICE).is_some());
+        };
+        self.prepare().await?;
+        for (kind, object) in listener_objects(self.cluster, address) {
+            match self.host.ensure(kind, object).await {
+                Ok(_) => {}
+                Err(error) if rejection(&error).is_some() => {
+                    debug!(cluster = %self.cluster.key, %error, "the host rejects the Service for visits");
+                    return Ok(false);
+                }
+                Err(error) => return Err(ReconcileError::from(error)),
+            }
+        }
+        Ok(true)
+    }
+
+    fn observe_visit_mode(&self) -> Option<VisitMode> {
+        let leader = &self.syncer.leader;
+        let cluster = leader.controllers()?.cluster(&self.cluster.key)?;
+        if Record::of(&cluster).ok()?.is_listening() {
+            return Some(VisitMode::Listening);
+        }
+        // While the policy is unknown, the routes must still return to the Pods.
+        let on_visit = match leader.replica.sleep_policy(&cluster) {
+            Some(policy) => policy.on_visit,
+            None => self.host.cached(Kind::Service, VISIT_SERVICE).is_some(),
+        };
+        Some(if on_visit { VisitMode::Prepared } else { VisitMode::Off })
+    }
+}
