@@ -24,7 +24,7 @@ const MAX_REPORT_INTERVAL: Duration = Duration::from_secs(60);
 /// The idle time of a cluster that wakes on a visit, unless its request or a Purpose sets one.
 const DEFAULT_VISIT_IDLE_TIME: Duration = Duration::from_mins(30);
 /// The time in which an ingress controller applies a changed route. The listener sees no visit before that.
-const ROUTE_DELAY: Duration = Duration::from_secs(5);
+pub const ROUTE_DELAY: Duration = Duration::from_secs(5);
 
 /// The settings of a cluster's request and Purposes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -20,6 +20,7 @@ use allotment_controllers::providers::{
 use allotment_controllers::runtimes::logical::{LogicalRuntime, Tenants};
 use allotment_core::nodes::mounts::MOUNTS_TRAIT;
 use allotment_core::requests::{copied_snapshot, is_provisioned};
+use allotment_core::sleep::Record;
 use allotment_machinery::json;
 use allotment_macros::async_impl;
 use allotment_pki::KeySource;
@@ -150,6 +151,12 @@ impl VirtualProvider {
     fn is_provisioned(&self, context: &ClusterContext) -> bool {
         let key = ObjectKey::new(&context.namespace, &context.name);
         self.hosts.leader.controllers().and_then(|it| it.cluster(&key)).is_some_and(|cluster| is_provisioned(&cluster))
+    }
+
+    fn is_asleep(&self, context: &ClusterContext) -> bool {
+        let key = ObjectKey::new(&context.namespace, &context.name);
+        let cluster = self.hosts.leader.controllers().and_then(|it| it.cluster(&key));
+        cluster.is_some_and(|cluster| Record::of(&cluster).is_ok_and(|record| record.is_asleep()))
     }
 
     /// Returns whether the Cluster is a recent copy that has never been healthy. Later, webhooks are up to its users.
@@ -292,7 +299,9 @@ impl Provider for VirtualProvider {
             if let Some(blocked) = self.hand_over(context, cluster).await? {
                 return Ok(blocked);
             }
-            if self.is_new_copy(context) && self.hosts.outage(&context.profile).is_none() {
+            // A write that needs a webhook wakes a copy that starts asleep.
+            let awaits_webhooks = self.is_new_copy(context) && !self.is_asleep(context);
+            if awaits_webhooks && self.hosts.outage(&context.profile).is_none() {
                 let unready = webhook_pods::find_unready(&replica.sources, &tenant).await;
                 if let Some(message) = unready.map_err(|error| ProviderError::Runtime(Box::new(error)))? {
                     return Ok(Health::Progressing { message });

@@ -11,6 +11,7 @@ mod move_volumes;
 mod moves;
 mod sleep;
 mod takeover;
+mod visits;
 
 use std::sync::Arc;
 use std::time::Duration;

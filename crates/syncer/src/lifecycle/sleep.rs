@@ -20,39 +20,39 @@ use crate::translate::stop::{Mark, is_stopped};
 
 /// The time after which a cluster is awake, even if some of its Pods do not become ready.
 const READINESS_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
+/// The time for which a wake waits until the controllers have replaced outdated Pods.
+const ROLLOUT_TIMEOUT: SignedDuration = SignedDuration::from_secs(5);
+const ROLLOUT_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Lifecycle<'_> {
-    pub(super) async fn reconcile_sleep(&mut self, record: Record, mut active: Option<Timestamp>) -> Result<()> {
+    pub(super) async fn reconcile_sleep(&mut self, record: Record, recorded: Option<Timestamp>) -> Result<()> {
         let Some(policy) = self.controllers.try_with_snapshot(|it| it.sleep_policy(&self.object)) else {
             return Ok(());
         };
-        let env = &self.hosts.leader.env;
-        if policy.idle_time.is_none() && !policy.is_requested && active.is_none() && record == Record::default() {
+        let needs_activity = policy.idle_time.is_some() || policy.starts_asleep;
+        if !needs_activity && !policy.is_requested && recorded.is_none() && record == Record::default() {
             return Ok(());
         }
-        let now = env.now();
-        let mut next = match decide(&policy, &record, active, now) {
-            Verdict::Asleep(next) => next,
-            Verdict::Idle(next) => match self.find_obstacle(&policy).await? {
-                None => next,
-                obstacle => {
-                    self.requeue(policy.report_interval());
-                    self.awake(&record, obstacle).await?
-                }
-            },
-            Verdict::Awake(due) => {
-                due.inspect(|due| self.requeue(env.until(*due)));
-                let next = self.awake(&record, None).await?;
-                if policy.idle_time.is_none() {
-                    active = None;
-                } else if active.is_none() || next.phase != record.phase {
-                    // The idle time starts again with each phase.
-                    active = Some(now);
-                }
-                next
+        let now = self.hosts.leader.env.now();
+        let mut active = self.last_activity(&policy, &record, recorded);
+        let mut next = self.next_record(&policy, &record, active).await?;
+        if record.awaits_visit() && !next.is_asleep() && self.is_rolling_out().await? {
+            // The activity ends the sleep at a later reconcile, and dates the wait until then.
+            let start = active.filter(|time| Some(*time) != record.active_at).unwrap_or(now);
+            if now.duration_since(start) < ROLLOUT_TIMEOUT {
+                self.requeue(ROLLOUT_INTERVAL);
+                return self.patch(json!({"metadata": {"annotations": {ACTIVE_AT: start.to_string()}}})).await;
             }
-            _ => return Ok(()),
-        };
+        }
+        if !next.is_asleep() && !next.is_checking_for_visits() {
+            let has_changed = next.phase != record.phase || next.is_listening() != record.is_listening();
+            if !needs_activity {
+                active = None;
+            } else if active.is_none() || has_changed {
+                // The idle time starts again with each phase.
+                active = Some(now);
+            }
+        }
         // The Pods of a hold have yet to give up their room.
         let was_asleep = record.phase == Phase::Asleep && !record.resumes_after_hold();
         if next.is_asleep() && record.is_asleep() && (was_asleep || self.has_stopped(&next).await?) {
@@ -69,14 +69,65 @@ impl Lifecycle<'_> {
         self.patch(json!({"metadata": {"annotations": annotations}})).await
     }
 
+    /// Returns the last activity. A visit may have got an error before the cluster's syncer started, so that counts too.
+    fn last_activity(&self, policy: &Policy, record: &Record, recorded: Option<Timestamp>) -> Option<Timestamp> {
+        if !policy.on_visit || record.phase != Phase::Awake {
+            return recorded;
+        }
+        match self.synced_since() {
+            Some(start) => recorded.map(|time| time.max(start)),
+            None if record.is_listening() => Some(self.hosts.leader.env.now()),
+            None => recorded,
+        }
+    }
+
+    async fn next_record(&self, policy: &Policy, record: &Record, active: Option<Timestamp>) -> Result<Record> {
+        let env = &self.hosts.leader.env;
+        match decide(policy, record, active, env.now()) {
+            Verdict::Asleep(next) => Ok(next),
+            Verdict::Idle(mut next) => {
+                if let Some(obstacle) = self.find_obstacle(policy, record, &next).await? {
+                    self.requeue(policy.report_interval());
+                    return self.awake(policy, record, Some(obstacle)).await;
+                }
+                next.end_of_check(policy).inspect(|end| self.requeue(env.until(*end)));
+                // A fault of the host must not start the Pods of all its sleeping clusters at once.
+                if next.awaits_visit() {
+                    next.obstacle = self.find_host_obstacle();
+                }
+                Ok(next)
+            }
+            Verdict::Awake(due) => {
+                due.inspect(|due| self.requeue(env.until(*due)));
+                // These obstacles last, so the condition names them without waiting for an idle time.
+                let kept_by = match policy.on_visit && policy.idle_time.is_some() {
+                    true => self.find_route_obstacle().await?.or(self.find_host_obstacle()),
+                    false => None,
+                };
+                self.awake(policy, record, kept_by).await
+            }
+            _ => Ok(record.clone()),
+        }
+    }
+
     /// Returns the record of a cluster that must be awake.
-    async fn awake(&self, record: &Record, kept_by: Option<String>) -> Result<Record> {
+    async fn awake(&self, policy: &Policy, record: &Record, kept_by: Option<String>) -> Result<Record> {
         let mut next = Record::default();
         let now = self.hosts.leader.env.now();
+        let keeps_listening = policy.on_visit && record.is_listening();
         if record.is_asleep() {
             next.phase = Phase::Waking;
             next.active_at = Some(now);
+            if keeps_listening {
+                next.listening_since = record.listening_since;
+            }
             return Ok(next);
+        }
+        if record.phase == Phase::Waking
+            && keeps_listening
+            && let Some(waiting) = self.wait_for_backends(record).await?
+        {
+            return Ok(waiting);
         }
         if record.phase == Phase::Waking {
             let may_wait = record.active_at.is_some_and(|start| now.duration_since(start) < READINESS_TIMEOUT);
@@ -123,16 +174,39 @@ impl Lifecycle<'_> {
         Ok(is_empty() && self.find(Kind::Pod, is_active).await?.is_none() && is_empty())
     }
 
-    /// Describes an object that keeps an idle cluster awake.
-    async fn find_obstacle(&self, policy: &Policy) -> Result<Option<String>> {
-        const OPT_IN: &str = "to sleep anyway, set spec.sleep.afterIdle";
-        if policy.is_default && self.object.annotations().contains_key(URLS) {
-            return Ok(Some(format!("it has published routes; {OPT_IN}")));
+    /// Says why the listener would miss a visit, if the cluster went on to the record `next`.
+    async fn find_visit_obstacle(&self, record: &Record, next: &Record) -> Result<Option<String>> {
+        if let Some(obstacle) = self.find_route_obstacle().await? {
+            return Ok(Some(obstacle));
         }
-        if policy.is_default
-            && let Some(service) = self.find_published_service().await?
-        {
-            return Ok(Some(format!("{service} is published; {OPT_IN}")));
+        if let Some(obstacle) = self.find_unheard_route(next) {
+            return Ok(Some(obstacle));
+        }
+        if record.is_asleep() {
+            return Ok(None);
+        }
+        if next.is_checking_for_visits() || record.is_checking_for_visits() {
+            let is_synced = self.synced_since().is_some();
+            let is_starting = || (!is_synced).then(|| "the platform is still connecting to its host".to_owned());
+            return Ok(self.outage().or_else(is_starting).or(self.find_host_obstacle()));
+        }
+        Ok(self.find_host_obstacle())
+    }
+
+    /// Describes an object that keeps an idle cluster awake.
+    async fn find_obstacle(&self, policy: &Policy, record: &Record, next: &Record) -> Result<Option<String>> {
+        const OPT_IN: &str = "to sleep anyway, set spec.sleep.afterIdle";
+        if policy.on_visit {
+            if let Some(obstacle) = self.find_visit_obstacle(record, next).await? {
+                return Ok(Some(obstacle));
+            }
+        } else if policy.is_default {
+            if self.object.annotations().contains_key(URLS) {
+                return Ok(Some(format!("it has published routes; {OPT_IN}")));
+            }
+            if let Some(service) = self.find_published_service().await? {
+                return Ok(Some(format!("{service} is published; {OPT_IN}")));
+            }
         }
         for kind in [Kind::CronJob, Kind::Job, Kind::Pod] {
             let describe = |object: &Object| {
@@ -153,7 +227,7 @@ impl Lifecycle<'_> {
     }
 
     /// Names a Service with a node port or a load balancer, whose traffic the platform cannot see.
-    async fn find_published_service(&self) -> Result<Option<String>> {
+    pub(super) async fn find_published_service(&self) -> Result<Option<String>> {
         let Some(config) = self.hosts.config(&self.cluster.host) else { return Ok(None) };
         let settings = Settings::new(&config.spec);
         let describe = |service: &Object| {

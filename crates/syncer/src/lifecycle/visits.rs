@@ -1,0 +1,271 @@
+//! Observes what the sleep of a cluster that wakes on a visit depends on (docs/adr/visits.md).
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use allotment_api::hosts::URLS;
+use allotment_api::reasons::HostCondition;
+use allotment_core::requests::Filling;
+use allotment_core::sleep::visits::{Backend, DEPENDENCY_TIMEOUT, WakeStep, decide_wake};
+use allotment_core::sleep::{Phase, ROUTE_DELAY, Record};
+use allotment_fields::Fields as _;
+use allotment_workloads::{Kind, Object, has_outdated_pods, is_finished, pod_selector};
+use jiff::Timestamp;
+use kube::ResourceExt as _;
+
+use super::{Lifecycle, Result, failed};
+use crate::connections::has_passed;
+use crate::names::Source;
+use crate::replica::parse;
+use crate::settings::Settings;
+use crate::sync::{MAX_URLS, PublishedRoute};
+use crate::translate::stop::{Mark, runs_to_completion};
+use crate::translate::traffic::visits::{backend_ports, selects_other_protocol};
+use crate::views::Service;
+
+/// The interval at which a wake checks its timeouts. The syncer reports each change of a Pod.
+const WAKE_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval at which a wake reads the host's EndpointSlices, which follow the Pods within a moment.
+const ENDPOINTS_INTERVAL: Duration = Duration::from_millis(100);
+/// The age of a wake after which it no longer waits for those.
+const ENDPOINTS_TIMEOUT: Duration = Duration::from_secs(60);
+/// The restarts after which a container counts as failing. Many exit once or twice until their database is ready.
+const MAX_RESTARTS: i64 = 3;
+/// The reasons for which a container waits until its Pod is corrected.
+const LASTING_REASONS: [&str; 4] =
+    ["CreateContainerConfigError", "ErrImageNeverPull", "ImagePullBackOff", "InvalidImageName"];
+
+/// A Service behind a route, with the state of its best Pod.
+struct ObservedBackend {
+    source: Source,
+    /// `None` if the Service does not exist.
+    service: Option<Object>,
+    state: Backend,
+    /// Says why the Service has no ready Pod.
+    cause: String,
+}
+
+impl Lifecycle<'_> {
+    /// Returns the time since which one syncer has had the cluster. Visits before it may have got an error.
+    pub(super) fn synced_since(&self) -> Option<Timestamp> {
+        self.hosts.syncer(&self.cluster.host)?.synced_since(self.cluster)
+    }
+
+    /// Says why no visit reaches the listener of the cluster's host.
+    pub(super) fn find_host_obstacle(&self) -> Option<String> {
+        let host = &self.cluster.host;
+        let config = self.hosts.config(host)?;
+        let audience = self.hosts.audience(host);
+        if config.spec.ingress.is_none() {
+            let fix = audience.can(&format!("run `allot create host {host} --domain DOMAIN`"));
+            return Some(format!("host {host} publishes no routes, so no visit can wake it; {fix}"));
+        }
+        if has_passed(&config, HostCondition::Visits) {
+            return None;
+        }
+        let fix = audience.can(&format!("check the condition Visits of host {host}"));
+        Some(format!("the host's check of visits has not passed; {fix}"))
+    }
+
+    /// Names an object whose traffic the listener cannot take.
+    pub(super) async fn find_route_obstacle(&self) -> Result<Option<String>> {
+        const FIX: &str = "to sleep anyway, set spec.sleep.onVisit to false, and set spec.sleep.afterIdle";
+        if let Some(service) = self.find_published_service().await? {
+            return Ok(Some(format!("{service} is published, and the platform cannot see its visits; {FIX}")));
+        }
+        if self.object.annotations().get(URLS).is_some_and(|urls| urls.split(' ').count() >= MAX_URLS) {
+            return Ok(Some(format!("it has {MAX_URLS} or more URLs; publish fewer host names, or use a wildcard")));
+        }
+        let Some(config) = self.hosts.config(&self.cluster.host) else { return Ok(None) };
+        let settings = Settings::new(&config.spec);
+        for route in self.published_routes() {
+            if let Some(problem) = self.check_route(&route, &settings).await? {
+                let route = describe(&route.source);
+                return Ok(Some(format!("{route} {problem}, so the platform cannot answer its visits; {FIX}")));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Names a route that still leads to the Pods, although the record has listened for a while.
+    pub(super) fn find_unheard_route(&self, record: &Record) -> Option<String> {
+        let start = record.listening_since?.max(self.synced_since()?);
+        let remaining = self.hosts.leader.env.until(start + ROUTE_DELAY);
+        if !remaining.is_zero() {
+            self.requeue(remaining);
+            return None;
+        }
+        let route = self.published_routes().into_iter().find(|route| route.leads_to_pods)?;
+        Some(format!(
+            "the host has not pointed {} at the platform; see its Events, and leave room for one more Service in the \
+             cluster's quota",
+            describe(&route.source)
+        ))
+    }
+
+    /// Returns whether a controller has yet to replace Pods, which a wake would otherwise start.
+    pub(super) async fn is_rolling_out(&self) -> Result<bool> {
+        for kind in [Kind::Deployment, Kind::StatefulSet] {
+            if self.find(kind, |workload| has_outdated_pods(kind, workload).then(String::new)).await?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns the next record of a waking cluster, unless its routes can return to the Pods.
+    pub(super) async fn wait_for_backends(&self, record: &Record) -> Result<Option<Record>> {
+        let now = self.hosts.leader.env.now();
+        let mut next = Record::default();
+        next.phase = Phase::Waking;
+        next.listening_since = record.listening_since;
+        next.active_at = record.active_at;
+        let elapsed = record.active_at.map_or(Duration::MAX, |start| now.duration_since(start).unsigned_abs());
+        // No Pod starts before the claims of a copy are filled, so that time must not count against the application.
+        if matches!(Filling::of(&self.object), Ok(Some(Filling::Progress(_)))) {
+            if elapsed >= DEPENDENCY_TIMEOUT {
+                next.active_at = Some(now);
+            }
+            return Ok(Some(next));
+        }
+        // A new syncer has not listed the routes yet.
+        if self.hosts.syncer(&self.cluster.host).is_none_or(|syncer| !syncer.is_listed()) {
+            next.obstacle = self.outage();
+            self.requeue(WAKE_INTERVAL);
+            return Ok(Some(next));
+        }
+        let mut backends = self.read_backends().await?;
+        let are_all_ready = self.observe_pods(&mut backends).await?;
+        let states: Vec<Backend> = backends.iter().map(|backend| backend.state).collect();
+        match decide_wake(&states, are_all_ready, elapsed) {
+            WakeStep::ReturnRoutes if elapsed < ENDPOINTS_TIMEOUT && self.awaits_endpoints(&backends).await => {
+                self.requeue(ENDPOINTS_INTERVAL);
+            }
+            WakeStep::ReturnRoutes => return Ok(None),
+            WakeStep::Wait => {
+                next.obstacle = self.outage();
+                self.requeue(WAKE_INTERVAL);
+            }
+            WakeStep::Report(failure) => {
+                let best = backends.into_iter().max_by_key(|backend| backend.state);
+                next.failure = Some(failure);
+                next.obstacle = self.outage().or(best.map(|backend| backend.cause));
+            }
+        }
+        Ok(Some(next))
+    }
+
+    fn published_routes(&self) -> Vec<PublishedRoute> {
+        let syncer = self.hosts.syncer(&self.cluster.host);
+        syncer.map(|syncer| syncer.published_routes(self.cluster)).unwrap_or_default()
+    }
+
+    async fn read(&self, source: &Source) -> Result<Option<Object>> {
+        self.sources().get(&self.cluster.tenant, source).await.map_err(failed)
+    }
+
+    /// Says why the listener cannot stand in for the backends of a route.
+    async fn check_route(&self, route: &PublishedRoute, settings: &Settings) -> Result<Option<String>> {
+        let kind = route.source.kind;
+        if kind == Kind::GRPCRoute {
+            return Ok(Some("serves gRPC".to_owned()));
+        }
+        if route.has_protected_backend {
+            return Ok(Some("is protected by an annotation of its Service".to_owned()));
+        }
+        let Some(object) = self.read(&route.source).await? else { return Ok(None) };
+        if selects_other_protocol(settings, kind, &object) {
+            return Ok(Some("uses TLS or gRPC to reach its backend".to_owned()));
+        }
+        for port in BTreeSet::from_iter(backend_ports(kind, &object)) {
+            let Some(service) = self.read(&port.service).await? else { continue };
+            if port.has_other_protocol(&service) || selects_other_protocol(settings, Kind::Service, &service) {
+                return Ok(Some(format!("uses TLS or gRPC to reach {}", describe(&port.service))));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn read_backends(&self) -> Result<Vec<ObservedBackend>> {
+        let mut sources = BTreeSet::new();
+        for route in self.published_routes() {
+            let Some(object) = self.read(&route.source).await? else { continue };
+            sources.extend(backend_ports(route.source.kind, &object).into_iter().map(|port| port.service));
+        }
+        let mut backends = Vec::new();
+        for source in sources {
+            let service = self.read(&source).await?;
+            // The endpoints of a Service without a selector are up to the tenant.
+            let is_manual = service.as_ref().is_some_and(|service| !Service(service).has_selector());
+            let state = if is_manual { Backend::Ready } else { Backend::WithoutPods };
+            let problem = if service.is_some() { "selects no Pod" } else { "does not exist" };
+            let cause = format!("{} {problem}, but a route leads to it", describe(&source));
+            backends.push(ObservedBackend { source, service, state, cause });
+        }
+        Ok(backends)
+    }
+
+    /// Gives each backend the state of its best Pod. Returns whether no server of the cluster is still starting.
+    async fn observe_pods(&self, backends: &mut [ObservedBackend]) -> Result<bool> {
+        let selectors: Vec<_> =
+            backends.iter().map(|it| it.service.as_ref().map(|service| pod_selector(Kind::Service, service))).collect();
+        let mut are_all_ready = true;
+        for entry in self.sources().entries(&self.cluster.tenant, Kind::Pod, None).await.map_err(failed)? {
+            tokio::task::yield_now().await;
+            let Some(pod) = parse(&entry.body()).filter(|pod| !is_finished(pod) && !pod.is_terminating()) else {
+                continue;
+            };
+            let state = state_of(&pod);
+            are_all_ready &= state != Backend::Starting || runs_to_completion(&pod);
+            for (backend, selector) in backends.iter_mut().zip(&selectors) {
+                let is_selected = selector.as_ref().is_some_and(|selector| selector.matches(pod.labels()));
+                if is_selected && backend.source.namespace == pod.namespace() && state > backend.state {
+                    backend.state = state;
+                    backend.cause = describe_unready(&pod);
+                }
+            }
+        }
+        Ok(are_all_ready)
+    }
+
+    /// Returns whether the host has yet to list a ready Pod. A route that returned now would give an error.
+    async fn awaits_endpoints(&self, backends: &[ObservedBackend]) -> bool {
+        let Some(syncer) = self.hosts.syncer(&self.cluster.host) else { return false };
+        let unready = syncer.services_without_endpoints(self.cluster).await;
+        backends.iter().any(|it| it.state == Backend::Ready && unready.contains(&it.source.copy_name()))
+    }
+}
+
+fn state_of(pod: &Object) -> Backend {
+    if pod.is("Ready") {
+        return Backend::Ready;
+    }
+    let holds_no_room = matches!(Mark::of(pod), Some(Mark::Sleeping | Mark::AwaitingQuota));
+    if holds_no_room && scheduling_message(pod).is_some() {
+        return Backend::WithoutRoom;
+    }
+    let mut containers = pod.list("status.initContainerStatuses").iter().chain(pod.list("status.containerStatuses"));
+    let is_failing = containers.any(|container| {
+        let is_stuck = LASTING_REASONS.contains(&container.text("state.waiting.reason"));
+        is_stuck || (container.int("restartCount") >= Some(MAX_RESTARTS) && !container.flag("ready"))
+    });
+    if is_failing { Backend::Failing } else { Backend::Starting }
+}
+
+fn scheduling_message(pod: &Object) -> Option<&str> {
+    let condition = pod.condition("PodScheduled").filter(|it| it.text("reason") == "Unschedulable")?;
+    Some(condition.text("message"))
+}
+
+/// The text stays the same while a container restarts, because each change is a write and an Event.
+fn describe_unready(pod: &Object) -> String {
+    let name = format!("Pod {}/{}", pod.namespace(), pod.name());
+    match scheduling_message(pod) {
+        Some(message) => format!("{name} cannot start: {message}"),
+        None => format!("{name} does not become ready; see `kubectl describe pod` and `kubectl logs`"),
+    }
+}
+
+fn describe(source: &Source) -> String {
+    format!("{} {}/{}", source.kind.name(), source.namespace, source.name)
+}
