@@ -31,6 +31,7 @@ mod sync;
 mod translate;
 mod usage;
 mod views;
+mod visits;
 mod volumes;
 
 pub use allotment_volumes::Contents;
@@ -40,3 +41,4 @@ pub use replica::{Directory, VirtualClusters, is_virtual};
 pub use settings::validate_config;
 pub use snapshot_files::{FileClaims, FileData, FileVolumes};
 pub use translate::reset::copy_rule;
+pub use visits::VisitService;
