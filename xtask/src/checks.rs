@@ -4,6 +4,7 @@ use anyhow::Result;
 
 use crate::artifacts::xtask;
 use crate::go_suite::GoSuite;
+use crate::node::add_ons;
 use crate::npm::{OIDC, Package};
 use crate::requirements::Requirement::{
     self, Browser, Clients, Go, Kubernetes, Mdbook, Nodejs, ReleaseLinters, Shellcheck,
@@ -20,6 +21,7 @@ pub(crate) enum Check {
     PackagedFiles,
     GoLints,
     JavascriptLints,
+    LaptopPrograms,
     PythonLints,
     ShellLints,
 }
@@ -33,6 +35,7 @@ impl Check {
                 all([envtest::SUITE, faults::SUITE, GoSuite("../examples/providers/scratch")].map(|it| it.lint()))
             }
             Check::JavascriptLints => all([console::lint(), Package::install(OIDC)?.lint()]),
+            Check::LaptopPrograms => add_ons::install(add_ons::LAPTOP.as_ref()),
             Check::PythonLints => python::check(),
             Check::ShellLints => node::lint_scripts(),
         }

@@ -8,10 +8,13 @@ use clap::ValueEnum as _;
 use crate::node::add_ons;
 use crate::requirements::{Machine, Requirement, print_forecast};
 use crate::run::{cargo, concurrently, root, run, step};
-use crate::runner::{self, Job, Plan};
+use crate::runner::{self, Job, Plan, Weight};
 use crate::rust_tests::{self, Mode, Test};
 use crate::soak::{self, Part};
 use crate::{artifacts, assets, checks, edges, envtest, faults, pins, tidy};
+
+/// The job that installs the add-on `laptop`.
+const LAPTOP_PROGRAMS: &str = "laptop programs";
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -58,6 +61,9 @@ pub(crate) fn verify(options: &Options) -> Result<bool> {
         let tests: Vec<&Test> = tests.iter().filter(|test| parts.is_empty() || test.soak_part().is_none()).collect();
         plan = regular_plan(&tests, |_| true)?;
         rust_tests::shorten_external_mode(&mut plan);
+        if machine.meets(Requirement::Kubelet) {
+            install_laptop_beside_tests(&mut plan)?;
+        }
     }
     for part in parts {
         plan.jobs.extend(soak::jobs(*part, &tests)?);
@@ -106,8 +112,21 @@ fn install_regular_programs(machine: &mut Machine) -> Result<()> {
         machine.install(&[requirement]);
     }
     if machine.meets(Requirement::Kubelet) {
-        add_ons::install("laptop".as_ref())?;
+        add_ons::install(add_ons::USED_BY_LAPTOP.as_ref())?;
     }
+    Ok(())
+}
+
+/// Adds a job that installs the add-on `laptop`. The build keeps every core busy, but the tests leave time for it.
+fn install_laptop_beside_tests(plan: &mut Plan) -> Result<()> {
+    for job in &mut plan.jobs {
+        // The lints would take half of that time, and so delay the tests that need the add-on.
+        if job.weight == Weight::Background || add_ons::of_job(job) == add_ons::LAPTOP {
+            job.after = Some(LAPTOP_PROGRAMS);
+        }
+    }
+    let install = checks::task(LAPTOP_PROGRAMS, Weight::Background, &["check", "laptop-programs"])?;
+    plan.jobs.push(install.needs(&[Requirement::Kubelet]));
     Ok(())
 }
 
@@ -141,10 +160,8 @@ fn regular_plan(tests: &[&Test], is_selected: impl Fn(&str) -> bool) -> Result<P
 /// Installs the programs of the jobs, which would otherwise race for them, and runs the jobs.
 fn run_plan(mut plan: Plan, mut machine: Machine) -> Result<bool> {
     machine.prepare(&mut plan)?;
-    for (name, list) in plan.jobs.iter().flat_map(|job| job.command.get_envs()) {
-        if name == add_ons::VARIABLE {
-            add_ons::install(list.unwrap_or_default())?;
-        }
+    for job in plan.jobs.iter().filter(|job| job.after != Some(LAPTOP_PROGRAMS)) {
+        add_ons::install(add_ons::of_job(job))?;
     }
     for suite in [envtest::SUITE, faults::SUITE] {
         // The task of a Go suite has the suite's name.

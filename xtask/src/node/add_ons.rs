@@ -5,9 +5,20 @@ use std::ffi::OsStr;
 use anyhow::{Context as _, Result, bail};
 
 use crate::assets::{self, go};
+use crate::runner::Job;
 
 /// The environment variable that lists add-ons, separated by commas.
 pub(crate) const VARIABLE: &str = "NODE_ADD_ONS";
+/// The add-on whose programs take minutes to build.
+pub(crate) const LAPTOP: &str = "laptop";
+/// The other add-ons whose programs [`LAPTOP`] uses.
+pub(crate) const USED_BY_LAPTOP: &str = "network-policies,traefik,volumes";
+
+/// Returns the list of add-ons that a job gets.
+pub(crate) fn of_job(job: &Job) -> &OsStr {
+    let variable = job.command.get_envs().find(|(name, _)| *name == VARIABLE);
+    variable.and_then(|(_, list)| list).unwrap_or_default()
+}
 
 /// Returns the list in the reason of an `#[ignore]` attribute, such as `needs NODE_ADD_ONS=traefik,metrics`.
 pub(crate) fn named_in(reason: &str) -> Option<&str> {
@@ -18,9 +29,7 @@ pub(crate) fn named_in(reason: &str) -> Option<&str> {
 pub(crate) fn install(list: &OsStr) -> Result<()> {
     for name in list.to_string_lossy().split(',').filter(|name| !name.is_empty()) {
         let installed = match name {
-            "laptop" => {
-                install("network-policies,traefik,volumes".as_ref()).and_then(|()| assets::node::install_laptop())
-            }
+            LAPTOP => install(USED_BY_LAPTOP.as_ref()).and_then(|()| assets::node::install_laptop()),
             "metrics" => go::METRICS_SERVER.build(&assets::kubernetes()?),
             "network-policies" => go::NETWORK_POLICIES.build(&assets::kubernetes()?),
             "second-node" => Ok(()),

@@ -50,13 +50,25 @@ pub(crate) struct Job {
     pub(crate) timeout: Duration,
     /// A resource that only one job can use at a time.
     pub(crate) lock: Option<&'static str>,
+    /// The name of a job that must have ended before this one starts, if the run has it.
+    pub(crate) after: Option<&'static str>,
     pub(crate) requirements: Vec<Requirement>,
 }
 
 impl Job {
     pub(crate) fn new(name: impl Into<String>, weight: Weight, command: Command) -> Self {
         let (suite, tests, requirements) = Default::default();
-        Job { name: name.into(), command, suite, tests, weight, timeout: DEFAULT_TIMEOUT, lock: None, requirements }
+        Job {
+            name: name.into(),
+            command,
+            suite,
+            tests,
+            weight,
+            timeout: DEFAULT_TIMEOUT,
+            lock: None,
+            after: None,
+            requirements,
+        }
     }
 
     pub(crate) fn timeout_minutes(self, minutes: u64) -> Self {

@@ -38,11 +38,21 @@ pub(super) fn run(mut queue: Vec<Job>, logs: &Path, mut on_finish: impl FnMut(Fi
     Ok(())
 }
 
-/// Returns the job to start now. A job that waits for a lock can be overtaken, and one that waits for room cannot.
+/// Returns the job to start now. A job that waits for another can be overtaken, and one that waits for room cannot.
 fn next(queue: &[Job], running: &[&Job], limit: usize) -> Option<usize> {
-    let index = queue.iter().position(|job| job.lock.is_none() || running.iter().all(|it| it.lock != job.lock))?;
+    let index = queue.iter().position(|job| !waits_for_another(job, queue, running))?;
     let used: usize = running.iter().map(|job| job.weight as usize).sum();
     (used == 0 || queue[index].weight as usize <= limit.saturating_sub(used)).then_some(index)
+}
+
+/// Returns whether another job holds the lock of `job`, or must end first.
+fn waits_for_another(job: &Job, queue: &[Job], running: &[&Job]) -> bool {
+    if job.lock.is_some() && running.iter().any(|other| other.lock == job.lock) {
+        return true;
+    }
+    let Some(name) = job.after else { return false };
+    let mut unfinished = running.iter().copied().chain(queue);
+    unfinished.any(|other| other.name == name)
 }
 
 struct Limit {
@@ -105,13 +115,23 @@ mod tests {
     }
 
     #[test]
-    fn only_a_job_that_waits_for_a_lock_is_overtaken() {
+    fn job_that_waits_for_a_lock_is_overtaken_unlike_one_that_waits_for_room() {
         let running = job(Weight::Heavy, "").lock("a");
         let queue = [job(Weight::Normal, "").lock("a"), job(Weight::Core, ""), job(Weight::Normal, "")];
         assert_eq!(next(&queue, &[], 6), Some(0));
         assert_eq!(next(&queue, &[&running], 10), Some(1));
         assert_eq!(next(&queue, &[&running], 9), None);
         assert_eq!(next(&[job(Weight::Background, "")], &[&running], 3), Some(0));
+    }
+
+    #[test]
+    fn job_is_overtaken_until_the_one_before_it_has_ended() {
+        let install = || job(Weight::Background, "install");
+        let dependent = || Job { after: Some("install"), ..job(Weight::Heavy, "") };
+        assert_eq!(next(&[dependent(), install()], &[], 12), Some(1));
+        assert_eq!(next(&[dependent(), job(Weight::Normal, "")], &[&install()], 12), Some(1));
+        assert_eq!(next(&[dependent()], &[&install()], 12), None);
+        assert_eq!(next(&[dependent()], &[], 12), Some(0));
     }
 
     #[test]
