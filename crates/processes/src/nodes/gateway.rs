@@ -65,14 +65,19 @@ pub(super) type Published = BTreeMap<SocketAddrV4, Vec<SocketAddrV4>>;
 
 /// Starts the gateway, unless it runs with these settings.
 pub(super) async fn ensure(cluster: &Path, router: &Router, network: &NodeNetwork, executable: &Path) -> Result<()> {
-    let ports = network.rootless.map(|rootless| vec![network.api_server.port(), rootless.platform_port]);
+    let mut platform_ports = Vec::new();
+    if let Some(rootless) = network.rootless {
+        // Local nodes have no tunnel, so both of its reserved ports are spare. The second is the port for visits.
+        let visit_port = rootless.platform_port.saturating_add(1);
+        platform_ports.extend([network.api_server.port(), rootless.platform_port, visit_port]);
+    }
     let access = access::load(cluster)?;
     let settings = Settings {
         publishes_node_ports: access.publishes_node_ports,
         reaches_machine: access.reaches_machine,
         router: router.namespace.clone(),
         ranges: router.ranges,
-        platform_ports: ports.unwrap_or_default(),
+        platform_ports,
         version: env!("CARGO_PKG_VERSION").to_owned(),
     };
     if let Some(mut running) = Child::adopt(cluster, GATEWAY)? {
