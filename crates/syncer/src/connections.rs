@@ -129,14 +129,20 @@ impl Connection {
     /// Returns the facts that the leader has published, once it listens for the host's Pods.
     pub(crate) fn wiring(&self) -> Option<Wiring> {
         let status = self.config.status.as_ref()?;
-        Some(self.wiring_with(status.platform_address.as_ref()?.parse().ok()?, &status.nameservers))
+        let platform = status.platform_address.as_ref()?.parse().ok()?;
+        Some(self.wiring_with(platform, visit_address(&self.config), &status.nameservers))
     }
 
-    pub(crate) fn wiring_with(&self, platform: SocketAddr, nameservers: &[String]) -> Wiring {
+    pub(crate) fn wiring_with(
+        &self,
+        platform: SocketAddr,
+        visits: Option<SocketAddr>,
+        nameservers: &[String],
+    ) -> Wiring {
         Wiring {
             user: self.user.clone(),
             platform,
-            visits: None,
+            visits,
             platform_namespace: self
                 .config
                 .spec
@@ -151,6 +157,11 @@ impl Connection {
             controllers: Vec::new(),
         }
     }
+}
+
+/// Returns the address for visits that the leader has published.
+pub(crate) fn visit_address(config: &HostConfig) -> Option<SocketAddr> {
+    config.status.as_ref()?.visit_address.as_ref()?.parse().ok()
 }
 
 pub(crate) fn has_passed(config: &HostConfig, check: HostCondition) -> bool {

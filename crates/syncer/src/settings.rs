@@ -354,6 +354,19 @@ mod tests {
     }
 
     #[test]
+    fn port_for_visits_differs_from_those_for_pods() {
+        for (port, is_valid) in [(7444, false), (8444, false), (7445, true)] {
+            let spec = parse(&format!(
+                "{{providerRef: virtual, host: {{inCluster: true}},
+                  platformAddress: 'platform.example.com:7444', listenAddress: '127.0.0.1:8444',
+                  ingress: {{classes: [a], domain: test, namespaces: [gate], visitPort: {port}}}}}"
+            ));
+            let errors = validate_config("lab", &serde_json::from_slice(&spec.to_vec()).unwrap());
+            assert_eq!(errors.is_empty(), is_valid, "{port}");
+        }
+    }
+
+    #[test]
     fn rejects_resources_that_the_host_would_reject() {
         let spec = parse(
             "{providerRef: virtual, host: {inCluster: true}, defaultLimits: {pods: 1, cpu: 1},

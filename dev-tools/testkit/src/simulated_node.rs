@@ -87,13 +87,25 @@ impl SimulatedNode {
 }
 
 async fn finish_probes(host: &Client) -> kube::Result<()> {
-    let container = json!({"name": "probe", "image": "busybox", "imageID": "", "ready": false, "restartCount": 0,
-        "state": {"terminated": {"exitCode": 0, "message": "platform\nopen\ningress\negress\n"}}});
-    let status = Patch::Merge(json!({"status": {"phase": "Succeeded", "containerStatuses": [container]}}));
+    let ended = |name: &str, message: &str| {
+        json!([{"name": name, "image": "busybox", "imageID": "", "ready": false, "restartCount": 0,
+            "state": {"terminated": {"exitCode": 0, "message": message}}}])
+    };
     let pending = ListParams::default().labels("probe").fields("status.phase=Pending");
     for pod in Api::<Pod>::all(host.clone()).list(&pending).await? {
         let pods = Api::<Pod>::namespaced(host.clone(), &pod.namespace().unwrap_or_default());
-        pods.patch_status(&pod.name_any(), &PatchParams::default(), &status).await?;
+        let containers = ended("probe", "platform\nopen\ningress\negress\n");
+        let mut status = json!({"phase": "Succeeded", "containerStatuses": containers});
+        if tries_visit_port(&pod) {
+            status["initContainerStatuses"] = ended("resolver", "visits\n");
+        }
+        pods.patch_status(&pod.name_any(), &PatchParams::default(), &Patch::Merge(json!({"status": status}))).await?;
     }
     Ok(())
+}
+
+/// Returns whether a Pod is the probe's target on a host that listens for visits.
+fn tries_visit_port(pod: &Pod) -> bool {
+    let containers = pod.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten());
+    containers.flat_map(|container| container.env.iter().flatten()).any(|variable| variable.name == "VISIT_PORT")
 }

@@ -1,6 +1,7 @@
 //! The listeners through which the Pods of hosts reach their virtual clusters. They serve nothing else.
+//! Beside each, a host with `spec.ingress` has a listener for the visits to its sleeping clusters.
 //!
-//! The leader chooses each host's port. On a shared store, every replica listens on it, whether it leads or not.
+//! The leader chooses each host's ports. On a shared store, every replica listens on them, whether it leads or not.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -25,11 +26,12 @@ use tokio::net::{TcpListener, TcpSocket, lookup_host};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{debug, error, info};
 
-use super::checks;
+use super::{checks, visits};
 use crate::connections::{Connection, Problem, REQUEST_TIMEOUT, within_timeout};
 use crate::names::PLATFORM;
 use crate::replica::VirtualClusters;
 use crate::translate::namespace::API_SERVICE;
+use crate::visits::VisitService;
 
 /// The port of the address that selects a route. No packet is sent to it.
 const DISCARD_PORT: u16 = 9;
@@ -51,7 +53,19 @@ struct Listener {
     names: Arc<Mutex<Names>>,
     /// The generation and the published address of the ProviderConfig that this replica has last followed.
     followed: Option<(Option<i64>, SocketAddr)>,
+    visits: Option<VisitListener>,
     _stop: DropGuard,
+}
+
+struct VisitListener {
+    address: SocketAddr,
+    _stop: DropGuard,
+}
+
+impl Listener {
+    fn visit_address(&self) -> Option<SocketAddr> {
+        self.visits.as_ref().map(|visits| visits.address)
+    }
 }
 
 /// The addresses for a listener's certificate, apart from those that this replica's syncer knows.
@@ -92,7 +106,7 @@ impl PodListeners {
                         known = names;
                         let results = join_all(configs.into_iter().map(|it| self.follow_host(&platform, it))).await;
                         for problem in results.into_iter().filter_map(Result::err) {
-                            log_failure(&throttle, "cannot listen for the Pods of a host, retrying", &problem);
+                            log_failure(&throttle, "cannot listen for a host, retrying", &problem);
                         }
                     }
                     Err(error) => debug!(%error, "cannot list the hosts"),
@@ -118,6 +132,7 @@ impl PodListeners {
                 listener.followed = followed;
             }
         }
+        let visits = self.follow_visits(&host.config);
         // Only the leader has a syncer that knows these addresses.
         let services = Kind::Service.path("", "");
         let mark = &self.replica.platform;
@@ -131,7 +146,16 @@ impl PodListeners {
         if let Some(listener) = self.by_host.lock().ignore_poison().get(&name) {
             listener.names.lock().ignore_poison().listed = listed.chain([published.ip()]).collect();
         }
-        Ok(())
+        visits
+    }
+
+    fn follow_visits(&self, config: &HostConfig) -> Result<(), Problem> {
+        let name = config.name_any();
+        if config.spec.ingress.is_none() {
+            self.close_visits(&name);
+        }
+        let Some(port) = visits::known_port(config) else { return Ok(()) };
+        self.listen_for_visits(&name, Some(port), None).map(drop)
     }
 
     /// Listens for the Pods on `node` and its peers.
@@ -154,6 +178,50 @@ impl PodListeners {
         self.by_host.lock().ignore_poison().remove(host);
     }
 
+    pub(super) fn close_visits(&self, host: &str) {
+        if let Some(listener) = self.by_host.lock().ignore_poison().get_mut(host) {
+            listener.visits = None;
+        }
+    }
+
+    /// Listens for visits at the IP address of the host's listener for Pods, and returns the port.
+    ///
+    /// Without a `required` port, it prefers the current and then the `previous` one, so the host's objects stay as they are.
+    pub(super) fn listen_for_visits(
+        &self,
+        host: &str,
+        required: Option<u16>,
+        previous: Option<u16>,
+    ) -> Result<u16, Problem> {
+        let mut by_host = self.by_host.lock().ignore_poison();
+        // On a shared store, the system would let two listeners of this process share a port.
+        let taken: Vec<SocketAddr> =
+            by_host.values().flat_map(|it| [Some(it.address), it.visit_address()]).flatten().collect();
+        let mut problem = Problem::new(HostReason::ListenFailed, "the listener for the host's Pods is closed");
+        let Some(listener) = by_host.get_mut(host) else { return Err(problem) };
+        let current = listener.visit_address();
+        let ports = match required {
+            Some(port) => vec![port],
+            None => [current.map(|it| it.port()), previous, Some(0)].into_iter().flatten().collect(),
+        };
+        for port in ports {
+            let address = SocketAddr::new(listener.address.ip(), port);
+            if current == Some(address) {
+                return Ok(port);
+            }
+            let socket =
+                if taken.contains(&address) { Err(io::ErrorKind::AddrInUse.into()) } else { self.bind(address) };
+            match socket.and_then(|socket| self.serve_visits(host, socket)) {
+                Ok(serving) => {
+                    info!(host, address = %serving.address, "listening for visits to the clusters of a host");
+                    return Ok(listener.visits.insert(serving).address.port());
+                }
+                Err(error) => problem = visits_failed(address, &error),
+            }
+        }
+        Err(problem)
+    }
+
     /// `configured` is the resolved `spec.platformAddress`, and `port` the one that the leader has chosen.
     fn listen_on(
         &self,
@@ -166,7 +234,8 @@ impl PodListeners {
             || route_to(node).map_err(|error| failed(&format!("this machine has no route to node {node}"), &error));
         let name = host.config.name_any();
         let mut by_host = self.by_host.lock().ignore_poison();
-        let current = by_host.remove(&name);
+        let mut current = by_host.remove(&name);
+        let visits = current.as_mut().and_then(|it| it.visits.take());
         let at = |ip: IpAddr, port: u16| SocketAddr::new(ip, port);
         // The most specific setting wins: `spec.listenAddress`, `spec.platformAddress`, then the leader's port.
         let candidates = match (host.settings.listen_address, configured, port) {
@@ -184,7 +253,8 @@ impl PodListeners {
                 previous.into_iter().chain([0]).map(|port| at(ip, port)).collect()
             }
         };
-        let listener = self.first_available(&name, &candidates, current)?;
+        let mut listener = self.first_available(&name, &candidates, current)?;
+        listener.visits = visits;
         let address = listener.address;
         let endpoint = match configured {
             None if address.ip().is_unspecified() => at(route()?, address.port()),
@@ -248,7 +318,20 @@ impl PodListeners {
                 error!(%error, "the listener for Pods failed");
             }
         });
-        Ok(Listener { address, names, followed: None, _stop: stop.drop_guard() })
+        Ok(Listener { address, names, followed: None, visits: None, _stop: stop.drop_guard() })
+    }
+
+    fn serve_visits(&self, host: &str, socket: TcpListener) -> io::Result<VisitListener> {
+        let address = socket.local_addr()?;
+        let stop: CancellationToken = self.tasks.stopping().child_token();
+        let service = VisitService::new(self.replica.clone(), host);
+        let serving = listener::serve(socket, None, service, crate::visits::limits(), stop.clone());
+        self.tasks.spawn(async move {
+            if let Err(error) = serving.await {
+                error!(%error, "the listener for visits failed");
+            }
+        });
+        Ok(VisitListener { address, _stop: stop.drop_guard() })
     }
 }
 
@@ -286,6 +369,14 @@ fn route_to(node: Ipv4Addr) -> io::Result<IpAddr> {
 fn failed(what: &str, error: &io::Error) -> Problem {
     let fix = "set spec.listenAddress to an address of this machine with a free port";
     Problem::new(HostReason::ListenFailed, format!("{what}: {error}; {fix}"))
+}
+
+fn visits_failed(address: SocketAddr, error: &io::Error) -> Problem {
+    let message = format!(
+        "cannot listen for visits on {address}: {error}; clusters that wake on a visit stay awake until you free the \
+         port, or set spec.ingress.visitPort to another"
+    );
+    Problem::new(HostReason::ListenFailed, message)
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ mod shared_services;
 mod startup;
 mod status;
 mod verdict;
+mod visits;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -122,6 +123,8 @@ struct Probe {
     /// A change of the ProviderConfig's annotations repeats the probe.
     annotations: BTreeMap<String, String>,
     had_plugin: bool,
+    /// The number of probes in a row before this one whose check of the port for visits has failed.
+    visit_failures: u32,
     outcome: Arc<Mutex<Option<(Outcome, Instant)>>>,
     _stop: DropGuard,
 }
@@ -352,11 +355,12 @@ impl Hosts {
             host.other_pods = other_pods;
         });
         let pull_secrets = features::pull_secrets(&leader.platform, &connection).await;
-        let observed = Observed {
+        let mut observed = Observed {
             version,
             identity,
             platform,
             listener,
+            visits: None,
             best_node: node.map(|it| it.state),
             is_rootless: node.map(|it| it.is_rootless),
             lacks_room,
@@ -365,6 +369,7 @@ impl Hosts {
             pull_secrets,
             probe: None,
         };
+        observed.visits = self.ensure_visit_listener(config, &observed);
         Ok((connection, observed))
     }
 
@@ -506,10 +511,11 @@ impl Reconcile for Hosts {
             Ok((connection, mut observed)) => {
                 let connection = self.check_features(&connection, &mut status).await;
                 let platform = observed.platform;
+                let visits = observed.visits.clone().and_then(Result::ok);
                 let inputs = |nameservers: &[String]| Inputs {
                     spec: without_placement(&config.spec),
                     credentials: connection.credentials.clone(),
-                    wiring: connection.wiring_with(platform, nameservers),
+                    wiring: connection.wiring_with(platform, visits, nameservers),
                     optional_kinds: optional_kinds(&connection.settings),
                     had_owner: connection.settings.had_owner,
                 };

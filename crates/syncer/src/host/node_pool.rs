@@ -15,7 +15,7 @@ use kube::api::{Patch, PatchParams, PostParams};
 use serde_json::json;
 use tracing::warn;
 
-use super::{Hosts, RETRY_INTERVAL, START_POLL_INTERVAL};
+use super::{Hosts, RETRY_INTERVAL, START_POLL_INTERVAL, visits};
 use crate::connections::{Problem, has_freedoms, within_timeout};
 
 /// Annotation on a host without `spec.host.clusterRef`: a NodePool of this platform that its Nodes name.
@@ -121,6 +121,8 @@ fn firewall(hosts: &[HostConfig]) -> MachineFirewall {
         let address = host.spec.platform_address.as_deref().or(published);
         let port = address.and_then(|address| address.rsplit_once(':')?.1.parse::<u16>().ok());
         firewall.allowed_ports.extend(port.map(i32::from));
+        // The ingress controller is a Pod too. NetworkPolicies keep the Pods of clusters from this port.
+        firewall.allowed_ports.extend(visits::known_port(host).map(i32::from));
         let ranges = host.spec.egress.iter().filter(|range| range.parse::<Ipv4Net>().is_ok());
         firewall.allowed_ranges.extend(ranges.cloned());
     }
@@ -156,5 +158,19 @@ mod tests {
         let mut shared: LocalSource = from_value(open).unwrap();
         apply_freedoms(&mut shared, &[host(&json!({})), host(&Value::Null)], true);
         assert!(!shared.publish_node_ports && !shared.reach_machine && shared.machine_firewall.is_some());
+    }
+
+    #[test]
+    fn firewall_leaves_the_port_for_visits_open() {
+        let chosen = json!({"classes": ["a"], "domain": "test", "namespaces": ["gate"]});
+        let configured = json!({"classes": ["a"], "domain": "test", "namespaces": ["gate"], "visitPort": 7445});
+        for (ingress, expected) in
+            [(chosen, vec![7444, 40001]), (configured, vec![7444, 7445]), (Value::Null, vec![7444])]
+        {
+            let spec = json!({"providerRef": "virtual", "host": {}, "ingress": ingress});
+            let status = json!({"platformAddress": "10.192.0.1:7444", "visitAddress": "10.192.0.1:40001"});
+            let host: HostConfig = from_value(json!({"metadata": {}, "spec": spec, "status": status})).unwrap();
+            assert_eq!(firewall(&[host]).allowed_ports, expected);
+        }
     }
 }

@@ -3,6 +3,8 @@
 //! The target listens on three ports. The policies admit the first, deny the second at the target and deny the third at
 //! the client. The first proves that a failed connection is due to a policy. Beyond the target, the client has the egress
 //! rules of a cluster's Pod, under which it connects to the platform and sends a DNS query.
+//!
+//! Both Pods try the port for visits. The target has no egress rules, so it stands for an ingress controller.
 
 mod findings;
 mod waiter;
@@ -22,6 +24,7 @@ use http::Method;
 use kube::ResourceExt as _;
 use tracing::warn;
 
+use super::visits;
 use crate::connections::{Connection, Problem, has_passed};
 use crate::host_namespace::HostNamespace;
 use crate::names::{NAMESPACE_PREFIX, PLATFORM, VirtualCluster, digest};
@@ -47,11 +50,23 @@ const DENIED_EGRESS: i64 = 8082;
 /// The Nodes among which the probe looks for the platform's address.
 const MAX_NODES: usize = 500;
 
-/// The target's init container, which reports the name servers that the client's policy must allow.
+/// The target's init container, which reports the name servers that the client's policy must allow, and whether it has
+/// reached the port for visits. It tries only briefly, because the rest of the probe waits.
 const RESOLVER: &str = "resolver";
-const RESOLVER_SCRIPT: &str = "busybox cat /etc/resolv.conf > /dev/termination-log";
+const RESOLVER_SCRIPT: &str = r#"
+busybox cat /etc/resolv.conf > /dev/termination-log || exit
+[ -n "$VISIT_PORT" ] || exit 0
+for attempt in 1 2 3; do
+  if busybox nc -w 1 "$PLATFORM_IP" "$VISIT_PORT" < /dev/null > /dev/null 2>&1; then
+    { echo; echo visits; } >> /dev/termination-log
+    break
+  fi
+  busybox sleep 0.3 || busybox sleep 1
+done
+"#;
 const TARGET_SCRIPT: &str = "busybox httpd -p 8081; busybox httpd -p 8082; exec busybox httpd -f -p 8080";
 /// Writes one line for each finding. `nslookup` names a server once it has responded, also to a name that cannot exist.
+/// A connection to the port for visits counts only once the policy applies.
 const CLIENT_SCRIPT: &str = r#"
 connects() { busybox nc -w 1 "$1" "$2" < /dev/null > /dev/null 2>&1; }
 is_denied() { ! connects "$1" "$2"; }
@@ -63,12 +78,14 @@ soon() {
     busybox sleep 0.3 || busybox sleep 1
   done
 }
+can_visit() { [ -n "$VISIT_PORT" ] && connects "$PLATFORM_IP" "$VISIT_PORT"; }
 {
   soon connects "$PLATFORM_IP" "$PLATFORM_PORT" && echo platform &
   soon connects "$TARGET" 8080 && echo open
   soon is_denied "$TARGET" 8081 && echo ingress &
   soon is_denied "$TARGET" 8082 && echo egress && resolves && echo dns &
   resolves && echo early-dns &
+  can_visit && soon is_denied "$TARGET" 8082 && can_visit && echo visits-open &
   busybox grep -e '^nameserver' -e '^search' /etc/resolv.conf
   echo queried
   wait
@@ -139,24 +156,23 @@ async fn run_pods(
     let cluster = host.cluster;
     let settings = &connection.settings;
     host.create(Kind::NetworkPolicy, target_policy(cluster)).await.map_err(rejected)?;
-    let requested = host.create_own_pod(platform, settings, target_pod(cluster, settings)).await.map_err(rejected)?;
+    let requested =
+        host.create_own_pod(platform, settings, target_pod(cluster, settings, wiring)).await.map_err(rejected)?;
     let has_started = |pod: &Object| Pod(pod).has_ip() && resolver(pod).is_none_or(|it| it.has("state.terminated"));
     let target = waiter.wait("target", has_started, publish).await?;
     if Pod(&target).phase() == "Failed" {
         return Err(exited(&target));
     }
     let address = Pod(&target).ip().parse().ok();
-    let nameservers = nameservers(resolver(&target).map_or("", |it| it.text("state.terminated.message")));
+    let target_report = resolver(&target).map_or("", |it| it.text("state.terminated.message"));
+    let nameservers = nameservers(target_report);
     let policy = client_policy(cluster, settings, &Wiring { nameservers, ..wiring.clone() }, address);
     host.create(Kind::NetworkPolicy, policy).await.map_err(rejected)?;
     let was_isolated = has_passed(&connection.config, HostCondition::NetworkIsolated);
     let timeout = if was_isolated { ISOLATED_POLICY_TIMEOUT } else { POLICY_TIMEOUT };
-    let variables = [
-        ("POLICY_TIMEOUT", timeout.as_secs().to_string()),
-        ("TARGET", Pod(&target).ip().to_owned()),
-        ("PLATFORM_IP", wiring.platform.ip().to_string()),
-        ("PLATFORM_PORT", wiring.platform.port().to_string()),
-    ];
+    let mut variables = platform_variables(wiring);
+    variables.push(("POLICY_TIMEOUT", timeout.as_secs().to_string()));
+    variables.push(("TARGET", Pod(&target).ip().to_owned()));
     let client = pod(cluster, settings, "client", CLIENT_SCRIPT, &variables);
     host.create_own_pod(platform, settings, client).await.map_err(rejected)?;
     let client = waiter.wait("client", is_finished, publish).await?;
@@ -169,10 +185,20 @@ async fn run_pods(
     let mut report: Vec<String> = end.text("message").lines().map(str::to_owned).collect();
     report.extend(limit_changes(&requested, &target));
     report.extend(overhead_lines(&target));
+    report.extend(wiring.visits.map(|address| format!("{}{}", visits::PROBED_PORT, address.port())));
+    report.extend(target_report.lines().filter(|line| *line == visits::REACHED).map(str::to_owned));
     if !report.iter().any(|line| line == "platform") && is_node(host, wiring.platform.ip()).await {
         report.push(PLATFORM_ON_NODE.to_owned());
     }
     Ok(report.join("\n"))
+}
+
+/// Returns the environment variables with the platform's address. Both of its listeners have the same IP address.
+fn platform_variables(wiring: &Wiring) -> Vec<(&'static str, String)> {
+    let mut variables =
+        vec![("PLATFORM_IP", wiring.platform.ip().to_string()), ("PLATFORM_PORT", wiring.platform.port().to_string())];
+    variables.extend(wiring.visits.map(|address| ("VISIT_PORT", address.port().to_string())));
+    variables
 }
 
 fn exited(pod: &Object) -> Problem {
@@ -208,29 +234,30 @@ fn policy(cluster: &VirtualCluster, name: &str, mut spec: Value) -> Value {
     policy
 }
 
-fn target_pod(cluster: &VirtualCluster, settings: &Settings) -> Value {
+fn target_pod(cluster: &VirtualCluster, settings: &Settings, wiring: &Wiring) -> Value {
     let mut target = pod(cluster, settings, "target", TARGET_SCRIPT, &[]);
-    target.set("spec.initContainers", vec![container(settings, RESOLVER, RESOLVER_SCRIPT)]);
+    target
+        .set("spec.initContainers", vec![container(settings, RESOLVER, RESOLVER_SCRIPT, &platform_variables(wiring))]);
     target
 }
 
-fn container(settings: &Settings, name: &str, script: &str) -> Value {
+fn container(settings: &Settings, name: &str, script: &str, variables: &[(&str, String)]) -> Value {
+    let env: Vec<Value> =
+        variables.iter().map(|(name, value)| json!({"name": (*name), "value": (value.as_str())})).collect();
     let requests = json!({"cpu": "10m", "memory": "8Mi", "ephemeral-storage": "10Mi"});
     json!({
         "name": name,
         "image": (settings.busybox_image.as_str()),
         "command": ["busybox", "sh", "-c", script],
+        "env": env,
         "resources": {"requests": requests, "limits": {"memory": "32Mi", "ephemeral-storage": "64Mi"}},
         "securityContext": (unprivileged()),
     })
 }
 
 fn pod(cluster: &VirtualCluster, settings: &Settings, name: &str, script: &str, variables: &[(&str, String)]) -> Value {
-    let env: Vec<Value> =
-        variables.iter().map(|(name, value)| json!({"name": (*name), "value": (value.as_str())})).collect();
     let mut pod = cluster.object(name);
-    let mut main = container(settings, "probe", script);
-    main.set("env", env);
+    let main = container(settings, "probe", script, variables);
     pod.set_entry("metadata.labels", "probe", name);
     let mut spec = json!({
         "serviceAccountName": SERVICE_ACCOUNT,
@@ -258,7 +285,7 @@ mod tests {
         let (cluster, settings) = (cluster(), settings(""));
         let client = pod(&cluster, &settings, "client", "true", &[("A", "b".to_owned())]);
         for (policy, pod) in [
-            (target_policy(&cluster), target_pod(&cluster, &settings)),
+            (target_policy(&cluster), target_pod(&cluster, &settings, &wiring())),
             (client_policy(&cluster, &settings, &wiring(), Some([10, 244, 0, 5].into())), client),
         ] {
             let (policy, pod) = (strict(Kind::NetworkPolicy, policy), strict(Kind::Pod, pod));

@@ -12,11 +12,14 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::probe::{self, Outcome};
-use super::{Hosts, Inputs, Plugin, Probe, verdict};
+use super::{Hosts, Inputs, Plugin, Probe, verdict, visits};
 use crate::connections::Connection;
 
 /// The delay before a probe that failed runs again.
 const PROBE_RETRY_INTERVAL: Duration = Duration::from_secs(60);
+/// How often that delay doubles if only the check for visits fails, which gives 17 hours. A host that does not use the
+/// feature can keep its port closed for good.
+const MAX_DOUBLINGS: u32 = 10;
 
 impl Hosts {
     /// Follows the add-on that enforces NetworkPolicies, and returns why the last probe says nothing about isolation.
@@ -46,13 +49,20 @@ impl Hosts {
         self.with_host(&name, |host| {
             // The add-on can start after the first probe.
             let has_plugin = host.plugin == Plugin::Running;
+            let mut visit_failures = 0;
             if let Some(probe) = host.probe.as_ref().filter(|it| it.inputs == inputs && it.annotations == annotations) {
                 let (outcome, at) = probe.outcome.lock().ignore_poison().clone()?;
                 let is_isolated = |report: &str| probe::interpret(report, inputs.wiring.platform).isolated.is_ok();
                 let lacks_isolation = has_plugin && !outcome.as_deref().is_ok_and(is_isolated);
                 let is_recent = at.elapsed() < PROBE_RETRY_INTERVAL && (probe.had_plugin || !lacks_isolation);
-                if is_recent || (probe.has_reached_platform() && !lacks_isolation) {
+                if is_recent {
                     return Some(outcome);
+                }
+                if probe.has_reached_platform() && !lacks_isolation {
+                    if !has_failed_visits(&inputs, &outcome) || at.elapsed() < visit_retry_delay(probe.visit_failures) {
+                        return Some(outcome);
+                    }
+                    visit_failures = probe.visit_failures.saturating_add(1);
                 }
             }
             let stop = CancellationToken::new();
@@ -68,8 +78,36 @@ impl Hosts {
                 }
             };
             self.spawn(&stop, probe::run(self.leader.clone(), connection.clone(), inputs.wiring.clone(), publish));
-            host.probe = Some(Probe { inputs, annotations, had_plugin: has_plugin, outcome, _stop: stop.drop_guard() });
+            host.probe = Some(Probe {
+                inputs,
+                annotations,
+                had_plugin: has_plugin,
+                visit_failures,
+                outcome,
+                _stop: stop.drop_guard(),
+            });
             None
         })
+    }
+}
+
+fn has_failed_visits(inputs: &Inputs, outcome: &Outcome) -> bool {
+    let Some(address) = inputs.wiring.visits else { return false };
+    let Ok(report) = outcome else { return false };
+    matches!(visits::decide(&inputs.spec, address, report), Some(Err(_)))
+}
+
+fn visit_retry_delay(earlier_failures: u32) -> Duration {
+    PROBE_RETRY_INTERVAL * 2_u32.pow(earlier_failures.min(MAX_DOUBLINGS))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failed_check_for_visits_is_repeated_ever_more_rarely() {
+        let minutes = [0, 1, 2, 10, u32::MAX].map(|failures| visit_retry_delay(failures).as_secs() / 60);
+        assert_eq!(minutes, [1, 2, 4, 1024, 1024]);
     }
 }

@@ -17,6 +17,7 @@ use super::freedoms::Freedoms;
 use super::probe::{Outcome, interpret};
 use super::shared_services::SharedServices;
 use super::verdict::Verdict;
+use super::visits;
 use crate::connections::{FEATURES, Problem};
 use crate::translate::pod::resources::Overhead;
 
@@ -45,6 +46,8 @@ pub(super) struct Observed {
     pub(super) platform: SocketAddr,
     /// The address on which the platform listens for them.
     pub(super) listener: Option<SocketAddr>,
+    /// The address at which the ingress controllers reach the platform, if the host publishes routes.
+    pub(super) visits: Option<Result<SocketAddr, Problem>>,
     pub(super) best_node: Option<NodeState>,
     /// `None` if the host has no nodes.
     pub(super) is_rootless: Option<bool>,
@@ -94,6 +97,7 @@ impl Builder {
             identity,
             platform,
             listener,
+            visits,
             best_node,
             lacks_room,
             capacity,
@@ -126,6 +130,7 @@ impl Builder {
         let (dns, limits) = findings.clone().map(|it| (it.dns, it.limits)).unwrap_or_default();
         self.set_optional(HostCondition::Dns, dns, "a Pod on the host got a response from the nodes' DNS server");
         self.set_optional(HostCondition::LimitsKept, limits, "the host does not lower the limits of Pods");
+        self.set_visits(config, visits, verdict.as_ref().map_or("", |it| it.report.as_str()));
         let obstacle = probe.clone().and_then(Result::err);
         let obstacle = obstacle.filter(|it| matches!(it.reason, HostReason::NoNodes | HostReason::Unschedulable));
         match (probe, findings) {
@@ -158,6 +163,16 @@ impl Builder {
         let obstacle = obstacle.or_else(|| lacks_room.then(|| Problem::new(HostReason::PodsPending, pending)));
         self.set_result(HostCondition::Schedulable, obstacle.map_or(Ok(()), Err), "a ready node accepts Pods");
         verdict
+    }
+
+    fn set_visits(&mut self, config: &HostConfig, listening: Option<Result<SocketAddr, Problem>>, report: &str) {
+        self.status.visit_address = listening.clone().and_then(Result::ok).map(|address| address.to_string());
+        let result = match listening {
+            Some(Ok(address)) => visits::decide(&config.spec, address, report),
+            Some(Err(problem)) => Some(Err(problem)),
+            None => None,
+        };
+        self.set_optional(HostCondition::Visits, result, "a Pod on the host reached the port for visits");
     }
 
     /// Sets the conditions of the optional features, and returns those that the host has. A feature without a result
@@ -319,21 +334,28 @@ mod tests {
 
     /// Returns whether the host is ready, isolated and schedulable, and whether it is down later.
     fn reconcile(config: &mut HostConfig, identity: &str, best_node: Option<NodeState>, probe: Outcome) -> [bool; 4] {
-        let (version, identity, platform) = (String::new(), identity.to_owned(), wiring().platform);
-        let mut status = Builder::new(config, Timestamp::UNIX_EPOCH);
-        let observed = Observed {
-            version,
-            identity,
-            platform,
+        apply(config, observe(identity, best_node, Some(probe)))
+    }
+
+    fn observe(identity: &str, best_node: Option<NodeState>, probe: Option<Outcome>) -> Observed {
+        Observed {
+            version: String::new(),
+            identity: identity.to_owned(),
+            platform: wiring().platform,
             listener: None,
+            visits: None,
             best_node,
             is_rootless: None,
             lacks_room: false,
             capacity: Default::default(),
             shared: SharedServices::default(),
             pull_secrets: None,
-            probe: Some(probe),
-        };
+            probe,
+        }
+    }
+
+    fn apply(config: &mut HostConfig, observed: Observed) -> [bool; 4] {
+        let mut status = Builder::new(config, Timestamp::UNIX_EPOCH);
         let verdict = status.connected(config, observed);
         config.annotations_mut().extend(verdict.map(|it| (ANNOTATION.to_owned(), it.encode())));
         config.status = Some(status.finish());
@@ -392,6 +414,27 @@ mod tests {
             assert!(has_passed(&config, HostCondition::Ready));
             let dns = config.status.unwrap().conditions.into_iter().find(|it| it.type_ == "Dns").unwrap();
             assert_eq!((dns.status == "True", dns.message.contains("(192.0.2.53)")), (resolves, !resolves));
+        }
+    }
+
+    #[test]
+    fn visits_follow_their_listener_and_never_close_the_host() {
+        let at = |port: u16| Some(Ok(SocketAddr::new(wiring().platform.ip(), port)));
+        let taken = Some(Err(Problem::new(HostReason::ListenFailed, "")));
+        let mut config = probed(&format!("{ISOLATED}\nvisit-port 7445\nvisits"));
+        for (listening, address, reason) in [
+            (at(7445), Some("192.0.2.1:7445"), Some("Passed")),
+            (at(7446), Some("192.0.2.1:7446"), None),
+            (taken, None, Some("ListenFailed")),
+            (None, None, None),
+        ] {
+            // The next probe is still running.
+            apply(&mut config, Observed { visits: listening, ..observe("a", OPEN, None) });
+            assert!(has_passed(&config, HostCondition::Ready));
+            let status = config.status.as_ref().unwrap();
+            let condition = status.conditions.iter().find(|it| it.type_ == "Visits");
+            assert_eq!(status.visit_address.as_deref(), address);
+            assert_eq!(condition.map(|it| it.reason.as_str()), reason);
         }
     }
 

@@ -121,6 +121,9 @@ pub(super) fn validate(spec: &HostConfigSpec) -> Vec<FieldError> {
         let path = root.child("ingress");
         validate_ingress(ingress, &path, &mut errors);
         validate_team_domains(ingress, &path.child("teamDomains"), &mut errors);
+        if let Some(port) = ingress.visit_port {
+            errors.add(&path.child("visitPort"), &port.to_string(), visit_port_fault(spec, port));
+        }
     }
     errors.0
 }
@@ -165,6 +168,13 @@ fn validate_ingress(ingress: &IngressSettings, path: &Path, errors: &mut Errors)
         errors.add(&path.child("namespace"), &gateway.namespace, dns1123_label(&gateway.namespace));
         errors.add(&path.child("name"), &gateway.name, dns1123_subdomain(&gateway.name));
     }
+}
+
+fn visit_port_fault(spec: &HostConfigSpec, port: i32) -> Option<&'static str> {
+    let addresses = spec.platform_address.iter().chain(&spec.listen_address);
+    let mut ports_for_pods = addresses.filter_map(|address| address.rsplit_once(':')?.1.parse::<i32>().ok());
+    let fault = "must differ from the port in spec.platformAddress and spec.listenAddress, which every Pod can reach";
+    ports_for_pods.any(|taken| taken == port).then_some(fault)
 }
 
 fn source_range_fault(text: &str) -> Option<&'static str> {

@@ -134,6 +134,10 @@ impl Node {
             status.set("containerStatuses", json!([{"name": "probe", "state": state}]));
             status.set("phase", "Succeeded");
         }
+        if tries_visit_port(pod) {
+            let state = json!({"terminated": {"exitCode": 0_i64, "message": "visits\n"}});
+            status.set("initContainerStatuses", json!([{"name": "resolver", "state": state}]));
+        }
         self.client.patch_status(Kind::Pod, pod, status).await;
         if self.rng.per_mille(200) {
             let name = pod.name();
@@ -178,6 +182,12 @@ fn decide(model: &VirtualModel, host: &str, now: Timestamp) -> Vec<(Action, Obje
     let pods = model.all(host, Kind::Pod).filter_map(|pod| Some((for_pod(pod)?, pod.clone())));
     let ingresses = model.all(host, Kind::Ingress).filter(|ingress| !ingress.has("status.loadBalancer.ingress"));
     claims.chain(pods).chain(ingresses.map(|ingress| (Action::Publish, ingress.clone()))).collect()
+}
+
+/// Returns whether a Pod is the probe's target on a host that listens for visits.
+fn tries_visit_port(pod: &Object) -> bool {
+    let mut variables = pod.list("spec.initContainers").iter().flat_map(|container| container.list("env"));
+    variables.any(|variable| variable.text("name") == "VISIT_PORT")
 }
 
 /// Returns whether a Pod does the platform's own work, and so has a deadline from its start.
