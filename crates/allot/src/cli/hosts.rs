@@ -193,6 +193,9 @@ pub(crate) struct TrafficFlags {
     /// The same for HTTPS, whose default is 443
     #[arg(long, value_name = "PORT")]
     pub(crate) https_port: Option<u16>,
+    /// Port at which the controllers reach the platform to wake a cluster, if it must pass a firewall. 0 lets the platform choose
+    #[arg(long, value_name = "PORT")]
+    pub(crate) visit_port: Option<u16>,
     /// Publish Ingresses whose paths are regular expressions. A slow one can delay the requests of other clusters
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub(crate) allow_path_patterns: Option<bool>,

@@ -33,6 +33,8 @@ pub struct Traffic {
     /// The ports in the URLs. Zero restores the default.
     pub http_port: Option<u16>,
     pub https_port: Option<u16>,
+    /// The platform's port for visits. Zero lets the platform choose.
+    pub visit_port: Option<u16>,
     pub allow_path_patterns: Option<bool>,
     pub load_balancers: Option<u32>,
     pub node_ports: Option<u32>,
@@ -69,7 +71,7 @@ impl Traffic {
     fn changes_ingress(&self) -> bool {
         self.domain.is_some()
             || self.allow_path_patterns.is_some()
-            || self.http_port.or(self.https_port).is_some()
+            || self.http_port.or(self.https_port).or(self.visit_port).is_some()
             || self.reachable_from_pods.is_some()
             || !(self.classes.is_empty()
                 && self.source_ranges.is_empty()
@@ -143,7 +145,9 @@ impl Traffic {
             }
         }
         let mut ingress = json!({"domain": domain, "namespaces": namespaces});
-        for (field, port) in [("httpPort", self.http_port), ("httpsPort", self.https_port)] {
+        for (field, port) in
+            [("httpPort", self.http_port), ("httpsPort", self.https_port), ("visitPort", self.visit_port)]
+        {
             port.into_iter().for_each(|port| ingress[field] = json!((port > 0).then_some(port)));
         }
         if let Some(is_allowed) = self.allow_path_patterns {
