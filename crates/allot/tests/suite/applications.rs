@@ -99,7 +99,7 @@ async fn equip(host: &Client, hosts: &Api<HostConfig>) {
     hosts.patch("lab", &PatchParams::default(), &Patch::Merge(json!({"spec": spec}))).await.expect("a valid host");
     wait_for(hosts, "lab", |host| {
         let conditions = || host.status.iter().flat_map(|status| &status.conditions);
-        ["Volumes", "Metrics", "Routes"]
+        ["Volumes", "Metrics", "Routes", "Visits"]
             .iter()
             .all(|name| conditions().any(|it| it.type_ == *name && it.status == "True"))
     })
