@@ -34,12 +34,17 @@ async fn idle_platform_writes_nothing() {
     let before = revision(&admin).await;
     create(&Api::<Secret>::namespaced(admin.clone(), "default"), json!({"metadata": {"name": "s"}})).await;
     assert_ne!(revision(&admin).await, before);
+    wait_until_writes_end(&admin).await;
+}
+
+/// Waits until an embedded platform has written nothing for [`QUIET_PERIOD`].
+pub(crate) async fn wait_until_writes_end(admin: &Client) {
     let started = tokio::time::Instant::now();
-    let (mut last, mut since) = (revision(&admin).await, tokio::time::Instant::now());
+    let (mut last, mut since) = (revision(admin).await, tokio::time::Instant::now());
     while since.elapsed() < QUIET_PERIOD {
         assert!(started.elapsed() < TIMEOUT, "the platform keeps writing: revision {last}");
         tokio::time::sleep(Duration::from_millis(500)).await;
-        let now = revision(&admin).await;
+        let now = revision(admin).await;
         if now != last {
             (last, since) = (now, tokio::time::Instant::now());
         }

@@ -152,7 +152,7 @@ async fn create_ingress(cluster: &Client, name: &str, class: Option<&str>, host:
 }
 
 /// Installs a kind that accepts any fields.
-async fn install(client: &Client, group: &str, kind: &str, plural: &str) {
+pub(crate) async fn install(client: &Client, group: &str, kind: &str, plural: &str) {
     install_version(client, group, "v1", kind, plural).await;
 }
 

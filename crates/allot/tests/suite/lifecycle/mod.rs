@@ -14,6 +14,7 @@ mod simulated_volumes;
 mod sleep;
 mod snapshots;
 mod upgrades;
+mod visits;
 mod volume_moves;
 
 use std::fmt::Debug;
