@@ -1,5 +1,7 @@
 //! Follows the steps that docs/operations/earlier-releases.md gives for the rollback of an owner's host.
 
+mod visits;
+
 use std::fs;
 
 use allotment_core::loaded_images::LOADED_IMAGES;
