@@ -248,6 +248,12 @@ impl LogicalClusters {
         self.virtual_clusters.set_in_process_host(name, client);
     }
 
+    /// Returns this replica's virtual clusters, so that a simulation can visit them without a socket.
+    #[doc(hidden)]
+    pub fn virtual_clusters(&self) -> Arc<VirtualClusters> {
+        self.virtual_clusters.clone()
+    }
+
     /// Makes transfers use `contents` in place of commands in their Pods. Call it before the controllers start.
     #[doc(hidden)]
     pub fn set_volume_contents(&self, contents: Arc<dyn allotment_syncer::Contents>) {
