@@ -17,8 +17,8 @@ const MODES: [Mode; 2] = [Mode::Embedded, Mode::External];
 const JOB_TIMEOUT_MINUTES: u64 = 180;
 const SEEDS: usize = 2_000;
 const SEEDS_PER_JOB: usize = 200;
-/// The scenarios of the simulation, and the distance between their seeds. The last four are slow.
-const SCENARIOS: [(&str, usize); 7] = [
+/// The scenarios of the simulation, and the distance between their seeds. The last five are slow.
+const SCENARIOS: [(&str, usize); 8] = [
     ("requests", 1),
     ("catalog", 1),
     ("placement", 1),
@@ -26,6 +26,7 @@ const SCENARIOS: [(&str, usize); 7] = [
     ("virtual", 5),
     ("lifecycle", 4),
     ("volumes", 4),
+    ("visits", 4),
 ];
 /// The names that a test can give in its `#[ignore]` attribute.
 const TEST_PARTS: [&str; 7] = ["slow", "scale", "bootstrap", "bugs", "node", "versions", "downgrade"];

@@ -41,7 +41,7 @@ enum Command {
         /// A bug to inject, such as QuotaIgnored
         bug: Option<String>,
     },
-    /// Repeat an operation on volumes, with a crash after each of its writes
+    /// Repeat an operation, with a crash after each of its writes
     Sweep {
         /// Such as Move
         name: String,
@@ -60,6 +60,7 @@ enum Scenario {
     Virtual,
     Lifecycle,
     Volumes,
+    Visits,
 }
 
 fn main() -> ExitCode {
@@ -143,6 +144,7 @@ impl Scenario {
             Scenario::Virtual => simulate_virtual(seed, find_bug(&SyncerBug::ALL, bug)?),
             Scenario::Lifecycle => simulate_lifecycle(&Script::of_seed(seed), find_bug(&LifecycleBug::ALL, bug)?),
             Scenario::Volumes => simulate_lifecycle(&Script::with_volumes(seed), find_bug(&LifecycleBug::ALL, bug)?),
+            Scenario::Visits => simulate_lifecycle(&Script::with_visits(seed), find_bug(&LifecycleBug::ALL, bug)?),
         })
     }
 
@@ -150,6 +152,7 @@ impl Scenario {
         match self {
             Scenario::Lifecycle => Some(Script::of_seed(seed)),
             Scenario::Volumes => Some(Script::with_volumes(seed)),
+            Scenario::Visits => Some(Script::with_visits(seed)),
             _ => None,
         }
     }

@@ -12,7 +12,10 @@ use allotment_landscape::{CONTROLLERS, Config, Landscape, client_of};
 use allotment_machinery::env::Clock as _;
 use allotment_pki::{CertificateAuthority, KeySource as _, PrivateKey};
 use allotment_store::{HistoryLimits, Memory, Tenant};
+use allotment_syncer::VisitService;
 use allotment_testutil::rng::Rng;
+use http::StatusCode;
+use http::request::Parts;
 use kube::Client;
 use tokio_util::sync::CancellationToken;
 
@@ -85,6 +88,7 @@ struct Instance {
 /// The process, from one start to the next crash.
 struct Process {
     landscape: Landscape,
+    started_at: jiff::Timestamp,
     crashed: CancellationToken,
     instances: Vec<Instance>,
 }
@@ -168,7 +172,7 @@ impl SimulatedPlatform {
 
     /// Restarts the process and any controller instances that crashed.
     pub(crate) async fn ensure_running(&mut self) {
-        if self.process.as_ref().is_some_and(|process| process.crashed.is_cancelled()) {
+        if self.has_crashed() {
             self.kill();
         }
         while self.process.is_none() {
@@ -234,7 +238,7 @@ impl SimulatedPlatform {
             crashed.cancel();
             return None;
         }
-        Some(Process { landscape, crashed, instances: Vec::new() })
+        Some(Process { landscape, started_at: self.now(), crashed, instances: Vec::new() })
     }
 
     /// Kills the process immediately.
@@ -269,6 +273,23 @@ impl SimulatedPlatform {
             let crash = PlannedCrash { writes_left: writes, crashed: process.crashed.clone() };
             self.checker.report().planned_crash = Some(crash);
         }
+    }
+
+    /// Returns whether the process has crashed, and waits for its restart.
+    pub(crate) fn has_crashed(&self) -> bool {
+        self.process.as_ref().is_some_and(|process| process.crashed.is_cancelled())
+    }
+
+    pub(crate) fn started_at(&self) -> jiff::Timestamp {
+        self.process.as_ref().expect("the process was started").started_at
+    }
+
+    /// Sends a request to a host's listener for visits. Returns `None` if the process crashes first.
+    pub(crate) async fn visit(&self, host: HostName, head: &Parts) -> Option<StatusCode> {
+        let process = self.process.as_ref()?;
+        let listener = VisitService::new(process.landscape.clusters().virtual_clusters(), host.config);
+        let response = process.crashed.run_until_cancelled(listener.visit(head)).await?;
+        Some(response.status())
     }
 
     /// Returns an admin client for the platform API.

@@ -1,10 +1,16 @@
 //! Short scripts, most of which have shown a fault.
 
 use super::HOSTS;
-use super::script::{COPY, Consent, Cut, DEV, Goal, Jobs, NEIGHBOR, Quota, Removal, Script, Step};
+use super::script::{
+    COPY, ClusterMode, Consent, Cut, DEV, Goal, Jobs, NEIGHBOR, Quota, Removal, Script, Step, Visitor,
+};
 
 /// Enough time for a move, a sleep or a takeover.
 const SETTLE: Step = Step::Wait(20_000);
+/// Ends after the first idle time of a preview that was just visited, and well before its second.
+const UNTIL_LISTENING: Step = Step::Wait(40_000);
+/// Enough time for a preview to miss the deadline of its sleep.
+const UNVISITED: Step = Step::Wait(100_000);
 
 /// A combination of features.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,11 +61,21 @@ pub enum Case {
     SnapshotOfLostVolume,
     /// One team exports a snapshot, and the other imports and copies it.
     FileForOtherTeam,
+    /// A preview starts asleep, gets a new version and a visit, and falls asleep after a crash in its second idle time.
+    VisitAfterDeploy,
+    /// A preview gets a visit in each idle time.
+    RegularVisits,
+    /// A preview moves with its volume, and later comes back from a backup, each time while it checks for visits.
+    PreviewMovesAndReturns,
+    /// A requested sleep, a full quota and a deletion each meet a visit.
+    ForbiddenVisits,
+    /// The statuses of a sleeping preview are wiped, and it gets a copy that starts asleep.
+    CopyOfPreview,
 }
 
 impl Case {
     /// All cases.
-    pub const ALL: [Case; 23] = [
+    pub const ALL: [Case; 28] = [
         Case::MoveBack,
         Case::OlderVolumeAccepted,
         Case::RestoreBeforeMove,
@@ -83,6 +99,11 @@ impl Case {
         Case::RestoreDuringMove,
         Case::SnapshotOfLostVolume,
         Case::FileForOtherTeam,
+        Case::VisitAfterDeploy,
+        Case::RegularVisits,
+        Case::PreviewMovesAndReturns,
+        Case::ForbiddenVisits,
+        Case::CopyOfPreview,
     ];
 
     /// Returns the steps. The cluster starts on the first host.
@@ -98,6 +119,9 @@ impl Case {
         let stayed = Await(Goal::Database(DEV, first));
         let copied = Await(Goal::Database(COPY, first));
         let half_filled = Await(Goal::HalfFilledClaim);
+        let visit = Visit(DEV, Visitor::Program);
+        let asleep = Await(Goal::Asleep(DEV));
+        let serving = Await(Goal::Serving(DEV));
         let steps: &[Step] = match self {
             Case::MoveBack => &[leave, SETTLE, Drain(second, Consent::EMPTY), SETTLE, Expect(DEV, second)],
             Case::OlderVolumeAccepted => {
@@ -226,7 +250,72 @@ impl Case {
             Case::RestoreDuringMove => {
                 &[move_away, half_filled, Backup, CancelMove(DEV), stayed, Restore, TakeOver, SETTLE, SETTLE]
             }
+            Case::VisitAfterDeploy => &[
+                asleep,
+                UNVISITED,
+                Deploy(DEV),
+                SETTLE,
+                Visit(DEV, Visitor::Passerby),
+                serving,
+                UNTIL_LISTENING,
+                Outage(1_000),
+                UNVISITED,
+            ],
+            Case::RegularVisits => &[visit, SETTLE, visit, SETTLE, visit, SETTLE, visit, SETTLE, visit, UNVISITED],
+            Case::PreviewMovesAndReturns => &[
+                visit,
+                UNTIL_LISTENING,
+                move_away,
+                moved,
+                serving,
+                UNTIL_LISTENING,
+                Backup,
+                Restore,
+                TakeOver,
+                SETTLE,
+                visit,
+            ],
+            Case::ForbiddenVisits => &[
+                Sleep(DEV),
+                UNVISITED,
+                visit,
+                SETTLE,
+                Wake(DEV),
+                serving,
+                asleep,
+                SetQuota(DEV.team, Quota::Pods(0)),
+                Wait(40_000),
+                visit,
+                SetQuota(DEV.team, Quota::Unlimited),
+                Wait(40_000),
+                visit,
+                Delete(DEV),
+                SETTLE,
+                visit,
+                Undelete(DEV),
+                SETTLE,
+            ],
+            Case::CopyOfPreview => &[
+                asleep,
+                WipeStatuses,
+                UNVISITED,
+                SetMode(ClusterMode::SleepingPreview),
+                snapshot,
+                snapshot_taken,
+                CopyWithVolumes,
+                UNVISITED,
+                Deploy(COPY),
+                Visit(COPY, Visitor::Browser),
+                copied,
+            ],
         };
-        Script { seed: 1, has_faults: false, steps: [&[Create(DEV), Wait(10_000)], steps].concat() }
+        let mode: &[Step] = match self {
+            Case::VisitAfterDeploy => &[SetMode(ClusterMode::SleepingPreview)],
+            Case::RegularVisits | Case::PreviewMovesAndReturns | Case::ForbiddenVisits | Case::CopyOfPreview => {
+                &[SetMode(ClusterMode::Preview)]
+            }
+            _ => &[],
+        };
+        Script { seed: 1, has_faults: false, steps: [mode, &[Create(DEV), Wait(10_000)], steps].concat() }
     }
 }

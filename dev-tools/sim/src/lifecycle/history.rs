@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use super::disks::DiskFaults;
 use super::images::Images;
 use super::script::Consent;
+use super::visits::Visits;
 use super::volumes::{Content, DatabaseWrite, Handover};
 use crate::invariants::MAX_STALENESS;
 
@@ -33,6 +34,7 @@ pub(crate) struct History {
     pub(super) handovers: BTreeSet<Handover>,
     pub(super) disk_faults: DiskFaults,
     pub(super) images: Images,
+    pub(super) visits: Visits,
     pub(super) restored_at: Option<Timestamp>,
     pub(super) awaits_takeover: bool,
 }
@@ -74,6 +76,7 @@ impl History {
     pub(super) fn record_restore(&mut self, now: Timestamp) {
         self.restored_at = Some(now);
         self.awaits_takeover = true;
+        self.visits.record_restore();
         for cluster in self.clusters.values_mut() {
             // The backup cannot know these.
             cluster.finished_jobs.clear();
@@ -112,6 +115,10 @@ impl Versions {
         if self.0.last().is_none_or(|(_, last)| last != value) {
             self.0.push((now, value.clone()));
         }
+    }
+
+    pub(super) fn latest(&self) -> Option<&Value> {
+        self.0.last().map(|(_, value)| value)
     }
 
     /// Returns the values that a cache can have had at `time`, and all later ones.

@@ -164,7 +164,7 @@ fn recorded_build(annotation: Option<&str>) -> Value {
 }
 
 /// Returns the build of a Pod on a host, unless it is no web server.
-fn build_of(pod: &Object) -> Option<Value> {
+pub(super) fn build_of(pod: &Object) -> Option<Value> {
     let image = pod.list("spec.containers").first()?.text("image");
     match image.split_once('@') {
         Some((IMAGE, digest)) => Some(digest.into()),

@@ -48,6 +48,7 @@ pub(crate) fn check_platform_write(model: &mut Model, event: &Event, now: Timest
     let Some(mut history) = model.lifecycle.take() else { return };
     if event.kind != EventKind::Deleted {
         violations.extend(history.images.check_platform_write(model, event, now).err());
+        violations.extend(history.visits.check_platform_write(model, event, now).err());
         violations.extend(Check { model, history: &mut history, now }.platform_write(event).err());
     }
     model.lifecycle = Some(history);
@@ -63,6 +64,7 @@ pub(crate) fn check_cluster_write(model: &mut Model, write: Write<'_>, now: Time
     };
     violations.extend(checked.err());
     violations.extend(history.images.check_cluster_write(model, &write, now).err());
+    violations.extend(history.visits.check_cluster_write(model, &write).err());
     model.lifecycle = Some(history);
     model.virtual_clusters.record(write);
 }

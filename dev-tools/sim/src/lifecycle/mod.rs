@@ -1,5 +1,5 @@
-//! The scenario of a virtual cluster's whole life: two teams create, copy, sleep, move, delete and restore clusters on
-//! two hosts, in any order, while the platform crashes.
+//! The scenario of a virtual cluster's whole life: two teams create, copy, sleep, visit, move, delete and restore
+//! clusters on two hosts, in any order, while the platform crashes.
 //!
 //! A run follows a [`Script`] that does not depend on the platform's state, so a failing one can be shortened.
 
@@ -18,6 +18,7 @@ mod steady_state;
 mod steps;
 mod sweeps;
 mod transfers;
+mod visits;
 mod volumes;
 
 pub use bugs::LifecycleBug;

@@ -15,6 +15,8 @@ const MEMBER_STREAM: u64 = 115;
 const IMAGE_STREAM: u64 = 116;
 /// Random stream of the scripts in which volumes travel.
 const VOLUME_STREAM: u64 = 117;
+/// Random stream of the scripts with previews.
+const VISIT_STREAM: u64 = 118;
 const MIN_ACTIONS: usize = 4;
 const MAX_ACTIONS: usize = 24;
 /// Maximum number of store steps and host requests before a scheduled crash.
@@ -51,6 +53,8 @@ pub(super) struct Name {
 /// An action of a user or an operator. One that does not apply in the current state has no effect.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Step {
+    /// Sets the mode of the clusters and copies that are requested later.
+    SetMode(ClusterMode),
     /// Creates a cluster with a database and a web server.
     Create(Name),
     /// Takes a snapshot of [`DEV`], and creates [`COPY`] from it.
@@ -80,6 +84,12 @@ pub(super) enum Step {
     AddCronJob(Name),
     Sleep(Name),
     Wake(Name),
+    /// Sends an HTTP request along the host's copy of the cluster's Ingress.
+    Visit(Name, Visitor),
+    /// Gives the cluster's web server a new version.
+    Deploy(Name),
+    /// Clears the statuses of the requests, the Clusters and the hosts.
+    WipeStatuses,
     Upgrade(Name),
     Delete(Name),
     DeleteNow(Name),
@@ -138,6 +148,30 @@ pub(super) enum Goal {
     NoCluster(Name),
     HalfFilledClaim,
     NoHalfFilledClaim,
+    /// The cluster sleeps, and its route leads to the listener for visits.
+    Asleep(Name),
+    /// The cluster is awake, and its route leads to a running web server.
+    Serving(Name),
+}
+
+/// Whether a new cluster has an Ingress, and wakes on a visit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ClusterMode {
+    Plain,
+    Preview,
+    /// A preview that starts asleep.
+    SleepingPreview,
+}
+
+/// The client of a visit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Visitor {
+    /// Waits at the listener, and follows its redirects.
+    Program,
+    /// Reloads the listener's page.
+    Browser,
+    /// A browser that leaves after its first request.
+    Passerby,
 }
 
 /// The policy of a transfer for a running Job.
@@ -177,6 +211,13 @@ pub(super) enum Quota {
 pub(super) struct Consent {
     pub(super) empty: bool,
     pub(super) older: bool,
+}
+
+impl Step {
+    /// Returns whether the step must neither wake a preview nor delay its sleep.
+    pub(super) fn lets_previews_sleep(self) -> bool {
+        matches!(self, Step::Wait(_) | Step::Deploy(_) | Step::Scale(..) | Step::Backup | Step::SetMode(_))
+    }
 }
 
 impl Consent {
@@ -227,6 +268,28 @@ impl Script {
             steps.push(Step::Wait(rng.below(longest)));
         }
         Script { seed, has_faults: rng.per_mille(500), steps }
+    }
+
+    /// Returns a random script in which most clusters are previews, and half of the actions concern them.
+    pub fn with_visits(seed: u64) -> Self {
+        let mut rng = Rng::new(seed, VISIT_STREAM);
+        let mode = *rng.pick(&[ClusterMode::Preview, ClusterMode::SleepingPreview]);
+        let mut steps = vec![Step::SetMode(mode), Step::Create(DEV), Step::Wait(10_000)];
+        for _ in 0..MIN_ACTIONS + rng.below(MAX_ACTIONS - MIN_ACTIONS) {
+            if rng.per_mille(200) {
+                steps.push(Step::Crash(rng.below(MAX_CRASH_STEPS)));
+            }
+            steps.push(match rng.below(100) {
+                0..50 => random_preview_action(&mut rng),
+                50..65 => random_transfer(&mut rng),
+                _ => random_action(&mut rng),
+            });
+            // A preview listens after 30 seconds, and sleeps after 65.
+            let longest = *rng.pick(&[200, 3_000, 40_000, 80_000, 160_000]);
+            steps.push(Step::Wait(rng.below(longest)));
+        }
+        // The deadlines hold only without faults, so fewer scripts have them.
+        Script { seed, has_faults: rng.per_mille(300), steps }
     }
 
     /// Removes the faults and as many steps as possible, while the script `fails`.
@@ -302,6 +365,17 @@ fn random_transfer(rng: &mut Rng) -> Step {
         86..90 => Step::FillDisk(host),
         90..94 => Step::RepairDisks,
         _ => Step::CutStreams(1 + rng.below(4), *rng.pick(&[Cut::WithError, Cut::Silently])),
+    }
+}
+
+fn random_preview_action(rng: &mut Rng) -> Step {
+    let name = if rng.per_mille(700) { DEV } else { *rng.pick(&NAMES) };
+    match rng.below(100) {
+        0..55 => Step::Visit(name, *rng.pick(&[Visitor::Program, Visitor::Browser, Visitor::Passerby])),
+        55..78 => Step::Deploy(name),
+        78..88 => Step::Outage(rng.below(120_000)),
+        88..93 => Step::WipeStatuses,
+        _ => Step::SetMode(*rng.pick(&[ClusterMode::Plain, ClusterMode::Preview, ClusterMode::SleepingPreview])),
     }
 }
 

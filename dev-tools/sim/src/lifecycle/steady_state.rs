@@ -45,6 +45,10 @@ pub(super) async fn check(actors: &mut Actors<'_>) -> Checked {
         actors.send(name, Method::DELETE, &Kind::CronJob.path("default", CRON_JOB), json!({})).await;
     }
     converge(actors).await?;
+    if actors.has_previews() {
+        actors.finish_previews().await;
+        converge(actors).await?;
+    }
     finish_copy(actors).await?;
     if NAMES.into_iter().any(|name| actors.waits_on_older_volume(name)) {
         for name in NAMES {
@@ -158,7 +162,7 @@ fn find_misreported_places(model: &Model, now: Timestamp) -> Vec<String> {
     violations
 }
 
-fn is_unfilled(actors: &Actors<'_>, name: Name) -> bool {
+pub(super) fn is_unfilled(actors: &Actors<'_>, name: Name) -> bool {
     let report = actors.platform.checker.report();
     let status = report.model.requests.get(&key(name)).and_then(|request| request.status.as_ref());
     let mut conditions = status.iter().flat_map(|status| &status.conditions);

@@ -17,7 +17,7 @@ use tokio::time::sleep;
 use super::backup::Backup;
 use super::files::File;
 use super::history::{History, LEFT_AT};
-use super::script::{COPY, Consent, DEV, Name, PLATFORM_ZONE, Quota, Step, TEAMS, ZONES};
+use super::script::{COPY, ClusterMode, Consent, DEV, Name, PLATFORM_ZONE, Quota, Step, TEAMS, ZONES};
 use super::{HOSTS, LifecycleBug};
 use crate::platform::SimulatedPlatform;
 use crate::store::FAULTS;
@@ -33,6 +33,8 @@ pub(super) const CRON_JOB: &str = "report";
 const READY_WAIT: Duration = Duration::from_secs(8);
 /// The longest time for which a crashed platform stays down during a wait.
 const RESTART_INTERVAL: Duration = Duration::from_secs(5);
+/// The same in a script with previews, whose deadlines are checked at this interval.
+const DEADLINE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The users and operators of one run.
 pub(super) struct Actors<'a> {
@@ -40,6 +42,8 @@ pub(super) struct Actors<'a> {
     pub(super) has_faults: bool,
     bug: Option<LifecycleBug>,
     backup: Option<Backup>,
+    /// The mode of new clusters, once the script has chosen one.
+    mode: Option<ClusterMode>,
     pub(super) file: Option<File>,
     /// The number of steps so far, which makes names unique.
     pub(super) serial: u64,
@@ -55,7 +59,7 @@ impl<'a> Actors<'a> {
         for host in HOSTS {
             add_host(platform, host.config).await;
         }
-        let actors = Actors { platform, has_faults, bug, backup: None, file: None, serial: 0 };
+        let actors = Actors { platform, has_faults, bug, backup: None, mode: None, file: None, serial: 0 };
         actors.with_history(|history| history.disk_faults.bug = bug);
         for team in TEAMS {
             let project = json!({
@@ -89,7 +93,14 @@ impl<'a> Actors<'a> {
     pub(super) async fn take(&mut self, step: Step) {
         self.serial += 1;
         self.platform.ensure_running().await;
+        if self.has_previews() && !step.lets_previews_sleep() {
+            self.restart_deadlines();
+        }
         match step {
+            Step::SetMode(mode) => self.mode = Some(mode),
+            Step::Visit(name, visitor) => self.visit(name, visitor).await,
+            Step::Deploy(name) => self.deploy(name).await,
+            Step::WipeStatuses => self.wipe_statuses().await,
             Step::Create(name) => self.create(name).await,
             Step::Copy => self.copy().await,
             Step::Snapshot(name, jobs) => self.take_snapshot(name, jobs).await,
@@ -114,6 +125,7 @@ impl<'a> Actors<'a> {
                 self.add(name, Kind::CronJob, CRON_JOB, spec).await;
             }
             Step::Sleep(name) => self.patch_request(name, json!({"spec": {"sleep": {"requested": true}}})).await,
+            Step::Wake(name) if self.has_previews() => self.wake_preview(name).await,
             Step::Wake(name) => self.patch_request(name, json!({"spec": {"sleep": null}})).await,
             Step::Upgrade(name) => self.patch_request(name, json!({"spec": {"kubernetes": {"version": "1.36"}}})).await,
             Step::Delete(name) => self.delete(name).await,
@@ -178,12 +190,20 @@ impl<'a> Actors<'a> {
     }
 
     pub(super) async fn wait(&mut self, mut remaining: Duration) {
+        let interval = if self.has_previews() { DEADLINE_INTERVAL } else { RESTART_INTERVAL };
         while !remaining.is_zero() {
-            let part = remaining.min(RESTART_INTERVAL);
+            let part = remaining.min(interval);
             sleep(part).await;
             remaining -= part;
             self.platform.ensure_running().await;
+            if self.has_previews() {
+                self.check_deadlines();
+            }
         }
+    }
+
+    pub(super) fn has_previews(&self) -> bool {
+        self.mode.is_some()
     }
 
     async fn create(&mut self, name: Name) {
@@ -191,7 +211,8 @@ impl<'a> Actors<'a> {
         self.request(name, spec).await;
         self.wait(READY_WAIT).await;
         let Some(client) = self.client(name) else { return };
-        for object in manifests(include_str!("workloads.yaml")) {
+        let routes = self.mode.map(ClusterMode::routes).unwrap_or_default();
+        for object in manifests(include_str!("workloads.yaml")).into_iter().chain(routes) {
             client.create(object).await;
         }
     }
@@ -208,7 +229,12 @@ impl<'a> Actors<'a> {
     }
 
     /// Requests a cluster, and access to it.
-    pub(super) async fn request(&self, name: Name, spec: Value) {
+    pub(super) async fn request(&self, name: Name, mut spec: Value) {
+        if !spec.has("undelete")
+            && let Some(settings) = self.mode.and_then(ClusterMode::render_sleep)
+        {
+            spec.set("sleep", settings);
+        }
         let metadata = json!({"name": (name.cluster)});
         let request = json!({"apiVersion": API_VERSION, "kind": "ClusterRequest", "metadata": metadata, "spec": spec});
         self.admin().send(Method::POST, &path(name, "clusterrequests"), request).await;

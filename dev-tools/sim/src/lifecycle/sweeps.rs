@@ -1,8 +1,8 @@
-//! Repeats an operation on volumes, and kills the platform after another of its writes each time.
+//! Repeats an operation, and kills the platform after another of its writes each time.
 
 use std::ops::Range;
 
-use super::script::{COPY, DEV, Goal, Jobs, Script, Step};
+use super::script::{COPY, ClusterMode, DEV, Goal, Jobs, Script, Step, Visitor};
 use super::{HOSTS, simulate_lifecycle};
 use crate::invariants::CRASHED;
 use crate::virtual_clusters::HostName;
@@ -28,6 +28,8 @@ pub enum Sweep {
     Drain,
     /// A file becomes a snapshot. A crash can make that fail, but must leave no part of it usable.
     Import,
+    /// A preview with a new version wakes on a visit, and falls asleep again.
+    Visit,
 }
 
 /// One repetition of an operation.
@@ -40,7 +42,7 @@ struct Round {
 
 impl Sweep {
     /// All sweeps.
-    pub const ALL: [Sweep; 8] = [
+    pub const ALL: [Sweep; 9] = [
         Sweep::Snapshot,
         Sweep::Replacement,
         Sweep::SnapshotDeletion,
@@ -49,6 +51,7 @@ impl Sweep {
         Sweep::Cancellation,
         Sweep::Drain,
         Sweep::Import,
+        Sweep::Visit,
     ];
 
     /// Crashes after every `distance`th write, until the operation ends before its crash. Returns the number of crashes.
@@ -78,6 +81,10 @@ impl Sweep {
         }
         if self == Sweep::Import {
             steps.extend([take_snapshot(HOSTS[0]), vec![Step::Export(DEV)], delete_snapshot()].concat());
+        }
+        if self == Sweep::Visit {
+            steps.insert(0, Step::SetMode(ClusterMode::Preview));
+            steps.push(Step::Await(Goal::Asleep(DEV)));
         }
         for index in rounds {
             let round = self.round(index);
@@ -138,6 +145,10 @@ impl Sweep {
                 round.operation = vec![Step::Import(DEV), PAUSE];
                 let try_copy = vec![Step::CopyWithVolumes, Step::Wait(60_000)];
                 round.after = [try_copy, delete_copy(), delete_snapshot()].concat();
+            }
+            Sweep::Visit => {
+                round.before = vec![Step::Deploy(DEV), PAUSE];
+                round.operation = vec![Step::Visit(DEV, Visitor::Program), Step::Await(Goal::Asleep(DEV))];
             }
         }
         round

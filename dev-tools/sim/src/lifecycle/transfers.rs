@@ -100,6 +100,8 @@ impl Actors<'_> {
                 let key = key(name);
                 !tenants.any(|tenant| tenant.namespace == key.namespace && tenant.name == key.name)
             }
+            Goal::Asleep(name) => self.sleeps_behind_listener(name),
+            Goal::Serving(name) => self.is_serving(name),
             Goal::HalfFilledClaim => self.has_half_filled_claim(),
             Goal::NoHalfFilledClaim => !self.has_half_filled_claim(),
         }

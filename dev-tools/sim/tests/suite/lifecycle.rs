@@ -3,7 +3,7 @@
 use allotment_sim::{Case, LifecycleBug, Script, Sweep, simulate_lifecycle};
 
 /// The cases that no end-to-end test repeats. The soak run has the others too.
-const REGULAR_CASES: [Case; 7] = [
+const REGULAR_CASES: [Case; 8] = [
     Case::RestoreBeforeMove,
     Case::CronJobBeforeTakeover,
     Case::WakeWhileStopping,
@@ -11,6 +11,7 @@ const REGULAR_CASES: [Case; 7] = [
     Case::DeleteBeforeTakeover,
     Case::RemovalWhileDeleted,
     Case::CrashesInTransfers,
+    Case::VisitAfterDeploy,
 ];
 /// The bugs that only the soak run injects, because they need several transfers.
 const SLOW_BUGS: [LifecycleBug; 2] = [LifecycleBug::ArchiveOutdated, LifecycleBug::ArchiveOfOtherTeam];
@@ -92,6 +93,12 @@ fn drain_survives_every_crash() {
 #[ignore = "soak(slow): crashes after every write"]
 fn import_survives_every_crash() {
     check_sweep(Sweep::Import);
+}
+
+#[test]
+#[ignore = "soak(slow): crashes after every write"]
+fn preview_wakes_and_sleeps_despite_every_crash() {
+    check_sweep(Sweep::Visit);
 }
 
 #[test]
