@@ -58,6 +58,8 @@ pub struct Observed<'a> {
     pub object: &'a Object,
     pub related: &'a dyn Inputs,
     pub now: Timestamp,
+    /// Whether the cluster sleeps until a visit. No Pod can become ready, so rollouts do not wait for that.
+    pub awaits_visit: bool,
     /// The write that was just rejected. After a rejection, the decision runs once more, and only its status and its
     /// Events are applied.
     pub failure: Option<&'a Failure>,

@@ -34,6 +34,7 @@ pub(crate) struct Fake {
     objects: BTreeMap<Kind, BTreeMap<String, Object>>,
     created: usize,
     pub(crate) now: Timestamp,
+    pub(crate) awaits_visit: bool,
     /// Whether the controllers crash after each write, so that only the first of a plan is applied.
     pub(crate) crashes: bool,
     pub(crate) failure: Option<Failure>,
@@ -55,6 +56,7 @@ impl Fake {
             objects: BTreeMap::new(),
             created: 0,
             now,
+            awaits_visit: false,
             crashes: false,
             failure: None,
             events: Vec::new(),
@@ -114,6 +116,7 @@ impl Fake {
             object: &object,
             related: &related,
             now: self.now,
+            awaits_visit: self.awaits_visit,
             failure: self.failure.as_ref(),
         })
     }

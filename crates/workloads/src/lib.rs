@@ -27,6 +27,7 @@ mod stateful_set;
 mod status;
 mod template;
 mod timestamps;
+mod visits;
 pub mod well_known;
 
 pub use claims::ephemeral_claim_name;
@@ -37,6 +38,7 @@ pub use object::{Object, OwnerRef, heap_size};
 pub use ownership::pod_selector;
 pub use plan::{Action, Event, Plan, Write};
 pub use pods::is_finished;
+pub use visits::has_outdated_pods;
 
 /// All controllers.
 pub const CONTROLLERS: &[Controller] = &[

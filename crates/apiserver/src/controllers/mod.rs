@@ -243,10 +243,13 @@ async fn resync(
     Ok(())
 }
 
-/// Removes deleted tenants from the index and the queue.
+/// Removes deleted tenants from the index and the queue. Also finds the sleeps and wakes that have changed no Pod.
 async fn prune_tenants(server: &ApiServer, index: &SharedIndex, queue: &mut Queue, runner: &mut Runner) {
     runner.release_idle();
     let Ok(tenants) = server.store().tenants().await else { return };
+    for tenant in tenants.iter().filter(|tenant| !tenant.is_hidden()) {
+        runner.follow_sleep(tenant);
+    }
     let deleted = index.lock().retain_tenants(&tenants.into_iter().collect());
     // Every queued item belongs to an indexed tenant. The queue can be very long, so scan it only if a tenant was
     // deleted.

@@ -57,6 +57,11 @@ pub trait PodHost: Debug + Send + Sync + 'static {
         false
     }
 
+    /// Returns whether the tenant's Pods are starting after a sleep, and nothing is known to prevent that.
+    fn is_waking(&self, _tenant: &Tenant) -> bool {
+        false
+    }
+
     /// Returns whether the host wants to hear of people's activity in the tenant. It must be cheap.
     fn follows_activity(&self, _tenant: &Tenant) -> bool {
         false
@@ -117,6 +122,10 @@ impl ApiServer {
 
     pub(crate) fn is_asleep(&self, tenant: &Tenant) -> bool {
         self.pod_host(tenant).is_some_and(|host| host.is_asleep(tenant))
+    }
+
+    pub(crate) fn awaits_visit(&self, tenant: &Tenant) -> bool {
+        self.pod_host(tenant).is_some_and(|host| host.awaits_visit(tenant))
     }
 
     /// Returns whether a kubelet, or a client in its role, removes the tenant's terminating Pods.

@@ -8,7 +8,7 @@ mod scaling;
 
 use allotment_fields::Fields as _;
 use allotment_machinery::json::Value;
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 
 use crate::{Action, Controller, Event, Failure, Kind, Object, Observed, Plan, Related, Write};
 use crate::{int_or_percent, ownership, pods};
@@ -37,6 +37,7 @@ struct Rollout<'a> {
     /// The index of the ReplicaSet with the Deployment's template.
     new: Option<usize>,
     progress: Progress<'a>,
+    awaits_visit: bool,
 }
 
 /// The replica counts that a Deployment's spec allows.
@@ -59,7 +60,7 @@ struct Set<'a> {
 fn decide(observed: &Observed<'_>) -> Plan {
     let deployment = observed.object;
     if let Some(failure) = observed.failure {
-        return report_failure(deployment, failure, observed.now);
+        return report_failure(observed, failure);
     }
     let selector = ownership::selector(deployment);
     let all = ownership::candidates(observed, Kind::ReplicaSet, &selector);
@@ -68,7 +69,7 @@ fn decide(observed: &Observed<'_>) -> Plan {
     if !claim.writes.is_empty() {
         return Plan { writes: claim.writes, ..Plan::default() };
     }
-    let mut rollout = Rollout::new(deployment, claim.owned, observed.now);
+    let mut rollout = Rollout::new(observed, claim.owned);
     if deployment.is_terminating() {
         return rollout.into_plan(false);
     }
@@ -95,7 +96,8 @@ fn decide(observed: &Observed<'_>) -> Plan {
             return Plan { status: Some(rollout.progress.into_collision_status()), ..Plan::default() };
         };
         rollout.advance(new);
-        if progress::is_complete(deployment, deployment.field("status")) {
+        // No rollout completes during a sleep, which can see many of them.
+        if observed.awaits_visit || progress::is_complete(deployment, deployment.field("status")) {
             rollout.expire_history();
         }
     }
@@ -106,24 +108,25 @@ fn recreates(deployment: &Object) -> bool {
     deployment.text("spec.strategy.type") == "Recreate"
 }
 
-fn report_failure(deployment: &Object, failure: &Failure, now: Timestamp) -> Plan {
+fn report_failure(observed: &Observed<'_>, failure: &Failure) -> Plan {
     let Action::Create(set) = &failure.write.action else {
         return Plan { events: vec![pods::failure_event(failure)], ..Plan::default() };
     };
     let message = format!("Failed to create new replica set {:?}: {}", set.text("metadata.name"), failure.message);
-    let status = Progress::new(deployment, now).into_creation_failure_status(&message);
+    let status = Progress::new(observed).into_creation_failure_status(&message);
     Plan { status: Some(status), events: vec![Event::warning(progress::CREATE_ERROR, message)], ..Plan::default() }
 }
 
 impl<'a> Rollout<'a> {
-    fn new(deployment: &'a Object, mut owned: Vec<&'a Object>, now: Timestamp) -> Self {
+    fn new(observed: &Observed<'a>, mut owned: Vec<&'a Object>) -> Self {
+        let deployment = observed.object;
         owned.sort_by_key(|&set| (set.text("metadata.creationTimestamp"), set.name()));
         let template = revisions::template(deployment);
         let new = owned.iter().position(|set| revisions::template(set) == template);
         let sets = owned.into_iter().map(|set| Set { stored: Some(set), value: set.to_value(), is_expired: false });
         let limits = Limits::new(deployment);
-        let progress = Progress::new(deployment, now);
-        Rollout { deployment, limits, sets: sets.collect(), new, progress }
+        let progress = Progress::new(observed);
+        Rollout { deployment, limits, sets: sets.collect(), new, progress, awaits_visit: observed.awaits_visit }
     }
 
     /// Returns the indexes of the ReplicaSets of earlier templates, oldest first.
@@ -180,10 +183,6 @@ impl Set<'_> {
 
     fn replicas(&self) -> i64 {
         self.count("spec.replicas")
-    }
-
-    fn available(&self) -> i64 {
-        self.count("status.availableReplicas")
     }
 
     fn annotation(&self, key: &str) -> Option<&str> {

@@ -7,12 +7,14 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::Set;
 use crate::replica_set::REPLICA_FAILURE;
-use crate::{Object, status};
+use crate::{Object, Observed, status};
 
 const PROGRESSING: &str = "Progressing";
 pub(super) const CREATE_ERROR: &str = "ReplicaSetCreateError";
 const COMPLETE: &str = "NewReplicaSetAvailable";
 const PAUSED: &str = "DeploymentPaused";
+const ASLEEP: &str = "ClusterAsleep";
+const RESUMED: &str = "DeploymentResumed";
 const TIMED_OUT: &str = "ProgressDeadlineExceeded";
 
 /// The next status of a Deployment.
@@ -22,6 +24,7 @@ pub(super) struct Progress<'a> {
     now: Timestamp,
     /// The time that a rollout may go without progress. Without it, there is no `Progressing` condition.
     deadline: Option<SignedDuration>,
+    awaits_visit: bool,
 }
 
 /// Returns whether `status` shows that all replicas are current and available.
@@ -33,10 +36,11 @@ pub(super) fn is_complete(deployment: &Object, status: &Value) -> bool {
 }
 
 impl<'a> Progress<'a> {
-    pub(super) fn new(deployment: &'a Object, now: Timestamp) -> Self {
+    pub(super) fn new(observed: &Observed<'a>) -> Self {
+        let Observed { object: deployment, now, awaits_visit, .. } = *observed;
         let seconds = deployment.int("spec.progressDeadlineSeconds").filter(|seconds| *seconds != i64::from(i32::MAX));
         let deadline = seconds.map(SignedDuration::from_secs);
-        Progress { deployment, status: deployment.field("status").clone(), now, deadline }
+        Progress { deployment, status: deployment.field("status").clone(), now, deadline, awaits_visit }
     }
 
     pub(super) fn into_status(self) -> Value {
@@ -55,12 +59,13 @@ impl<'a> Progress<'a> {
         self.status
     }
 
-    /// Records a pause or its end, so that the deadline restarts when the rollout resumes.
+    /// Records a pause, or the end of a pause or a sleep, so that the deadline restarts when the rollout resumes.
     pub(super) fn record_pause(&mut self) {
         match (self.deployment.flag("spec.paused"), self.reason()) {
             (_, TIMED_OUT) => {}
             (true, _) => self.set_progressing("Unknown", PAUSED, "Deployment is paused"),
-            (false, PAUSED) => self.set_progressing("Unknown", "DeploymentResumed", "Deployment is resumed"),
+            (false, PAUSED) => self.set_progressing("Unknown", RESUMED, "Deployment is resumed"),
+            (false, ASLEEP) if !self.awaits_visit => self.set_progressing("Unknown", RESUMED, "The cluster is awake"),
             (false, _) => {}
         }
     }
@@ -109,6 +114,11 @@ impl<'a> Progress<'a> {
             // Pods that fail after a rollout do not reopen it.
         } else if is_complete(self.deployment, &self.status) {
             self.set_progressing("True", COMPLETE, &format!("{subject} has successfully progressed."));
+        } else if self.awaits_visit {
+            // A rollout that timed out before the sleep has still failed.
+            if self.reason() != TIMED_OUT || self.has_progressed() {
+                self.set_progressing("Unknown", ASLEEP, "The cluster sleeps. The Pods start when it wakes.");
+            }
         } else if self.has_progressed() {
             self.restart_deadline("ReplicaSetUpdated", &format!("{subject} is progressing."));
         } else if self.expiry().is_some_and(|expiry| expiry <= self.now) {
@@ -136,7 +146,8 @@ impl<'a> Progress<'a> {
     /// Returns the end of a running deadline. It adds the second that the stored time may have lost.
     fn expiry(&self) -> Option<Timestamp> {
         let condition = status::condition(&self.status, PROGRESSING);
-        let since = condition.filter(|_| !matches!(self.reason(), COMPLETE | TIMED_OUT))?.time("lastUpdateTime")?;
+        let since =
+            condition.filter(|_| !matches!(self.reason(), COMPLETE | TIMED_OUT | ASLEEP))?.time("lastUpdateTime")?;
         since.checked_add(self.deadline? + SignedDuration::from_secs(1)).ok()
     }
 

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use allotment_fields::Fields as _;
 
-use super::{ANNOTATIONS, DESIRED_REPLICAS, Limits, MAX_REPLICAS, Rollout};
+use super::{ANNOTATIONS, DESIRED_REPLICAS, Limits, MAX_REPLICAS, Rollout, Set};
 use crate::{Kind, Observed, is_finished, ownership};
 
 impl Rollout<'_> {
@@ -22,7 +22,7 @@ impl Rollout<'_> {
         let active = self.active();
         let desired = self.limits.desired;
         let is_saturated = self.new.map(|new| &self.sets[new]).is_some_and(|new| {
-            new.replicas() == desired && new.available() == desired && new.number(DESIRED_REPLICAS) == Some(desired)
+            new.replicas() == desired && self.settled(new) == desired && new.number(DESIRED_REPLICAS) == Some(desired)
         });
         match active[..] {
             [] => self.new.or(self.sets.len().checked_sub(1)).into_iter().for_each(|it| self.resize(it, desired)),
@@ -96,16 +96,16 @@ impl Rollout<'_> {
 
     /// Removes unavailable replicas first, so that a broken revision cannot block its successor.
     fn shrink_old_sets(&mut self, new: usize) {
-        let starting = self.sets[new].replicas() - self.sets[new].available();
+        let starting = self.sets[new].replicas() - self.settled(&self.sets[new]);
         let mut removable = self.sum("spec.replicas") - self.limits.min_available - starting;
         if removable <= 0 {
             return;
         }
         // A set that was just shrunk may still report the Pods that it is about to delete.
-        let available: i64 = self.sets.iter().map(|set| set.available().min(set.replicas())).sum();
+        let available: i64 = self.sets.iter().map(|set| self.settled(set).min(set.replicas())).sum();
         for old in self.old() {
             let set = &self.sets[old];
-            let count = removable.min(set.replicas() - set.available()).max(0);
+            let count = removable.min(set.replicas() - self.settled(set)).max(0);
             removable -= count;
             self.resize(old, set.replicas() - count);
         }
@@ -116,6 +116,14 @@ impl Rollout<'_> {
             surplus -= count;
             self.resize(old, replicas - count);
         }
+    }
+
+    /// Counts the Pods of a ReplicaSet for which the rollout no longer waits.
+    ///
+    /// During a sleep, it is enough that a Pod exists. The rollout still takes its usual steps, so the old Pods stay if
+    /// admission rejects the new ones, or needs the old ones as its webhook.
+    fn settled(&self, set: &Set<'_>) -> i64 {
+        set.count(if self.awaits_visit { "status.replicas" } else { "status.availableReplicas" })
     }
 
     fn active(&self) -> Vec<usize> {

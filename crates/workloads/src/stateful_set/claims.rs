@@ -39,6 +39,11 @@ impl<'a> Claims<'a> {
         })
     }
 
+    /// Returns whether the ordinal has a claim, and so has been a member before.
+    pub(super) fn exist(self) -> bool {
+        self.stored().next().is_some()
+    }
+
     pub(super) fn create_missing(self) -> impl Iterator<Item = Write> + 'a {
         let set = self.observed.object;
         self.templates().filter(move |(name, _)| self.observed.get(KIND, name).is_none()).map_while(

@@ -76,7 +76,12 @@ fn decide(observed: &Observed<'_>) -> Plan {
         plan: Plan { events, requeue_at: availability.next_change(&claim.owned), ..Plan::default() },
     };
     if !set.is_terminating() {
-        if members.ensure_replicas() && members.remove_surplus() {
+        if observed.awaits_visit {
+            // The deletions come first, because a rejected creation skips the later writes.
+            members.remove_surplus();
+            members.remove_outdated();
+            members.ensure_replicas();
+        } else if members.ensure_replicas() && members.remove_surplus() {
             members.update_next();
         }
         let mut used = history::in_use(&claim.owned);
@@ -103,22 +108,27 @@ impl<'a> Members<'a> {
     fn ensure_replicas(&mut self) -> bool {
         let max_writes = pods::max_creations(self.observed.object.field("spec"))
             .min(pods::max_creations(history::template_of(self.current)));
+        let mut is_waiting = false;
         for ordinal in self.ordinals.clone() {
             if self.plan.writes.len() + self.claim_writes.len() >= max_writes {
                 return false;
             }
             let is_settled = match self.pods.get(&ordinal).copied() {
                 Some(pod) => self.repair(ordinal, pod),
+                // Any wake starts the existing members together, and some need each other to become ready. So only a
+                // member without data waits for its turn.
+                None if is_waiting && !self.claims(ordinal).exist() => return false,
                 None => {
                     self.create(ordinal);
                     false
                 }
             };
-            if self.is_ordered && !is_settled {
+            is_waiting |= self.is_ordered && !is_settled;
+            if is_waiting && !self.observed.awaits_visit {
                 return false;
             }
         }
-        true
+        !is_waiting
     }
 
     fn create(&mut self, ordinal: i64) {
@@ -183,7 +193,8 @@ impl<'a> Members<'a> {
         for (ordinal, _) in &surplus {
             self.claim_writes.extend(self.claims(*ordinal).update_owners());
         }
-        if !self.is_ordered {
+        // A sleep stops all Pods at once, so there is no order to keep.
+        if !self.is_ordered || self.observed.awaits_visit {
             for (_, pod) in surplus.iter().rev().take(pods::MAX_BURST) {
                 self.delete(pod);
             }
@@ -199,12 +210,7 @@ impl<'a> Members<'a> {
 
     /// Deletes the highest Pod of another revision, once all Pods above it are available.
     fn update_next(&mut self) {
-        let strategy = self.observed.object.field("spec.updateStrategy");
-        if strategy.text("type") == "OnDelete" {
-            return;
-        }
-        let first = self.ordinals.start + strategy.int("rollingUpdate.partition").unwrap_or_default();
-        for ordinal in (first..self.ordinals.end).rev() {
+        for ordinal in self.rolled_ordinals().rev() {
             let Some(pod) = self.pods.get(&ordinal).copied().filter(|pod| pods::is_active(pod)) else { return };
             if pod.label(REVISION_LABEL) != Some(self.update.name()) {
                 return self.delete(pod);
@@ -215,11 +221,38 @@ impl<'a> Members<'a> {
         }
     }
 
+    /// Deletes all Pods that a rolling update replaces, so that a wake starts none of them.
+    fn remove_outdated(&mut self) {
+        let rolled = self.rolled_ordinals();
+        let mut outdated = Vec::new();
+        for (ordinal, &pod) in &self.pods {
+            let is_updated = pod.label(REVISION_LABEL) == Some(self.update.name());
+            if rolled.contains(ordinal) && pods::is_active(pod) && !is_updated {
+                outdated.push(pod);
+            }
+        }
+        for pod in outdated.into_iter().rev().take(pods::MAX_BURST) {
+            self.delete(pod);
+        }
+    }
+
+    /// Returns the ordinals whose Pods the controller replaces after a change of the template.
+    fn rolled_ordinals(&self) -> Range<i64> {
+        let strategy = self.observed.object.field("spec.updateStrategy");
+        let first = match strategy.text("type") {
+            "OnDelete" => self.ordinals.end,
+            _ => self.ordinals.start + strategy.int("rollingUpdate.partition").unwrap_or_default(),
+        };
+        first..self.ordinals.end
+    }
+
     /// Returns the lowest ordinal whose new Pods get the update revision.
     fn first_updated(&self) -> i64 {
         let set = self.observed.object;
         let kept = match set.text("spec.updateStrategy.type") {
             "OnDelete" => None,
+            // The status can still count the Pods that were deleted together.
+            _ if self.observed.awaits_visit => set.int("spec.updateStrategy.rollingUpdate.partition"),
             _ => set.int("spec.updateStrategy.rollingUpdate.partition").or(set.int("status.currentReplicas")),
         };
         self.ordinals.start + kept.unwrap_or_default()

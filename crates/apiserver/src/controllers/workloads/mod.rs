@@ -47,12 +47,22 @@ pub(super) struct Runner {
     changes: BTreeMap<Item<Target>, Changes>,
     workers: JoinSet<(Item<Target>, Result<Outcome, ReconcileError>)>,
     autoscalers: Autoscalers,
+    /// The tenants that were last seen asleep until a visit.
+    awaiting_visit: BTreeSet<Tenant>,
 }
 
 impl Runner {
     pub(super) fn new(server: ApiServer) -> Self {
         let (shared, changes, workers) = Default::default();
-        Runner { server, shared, queue: Queue::new(WORKERS), changes, workers, autoscalers: Autoscalers::new() }
+        Runner {
+            server,
+            shared,
+            queue: Queue::new(WORKERS),
+            changes,
+            workers,
+            autoscalers: Autoscalers::new(),
+            awaiting_visit: BTreeSet::new(),
+        }
     }
 
     /// Enqueues an object from the initial list.
@@ -71,6 +81,9 @@ impl Runner {
         let Some(kind) = self.kind(tenant, entry) else { return };
         if kind == Kind::HorizontalPodAutoscaler {
             return self.autoscalers.on_event(event);
+        }
+        if matches!(kind, Kind::Pod | Kind::Deployment) {
+            self.follow_sleep(tenant);
         }
         self.add_object(tenant, kind, entry);
         let mut owners: Option<Vec<Option<Value>>> = None;
@@ -104,6 +117,24 @@ impl Runner {
                     names(&inputs::parse(entry)).iter().for_each(|name| add(Some(name)));
                 }
                 Some(Related::Released(..) | Related::Read(_) | Related::ReadIf(..)) | None => {}
+            }
+        }
+    }
+
+    /// Enqueues a tenant's Deployments and StatefulSets if it has begun or ceased to await a visit. Their decisions
+    /// depend on that, and none of their inputs needs to change with it.
+    pub(super) fn follow_sleep(&mut self, tenant: &Tenant) {
+        let has_changed = match self.server.awaits_visit(tenant) {
+            true => self.awaiting_visit.insert(tenant.clone()),
+            false => self.awaiting_visit.remove(tenant),
+        };
+        if !has_changed || !self.server.options().is_enabled(Component::ControllerManager) {
+            return;
+        }
+        for (index, controller) in CONTROLLERS.iter().enumerate() {
+            if matches!(controller.kind, Kind::Deployment | Kind::StatefulSet) {
+                let work = Target { controller: index, namespace: "".into(), name: None };
+                self.queue.add(Item { tenant: tenant.clone(), work });
             }
         }
     }
@@ -170,6 +201,7 @@ impl Runner {
     pub(super) fn retain_tenants(&mut self, keep: impl Fn(&Tenant) -> bool) {
         self.queue.retain(|item| keep(&item.tenant));
         self.changes.retain(|item, _| keep(&item.tenant));
+        self.awaiting_visit.retain(&keep);
         self.autoscalers.retain_tenants(&keep);
         self.shared.retain_tenants(keep);
     }

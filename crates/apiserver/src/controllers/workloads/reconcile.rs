@@ -201,8 +201,9 @@ impl Reconcile<'_> {
         let Some(object) = with_one_read_barrier(inputs.read(controller, &self.key)).await? else { return Ok(None) };
         self.objects_read = inputs.count();
         let now = client.context().server.clock().now();
+        let awaits_visit = client.context().server.awaits_visit(&client.tenant().tenant);
         let mut plan = inputs
-            .evaluate(|related| (controller.decide)(&Observed { object: &object, related, now, failure }))
+            .evaluate(|related| (controller.decide)(&Observed { object: &object, related, now, awaits_visit, failure }))
             .await?;
         if let Some(status) = &mut plan.status {
             client.tenant().registry().prune_status(controller.kind.api_version(), controller.kind.name(), status);
