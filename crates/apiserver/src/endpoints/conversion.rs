@@ -289,6 +289,9 @@ async fn call(cx: &Context, resource: &RegisteredResource, objects: &[Map], to: 
     if let Some(cause) = origin::check_conversion_webhook(cx, &name, &webhook.target).await? {
         return Err(failed(format!("was not called: {cause}")));
     }
+    if webhook::may_wake(cx) {
+        Box::pin(webhook::wake(cx, kind, &webhook.target)).await?;
+    }
     let uid = cx.server.entropy().uid();
     let review = || webhook.review(&uid, objects, to);
     let review = webhook::call(cx, kind, &webhook.target, review, CALL_TIMEOUT).await;

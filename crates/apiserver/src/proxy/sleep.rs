@@ -21,6 +21,11 @@ pub(super) fn is_person(cx: &Context) -> bool {
     !cx.user.is_in_process() && !cx.user.extra.contains_key(EXTRA_POD_NAME) && !cx.user.name.starts_with(CONTROLLERS)
 }
 
+/// Returns whether the user is one of the workload controllers.
+pub(crate) fn is_controller(cx: &Context) -> bool {
+    cx.user.name.starts_with(CONTROLLERS) && !cx.user.extra.contains_key(EXTRA_POD_NAME)
+}
+
 /// Returns whether [`record`] must see a request.
 pub(crate) fn is_followed(cx: &Context) -> bool {
     let tenant = &cx.tenant.tenant;
@@ -30,14 +35,19 @@ pub(crate) fn is_followed(cx: &Context) -> bool {
 /// Records a request that writes or needs a Pod, and waits if it wakes the tenant.
 pub(crate) async fn record(cx: &Context, route: Option<&Route>, query: &Query) -> Result<(), ApiError> {
     let info = &cx.info;
+    let host = super::host(cx)?;
     let needs = match route {
         Some(Route::Relay(_)) => NeededPods::One(&info.namespace, &info.name),
         Some(Route::Port) => NeededPods::All,
         Some(Route::Extension) if extensions::api_service(cx).await?.is_some() => NeededPods::All,
+        None if is_write(cx, query) && host.wakes_on_visit(&cx.tenant.tenant) => {
+            cx.wake.defer_to_webhooks();
+            return Ok(());
+        }
         None if is_write(cx, query) || needs_conversion(cx) => NeededPods::Webhooks,
         Some(Route::Extension) | None => return Ok(()),
     };
-    match super::host(cx)?.record_activity(&cx.tenant.tenant, needs).await {
+    match host.record_activity(&cx.tenant.tenant, needs).await {
         // Clients retry after 503. A Pod without a Node also gives 400.
         Err(message) if matches!(route, Some(Route::Relay(_))) => return Err(ApiError::bad_request(message)),
         Err(message) if route.is_some() => return Err(service_unavailable(message)),

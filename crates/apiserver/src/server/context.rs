@@ -11,7 +11,7 @@ use crate::endpoints::Conversions;
 use crate::registry::Warnings;
 use crate::request::RequestInfo;
 use crate::shares::RequestShare;
-use crate::webhook::RequestSlot;
+use crate::webhook::{RequestSlot, Wake};
 
 /// The user that admission sees for the built-in controllers' deletions.
 const CONTROLLER_USER: &str = "system:kube-controller-manager";
@@ -38,13 +38,27 @@ pub struct Context {
     pub(crate) share: RequestShare,
     pub(crate) conversions: Conversions,
     pub(crate) meter: Meter,
+    pub(crate) wake: Wake,
 }
 
 impl Context {
     /// Creates the context for a request by `user`.
     pub fn new(server: ApiServer, tenant: Arc<TenantState>, user: Arc<UserInfo>, info: RequestInfo) -> Self {
         let (manager, warnings, audit_annotations, slot, share, conversions, meter) = Default::default();
-        Context { server, tenant, user, info, manager, warnings, audit_annotations, slot, share, conversions, meter }
+        Context {
+            server,
+            tenant,
+            user,
+            info,
+            manager,
+            warnings,
+            audit_annotations,
+            slot,
+            share,
+            conversions,
+            meter,
+            wake: Wake::default(),
+        }
     }
 
     /// Creates the context of a background task. See [`Meter::background`].

@@ -54,20 +54,10 @@ pub(crate) async fn call(
     timeout: Duration,
 ) -> Result<Value, CallError> {
     let limits = cx.tenant.webhook_calls().limits(cx, kind);
-    let overloaded = || {
-        let message = "too many requests in this cluster are waiting for webhooks; retry later";
-        CallError::Aborted(ApiError::too_many_requests(message))
-    };
-    // A waiting request must hold nothing that others need: neither a seat, nor its place among the expensive requests.
-    // A watch keeps that place, because it would hold the permit until its end.
-    if cx.slot.has_seat() || (cx.meter.has_ticket() && cx.info.verb != "watch") {
-        if !cx.slot.take_permit(&limits) {
-            return Err(overloaded());
-        }
-        cx.meter.release_ticket();
-    }
+    prepare_to_wait(cx, &limits).map_err(CallError::Aborted)?;
     // The wait has its own timeout, so that a flood of requests cannot make a webhook fail open.
-    let _permit = tokio::time::timeout(timeout, limits.calls.acquire()).await.map_err(|_| overloaded())?;
+    let permit = tokio::time::timeout(timeout, limits.calls.acquire()).await;
+    let _permit = permit.map_err(|_| CallError::Aborted(overloaded()))?;
     let call = Call { cx, limits: &limits, target, url: format!("{}?timeout={}s", target.url, timeout.as_secs()) };
     let body = Bytes::from(review().to_vec());
     // A shutdown closes the connection, which must not count as a failure of the webhook.
@@ -80,6 +70,22 @@ pub(crate) async fn call(
             response.unwrap_or_else(|_| Err(call.failed("context deadline exceeded")))
         }
     }
+}
+
+/// Releases what other requests need: the request's seat, and its place among the expensive requests.
+pub(super) fn prepare_to_wait(cx: &Context, limits: &CallLimits) -> Result<(), ApiError> {
+    // A watch keeps that place, because it would hold the permit until its end.
+    if cx.slot.has_seat() || (cx.meter.has_ticket() && cx.info.verb != "watch") {
+        if !cx.slot.take_permit(limits) {
+            return Err(overloaded());
+        }
+        cx.meter.release_ticket();
+    }
+    Ok(())
+}
+
+fn overloaded() -> ApiError {
+    ApiError::too_many_requests("too many requests in this cluster are waiting for webhooks; retry later")
 }
 
 struct Call<'a> {

@@ -12,6 +12,7 @@ mod client;
 mod limits;
 mod target;
 mod tls;
+mod visits;
 
 pub(crate) use address::PrivateAddresses;
 pub use address::{AddressRange, AddressRangeError};
@@ -19,3 +20,4 @@ pub(crate) use client::{CallError, call};
 pub(crate) use limits::{RequestSlot, TenantCalls};
 pub(crate) use target::Target;
 pub(crate) use tls::{client_config, server_verifier};
+pub(crate) use visits::{Wake, may_wake, wake};

@@ -6,6 +6,7 @@ mod from_pods;
 mod metrics;
 mod proxies;
 mod relay;
+mod visits;
 mod watches;
 mod webhooks;
 

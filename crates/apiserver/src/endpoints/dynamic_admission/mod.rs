@@ -51,6 +51,11 @@ pub(super) async fn mutate(
     let Some(configuration) = configuration_for_parent(admission).await? else { return Ok((object, false)) };
     let mut object = Value::Object(object);
     let changed = Box::pin(run_mutating(&configuration, &Request::new(admission, old), &mut object)).await?;
+    // An update can hold the lock of the quotas during validation. A wake needs that lock to start the Pods.
+    if old.is_some() && crate::webhook::may_wake(admission.cx) {
+        let webhooks = &configuration.validating_webhooks;
+        Box::pin(webhook::wake_for_validating(webhooks, &Request::new(admission, old), &object)).await?;
+    }
     Ok((into_map(object)?, changed))
 }
 

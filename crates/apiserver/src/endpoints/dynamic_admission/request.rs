@@ -31,7 +31,7 @@ pub(super) struct Request<'a> {
     /// Empty for cluster-scoped objects, including Namespaces.
     pub(super) namespace: &'a str,
     name: &'a str,
-    dry_run: bool,
+    pub(super) dry_run: bool,
     options: Map,
     /// The existing object, or null.
     pub(super) old: &'a Value,

@@ -19,7 +19,6 @@ use crate::builtin::accessors::{int, items, object, string, strings};
 use crate::builtin::admissionregistration::GROUP;
 use crate::builtin::admissionregistration::client_config::REVIEW_VERSIONS;
 use crate::builtin::admissionregistration::expressions::{Compiler, Expression};
-use crate::server::Context;
 use crate::status::ApiError;
 use crate::webhook::{self, CallError, Target};
 
@@ -57,7 +56,7 @@ pub(super) async fn run_mutating(
                 continue;
             }
             let Some(view) = webhook.view(request, object).await? else { continue };
-            let mutated = match webhook.call(request.cx, &view, true).await? {
+            let mutated = match webhook.call(request, &view, true).await? {
                 Some(patch) => Some(webhook.apply(request, view, patch).await?),
                 None => None,
             };
@@ -78,7 +77,7 @@ pub(super) async fn run_validating(
     for (_, webhooks) in configurations.values() {
         for webhook in webhooks.iter() {
             if let Some(view) = webhook.view(request, object).await? {
-                calls.push(async move { webhook.call(request.cx, &view, false).await.map(drop) });
+                calls.push(async move { webhook.call(request, &view, false).await.map(drop) });
             }
             if calls.len() == MAX_CONCURRENCY {
                 join_all(std::mem::take(&mut calls)).await.into_iter().collect::<Result<(), _>>()?;
@@ -86,6 +85,30 @@ pub(super) async fn run_validating(
         }
     }
     join_all(calls).await.into_iter().collect()
+}
+
+/// Wakes the tenant ahead of [`run_validating`], if that will call a webhook in its Pods.
+pub(super) async fn wake_for_validating(
+    configurations: &Compiled<Vec<Webhook>>,
+    request: &Request<'_>,
+    object: &Value,
+) -> Result<(), ApiError> {
+    if !may_wake(request) {
+        return Ok(());
+    }
+    for (_, webhooks) in configurations.values() {
+        for webhook in webhooks.iter() {
+            // The validating phase reports an error, if the final object still causes it.
+            if let Ok(Some(view)) = webhook.view(request, object).await {
+                webhook::wake(request.cx, &view.resource.kind, &webhook.target).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn may_wake(request: &Request<'_>) -> bool {
+    !request.dry_run && webhook::may_wake(request.cx)
 }
 
 impl Webhook {
@@ -133,13 +156,22 @@ impl Webhook {
     }
 
     /// Calls the webhook and applies its failure policy. Returns the patch of a mutating webhook.
-    async fn call(&self, cx: &Context, view: &View<'_>, is_mutating: bool) -> Result<Option<JsonPatch>, ApiError> {
+    async fn call(
+        &self,
+        request: &Request<'_>,
+        view: &View<'_>,
+        is_mutating: bool,
+    ) -> Result<Option<JsonPatch>, ApiError> {
+        let cx = request.cx;
         let kind = if is_mutating { "MutatingWebhookConfiguration" } else { "ValidatingWebhookConfiguration" };
         // The failure policy does not apply, so that a revoked user cannot keep blocking writes.
         let ended = origin::check_webhook(cx, (kind, &self.configuration), self.origin.as_deref(), &self.target);
         if let Some(cause) = ended.await? {
             cx.warn(format!("skipped webhook {}: {cause}", go_quote(&self.name)));
             return Ok(None);
+        }
+        if may_wake(request) {
+            Box::pin(webhook::wake(cx, &view.resource.kind, &self.target)).await?;
         }
         let uid = cx.server.entropy().uid();
         let review = || review::request(&self.review_version, &uid, view);
