@@ -18,7 +18,9 @@ mod saved_fields;
 mod traffic;
 
 use allotment_api::reasons::HostCondition;
-use allotment_apiserver::server::{AdmissionGuard, AdmissionOperation, AdmissionRequest, InProcessAdmission};
+use allotment_apiserver::server::{
+    AdmissionGuard, AdmissionOperation, AdmissionRequest, InProcessAdmission, PodHost as _,
+};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
 use allotment_fields::Fields as _;
 use allotment_machinery::field::FieldError;
@@ -121,9 +123,13 @@ impl InProcessAdmission for VirtualClusters {
         if count_entry(kind).is_none() || (kind == Kind::Service && is_api_service(request)) {
             return Ok(None);
         }
-        // The syncer recovers a claim whose volume exists. That volume takes its space already.
-        let needs_quota_check =
-            kind == Kind::Pod || (kind == Kind::PersistentVolumeClaim && !request.user.is_in_process());
+        let needs_quota_check = match kind {
+            // The Pod sleeps until a visit. The syncer checks the quotas before it starts.
+            Kind::Pod => !self.awaits_visit(request.tenant),
+            // The syncer recovers a claim whose volume exists. That volume takes its space already.
+            Kind::PersistentVolumeClaim => !request.user.is_in_process(),
+            _ => false,
+        };
         let mut guards = Vec::<AdmissionGuard>::new();
         if !request.dry_run {
             let (cluster, connection) = self.locate(request.tenant).await.ok_or_else(host_unavailable)?;

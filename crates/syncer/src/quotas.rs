@@ -15,8 +15,9 @@
 //!
 //! # Guarantees
 //! Admission and the syncer's requests for room hold a lock of the store from the check until the write is stored, so
-//! together they never exceed a limit. A restore, or a record of what the host adds to a Pod, can exceed it. `sync::gate`
-//! then keeps the excess off the host.
+//! together they never exceed a limit. A restore, or a record of what the host adds to a Pod, can exceed it. So can a
+//! new Pod of a cluster that awaits a visit, until the syncer marks it as sleeping. `sync::gate` then keeps the excess
+//! off the host.
 //!
 //! The stored objects are the only record of the usage, so no crash can leave a counter wrong.
 
