@@ -22,7 +22,7 @@ use allotment_controllers::framework::{Env, ObjectKey};
 use allotment_controllers::instance::CurrentInstance;
 use allotment_controllers::nodes::LocalMachines;
 use allotment_controllers::providers::ClusterContext;
-use allotment_core::sleep::Record;
+use allotment_core::sleep::{Phase, Record};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_machinery::object::Encoded;
@@ -36,6 +36,7 @@ use kube::Client;
 use tracing::debug;
 
 use self::ledger::Ledgers;
+pub(crate) use self::sleep::is_report_due;
 use self::sleep::{Reports, is_awake, is_followed};
 use crate::connections::{Connection, Connections, within_timeout};
 use crate::host_namespace::HostNamespace;
@@ -239,7 +240,14 @@ impl PodHost for VirtualClusters {
     }
 
     fn wakes_on_visit(&self, tenant: &Tenant) -> bool {
-        self.cluster_of(tenant).and_then(|cluster| self.sleep_policy(&cluster)).is_some_and(|policy| policy.on_visit)
+        let policy = self.cluster_of(tenant).and_then(|cluster| self.sleep_policy(&cluster));
+        // During a requested sleep, every write must get its warning.
+        policy.is_some_and(|policy| policy.on_visit && !policy.is_requested)
+    }
+
+    fn is_waking(&self, tenant: &Tenant) -> bool {
+        let record = self.cluster_of(tenant).and_then(|cluster| Record::of(&cluster).ok());
+        record.is_some_and(|record| record.phase == Phase::Waking && record.obstacle.is_none())
     }
 
     fn awaits_visit(&self, tenant: &Tenant) -> bool {

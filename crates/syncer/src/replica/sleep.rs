@@ -13,6 +13,7 @@ use allotment_fields::Fields as _;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_store::Tenant;
 use allotment_workloads::Kind;
+use jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::api::{Patch, PatchParams};
 use serde_json::json;
@@ -48,6 +49,15 @@ pub(crate) fn is_followed(cluster: &Cluster) -> bool {
 /// Returns whether a Cluster's Pods may run. With a damaged record, that is unknown.
 pub(crate) fn is_awake(cluster: &Cluster) -> bool {
     Record::of(cluster).is_ok_and(|record| !record.is_asleep())
+}
+
+/// Returns whether `last`, the recorded activity, is too old to stand for an activity at `now`.
+pub(crate) fn is_report_due(policy: &Policy, record: &Record, last: Option<Timestamp>, now: Timestamp) -> bool {
+    // Any other value than the one in the record ends these states.
+    if record.is_asleep() || record.is_checking_for_visits() {
+        return record.active_at == last;
+    }
+    last.is_some_and(|last| now.duration_since(last).unsigned_abs() >= policy.report_interval())
 }
 
 impl VirtualClusters {
@@ -113,7 +123,7 @@ impl VirtualClusters {
         }
     }
 
-    /// Writes the current time, unless the Cluster is awake and has a recent one, or has one that ends its sleep.
+    /// Writes the current time, if [`is_report_due`].
     pub(crate) async fn report(&self, tenant: &Tenant, cluster: &Cluster) {
         let (Some(server), Some(platform)) = (self.server(), self.directory.platform()) else { return };
         let Some(controllers) = self.directory.controllers() else { return };
@@ -122,11 +132,7 @@ impl VirtualClusters {
         let Ok(record) = Record::of(cluster) else { return };
         let Ok(last) = active_at(cluster) else { return };
         let now = server.clock().now();
-        let is_due = match record.is_asleep() || record.is_checking_for_visits() {
-            true => record.active_at == last,
-            false => last.is_some_and(|last| now.duration_since(last).unsigned_abs() >= policy.report_interval()),
-        };
-        if !is_due || !self.reports.try_start(tenant) {
+        if !is_report_due(&policy, &record, last, now) || !self.reports.try_start(tenant) {
             return;
         }
         let patch =

@@ -9,7 +9,7 @@ use allotment_core::sleep::visits::{Reception, WakeFailure, decide_reception};
 use allotment_core::sleep::{Policy, Record, active_at};
 use jiff::Timestamp;
 
-use crate::replica::VirtualClusters;
+use crate::replica::{VirtualClusters, is_report_due};
 
 /// The cache cannot be read yet, because the controllers are starting or restarting.
 pub(super) struct IncompleteCache;
@@ -75,14 +75,6 @@ fn is_visit_activity(policy: &Policy, record: &Record) -> bool {
         }
         Reception::Ready => false,
     }
-}
-
-/// Returns whether `last`, the recorded activity, is too old to stand for a visit at `now`.
-fn is_report_due(policy: &Policy, record: &Record, last: Option<Timestamp>, now: Timestamp) -> bool {
-    if record.is_asleep() || record.is_checking_for_visits() {
-        return record.active_at == last;
-    }
-    elapsed(last, now) >= policy.report_interval()
 }
 
 /// Returns the time since `start`. That is zero if another replica's clock is ahead.
