@@ -4,7 +4,7 @@ use allotment_admission::Denial;
 use allotment_api::names::GROUP;
 use allotment_api::requests::SleepSettings;
 use allotment_api::traits::VIRTUAL;
-use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
+use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_core::sleep::parse_idle_time;
 use allotment_fields::Fields as _;
@@ -16,6 +16,8 @@ use super::request_limits::writes_object;
 use super::upgrades::{changes, path};
 
 const IDLE_TIME: &str = "spec.sleep.afterIdle";
+const ON_VISIT: &str = "spec.sleep.onVisit";
+const START_ASLEEP: &str = "spec.sleep.startAsleep";
 
 #[derive(Debug)]
 pub(crate) struct Sleep;
@@ -36,14 +38,16 @@ impl InProcessAdmission for Sleep {
             check_request(request)
         };
         checked.map_err(|error| denial_error(Denial::Invalid(vec![error]), request))?;
-        Ok(Vec::new())
+        Ok(Vec::from_iter(warn_of_unused_visits(request)))
     }
 }
 
 fn check_request(request: &AdmissionRequest<'_>) -> Result<(), FieldError> {
     check_idle_time(request, IDLE_TIME, Some(SleepSettings::NEVER))?;
+    check_start(request)?;
     let has_idle_time = parse_idle_time(request.object.text(IDLE_TIME)).is_some();
-    let asks_for_sleep = has_idle_time || request.object.flag("spec.sleep.requested");
+    let has_flag = ["spec.sleep.requested", ON_VISIT, START_ASLEEP].into_iter().any(|field| request.object.flag(field));
+    let asks_for_sleep = has_idle_time || has_flag;
     if !asks_for_sleep || !changes(request, "spec.sleep") {
         return Ok(());
     }
@@ -53,6 +57,26 @@ fn check_request(request: &AdmissionRequest<'_>) -> Result<(), FieldError> {
         return Ok(());
     }
     Err(FieldError::forbidden(&path("spec.sleep"), "only a virtual cluster can sleep; remove the field"))
+}
+
+/// Rejects an update that turns `startAsleep` on, because the cluster may have started already.
+fn check_start(request: &AdmissionRequest<'_>) -> Result<(), FieldError> {
+    let turns_on = request.object.flag(START_ASLEEP) && !request.old.flag(START_ASLEEP);
+    if request.operation != AdmissionOperation::Update || !turns_on {
+        return Ok(());
+    }
+    let detail = "only a new request can set this field; remove it, and run `allot sleep cluster` to stop the Pods";
+    Err(FieldError::forbidden(&path(START_ASLEEP), detail))
+}
+
+/// Returns a warning if the cluster never gets into an idle sleep, which is the only one that a visit ends.
+fn warn_of_unused_visits(request: &AdmissionRequest<'_>) -> Option<String> {
+    let never_sleeps = request.object.text(IDLE_TIME) == SleepSettings::NEVER && !request.object.flag(START_ASLEEP);
+    let is_changed = changes(request, ON_VISIT) || changes(request, IDLE_TIME);
+    if !request.object.flag(ON_VISIT) || !never_sleeps || !is_changed {
+        return None;
+    }
+    Some(format!("{ON_VISIT}: no visit wakes the cluster, because {IDLE_TIME} is never; set an idle time, such as 30m"))
 }
 
 /// Rejects a changed idle time that is neither a duration nor the `keyword`.
