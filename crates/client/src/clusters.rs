@@ -15,7 +15,7 @@ use allotment_views::host::HostUsage;
 use allotment_views::host_features;
 use allotment_views::lifetimes::deadline;
 use allotment_views::overview::request_state;
-use allotment_views::request::granted;
+use allotment_views::request::{granted, wakes_on_visit};
 use anyhow::anyhow;
 use kube::ResourceExt;
 
@@ -195,6 +195,7 @@ impl Related {
             host_usage: cluster.as_ref().and_then(|key| HostUsage::of(self.clusters.get(key)?)),
             urls: cluster.as_ref().and_then(|key| self.clusters.get(key)).map(host_features::urls).unwrap_or_default(),
             cluster,
+            wakes_on_visit: wakes_on_visit(request),
             expires_at: deadline(request),
             created: request.creation_timestamp().map(|time| time.0),
         }

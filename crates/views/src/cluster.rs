@@ -38,6 +38,9 @@ pub struct Row {
     /// The addresses of the published Ingresses, routes and load balancers.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub urls: Vec<String>,
+    /// Whether the request sets `spec.sleep.onVisit`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub wakes_on_visit: bool,
 }
 
 pub fn table(rows: &[Row], with_namespace: bool, wide: bool, now: Timestamp) -> String {
@@ -53,6 +56,7 @@ pub fn table(rows: &[Row], with_namespace: bool, wide: bool, now: Timestamp) -> 
         "CREATOR",
         "AGE",
         "EXPIRES",
+        "WAKES-ON",
         "URL",
         "SHARED-WITH",
         "CLUSTER",
@@ -62,10 +66,17 @@ pub fn table(rows: &[Row], with_namespace: bool, wide: bool, now: Timestamp) -> 
     let has_pods = wide || rows.iter().any(|row| row.host_usage.is_some());
     let has_deadline = rows.iter().any(|row| row.expires_at.is_some());
     let has_urls = rows.iter().any(|row| !row.urls.is_empty());
+    let has_visits = rows.iter().any(|row| row.wakes_on_visit);
     // The administrator of a laptop has no need for the column.
     let has_creators =
         wide || rows.iter().any(|row| row.created_by.as_ref().is_some_and(|name| name != LOCAL_ADMINISTRATOR));
-    let optional = [("CREATOR", has_creators), ("PODS", has_pods), ("EXPIRES", has_deadline), ("URL", has_urls)];
+    let optional = [
+        ("CREATOR", has_creators),
+        ("PODS", has_pods),
+        ("EXPIRES", has_deadline),
+        ("WAKES-ON", has_visits),
+        ("URL", has_urls),
+    ];
     let is_shown = |title: &str| !optional.contains(&(title, false));
     let columns: Vec<usize> = columns.filter(|column| is_shown(heading[*column])).collect();
     let cells = |row: &Row| {
@@ -87,6 +98,7 @@ pub fn table(rows: &[Row], with_namespace: bool, wide: bool, now: Timestamp) -> 
             row.created_by.clone().unwrap_or_default(),
             age(row.created, now),
             row.expires_at.map(|time| remaining(time, now)).unwrap_or_default(),
+            if row.wakes_on_visit { "visit".to_owned() } else { String::new() },
             match &row.urls[..] {
                 [first, rest @ ..] if !wide && !rest.is_empty() => format!("{first},+{}", rest.len()),
                 all => all.join(","),

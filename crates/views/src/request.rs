@@ -75,6 +75,11 @@ pub fn lifecycle_state(request: &ExtendedClusterRequest) -> Option<(&'static str
     )
 }
 
+/// Returns whether the request itself asks to wake on a visit. The default of a Purpose does not show in a request.
+pub fn wakes_on_visit(request: &ExtendedClusterRequest) -> bool {
+    request.spec.extensions.sleep.as_ref().is_some_and(|sleep| sleep.on_visit == Some(true))
+}
+
 /// Returns why a copy lacks the volumes of its snapshot, if waiting may not help.
 pub fn failed_filling(request: &ExtendedClusterRequest) -> Option<&str> {
     let (reason, message) = lifecycle_condition(request, LifecycleCondition::VolumesFilled)?;
@@ -91,7 +96,7 @@ pub fn failed_move(request: &ExtendedClusterRequest) -> Option<&str> {
 
 pub fn as_value(request: &ExtendedClusterRequest, grant: &GrantLookup) -> serde_json::Value {
     let status = request.status.clone().unwrap_or_default().base;
-    json!({
+    let mut value = json!({
         "namespace": request.namespace(),
         "name": request.name_any(),
         "current": status.observed_generation == request.metadata.generation,
@@ -107,7 +112,11 @@ pub fn as_value(request: &ExtendedClusterRequest, grant: &GrantLookup) -> serde_
         "conditions": status.conditions,
         "findings": status.findings,
         "findingsOmitted": status.findings_omitted.unwrap_or(0),
-    })
+    });
+    if wakes_on_visit(request) {
+        value["wakesOnVisit"] = json!(true);
+    }
+    value
 }
 
 pub fn as_text(
@@ -150,6 +159,9 @@ pub fn as_text(
     }
     lines.extend(granted(request).into_iter().flat_map(granted_lines));
     lines.extend(describe(request, now).map(|deadline| format!("  expires    {deadline}")));
+    if wakes_on_visit(request) {
+        lines.push("  wakes on   a visit to one of its URLs".to_owned());
+    }
     for condition in &status.conditions {
         let text = format!("{}={} ({}) {}", condition.type_, condition.status, condition.reason, condition.message);
         lines.push(format!("  condition  {}", text.trim_end()));

@@ -9,7 +9,7 @@ use allotment_core::conditions;
 use allotment_core::write::ObjectKey;
 use allotment_views::denial::Denial;
 use allotment_views::rejection::Rejections;
-use allotment_views::request::{failed_filling, failed_move, lifecycle_state};
+use allotment_views::request::{failed_filling, failed_move, lifecycle_state, wakes_on_visit};
 use allotment_views::team::{TeamSummary, usage_without_pods};
 use kube::ResourceExt as _;
 use maud::{Markup, html};
@@ -226,6 +226,9 @@ fn details(
     facts.extend(prefix.filter(|prefix| !prefix.is_empty()).map(|prefix| ("Name prefix", ui::text(prefix))));
     facts.extend(request.spec.extensions.snapshot_ref.as_ref().map(|it| ("Copy of snapshot", ui::text(&it.name))));
     facts.extend(request.spec.extensions.nodes.map(|nodes| ("Nodes", html! { (nodes) })));
+    if wakes_on_visit(request) {
+        facts.push(("Wakes on", ui::text("A visit to one of its URLs")));
+    }
     facts.extend(spec.priority.map(|priority| ("Priority", html! { (priority) })));
     facts.extend(row.creator.as_ref().map(|creator| ("Created by", ui::text(creator))));
     let cluster = row.cluster.as_ref().zip(clusters).and_then(|(key, all)| all.get(&key.namespace, &key.name));
