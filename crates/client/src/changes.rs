@@ -2,7 +2,7 @@
 
 use allotment_api::names::UPGRADE_TO;
 use allotment_api::reasons::{ConditionType, LifecycleCondition, LifecycleReason, Verdict, WarningReason};
-use allotment_api::requests::ExtendedClusterRequest;
+use allotment_api::requests::{ExtendedClusterRequest, SleepSettings};
 use allotment_system::exit::Failure;
 use allotment_views::request::{granted, lifecycle_condition};
 use anyhow::{anyhow, bail, ensure};
@@ -19,8 +19,12 @@ use crate::wait::{self, WaitStatus};
 pub enum Change<'a> {
     Upgrade(&'a str),
     Sleep,
-    /// Sets the idle time, or `never`.
-    SleepAfter(&'a str),
+    /// Changes the given settings of the idle sleep, and keeps the others.
+    IdleSleep {
+        /// A duration, or `never`.
+        after_idle: Option<&'a str>,
+        on_visit: Option<bool>,
+    },
     Wake,
 }
 
@@ -82,7 +86,13 @@ impl Change<'_> {
                 return json!({"metadata": {"annotations": {UPGRADE_TO: version}}, "spec": {"kubernetes": {"version": version}}});
             }
             Change::Sleep => json!({"requested": true}),
-            Change::SleepAfter(time) => json!({"afterIdle": time}),
+            Change::IdleSleep { after_idle, on_visit } => {
+                // Unset fields are not serialized, so the patch leaves them alone.
+                let mut settings = SleepSettings::default();
+                settings.after_idle = after_idle.map(str::to_owned);
+                settings.on_visit = on_visit;
+                json!(settings)
+            }
             Change::Wake
                 if lifecycle_condition(request, LifecycleCondition::Sleeping).is_none()
                     && request.spec.extensions.sleep.is_none() =>
@@ -131,7 +141,11 @@ impl Change<'_> {
             lifecycle_condition(request, type_).map(|(reason, text)| (reason, text.to_owned())).unzip();
         let status = request.status.clone().unwrap_or_default().base;
         Ok(match (self, reason) {
-            (Change::Wake, Some(LifecycleReason::SleepNotSupported | LifecycleReason::KeptAwake) | None)
+            (
+                Change::Wake,
+                Some(LifecycleReason::SleepNotSupported | LifecycleReason::KeptAwake | LifecycleReason::AwaitingVisit)
+                | None,
+            )
             | (Change::Sleep, Some(LifecycleReason::SleepRequested)) => WaitStatus::Done,
             (
                 _,
@@ -144,7 +158,7 @@ impl Change<'_> {
             ) => {
                 return Err(message.unwrap_or_default());
             }
-            (Change::SleepAfter(_), _) => WaitStatus::Done,
+            (Change::IdleSleep { .. }, _) => WaitStatus::Done,
             (Change::Upgrade(_), None) if ConditionType::Ready.is_true(&status.conditions) => WaitStatus::Done,
             (Change::Upgrade(_), None) => WaitStatus::Pending(status.message),
             _ => WaitStatus::Pending(message.unwrap_or_else(|| "waiting for the platform".to_owned())),
@@ -161,19 +175,57 @@ impl Change<'_> {
             Change::Sleep => {
                 format!("Cluster {name} sleeps. It keeps its API and its volumes, but not the data in emptyDir.")
             }
-            Change::SleepAfter("never") => format!("Cluster {name} does not sleep when it is idle."),
-            Change::SleepAfter(time) => format!(
-                "Cluster {name} sleeps after {time} without a write or a connection to a Pod, and then loses the data in \
-                 emptyDir. HTTP traffic neither keeps it awake nor wakes it."
-            ),
+            Change::IdleSleep { .. } => {
+                describe_idle_sleep(&name, &request.spec.extensions.sleep.clone().unwrap_or_default())
+            }
             Change::Wake => format!("Cluster {name} is awake."),
         }
+    }
+}
+
+/// Says when a cluster with these settings sleeps, and what wakes it.
+pub fn describe_idle_sleep(name: &str, settings: &SleepSettings) -> String {
+    let on_visit = settings.on_visit == Some(true);
+    match settings.after_idle.as_deref() {
+        Some(SleepSettings::NEVER) => format!("Cluster {name} does not sleep when it is idle."),
+        time if on_visit => format!(
+            "Cluster {name} sleeps after twice {} without a visit, and then loses the data in emptyDir. A visit to one \
+             of its URLs wakes it, but most writes do not.",
+            time.unwrap_or("its idle time")
+        ),
+        Some(time) => {
+            let exception = if settings.on_visit.is_none() { ", unless its Purpose sets wakeOnVisit" } else { "" };
+            format!(
+                "Cluster {name} sleeps after {time} without a write or a connection to a Pod, and then loses the data in \
+                 emptyDir. HTTP traffic neither keeps it awake nor wakes it{exception}."
+            )
+        }
+        None => format!("Cluster {name} does not wake on a visit."),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn request_with_reason(reason: LifecycleReason) -> ExtendedClusterRequest {
+        let condition = json!({"type": "Sleeping", "status": "False", "reason": reason.as_str(), "message": "",
+            "lastTransitionTime": "2027-01-01T00:00:00Z"});
+        let request = json!({"metadata": {"name": "dev"}, "spec": {"purposes": ["mcp"]},
+            "status": {"conditions": [condition]}});
+        serde_json::from_value(request).unwrap()
+    }
+
+    #[test]
+    fn cluster_that_awaits_a_visit_is_awake() {
+        let request = request_with_reason(LifecycleReason::AwaitingVisit);
+        assert_eq!(allotment_views::request::lifecycle_state(&request), None);
+        assert!(matches!(Change::Wake.progress(&request), Ok(WaitStatus::Done)));
+        assert!(matches!(Change::Sleep.progress(&request), Ok(WaitStatus::Pending(_))));
+        for reason in [LifecycleReason::Idle, LifecycleReason::Waking] {
+            assert!(matches!(Change::Wake.progress(&request_with_reason(reason)), Ok(WaitStatus::Pending(_))));
+        }
+    }
 
     #[test]
     fn findings_of_an_upgrade_are_recognized_with_and_without_a_code() {

@@ -28,15 +28,20 @@ pub(crate) enum Wake {
 Examples:
   allot sleep cluster dev
   allot sleep cluster dev --after-idle 30m
+  allot sleep cluster pr-12 --wake-on-visit --after-idle 15m
 
-A sleeping cluster keeps its API, objects, addresses and volumes, but not the data in emptyDir. Without --after-idle, \
-it sleeps until you run `allot wake cluster`, and the Pods of running Jobs fail.")]
+A sleeping cluster keeps its API, objects, addresses and volumes, but not the data in emptyDir. --after-idle and \
+--wake-on-visit only change its settings. Without them, it sleeps until you run `allot wake cluster`, and the Pods of \
+running Jobs fail.")]
 pub(crate) struct SleepCluster {
     #[command(flatten)]
     pub(crate) cluster: ChangedCluster,
     /// Sleep after this time without a write or a connection to a Pod, which also wake the cluster. `never` ends that
     #[arg(long, value_name = "DURATION", value_parser = idle_time, allow_hyphen_values = true)]
     pub(crate) after_idle: Option<String>,
+    /// Sleep while the cluster's URLs get no request, and wake on the next one. Most writes then wake nothing
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub(crate) wake_on_visit: Option<bool>,
 }
 
 fn idle_time(text: &str) -> Result<String, String> {

@@ -15,7 +15,11 @@ use crate::output::{self, note};
 const MAX_REPORTED_PODS: usize = 5;
 
 pub(crate) async fn sleep(target: &Target, arguments: SleepCluster) -> Outcome {
-    run(target, &arguments.cluster, arguments.after_idle.as_deref().map_or(Change::Sleep, Change::SleepAfter)).await
+    let after_idle = arguments.after_idle.as_deref();
+    let on_visit = arguments.wake_on_visit;
+    let changes_settings = after_idle.is_some() || on_visit.is_some();
+    let change = if changes_settings { Change::IdleSleep { after_idle, on_visit } } else { Change::Sleep };
+    run(target, &arguments.cluster, change).await
 }
 
 pub(crate) async fn wake(target: &Target, arguments: ChangedCluster) -> Outcome {
