@@ -110,7 +110,7 @@ pub(crate) use requests::{
 };
 pub(crate) use serve::{Controllers, Lifetimes, Up};
 pub(crate) use settings::Settings;
-pub(crate) use sleep::{Sleep, SleepCluster, Wake};
+pub(crate) use sleep::{Sleep, SleepCluster, SleepFlags, Wake};
 pub(crate) use snapshots::{CreateSnapshot, DeleteSnapshot, ExplainSnapshot, Export, ExportSnapshot, GetSnapshots};
 pub(crate) use store::{Backup, Engine, Restore, Store, StoreCheck, StoreMigrate, StoreNewKey, StoreRepair};
 pub(crate) use substitute::check_substitute_flags;

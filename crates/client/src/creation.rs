@@ -8,6 +8,7 @@ use allotment_api::requests::{
     ClusterRequestSpec, ExtendedAccessRequest, ExtendedClusterRequest, ExtendedClusterRequestSpec, NameRef,
     RequestExtensions,
 };
+use allotment_api::traits::{COMPUTE, TraitEntry, VIRTUAL};
 use allotment_core::requests::{is_well_formed, nearest_prefix};
 use allotment_core::{conditions, lifetimes};
 use allotment_system::exit::{Code, Failure};
@@ -84,6 +85,7 @@ pub async fn ensure_request(
     {
         desired.spec.base.kubernetes.clone_from(&upgraded.spec.base.kubernetes);
     }
+    add_traits_for_sleep(&mut desired.spec, stored.as_ref());
     match stored {
         None => ensure_namespace(scope).await,
         Some(existing) if !is_current(&existing) => scope.wait_for_deletion(&existing).await?,
@@ -132,6 +134,24 @@ pub async fn ensure_request(
     }
     requests::create(scope, desired).await?;
     Ok(true)
+}
+
+/// Makes a new request with settings for its sleep ask for a virtual cluster, because no other can sleep.
+fn add_traits_for_sleep(desired: &mut ExtendedClusterRequestSpec, stored: Option<&ExtendedClusterRequest>) {
+    let mut traits = desired.base.traits.clone();
+    for entry in [COMPUTE, VIRTUAL].map(TraitEntry::plain) {
+        if !traits.contains(&entry) {
+            traits.push(entry);
+        }
+    }
+    let is_implied = match stored.filter(|it| is_current(it) && !is_failed_attempt(it)) {
+        // An existing request keeps its sleep, so the flags for that must not cause a conflict, nor their absence.
+        Some(existing) => existing.spec.extensions.sleep.is_some() && existing.spec.base.traits == traits,
+        None => desired.extensions.sleep.is_some(),
+    };
+    if is_implied {
+        desired.base.traits = traits;
+    }
 }
 
 /// Requests the cluster of the deleted request `deleted` under `name`, and waits until it is ready.

@@ -117,6 +117,7 @@ Examples:
   allot create cluster shop --pods --mount ./src:/src
   allot create cluster real --nodes 2
   allot create cluster pr-123 --from golden --lifetime 2h
+  allot create cluster pr-12 --from golden --asleep --wake-on-visit --lifetime 7d
   allot create cluster dev --merge
   allot create cluster edge --payload ./payload --profile single-node-developer --no-wait
   allot create cluster ci --version 1.36 --write-kubeconfig ci.kubeconfig
@@ -126,7 +127,7 @@ By default, you get a dedicated cluster (Purpose `mcp`) with full access. It run
 --nodes. On a local platform without a host, --pods offers to make this machine one, or else a cluster that runs on \
 it. If no platform is configured, a local one starts in the background.
 
-Running the command again keeps the cluster, and keeps its role, TTL, nodes and mounts unless you pass new ones. \
+Running the command again keeps the cluster and its sleep, and keeps its role, TTL, nodes and mounts unless you pass new ones. \
 For a teammate's cluster, use `allot connect cluster`.
 
 Exits with 0 when the cluster is usable, 2 if the cluster or the access is denied, and 1 on timeout.")]
@@ -138,6 +139,8 @@ pub(crate) struct CreateCluster {
     /// Delete the cluster and its access after this time [default: from the Purpose, or never]
     #[arg(long, value_name = "DURATION", value_parser = lifetimes::parse, allow_hyphen_values = true)]
     pub(crate) lifetime: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) sleep: super::SleepFlags,
     #[command(flatten)]
     pub(crate) destination: KubeconfigFlags,
     /// Accepted as in `allot request`. This command always waits

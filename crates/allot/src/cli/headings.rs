@@ -24,6 +24,8 @@ const HEADINGS: [Heading; 5] = [
             "version",
             "from",
             "lifetime",
+            "asleep",
+            "wake_on_visit",
             "purposes",
             "yes",
         ],

@@ -1,4 +1,4 @@
-//! Arguments of `sleep cluster` and `wake cluster`.
+//! Arguments of `sleep cluster` and `wake cluster`, and those of `create cluster` for the sleep.
 
 use allotment_api::requests::SleepSettings;
 use allotment_client::lifetimes;
@@ -42,6 +42,30 @@ pub(crate) struct SleepCluster {
     /// Sleep while the cluster's URLs get no request, and wake on the next one. Most writes then wake nothing
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub(crate) wake_on_visit: Option<bool>,
+}
+
+/// The flags of `allot create cluster` for the sleep.
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct SleepFlags {
+    /// Request a virtual cluster that starts no Pod until something wakes it
+    #[arg(long, conflicts_with = "nodes")]
+    pub(crate) asleep: bool,
+    /// Request a virtual cluster that sleeps while its URLs get no request, and wakes on the next one
+    #[arg(long, conflicts_with = "nodes")]
+    pub(crate) wake_on_visit: bool,
+}
+
+impl SleepFlags {
+    /// Returns the `spec.sleep` of a new request.
+    pub(crate) fn settings(self) -> Option<SleepSettings> {
+        if !self.asleep && !self.wake_on_visit {
+            return None;
+        }
+        let mut settings = SleepSettings::default();
+        settings.start_asleep = self.asleep;
+        settings.on_visit = self.wake_on_visit.then_some(true);
+        Some(settings)
+    }
 }
 
 fn idle_time(text: &str) -> Result<String, String> {

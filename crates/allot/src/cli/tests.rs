@@ -40,6 +40,9 @@ fn rejects_invalid_arguments() {
     check(&["allot", "catalog", "render", "--at", "2023-08-8", "x"], Some("did you mean 2023-08-08T00:00:00Z"));
     check(&["allot", "catalog", "lint"], Some("<FILE>"));
     check(&["allot", "catalog", "render", "-o", "wide", "x"], Some("yaml, json"));
+    check(&["allot", "create", "cluster", "a", "--asleep", "--nodes", "1"], Some("cannot be used with"));
+    check(&["allot", "sleep", "cluster", "--wake-on-visit", "a"], None);
+    check(&["allot", "sleep", "cluster", "a", "--wake-on-visit=maybe"], Some("true, false"));
     check(&["allot", "top", "--watch=1ms"], Some("at least 1s"));
     check(&["allot", "top", "requests", "--watch", "--sort", "age"], None);
     let base = ["allot", "controllers", "--data-dir", "d"];

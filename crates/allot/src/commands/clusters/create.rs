@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use allotment_api::nodes::Mount;
 use allotment_api::reasons::LifecycleCondition;
-use allotment_api::requests::{ExtendedClusterRequest, RequestExtensions};
+use allotment_api::requests::{ExtendedClusterRequest, RequestExtensions, SleepSettings};
 use allotment_client::connection::{self, Target};
 use allotment_client::creation::{check_prefix, ensure_request, is_unfinished, wait_for_volumes, wait_until_ready};
 use allotment_client::local_nodes::registry;
@@ -28,7 +28,7 @@ use tokio::time::Instant;
 
 use super::access::{self, Access};
 use super::summary::{self, Summary};
-use super::{kubeconfig_output, urls};
+use super::{initial_sleep, kubeconfig_output, urls};
 use crate::cli::{ClusterFlags, CreateCluster};
 use crate::commands::hosts::local_host;
 use crate::commands::release::Installation;
@@ -64,12 +64,17 @@ async fn create(target: &Target, arguments: CreateCluster, announce: oneshot::Se
     let name = arguments.object.name.as_str();
     let flags = &arguments.flags;
 
+    let awaits_visit = arguments.sleep.asleep && arguments.sleep.wake_on_visit;
+    if awaits_visit && flags.install.payload.is_some() && !flags.install.no_wait {
+        let message = "the workloads of --payload start only with a visit, so the wait cannot end; add --no-wait";
+        return Err(Failure::new(Code::Usage, message));
+    }
     // A kubeconfig that cannot be written must fail the command before it has created anything.
     kubeconfig_output::check_file(&arguments.destination, arguments.output)?;
     let Prepared { mut scope, installation } = prepare(target, arguments.object.namespace.as_deref(), flags).await?;
     kubeconfig_output::check_merge(&scope, name, &arguments.destination)?;
 
-    let is_submitted = submit(&scope, name, flags, arguments.lifetime, &[]).await?;
+    let is_submitted = submit(&scope, name, flags, arguments.lifetime, arguments.sleep.settings(), &[]).await?;
     let wait = async |scope: &Scope| wait_until_ready(scope, name, is_submitted).await;
     let request = wait_or_offer(&mut scope, name, flags, wait).await?;
     let next_steps = format!(
@@ -98,6 +103,7 @@ async fn create(target: &Target, arguments: CreateCluster, announce: oneshot::Se
     let details = granted.describe();
     if is_new {
         note(&format!("Created cluster {name} in {} ({details}).", duration::human(started.elapsed())));
+        Box::pin(initial_sleep::report(&scope, &request)).await;
     } else {
         match lifecycle_state(&request) {
             Some((state, message)) => note(&format!("Cluster {name} already exists ({details}). {state}: {message}.")),
@@ -115,6 +121,7 @@ async fn create(target: &Target, arguments: CreateCluster, announce: oneshot::Se
     if !is_submitted && arguments.lifetime.is_some() && arguments.lifetime != stored_lifetime {
         note("warning: --lifetime applies only to a new cluster, so it has no effect.");
     }
+    initial_sleep::warn_of_ignored_flags(&scope, &request, arguments.sleep);
     ensure_registry(&scope, &request, &entrance, flags).await?;
     let url = urls::report(&scope, &request).await;
     let release = install(&scope, installation, &request, granted, &entrance).await?;
@@ -182,6 +189,7 @@ pub(super) async fn submit(
     name: &str,
     flags: &ClusterFlags,
     lifetime: Option<Duration>,
+    sleep: Option<SleepSettings>,
     annotations: &[(&str, &str)],
 ) -> Result<bool, Failure> {
     let spec = request_spec::spec(&flags.spec_args);
@@ -193,6 +201,7 @@ pub(super) async fn submit(
     extensions.snapshot_ref.clone_from(&flags.from);
     extensions.api_groups.clone_from(&flags.api_groups);
     extensions.lifetime = lifetime.map(lifetimes::format);
+    extensions.sleep = sleep;
     let mounts = &flags.mount_flags.mounts;
     check_mounts(scope, mounts)?;
     extensions.mounts.clone_from(mounts);

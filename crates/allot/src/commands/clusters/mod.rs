@@ -8,6 +8,7 @@ pub(crate) mod create;
 pub(crate) mod delete;
 pub(crate) mod extend;
 pub(crate) mod get;
+mod initial_sleep;
 pub(crate) mod kubeconfig;
 mod kubeconfig_output;
 pub(crate) mod moves;

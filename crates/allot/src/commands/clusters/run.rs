@@ -147,7 +147,8 @@ impl TemporaryCluster {
         let annotations = [(SKIP_IDLE_GRACE, "true")];
         let mut is_reported = false;
         loop {
-            let Err(failure) = create::submit(&self.scope, &self.name, flags, lifetime, &annotations).await else {
+            let Err(failure) = create::submit(&self.scope, &self.name, flags, lifetime, None, &annotations).await
+            else {
                 return Ok(());
             };
             if !failure.error.is::<NoRoom>() {

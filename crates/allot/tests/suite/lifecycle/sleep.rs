@@ -118,6 +118,41 @@ async fn idle_cluster_waits_for_jobs_and_wakes_only_for_a_write() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn member_creates_a_cluster_asleep_and_commands_keep_its_settings() {
+    external_in_soak!();
+    let fixture = Fixture::new().await;
+    let host = Host::add(&fixture, "lab").await;
+    let admin = admin(&fixture).await;
+    let jane = fixture.member("jane", "--team shop");
+    let settings = async || admin.can(Verb::Get, &request("dev")).await["spec"]["sleep"].take();
+    jane.can("create cluster dev --asleep", "Created");
+    admin.wait_for_reason(&request("dev"), "Sleeping", "Idle").await;
+    assert!(host.pods().await.is_empty());
+    jane.can("create cluster dev --pods", "Sleeping: the Pods are stopped");
+    jane.can("create cluster dev --asleep --wake-on-visit", "--wake-on-visit applies only to a new cluster");
+    assert_eq!(settings().await, json!({"startAsleep": true}));
+
+    jane.can("sleep cluster dev --wake-on-visit --after-idle 1h", "sleeps after twice 1h without a visit");
+    jane.can("get clusters", "WAKES-ON");
+    jane.can("explain cluster dev", "a visit to one of its URLs");
+    jane.can("sleep cluster dev", "sleeps");
+    jane.can("wake cluster dev", "is awake");
+    assert_eq!(settings().await["onVisit"], true);
+    jane.can("sleep cluster dev --wake-on-visit=false", "neither keeps it awake nor wakes it.");
+    let changed = settings().await;
+    assert_eq!(changed["onVisit"], false);
+    assert_eq!(changed["startAsleep"], true);
+
+    jane.can("create cluster awake --pods", "Created");
+    jane.can("create cluster awake --pods --asleep", "--asleep applies only to a new cluster");
+    jane.can("sleep cluster awake --wake-on-visit --after-idle never", "no visit wakes the cluster");
+    let late = admin.send(&Verb::Merge(json!({"spec": {"sleep": {"startAsleep": true}}})), &request("awake")).await;
+    assert!(late.expect_err("a rejection").to_string().contains("only a new request can set this field"));
+    jane.can("create cluster plain", "Created");
+    jane.cannot("sleep cluster plain --wake-on-visit", "only a virtual cluster can sleep");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn sleeping_cluster_frees_its_quota_and_can_be_copied_upgraded_and_deleted() {
     external_in_soak!();
     let fixture = Fixture::new().await;
