@@ -7,6 +7,7 @@ mod issuers;
 mod leaving;
 mod leftovers;
 mod personal;
+mod previews;
 mod quotas;
 mod roles;
 mod runs;
