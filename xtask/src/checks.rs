@@ -32,7 +32,8 @@ impl Check {
             Check::Browser => console::test(false),
             Check::PackagedFiles => release::contents::check(),
             Check::GoLints => {
-                all([envtest::SUITE, faults::SUITE, GoSuite("../examples/providers/scratch")].map(|it| it.lint()))
+                let provider = GoSuite("../examples/providers/scratch");
+                all([envtest::SUITE, faults::SUITE, node::add_ons::PREVIEW, provider].map(|it| it.lint()))
             }
             Check::JavascriptLints => all([console::lint(), Package::install(OIDC)?.lint()]),
             Check::LaptopPrograms => add_ons::install(add_ons::LAPTOP.as_ref()),

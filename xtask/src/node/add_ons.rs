@@ -1,10 +1,14 @@
 //! Installs the optional add-ons of the test node. `tests/node/add-ons.sh` starts them.
 
 use std::ffi::OsStr;
+use std::path::absolute;
 
 use anyhow::{Context as _, Result, bail};
 
 use crate::assets::{self, go};
+use crate::console;
+use crate::go_suite::GoSuite;
+use crate::run::run;
 use crate::runner::Job;
 
 /// The environment variable that lists add-ons, separated by commas.
@@ -13,6 +17,8 @@ pub(crate) const VARIABLE: &str = "NODE_ADD_ONS";
 pub(crate) const LAPTOP: &str = "laptop";
 /// The other add-ons whose programs [`LAPTOP`] uses.
 pub(crate) const USED_BY_LAPTOP: &str = "network-policies,traefik,volumes";
+/// The application that the test of previews deploys, which is also its Go client.
+pub(crate) const PREVIEW: GoSuite = GoSuite("node/preview");
 
 /// Returns the list of add-ons that a job gets.
 pub(crate) fn of_job(job: &Job) -> &OsStr {
@@ -32,6 +38,7 @@ pub(crate) fn install(list: &OsStr) -> Result<()> {
             LAPTOP => install(USED_BY_LAPTOP.as_ref()).and_then(|()| assets::node::install_laptop()),
             "metrics" => go::METRICS_SERVER.build(&assets::kubernetes()?),
             "network-policies" => go::NETWORK_POLICIES.build(&assets::kubernetes()?),
+            "preview" => install_preview(),
             "second-node" => Ok(()),
             "tilt" => assets::node::install_tilt(),
             "traefik" => assets::node::install_traefik(),
@@ -39,12 +46,19 @@ pub(crate) fn install(list: &OsStr) -> Result<()> {
                 assets::node::install_postgres().and_then(|()| go::LOCAL_PATH_PROVISIONER.build(&assets::kubernetes()?))
             }
             _ => bail!(
-                "{VARIABLE} names the unknown add-on {name:?}; use laptop, metrics, network-policies, second-node, tilt, traefik or volumes"
+                "{VARIABLE} names the unknown add-on {name:?}; use laptop, metrics, network-policies, preview, second-node, tilt, traefik or volumes"
             ),
         };
         installed.with_context(|| format!("cannot install the add-on {name}"))?;
     }
     Ok(())
+}
+
+fn install_preview() -> Result<()> {
+    console::chromium()?;
+    let program = absolute(assets::kubernetes()?)?.join("preview");
+    // Its image has no libraries.
+    run(go::command(&PREVIEW.sources())?.env("CGO_ENABLED", "0").args(["build", "-o"]).arg(program))
 }
 
 #[cfg(test)]

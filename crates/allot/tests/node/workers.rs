@@ -18,4 +18,5 @@ mod recorded_host;
 mod shoots;
 mod tour;
 mod user;
+mod visits;
 mod volumes;

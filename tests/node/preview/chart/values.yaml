@@ -1,0 +1,2 @@
+version: golden
+migrate: false

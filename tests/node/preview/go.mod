@@ -1,0 +1,4 @@
+// The application and a client for the test of previews.
+module allotment.invalid/tests/node/preview
+
+go 1.26.0
