@@ -1,11 +1,12 @@
 //! Teams install and publish a chart on a host with Traefik, metrics-server, a volume provisioner and NetworkPolicies.
 
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 
 use allotment_testutil::polling::eventually_blocking;
 
-use super::platform::{HOST_KUBECONFIG, PlatformWithHost, node_assets};
+use super::platform::{HOST, HOST_KUBECONFIG, PlatformWithHost, node_assets};
 use super::workloads::{DATABASE, WEB, apply, reach_web, roll_out};
 use crate::harness::{Kubectl, ROOT, has_add_ons, output};
 use crate::helm;
@@ -130,7 +131,18 @@ fn request_reaches_an_isolated_cluster_through_the_hosts_ingress() {
     assert!(shop.try_run(&visit, "").is_err(), "Pods reach the controller by default");
     platform.add_host("--ingress-reachable-from-pods");
     shop.wait_until(&visit, "", |response| response.starts_with("web-"));
+    check_that_pods_cannot_reach_the_listener(&platform, &shop);
     platform.delete_clusters(&["shop"]);
+}
+
+/// A Pod that reached the listener for visits could wake its neighbors, whatever protects their routes.
+fn check_that_pods_cannot_reach_the_listener(platform: &PlatformWithHost, cluster: &Kubectl) {
+    platform.wait_for_host("Visits", "True");
+    let address = platform.admin().run(&format!("get {HOST} -o jsonpath={{.status.visitAddress}}"));
+    TcpStream::connect(&address).expect("the node reaches the listener");
+    let script = format!("busybox nc -w 2 {} < /dev/null > /dev/null; echo $?", address.replace(':', " "));
+    let code = cluster.try_run("exec -i deployment/web -- busybox sh", &script);
+    assert_eq!(code.as_deref(), Ok("1"), "a Pod reaches {address}");
 }
 
 #[test]

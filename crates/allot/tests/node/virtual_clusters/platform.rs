@@ -11,7 +11,7 @@ use crate::harness::{ALLOT, Kubectl, has_add_on, import_image};
 use crate::platform::Platform;
 
 pub(super) const HOST_KUBECONFIG: &str = "/etc/kubernetes/super-admin.conf";
-const HOST: &str = "providerconfigs.virtual.cluster.openmcp.cloud lab";
+pub(super) const HOST: &str = "providerconfigs.virtual.cluster.openmcp.cloud lab";
 pub(super) const BUSYBOX: &str = "busybox:1.37.0";
 /// The host's objects for all virtual clusters.
 pub(super) const COPIES: &str = "--all-namespaces -l virtual.allotment.dev/namespace=default";
