@@ -46,6 +46,7 @@ enum Need {
     Laptop,
     Node,
     Volumes,
+    Traefik,
     Kwok,
     RateLimitedKwok,
 }
@@ -126,9 +127,13 @@ impl Benchmark {
         match self.need? {
             Need::Programs => None,
             Need::Operators => std::env::var_os("OPERATORS").is_none().then_some("`OPERATORS` is not set"),
-            Need::Sandbox | Need::Laptop | Need::Node | Need::Volumes | Need::Kwok | Need::RateLimitedKwok => {
-                node::check_machine().is_err().then_some("the machine cannot run the test node")
-            }
+            Need::Sandbox
+            | Need::Laptop
+            | Need::Node
+            | Need::Volumes
+            | Need::Traefik
+            | Need::Kwok
+            | Need::RateLimitedKwok => node::check_machine().is_err().then_some("the machine cannot run the test node"),
         }
     }
 
@@ -148,6 +153,7 @@ impl Benchmark {
             Some(Need::Sandbox) => node::empty_command()?,
             Some(Need::Laptop) => node::with_add_ons(node::empty_command()?, "laptop,metrics")?,
             Some(Need::Volumes) => node::with_add_ons(node::command()?, "volumes")?,
+            Some(Need::Traefik) => node::with_add_ons(node::command()?, "traefik")?,
             Some(Need::Node | Need::Kwok | Need::RateLimitedKwok) => node::command()?,
         };
         command.arg(&binaries.bench).arg(&self.name).arg(&binaries.allot).current_dir(root());

@@ -6,7 +6,7 @@ use anyhow::Result;
 use serde::Serialize;
 
 use crate::end_to_end::replicas::{clusters, handover, production};
-use crate::end_to_end::virtual_clusters::{idle, network_policies, pod_memory, quota, rollout, sleep, volumes};
+use crate::end_to_end::virtual_clusters::{idle, network_policies, pod_memory, quota, rollout, sleep, visits, volumes};
 use crate::end_to_end::{
     api, apply, backup, catalog, console, create, envtest, files, fleet, grants, groups, images, large_platforms,
     logical, logins, memory, neighbor, nodes, openmcp, operators, payload, placement, pods, process, request, shares,
@@ -44,6 +44,8 @@ pub(crate) const BENCHMARKS: &[Benchmark] = &[
     Benchmark::new("virtual", "virtual", idle::run).needs(Need::Node),
     Benchmark::new("wake", "virtual", sleep::wake).needs(Need::Node),
     Benchmark::new("sleep", "virtual", sleep::many).needs(Need::Kwok),
+    Benchmark::new("visits", "virtual", visits::run).needs(Need::Traefik),
+    Benchmark::new("previews", "virtual", visits::many).needs(Need::Traefik),
     Benchmark::new("rollout", "virtual", rollout::run).needs(Need::RateLimitedKwok),
     Benchmark::new("quota", "virtual", quota::run),
     Benchmark::new("network-policies", "virtual", network_policies::run).needs(Need::Kwok),
@@ -94,6 +96,8 @@ enum Need {
     Node,
     /// The test node with a provisioner of volumes.
     Volumes,
+    /// The test node with Traefik.
+    Traefik,
     /// The test node and kwok.
     Kwok,
     /// The test node and kwok, with the default rate limits of kube-controller-manager.

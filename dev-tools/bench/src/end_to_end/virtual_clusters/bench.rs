@@ -78,11 +78,11 @@ impl<'a> Bench<'a> {
         Ok(series.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok()).sum())
     }
 
-    /// Waits until the host has no Pods, and has finished deleting namespaces.
+    /// Waits until the host has no Pods but Traefik's, and has finished deleting namespaces.
     pub(super) async fn wait_until_host_is_empty(&self) -> Result<()> {
         wait_until("the host to be empty", POLL_INTERVAL, async || {
             let namespaces = "/api/v1/namespaces?fieldSelector=status.phase=Terminating";
-            let pods = "/api/v1/pods";
+            let pods = "/api/v1/pods?fieldSelector=metadata.namespace!=traefik";
             Ok(get(&self.host, pods).await?["items"] == json!([])
                 && get(&self.host, namespaces).await?["items"] == json!([]))
         })

@@ -9,4 +9,5 @@ pub(crate) mod pod_memory;
 pub(crate) mod quota;
 pub(crate) mod rollout;
 pub(crate) mod sleep;
+pub(crate) mod visits;
 pub(crate) mod volumes;
