@@ -18,8 +18,6 @@ const HOST: &str = "providerconfigs.virtual.cluster.openmcp.cloud local";
 const ROUTE_CRD: &str = "crds/gateway.networking.k8s.io_httproutes.yaml";
 const ALLOW_PASSWORD: &str =
     r#"{"spec":{"allowedAnnotations":{"traefik.ingress.kubernetes.io/router.middlewares":"password@file"}}}"#;
-/// What Traefik itself answers while a route is missing, or has no backend.
-const TRAEFIK_ERRORS: [&str; 4] = ["404 page not found", "no available server", "[500]", "[502]"];
 
 pub(super) struct Preview {
     laptop: Laptop,
@@ -86,14 +84,10 @@ impl Preview {
         self.run(&format!("{ON_HOST} get pods --all-namespaces -l virtual.allotment.dev/namespace -o name"))
     }
 
-    /// Waits until Traefik reaches a backend at a URL, with a request that wakes nothing.
+    /// Waits until a URL leads to the listener, with a request that wakes nothing.
     #[track_caller]
     pub(super) fn wait_for_route(&self, url: &str, flags: &str) {
-        let request = format!("curl --silent --show-error --max-time 5 -w '[%{{http_code}}]' {flags} {url}/robots.txt");
-        eventually_blocking(|| {
-            let response = self.try_run(&request)?;
-            if TRAEFIK_ERRORS.iter().any(|error| response.contains(error)) { Err(response) } else { Ok(()) }
-        });
+        self.wait_for(&format!("curl --silent --show-error --max-time 5 {flags} {url}/robots.txt"), "Disallow");
     }
 
     fn configure_host(&self) {
