@@ -90,7 +90,7 @@ async fn start(binary: &Path) -> Result<Bench<'_>> {
         kubectl -n traefik rollout status deployment traefik --timeout 3m";
     output(Command::new("sh").args(["-ec", restore]))?;
     let bench = Bench::start(binary).await?;
-    bench.allot(&format!("create host {HOST} --domain {DOMAIN}"))?;
+    bench.allot(&format!("create host {HOST} --host-kubeconfig {} --domain {DOMAIN}", bench.host_kubeconfig))?;
     let path = format!("/apis/virtual.cluster.openmcp.cloud/v1alpha1/providerconfigs/{HOST}");
     wait_until("the host's condition Visits", POLL_INTERVAL, async || {
         let host = get(&bench.platform, &path).await?;
@@ -158,7 +158,7 @@ async fn count_redirects(bench: &Bench<'_>, name: &str) -> Result<()> {
     set_idle_time(bench, &format!("{}s", IDLE_TIME.as_secs()))?;
     let started = Instant::now();
     let mut redirected = Vec::new();
-    let mut longest_chain = 0;
+    let mut longest_chain: usize = 0;
     while started.elapsed() < VISITED_PERIOD {
         let sent = Instant::now();
         let answer = visit(name)?;
@@ -169,7 +169,7 @@ async fn count_redirects(bench: &Bench<'_>, name: &str) -> Result<()> {
         longest_chain = longest_chain.max(answer.redirects);
         tokio::time::sleep(POLL_INTERVAL * 2).await;
     }
-    let mut most = 0;
+    let mut most: usize = 0;
     for start in &redirected {
         let window = *start..*start + IDLE_TIME;
         most = most.max(redirected.iter().filter(|sent| window.contains(*sent)).count());
