@@ -173,8 +173,15 @@ spec:
                     maxLength: 64
                     nullable: true
                     type: string
+                  onVisit:
+                    description: If true, an HTTP request to a published host name wakes the cluster and keeps it awake, and most writes do not. The idle time defaults to the Purposes' `sleepAfterIdle`, or else to 30 minutes. It replaces their `wakeOnVisit`.
+                    nullable: true
+                    type: boolean
                   requested:
                     description: If true, the cluster sleeps until this field is unset.
+                    type: boolean
+                  startAsleep:
+                    description: If true, a new cluster starts in an idle sleep, so it runs no Pod before its first activity. You can set it only when you create the request.
                     type: boolean
                   wokenAt:
                     description: A change of this time counts as activity, so it ends an idle sleep.

@@ -268,6 +268,13 @@ spec:
                       type: object
                     maxItems: 256
                     type: array
+                  visitPort:
+                    description: The port at which the controllers reach the platform with the requests for sleeping clusters. Set it if a firewall or a forwarded port lies between them. By default, the platform chooses a free one.
+                    format: int32
+                    maximum: 65535.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
                 required:
                 - classes
                 - domain
@@ -498,6 +505,10 @@ spec:
                 type: string
               version:
                 description: The host's Kubernetes version.
+                nullable: true
+                type: string
+              visitAddress:
+                description: '`IP:PORT` at which the host''s ingress controllers reach the platform with the requests for sleeping clusters.'
                 nullable: true
                 type: string
             type: object

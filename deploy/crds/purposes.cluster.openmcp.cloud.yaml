@@ -268,6 +268,9 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 maxItems: 64
                 type: array
+              wakeOnVisit:
+                description: The default of a request's `spec.sleep.onVisit`. If true, virtual clusters with published routes sleep too, and an HTTP request wakes them. If a request has several Purposes, one is enough.
+                type: boolean
               warm:
                 description: Number of spare Clusters to keep ready. A matching request for only this Purpose gets one immediately. Spares count toward `maxClusters`.
                 format: int32
