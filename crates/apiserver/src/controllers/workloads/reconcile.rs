@@ -32,7 +32,9 @@ const MAX_BACKOFF: Duration = Duration::from_secs(30);
 /// The limits of a requested delay. The upper one bounds the error after the clock was set or the machine slept.
 const MIN_DELAY: Duration = Duration::from_millis(10);
 const MAX_DELAY: Duration = Duration::from_secs(600);
-/// The interval at which a paused CronJob notices that its cluster is awake again.
+/// The retries after which a rejected write waits for the next wake of a cluster that awaits a visit.
+const MAX_RETRIES_IN_SLEEP: u32 = 4;
+/// The interval at which a paused CronJob or retry notices that its cluster is awake again.
 const SLEEP_POLL_INTERVAL: Duration = Duration::from_secs(15);
 /// The pause after a reconcile, for each object that it read. In a large namespace, one reconcile then covers many
 /// changes.
@@ -225,9 +227,13 @@ impl Reconcile<'_> {
         // A change of the spec may have fixed the cause of a rejection, so it ends the backoff.
         let spec = hash((object.uid(), object.field("spec")));
         let previous = activity.rejection(self.target).filter(|rejection| rejection.spec == spec);
+        // Each attempt can wake the cluster for a webhook, so a lasting rejection would never let it sleep.
+        let client = self.writer.client;
+        let is_paused = previous.as_ref().is_some_and(|previous| previous.retries >= MAX_RETRIES_IN_SLEEP)
+            && client.context().server.awaits_visit(&client.tenant().tenant);
         let mut held = None;
         if let Some(previous) = &previous
-            && Instant::now() < previous.retry_at
+            && (is_paused || Instant::now() < previous.retry_at)
             && let Some(index) = plan.writes.iter().position(|write| is_similar(write, &previous.failure.write))
         {
             plan.writes.truncate(index);
@@ -260,7 +266,11 @@ impl Reconcile<'_> {
             self.events.append(&mut plan.events);
         }
         let requeue_at = plan.requeue_at.map(|time| self.instant(time));
-        Ok(requeue_at.into_iter().chain(rejection.map(|rejection| rejection.retry_at)).min())
+        let mut retry_at = rejection.map(|rejection| rejection.retry_at);
+        if is_paused {
+            retry_at = Some(Instant::now() + SLEEP_POLL_INTERVAL);
+        }
+        Ok(requeue_at.into_iter().chain(retry_at).min())
     }
 
     /// Sends writes until one fails, and returns a rejected one. `object` follows the writes that change it.
