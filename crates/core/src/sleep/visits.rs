@@ -14,6 +14,8 @@ use crate::metadata::annotation;
 pub const DEPENDENCY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time for which ready backends wait for other backends that are still starting.
 const BACKEND_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time in which the syncer asks the quotas again. Until then, a Pod shows the result of an earlier wake.
+const QUOTA_DELAY: Duration = Duration::from_secs(2);
 /// The time after which an application without a ready backend has failed to start.
 const START_TIMEOUT: Duration = Duration::from_mins(5);
 
@@ -77,7 +79,7 @@ pub fn decide_wake(backends: &[Backend], are_all_ready: bool, elapsed: Duration)
         return if elapsed >= patience { WakeStep::ReturnRoutes } else { WakeStep::Wait };
     }
     match best {
-        Backend::WithoutRoom => WakeStep::Report(WakeFailure::NoRoom),
+        Backend::WithoutRoom if elapsed >= QUOTA_DELAY => WakeStep::Report(WakeFailure::NoRoom),
         Backend::Failing => WakeStep::Report(WakeFailure::NotReady),
         // A controller may create the Pods once a webhook has started.
         Backend::WithoutPods if elapsed >= BACKEND_TIMEOUT => WakeStep::Report(WakeFailure::NotReady),
@@ -123,7 +125,7 @@ mod tests {
     fn routes_return_once_the_backends_are_ready_and_wait_briefly_for_other_pods() {
         use Backend::{Failing, Ready, Starting, WithoutPods, WithoutRoom};
         use WakeStep::{Report, ReturnRoutes, Wait};
-        let cases: [(&[Backend], bool, u64, WakeStep); 13] = [
+        let cases: [(&[Backend], bool, u64, WakeStep); 14] = [
             (&[], false, 0, ReturnRoutes),
             (&[Ready], true, 0, ReturnRoutes),
             (&[Ready], false, 9, Wait),
@@ -135,7 +137,8 @@ mod tests {
             (&[Starting, Failing], false, 299, Wait),
             (&[Starting], false, 300, Report(WakeFailure::NotReady)),
             (&[Failing], false, 1, Report(WakeFailure::NotReady)),
-            (&[WithoutRoom, WithoutPods], false, 0, Report(WakeFailure::NoRoom)),
+            (&[WithoutRoom], false, 1, Wait),
+            (&[WithoutRoom, WithoutPods], false, 2, Report(WakeFailure::NoRoom)),
             (&[WithoutPods], true, 60, Report(WakeFailure::NotReady)),
         ];
         for (backends, are_all_ready, seconds, expected) in cases {

@@ -32,8 +32,8 @@ const ENDPOINTS_TIMEOUT: Duration = Duration::from_secs(60);
 /// The restarts after which a container counts as failing. Many exit once or twice until their database is ready.
 const MAX_RESTARTS: i64 = 3;
 /// The reasons for which a container waits until its Pod is corrected.
-const LASTING_REASONS: [&str; 4] =
-    ["CreateContainerConfigError", "ErrImageNeverPull", "ImagePullBackOff", "InvalidImageName"];
+const LASTING_REASONS: [&str; 5] =
+    ["CreateContainerConfigError", "ErrImagePull", "ErrImageNeverPull", "ImagePullBackOff", "InvalidImageName"];
 
 /// A Service behind a route, with the state of its best Pod.
 struct ObservedBackend {
