@@ -93,7 +93,7 @@ impl Lifecycle<'_> {
                 next.end_of_check(policy).inspect(|end| self.requeue(env.until(*end)));
                 // A fault of the host must not start the Pods of all its sleeping clusters at once.
                 if next.awaits_visit() {
-                    next.obstacle = self.find_host_obstacle();
+                    next.obstacle = self.find_host_obstacle().or_else(|| self.find_unheard_route(&next));
                 }
                 Ok(next)
             }
@@ -179,11 +179,11 @@ impl Lifecycle<'_> {
         if let Some(obstacle) = self.find_route_obstacle().await? {
             return Ok(Some(obstacle));
         }
-        if let Some(obstacle) = self.find_unheard_route(next) {
-            return Ok(Some(obstacle));
-        }
         if record.is_asleep() {
             return Ok(None);
+        }
+        if let Some(obstacle) = self.find_unheard_route(next) {
+            return Ok(Some(obstacle));
         }
         if next.is_checking_for_visits() || record.is_checking_for_visits() {
             let is_synced = self.synced_since().is_some();

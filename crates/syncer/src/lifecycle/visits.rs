@@ -27,8 +27,8 @@ use crate::views::Service;
 const WAKE_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval at which a wake reads the host's EndpointSlices, which follow the Pods within a moment.
 const ENDPOINTS_INTERVAL: Duration = Duration::from_millis(100);
-/// The age of a wake after which it no longer waits for those.
-const ENDPOINTS_TIMEOUT: Duration = Duration::from_secs(60);
+/// The age of a wake after which it no longer waits for those, or for the copies of its routes.
+const HOST_TIMEOUT: Duration = Duration::from_secs(60);
 /// The restarts after which a container counts as failing. Many exit once or twice until their database is ready.
 const MAX_RESTARTS: i64 = 3;
 /// The reasons for which a container waits until its Pod is corrected.
@@ -76,6 +76,11 @@ impl Lifecycle<'_> {
         if self.object.annotations().get(URLS).is_some_and(|urls| urls.split(' ').count() >= MAX_URLS) {
             return Ok(Some(format!("it has {MAX_URLS} or more URLs; publish fewer host names, or use a wildcard")));
         }
+        if self.hosts.syncer(&self.cluster.host).is_some_and(|syncer| syncer.lacks_visit_service(self.cluster)) {
+            let message = "the host rejects the Service through which visits reach the platform; leave room for one \
+                           more Service in the cluster's quota";
+            return Ok(Some(message.to_owned()));
+        }
         let Some(config) = self.hosts.config(&self.cluster.host) else { return Ok(None) };
         let settings = Settings::new(&config.spec);
         for route in self.published_routes() {
@@ -96,11 +101,7 @@ impl Lifecycle<'_> {
             return None;
         }
         let route = self.published_routes().into_iter().find(|route| route.leads_to_pods)?;
-        Some(format!(
-            "the host has not pointed {} at the platform; see its Events, and leave room for one more Service in the \
-             cluster's quota",
-            describe(&route.source)
-        ))
+        Some(format!("the host has not pointed {} at the platform; see its Events", describe(&route.source)))
     }
 
     /// Returns whether a controller has yet to replace Pods, which a wake would otherwise start.
@@ -128,8 +129,10 @@ impl Lifecycle<'_> {
             }
             return Ok(Some(next));
         }
-        // A new syncer has not listed the routes yet.
-        if self.hosts.syncer(&self.cluster.host).is_none_or(|syncer| !syncer.is_listed()) {
+        // After a restart or a move, the syncer has yet to list the routes, or to copy them.
+        let syncer = self.hosts.syncer(&self.cluster.host).filter(|syncer| syncer.is_listed());
+        let knows_routes = syncer.is_some_and(|it| it.has_copied_routes(self.cluster) || elapsed >= HOST_TIMEOUT);
+        if !knows_routes {
             next.obstacle = self.outage();
             self.requeue(WAKE_INTERVAL);
             return Ok(Some(next));
@@ -138,7 +141,7 @@ impl Lifecycle<'_> {
         let are_all_ready = self.observe_pods(&mut backends).await?;
         let states: Vec<Backend> = backends.iter().map(|backend| backend.state).collect();
         match decide_wake(&states, are_all_ready, elapsed) {
-            WakeStep::ReturnRoutes if elapsed < ENDPOINTS_TIMEOUT && self.awaits_endpoints(&backends).await => {
+            WakeStep::ReturnRoutes if elapsed < HOST_TIMEOUT && self.awaits_endpoints(&backends).await => {
                 self.requeue(ENDPOINTS_INTERVAL);
             }
             WakeStep::ReturnRoutes => return Ok(None),

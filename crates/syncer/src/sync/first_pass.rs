@@ -47,7 +47,7 @@ impl FirstPass {
         self.0.lock().ignore_poison().as_ref().is_some_and(|pending| pending.contains(&key.name))
     }
 
-    fn has_ended(&self) -> bool {
+    pub(super) fn has_ended(&self) -> bool {
         self.0.lock().ignore_poison().is_none()
     }
 }

@@ -61,6 +61,7 @@ pub(super) struct Memory {
     pub(super) sleep: allotment_core::sleep::Record,
     /// The mode for which the routes were last enqueued.
     pub(super) visit_mode: VisitMode,
+    pub(super) is_visit_service_rejected: bool,
     /// The quota for which the namespace was last enqueued.
     pub(super) quota: Option<allotment_machinery::json::Map>,
     /// The last report about the mounts, as JSON.

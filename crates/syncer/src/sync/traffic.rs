@@ -158,7 +158,8 @@ impl Scope<'_> {
             visits::lead_to_listener(source.kind, &mut desired);
         }
         match self.copy(source, &object, desired, &used).await? {
-            Err(retry) => return Ok(retry),
+            Err(retry) if mode == VisitMode::Listening => return Ok(retry),
+            Err(retry) => return self.unpublish_if_stranded(source).await.map(|()| retry),
             // A sleep must not change the tenant's route.
             Ok(copy) if mode != VisitMode::Off && traffic::is_reported_before_copy(&object, &copy) => {}
             Ok(copy) if route::is_route(source.kind) => {

@@ -16,7 +16,7 @@ use crate::api::rejection;
 use crate::cache;
 use crate::names::{Source, VirtualCluster};
 use crate::translate::services::SERVICE_NAME;
-use crate::translate::traffic::visits::{VISIT_SERVICE, leads_to_pods, listener_objects};
+use crate::translate::traffic::visits::{VISIT_SERVICE, leads_to_listener, leads_to_pods, listener_objects};
 
 /// The part of a cluster's sleep that decides where its routes lead.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -40,6 +40,16 @@ impl Syncer {
     /// Returns the time at which this syncer got a cluster. It knows nothing of earlier visits.
     pub(crate) fn synced_since(&self, cluster: &VirtualCluster) -> Option<Timestamp> {
         Some(self.state(&cluster.namespace)?.added_at)
+    }
+
+    /// Returns whether this syncer has reconciled each route that the cluster had at the start.
+    pub(crate) fn has_copied_routes(&self, cluster: &VirtualCluster) -> bool {
+        self.state(&cluster.namespace).is_some_and(|state| state.first_pass.has_ended())
+    }
+
+    /// Returns whether the host has rejected the Service that leads to the listener.
+    pub(crate) fn lacks_visit_service(&self, cluster: &VirtualCluster) -> bool {
+        self.state(&cluster.namespace).is_some_and(|state| state.memory().is_visit_service_rejected)
     }
 
     pub(crate) fn published_routes(&self, cluster: &VirtualCluster) -> Vec<PublishedRoute> {
@@ -120,17 +130,31 @@ impl Scope<'_> {
             return Ok(self.host.cached(Kind::Service, VISIT_SERVICE).is_some());
         };
         self.prepare().await?;
+        let mut is_rejected = false;
         for (kind, object) in listener_objects(self.cluster, address) {
-            match self.host.ensure(kind, object).await {
-                Ok(_) => {}
-                Err(error) if rejection(&error).is_some() => {
-                    debug!(cluster = %self.cluster.key, %error, "the host rejects the Service for visits");
-                    return Ok(false);
-                }
-                Err(error) => return Err(ReconcileError::from(error)),
+            let Err(error) = self.host.ensure(kind, object).await else { continue };
+            if rejection(&error).is_none() {
+                return Err(ReconcileError::from(error));
             }
+            debug!(cluster = %self.cluster.key, %error, "the host rejects the Service for visits");
+            is_rejected = true;
         }
-        Ok(true)
+        let was_rejected = std::mem::replace(&mut self.state.memory().is_visit_service_rejected, is_rejected);
+        if was_rejected != is_rejected {
+            self.reconcile_cluster_soon();
+            self.enqueue(&Work::Routes);
+        }
+        Ok(!is_rejected)
+    }
+
+    /// Deletes a copy that still leads to the listener, because the host rejects what the tenant has changed during the
+    /// sleep. Its visitors would be redirected without end.
+    pub(super) async fn unpublish_if_stranded(&self, source: &Source) -> Result<()> {
+        let Some(copy) = self.host.cached(source.kind, &source.copy_name()) else { return Ok(()) };
+        if leads_to_listener(source.kind, &copy) {
+            self.host.delete(source.kind, &copy).await?;
+        }
+        Ok(())
     }
 
     fn observe_visit_mode(&self) -> Option<VisitMode> {

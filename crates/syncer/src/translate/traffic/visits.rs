@@ -73,6 +73,10 @@ pub(crate) fn lead_to_listener(kind: Kind, copy: &mut Value) {
     drop_annotations(copy);
 }
 
+pub(crate) fn leads_to_listener(kind: Kind, copy: &Object) -> bool {
+    backend_ports(kind, copy).iter().any(|backend| backend.service.name == VISIT_SERVICE)
+}
+
 /// Returns whether a copy sends any request to the cluster's Pods.
 pub(crate) fn leads_to_pods(kind: Kind, copy: &Object) -> bool {
     let is_own = |name: &str| name == VISIT_SERVICE || name == NOT_PERMITTED;
@@ -183,6 +187,7 @@ mod tests {
         let stored = update::object(Kind::Ingress, &Object::new(awake.clone()), &listening).map(Object::new).unwrap();
         assert!(leads_to_pods(Kind::Ingress, &Object::new(awake.clone())));
         assert!(!leads_to_pods(Kind::Ingress, &stored));
+        assert!(leads_to_listener(Kind::Ingress, &stored));
         assert_eq!(stored.annotation("nginx.ingress.kubernetes.io/auth-url"), Some("http://login"));
         assert_eq!(stored.annotation(NGINX_REWRITE), None);
         assert_eq!(stored.annotation(NGINX_REGEX), Some("true"));
