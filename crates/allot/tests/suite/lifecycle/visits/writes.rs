@@ -63,7 +63,8 @@ async fn check_stateful_set(fixture: &Fixture, host: &Host, listener: &Listener)
     preview.idle_until(fixture, "Idle").await;
 
     preview.set_image("StatefulSet", "db", "db:2").await;
-    preview.wait_for_stopped_pods(&["db:2", "db:2", "web:1"]).await;
+    // A member without a claim waits for its turn, which comes after the wake.
+    preview.wait_for_stopped_pods(&["db:2", "web:1"]).await;
     assert_eq!(preview.copies(host, "v1", "Pod").await, Vec::<Value>::new());
     assert_eq!(listener.visit(&preview.host_name, Visitor::Program, "/").await.status, 307);
     until("the new version runs", async || host.count_starts("db:2").await == 2).await;
