@@ -6,7 +6,7 @@ use allotment_core::dependents::volumes::removal_problem;
 use allotment_core::metadata::is_forced;
 use allotment_core::nodes::rollout::{Action, ObservedPool, delays_drain};
 use allotment_core::nodes::validation::validate_pool;
-use allotment_core::nodes::{Node, NodeProblem, PoolReport, mounts, target_version};
+use allotment_core::nodes::{Node, NodeNetwork, NodeProblem, PoolReport, ROOTLESS_LABEL, mounts, target_version};
 use allotment_fields::Fields as _;
 use allotment_machinery::version::Version;
 use kube::api::ListParams;
@@ -28,8 +28,9 @@ impl Pass<'_> {
         let name = pool.name_any();
         let machines = self.machines.clone();
         let version = self.select_version(pool, &cluster.settings.version);
+        let labeled = self.with_machine_labels(pool);
         let observed = ObservedPool {
-            pool,
+            pool: &labeled,
             version: version.as_ref().ok(),
             machines: machines.iter().filter(|machine| machine.pool == name).collect(),
             nodes: cluster.nodes.iter().filter(|node| node.pool() == Some(&name)).collect(),
@@ -72,6 +73,16 @@ impl Pass<'_> {
             self.hurry();
         }
         Outcome::Report(report.into())
+    }
+
+    /// Adds the labels that describe a local pool's machines. A kubelet cannot, because its Node exists before it starts.
+    fn with_machine_labels(&self, pool: &NodePool) -> NodePool {
+        let mut labeled = pool.clone();
+        let is_rootless = NodeNetwork::recorded(self.ncp).is_some_and(|network| network.rootless.is_some());
+        if is_rootless && pool.spec.template.source.local.is_some() {
+            labeled.spec.template.labels.insert(ROOTLESS_LABEL.to_owned(), "true".to_owned());
+        }
+        labeled
     }
 
     fn select_version(&self, pool: &NodePool, api_version: &Version) -> Result<Version, NodeProblem> {

@@ -66,8 +66,6 @@ pub(super) struct Boot {
     pub(super) programs: BTreeMap<String, PathBuf>,
     pub(super) cni_plugins: BTreeMap<String, PathBuf>,
     pub(super) has_cgroups: bool,
-    #[serde(default)]
-    pub(super) is_rootless: bool,
 }
 
 /// Returns the directory of a control plane's nodes.

@@ -278,7 +278,6 @@ impl NamespaceMachines {
             programs,
             cni_plugins,
             has_cgroups: desired.network.has_cgroups(),
-            is_rootless: desired.network.rootless.is_some(),
         }
     }
 

@@ -5,7 +5,6 @@ use std::path::Path;
 use std::process::{self, Command};
 use std::{env, fs};
 
-use allotment_core::nodes::ROOTLESS_LABEL;
 use anyhow::{Context as _, Result};
 use rustix::fs::Mode;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
@@ -93,6 +92,5 @@ async fn run_kubelet(boot: &Boot) {
         format!("--hostname-override={}", boot.name),
         format!("--node-ip={}", boot.ranges.machine(boot.slot).addr()),
     ]);
-    command.args(boot.is_rootless.then(|| format!("--node-labels={ROOTLESS_LABEL}=true")));
     service::supervise("kubelet", command, KUBECONFIG).await;
 }
