@@ -1,7 +1,8 @@
 //! The simulated platform: a store, a process that can crash and restart, and controller instances that can crash
 //! individually.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_apiserver::auth::{GROUP_MASTERS, UserInfo};
@@ -91,6 +92,8 @@ struct Process {
     started_at: jiff::Timestamp,
     crashed: CancellationToken,
     instances: Vec<Instance>,
+    /// The listener of each host. It goes on recording a visit after its response.
+    listeners: Mutex<BTreeMap<HostName, VisitService>>,
 }
 
 pub(crate) struct SimulatedPlatform {
@@ -238,7 +241,7 @@ impl SimulatedPlatform {
             crashed.cancel();
             return None;
         }
-        Some(Process { landscape, started_at: self.now(), crashed, instances: Vec::new() })
+        Some(Process { landscape, started_at: self.now(), crashed, instances: Vec::new(), listeners: Mutex::default() })
     }
 
     /// Kills the process immediately.
@@ -287,7 +290,8 @@ impl SimulatedPlatform {
     /// Sends a request to a host's listener for visits. Returns `None` if the process crashes first.
     pub(crate) async fn visit(&self, host: HostName, head: &Parts) -> Option<StatusCode> {
         let process = self.process.as_ref()?;
-        let listener = VisitService::new(process.landscape.clusters().virtual_clusters(), host.config);
+        let create = || VisitService::new(process.landscape.clusters().virtual_clusters(), host.config);
+        let listener = process.listeners.lock().expect("no holder panics").entry(host).or_insert_with(create).clone();
         let response = process.crashed.run_until_cancelled(listener.visit(head)).await?;
         Some(response.status())
     }
