@@ -206,7 +206,7 @@ impl Record {
 
     /// Returns whether the cluster sleeps with its routes at the listener. A hold of an awake cluster does not count.
     pub fn awaits_visit(&self) -> bool {
-        self.is_asleep() && self.is_listening()
+        self.is_asleep() && self.is_listening() && !self.resumes_after_hold()
     }
 
     /// Returns whether the Pods stop only for a hold, and therefore keep their room in the quotas.
@@ -221,8 +221,10 @@ impl Record {
         if self.is_asleep() {
             return Record { hold, ..self.clone() };
         }
+        // Visitors who wait for a wake continue to do so, because the routes stay at the listener.
+        let listening_since = self.listening_since;
         // Release 0.4 knows no hold. It takes the differing time for activity, and wakes the cluster.
-        Record { phase: Phase::Stopping, active_at: Some(now), hold, ..Record::default() }
+        Record { phase: Phase::Stopping, active_at: Some(now), hold, listening_since, ..Record::default() }
     }
 }
 
@@ -334,6 +336,16 @@ mod tests {
         assert!(!sleeps(&hold(&asleep), 2), "activity during the hold wakes it afterwards");
         assert!(!sleeps(&hold(&hold(&Record::default())), 5));
         assert!(!sleeps(&Record { hold: None, ..hold(&Record::default()) }, 1), "release 0.4 wakes it too");
+    }
+
+    #[test]
+    fn visitors_of_a_waking_cluster_wait_for_a_hold() {
+        let policy = Policy { has_request: true, on_visit: true, ..idle(100) };
+        let waking = Record { phase: Phase::Waking, listening_since: at(1), ..Record::default() };
+        let held = waking.with_hold(Holder::Move, "id".to_owned(), at(5).unwrap());
+        assert_eq!(visits::decide_reception(&policy, &held), visits::Reception::Asleep);
+        assert!(!held.awaits_visit(), "its Pods keep their room, and return without another visit");
+        assert_eq!(decide(&policy, &held, at(5), at(6).unwrap()), Verdict::Awake(None));
     }
 
     #[test]
