@@ -16,8 +16,10 @@ pub const DEPENDENCY_TIMEOUT: Duration = Duration::from_secs(10);
 const BACKEND_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time in which the syncer asks the quotas again. Until then, a Pod shows the result of an earlier wake.
 const QUOTA_DELAY: Duration = Duration::from_secs(2);
-/// The time after which an application without a ready backend has failed to start.
-const START_TIMEOUT: Duration = Duration::from_mins(5);
+/// The time for which a controller may still create the Pods of a backend, once all other Pods are ready.
+const CREATION_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time after which a Pod that is not ready has failed to start.
+pub const START_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// The reason why no route of a waking cluster can return to its Pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,9 +83,9 @@ pub fn decide_wake(backends: &[Backend], are_all_ready: bool, elapsed: Duration)
     match best {
         Backend::WithoutRoom if elapsed >= QUOTA_DELAY => WakeStep::Report(WakeFailure::NoRoom),
         Backend::Failing => WakeStep::Report(WakeFailure::NotReady),
+        Backend::WithoutPods if are_all_ready && elapsed >= CREATION_TIMEOUT => WakeStep::Report(WakeFailure::NotReady),
         // A controller may create the Pods once a webhook has started.
         Backend::WithoutPods if elapsed >= BACKEND_TIMEOUT => WakeStep::Report(WakeFailure::NotReady),
-        Backend::Starting if elapsed >= START_TIMEOUT => WakeStep::Report(WakeFailure::NotReady),
         _ => WakeStep::Wait,
     }
 }
@@ -125,7 +127,7 @@ mod tests {
     fn routes_return_once_the_backends_are_ready_and_wait_briefly_for_other_pods() {
         use Backend::{Failing, Ready, Starting, WithoutPods, WithoutRoom};
         use WakeStep::{Report, ReturnRoutes, Wait};
-        let cases: [(&[Backend], bool, u64, WakeStep); 14] = [
+        let cases: [(&[Backend], bool, u64, WakeStep); 16] = [
             (&[], false, 0, ReturnRoutes),
             (&[Ready], true, 0, ReturnRoutes),
             (&[Ready], false, 9, Wait),
@@ -134,12 +136,14 @@ mod tests {
             (&[Ready, Failing], false, 10, ReturnRoutes),
             (&[Ready, Starting], false, 59, Wait),
             (&[Ready, Starting], false, 60, ReturnRoutes),
-            (&[Starting, Failing], false, 299, Wait),
-            (&[Starting], false, 300, Report(WakeFailure::NotReady)),
+            (&[Starting, Failing], false, 3600, Wait),
             (&[Failing], false, 1, Report(WakeFailure::NotReady)),
             (&[WithoutRoom], false, 1, Wait),
             (&[WithoutRoom, WithoutPods], false, 2, Report(WakeFailure::NoRoom)),
-            (&[WithoutPods], true, 60, Report(WakeFailure::NotReady)),
+            (&[WithoutPods], true, 29, Wait),
+            (&[WithoutPods], true, 30, Report(WakeFailure::NotReady)),
+            (&[WithoutPods], false, 59, Wait),
+            (&[WithoutPods], false, 60, Report(WakeFailure::NotReady)),
         ];
         for (backends, are_all_ready, seconds, expected) in cases {
             let step = decide_wake(backends, are_all_ready, Duration::from_secs(seconds));

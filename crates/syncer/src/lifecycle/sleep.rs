@@ -46,10 +46,11 @@ impl Lifecycle<'_> {
         }
         if !next.is_asleep() && !next.is_checking_for_visits() {
             let has_changed = next.phase != record.phase || next.is_listening() != record.is_listening();
+            let has_failed = next.failure.is_some() && record.failure.is_none();
             if !needs_activity {
                 active = None;
-            } else if active.is_none() || has_changed {
-                // The idle time starts again with each phase.
+            } else if active.is_none() || has_changed || has_failed {
+                // The idle time starts again with each phase, and leaves the owner time to read about a failure.
                 active = Some(now);
             }
         }

@@ -6,9 +6,10 @@ use std::time::Duration;
 use allotment_api::hosts::URLS;
 use allotment_api::reasons::HostCondition;
 use allotment_core::requests::Filling;
-use allotment_core::sleep::visits::{Backend, DEPENDENCY_TIMEOUT, WakeStep, decide_wake};
+use allotment_core::sleep::visits::{Backend, DEPENDENCY_TIMEOUT, START_TIMEOUT, WakeStep, decide_wake};
 use allotment_core::sleep::{Phase, ROUTE_DELAY, Record};
 use allotment_fields::Fields as _;
+use allotment_machinery::json::Value;
 use allotment_workloads::{Kind, Object, has_outdated_pods, is_finished, pod_selector};
 use jiff::Timestamp;
 use kube::ResourceExt as _;
@@ -31,9 +32,6 @@ const ENDPOINTS_INTERVAL: Duration = Duration::from_millis(100);
 const HOST_TIMEOUT: Duration = Duration::from_secs(60);
 /// The restarts after which a container counts as failing. Many exit once or twice until their database is ready.
 const MAX_RESTARTS: i64 = 3;
-/// The reasons for which a container waits until its Pod is corrected.
-const LASTING_REASONS: [&str; 5] =
-    ["CreateContainerConfigError", "ErrImagePull", "ErrImageNeverPull", "ImagePullBackOff", "InvalidImageName"];
 
 /// A Service behind a route, with the state of its best Pod.
 struct ObservedBackend {
@@ -69,7 +67,7 @@ impl Lifecycle<'_> {
 
     /// Names an object whose traffic the listener cannot take.
     pub(super) async fn find_route_obstacle(&self) -> Result<Option<String>> {
-        const FIX: &str = "to sleep anyway, set spec.sleep.onVisit to false, and set spec.sleep.afterIdle";
+        const FIX: &str = "to sleep anyway, run `allot sleep cluster` with --wake-on-visit=false and --after-idle";
         if let Some(service) = self.find_published_service().await? {
             return Ok(Some(format!("{service} is published, and the platform cannot see its visits; {FIX}")));
         }
@@ -138,7 +136,7 @@ impl Lifecycle<'_> {
             return Ok(Some(next));
         }
         let mut backends = self.read_backends().await?;
-        let are_all_ready = self.observe_pods(&mut backends).await?;
+        let are_all_ready = self.observe_pods(&mut backends, elapsed).await?;
         let states: Vec<Backend> = backends.iter().map(|backend| backend.state).collect();
         match decide_wake(&states, are_all_ready, elapsed) {
             WakeStep::ReturnRoutes if elapsed < HOST_TIMEOUT && self.awaits_endpoints(&backends).await => {
@@ -209,7 +207,8 @@ impl Lifecycle<'_> {
     }
 
     /// Gives each backend the state of its best Pod. Returns whether no server of the cluster is still starting.
-    async fn observe_pods(&self, backends: &mut [ObservedBackend]) -> Result<bool> {
+    async fn observe_pods(&self, backends: &mut [ObservedBackend], since_wake: Duration) -> Result<bool> {
+        let now = self.hosts.leader.env.now();
         let selectors: Vec<_> =
             backends.iter().map(|it| it.service.as_ref().map(|service| pod_selector(Kind::Service, service))).collect();
         let mut are_all_ready = true;
@@ -218,7 +217,10 @@ impl Lifecycle<'_> {
             let Some(pod) = parse(&entry.body()).filter(|pod| !is_finished(pod) && !pod.is_terminating()) else {
                 continue;
             };
-            let state = state_of(&pod);
+            let mut state = state_of(&pod);
+            if state == Backend::Starting && is_overdue(&pod, since_wake, now) {
+                state = Backend::Failing;
+            }
             are_all_ready &= state != Backend::Starting || runs_to_completion(&pod);
             for (backend, selector) in backends.iter_mut().zip(&selectors) {
                 let is_selected = selector.as_ref().is_some_and(|selector| selector.matches(pod.labels()));
@@ -247,12 +249,34 @@ fn state_of(pod: &Object) -> Backend {
     if holds_no_room && scheduling_message(pod).is_some() {
         return Backend::WithoutRoom;
     }
-    let mut containers = pod.list("status.initContainerStatuses").iter().chain(pod.list("status.containerStatuses"));
-    let is_failing = containers.any(|container| {
-        let is_stuck = LASTING_REASONS.contains(&container.text("state.waiting.reason"));
-        is_stuck || (container.int("restartCount") >= Some(MAX_RESTARTS) && !container.flag("ready"))
-    });
+    let is_failing = containers(pod).any(|container| find_lasting_fault(container).is_some());
     if is_failing { Backend::Failing } else { Backend::Starting }
+}
+
+/// A Pod starts with the wake, unless a later rollout has created it.
+fn is_overdue(pod: &Object, since_wake: Duration, now: Timestamp) -> bool {
+    let created = pod.time("metadata.creationTimestamp").unwrap_or(now);
+    let age = Duration::try_from(now.duration_since(created)).unwrap_or_default();
+    since_wake.min(age) >= START_TIMEOUT
+}
+
+fn containers(pod: &Object) -> impl Iterator<Item = &Value> {
+    pod.list("status.initContainerStatuses").iter().chain(pod.list("status.containerStatuses"))
+}
+
+/// Says why a container will not become ready. The text stays the same while the kubelet retries, because each change
+/// is a write and an Event.
+fn find_lasting_fault(container: &Value) -> Option<&'static str> {
+    match container.text("state.waiting.reason") {
+        "ErrImagePull" | "ErrImageNeverPull" | "ImagePullBackOff" | "InvalidImageName" => {
+            Some("cannot get its image; see `kubectl describe pod`")
+        }
+        "CreateContainerConfigError" => Some("cannot create a container; see `kubectl describe pod`"),
+        _ if container.int("restartCount") >= Some(MAX_RESTARTS) && !container.flag("ready") => {
+            Some("has a container that keeps exiting; see `kubectl logs --previous`")
+        }
+        _ => None,
+    }
 }
 
 fn scheduling_message(pod: &Object) -> Option<&str> {
@@ -260,15 +284,58 @@ fn scheduling_message(pod: &Object) -> Option<&str> {
     Some(condition.text("message"))
 }
 
-/// The text stays the same while a container restarts, because each change is a write and an Event.
 fn describe_unready(pod: &Object) -> String {
     let name = format!("Pod {}/{}", pod.namespace(), pod.name());
-    match scheduling_message(pod) {
-        Some(message) => format!("{name} cannot start: {message}"),
+    if let Some(message) = scheduling_message(pod) {
+        return format!("{name} cannot start: {message}");
+    }
+    match containers(pod).find_map(find_lasting_fault) {
+        Some(fault) => format!("{name} {fault}"),
         None => format!("{name} does not become ready; see `kubectl describe pod` and `kubectl logs`"),
     }
 }
 
 fn describe(source: &Source) -> String {
     format!("{} {}/{}", source.kind.name(), source.namespace, source.name)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn pod_with(container: &serde_json::Value) -> Object {
+        let metadata = json!({"namespace": "shop", "name": "web", "creationTimestamp": "2027-01-01T00:00:00Z"});
+        let pod = json!({"metadata": metadata, "status": {"containerStatuses": [container]}});
+        parse(pod.to_string().as_bytes()).unwrap()
+    }
+
+    #[test]
+    fn failing_pod_is_described_by_its_cause() {
+        let waiting = |reason: &str| json!({"state": {"waiting": {"reason": reason}}});
+        let cases = [
+            (waiting("ContainerCreating"), Backend::Starting, "does not become ready"),
+            (json!({"restartCount": 2}), Backend::Starting, "does not become ready"),
+            (json!({"restartCount": 3}), Backend::Failing, "keeps exiting"),
+            (waiting("ErrImagePull"), Backend::Failing, "cannot get its image"),
+            (waiting("ImagePullBackOff"), Backend::Failing, "cannot get its image"),
+            (waiting("CreateContainerConfigError"), Backend::Failing, "cannot create a container"),
+        ];
+        for (container, state, cause) in cases {
+            let pod = pod_with(&container);
+            assert_eq!(state_of(&pod), state, "{container}");
+            assert!(describe_unready(&pod).contains(cause), "{container}");
+        }
+    }
+
+    #[test]
+    fn pod_of_a_later_rollout_gets_its_own_time_to_start() {
+        let pod = pod_with(&json!({}));
+        let created = pod.time("metadata.creationTimestamp").unwrap();
+        let long = START_TIMEOUT * 2;
+        assert!(is_overdue(&pod, long, created + long));
+        assert!(!is_overdue(&pod, long, created + Duration::from_secs(1)));
+        assert!(!is_overdue(&pod, Duration::from_secs(1), created + long));
+    }
 }
