@@ -58,7 +58,7 @@ impl Notice {
                 let unit = if seconds == 1 { "second" } else { "seconds" };
                 format!("Step 2 of 2: starting the application, {seconds} {unit} so far.")
             }
-            Notice::NotReady => "It should answer in a moment.".to_owned(),
+            Notice::NotReady => "Try again in a moment.".to_owned(),
             Notice::Failed => {
                 "To find the cause, its owner can run `allot explain cluster` and `kubectl get pods -A`.".to_owned()
             }

@@ -26,6 +26,9 @@ use crate::replica::VirtualClusters;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(55);
 /// The time for which a request waits for the cache before its cluster is known. It has no slot until then.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time for which a program waits before it hears of a failure. CI often visits right after it has deployed the
+/// correction, before the controllers have created its Pod.
+const FAILURE_DELAY: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Discarding needs no memory, so this only has to end an endless upload.
 const MAX_DISCARDED_BYTES: usize = 256 * 1024 * 1024;
@@ -61,7 +64,8 @@ impl VisitService {
 
     /// Implements [`VisitService::visit`]. If the request has waited, `slot` has its slot afterwards.
     async fn respond(&self, request: &Parts, slot: &mut Option<Slot>) -> Response<String> {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
+        let arrived = Instant::now();
+        let deadline = arrived + WAIT_TIMEOUT;
         let client = client(request);
         let key = match self.wait_for_cluster(request).await {
             Ok(key) => key,
@@ -71,7 +75,7 @@ impl VisitService {
             return response;
         }
         loop {
-            let step = self.record_and_decide(&key, client);
+            let step = self.record_and_decide(&key, client, arrived.elapsed());
             if let Step::Show(notice) = step {
                 return render_notice(notice, client);
             }
@@ -103,12 +107,12 @@ impl VisitService {
         Err(Notice::NotReady)
     }
 
-    fn record_and_decide(&self, key: &ObjectKey, client: Client) -> Step {
+    fn record_and_decide(&self, key: &ObjectKey, client: Client, waited: Duration) -> Step {
         let Ok(observation) = observe_cluster(&self.replica, key) else { return Step::Wait };
         if observation.unreported.is_some() {
             self.recorder.record(&self.replica, key);
         }
-        decide_step(&observation, client)
+        decide_step(&observation, client, waited)
     }
 
     /// Takes a slot for a request that must wait, and protects its connection from eviction.
@@ -135,13 +139,14 @@ impl RequestHandler for VisitService {
     }
 }
 
-fn decide_step(observation: &Observation, client: Client) -> Step {
+fn decide_step(observation: &Observation, client: Client, waited: Duration) -> Step {
     let is_browser = client == Client::Browser;
     match observation.reception {
         Reception::Ready => Step::RedirectAfter(redirect_delay(observation.since_activity)),
         Reception::Asleep if is_browser => Step::Show(Notice::Waking),
         Reception::Starting if is_browser => Step::Show(Notice::Starting(observation.since_wake)),
         Reception::Asleep | Reception::Starting | Reception::Returning => Step::Wait,
+        Reception::Failed if !is_browser && waited < FAILURE_DELAY => Step::Wait,
         Reception::Failed => Step::Show(Notice::Failed),
         Reception::Unavailable => Step::Show(Notice::Unavailable),
     }
@@ -191,8 +196,11 @@ mod tests {
         ];
         for (reception, of_browser, of_other) in cases {
             let observation = Observation { reception, unreported: None, since_activity: Duration::ZERO, since_wake };
-            assert_eq!(decide_step(&observation, Client::Browser), of_browser, "{reception:?}");
-            assert_eq!(decide_step(&observation, Client::Other), of_other, "{reception:?}");
+            assert_eq!(decide_step(&observation, Client::Browser, Duration::ZERO), of_browser, "{reception:?}");
+            assert_eq!(decide_step(&observation, Client::Other, FAILURE_DELAY), of_other, "{reception:?}");
+            if reception == Reception::Failed {
+                assert_eq!(decide_step(&observation, Client::Other, Duration::ZERO), Wait);
+            }
         }
     }
 
