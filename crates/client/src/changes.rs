@@ -119,12 +119,15 @@ impl Change<'_> {
     ) -> Result<ExtendedClusterRequest, Failure> {
         let name = submitted.name_any();
         let mut obstacle = None;
+        let mut wake = WakeAttempt::default();
         let check = |request: &ExtendedClusterRequest| {
             let status = request.status.as_ref().map(|status| &status.base);
             if status.and_then(|status| status.observed_generation) < submitted.metadata.generation {
                 return WaitStatus::Pending("waiting for the platform".to_owned());
             }
-            self.progress(request).unwrap_or_else(|message| {
+            let progress = self.progress(request);
+            let progress = if matches!(self, Change::Wake) { wake.observe(request).and(progress) } else { progress };
+            progress.unwrap_or_else(|message| {
                 obstacle = Some(message);
                 WaitStatus::Done
             })
@@ -159,6 +162,10 @@ impl Change<'_> {
                 return Err(message.unwrap_or_default());
             }
             (Change::IdleSleep { .. }, _) => WaitStatus::Done,
+            // The message of the sleep would advise the command that is running.
+            (Change::Wake, Some(LifecycleReason::SleepRequested)) => {
+                WaitStatus::Pending("waiting for the platform".to_owned())
+            }
             (Change::Upgrade(_), None) if ConditionType::Ready.is_true(&status.conditions) => WaitStatus::Done,
             (Change::Upgrade(_), None) => WaitStatus::Pending(status.message),
             _ => WaitStatus::Pending(message.unwrap_or_else(|| "waiting for the platform".to_owned())),
@@ -176,10 +183,35 @@ impl Change<'_> {
                 format!("Cluster {name} sleeps. It keeps its API and its volumes, but not the data in emptyDir.")
             }
             Change::IdleSleep { .. } => {
-                describe_idle_sleep(&name, &request.spec.extensions.sleep.clone().unwrap_or_default())
+                let settings = request.spec.extensions.sleep.clone().unwrap_or_default();
+                let effect = describe_idle_sleep(&name, &settings);
+                if settings.requested {
+                    return format!("{effect} It now sleeps on command, so first wake it with `allot wake cluster`.");
+                }
+                effect
             }
             Change::Wake => format!("Cluster {name} is awake."),
         }
+    }
+}
+
+/// The last report of a wake that a command waits for.
+#[derive(Default)]
+struct WakeAttempt {
+    message: Option<String>,
+}
+
+impl WakeAttempt {
+    /// Returns an error if the cluster falls asleep again, which it does an idle time after its Pods have failed.
+    fn observe(&mut self, request: &ExtendedClusterRequest) -> Result<(), String> {
+        match (lifecycle_condition(request, LifecycleCondition::Sleeping), &self.message) {
+            (Some((LifecycleReason::Waking, message)), _) => self.message = Some(message.to_owned()),
+            (Some((LifecycleReason::StoppingPods | LifecycleReason::Idle, _)), Some(message)) => {
+                return Err(format!("it sleeps again before its Pods were ready: {message}"));
+            }
+            _ => {}
+        }
+        Ok(())
     }
 }
 
@@ -189,9 +221,9 @@ pub fn describe_idle_sleep(name: &str, settings: &SleepSettings) -> String {
     match settings.after_idle.as_deref() {
         Some(SleepSettings::NEVER) => format!("Cluster {name} does not sleep when it is idle."),
         time if on_visit => format!(
-            "Cluster {name} sleeps after twice {} without a visit, and then loses the data in emptyDir. A visit to one \
-             of its URLs wakes it, but most writes do not.",
-            time.unwrap_or("its idle time")
+            "Cluster {name} sleeps after two idle times{} without a visit, and then loses the data in emptyDir. A visit \
+             to one of its URLs wakes it, but most writes do not.",
+            time.map(|time| format!(" of {time}")).unwrap_or_default()
         ),
         Some(time) => {
             let exception = if settings.on_visit.is_none() { ", unless its Purpose sets wakeOnVisit" } else { "" };
@@ -225,6 +257,24 @@ mod tests {
         for reason in [LifecycleReason::Idle, LifecycleReason::Waking] {
             assert!(matches!(Change::Wake.progress(&request_with_reason(reason)), Ok(WaitStatus::Pending(_))));
         }
+    }
+
+    #[test]
+    fn wake_fails_if_the_cluster_falls_asleep_again() {
+        let mut wake = WakeAttempt::default();
+        assert_eq!(wake.observe(&request_with_reason(LifecycleReason::Idle)), Ok(()));
+        assert_eq!(wake.observe(&request_with_reason(LifecycleReason::Waking)), Ok(()));
+        assert!(wake.observe(&request_with_reason(LifecycleReason::Idle)).is_err());
+    }
+
+    #[test]
+    fn sleep_on_command_promises_no_wake_on_a_visit() {
+        let sleep = json!({"requested": true, "onVisit": true});
+        let request = json!({"metadata": {"name": "dev"}, "spec": {"purposes": ["mcp"], "sleep": sleep}});
+        let request = serde_json::from_value(request).unwrap();
+        let change = Change::IdleSleep { after_idle: None, on_visit: Some(true) };
+        assert!(change.describe(&request).contains("allot wake cluster"));
+        assert!(!allotment_views::request::wakes_on_visit(&request));
     }
 
     #[test]

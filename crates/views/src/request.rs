@@ -77,7 +77,7 @@ pub fn lifecycle_state(request: &ExtendedClusterRequest) -> Option<(&'static str
 
 /// Returns whether the request itself asks to wake on a visit. The default of a Purpose does not show in a request.
 pub fn wakes_on_visit(request: &ExtendedClusterRequest) -> bool {
-    request.spec.extensions.sleep.as_ref().is_some_and(|sleep| sleep.on_visit == Some(true))
+    request.spec.extensions.sleep.as_ref().is_some_and(|sleep| sleep.on_visit == Some(true) && !sleep.requested)
 }
 
 /// Returns why a copy lacks the volumes of its snapshot, if waiting may not help.

@@ -132,7 +132,7 @@ async fn member_creates_a_cluster_asleep_and_commands_keep_its_settings() {
     jane.can("create cluster dev --asleep --wake-on-visit", "--wake-on-visit applies only to a new cluster");
     assert_eq!(settings().await, json!({"startAsleep": true}));
 
-    jane.can("sleep cluster dev --wake-on-visit --after-idle 1h", "sleeps after twice 1h without a visit");
+    jane.can("sleep cluster dev --wake-on-visit --after-idle 1h", "sleeps after two idle times of 1h without a visit");
     jane.can("get clusters", "WAKES-ON");
     jane.can("explain cluster dev", "a visit to one of its URLs");
     jane.can("sleep cluster dev", "sleeps");
