@@ -1,6 +1,7 @@
 //! The runner: its tenants, its identity, its backoff and its Events.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use allotment_apiserver::auth::UserInfo;
 use allotment_apiserver::server::{ApiServer, Quota, QuotaPolicy, QuotaScope};
@@ -8,6 +9,7 @@ use allotment_store::{Store as _, StoreError, Tenant, Usage};
 
 use super::*;
 use crate::admission::server::WebhookServer;
+use crate::fixture::TestHost;
 
 const ADMISSION: &str = "/clusters/pods/apis/admissionregistration.k8s.io/v1";
 
@@ -92,6 +94,30 @@ async fn quota_rejections_back_off_and_keep_the_status_current() {
         (cluster.images().await.as_str(), failure(&cluster, Kind::Deployment).await.as_str()),
         ("v1 v1 v1 v1", "")
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn retries_of_a_rejected_pod_pause_while_the_cluster_awaits_a_visit() {
+    let host = Arc::new(TestHost::default());
+    let store = Memory::new(0, HistoryLimits::default());
+    let cluster = Cluster(Fixture::with_test_host(store, "1.36.0", Arc::clone(&host)).await);
+    // Unlike a webhook, a quota needs no socket, so the clock can be paused.
+    cluster.create(Kind::ResourceQuota, json!({"metadata": {"name": "q"}, "spec": {"hard": {"pods": "0"}}})).await;
+    cluster.settle().await;
+    host.awaits_visit.store(true, Ordering::SeqCst);
+
+    cluster.create(Kind::ReplicaSet, workload(json!({}))).await;
+    wait(300).await;
+    assert_eq!(count(&cluster.events("FailedCreate").await), 5, "the first attempt and four retries");
+    assert!(failure(&cluster, Kind::ReplicaSet).await.contains("exceeded quota: q"));
+    cluster.0.delete(&path(Kind::ResourceQuota, "q")).await;
+    wait(60).await;
+    assert_eq!(cluster.images().await, "");
+
+    // The wake changes none of the ReplicaSet's inputs, so only its poll every 15 seconds can notice it.
+    host.awaits_visit.store(false, Ordering::SeqCst);
+    wait(16).await;
+    assert_eq!(cluster.images().await, "v1");
 }
 
 #[tokio::test(start_paused = true)]
