@@ -105,3 +105,20 @@ async fn route_whose_update_is_rejected_stays_at_the_listener_only_during_the_sl
     let returned = preview.wait_for_copy(leads_to_pods).await;
     assert_ne!(returned.uid(), listening.uid());
 }
+
+#[tokio::test(start_paused = true)]
+async fn route_leads_to_the_listener_once_the_host_accepts_its_service() {
+    let preview = Preview::new().await;
+    let lacks_service = || preview.fixture.syncer.lacks_visit_service(&preview.state.cluster);
+    let creation = format!("POST {}", Kind::Service.path(&namespace("v-busy"), ""));
+    preview.reject(&creation);
+    preview.set_mode(VisitMode::Listening);
+    // The paused clock advances only when all work is done, so afterwards no reconcile of the route is pending.
+    sleep(REJECTION_RETRY_INTERVAL / 2).await;
+    assert!(lacks_service());
+    preview.wait_for_copy(leads_to_pods).await;
+
+    preview.fixture.traffic.lock().unwrap().rejected.clear();
+    preview.wait_for_copy(leads_to_listener).await;
+    assert!(!lacks_service());
+}
