@@ -2,6 +2,7 @@
 //! straight to the listener.
 
 mod failures;
+mod host_faults;
 mod idle_times;
 mod listener;
 mod preview;

@@ -1,0 +1,67 @@
+//! Previews on a host whose admission rejects their routes, or fails.
+
+use allotment_fields::Fields as _;
+use serde_json::{Value, json};
+
+use super::listener::Listener;
+use super::preview::{Backend, Preview, add_host};
+use crate::garden::{User, Verb};
+use crate::lifecycle::{request, until};
+use crate::teams::Fixture;
+
+const ADMISSION: &str = "admissionregistration.k8s.io/v1";
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "soak(slow): waits for the delay of a route"]
+async fn rejected_route_leaves_a_preview_asleep_but_a_rejected_service_wakes_it() {
+    let fixture = Fixture::new().await;
+    let host = add_host(&fixture, "lab").await;
+    Listener::of(&fixture, "lab").await;
+    fixture.member("jane", "--team shop");
+    let preview = Preview::asleep(&fixture, &host, "pr").await;
+    let operator = User(host.client.clone());
+    let copy = preview.ingress_copy(&host).await;
+    let namespace = copy.text("metadata.namespace");
+    let ingress = json!({"apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
+        "metadata": {"name": copy.text("metadata.name"), "namespace": namespace}});
+    deny_the_listener(&operator).await;
+    until("the policy takes effect", async || operator.send(&Verb::Merge(json!({})), &ingress).await.is_err()).await;
+
+    // The syncer cannot revert this edit, so the provider sees the same as with a syncer that is behind.
+    let mut rules = copy["spec"]["rules"].clone();
+    rules[0]["http"]["paths"][0]["backend"]["service"]["name"] = json!("other");
+    operator.can(Verb::Merge(json!({"spec": {"rules": rules}})), &ingress).await;
+    wait_for_message(&preview, "Idle", "the host has not pointed Ingress default/pr").await;
+    assert_eq!(host.count_starts("pr:1").await, 0);
+
+    // Without its Service, no route can lead to the listener.
+    let service = json!({"apiVersion": "v1", "kind": "Service",
+        "metadata": {"name": "visits", "namespace": namespace}});
+    operator.can(Verb::Delete, &service).await;
+    wait_for_message(&preview, "KeptAwake", "the host rejects the Service").await;
+    preview.wait_for_routes(&host, Backend::Pods).await;
+    assert_eq!(host.count_starts("pr:1").await, 1);
+}
+
+/// Makes a host reject a new Service for visits, and each update that points an Ingress at it.
+async fn deny_the_listener(operator: &User) {
+    let rules = [rule("CREATE", &["services"]), rule("UPDATE", &["ingresses"])];
+    let expression = "request.kind.kind == 'Service' ? object.metadata.name != 'visits' \
+                      : object.spec.rules[0].http.paths[0].backend.service.name != 'visits'";
+    let policy = json!({"apiVersion": ADMISSION, "kind": "ValidatingAdmissionPolicy", "metadata": {"name": "visits"},
+        "spec": {"matchConstraints": {"resourceRules": rules}, "validations": [{"expression": expression}]}});
+    operator.can(Verb::Create, &policy).await;
+    let binding = json!({"apiVersion": ADMISSION, "kind": "ValidatingAdmissionPolicyBinding",
+        "metadata": {"name": "visits"}, "spec": {"policyName": "visits", "validationActions": ["Deny"]}});
+    operator.can(Verb::Create, &binding).await;
+}
+
+fn rule(operation: &str, resources: &[&str]) -> Value {
+    json!({"apiGroups": ["*"], "apiVersions": ["*"], "operations": [operation], "resources": resources})
+}
+
+/// Waits until a condition of the preview's request has this reason, and a message with this text.
+async fn wait_for_message(preview: &Preview, reason: &str, text: &str) {
+    let matches = |condition: &Value| condition["reason"] == reason && condition.text("message").contains(text);
+    preview.admin.wait_for(&request(&preview.name), |it| it.list("status.conditions").iter().any(matches)).await;
+}
