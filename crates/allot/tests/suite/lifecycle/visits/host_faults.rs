@@ -43,6 +43,39 @@ async fn rejected_route_leaves_a_preview_asleep_but_a_rejected_service_wakes_it(
     assert_eq!(host.count_starts("pr:1").await, 1);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "soak(slow): the regular run covers a wake"]
+async fn wake_after_a_move_waits_until_the_new_host_has_the_routes() {
+    let fixture = Fixture::new().await;
+    let old = add_host(&fixture, "old").await;
+    Listener::of(&fixture, "old").await;
+    let jane = fixture.member("jane", "--team shop");
+    let preview = Preview::asleep(&fixture, &old, "pr").await;
+    let new = add_host(&fixture, "new").await;
+    Listener::of(&fixture, "new").await;
+
+    // The webhook's Service does not exist, so each copy gets an error. A rejection would count as a result.
+    let operator = User(new.client.clone());
+    let webhook = json!({"name": "routes.example.com", "rules": [rule("CREATE", &["ingresses", "httproutes"])],
+        "sideEffects": "None", "admissionReviewVersions": ["v1"],
+        "clientConfig": {"service": {"namespace": "edge", "name": "missing"}}});
+    let configuration = json!({"apiVersion": ADMISSION, "kind": "ValidatingWebhookConfiguration",
+        "metadata": {"name": "routes"}, "webhooks": [webhook]});
+    operator.can(Verb::Create, &configuration).await;
+    fixture.operate_until("host drain old", 0, "Host old has no clusters").await;
+
+    let paused = new.pause().await;
+    jane.can("wake cluster pr --no-wait", "Submitted");
+    preview.wait_for_reason("Waking").await;
+    until("the new host has a Pod", async || !new.pods().await.is_empty()).await;
+
+    // A wake that took the cluster for one without routes would now point them at Pods that are not ready.
+    operator.can(Verb::Delete, &configuration).await;
+    preview.wait_for_routes(&new, Backend::Listener).await;
+    drop(paused);
+    preview.wait_for_routes(&new, Backend::Pods).await;
+}
+
 /// Makes a host reject a new Service for visits, and each update that points an Ingress at it.
 async fn deny_the_listener(operator: &User) {
     let rules = [rule("CREATE", &["services"]), rule("UPDATE", &["ingresses"])];
