@@ -93,6 +93,8 @@ impl Scope<'_> {
         let Some(mode) = self.observe_visit_mode() else { return self.state.memory().visit_mode };
         let previous = std::mem::replace(&mut self.state.memory().visit_mode, mode);
         if previous != mode {
+            // The host may accept the other form of a route that it has rejected.
+            self.state.memory().rejections.retain(|source, _| !ROUTE_KINDS.contains(&source.kind));
             self.enqueue(&Work::Visits);
             self.enqueue(&Work::Routes);
         }
@@ -138,6 +140,8 @@ impl Scope<'_> {
             }
             debug!(cluster = %self.cluster.key, %error, "the host rejects the Service for visits");
             is_rejected = true;
+            // The Service comes last, so that it shows that its EndpointSlice exists.
+            break;
         }
         let was_rejected = std::mem::replace(&mut self.state.memory().is_visit_service_rejected, is_rejected);
         if was_rejected != is_rejected {
