@@ -19,7 +19,7 @@ pub(crate) use claim::Claim;
 pub(crate) use ingress::{CLASS_ANNOTATION, Ingress, IngressPath, IngressRule};
 pub(crate) use metadata::Metadata;
 pub(crate) use pod::{Container, Pod, Volume};
-pub(crate) use route::{Reference, ReferenceGrant, Route, RoutePolicy};
+pub(crate) use route::{Reference, ReferenceGrant, Route, RoutePolicy, RouteRule};
 pub(crate) use service::{HEADLESS, Service, ServicePort};
 
 /// Returns the text of a field that is set.

@@ -43,6 +43,16 @@ impl<'a> Route<'a> {
     }
 }
 
+/// A rule of an HTTPRoute or a GRPCRoute.
+#[derive(Clone, Copy)]
+pub(crate) struct RouteRule<'a>(pub(crate) &'a Value);
+
+impl<'a> RouteRule<'a> {
+    pub(crate) fn backends(self) -> impl Iterator<Item = Reference<'a>> {
+        self.0.list("backendRefs").iter().map(Reference)
+    }
+}
+
 /// A reference to another object, such as a route's parent or backend.
 #[derive(Clone, Copy)]
 pub(crate) struct Reference<'a>(pub(crate) &'a Value);

@@ -13,8 +13,8 @@ use allotment_workloads::{Kind, Object};
 use super::route_fields::{find_backtick, find_unsupported, references};
 use super::{Publication, Publisher};
 use crate::names::Source;
-use crate::translate::{items_mut, pick};
-use crate::views::{Reference, ReferenceGrant, Route, RoutePolicy};
+use crate::translate::{items_mut, list_of, pick};
+use crate::views::{Reference, ReferenceGrant, Route, RoutePolicy, RouteRule};
 
 /// The backend of a reference that no ReferenceGrant permits. No copy has this name, so the Gateway responds with 500.
 pub(super) const NOT_PERMITTED: &str = "reference-not-permitted";
@@ -239,4 +239,19 @@ fn gateway(route: &Object, parent: Reference<'_>) -> Option<Source> {
 /// Returns the object that a reference names. The default namespace is that of the route.
 pub(super) fn referent(kind: Kind, route: &Object, reference: Reference<'_>) -> Source {
     Source::new(kind, reference.namespace().unwrap_or(route.namespace()), reference.name())
+}
+
+/// Sends every request that the copy of an HTTPRoute would forward to one Service, unchanged.
+pub(super) fn lead_to_service(copy: &mut Value, name: &str, port: i64) {
+    for rule in items_mut(copy, "spec.rules") {
+        // The Gateway itself answers such a rule, with a redirect or an error.
+        if RouteRule(rule).backends().all(|backend| backend.name() == NOT_PERMITTED) {
+            continue;
+        }
+        // A mirror would get a request twice, and a changed header could make a client cache the redirect.
+        let filters = list_of(rule.list("filters").iter().filter(|filter| filter.has("cors")).cloned());
+        *rule = pick(rule, &["matches", "name"]);
+        rule.set("filters", filters);
+        rule.set("backendRefs", json!([{"name": name, "port": port}]));
+    }
 }

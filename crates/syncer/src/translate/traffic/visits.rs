@@ -10,12 +10,12 @@ use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Kind, Object};
 
-use super::route::{NOT_PERMITTED, referent};
+use super::route::{NOT_PERMITTED, lead_to_service, referent};
 use crate::names::{PASSED_ANNOTATIONS, Source, VirtualCluster};
 use crate::settings::Settings;
 use crate::translate::services::SERVICE_NAME;
-use crate::translate::{items_mut, list_of, pick, remove_annotation};
-use crate::views::{Ingress, Metadata, Reference, Route, Service, ServicePort};
+use crate::translate::{items_mut, remove_annotation};
+use crate::views::{Ingress, Metadata, Route, RouteRule, Service, ServicePort};
 
 /// The name of the Service and the EndpointSlice that lead to the listener. The name of a copy always has a hash.
 pub(crate) const VISIT_SERVICE: &str = "visits";
@@ -67,7 +67,7 @@ pub(crate) fn listener_objects(cluster: &VirtualCluster, address: SocketAddr) ->
 pub(crate) fn lead_to_listener(kind: Kind, copy: &mut Value) {
     match kind {
         Kind::Ingress => lead_ingress(copy),
-        Kind::HTTPRoute => lead_route(copy),
+        Kind::HTTPRoute => lead_to_service(copy, VISIT_SERVICE, VISIT_PORT),
         _ => return,
     }
     drop_annotations(copy);
@@ -94,9 +94,9 @@ pub(crate) fn backend_ports(kind: Kind, object: &Object) -> Vec<BackendPort> {
         }
         return ports;
     }
-    for backend in Route(object).rules().list("").iter().flat_map(|rule| rule.list("backendRefs")) {
-        let service = referent(Kind::Service, object, Reference(backend));
-        ports.push(BackendPort { service, number: backend.int("port"), name: String::new() });
+    for backend in Route(object).rules().list("").iter().map(RouteRule).flat_map(RouteRule::backends) {
+        let service = referent(Kind::Service, object, backend);
+        ports.push(BackendPort { service, number: backend.0.int("port"), name: String::new() });
     }
     ports
 }
@@ -134,20 +134,6 @@ fn lead_ingress(copy: &mut Value) {
         for path in items_mut(rule, "http.paths") {
             path.set("backend", json!({"service": {"name": VISIT_SERVICE, "port": {"number": VISIT_PORT}}}));
         }
-    }
-}
-
-fn lead_route(copy: &mut Value) {
-    for rule in items_mut(copy, "spec.rules") {
-        // The Gateway itself answers such a rule, with a redirect or an error.
-        if rule.list("backendRefs").iter().all(|backend| Reference(backend).name() == NOT_PERMITTED) {
-            continue;
-        }
-        // A mirror would get a request twice, and a changed header could make a client cache the redirect.
-        let filters = list_of(rule.list("filters").iter().filter(|filter| filter.has("cors")).cloned());
-        *rule = pick(rule, &["matches", "name"]);
-        rule.set("filters", filters);
-        rule.set("backendRefs", json!([{"name": VISIT_SERVICE, "port": VISIT_PORT}]));
     }
 }
 
