@@ -5,9 +5,10 @@
 
 use std::time::Duration;
 
-const FIRST_DELAY: Duration = Duration::from_millis(250);
+/// Every visitor of a sleeping cluster waits for this, so it covers only a controller that applies a route at once.
+const FIRST_DELAY: Duration = Duration::from_millis(100);
 /// The part of the elapsed time that is added to a delay. With this value, nine redirects span 30 seconds.
-const GROWTH: f64 = 0.62;
+const GROWTH: f64 = 0.86;
 /// Two delays stay below the 30 seconds after which many clients give up.
 const MAX_DELAY: Duration = Duration::from_secs(14);
 
@@ -23,7 +24,7 @@ mod tests {
 
     #[test]
     fn nine_redirects_span_thirty_seconds() {
-        assert_eq!(redirect_delay(Duration::ZERO), Duration::from_millis(250));
+        assert_eq!(redirect_delay(Duration::ZERO), Duration::from_millis(100));
         let mut elapsed = Duration::ZERO;
         for _ in 0..9 {
             elapsed += redirect_delay(elapsed);
