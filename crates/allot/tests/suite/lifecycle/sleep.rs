@@ -13,7 +13,7 @@ use serde_json::json;
 use super::host::Host;
 use super::{admin, cluster_of, pod_spec, request, run_database, run_pod, until, values, wait_for_phase};
 use crate::garden::Verb;
-use crate::harness::{create, external_in_soak};
+use crate::harness::{create, embedded_only, external_in_soak};
 use crate::teams::Fixture;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -230,6 +230,7 @@ async fn upgrade_sleep_and_move_finish_after_a_crash_at_any_moment() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "soak(downgrade): needs the last release's binary"]
 async fn last_release_leaves_a_sleeping_cluster_alone() {
+    embedded_only!("it starts the last release's `allot up` on the same store");
     let Some(previous) = std::env::var("ALLOTMENT_PREVIOUS_RELEASE").ok() else {
         return allotment_skip::skip("ALLOTMENT_PREVIOUS_RELEASE is not set");
     };
