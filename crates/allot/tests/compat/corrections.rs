@@ -4,6 +4,11 @@ use allotment_api::traits::COMPUTE;
 use allotment_core::controlplanes::BUILT_IN_VERSION;
 use serde_json::Value;
 
+/// The virtual cluster that version 0.3 recorded as unhealthy, although its host only lacks nodes.
+const UNHEALTHY_CLUSTER: &str = "team-a/mcp-mrzxkf7v";
+/// The ClusterRequest that is bound to [`UNHEALTHY_CLUSTER`], and repeats its health.
+const UNHEALTHY_REQUEST: &str = "team-a/pods";
+
 /// Replaces the version that each NestedEtcd reports. All recorded control planes are logical, and so run no etcd.
 pub(crate) fn correct_etcd_versions(value: &mut Value) {
     if value["kind"] == "NestedEtcd" {
@@ -20,8 +25,41 @@ pub(crate) fn correct_etcd_versions(value: &mut Value) {
     }
 }
 
-/// Makes the recorded virtual cluster healthy. Its host only lacks nodes, and no other recorded cluster is unhealthy.
+/// Makes [`UNHEALTHY_CLUSTER`] and [`UNHEALTHY_REQUEST`] healthy. Every other object keeps its recorded health.
 pub(crate) fn correct_cluster_health(value: &mut Value) {
+    // In the output of `allot tree`, the request is a child of the cluster.
+    if has_name(value, UNHEALTHY_CLUSTER) || is_unhealthy_request(value) {
+        make_healthy(value);
+        return;
+    }
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(correct_cluster_health),
+        Value::Object(fields) => fields.values_mut().for_each(correct_cluster_health),
+        _ => {}
+    }
+}
+
+fn is_unhealthy_request(value: &Value) -> bool {
+    // Another release has a request of the same name, which is bound to another cluster.
+    let cluster = value.get("cluster").unwrap_or(&value["status"]["clusterRef"]);
+    let is_bound = *cluster == UNHEALTHY_CLUSTER || has_name(cluster, UNHEALTHY_CLUSTER);
+    is_bound && has_name(value, UNHEALTHY_REQUEST)
+}
+
+/// Returns whether an object, a reference or an entry in a command's output has this `NAMESPACE/NAME`.
+fn has_name(value: &Value, expected: &str) -> bool {
+    let metadata = value.get("metadata").unwrap_or(value);
+    let Some(name) = metadata["name"].as_str() else {
+        return false;
+    };
+    match metadata["namespace"].as_str() {
+        Some(namespace) => expected.split_once('/') == Some((namespace, name)),
+        None => name == expected,
+    }
+}
+
+/// Replaces every sign of bad health in one object.
+fn make_healthy(value: &mut Value) {
     let has = |list: &Value, field: &str, text: &str| list.as_array().into_iter().flatten().any(|it| it[field] == text);
     let corrections: &[(&str, &str)] = match value["reason"].as_str() {
         Some("ClusterUnhealthy") => &[("status", "True"), ("reason", "ClusterReady")],
@@ -33,10 +71,10 @@ pub(crate) fn correct_cluster_health(value: &mut Value) {
     };
     corrections.iter().for_each(|(field, text)| value[field] = (*text).into());
     match value {
-        Value::Array(items) => items.iter_mut().for_each(correct_cluster_health),
+        Value::Array(items) => items.iter_mut().for_each(make_healthy),
         Value::Object(fields) => {
             fields.retain(|field, value| field != "notReady" || *value != "ClusterUnhealthy");
-            fields.values_mut().for_each(correct_cluster_health);
+            fields.values_mut().for_each(make_healthy);
         }
         _ => {}
     }
