@@ -35,6 +35,8 @@ pub(super) struct Site {
     /// Whether the cluster sleeps until a visit, and nothing has asked it to wake yet.
     pub(super) awaits_visit: bool,
     pub(super) has_unfinished_job: bool,
+    /// Whether the Service behind the route exists.
+    pub(super) has_service: bool,
     pub(super) route: Route,
 }
 
@@ -68,6 +70,7 @@ impl Site {
         let awaits_visit = record.phase == Phase::Asleep && record.is_listening() && !is_in_transfer && !has_activity;
         let objects = &model.virtual_clusters;
         let has_unfinished_job = objects.all(&tenant, Kind::Job).any(|job| !job.is("Complete") && !job.is("Failed"));
+        let has_service = objects.all(&tenant, Kind::Service).any(|service| service.name() == "web");
         let route = find_route(objects, host, &tenant).unwrap_or(Route::Nowhere);
         Some(Site {
             request_uid,
@@ -80,6 +83,7 @@ impl Site {
             is_in_transfer,
             awaits_visit,
             has_unfinished_job,
+            has_service,
             route,
         })
     }

@@ -170,6 +170,10 @@ impl Actors<'_> {
         if is_restricted {
             return false;
         }
+        // A fault can lose the request that creates the Service. The listener then rightly reports a failure.
+        if !site.has_service {
+            return false;
+        }
         // A request fails during a crash, which forbids nothing.
         let deployment = self.send(name, Method::GET, &web_path(), json!({})).await;
         match deployment {
