@@ -42,6 +42,7 @@ struct Benchmark {
 enum Need {
     Programs,
     Operators,
+    Valgrind,
     Sandbox,
     Laptop,
     Node,
@@ -127,6 +128,10 @@ impl Benchmark {
         match self.need? {
             Need::Programs => None,
             Need::Operators => std::env::var_os("OPERATORS").is_none().then_some("`OPERATORS` is not set"),
+            Need::Valgrind => {
+                let version = output(Command::new("valgrind").arg("--version"));
+                version.is_err().then_some("Valgrind is not installed")
+            }
             Need::Sandbox
             | Need::Laptop
             | Need::Node
@@ -149,7 +154,7 @@ impl Benchmark {
         let programs = assets::kubernetes()?.canonicalize()?;
         let (_, kubectl) = assets::install()?.kubectl.pop().context("no kubectl is installed")?;
         let mut command = match self.need {
-            None | Some(Need::Programs | Need::Operators) => Command::new("env"),
+            None | Some(Need::Programs | Need::Operators | Need::Valgrind) => Command::new("env"),
             Some(Need::Sandbox) => node::empty_command()?,
             Some(Need::Laptop) => node::with_add_ons(node::empty_command()?, "laptop,metrics")?,
             Some(Need::Volumes) => node::with_add_ons(node::command()?, "volumes")?,

@@ -8,9 +8,9 @@ use serde::Serialize;
 use crate::end_to_end::replicas::{clusters, handover, production};
 use crate::end_to_end::virtual_clusters::{idle, network_policies, pod_memory, quota, rollout, sleep, visits, volumes};
 use crate::end_to_end::{
-    api, apply, backup, catalog, console, create, envtest, files, fleet, grants, groups, images, large_platforms,
-    logical, logins, memory, neighbor, nodes, openmcp, operators, payload, placement, pods, process, request, shares,
-    snapshots, spare, startup, steady, versions,
+    api, apply, backup, catalog, console, counts, create, envtest, files, fleet, grants, groups, images,
+    large_platforms, logical, logins, memory, neighbor, nodes, openmcp, operators, payload, placement, pods, process,
+    request, shares, snapshots, spare, startup, steady, versions,
 };
 
 pub(crate) const BENCHMARKS: &[Benchmark] = &[
@@ -26,6 +26,7 @@ pub(crate) const BENCHMARKS: &[Benchmark] = &[
     Benchmark::new("api", "api", api::embedded),
     Benchmark::new("etcd", "api", api::on_etcd),
     Benchmark::new("versions", "api", versions::run),
+    Benchmark::new("counts", "counts", counts::run).needs(Need::Valgrind),
     Benchmark::new("etcd-clusters", "replicas", clusters::run),
     Benchmark::new("handover", "replicas", handover::run),
     Benchmark::new("production", "production", production::run),
@@ -88,6 +89,8 @@ enum Need {
     Programs,
     /// The manifests in `OPERATORS`.
     Operators,
+    /// Valgrind in the search path.
+    Valgrind,
     /// An empty sandbox.
     Sandbox,
     /// An empty sandbox with the programs of `tests/node/laptop.sh`.

@@ -1,6 +1,7 @@
 //! Internal to Allotment: the benchmarks of `docs/reference/benchmarks.md`. `cargo xtask bench` builds and runs them.
 
 mod benchmarks;
+mod callgrind;
 mod end_to_end;
 mod figure;
 mod procfs;

@@ -5,6 +5,7 @@ pub(crate) mod apply;
 pub(crate) mod backup;
 pub(crate) mod catalog;
 pub(crate) mod console;
+pub(crate) mod counts;
 pub(crate) mod create;
 pub(crate) mod envtest;
 pub(crate) mod files;
