@@ -30,11 +30,11 @@ pub(super) async fn report(scope: &Scope, request: &ExtendedClusterRequest) {
 /// Warns about the flags that the request was not created with.
 pub(super) fn warn_of_ignored_flags(scope: &Scope, request: &ExtendedClusterRequest, flags: SleepFlags) {
     let command = format!("allot sleep cluster {}", scope.arguments(&request.name_any()));
-    let starts_asleep = request.spec.extensions.sleep.as_ref().is_some_and(|sleep| sleep.start_asleep);
-    if flags.asleep && !starts_asleep {
+    let settings = request.spec.extensions.sleep.clone().unwrap_or_default();
+    if flags.asleep && !settings.start_asleep {
         note(&format!("warning: --asleep applies only to a new cluster. To stop the Pods, run `{command}`."));
     }
-    if flags.wake_on_visit && !wakes_on_visit(request) {
+    if flags.wake_on_visit && settings.on_visit != Some(true) {
         note(&format!("warning: --wake-on-visit applies only to a new cluster. Run `{command} --wake-on-visit`."));
     }
 }

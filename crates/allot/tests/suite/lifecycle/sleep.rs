@@ -136,6 +136,8 @@ async fn member_creates_a_cluster_asleep_and_commands_keep_its_settings() {
     jane.can("get clusters", "WAKES-ON");
     jane.can("explain cluster dev", "a visit to one of its URLs");
     jane.can("sleep cluster dev", "sleeps");
+    let printed = jane.can("create cluster dev --wake-on-visit", "the Pods are stopped");
+    assert!(!printed.contains("applies only to a new cluster"), "{printed}");
     jane.can("wake cluster dev", "is awake");
     assert_eq!(settings().await["onVisit"], true);
     jane.can("sleep cluster dev --wake-on-visit=false", "neither keeps it awake nor wakes it.");
