@@ -40,7 +40,8 @@ async fn idle_platform_writes_nothing() {
 /// Waits until an embedded platform has written nothing for [`QUIET_PERIOD`].
 pub(crate) async fn wait_until_writes_end(admin: &Client) {
     let started = tokio::time::Instant::now();
-    let (mut last, mut since) = (revision(admin).await, tokio::time::Instant::now());
+    let mut last = revision(admin).await;
+    let mut since = tokio::time::Instant::now();
     while since.elapsed() < QUIET_PERIOD {
         assert!(started.elapsed() < TIMEOUT, "the platform keeps writing: revision {last}");
         tokio::time::sleep(Duration::from_millis(500)).await;

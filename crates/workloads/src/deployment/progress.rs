@@ -145,9 +145,10 @@ impl<'a> Progress<'a> {
 
     /// Returns the end of a running deadline. It adds the second that the stored time may have lost.
     fn expiry(&self) -> Option<Timestamp> {
-        let condition = status::condition(&self.status, PROGRESSING);
-        let since =
-            condition.filter(|_| !matches!(self.reason(), COMPLETE | TIMED_OUT | ASLEEP))?.time("lastUpdateTime")?;
+        if matches!(self.reason(), COMPLETE | TIMED_OUT | ASLEEP) {
+            return None;
+        }
+        let since = status::condition(&self.status, PROGRESSING)?.time("lastUpdateTime")?;
         since.checked_add(self.deadline? + SignedDuration::from_secs(1)).ok()
     }
 
