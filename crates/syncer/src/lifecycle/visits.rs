@@ -165,7 +165,7 @@ impl Lifecycle<'_> {
         self.sources().get(&self.cluster.tenant, source).await.map_err(failed)
     }
 
-    /// Says why the listener cannot stand in for the backends of a route.
+    /// Says why the listener cannot replace the backends of a route.
     async fn check_route(&self, route: &PublishedRoute, settings: &Settings) -> Result<Option<String>> {
         let kind = route.source.kind;
         if kind == Kind::GRPCRoute {

@@ -101,7 +101,7 @@ impl Scope<'_> {
         mode
     }
 
-    /// Lets the provider check whether the listener can still stand in for the cluster's routes.
+    /// Lets the provider check whether the listener can still answer for the cluster's routes.
     pub(super) fn report_visit_change(&self) {
         if self.follow_visits() != VisitMode::Off {
             self.reconcile_cluster_soon();

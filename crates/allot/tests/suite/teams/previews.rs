@@ -17,7 +17,7 @@ use crate::harness::{TestEnv, client, client_from, create_namespace, embedded_on
 use crate::login::Issuer;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
-/// Stands in for `jq -er .FIELD`, which the tests do not require.
+/// Replaces `jq -er .FIELD`, which the tests do not require.
 const JQ: &str = r#"sed -n "s/.*\"${2#.}\": *\"\([^\"]*\)\".*/\1/p""#;
 
 /// A repository with the guide's workflow and pull request 12.

@@ -1,4 +1,4 @@
-//! A client for the listener that stands in for sleeping previews.
+//! A client for the listener that answers for sleeping previews.
 
 use std::collections::BTreeMap;
 use std::io;
