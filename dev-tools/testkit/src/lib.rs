@@ -8,6 +8,7 @@
 
 #[cfg(test)]
 mod autoscaler;
+mod caller;
 pub mod campaign;
 pub mod cel;
 pub mod client;
@@ -31,6 +32,7 @@ pub mod sequence;
 pub mod shrink;
 pub mod simulated_node;
 pub mod target;
+mod users;
 #[cfg(test)]
 mod versions;
 #[cfg(test)]

@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 
 use super::Size;
-use super::users::{User, cluster_request, grant, is_ready, request_cluster};
+use crate::users::{User, cluster_request, grant, is_ready, request_cluster};
 
 const BATCH: &str = "/apis/batch/v1/namespaces/default";
 /// The number of copies. About half of them fit the user's share.

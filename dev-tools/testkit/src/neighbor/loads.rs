@@ -18,10 +18,10 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsConnector;
 
 use super::Size;
-use super::caller::Caller;
-use super::users::{User, cluster_request};
 use super::{background, manifests};
+use crate::caller::Caller;
 use crate::client::Request;
+use crate::users::{User, cluster_request};
 
 /// The number of the hostile user's dedicated clusters. Their storage limits add up to the server's memory.
 pub(super) const CLUSTERS: usize = 4;

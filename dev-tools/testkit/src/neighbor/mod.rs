@@ -5,11 +5,9 @@
 //! that waits for the load to end fails.
 
 mod background;
-mod caller;
 mod loads;
 mod manifests;
 mod probe;
-mod users;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -19,9 +17,9 @@ use allotment_testutil::rng::Rng;
 use anyhow::{Context as _, Result};
 use futures::future::{Either, select, try_join_all};
 
-use self::caller::Caller;
 pub use self::loads::Load;
-use self::users::User;
+use crate::caller::Caller;
+use crate::users::User;
 
 /// The arguments of `prlimit` for the server: 1 GiB of memory, and few enough files that one client can exhaust them.
 pub const SERVER_LIMITS: [&str; 2] = ["--data=1073741824", "--nofile=512"];

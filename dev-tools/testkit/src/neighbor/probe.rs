@@ -6,9 +6,9 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::caller::Caller;
 use super::manifests::node_port_service;
-use super::users::{self, Access, User};
+use crate::caller::Caller;
+use crate::users::{self, Access, User};
 
 /// The pause between rounds, which leaves the CPU to the server.
 const ROUND_INTERVAL: Duration = Duration::from_millis(50);

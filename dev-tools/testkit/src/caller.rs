@@ -20,16 +20,16 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 #[derive(Clone, Debug)]
-pub(super) struct Caller {
-    pub(super) target: Target,
+pub(crate) struct Caller {
+    pub(crate) target: Target,
     /// The path of the cluster's URL.
     root: String,
     /// The namespace that the identity works in.
-    pub(super) namespace: String,
+    pub(crate) namespace: String,
 }
 
 impl Caller {
-    pub(super) fn from_kubeconfig(text: &str) -> Result<Caller> {
+    pub(crate) fn from_kubeconfig(text: &str) -> Result<Caller> {
         let document = yaml::parse_stream(text)?.pop().context("the kubeconfig is empty")?;
         let kubeconfig: Value = serde_json::from_slice(&document.value.to_vec())?;
         let cluster = &kubeconfig["clusters"][0]["cluster"];
@@ -51,7 +51,7 @@ impl Caller {
     }
 
     /// Returns a caller of the same server that has only `token`.
-    pub(super) fn with_token(&self, token: &str) -> Result<Caller> {
+    pub(crate) fn with_token(&self, token: &str) -> Result<Caller> {
         let mut tls = self.tls_config()?;
         let anonymous = client_builder(Arc::new(ServerVerifier::reject_all())).with_no_client_auth();
         tls.client_auth_cert_resolver = anonymous.client_auth_cert_resolver;
@@ -61,29 +61,29 @@ impl Caller {
         Ok(Caller { target, ..self.clone() })
     }
 
-    pub(super) fn tls_config(&self) -> Result<rustls::ClientConfig> {
+    pub(crate) fn tls_config(&self) -> Result<rustls::ClientConfig> {
         Ok(rustls::ClientConfig::clone(self.target.tls.as_ref().context("the server has no TLS")?.config()))
     }
 
-    pub(super) fn in_namespace(self, namespace: &str) -> Caller {
+    pub(crate) fn in_namespace(self, namespace: &str) -> Caller {
         Caller { namespace: namespace.to_owned(), ..self }
     }
 
     /// Returns the path of a resource of the core group in the caller's namespace.
-    pub(super) fn core(&self, resource: &str) -> String {
+    pub(crate) fn core(&self, resource: &str) -> String {
         format!("/api/v1/namespaces/{}/{resource}", self.namespace)
     }
 
-    pub(super) fn client(&self) -> Client {
+    pub(crate) fn client(&self) -> Client {
         Client::new(self.target.clone())
     }
 
-    pub(super) fn request(&self, method: &str, path: &str, body: Option<Vec<u8>>) -> Request {
+    pub(crate) fn request(&self, method: &str, path: &str, body: Option<Vec<u8>>) -> Request {
         Request { method: method.to_owned(), path: format!("{}{path}", self.root), headers: Vec::new(), body }
     }
 
     /// Sends one request on a new connection, and returns the body. Fails unless the first attempt succeeds.
-    pub(super) async fn expect(&self, method: &str, path: &str, body: Option<&Value>) -> Result<Value> {
+    pub(crate) async fn expect(&self, method: &str, path: &str, body: Option<&Value>) -> Result<Value> {
         let request = self.request(method, path, body.map(|body| body.to_string().into_bytes()));
         let response = self.client().attempt(&request).await.with_context(|| format!("{method} {path} failed"))?;
         let text = String::from_utf8_lossy(&response.body);
@@ -92,7 +92,7 @@ impl Caller {
     }
 
     /// Polls `path` until `is_done` accepts the status and the body, and returns the body.
-    pub(super) async fn wait_for(&self, path: &str, is_done: impl Fn(u16, &Value) -> bool) -> Result<Value> {
+    pub(crate) async fn wait_for(&self, path: &str, is_done: impl Fn(u16, &Value) -> bool) -> Result<Value> {
         let deadline = Instant::now() + WAIT_TIMEOUT;
         let mut client = self.client();
         loop {
@@ -107,6 +107,6 @@ impl Caller {
     }
 }
 
-pub(super) fn decode(base64: &Value) -> Result<Vec<u8>> {
+pub(crate) fn decode(base64: &Value) -> Result<Vec<u8>> {
     Ok(STANDARD.decode(base64.as_str().context("a field with base64 data is missing")?)?)
 }

@@ -1,32 +1,32 @@
-//! Creates the scenario's users, and their clusters and access.
+//! Creates users of a platform, and their clusters and access.
 
 use anyhow::{Context as _, Result};
 use futures::future::try_join_all;
 use serde_json::{Value, json};
 
-use super::caller::{Caller, decode};
+use crate::caller::{Caller, decode};
 
 const GROUP: &str = "cluster.openmcp.cloud";
 
 /// A user with the role `edit` in the platform namespace that has its name.
 #[derive(Debug)]
-pub(super) struct User {
-    pub(super) name: &'static str,
-    pub(super) platform: Caller,
+pub(crate) struct User {
+    pub(crate) name: &'static str,
+    pub(crate) platform: Caller,
     /// Its namespace in the `workload` cluster.
-    pub(super) shared: Caller,
+    pub(crate) shared: Caller,
     /// Its own clusters, as `cluster-admin`.
-    pub(super) dedicated: Vec<Caller>,
+    pub(crate) dedicated: Vec<Caller>,
 }
 
 /// A granted AccessRequest.
-pub(super) struct Access {
-    pub(super) path: String,
-    pub(super) caller: Caller,
+pub(crate) struct Access {
+    pub(crate) path: String,
+    pub(crate) caller: Caller,
 }
 
 impl User {
-    pub(super) async fn create(admin: &Caller, name: &'static str, clusters: usize) -> Result<User> {
+    pub(crate) async fn create(admin: &Caller, name: &'static str, clusters: usize) -> Result<User> {
         let platform = create_identity(admin, name).await?;
         let everything = json!([{"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}]);
         let mut dedicated = Vec::new();
@@ -42,7 +42,7 @@ impl User {
     }
 
     /// Lets the administrator grant this user one more identity in each of its clusters.
-    pub(super) async fn grant_more_access(&self, admin: &Caller) -> Result<Vec<Access>> {
+    pub(crate) async fn grant_more_access(&self, admin: &Caller) -> Result<Vec<Access>> {
         let admin = admin.clone().in_namespace(self.name);
         let rules = json!([{"apiGroups": [""], "resources": ["serviceaccounts"], "verbs": ["list"]}]);
         let dedicated = self.dedicated.iter().enumerate().map(|(index, cluster)| (format!("own-{index}"), cluster));
@@ -54,28 +54,28 @@ impl User {
         .await
     }
 
-    pub(super) fn cluster_requests(&self) -> String {
+    pub(crate) fn cluster_requests(&self) -> String {
         cluster_requests(&self.platform)
     }
 
-    pub(super) fn access_requests(&self) -> String {
+    pub(crate) fn access_requests(&self) -> String {
         access_requests(&self.platform)
     }
 }
 
 /// Creates a ClusterRequest in the caller's namespace, and waits until it is ready.
-pub(super) async fn request_cluster(platform: &Caller, name: &str, spec: Value) -> Result<()> {
+pub(crate) async fn request_cluster(platform: &Caller, name: &str, spec: Value) -> Result<()> {
     let path = cluster_requests(platform);
     platform.expect("POST", &path, Some(&cluster_request(json!({"name": name}), spec))).await?;
     platform.wait_for(&format!("{path}/{name}"), |_, request| is_ready(request)).await.map(drop)
 }
 
-pub(super) fn is_ready(request: &Value) -> bool {
+pub(crate) fn is_ready(request: &Value) -> bool {
     let mut conditions = request["status"]["conditions"].as_array().into_iter().flatten();
     conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
 }
 
-pub(super) fn cluster_request(metadata: Value, spec: Value) -> Value {
+pub(crate) fn cluster_request(metadata: Value, spec: Value) -> Value {
     json!({"apiVersion": format!("{GROUP}/v1alpha1"), "kind": "ClusterRequest", "metadata": metadata, "spec": spec})
 }
 
@@ -98,7 +98,7 @@ async fn create_identity(admin: &Caller, name: &str) -> Result<Caller> {
     Ok(user)
 }
 
-pub(super) async fn grant(platform: &Caller, request: &str, permission: Value) -> Result<Access> {
+pub(crate) async fn grant(platform: &Caller, request: &str, permission: Value) -> Result<Access> {
     let access = json!({
         "apiVersion": format!("{GROUP}/v1"), "kind": "AccessRequest", "metadata": {"generateName": "access-"},
         "spec": {"requestRef": {"name": request}, "permissions": [permission]},
