@@ -32,6 +32,7 @@ pub mod sequence;
 pub mod shrink;
 pub mod simulated_node;
 pub mod target;
+pub mod training;
 mod users;
 #[cfg(test)]
 mod versions;

@@ -90,6 +90,7 @@ mod teams;
 mod tenancy;
 mod tenant_limits;
 mod traffic;
+mod training;
 mod undecodable;
 mod updater;
 mod volumes;
