@@ -40,7 +40,8 @@ jobs:
     steps:
       - *checkout
       - *toolchain
-      - run: cargo xtask dist
+      # The training has run only on Linux.
+      - run: cargo xtask dist --no-pgo
       - &upload
         uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
         with:
@@ -54,20 +55,24 @@ jobs:
     runs-on: ubuntu-24.04
     # A binary needs the glibc that it was built with, and the runner's is newer than Debian 12's.
     container: &debian rust:1.95.0-bookworm
-    timeout-minutes: 90
+    timeout-minutes: 180
     steps: &linux
       - *checkout
       - name: Update the C libraries and certificates that the image copies
         run: apt-get update && apt-get install --yes --only-upgrade ca-certificates libc6 libgcc-s1
+      - run: rustup component add llvm-tools
       - run: cargo xtask dist
-      - run: cargo xtask image --output "target/dist/allot-image-$GITHUB_JOB.tar"
+      - name: Build the image from the archive's binary
+        run: |
+          tar --extract --file target/dist/allot-*.tar.gz --directory "$RUNNER_TEMP" --strip-components 1
+          cargo xtask image --binary "$RUNNER_TEMP/allot" --licenses --output "target/dist/allot-image-$GITHUB_JOB.tar"
       - *upload
 
   linux-aarch64:
     needs: version
     runs-on: ubuntu-24.04-arm
     container: *debian
-    timeout-minutes: 90
+    timeout-minutes: 180
     continue-on-error: true
     steps: *linux
 

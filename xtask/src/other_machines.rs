@@ -41,7 +41,7 @@ fn check_macos(dir: &Path) -> Result<()> {
     run(cargo(dir, "check", MACOS)?.arg("--no-default-features").env("RUSTFLAGS", "-D warnings"))
 }
 
-/// Builds with the profile and the allocator of `cargo xtask dist`.
+/// Builds with the profile and the allocator of `cargo xtask dist --no-pgo`.
 fn run_demo_on_arm(dir: &Path) -> Result<()> {
     let emulator = dir.join("emulator");
     ensure_installed(&emulator, &EMULATOR, unpack_debian)?;

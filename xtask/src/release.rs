@@ -11,6 +11,7 @@ mod licenses;
 pub(crate) mod lints;
 mod notes;
 pub(crate) mod package;
+mod pgo;
 mod tag;
 
 use std::path::PathBuf;
@@ -26,6 +27,11 @@ pub(crate) enum Task {
     Image(image::Options),
     /// Build an archive with the stripped binary and shell completions, and its checksum
     Dist(dist::Options),
+    /// Build `allot` with profile-guided optimization, as `dist` does
+    Pgo {
+        /// Run only this stage
+        stage: Option<pgo::Stage>,
+    },
     /// Package the Helm chart
     Chart {
         /// The image that the chart uses by default, without a tag
@@ -68,6 +74,7 @@ impl Task {
         match self {
             Task::Image(options) => image::build(options),
             Task::Dist(options) => dist::build(options),
+            Task::Pgo { stage } => pgo::run_task(stage),
             Task::Chart { image_repository, output } => {
                 chart::build(&output.unwrap_or_else(dist::default_dir), &image_repository)
             }

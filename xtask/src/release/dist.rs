@@ -7,7 +7,7 @@ use std::process::Command;
 use anyhow::{Context as _, Result};
 
 use super::archive::{compress, stage};
-use super::{checksums, licenses};
+use super::{checksums, licenses, pgo};
 use crate::run::{cargo, info, output, root, run, target_dir};
 
 const DOCUMENTS: [&str; 2] = ["CHANGELOG.md", "README.md"];
@@ -16,9 +16,12 @@ const COMPLETIONS: [(&str, &str); 3] = [("bash", "allot.bash"), ("fish", "allot.
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// Use this `allot` instead of making a release build
+    /// Use this `allot` instead of making a profile-guided build
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
+    /// Make an ordinary release build, which needs no llvm-profdata and compiles only once
+    #[arg(long, conflicts_with = "binary")]
+    no_pgo: bool,
     /// Directory for the archive and SHA256SUMS [default: target/dist]
     #[arg(long, value_name = "DIR")]
     output: Option<PathBuf>,
@@ -26,9 +29,14 @@ pub(crate) struct Options {
 
 /// Writes the archive and `SHA256SUMS`. The same binary always gives the same archive.
 pub(crate) fn build(options: Options) -> Result<()> {
+    let binary = match options.binary {
+        Some(binary) => binary,
+        None if options.no_pgo => release_binary()?,
+        None => pgo::optimized_binary()?,
+    };
     let staging = tempfile::tempdir()?;
     let contents = staging.path().join("contents");
-    let allot = strip(&options.binary.map_or_else(release_binary, Ok)?, &contents)?;
+    let allot = strip(&binary, &contents)?;
     fs::create_dir(contents.join("completions"))?;
     for (shell, file) in COMPLETIONS {
         fs::write(contents.join("completions").join(file), output(Command::new(&allot).args(["completion", shell]))?)?;
@@ -94,7 +102,7 @@ mod tests {
         fs::write(path("main.c"), PROGRAM).unwrap();
         in_dir("cc", "-g -o program main.c");
         for output in [dir.path().to_owned(), path("again")] {
-            build(Options { binary: Some(path("program")), output: Some(output) }).unwrap();
+            build(Options { binary: Some(path("program")), no_pgo: false, output: Some(output) }).unwrap();
         }
         assert_eq!(fs::read(path("SHA256SUMS")).unwrap(), fs::read(path("again/SHA256SUMS")).unwrap());
         in_dir("sha256sum", "--check SHA256SUMS");
