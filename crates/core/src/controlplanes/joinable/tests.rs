@@ -185,6 +185,19 @@ fn api_server_gets_a_tunnel_or_direct_routing() {
 }
 
 #[test]
+fn only_local_nodes_raise_the_burst_of_the_controller_manager() {
+    let burst = |is_local: bool, args: &[&str]| {
+        let network = NodeNetwork { is_local, ..network(json!({}), &[]).unwrap() };
+        let mut workload = workload(Role::ControllerManager, args);
+        adapt_to_nodes(&mut workload, &plane(), &network, None);
+        workload.flag("kube-api-burst").map(str::to_owned)
+    };
+    assert_eq!(burst(true, &[]).as_deref(), Some("300"));
+    assert_eq!(burst(true, &["--kube-api-burst=40"]).as_deref(), Some("40"));
+    assert_eq!(burst(false, &[]), None);
+}
+
+#[test]
 fn default_scheduler_exists_only_while_it_is_needed_or_edited() {
     let decide = |named: &[&NestedScheduler], has_nodes| {
         let named: Vec<_> = named.iter().map(|&scheduler| Arc::new(scheduler.clone())).collect();

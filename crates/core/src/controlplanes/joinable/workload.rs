@@ -5,6 +5,9 @@ use crate::controlplanes::{ControlPlane, Role, Workload};
 use crate::nodes::NodeNetwork;
 
 const JWKS_URI: &str = "https://kubernetes.default.svc/openid/v1/jwks";
+/// The controller manager sets up a ServiceAccount and a token for each controller before it runs any of them. With the
+/// default burst of 30 requests, that delays the first Pods by seconds. The sustained rate stays as it is.
+const STARTUP_BURST: &str = "300";
 
 /// Adds flags and the tunnel. A flag that the template or a patch sets stays as it is.
 pub fn adapt_to_nodes(workload: &mut Workload, plane: &ControlPlane, network: &NodeNetwork, registry: Option<&str>) {
@@ -30,6 +33,10 @@ pub fn adapt_to_nodes(workload: &mut Workload, plane: &ControlPlane, network: &N
         Role::ControllerManager => {
             default_flag(workload, "allocate-node-cidrs", "true");
             default_flag(workload, "cluster-cidr", &network.pod_cidr);
+            // Other nodes take far longer to join, so their control planes need not restart for this flag.
+            if network.is_local {
+                default_flag(workload, "kube-api-burst", STARTUP_BURST);
+            }
         }
         Role::Etcd | Role::Scheduler => {}
     }
