@@ -6,7 +6,6 @@ use std::time::Duration;
 use std::{env, fs};
 
 use anyhow::{Context as _, Result, ensure};
-use futures::future::join_all;
 use rustix::mount::{UnmountFlags, unmount};
 use tokio::net::UnixStream;
 use tokio::process::Command;
@@ -62,11 +61,14 @@ impl Containerd {
     pub(super) async fn import_archives(&self) {
         let archives = layout::archives(Path::new(IMAGE_DIR)).unwrap_or_default();
         let (built_in, loaded): (Vec<_>, Vec<_>) = archives.iter().partition(|file| file.starts_with(BUILT_IN_PREFIX));
-        let results = join_all(built_in.into_iter().map(|file| self.ensure_imported(file))).await;
-        service::report(
-            "images",
-            results.into_iter().collect::<Result<()>>().context("cannot import a built-in image"),
-        );
+        // containerd locks each file name of an archive while it reads the file, and these archives have the same
+        // names. Concurrent imports would wait for each other with a random backoff.
+        let mut result: Result<()> = Ok(());
+        for file in built_in {
+            let imported = self.ensure_imported(file).await;
+            result = result.and(imported);
+        }
+        service::report("images", result.context("cannot import a built-in image"));
         // A later archive replaces the images of an earlier one.
         for file in loaded {
             // The receipt has the error.
