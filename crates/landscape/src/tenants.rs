@@ -150,6 +150,12 @@ impl Tenants for LogicalTenants {
         self.server.tenant(&StorageTenant::logical(id)).is_some()
     }
 
+    fn is_current(&self, id: &str, cluster: &ObjectKey, cluster_uid: &str, version: &str) -> bool {
+        let is_registered = self.index.get(id).is_some_and(|(key, uid)| key == *cluster && uid == cluster_uid);
+        let served = self.server.tenant(&StorageTenant::logical(id));
+        is_registered && served.is_some_and(|served| served.version == version)
+    }
+
     async fn remove(&self, id: &str) -> Result<(), TenantError> {
         self.server.remove_tenant(&StorageTenant::logical(id)).await.map_err(failed)?;
         self.forget(id);

@@ -86,8 +86,14 @@ impl LogicalRuntime {
         let deleted = || Health::Progressing {
             message: "the Cluster was deleted before its control plane was created".to_owned(),
         };
+        let secret = get_for_reading(&self.secrets, &record_name(&context.uid)).await?;
+        // Parsing the keys costs more than the rest of a reconcile, and most reconciles find nothing to do.
+        if let Some(version) = secret.as_ref().and_then(|secret| self.served_version(secret, context)) {
+            return Ok(Health::Healthy { version });
+        }
+        let stored = secret.map(|secret| decode_marked(&secret, context)).transpose()?;
         // `new` is the Cluster, if its data may still have to be created.
-        let (tenant, is_marked, new) = match self.read_marked_record(context).await? {
+        let (tenant, is_marked, new) = match stored {
             Some((tenant, is_marked)) => match self.check_store(&tenant, is_marked).await? {
                 Some(unhealthy) => return Ok(unhealthy),
                 None if self.tenants.is_served(&tenant.id) || !self.is_absent(&tenant.id).await? => {
@@ -130,6 +136,18 @@ impl LogicalRuntime {
             self.secrets.patch(&record_name(&context.uid), &params, &Patch::Merge(mark)).await?;
         }
         Ok(Health::Healthy { version: tenant.version })
+    }
+
+    /// Returns the version of a control plane that is served as its record says, if the record lacks no mark.
+    fn served_version(&self, secret: &Secret, context: &ClusterContext) -> Option<String> {
+        record::tenant_id(secret, context).ok()?;
+        let id = record::tenant_in(secret, self.tenants.home())?;
+        let version = records::entry(secret, record::version_key(secret))?;
+        if !record::is_marked(secret) && !self.tenants.stores_records() {
+            return None;
+        }
+        let cluster = ObjectKey::new(&context.namespace, &context.name);
+        self.tenants.is_current(id, &cluster, &context.uid, version).then(|| version.to_owned())
     }
 
     /// Records `context.version` for an existing control plane, and serves it.
@@ -329,8 +347,8 @@ impl LogicalRuntime {
 
     /// Returns the record, and whether it says that the control plane has had data.
     async fn read_marked_record(&self, context: &ClusterContext) -> Result<Option<(Tenant, bool)>, ProviderError> {
-        let Some(secret) = get_for_reading(&self.secrets, &record_name(&context.uid)).await? else { return Ok(None) };
-        Ok(Some((from_secret(&secret, context)?, secret.annotations().contains_key(record::HAS_DATA))))
+        let secret = get_for_reading(&self.secrets, &record_name(&context.uid)).await?;
+        secret.map(|secret| decode_marked(&secret, context)).transpose()
     }
 
     async fn create_record(&self, context: &ClusterContext) -> Result<Tenant, ProviderError> {
@@ -346,4 +364,9 @@ impl LogicalRuntime {
             Err(error) => Err(error.into()),
         }
     }
+}
+
+/// Decodes a record, and returns whether it says that the control plane has had data.
+fn decode_marked(secret: &Secret, context: &ClusterContext) -> Result<(Tenant, bool), ProviderError> {
+    Ok((from_secret(secret, context)?, record::is_marked(secret)))
 }

@@ -160,6 +160,11 @@ pub(super) fn tenant_id<'a>(secret: &'a Secret, context: &ClusterContext) -> Res
     records::entry(secret, TENANT).ok_or_else(|| records::invalid(secret, "missing key tenant"))
 }
 
+/// Returns whether a record says that its control plane has had data.
+pub(super) fn is_marked(secret: &Secret) -> bool {
+    secret.metadata.annotations.as_ref().is_some_and(|annotations| annotations.contains_key(HAS_DATA))
+}
+
 /// Returns the key under which a record has its version.
 pub(super) fn version_key(secret: &Secret) -> &'static str {
     if records::entry(secret, HELD_VERSION).is_some() { HELD_VERSION } else { VERSION }

@@ -54,6 +54,13 @@ pub trait Tenants: Debug + Send + Sync + 'static {
     /// Returns whether the tenant is being served.
     fn is_served(&self, id: &str) -> bool;
 
+    /// Returns true only if the tenant is served for this Cluster and version, so that [`Tenants::ensure`] would change
+    /// nothing. The caller then need not parse the tenant's keys.
+    #[doc(hidden)]
+    fn is_current(&self, _id: &str, _cluster: &ObjectKey, _cluster_uid: &str, _version: &str) -> bool {
+        false
+    }
+
     /// Stops serving the tenant, closes its watches and deletes all of its data. Succeeds if it does not exist.
     async fn remove(&self, id: &str) -> Result<(), TenantError>;
 
