@@ -22,7 +22,9 @@ const JSON_KEY: &str = "record";
 
 /// Returns the first 16 hexadecimal digits of the SHA-256 of a Cluster's UID.
 pub(crate) fn uid_hash(cluster_uid: &str) -> String {
-    allotment_pki::sha256(cluster_uid.as_bytes()).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+    let hash = allotment_pki::sha256(cluster_uid.as_bytes());
+    let first_bytes: [u8; 8] = std::array::from_fn(|index| hash[index]);
+    format!("{:016x}", u64::from_be_bytes(first_bytes))
 }
 
 /// Returns the name of the Shoot that the provider `gardener` creates for a Cluster.

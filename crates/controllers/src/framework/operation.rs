@@ -85,6 +85,19 @@ impl<'a> Operation<'a> {
         decode_response(self.send_raw(client, manager, Target::of::<K>(key)).await, decode)
     }
 
+    /// Sends the operation like [`Self::send`], for a caller that does not need the written object.
+    pub(crate) async fn send_without_decoding<K>(
+        &self,
+        client: &Client,
+        manager: &str,
+        key: &ObjectKey,
+    ) -> Result<(), kube::Error>
+    where
+        K: Resource<DynamicType = ()>,
+    {
+        self.send_raw(client, manager, Target::of::<K>(key)).await.map(drop)
+    }
+
     /// Sends the operation like [`Self::send`], and drops the managed fields of the response.
     pub(super) async fn send_for_cache<K>(
         &self,

@@ -41,7 +41,7 @@ use kube::{Api, Client, ResourceExt};
 
 use crate::contract::{AdminAccess, ClusterContext, IsManaged, records};
 use crate::error::ProviderError;
-use crate::framework::{Env, ObjectKey, Writer, get_for_reading, is_conflict, with_timeout, without_worker};
+use crate::framework::{Env, ObjectKey, Operation, get_for_reading, is_conflict, with_timeout, without_worker};
 use crate::moved::has_cluster_id;
 
 pub use nested::NestedLogicalRuntime;
@@ -59,7 +59,6 @@ pub struct LogicalRuntime {
     tenants: Arc<dyn Tenants>,
     keys: Arc<dyn KeySource>,
     env: Env,
-    writer: Writer,
     id_prefix: &'static str,
 }
 
@@ -67,7 +66,7 @@ impl LogicalRuntime {
     /// Creates a runtime that stores its records through the `platform` client.
     pub fn new(platform: Client, tenants: Arc<dyn Tenants>, keys: Arc<dyn KeySource>, env: Env) -> Self {
         let secrets = Api::namespaced(platform, PLANES_NAMESPACE);
-        LogicalRuntime { secrets, tenants, keys, env, writer: Writer::new(MANAGER), id_prefix: "" }
+        LogicalRuntime { secrets, tenants, keys, env, id_prefix: "" }
     }
 
     /// Sets a prefix for the IDs of new control planes, by which the API server recognizes them.
@@ -354,8 +353,13 @@ impl LogicalRuntime {
     async fn create_record(&self, context: &ClusterContext) -> Result<Tenant, ProviderError> {
         let mut tenant = record::new_tenant(context, self.tenants.home(), self.keys.as_ref(), &self.env)?;
         tenant.id.insert_str(0, self.id_prefix);
-        match self.writer.create(&self.secrets, &to_secret(&tenant, context)).await {
-            Ok(_) => Ok(tenant),
+        let secret = to_secret(&tenant, context);
+        let key = ObjectKey::of(&secret.metadata);
+        let body = serde_json::to_string(&secret).map_err(kube::Error::SerdeError)?;
+        let client = self.secrets.clone().into_client();
+        let create = Operation::Create(&body);
+        match create.send_without_decoding::<Secret>(&client, MANAGER, &key).await {
+            Ok(()) => Ok(tenant),
             Err(error) if is_conflict(&error) => {
                 // Another replica was faster, or the response to an earlier create was lost. Use the stored record.
                 let live = self.read_record(context).await?;

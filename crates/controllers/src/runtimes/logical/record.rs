@@ -43,9 +43,7 @@ const CA_LIFETIME_SECS: i64 = 10 * 365 * 24 * 3600;
 
 /// Returns `c-` followed by 16 hexadecimal digits of the SHA-256 of the Cluster's UID.
 pub(super) fn record_name(cluster_uid: &str) -> String {
-    let hash = allotment_pki::sha256(cluster_uid.as_bytes());
-    let digits: String = hash.iter().take(8).map(|byte| format!("{byte:02x}")).collect();
-    format!("c-{digits}")
+    format!("c-{}", records::uid_hash(cluster_uid))
 }
 
 /// Generates the ID and keys of a new control plane.
