@@ -33,43 +33,62 @@ pub(super) fn decode_unless_watched<K: DeserializeOwned>(
     json: &str,
     is_watched: impl FnOnce(u64) -> bool,
 ) -> serde_json::Result<Option<K>> {
-    let mut version = None;
-    let mut managed_fields = None;
-    for (field, value) in scan::fields(scan::seek(json, "metadata").unwrap_or_default()) {
-        match field {
-            "resourceVersion" => version = parse_version(value),
-            "managedFields" => managed_fields = Some(value),
-            _ => {}
-        }
-    }
-    if version.is_some_and(is_watched) {
+    let scanned = Scanned::of(json);
+    if scanned.version.is_some_and(is_watched) {
         return Ok(None);
     }
-    decode(&replace_with_null(json, managed_fields)).map(Some)
+    decode(&scanned.without_managed_fields()).map(Some)
 }
 
-/// Returns an object's key and numeric resource version, without decoding it.
-pub(super) fn identify(json: &str) -> Option<(ObjectKey, u64)> {
-    let mut namespace = "";
-    let mut name = None;
-    let mut version = None;
-    let text = |json| scan::unquote(json).filter(|text| !text.contains('\\'));
-    for (field, json) in scan::fields(scan::seek(json, "metadata")?) {
-        match field {
-            "namespace" => namespace = text(json)?,
-            "name" => name = text(json),
-            "resourceVersion" => version = parse_version(json),
-            _ => {}
+/// An object's JSON, with the metadata that tells whether a cache needs it. One pass finds all of it.
+#[derive(Default)]
+pub(super) struct Scanned<'a> {
+    json: &'a str,
+    /// The JSON of the field, like `name` and `managed_fields`.
+    namespace: Option<&'a str>,
+    name: Option<&'a str>,
+    managed_fields: Option<&'a str>,
+    /// The resource version, if it is numeric.
+    version: Option<u64>,
+}
+
+impl<'a> Scanned<'a> {
+    pub(super) fn of(json: &'a str) -> Self {
+        let mut scanned = Scanned { json, ..Scanned::default() };
+        for (field, value) in scan::fields(scan::seek(json, "metadata").unwrap_or_default()) {
+            match field {
+                "namespace" => scanned.namespace = Some(value),
+                "name" => scanned.name = Some(value),
+                "managedFields" => scanned.managed_fields = Some(value),
+                "resourceVersion" => scanned.version = parse_version(value),
+                _ => {}
+            }
         }
+        scanned
     }
-    Some((ObjectKey::new(namespace, name?), version?))
+
+    /// Returns the object's key and numeric resource version.
+    pub(super) fn identify(&self) -> Option<(ObjectKey, u64)> {
+        let namespace = self.namespace.map_or(Some(""), plain_text)?;
+        let name = plain_text(self.name?)?;
+        Some((ObjectKey::new(namespace, name), self.version?))
+    }
+
+    pub(super) fn without_managed_fields(&self) -> Cow<'a, str> {
+        replace_with_null(self.json, self.managed_fields)
+    }
+}
+
+/// Returns the contents of a JSON string, unless it has escapes.
+fn plain_text(json: &str) -> Option<&str> {
+    scan::unquote(json).filter(|text| !text.contains('\\'))
 }
 
 fn parse_version(json: &str) -> Option<u64> {
     scan::unquote(json)?.parse::<u64>().ok().filter(|version| *version > 0)
 }
 
-fn without_managed_fields(json: &str) -> Cow<'_, str> {
+pub(super) fn without_managed_fields(json: &str) -> Cow<'_, str> {
     replace_with_null(json, scan::seek(json, "metadata").and_then(|metadata| scan::field(metadata, "managedFields")))
 }
 
@@ -102,8 +121,8 @@ mod tests {
             let fields = r#""labels": {"name": "x"}, "name": "a", "namespace": "n""#;
             format!(r#"{{"metadata": {{{fields}, "resourceVersion": "{version}"}}, "name": "y"}}"#)
         };
-        assert_eq!(identify(&object("7")), Some((ObjectKey::new("n", "a"), 7)));
-        assert_eq!(identify(&object("opaque")), None);
+        assert_eq!(Scanned::of(&object("7")).identify(), Some((ObjectKey::new("n", "a"), 7)));
+        assert_eq!(Scanned::of(&object("opaque")).identify(), None);
     }
 
     #[test]

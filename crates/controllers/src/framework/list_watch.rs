@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;
 
-use allotment_machinery::json::scan::{field, items};
+use allotment_machinery::json::scan::{field, items, seek};
 use allotment_machinery::json::{self, Value};
 use futures::stream::{self, BoxStream};
 use futures::{AsyncBufReadExt, StreamExt};
@@ -21,7 +21,7 @@ use serde::Deserialize;
 use serde::de::{DeserializeOwned, Error as _, IgnoredAny};
 
 use super::ObjectKey;
-use super::decode::{decode, identify};
+use super::decode::{Scanned, decode, without_managed_fields};
 
 /// Time without an event after which a connection counts as dead. The server ends each watch after 290 seconds.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(295);
@@ -165,20 +165,17 @@ enum Line {
 }
 
 impl ListWatch {
-    pub(super) fn new<K: Resource>(api: Api<K>, config: Config, decode: Decode) -> Self {
+    pub(super) fn of_kind<K: Resource + DeserializeOwned + Send + 'static>(api: Api<K>, config: Config) -> Self {
         let collection = Request::new(api.resource_url());
         let metadata_only = K::metadata_api();
+        let decode: Decode = |json| decode::<K>(json).map(AnyObject::new);
         let source =
             Source { client: api.into_client(), collection, config, metadata_only, decode, consumers: Vec::new() };
         ListWatch { source, state: State::Unlisted }
     }
 
-    /// Creates a watch that decodes whole objects.
-    pub(super) fn of_kind<K: Resource + DeserializeOwned + Send + 'static>(api: Api<K>, config: Config) -> Self {
-        ListWatch::new(api, config, |json| decode::<K>(json).map(AnyObject::new))
-    }
-
-    /// Sets the caches that get the events. The watch omits an event if all of them have its object, which saves decoding it.
+    /// Sets the caches that get the events. The watch omits an event if all of them have its object, which saves
+    /// decoding it. It also drops the managed fields, as caches do.
     pub(super) fn with_consumers(mut self, consumers: Vec<Box<dyn Consumer>>) -> Self {
         self.source.consumers = consumers;
         self
@@ -290,7 +287,8 @@ impl Source {
         request.extensions_mut().insert("list");
         let text = self.client.request_text(request).await?;
         let Listed { metadata } = decode(&text).map_err(kube::Error::SerdeError)?;
-        let objects: Result<_, _> = field(&text, "items").into_iter().flat_map(items).map(self.decode).collect();
+        let listed = field(&text, "items").into_iter().flat_map(items);
+        let objects: Result<_, _> = listed.map(|object| self.decode_object(object)).collect();
         Ok((objects.map_err(kube::Error::SerdeError)?, metadata))
     }
 
@@ -309,20 +307,33 @@ impl Source {
         Ok(self.client.request_stream(request).await?.lines().boxed())
     }
 
+    fn decode_object(&self, object: &str) -> serde_json::Result<AnyObject> {
+        if self.consumers.is_empty() { (self.decode)(object) } else { (self.decode)(&without_managed_fields(object)) }
+    }
+
     fn parse_applied(&self, object: &str) -> serde_json::Result<Line> {
-        if !self.consumers.is_empty()
-            && let Some((key, resource_version)) = identify(object)
+        if self.consumers.is_empty() {
+            return (self.decode)(object).map(Line::Applied);
+        }
+        let scanned = Scanned::of(object);
+        if let Some((key, resource_version)) = scanned.identify()
             && self.consumers.iter().all(|consumer| consumer.has(&key, resource_version))
         {
             return Ok(Line::Known { resource_version });
         }
-        (self.decode)(object).map(Line::Applied)
+        (self.decode)(&scanned.without_managed_fields()).map(Line::Applied)
     }
 
     fn parse_line(&self, line: &str) -> serde_json::Result<Line> {
-        match (field(line, "type"), field(line, "object")) {
+        // API servers put the object last, which saves the search for its end. Any other text fails to decode.
+        let last_value = seek(line, "object").and_then(|rest| rest.strip_suffix('}'));
+        self.parse_event(line, last_value).or_else(|_| self.parse_event(line, field(line, "object")))
+    }
+
+    fn parse_event(&self, line: &str, object: Option<&str>) -> serde_json::Result<Line> {
+        match (field(line, "type"), object) {
             (Some(r#""ADDED""# | r#""MODIFIED""#), Some(object)) => self.parse_applied(object),
-            (Some(r#""DELETED""#), Some(object)) => (self.decode)(object).map(Line::Deleted),
+            (Some(r#""DELETED""#), Some(object)) => self.decode_object(object).map(Line::Deleted),
             (Some(r#""BOOKMARK""#), Some(object)) => decode(object).map(Line::Bookmark),
             (Some(r#""ERROR""#), Some(object)) => decode(object).map(Line::Failure),
             _ => decode::<IgnoredAny>(line).and(Err(serde_json::Error::custom("the line is not a watch event"))),

@@ -8,8 +8,7 @@ use kube::runtime::watcher::{self, Event};
 use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
 
-use super::decode::decode_for_cache;
-use super::list_watch::{AnyObject, Consumer, ListWatch, downcast};
+use super::list_watch::{Consumer, ListWatch, downcast};
 use super::watch::{PAGE_SIZE, run_watcher};
 use super::{Synced, Tasks};
 
@@ -106,8 +105,7 @@ where
         let Watch { options, sinks } = *self;
         let (consumers, mut sinks): (Vec<_>, Vec<_>) = sinks.into_iter().unzip();
         let api = (options.api)(client, &options.namespace);
-        let watch = ListWatch::new(api, options.config, |json| decode_for_cache::<K>(json).map(AnyObject::new));
-        let watch = watch.with_consumers(consumers);
+        let watch = ListWatch::of_kind(api, options.config).with_consumers(consumers);
         let sink = Box::new(move |event| {
             // The last sink gets the original, so a watch with one sink never clones.
             let events = std::iter::repeat_n(downcast::<K>(event), sinks.len());

@@ -119,6 +119,17 @@ async fn ignores_a_truncated_last_event() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn finds_an_object_that_follows_the_type() {
+    let start = |name, version| format!(r#"{{"type":"ADDED","object":{}"#, object(name, version));
+    // The last event is truncated after a brace, so it looks complete.
+    let body = format!("{}}}\n{},\"later\":{{}}}}\n{}", start("a", "2"), start("b", "3"), start("c", "4"));
+    let body = body.strip_suffix('}').unwrap().to_owned();
+    let (client, _) = server(vec![empty_list(), (200, body)]);
+    let events = watch_events(Api::<ConfigMap>::all(client), Config::default());
+    assert_eq!(describe(events).await, ["init", "done", "applied a", "applied b"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn reports_each_state_of_one_object() {
     let changes = events(&[("ADDED", object("a", "2")), ("DELETED", object("a", "3")), ("ERROR", status(410))]);
     let (client, _) =
