@@ -12,6 +12,13 @@ macro_rules! kinds {
             /// All kinds.
             pub const ALL: &[Kind] = &[$(Kind::$kind,)*];
 
+            fn with_plural(plural: &str) -> Option<Kind> {
+                match plural {
+                    $($plural => Some(Kind::$kind),)*
+                    _ => None,
+                }
+            }
+
             fn facts(self) -> (&'static str, &'static str, &'static str, bool) {
                 match self {
                     $(Kind::$kind => (stringify!($kind), $api_version, $plural, $namespaced),)*
@@ -66,7 +73,7 @@ kinds! {
 impl Kind {
     /// Returns the kind of a resource.
     pub fn of(group: &str, plural: &str) -> Option<Kind> {
-        Kind::ALL.iter().copied().find(|kind| kind.plural() == plural && kind.group() == group)
+        Kind::with_plural(plural).filter(|kind| kind.group() == group)
     }
 
     /// Returns the kind of a qualified resource name, such as `pods` or `jobs.batch`.

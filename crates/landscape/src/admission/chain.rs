@@ -40,8 +40,14 @@ impl Chain {
         if !request.tenant.is_platform() {
             return Vec::new();
         }
-        let plugins = self.plugins.iter().map(Box::as_ref);
-        plugins.filter(|plugin| plugin.covers(request.group, request.resource, request.namespace)).collect()
+        // Every stage of every write gets here, so the list must not grow in steps.
+        let mut matching = Vec::with_capacity(self.plugins.len());
+        for plugin in &self.plugins {
+            if plugin.covers(request.group, request.resource, request.namespace) {
+                matching.push(plugin.as_ref());
+            }
+        }
+        matching
     }
 }
 
@@ -75,7 +81,7 @@ impl InProcessAdmission for Chain {
                 .map_err(|denial| denial_error(denial, request))?;
         }
         for plugin in plugins {
-            warnings.extend(plugin.mutate(request).await?);
+            warnings.append(&mut plugin.mutate(request).await?);
         }
         Ok(warnings)
     }
@@ -83,13 +89,17 @@ impl InProcessAdmission for Chain {
     async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
         let mut warnings = Vec::new();
         for plugin in self.matching(request) {
-            warnings.extend(plugin.validate(request).await?);
+            warnings.append(&mut plugin.validate(request).await?);
         }
         Ok(warnings)
     }
 
     fn audit_annotations(&self, request: &AdmissionRequest<'_>) -> Vec<(&'static str, String)> {
-        self.matching(request).iter().flat_map(|plugin| plugin.audit_annotations(request)).collect()
+        let mut annotations = Vec::new();
+        for plugin in self.matching(request) {
+            annotations.append(&mut plugin.audit_annotations(request));
+        }
+        annotations
     }
 
     async fn complete(&self, request: &mut AdmissionRequest<'_>) -> Result<(), ApiError> {
