@@ -18,9 +18,7 @@ use allotment_core::nodes::mounts::{self, Holder};
 use allotment_core::requests::{LOCAL_NODES_DENIAL, has_local_nodes};
 use allotment_fields::Fields as _;
 use allotment_machinery::field::{FieldError, Path};
-use allotment_machinery::json;
 use allotment_machinery::json::Value;
-use allotment_machinery::patch::merge;
 use allotment_macros::async_impl;
 use kube::Api;
 
@@ -208,8 +206,12 @@ pub(super) fn annotation<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
 }
 
 pub(super) fn set_annotation(object: &mut Value, key: &str, value: Option<String>) {
-    if annotation(object, key) != value.as_deref() {
-        let patch = json!({"metadata": {"annotations": {(key): (value.map_or(Value::Null, Value::from))}}});
-        *object = merge::apply(std::mem::take(object), patch);
+    if annotation(object, key) == value.as_deref() {
+        return;
+    }
+    if let Some(value) = value {
+        object.set_entry("metadata.annotations", key, value);
+    } else if let Some(annotations) = object.field_mut("metadata.annotations").as_object_mut() {
+        annotations.remove(key);
     }
 }

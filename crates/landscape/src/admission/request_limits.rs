@@ -13,9 +13,7 @@ use allotment_apiserver::status::ApiError;
 use allotment_controllers::MOVED_FROM;
 use allotment_core::requests::{DELETE_RELEASED, NamespaceUsage, Object, Snapshot};
 use allotment_fields::Fields as _;
-use allotment_machinery::json;
 use allotment_machinery::json::Value;
-use allotment_machinery::patch::merge;
 use allotment_macros::async_impl;
 use kube::Api;
 
@@ -41,8 +39,7 @@ impl InProcessAdmission for RequestLimits {
     async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
         let tenant = self.lacks_mark(request).await?.then_some(REQUESTED_BY_TENANT);
         if let Some(mark) = tenant.or_else(|| self.lacks_operator_mark(request).then_some(REQUESTED_BY_OPERATOR)) {
-            let patch = json!({"metadata": {"annotations": {(mark): "true"}}});
-            *request.object = merge::apply(std::mem::take(request.object), patch);
+            request.object.set_entry("metadata.annotations", mark, "true");
         }
         Ok(Vec::new())
     }
