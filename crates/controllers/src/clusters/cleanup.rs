@@ -419,10 +419,10 @@ impl CleanupController {
             Due::After(time) => return Next::After(time),
             Due::Now => {}
         }
-        let attempt = async {
+        let attempt = Box::pin(async {
             let admin = self.providers.admin_access(&self.cache, cluster).await.map_err(|error| error_chain(&error))?;
             self.prefix_policies.ensure(key, uid, &admin.client).await.map_err(|error| error_chain(&error))
-        };
+        });
         let result = tokio::time::timeout(CLUSTER_TIMEOUT, attempt).await;
         match result.unwrap_or_else(|_| Err("timed out".to_owned())) {
             Ok(_) => Next::After(POLICY_RESYNC_INTERVAL),
@@ -439,8 +439,8 @@ impl CleanupController {
         if !work.sweep && work.prefixes.is_empty() {
             return Ok(work.next_scan.map_or(Next::Change, Next::After));
         }
-        // Yields whether work remains.
-        let attempt = async {
+        // Yields whether work remains. The box keeps this large future out of the reconciles that have no work.
+        let attempt = Box::pin(async {
             let admin = self.providers.admin_access(&self.cache, cluster).await?;
             let still_active = work.sweep && self.sweep(cluster, uid, &admin).await?;
             if !work.prefixes.is_empty() {
@@ -452,7 +452,7 @@ impl CleanupController {
                 self.scan_prefixes(key, cluster, &admin, work.prefixes.clone()).await?;
             }
             Ok::<_, ReconcileError>(still_active)
-        };
+        });
         match tokio::time::timeout(CLUSTER_TIMEOUT, attempt).await {
             Ok(Ok(true)) => Ok(Next::After(RETRY_INTERVAL)),
             Ok(Ok(false)) if work.prefixes.is_empty() => Ok(work.next_scan.map_or(Next::Change, Next::After)),

@@ -12,6 +12,7 @@ use allotment_apiserver::status::ApiError;
 use allotment_controllers::framework::{error_chain, get_metadata};
 use allotment_machinery::names::dns1123_subdomain;
 use async_trait::async_trait;
+use futures::FutureExt as _;
 use futures::future::try_join_all;
 use k8s_openapi::api::authorization::v1::{ResourceAttributes, SubjectAccessReview, SubjectAccessReviewSpec};
 use kube::api::{ListParams, ObjectMeta, PostParams};
@@ -84,8 +85,11 @@ pub(super) async fn resolve_all<R: Resolver>(
 }
 
 /// Runs lookups, or fails after [`LOOKUP_TIMEOUT`].
-pub(super) async fn with_timeout<T>(lookups: impl Future<Output = Result<T, LookupError>>) -> Result<T, LookupError> {
-    tokio::time::timeout(LOOKUP_TIMEOUT, lookups).await.unwrap_or(Err(LookupError::TimedOut))
+pub(super) fn with_timeout<T>(
+    lookups: impl Future<Output = Result<T, LookupError>>,
+) -> impl Future<Output = Result<T, LookupError>> {
+    // An `async fn` would store `lookups` twice, and each stage of each write copies the plugin's future.
+    tokio::time::timeout(LOOKUP_TIMEOUT, lookups).map(|result| result.unwrap_or(Err(LookupError::TimedOut)))
 }
 
 /// The result of [`get_latest`].
