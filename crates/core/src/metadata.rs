@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use allotment_api::names;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use k8s_openapi::jiff::Timestamp;
-use serde_json::{Map, Value, json};
+use serde::Serialize;
+use serde_json::{Value, json};
 
-use crate::write::{Body, Kind, ObjectKey, Write, configuration, preconditions};
+use crate::write::{Body, Kind, ObjectKey, Write, preconditions};
 
 /// The annotation with the original UID of an object that `allot bootstrap` has moved.
 pub const MOVED_FROM: &str = "cluster.openmcp.cloud/moved-from";
@@ -57,17 +58,43 @@ pub(crate) fn apply_metadata_with_labels(
     annotations: &[(&str, String)],
     finalizer: Option<&str>,
 ) -> Write {
-    let mut fields = Map::new();
-    for (field, entries) in [("labels", labels), ("annotations", annotations)] {
-        if !entries.is_empty() {
-            let entries = entries.iter().map(|(name, value)| ((*name).to_owned(), json!(value)));
-            fields.insert(field.to_owned(), entries.collect());
-        }
-    }
-    if let Some(finalizer) = finalizer {
-        fields.insert("finalizers".to_owned(), json!([finalizer]));
-    }
-    Write::Apply { kind, key: ObjectKey::of(metadata), object: Body::of(&configuration(kind, metadata, fields)) }
+    let applied = AppliedMetadata {
+        annotations: annotations.iter().map(|(name, value)| (*name, value.as_str())).collect(),
+        finalizers: finalizer.map(|finalizer| [finalizer]),
+        labels: labels.iter().map(|(name, value)| (*name, value.as_str())).collect(),
+        name: metadata.name.as_deref(),
+        namespace: metadata.namespace.as_deref(),
+        resource_version: metadata.resource_version.as_deref(),
+        uid: metadata.uid.as_deref(),
+    };
+    let configuration = Configuration { api_version: kind.api_version(), kind: kind.as_str(), metadata: applied };
+    Write::Apply { kind, key: ObjectKey::of(metadata), object: Body::of(&configuration) }
+}
+
+/// An apply configuration that has only metadata.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Configuration<'a> {
+    api_version: &'a str,
+    kind: &'a str,
+    metadata: AppliedMetadata<'a>,
+}
+
+/// The owned metadata fields, with the object's name and the preconditions.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct AppliedMetadata<'a> {
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    annotations: BTreeMap<&'a str, &'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    finalizers: Option<[&'a str; 1]>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    labels: BTreeMap<&'a str, &'a str>,
+    name: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    namespace: Option<&'a str>,
+    resource_version: Option<&'a str>,
+    uid: Option<&'a str>,
 }
 
 /// Returns a write that removes the finalizer, or `None` if the object does not have it.

@@ -214,27 +214,21 @@ pub(crate) fn preconditions(metadata: &ObjectMeta) -> Map<String, Value> {
     map
 }
 
-/// Builds an apply configuration from the given metadata fields and the preconditions.
-pub(crate) fn configuration(kind: Kind, metadata: &ObjectMeta, fields: Map<String, Value>) -> Value {
-    let mut applied = preconditions(metadata);
-    applied.insert("name".to_owned(), json!(metadata.name));
-    if let Some(namespace) = &metadata.namespace {
-        applied.insert("namespace".to_owned(), json!(namespace));
-    }
-    applied.extend(fields);
-    json!({ "apiVersion": kind.api_version(), "kind": kind.as_str(), "metadata": applied })
-}
-
 /// Returns a write that changes the status from `old` to `new`, or `None` if they are equal.
 ///
 /// `owned` is the part of `new` that the writer owns. A sole writer passes all of `new`.
 pub(crate) fn write_status(kind: Kind, metadata: &ObjectMeta, old: &Value, new: &Value, owned: Value) -> Option<Write> {
-    let change = merge_diff(old, new)?;
     if removes_fields(old, new) {
-        let patch = Body::of(&json!({ "metadata": preconditions(metadata), "status": change }));
-        return Some(Write::PatchStatus { kind, key: ObjectKey::of(metadata), patch });
+        return patch_status(kind, metadata, old, new);
     }
-    Some(apply_status(kind, metadata, |text| write_json(&owned, text)))
+    (old != new).then(|| apply_status(kind, metadata, |text| write_json(&owned, text)))
+}
+
+/// Returns a merge patch of the status from `old` to `new`, or `None` if they are equal. It can remove fields.
+pub(crate) fn patch_status(kind: Kind, metadata: &ObjectMeta, old: &Value, new: &Value) -> Option<Write> {
+    let change = merge_diff(old, new)?;
+    let patch = Body::of(&json!({ "metadata": preconditions(metadata), "status": change }));
+    Some(Write::PatchStatus { kind, key: ObjectKey::of(metadata), patch })
 }
 
 /// Returns a status apply. Use it only when no field has to be removed.

@@ -5,14 +5,13 @@ use std::time::Duration;
 use allotment_api::names;
 use allotment_api::reasons::{ClusterConditionReason, ConditionType, ControlPlaneReason};
 use allotment_api::requests::{Cluster, ClusterPhase, ClusterStatus, KubernetesVersion};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
-use serde_json::json;
+use serde::Serialize;
 
 use crate::conditions::{self, DesiredCondition, set};
 use crate::metadata::{add_finalizer, has_finalizer, remove_finalizer, whole_seconds};
-use crate::requests::to_value;
-use crate::write::{Kind, Write, without_nulls, write_status};
+use crate::write::{Kind, Write, apply_status, write_json};
 
 /// Poll interval while a cluster is being created or removed.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -153,7 +152,8 @@ pub fn decide_provisioning(observed: &ProvisioningObserved<'_>) -> ProvisioningP
 
 fn report(observed: &ProvisioningObserved<'_>, health: &Health, terminating: bool) -> ProvisioningPlan {
     let cluster = observed.cluster;
-    let old = cluster.status.clone().unwrap_or_default();
+    let empty = ClusterStatus::default();
+    let old = cluster.status.as_ref().unwrap_or(&empty);
     let mut new = old.clone();
     let (healthy, reason, message, phase) = match health {
         Health::Healthy { version } => {
@@ -174,23 +174,33 @@ fn report(observed: &ProvisioningObserved<'_>, health: &Health, terminating: boo
     let condition = DesiredCondition::new(ConditionType::ClusterHealthy, healthy, reason, message);
     set(&mut new.conditions, condition.to_condition(&old.conditions, cluster.metadata.generation, observed.now));
     new.phase = Some(if terminating { ClusterPhase::Deleting } else { phase });
-    if new == old {
+    if new == *old {
         let again = match health {
             Health::Progressing { .. } => (!terminating).then_some(POLL_INTERVAL),
-            Health::Unhealthy { .. } => observed.remote.then(|| unhealthy_poll_interval(&old, observed.now)),
+            Health::Unhealthy { .. } => observed.remote.then(|| unhealthy_poll_interval(old, observed.now)),
             Health::Healthy { .. } => None,
         };
         return ProvisioningPlan::Done { again };
     }
-    let new = ClusterStatus { last_reconcile_time: Some(Time(whole_seconds(observed.now))), ..new };
-    let owned = json!({
-        "phase": new.phase, "kubernetes": new.kubernetes, "lastReconcileTime": new.last_reconcile_time,
-        "conditions": [(conditions::find(&new.conditions, ConditionType::ClusterHealthy))],
-    });
-    match write_status(Kind::Cluster, &cluster.metadata, &to_value(&old), &to_value(&new), without_nulls(owned)) {
-        Some(write) => ProvisioningPlan::WriteStatus(write),
-        None => ProvisioningPlan::Done { again: None },
-    }
+    // A provider never removes a field, so an apply is enough.
+    let owned = OwnedStatus {
+        conditions: [conditions::find(&new.conditions, ConditionType::ClusterHealthy)],
+        kubernetes: new.kubernetes.as_ref(),
+        last_reconcile_time: Time(whole_seconds(observed.now)),
+        phase: new.phase,
+    };
+    ProvisioningPlan::WriteStatus(apply_status(Kind::Cluster, &cluster.metadata, |text| write_json(&owned, text)))
+}
+
+/// The provider's part of a Cluster's status.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct OwnedStatus<'a> {
+    conditions: [Option<&'a Condition>; 1],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    kubernetes: Option<&'a KubernetesVersion>,
+    last_reconcile_time: Time,
+    phase: Option<ClusterPhase>,
 }
 
 /// Returns whether a Cluster was healthy before, and its control plane is starting again.
@@ -211,7 +221,7 @@ fn unhealthy_poll_interval(status: &ClusterStatus, now: Timestamp) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::Value;
+    use serde_json::{Value, json};
 
     const FINALIZER: &str = "local.cluster.openmcp.cloud/plane";
     const NOW: Timestamp = Timestamp::constant(1_800_000_000, 5);

@@ -7,8 +7,9 @@ use allotment_api::reasons::{ClusterConditionReason, ConditionType, ProviderReas
 use allotment_api::requests::{Cluster, ClusterSpec, ClusterStatus, DeletionPolicy, PurposeSpec};
 use allotment_machinery::duration::Duration;
 use allotment_machinery::text::join_truncated;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use serde::Serialize;
 use serde_json::json;
 
 use super::aggregate::{DEFAULT_IDLE_GRACE, retention};
@@ -26,9 +27,7 @@ use crate::fleet;
 use crate::metadata::{
     add_finalizer, annotate, annotation, has_finalizer, is_forced, remove_finalizer, remove_finalizers, whole_seconds,
 };
-use crate::write::{
-    Body, Kind, ObjectKey, Write, merge_diff, preconditions, without_nulls, write_status as write_status_of,
-};
+use crate::write::{Body, Kind, ObjectKey, Write, apply_status, merge_diff, patch_status, preconditions, write_json};
 
 /// The annotation of the Cluster whose API server stores the platform's own objects, after `allot bootstrap`.
 #[doc(hidden)]
@@ -360,25 +359,38 @@ fn write_status(
     now: Timestamp,
     again: Option<Timestamp>,
 ) -> ClusterPlan {
-    let old = cluster.status.clone().unwrap_or_default();
-    let mut new = desired_status(snapshot, cluster, &old, dependents, now);
-    if new == old {
+    let empty = ClusterStatus::default();
+    let old = cluster.status.as_ref().unwrap_or(&empty);
+    let mut new = desired_status(snapshot, cluster, old, dependents, now);
+    if new == *old {
         return ClusterPlan::Done { again };
     }
-    if let Some(next_write) = throttled_until(cluster, &old, &new).filter(|next_write| now < *next_write) {
+    if let Some(next_write) = throttled_until(cluster, old, &new).filter(|next_write| now < *next_write) {
         return ClusterPlan::Done { again: Some(again.map_or(next_write, |again| again.min(next_write))) };
     }
     new.last_reconcile_time = Some(Time(whole_seconds(now)));
-    let platform_conditions: Vec<_> =
-        PLATFORM_CONDITIONS.iter().filter_map(|kind| find(&new.conditions, *kind)).collect();
-    let owned = json!({
-        "observedGeneration": new.observed_generation, "lastReconcileTime": new.last_reconcile_time,
-        "conditions": platform_conditions,
-    });
-    match write_status_of(Kind::Cluster, &cluster.metadata, &to_value(&old), &to_value(&new), without_nulls(owned)) {
-        Some(write) => ClusterPlan::WriteStatus(write),
-        None => ClusterPlan::Done { again },
+    // A condition is the only part of the status that the platform ever removes.
+    let is_kept = |condition: &Condition| new.conditions.iter().any(|kept| kept.type_ == condition.type_);
+    if !old.conditions.iter().all(is_kept) {
+        let write = patch_status(Kind::Cluster, &cluster.metadata, &to_value(old), &to_value(&new));
+        return write.map_or(ClusterPlan::Done { again }, ClusterPlan::WriteStatus);
     }
+    let owned = OwnedStatus {
+        conditions: PLATFORM_CONDITIONS.iter().filter_map(|kind| find(&new.conditions, *kind)).collect(),
+        last_reconcile_time: new.last_reconcile_time.as_ref(),
+        observed_generation: new.observed_generation,
+    };
+    ClusterPlan::WriteStatus(apply_status(Kind::Cluster, &cluster.metadata, |text| write_json(&owned, text)))
+}
+
+/// The platform's part of a Cluster's status.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct OwnedStatus<'a> {
+    conditions: Vec<&'a Condition>,
+    last_reconcile_time: Option<&'a Time>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    observed_generation: Option<i64>,
 }
 
 /// Returns the earliest time to write a status that changes only `observedGeneration`, or `None` for other changes.
@@ -424,13 +436,14 @@ fn desired_status(
     ];
     let generation = cluster.metadata.generation;
     // Keep the stored order, which the API server determines when it merges both controllers' applies.
-    let mut conditions = old.conditions.clone();
+    let mut new = old.clone();
     let violation = snapshot.cluster_out_of_policy(cluster);
-    conditions.retain(|it| violation.is_some() || it.type_ != ConditionType::OutOfPolicy.as_str());
+    new.conditions.retain(|it| violation.is_some() || it.type_ != ConditionType::OutOfPolicy.as_str());
     for condition in desired.iter().chain(&violation) {
-        set(&mut conditions, condition.to_condition(&old.conditions, generation, now));
+        set(&mut new.conditions, condition.to_condition(&old.conditions, generation, now));
     }
-    ClusterStatus { observed_generation: generation, conditions, ..old.clone() }
+    new.observed_generation = generation;
+    new
 }
 
 fn provisioned(cluster: &Cluster) -> DesiredCondition {
