@@ -21,7 +21,11 @@ pub(crate) struct ParsedExtensions {
 /// Parsed values by their JSON text. Equal values share an entry, and a dry run of a changed object cannot get the
 /// fields of the stored one.
 #[derive(Clone, Debug)]
-pub(crate) struct Parsed<E>(KeyMap<String, Entry<E>>);
+pub(crate) struct Parsed<E> {
+    entries: KeyMap<String, Entry<E>>,
+    /// The value of the many objects that set no later field.
+    unset: E,
+}
 
 #[derive(Clone, Debug)]
 struct Entry<E> {
@@ -29,33 +33,34 @@ struct Entry<E> {
     references: usize,
 }
 
-impl<E> Default for Parsed<E> {
+impl<E: Default> Default for Parsed<E> {
     fn default() -> Self {
-        Parsed(KeyMap::new())
+        Parsed { entries: KeyMap::new(), unset: E::default() }
     }
 }
 
 impl<E: Extensions + Clone> Parsed<E> {
     /// Returns the later fields of a folded object. Only an object outside the snapshot can need parsing.
     pub(crate) fn of(&self, object: &E::Object) -> Cow<'_, E> {
-        let entry = E::encoded(object).and_then(|text| self.0.get(text));
+        let Some(text) = E::encoded(object) else { return Cow::Borrowed(&self.unset) };
+        let entry = self.entries.get(text);
         entry.map_or_else(|| Cow::Owned(E::of(object)), |entry| Cow::Borrowed(&entry.value))
     }
 
     /// Records that an object was added, replaced or removed.
     pub(super) fn update(&mut self, old: Option<&E::Object>, new: Option<&E::Object>) {
         if let Some((new, text)) = new.zip(new.and_then(E::encoded)) {
-            match self.0.get_mut(text) {
+            match self.entries.get_mut(text) {
                 Some(entry) => entry.references += 1,
-                None => _ = self.0.insert(text.clone(), Entry { value: E::of(new), references: 1 }),
+                None => _ = self.entries.insert(text.clone(), Entry { value: E::of(new), references: 1 }),
             }
         }
         if let Some(text) = old.and_then(E::encoded)
-            && let Some(entry) = self.0.get_mut(text)
+            && let Some(entry) = self.entries.get_mut(text)
         {
             entry.references -= 1;
             if entry.references == 0 {
-                self.0.remove(text);
+                self.entries.remove(text);
             }
         }
     }
