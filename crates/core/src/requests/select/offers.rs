@@ -2,6 +2,7 @@
 //!
 //! An offer names no provider, profile, Cluster or namespace. It ignores capacity, for which a request waits.
 
+use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -13,7 +14,7 @@ use allotment_api::traits::{COMPUTE, WORKERLESS};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 
-use super::{Placement, is_usable_from, matching_version, opts_in, position, unmet_traits, weight};
+use super::{Placement, is_usable_from, opts_in, position, unmet_traits, weight};
 use crate::metadata::annotation;
 use crate::requests::aggregate::Aggregated;
 use crate::requests::snapshot::{ClusterClass, ProfileEntry, Snapshot, running_version};
@@ -26,7 +27,37 @@ const MAX_LISTED: usize = 32;
 struct Source<'a> {
     provider: &'a str,
     profile: &'a ProfileEntry,
-    versions: Vec<&'a str>,
+    versions: Vec<OfferedVersion<'a>>,
+}
+
+struct OfferedVersion<'a> {
+    text: &'a str,
+    /// `None` if a Cluster reports a malformed version.
+    parsed: Option<Cow<'a, Version>>,
+}
+
+impl OfferedVersion<'_> {
+    fn satisfies(&self, requirements: &Aggregated) -> bool {
+        let Some(required) = &requirements.version else { return true };
+        self.parsed.as_deref().is_some_and(|parsed| required.matches(parsed))
+    }
+}
+
+/// An offer, with the versions of all sources that it stands for.
+struct Merged<'a> {
+    offer: Offer,
+    versions: Vec<OfferedVersion<'a>>,
+}
+
+impl Merged<'_> {
+    /// Lists the versions in the offer, newest first.
+    fn into_offer(self) -> Offer {
+        let Merged { mut offer, mut versions } = self;
+        versions.sort_by(|a, b| b.parsed.cmp(&a.parsed));
+        versions.dedup_by_key(|version| version.text);
+        offer.versions = versions.iter().take(MAX_LISTED).map(|version| version.text.to_owned()).collect();
+        offer
+    }
 }
 
 impl Snapshot {
@@ -82,7 +113,7 @@ impl Snapshot {
             sources.extend(self.new_sources(from));
         }
         for source in &mut sources {
-            source.versions.retain(|version| matching_version(version, requirements).is_some());
+            source.versions.retain(|version| version.satisfies(requirements));
         }
         sources.retain(|source| source.profile.supports_copies || !requirements.is_copy());
         sources.retain(|source| !source.versions.is_empty() && unmet_traits(source.profile, requirements).is_empty());
@@ -91,27 +122,24 @@ impl Snapshot {
             let weight = Reverse(weight(&requirements.demands, &profile.traits));
             (!opts_in(requirements, provider, profile), weight, position(requirements, provider, name), provider, name)
         });
-        let mut offers: Vec<Offer> = Vec::new();
+        let mut offers: Vec<Merged<'_>> = Vec::new();
         for source in sources {
             let offer = self.offer(&source, requirements);
-            match offers.iter_mut().find(|it| it.traits == offer.traits && it.opt_in_trait == offer.opt_in_trait) {
-                Some(equal) => equal.versions.extend(offer.versions),
-                None => offers.push(offer),
+            match offers
+                .iter_mut()
+                .find(|it| it.offer.traits == offer.traits && it.offer.opt_in_trait == offer.opt_in_trait)
+            {
+                Some(equal) => equal.versions.extend(source.versions),
+                None => offers.push(Merged { offer, versions: source.versions }),
             }
         }
-        offers.truncate(MAX_LISTED);
-        for offer in &mut offers {
-            offer.versions.sort_by_cached_key(|text| Reverse(Version::parse(text)));
-            offer.versions.dedup();
-            offer.versions.truncate(MAX_LISTED);
-        }
-        offers
+        offers.into_iter().take(MAX_LISTED).map(Merged::into_offer).collect()
     }
 
+    /// Describes a source, apart from its versions.
     fn offer(&self, source: &Source<'_>, requirements: &Aggregated) -> Offer {
         let profile = source.profile;
         let mut offer = Offer::default();
-        offer.versions = source.versions.iter().map(|text| (*text).to_owned()).collect();
         offer.traits = published_traits(profile);
         offer.runs_pods = self.runs_pods(profile);
         if !opts_in(requirements, source.provider, profile) {
@@ -125,8 +153,10 @@ impl Snapshot {
         let mut sources = Vec::new();
         for (provider, profiles) in &self.profiles {
             for profile in profiles.values().filter(|profile| profile.ready && self.profile_allows(profile, from)) {
-                let versions = profile.versions.current().map(|(_, text)| text).collect();
-                sources.push(Source { provider, profile, versions });
+                let current = profile.versions.current();
+                let versions =
+                    current.map(|(parsed, text)| OfferedVersion { text, parsed: Some(Cow::Borrowed(parsed)) });
+                sources.push(Source { provider, profile, versions: versions.collect() });
             }
         }
         sources
@@ -145,12 +175,12 @@ impl Snapshot {
                     && self.may_enter(profile, &class.reservations, from)
                     && (!is_restricted || self.allows_any(origin, class, from))
             };
-            let source = || Source {
-                provider: &origin.provider,
-                profile,
-                versions: vec![origin.version.trim_start_matches('v')],
-            };
-            (!origin.version.is_empty() && classes.keys().any(is_open)).then(source)
+            if origin.version.is_empty() || !classes.keys().any(is_open) {
+                return None;
+            }
+            let text = origin.version.trim_start_matches('v');
+            let version = OfferedVersion { text, parsed: Version::parse(text).map(Cow::Owned) };
+            Some(Source { provider: &origin.provider, profile, versions: vec![version] })
         });
         sources.collect()
     }
