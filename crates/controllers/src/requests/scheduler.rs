@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use allotment_api::reasons::{ApiGroupCondition, ApiGroupReason, ConditionType, LifecycleCondition, LifecycleReason};
-use allotment_core::requests::{Plan, decide_request, proposals};
+use allotment_core::requests::{Plan, decide_request, is_schedulable, proposals};
 use allotment_macros::async_impl;
 use futures::{StreamExt, stream};
 use k8s_openapi::api::core::v1::Event;
@@ -71,7 +71,7 @@ impl Scheduler {
         };
         for _ in 0..MAX_STEPS {
             // An earlier batch may have changed the outcome or already scheduled this request.
-            if !self.decide(key).is_scheduling() {
+            if !is_schedulable(&self.cache.read().snapshot, key, self.env.now()) {
                 return Ok(());
             }
             let mut names = proposals(self.env.entropy.as_ref());

@@ -18,7 +18,7 @@ use super::snapshot::{BatchQueue, PlannedCluster, Snapshot};
 use crate::metadata::{annotation, has_finalizer};
 use crate::write::{ObjectKey, Write};
 use allotment_api::names;
-use allotment_api::requests::{Cluster, Tenant};
+use allotment_api::requests::{Cluster, ClusterRequest, Tenant};
 
 /// Maximum number of dedicated Clusters that one batch creates. No grant is written until all of them exist.
 const MAX_NEW_CLUSTERS: usize = 64;
@@ -104,6 +104,14 @@ pub fn schedule_with_waiting(
     schedule(snapshot, BatchQueue::new(requests, queued, Some(excluded)), now, proposals)
 }
 
+/// Returns whether a request is unbound, and can join a Cluster or get a new one. It plans no write, so it is cheaper
+/// than [`decide_request`](super::decide_request).
+#[doc(hidden)]
+pub fn is_schedulable(snapshot: &Snapshot, key: &ObjectKey, now: Timestamp) -> bool {
+    let destination = snapshot.request(key).and_then(|request| unbound_destination(snapshot, request, now));
+    matches!(destination, Some(Destination::Existing { .. } | Destination::New { .. }))
+}
+
 fn schedule(
     snapshot: &mut Snapshot,
     mut queue: BatchQueue<'_>,
@@ -187,13 +195,7 @@ fn classify(
 ) -> Batchability {
     let Some(request) = snapshot.requests.get(key) else { return Batchability::NotSchedulable };
     let Some(uid) = request.metadata.uid.as_deref() else { return Batchability::NotSchedulable };
-    let is_unbound =
-        request.metadata.deletion_timestamp.is_none() && matches!(Binding::of(snapshot, request, now), Binding::None);
-    if !is_unbound {
-        return Batchability::NotSchedulable;
-    }
-    // A batch holds the cache's write lock, and can pass thousands of refused requests. It must not explain them.
-    let Some(destination) = feasible_destination(snapshot, request, now) else { return Batchability::NotSchedulable };
+    let Some(destination) = unbound_destination(snapshot, request, now) else { return Batchability::NotSchedulable };
     let joins = match &destination {
         Destination::Existing { cluster, requirements } => snapshot
             .clusters
@@ -220,6 +222,17 @@ fn classify(
     let finalizer_present = has_finalizer(&request.metadata, names::REQUEST_FINALIZER);
     let add_finalizer = (!finalizer_present).then(|| adopt(request, &cluster));
     Batchability::Batched(Box::new(SharedPlacement { cluster, tenant: tenant(key, uid, prefix), add_finalizer }))
+}
+
+/// Returns where a request would go, unless it is bound, blocked, refused or terminating.
+fn unbound_destination(snapshot: &Snapshot, request: &ClusterRequest, now: Timestamp) -> Option<Destination> {
+    let is_unbound =
+        request.metadata.deletion_timestamp.is_none() && matches!(Binding::of(snapshot, request, now), Binding::None);
+    if !is_unbound {
+        return None;
+    }
+    // A batch holds the cache's write lock, and can pass thousands of refused requests. It must not explain them.
+    feasible_destination(snapshot, request, now)
 }
 
 /// Returns whether adding a tenant changes only the Cluster's `spec.tenants`.

@@ -49,7 +49,7 @@ mod what_if;
 
 pub use crate::selectors::selects;
 pub use aggregate::{Aggregated, Contradiction, TraitRequirement, aggregate};
-pub use batch::{Step, schedule_batch, schedule_with_waiting};
+pub use batch::{Step, is_schedulable, schedule_batch, schedule_with_waiting};
 pub use binding::is_blocked_by_grant;
 pub(crate) use cluster::mark_prefix_verified;
 pub use cluster::{STORES_LANDSCAPE, decide_cluster, end_quarantine, quarantined};
