@@ -67,6 +67,8 @@ impl LifecycleController {
     }
 
     async fn step(&self, key: &ObjectKey) -> Result<Step, ReconcileError> {
+        // Each write enqueues the Cluster, but the next step already decides on its result.
+        self.cache.queues.clusters.mark_observed(key);
         if self.lags_behind_namespace(key).await? {
             return Ok(Step::Done(Next::After(STALE_CACHE_DELAY)));
         }

@@ -1,7 +1,8 @@
 //! A controller's work queue, with deduplication, priorities, delays and exponential backoff.
 //!
 //! # Guarantees
-//! - Two workers never process the same key at once. A key added during processing is queued again afterwards.
+//! - Two workers never process the same key at once. A key added during processing is queued again afterwards,
+//!   unless its reconcile has observed that change.
 //! - Keys are dequeued by ascending rank, then in insertion order.
 //! - A pending delay never holds back a key that is added without one.
 //! - The keys of the backlog become ready one at a time: when no other key is ready, and at every second dequeue.
@@ -210,6 +211,14 @@ impl<K: Clone + Debug + Ord, R: Clone + Debug + Default + Ord> Queue<K, R> {
         }
     }
 
+    /// Forgets that a key was added again during its processing. Call it just before a decision that reads all of its
+    /// inputs anew, because that decision covers the changes so far.
+    pub(crate) fn mark_observed(&self, key: &K) {
+        if let Some(dirty) = self.lock().processing.get_mut(key) {
+            *dirty = false;
+        }
+    }
+
     /// Marks a dequeued key as processed.
     pub fn done(&self, key: &K) {
         let mut state = self.lock();
@@ -320,6 +329,22 @@ impl<K: Clone + Ord, R: Clone + Default + Ord> State<K, R> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn requeues_only_for_additions_after_the_last_observation() {
+        let queue = Queue::<_>::default();
+        queue.add("a");
+        queue.mark_observed(&"a");
+        assert_eq!(queue.take().await, "a");
+        queue.mark_observed(&"a");
+        queue.add("a");
+        queue.done(&"a");
+        assert_eq!(queue.take().await, "a");
+        queue.add("a");
+        queue.mark_observed(&"a");
+        queue.done(&"a");
+        assert!(queue.is_empty());
+    }
 
     #[tokio::test(start_paused = true)]
     async fn deduplicates_keys() {

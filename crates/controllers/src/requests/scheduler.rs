@@ -130,6 +130,8 @@ impl Scheduler {
     }
 
     async fn step(&self, key: &ObjectKey) -> Result<Step, ReconcileError> {
+        // Each write enqueues the request, but the next step already decides on its result.
+        self.cache.queues.requests.mark_observed(key);
         let plan = self.decide(key);
         Ok(match (&plan, plan.write()) {
             (_, Some(_)) if plan.is_scheduling() => {
