@@ -412,7 +412,8 @@ fn throttled_until(cluster: &Cluster, old: &ClusterStatus, new: &ClusterStatus) 
 }
 
 /// The conditions that the platform owns. The provider owns all others.
-const PLATFORM_CONDITIONS: [ConditionType; 5] = [
+#[doc(hidden)]
+pub const PLATFORM_CONDITIONS: [ConditionType; 5] = [
     ConditionType::Provisioned,
     ConditionType::Withdrawn,
     ConditionType::DeletionBlocked,

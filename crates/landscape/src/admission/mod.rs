@@ -12,6 +12,7 @@ pub(crate) mod catalog;
 mod catalog_claim;
 mod chain;
 pub(crate) mod claims;
+mod cluster_status;
 mod context;
 pub(crate) mod controlplanes;
 mod dependents;

@@ -6,9 +6,9 @@
 use std::sync::Arc;
 
 use allotment_admission::{Denial, Request, RequiredStages, is_provider_restricted, mutate, required_stages, review};
-use allotment_api::names::{is_platform_group, provider_of_user};
+use allotment_api::names::{GROUP, is_platform_group, provider_of_user};
 use allotment_api::requests::{AccessRequest, Purpose};
-use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
+use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_core::access::reserved_rules::{deny_purposes, has_reserved_rules};
 use allotment_core::providers::{PackageRef, Refusal};
@@ -19,6 +19,7 @@ use allotment_machinery::json;
 use allotment_macros::async_impl;
 use kube::Api;
 
+use super::cluster_status;
 use super::context::{Context, caller, denial_error, operation, to_json};
 use super::event_rate::{EVENT_GROUPS, EventRate};
 use super::lookup::{LOOKUP_TIMEOUT, LookupError, failed, for_each_object};
@@ -72,6 +73,20 @@ impl RequestsAdmission {
         for_each_object(&Api::all(client.clone()), add_referrer).await.map_err(failed("AccessRequests"))?;
         let key = ObjectKey::new(request.namespace, request.name);
         Ok(deny_purposes(&snapshot, &key, &purposes, dedicated, groups))
+    }
+
+    /// Gives a new Grant its status, if its request is cached.
+    fn add_grant_status(&self, request: &mut AdmissionRequest<'_>) -> Result<(), ApiError> {
+        let Some(controllers) = self.context.controllers.with_complete_snapshot() else { return Ok(()) };
+        let uid = request.object.field("spec.requestUID").as_str();
+        let status = controllers.with_snapshot(|snapshot| {
+            let owner = snapshot.request(&ObjectKey::new(request.namespace, request.name));
+            owner.filter(|owner| owner.metadata.uid.as_deref() == uid).map(first_grant_status)
+        });
+        if let (Some(status), Some(grant)) = (status, request.object.as_object_mut()) {
+            grant.insert("status", to_json(&status)?);
+        }
+        Ok(())
     }
 
     /// Converts the request and passes it to `rules`. Returns `None` if no rule applies to it.
@@ -166,19 +181,17 @@ impl InProcessAdmission for RequestsAdmission {
         Ok(warnings)
     }
 
-    /// Gives a Grant of the embedded scheduler its status, which saves the scheduler a write.
+    /// Adds a status to a write of the embedded controllers, which saves them another write.
     async fn complete(&self, request: &mut AdmissionRequest<'_>) -> Result<(), ApiError> {
-        if request.kind != "ClusterRequestGrant" || !request.old.is_null() || request.user.name != super::CONTROLLERS {
+        if request.user.name != super::CONTROLLERS || request.group != GROUP {
             return Ok(());
         }
-        let Some(controllers) = self.context.controllers.with_complete_snapshot() else { return Ok(()) };
-        let uid = request.object.field("spec.requestUID").as_str();
-        let status = controllers.with_snapshot(|snapshot| {
-            let owner = snapshot.request(&ObjectKey::new(request.namespace, request.name));
-            owner.filter(|owner| owner.metadata.uid.as_deref() == uid).map(first_grant_status)
-        });
-        if let (Some(status), Some(grant)) = (status, request.object.as_object_mut()) {
-            grant.insert("status", to_json(&status)?);
+        match (request.kind, request.operation, request.subresource) {
+            ("ClusterRequestGrant", AdmissionOperation::Create, _) => self.add_grant_status(request)?,
+            ("Cluster", AdmissionOperation::Update, "") => {
+                cluster_status::observe_tenants(request.object, request.old, self.context.clock.now());
+            }
+            _ => {}
         }
         Ok(())
     }
