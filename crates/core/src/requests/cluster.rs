@@ -393,6 +393,26 @@ struct OwnedStatus<'a> {
     observed_generation: Option<i64>,
 }
 
+/// Adds the platform's part to the status that a provider has `reported` for a Cluster.
+///
+/// Returns `None` unless the scheduler created the Cluster and it is not terminating. Any other Cluster may need
+/// another write before its status.
+#[doc(hidden)]
+pub fn first_cluster_status(
+    snapshot: &Snapshot,
+    cluster: &Cluster,
+    reported: ClusterStatus,
+    now: Timestamp,
+) -> Option<ClusterStatus> {
+    let metadata = &cluster.metadata;
+    let is_scheduled = cluster.spec.deletion_policy.is_some() && has_finalizer(metadata, names::CLUSTER_FINALIZER);
+    if !is_scheduled || metadata.deletion_timestamp.is_some() {
+        return None;
+    }
+    let updated = Cluster { status: Some(reported), ..cluster.clone() };
+    Some(desired_status(snapshot, &updated, updated.status.as_ref()?, &BTreeSet::new(), now))
+}
+
 /// Returns the earliest time to write a status that changes only `observedGeneration`, or `None` for other changes.
 ///
 /// Every new tenant bumps the generation, and a status write for each would cost more than scheduling it.

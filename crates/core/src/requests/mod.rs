@@ -52,7 +52,9 @@ pub use aggregate::{Aggregated, Contradiction, TraitRequirement, aggregate};
 pub use batch::{Step, is_schedulable, schedule_batch, schedule_with_waiting};
 pub use binding::is_blocked_by_grant;
 pub(crate) use cluster::mark_prefix_verified;
-pub use cluster::{PLATFORM_CONDITIONS, STORES_LANDSCAPE, decide_cluster, end_quarantine, quarantined};
+pub use cluster::{
+    PLATFORM_CONDITIONS, STORES_LANDSCAPE, decide_cluster, end_quarantine, first_cluster_status, quarantined,
+};
 pub(crate) use copies::supports_snapshots;
 pub use copies::{copied_snapshot, named_snapshot};
 pub use deprecated::*;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use allotment_core::requests::{ClusterPlan, decide_cluster};
+use allotment_core::requests::{ClusterPlan, decide_cluster, first_cluster_status};
 use allotment_core::write::ObjectKey;
 use serde_json::{Value, json};
 
@@ -41,6 +41,28 @@ fn flush_status(store: &mut Store, scheduler: &mut Scheduler, names: &mut Names)
 
 fn object_id(kind: &str, namespace: &str, name: &str) -> (String, ObjectKey) {
     (kind.to_owned(), ObjectKey::new(namespace, name))
+}
+
+#[test]
+fn first_status_is_the_one_that_the_controller_writes() {
+    let mut store = landscape();
+    let (scheduler, _) = granted(&mut store);
+    let (key, _) = only_cluster(&store);
+    let mut cluster = scheduler.snapshot.cluster(&key).expect("the Cluster is cached").clone();
+    let mut written = cluster.status.take().expect("a status");
+    let mut reported = written.clone();
+    reported.observed_generation = None;
+    reported.conditions.retain(|condition| condition.type_ == "ClusterHealthy");
+
+    let first = first_cluster_status(&scheduler.snapshot, &cluster, reported.clone(), store.time());
+    let mut first = first.expect("the scheduler created the Cluster");
+    for status in [&mut first, &mut written] {
+        status.conditions.sort_by(|a, b| a.type_.cmp(&b.type_));
+    }
+    assert_eq!(first, written);
+
+    cluster.spec.deletion_policy = None;
+    assert_eq!(first_cluster_status(&scheduler.snapshot, &cluster, reported, store.time()), None);
 }
 
 #[test]

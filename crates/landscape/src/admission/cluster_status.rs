@@ -3,11 +3,39 @@
 //!
 //! The lifecycle controller still reconciles the result, and corrects a status that is missing or outdated.
 
-use allotment_core::requests::PLATFORM_CONDITIONS;
+use allotment_api::requests::ClusterStatus;
+use allotment_apiserver::server::AdmissionRequest;
+use allotment_apiserver::status::ApiError;
+use allotment_core::requests::{PLATFORM_CONDITIONS, first_cluster_status};
+use allotment_core::write::ObjectKey;
 use allotment_fields::Fields as _;
 use allotment_machinery::json::Value;
 use allotment_machinery::time;
 use jiff::Timestamp;
+
+use super::context::{Context, to_json};
+
+/// Completes a provider's first report on a Cluster, if the cache has the Cluster as it is stored.
+pub(super) fn complete_first_report(context: &Context, request: &mut AdmissionRequest<'_>) -> Result<(), ApiError> {
+    if request.old.has("status") || request.object.has("status.observedGeneration") {
+        return Ok(());
+    }
+    let Some(controllers) = context.controllers.with_complete_snapshot() else { return Ok(()) };
+    let text = request.object.field("status").to_string();
+    let Ok(reported) = serde_json::from_str::<ClusterStatus>(&text) else { return Ok(()) };
+    let stored_version = request.object.text("metadata.resourceVersion");
+    let status = controllers.with_snapshot(|snapshot| {
+        let cached = snapshot.cluster(&ObjectKey::new(request.namespace, request.name))?;
+        if cached.metadata.resource_version.as_deref() != Some(stored_version) {
+            return None;
+        }
+        first_cluster_status(snapshot, cached, reported, context.clock.now())
+    });
+    if let Some(status) = status {
+        request.object.set("status", to_json(&status)?);
+    }
+    Ok(())
+}
 
 /// Keeps a current status current if only the tenants change, because it does not depend on them.
 pub(super) fn observe_tenants(cluster: &mut Value, old: &Value, now: Timestamp) {

@@ -191,6 +191,9 @@ impl InProcessAdmission for RequestsAdmission {
             ("Cluster", AdmissionOperation::Update, "") => {
                 cluster_status::observe_tenants(request.object, request.old, self.context.clock.now());
             }
+            ("Cluster", AdmissionOperation::Update, "status") => {
+                cluster_status::complete_first_report(&self.context, request)?;
+            }
             _ => {}
         }
         Ok(())
