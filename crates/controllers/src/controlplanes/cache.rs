@@ -64,7 +64,7 @@ impl CacheState for State {
 }
 
 impl State {
-    pub(super) fn component(&self, role: Role, key: &ObjectKey) -> Option<Component> {
+    pub(crate) fn component(&self, role: Role, key: &ObjectKey) -> Option<Component> {
         Some(match role.rules() {
             _ if role == Role::Scheduler => from_scheduler(self.schedulers.get(key)?.as_ref().clone()),
             ComponentKind::Etcd => self.etcds.get(key)?.as_ref().clone().into(),

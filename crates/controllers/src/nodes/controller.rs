@@ -3,7 +3,7 @@
 //! # Flow
 //! A [`Pass`] adopts the pools. Once the control plane is joinable, it decides on the kubelets' certificates, changes
 //! each pool's machines and Nodes, applies the add-ons, checks each node and writes the statuses. No step waits for a
-//! node.
+//! node. Local machines already start while a new API server does.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -79,6 +79,8 @@ pub(super) struct JoinSettings {
     pub(super) network: NodeNetwork,
     pub(super) version: Version,
     pub(super) ca: Arc<Secret>,
+    /// See [`super::DesiredMachine::may_join`].
+    pub(super) may_join: bool,
 }
 
 /// A cluster whose API server responds.
@@ -305,7 +307,8 @@ impl Pass<'_> {
     pub(super) async fn join_settings(&self, network: NodeNetwork) -> Result<JoinSettings, NodeProblem> {
         let version = self.ncp.status.as_ref().and_then(|status| status.common.version.as_ref()?.parse().ok());
         let version = version.ok_or_else(|| waiting("the API server has not reported its version"))?;
-        Ok(JoinSettings { network, version, ca: self.secret(SecretKind::Ca).await? })
+        let ca = self.secret(SecretKind::Ca).await?;
+        Ok(JoinSettings { network, version, ca, may_join: true })
     }
 
     pub(super) async fn secret(&self, kind: SecretKind) -> Result<Arc<Secret>, NodeProblem> {

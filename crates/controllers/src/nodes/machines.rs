@@ -128,6 +128,9 @@ pub struct DesiredMachine<'a> {
     pub registry: &'a str,
     /// The version in kube-proxy's image.
     pub proxy_version: &'a str,
+    /// Whether a new machine gets its credentials. Until then it only imports its images, because a kubelet that finds
+    /// no API server backs off. A machine that has credentials keeps them.
+    pub may_join: bool,
 }
 
 impl NodeOptions {

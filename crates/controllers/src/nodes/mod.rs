@@ -6,6 +6,7 @@ mod cluster_api;
 mod confirmation;
 mod connection;
 mod controller;
+mod early_start;
 mod health;
 mod load_balancers;
 mod machine_access;

@@ -135,7 +135,7 @@ impl Pass<'_> {
     pub(super) async fn reconcile_offline(&mut self, problem: &NodeProblem) -> Vec<Outcome> {
         let mut outcomes = Vec::new();
         for pool in self.pools {
-            outcomes.push(match self.maintain(pool).await {
+            outcomes.push(match self.maintain(pool, problem).await {
                 Ok(Progress::Done) if pool.metadata.deletion_timestamp.is_some() => Outcome::Finalize,
                 Ok(_) => Outcome::blocked(pool, problem),
                 Err(failure) => Outcome::blocked(pool, &failure),
@@ -149,8 +149,9 @@ impl Pass<'_> {
         self.pools.iter().all(|pool| pool.metadata.deletion_timestamp.is_some())
     }
 
-    /// Removes a pool's machines if no drain could keep their Pods running. Returns whether they are gone.
-    async fn maintain(&mut self, pool: &NodePool) -> Result<Progress, NodeProblem> {
+    /// Keeps a pool's machines running, or removes them if no drain could keep their Pods running. Returns whether they
+    /// are gone.
+    async fn maintain(&mut self, pool: &NodePool, problem: &NodeProblem) -> Result<Progress, NodeProblem> {
         if is_paused(&self.ncp.metadata) {
             return Ok(Progress::Pending);
         }
@@ -174,13 +175,14 @@ impl Pass<'_> {
             }
             return Ok(progress);
         }
+        self.ensure_waiting_machines(pool, &machines, problem).await?;
         // The machines follow a rotation of the CA, during which the API server restarts.
         if !is_down
             && !machines.is_empty()
             && let Some(network) = network
             && let Ok(settings) = self.join_settings(network).await
         {
-            for machine in &machines {
+            for machine in machines.iter().filter(|machine| !machine.is_waiting) {
                 self.run_machine(&settings, pool, (&machine.name, &machine.version), None).await?;
             }
         }

@@ -85,7 +85,7 @@ impl Pass<'_> {
         labeled
     }
 
-    fn select_version(&self, pool: &NodePool, api_version: &Version) -> Result<Version, NodeProblem> {
+    pub(super) fn select_version(&self, pool: &NodePool, api_version: &Version) -> Result<Version, NodeProblem> {
         let target = target_version(pool, api_version)?;
         if pool.spec.template.source.local.is_none() {
             return Ok(target);
@@ -149,9 +149,11 @@ impl Pass<'_> {
             ca: &settings.ca,
             registry: self.controller.registry(),
             proxy_version: &settings.version.to_string(),
+            may_join: settings.may_join,
         };
         self.controller.nodes.local()?.ensure(&self.plane, &desired).await?;
-        if !self.machines.iter().any(|machine| machine.name == name) {
+        let has_joined = self.machines.iter().any(|machine| machine.name == name && !machine.is_waiting);
+        if settings.may_join && !has_joined {
             self.controller.emit(pool, NodeReason::NodeAdded, &format!("created node {name}")).await;
         }
         Ok(())

@@ -24,7 +24,10 @@ pub struct Machine {
     /// Why it does not run. A machine that is starting has no problem.
     pub problem: Option<NodeProblem>,
     /// When it last started, in whole seconds like the times in the API. `None` while it is stopped.
+    /// The end of a wait for the API server counts as a start.
     pub started: Option<Timestamp>,
     /// Its mounts, unless it has yet to attach them.
     pub mounts: Option<Vec<MountState>>,
+    /// Whether it was created before its API server responded, and its kubelet has never run.
+    pub is_waiting: bool,
 }

@@ -4,6 +4,7 @@ mod add_ons;
 pub mod addresses;
 pub mod certificates;
 pub mod cluster_api;
+pub mod early_start;
 pub mod health;
 pub mod image_catalog;
 pub mod image_users;

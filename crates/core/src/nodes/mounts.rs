@@ -297,7 +297,15 @@ mod tests {
             (&[], Some(Vec::new()), None),
         ] {
             let name = String::new;
-            let machine = Machine { name: name(), pool: name(), version: name(), problem: None, started: None, mounts };
+            let machine = Machine {
+                name: name(),
+                pool: name(),
+                version: name(),
+                problem: None,
+                started: None,
+                mounts,
+                is_waiting: false,
+            };
             let result = check_machines(&pool(desired), &[&machine]);
             assert_eq!(result.err().map(|problem| problem.reason), expected, "{machine:?}");
         }

@@ -18,7 +18,7 @@ const START_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 /// The latest start of a cluster's machines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Start {
-    /// The cluster has no machines yet, or they were not observed.
+    /// The cluster has no machines with a kubelet yet, or they were not observed.
     #[default]
     Unknown,
     /// No machine runs.
@@ -29,9 +29,11 @@ pub enum Start {
 
 impl Start {
     pub fn of(machines: &[Machine]) -> Self {
-        match machines.iter().filter_map(|machine| machine.started).min() {
+        // A waiting machine has no kubelet, so its node has not begun to start.
+        let joined: Vec<&Machine> = machines.iter().filter(|machine| !machine.is_waiting).collect();
+        match joined.iter().filter_map(|machine| machine.started).min() {
             Some(time) => Start::At(time),
-            None if machines.is_empty() => Start::Unknown,
+            None if joined.is_empty() => Start::Unknown,
             None => Start::Pending,
         }
     }

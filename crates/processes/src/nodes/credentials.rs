@@ -98,6 +98,7 @@ mod tests {
             ca: &Secret { data: Some(data.into()), ..Secret::default() },
             registry: "",
             proxy_version: "",
+            may_join: true,
         };
         ensure(root, &desired, Ipv4Addr::new(192, 0, 2, 130), now).unwrap();
         Certificate::from_pem(&std::fs::read_to_string(root.join(SERVING_PAIR)).unwrap()).unwrap()

@@ -47,7 +47,7 @@ pub(super) const IMPORTS: &str = "var/lib/allot/imports";
 pub(super) const IMPORTED: &str = "var/lib/allot/imported.json";
 /// A machine writes this file at each start, unless it runs release 0.4 or an earlier one.
 pub(super) const READS_CATALOG: &str = "var/lib/allot/reads-catalog";
-/// The kubelet restarts when this file changes.
+/// The kubelet starts once this file exists, and restarts when it changes.
 pub(super) const KUBECONFIG: &str = "etc/kubernetes/kubelet.conf";
 pub(super) const KUBELET_CONFIG: &str = "etc/kubernetes/kubelet.json";
 pub(super) const STATIC_PODS: &str = "etc/kubernetes/manifests";

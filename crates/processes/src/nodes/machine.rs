@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use rustix::process::geteuid;
 use serde::{Deserialize, Serialize};
 
-use super::layout::{self, BOOT, BOOTING, Boot, FAILURES, IMPORTS, ROOT};
+use super::layout::{self, BOOT, BOOTING, Boot, FAILURES, IMPORTS, KUBECONFIG, ROOT};
 use super::network::Router;
 use super::{cgroup, host, mounts};
 use crate::control_planes::child::Child;
@@ -38,6 +38,12 @@ pub(super) struct Record {
     pub(super) version: String,
     pub(super) slot: u8,
     pub(super) pod_cidr: Option<String>,
+    /// Whether the server has withheld the kubelet's first credentials. Read it with [`MachineDir::is_waiting`].
+    #[serde(default)]
+    pub(super) is_waiting: bool,
+    /// When that wait ended, in Unix seconds.
+    #[serde(default)]
+    pub(super) waited_until: Option<i64>,
 }
 
 impl MachineDir {
@@ -72,6 +78,14 @@ impl MachineDir {
         Ok(Child::adopt(&self.0, PROCESS)?.is_some())
     }
 
+    /// Returns whether the kubelet has never run, so that removing the machine loses nothing.
+    ///
+    /// Neither sign is enough alone. A Pod can delete the kubeconfig, and an earlier release writes it without clearing
+    /// the record's mark.
+    pub(super) fn is_waiting(&self, record: &Record) -> bool {
+        record.is_waiting && !self.root().join(KUBECONFIG).exists()
+    }
+
     /// Returns the path of a running machine's network namespace.
     pub(super) fn network_namespace(&self) -> Option<String> {
         let pid = Child::adopt(&self.0, PROCESS).ok()??.pid()?;
@@ -94,7 +108,11 @@ impl MachineDir {
             NodeProblem::new(NodeReason::MachineFailed, message)
         });
         let mounts = mounts::observe(self);
-        Machine { name, pool: record.pool, version: record.version, problem, started: self.started(), mounts }
+        // The time limit for the start of the nodes must not include a wait for a slow control plane.
+        let waited_until = record.waited_until.and_then(|second| Timestamp::from_second(second).ok());
+        let started = self.started().map(|time| time.max(waited_until.unwrap_or(time)));
+        let is_waiting = self.is_waiting(&record);
+        Machine { name, pool: record.pool, version: record.version, problem, started, mounts, is_waiting }
     }
 
     /// A running machine has written its PID file when it started.
@@ -151,5 +169,26 @@ impl MachineDir {
         layout::delete(&self.root().join(BOOTING))?;
         cgroup::remove(&self.0).await?;
         Ok(child.is_some())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn waits_only_with_the_mark_and_without_a_kubeconfig() {
+        let cluster = tempfile::tempdir().unwrap();
+        let machine = MachineDir::new(cluster.path(), "a-1").unwrap();
+        let earlier_release = json!({"pool": "a", "version": "1.36.3", "slot": 0, "pod_cidr": null});
+        let unmarked: Record = serde_json::from_value(earlier_release).unwrap();
+        let marked = Record { is_waiting: true, ..unmarked.clone() };
+        assert!(!machine.is_waiting(&unmarked));
+        assert!(machine.is_waiting(&marked));
+
+        layout::write(&machine.root().join(KUBECONFIG), "kind: Config").unwrap();
+        assert!(!machine.is_waiting(&marked));
     }
 }

@@ -184,11 +184,19 @@ impl NamespaceMachines {
 
         let dir = MachineDir::new(&cluster, desired.name)?;
         let current = dir.record()?;
+        let now = env::now().as_second();
+        let was_waiting = current.as_ref().is_some_and(|current| dir.is_waiting(current));
+        let mut waited_until = current.as_ref().and_then(|current| current.waited_until);
+        if was_waiting && desired.may_join {
+            waited_until = Some(now);
+        }
         let record = Record {
             pool: desired.pool.to_owned(),
             version: kubelet.version,
             slot: current.as_ref().map_or_else(|| free_slot(&cluster), |it| Ok(it.slot))?,
             pod_cidr: desired.pod_cidr.map(str::to_owned).or_else(|| current.as_ref()?.pod_cidr.clone()),
+            is_waiting: !desired.may_join && (current.is_none() || was_waiting),
+            waited_until,
         };
         if current.as_ref().is_some_and(|current| needs_restart(current, &record)) {
             dir.stop().await?;
@@ -198,7 +206,10 @@ impl NamespaceMachines {
             apply_routes(&router, &dir, &record, desired).await?;
             dir.save(&record)?;
         }
-        credentials::ensure(&dir.root(), desired, ranges.machine(record.slot).addr(), env::now().as_second())?;
+        // The credentials start the kubelet of a waiting machine, so the images and the record must come first.
+        if !record.is_waiting {
+            credentials::ensure(&dir.root(), desired, ranges.machine(record.slot).addr(), now)?;
+        }
         let mounts =
             Mounts { machine: &dir, router: &router, data_dir: &self.data_dir, executable: self.executable()? };
         mounts.ensure(desired.mounts).await?;

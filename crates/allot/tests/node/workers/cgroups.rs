@@ -76,6 +76,7 @@ async fn machine_limits_a_pod_and_removes_its_cgroups() {
         ca: &new_ca(),
         registry: "registry.test",
         proxy_version: VERSION,
+        may_join: true,
     };
     for is_last_start in [false, true] {
         let started = Instant::now();

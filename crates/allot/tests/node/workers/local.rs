@@ -9,6 +9,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use allotment_processes::nodes::ProgramImage;
+use allotment_testutil::polling::poll_blocking;
 use serde_json::json;
 
 use super::fixture::{ADDRESS, PlatformWithNodes, VERSION, image_archive};
@@ -74,6 +75,55 @@ fn two_nodes_run_a_service_and_leave_nothing() {
     platform.admin().wait_for("get nestedcontrolplanes --all-namespaces -o name", "");
     assert_eq!(footprint(), before);
     assert_eq!(shell(&format!("ls {}/control-planes", platform.data_dir().display())), "");
+}
+
+#[test]
+#[ignore = "needs a sandbox for nodes"]
+fn machine_imports_images_before_its_api_server_is_ready() {
+    let Some(mut platform) = PlatformWithNodes::start() else { return };
+    let machine = format!("{}/machines/demo-1", nodes_dir(&platform));
+    create_stalled_demo(&platform);
+    wait_for_imports(&platform);
+    let pid = shell(&format!("cat {machine}/machine.pid"));
+
+    platform.restart();
+    let admin = platform.admin();
+    for (condition, reason) in [("Ready", "WaitingForControlPlane"), ("Started", "Starting")] {
+        let path = format!(r#".status.conditions[?(@.type=="{condition}")].reason"#);
+        admin.wait_for(&format!("get nodepool demo -o jsonpath={{{path}}}"), reason);
+    }
+    let kubelet_logs = shell(&format!("cd {machine}/root && find var/log -name kubelet.log"));
+    assert_eq!(kubelet_logs, "", "the kubelet has started");
+
+    admin.run(r#"patch nestedapiserver demo --type=merge -p {"spec":{"patches":null}}"#);
+    admin.wait_for("get nodepool demo -o jsonpath={.status.readyReplicas}", "1");
+    assert_eq!(shell(&format!("cat {machine}/machine.pid")), pid, "the machine has restarted");
+    platform.connect("demo").wait_for("get deployment coredns -n kube-system -o jsonpath={.status.readyReplicas}", "2");
+}
+
+#[test]
+#[ignore = "soak(node): starts a machine three times"]
+fn control_plane_that_never_serves_leaves_no_machine() {
+    let Some(platform) = PlatformWithNodes::start() else { return };
+    let admin = platform.admin();
+    let before = footprint();
+    let has_no_machine = format!(r#"[ -z "$(ls {}/machines)" ] && ! pgrep -x containerd"#, nodes_dir(&platform));
+    create_stalled_demo(&platform);
+    wait_for_imports(&platform);
+
+    admin.run(r#"patch nestedapiserver demo --type=merge -p {"spec":{"replicas":0}}"#);
+    wait_for_shell(&has_no_machine);
+    admin.run(r#"patch nestedapiserver demo --type=merge -p {"spec":{"replicas":1}}"#);
+    wait_for_imports(&platform);
+
+    admin.run("delete nestedcontrolplane demo --wait=false");
+    admin.wait_for("get nestedcontrolplanes,nodepools -o name", "");
+    assert_eq!(footprint(), before);
+
+    create_stalled_demo(&platform);
+    wait_for_imports(&platform);
+    shell(&format!("kill -KILL $(cat {}/control-planes/*/apiserver-0.pid)", platform.data_dir().display()));
+    wait_for_shell(&has_no_machine);
 }
 
 #[test]
@@ -258,6 +308,27 @@ fn create_demo(platform: &PlatformWithNodes, version: &str) -> Kubectl {
     cluster
 }
 
+/// Creates the control plane `demo` with a pool. Its API server runs, but a patch keeps it from becoming ready.
+fn create_stalled_demo(platform: &PlatformWithNodes) {
+    let container = json!({"name": "kube-apiserver", "readinessProbe": {"httpGet": {"path": "/never"}}});
+    let patch = json!({
+        "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "demo-apiserver"},
+        "spec": {"template": {"spec": {"containers": [container]}}},
+    });
+    let example = fs::read_to_string(format!("{ROOT}/examples/control-planes/demo.yaml")).expect("the example");
+    let apiserver = "kind: NestedAPIServer\nmetadata:\n  name: demo\nspec:\n";
+    assert!(example.contains(apiserver), "{example}");
+    platform.admin().run("apply -f examples/control-planes/local-nodes.yaml");
+    platform.apply(&example.replace(apiserver, &format!("{apiserver}  patches: [{patch}]\n")));
+}
+
+/// Waits until `demo-1` has imported the images of the sandbox, kube-proxy and CoreDNS.
+fn wait_for_imports(platform: &PlatformWithNodes) {
+    let machine_root = format!("{}/machines/demo-1/root", nodes_dir(platform));
+    let receipts = format!("{machine_root}/var/lib/allot/imports");
+    wait_for_shell(&format!("[ $(find {receipts} -name '*.tar' -empty | wc -l) = 3 ]"));
+}
+
 fn deploy_web(platform: &PlatformWithNodes, cluster: &Kubectl, name: &str) {
     platform.allot(&format!("load image {} --cluster {name} --name web:1", image_archive("busybox")));
     cluster.wait_for("get nodes -o jsonpath={.items[*].spec.taints}", "");
@@ -332,4 +403,10 @@ fn on_node(platform: &PlatformWithNodes, command: &str) {
 #[track_caller]
 fn shell(script: &str) -> String {
     output(Command::new("bash").args(["-ec", script]), "").expect(script)
+}
+
+/// Repeats a script until it succeeds.
+#[track_caller]
+fn wait_for_shell(script: &str) {
+    poll_blocking(|| output(Command::new("bash").args(["-ec", script]), "")).expect(script);
 }

@@ -2,6 +2,7 @@
 
 mod add_ons;
 mod certificates;
+mod early_start;
 mod health;
 mod machine_fields;
 mod pod_failure;

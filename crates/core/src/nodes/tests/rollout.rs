@@ -59,6 +59,7 @@ impl Model {
                         problem: None,
                         started: Some(Timestamp::UNIX_EPOCH),
                         mounts: None,
+                        is_waiting: false,
                     },
                 );
             }

@@ -3,11 +3,13 @@
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{self, Command};
+use std::time::Duration;
 use std::{env, fs};
 
 use anyhow::{Context as _, Result};
 use rustix::fs::Mode;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
+use tokio::time::sleep;
 
 use super::containerd::Containerd;
 use super::images::Importer;
@@ -21,6 +23,8 @@ const INIT_SCRIPT: &str = r#""$0" local-node; exit"#;
 /// Some programs allocate memory for every possible file descriptor.
 const MAX_OPEN_FILES: u64 = 1024 * 1024;
 const MAX_HOSTNAME_BYTES: usize = 64;
+/// Interval at which a new machine looks for its credentials. A user waits for the kubelet.
+const CREDENTIALS_INTERVAL: Duration = Duration::from_millis(25);
 
 /// Runs the machine of the working directory until a signal ends this process.
 ///
@@ -47,8 +51,7 @@ pub async fn run_machine() -> Result<()> {
     layout::delete(Path::new(BOOTING))?;
 
     let node = async {
-        // A Pod whose image is still missing would wait for the kubelet's backoff.
-        importer.import_all().await;
+        import_until_credentials_exist(&mut importer).await;
         tokio::join!(importer.watch(), run_kubelet(&boot));
     };
     tokio::join!(containerd.run(), node);
@@ -82,6 +85,20 @@ async fn connect(boot: &Boot) -> Result<()> {
     );
     network::ip(&lines).await?;
     router.ip(&format!("link set {port} master nodes up")).await
+}
+
+/// Returns once the kubelet can start. The server withholds its first credentials until the API server responds.
+async fn import_until_credentials_exist(importer: &mut Importer<'_>) {
+    loop {
+        // The server adds the images before the credentials, so an import after this check finds all of them. A Pod
+        // whose image is still missing would wait for the kubelet's backoff.
+        let has_credentials = Path::new(KUBECONFIG).exists();
+        importer.import_all().await;
+        if has_credentials {
+            return;
+        }
+        sleep(CREDENTIALS_INTERVAL).await;
+    }
 }
 
 async fn run_kubelet(boot: &Boot) {
