@@ -15,6 +15,7 @@ use super::client::{CallError, Client, Endpoint};
 use super::engine::{Engine, Link};
 use super::layout::Meta;
 use super::mirror::Mirror;
+use super::pages::Pages;
 use super::proto::{
     Compare, KeyValue, RangeRequest, RequestOp, TxnRequest, Unary, WatchCreateRequest, WatchProgressRequest,
     WatchRequest,
@@ -31,17 +32,6 @@ const MAX_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The distance by which revisions advance after a restore. It exceeds what any other server has seen beyond this one.
 const RESTORE_STEP: u64 = 1_000_000_000;
-
-/// Keys per page of a load. Pages grow until they are large, because etcd counts all remaining keys for each of them.
-const MIN_PAGE_KEYS: i64 = 100;
-const MAX_PAGE_KEYS: i64 = 10_000;
-const LARGE_PAGE_BYTES: usize = 4 << 20;
-/// The number of keys from which a load reads the tenants in slices. Counting the rest would take quadratic time.
-pub(super) const MIN_SLICED_KEYS: i64 = 5_000;
-/// Keys per page for a transfer, whose memory a page of large objects must not exhaust. Pages grow only to stay below
-/// [`MAX_TRANSFER_PAGES`].
-const TRANSFER_PAGE_KEYS: i64 = 32;
-const MAX_TRANSFER_PAGES: i64 = 2_000;
 
 /// A member that responds and has a supported version.
 struct Member<'a> {
@@ -162,6 +152,10 @@ impl Engine {
     }
 
     async fn create_if_empty(&self, member: &Member<'_>) -> Result<(), EtcdError> {
+        // To count a range, etcd visits each of its keys.
+        if member.call(RangeRequest::count(self.layout.meta())).await?.count > 0 {
+            return Ok(());
+        }
         let (key, range_end) = self.layout.all();
         if member.call(RangeRequest { range_end, ..RangeRequest::count(key) }).await?.count > 0 {
             return Ok(());
@@ -216,14 +210,10 @@ impl Engine {
         let mut mirror = Mirror::new(meta, revision);
         let mut state = State::new(meta.revision(revision).0, self.options.history);
         let mut unsealed = Vec::new();
-        let (key, range_end) = self.layout.all();
         mirror.resident_tenants = self.options.resident_tenants;
         let is_transfer = mirror.resident_tenants.is_some();
-        let limit = if is_transfer { TRANSFER_PAGE_KEYS } else { MIN_PAGE_KEYS };
-        let mut request = RangeRequest { key, range_end: range_end.clone(), limit, revision, count_only: false };
-        let mut is_sliced = false;
-        loop {
-            let page = member.call(request.clone()).await?;
+        let mut pages = Pages::new(&member.client, &self.layout, revision, is_transfer);
+        while let Some(page) = pages.next_page().await.map_err(|error| member.endpoint.unreachable(error))? {
             for kv in &page.kvs {
                 mirror.load(&mut state, &self.layout, kv)?;
                 if self.options.reencrypt && self.layout.needs_sealing(kv) {
@@ -233,20 +223,6 @@ impl Engine {
                     unsealed.push(KeyValue { key, value, ..*kv });
                 }
             }
-            request.key = match page.kvs.last().filter(|_| page.more) {
-                Some(last) => [&last.key[..], &[0]].concat().into(),
-                None if request.range_end == range_end => break,
-                None => request.range_end,
-            };
-            is_sliced |= page.count >= MIN_SLICED_KEYS;
-            let slice_end = is_sliced.then(|| self.layout.slice_end(&request.key)).flatten();
-            request.range_end = slice_end.unwrap_or_else(|| range_end.clone());
-            let is_large = page.kvs.iter().map(|kv| kv.value.len()).sum::<usize>() > LARGE_PAGE_BYTES;
-            let limit = if is_large { request.limit / 2 } else { request.limit * 2 };
-            request.limit = match is_transfer {
-                true => request.limit.max(page.count / MAX_TRANSFER_PAGES),
-                false => limit.clamp(MIN_PAGE_KEYS, MAX_PAGE_KEYS),
-            };
         }
         let mut current = self.mirror();
         let previous = self.shared.write().replace(state);

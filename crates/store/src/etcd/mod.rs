@@ -14,6 +14,7 @@ mod locks;
 mod maintenance;
 mod mirror;
 mod options;
+mod pages;
 mod presence;
 #[cfg(test)]
 mod tests;

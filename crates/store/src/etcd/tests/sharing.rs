@@ -108,7 +108,7 @@ async fn a_large_store_loads_every_slice() {
     let (first, tenants) = (server.open().await, ["00a", "01", "7f", "7f0", "ff", "ff1", "_other", "last"]);
     for tenant in tenants {
         create_tenant(&first, tenant).await;
-        let count = crate::etcd::connection::MIN_SLICED_KEYS / 7;
+        let count = crate::etcd::pages::MIN_SLICED_KEYS / 7;
         let keys: Vec<_> = (0..count).map(|index| key(tenant, "a", &index.to_string())).collect();
         futures::future::join_all(keys.iter().map(|key| create(&first, key, "x"))).await;
     }
