@@ -24,6 +24,9 @@ pub(super) const TOMBSTONE: Bytes = Bytes::from_static(b"deleted");
 /// The first byte of an object's value. The splice offset, the uncompressed length and the body follow.
 const OBJECT_TAG: u8 = 1;
 
+/// The text before the UUID in the names of the tenants that run Pods. It affects only the speed of a load.
+const UUID_PREFIX: &str = "v-";
+
 /// The meaning of a key.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Record<'a> {
@@ -142,7 +145,10 @@ impl Layout {
     /// Returns the end of the slice that contains `key`, unless it is the last. The tenants of clusters have UUIDs as
     /// names, so their first two digits divide the keys evenly.
     pub(super) fn slice_end(&self, key: &[u8]) -> Option<Bytes> {
-        (1..=u8::MAX).map(|digits| self.key(&["tenants", &format!("{digits:02x}")])).find(|end| &end[..] > key)
+        let is_prefixed = key.starts_with(&self.key(&["tenants", UUID_PREFIX]));
+        let prefix = if is_prefixed { UUID_PREFIX } else { "" };
+        let mut ends = (1..=u8::MAX).map(|digits| self.key(&["tenants", &format!("{prefix}{digits:02x}")]));
+        ends.find(|end| &end[..] > key)
     }
 
     pub(super) fn meta(&self) -> Bytes {
@@ -344,6 +350,16 @@ mod tests {
             assert_eq!(layout.parse(&encoded), Record::Object([tenant, "configmaps", "a/b", "%2F"].map(Cow::from)));
             assert_eq!((&start..&end).contains(&&encoded), tenant == "t", "{tenant}");
         }
+    }
+
+    #[test]
+    fn slices_follow_the_first_digits_of_a_uuid() {
+        let layout = Layout::new("/p", None);
+        let end = |tenant: &str| layout.slice_end(&layout.tenant(&Tenant::logical(tenant)));
+        assert_eq!(end("3fa1").unwrap(), "/p/tenants/40");
+        assert_eq!(end("v-3fa1").unwrap(), "/p/tenants/v-40");
+        assert_eq!(end("ffa1"), None);
+        assert_eq!(end("v-ffa1"), None);
     }
 
     #[test]
