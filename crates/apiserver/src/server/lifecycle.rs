@@ -208,6 +208,14 @@ impl ApiServer {
         tenants.suspended.contains(tenant) || tenants.starting.contains_key(tenant)
     }
 
+    /// Returns the tenants that are served, and the stored ones that have not started yet.
+    pub(crate) fn served_and_starting_tenants(&self) -> BTreeSet<Tenant> {
+        // A tenant is served before it leaves the starting ones, so this order misses none.
+        let mut tenants: BTreeSet<Tenant> = self.shared.lifecycle.lock().starting.keys().cloned().collect();
+        tenants.extend(self.tenants().iter().map(|state| state.tenant.clone()));
+        tenants
+    }
+
     pub(crate) fn has_paused_controllers(&self, tenant: &Tenant) -> bool {
         self.shared.lifecycle.lock().paused.contains(tenant)
     }

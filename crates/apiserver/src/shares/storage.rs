@@ -138,7 +138,7 @@ impl ApiServer {
     /// Checks that the shares of a new cluster and of its `owner` have room for a copy of a base with these objects.
     /// `stored` are the store's tenants, and `pending` is the footprint that bases are about to add.
     ///
-    /// A cluster's owner is known only once it is served. Returns `false` if the result depends on one that is not.
+    /// A cluster's owner may be unknown until it is served. Returns `false` if the result depends on one that is not.
     ///
     /// # Errors
     /// A message that names the limit and the fix.
@@ -328,10 +328,10 @@ impl ApiServer {
             let footprint = by_owner.entry(PlatformScope::namespace_owner(namespace)).or_default();
             footprint.total += self.store().footprint(Part::Tenant(&base));
         }
-        for state in self.tenants() {
-            let owners = policy.owners(&state.tenant);
+        for tenant in self.served_and_starting_tenants() {
+            let owners = policy.owners(&tenant);
             for part in &owners {
-                let bytes = self.part_footprint(&state.tenant, &part.prefix, &owners);
+                let bytes = self.part_footprint(&tenant, &part.prefix, &owners);
                 let footprint = by_owner.entry(part.owner.clone()).or_default();
                 footprint.total += bytes;
                 if part.is_released {

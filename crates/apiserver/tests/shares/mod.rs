@@ -47,6 +47,10 @@ impl SharePolicy for ByLetter {
 /// Starts a server with `memory` MiB. An eighth is for storage, and a 32nd for each user's responses.
 async fn start(memory: u64, clusters: &[&str]) -> Fixture {
     let fixture = Fixture::with_store(Memory::new(0, HistoryLimits { events: 1000, bytes: 256 << 10 })).await;
+    with_shares(fixture, memory, clusters).await
+}
+
+async fn with_shares(fixture: Fixture, memory: u64, clusters: &[&str]) -> Fixture {
     let mut limits = ShareLimits::default();
     (limits.memory, limits.user_watches, limits.platform_bytes) = (Some(memory << 20), 2, 250_000);
     fixture.server.set_share_limits(limits);
@@ -148,6 +152,17 @@ async fn one_owners_clusters_leave_storage_for_a_neighbor() {
     assert!((100_000..101_000).contains(&(before - stored())));
     fixture.server.remove_tenant(&Tenant::logical("a1")).await.expect("the cluster is removed");
     assert!(fill(&fixture, "u", &maps("a3")).await.0 > 10);
+}
+
+#[tokio::test]
+async fn clusters_that_have_not_started_yet_count_toward_their_owner() {
+    let fixture = start(32, &["a1", "a2", "a3"]).await;
+    for cluster in ["a1", "a2"] {
+        fill(&fixture, "u", &maps(cluster)).await;
+    }
+    let fixture = with_shares(fixture.restarted().await, 32, &["a3"]).await;
+    fixture.server.expect_stored_tenants().await.expect("a list");
+    assert_eq!(fill(&fixture, "u", &maps("a3")).await.0, 0);
 }
 
 #[tokio::test]

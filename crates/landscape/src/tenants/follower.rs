@@ -14,10 +14,11 @@ use allotment_controllers::runtimes::logical::{NestedTenants as _, TenantError};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
 use allotment_pki::CertificatePair;
-use allotment_store::{Entry, Revision, Store, StoreError, Template, Tenant, WatchScope, Write};
+use allotment_store::{Entry, Revision, Store, StoreError, Template, Tenant, WatchScope, Write, with_one_read_barrier};
 use futures::{StreamExt as _, stream};
 use tokio::sync::OnceCell;
 use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::record::{self, Api, NAMESPACE, Owner, RECORDS, Record, TOMBSTONES};
@@ -35,6 +36,8 @@ pub(crate) struct Follower {
     applied: Mutex<BTreeMap<String, Revision>>,
     applying: KeyedLocks<String>,
     has_records_tenant: OnceCell<()>,
+    /// Cancelled once the index has the owner of every cluster, including those that are not served yet.
+    pub(crate) has_full_index: CancellationToken,
     throttle: LogThrottle,
 }
 
@@ -51,6 +54,7 @@ impl Follower {
             applied: Mutex::default(),
             applying: KeyedLocks::new(),
             has_records_tenant: OnceCell::new(),
+            has_full_index: CancellationToken::new(),
             throttle: LogThrottle::default(),
         }
     }
@@ -110,10 +114,25 @@ impl Follower {
         self.applied.lock().ignore_poison()
     }
 
-    async fn apply(&self, id: &str, record: Record) -> Result<(), TenantError> {
+    /// Registers the owners of the clusters that no task has begun to load. The caller must then sync those clusters.
+    ///
+    /// The quota of a team and the share of an owner sum up all of their clusters, and loading those takes much longer.
+    fn register_owners(&self, entries: &[Arc<Entry>]) {
+        for entry in entries {
+            // The sync of the cluster reports an invalid record.
+            let Some(record) = Record::decode(entry) else { continue };
+            let mut applied = self.applied();
+            if !applied.contains_key(&*entry.name) {
+                applied.insert(entry.name.to_string(), Revision::default());
+                let _ = self.register_owner(&entry.name, &record);
+            }
+        }
+        self.has_full_index.cancel();
+    }
+
+    fn register_owner(&self, id: &str, record: &Record) -> Result<(), TenantError> {
         let local = &self.local;
         let parse = |key: &str| ObjectKey::parse(key).ok_or_else(|| undecodable(id));
-        // Register the owner before serving the cluster, so that no request bypasses the name prefix policy.
         match &record.owner {
             Owner::None => {}
             Owner::Cluster { key, uid } => local.index.set(id, parse(key)?, uid.clone()),
@@ -127,6 +146,13 @@ impl Follower {
         if let Some(host) = &record.host {
             local.set_host(id, host);
         }
+        Ok(())
+    }
+
+    async fn apply(&self, id: &str, record: Record) -> Result<(), TenantError> {
+        let local = &self.local;
+        // Register the owner before serving the cluster, so that no request bypasses the name prefix policy.
+        self.register_owner(id, &record)?;
         if let Some((chain, key)) = &record.certificate {
             local.set_certificate(id, &CertificatePair::from_pem(chain, key).map_err(failed)?)?;
         }
@@ -155,10 +181,12 @@ impl Follower {
         self.ensure_records_tenant().await?;
         let page = self.store().list(record::all(RECORDS)).await?;
         let mut watch = self.store().watch(WatchScope::Tenant(record::tenant()), page.revision).await?;
+        self.register_owners(&page.entries);
         let mut due: BTreeSet<String> = self.applied().keys().cloned().collect();
         due.extend(page.entries.into_iter().map(|entry| entry.name.to_string()));
         loop {
-            due = self.sync_all(due).await;
+            // The watch reports each later change, so the reads of a batch need not ask a shared store again.
+            due = with_one_read_barrier(self.sync_all(due)).await;
             let mut next = tokio::select! {
                 biased;
                 event = watch.next() => Some(event?),
