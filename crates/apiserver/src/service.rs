@@ -10,6 +10,7 @@ mod pods;
 mod replicas;
 mod request_body;
 mod routes;
+mod startup;
 mod streams;
 
 use std::borrow::Cow;
@@ -57,6 +58,7 @@ pub use pods::PodService;
 pub(crate) use request_body::MAX_BODY_BYTES;
 use request_body::read_body;
 pub use routes::{RouteRequest, Routes};
+pub use startup::StartupCaches;
 pub use streams::{StreamBody, StreamRequest, StreamRoutes};
 
 /// The timeout for reading the body of an in-process request.
@@ -207,7 +209,7 @@ async fn serve(server: &ApiServer, request: Request<RequestBody>) -> Response<Re
     websocket::extract_token(&mut parts.headers);
     let query = Query::parse(parts.uri.query().unwrap_or_default());
     let is_shared = server.store().is_shared();
-    let caught_up = if is_shared { Box::pin(replicas::catch_up(server, &parts)).await } else { Ok(()) };
+    let mut caught_up = if is_shared { Box::pin(replicas::catch_up(server, &parts)).await } else { Ok(()) };
     let Some((tenant, path)) = resolve_tenant(server, &parts) else { return finish(server, &parts, plain_not_found()) };
     let info = RequestInfo::parse(&parts.method, path, &query);
     let verb = info.verb;
@@ -215,6 +217,13 @@ async fn serve(server: &ApiServer, request: Request<RequestBody>) -> Response<Re
     // In-process clients do not wait, because they are the controllers that start the tenant.
     if state.is_none() && parts.extensions.get::<UserInfo>().is_none() {
         server.wait_for_startup(&tenant).await;
+        state = server.tenant(&tenant);
+    }
+    if let Some(caches) = server.unsynced_caches()
+        && caught_up.is_ok()
+        && let Some(served) = state.clone()
+    {
+        caught_up = Box::pin(startup::wait(server, caches, &served, &parts, &info)).await;
         state = server.tenant(&tenant);
     }
     let mut audit = Audit::begin(server, &tenant, &parts, &info);

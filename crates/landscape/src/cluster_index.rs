@@ -21,6 +21,8 @@ struct Maps {
     hosts: BTreeMap<String, String>,
     /// The Shoot whose control plane the logical cluster is.
     shoots: BTreeMap<String, ObjectKey>,
+    /// The owner of the shares of each dedicated cluster that was read before the caches had synced.
+    share_owners: BTreeMap<String, String>,
 }
 
 /// The NestedControlPlane that owns a logical cluster, and its byte limit.
@@ -55,6 +57,19 @@ impl ClusterIndex {
         self.read().shoots.get(id).cloned()
     }
 
+    pub(crate) fn set_share_owner(&self, id: &str, owner: String) {
+        self.0.write().ignore_poison().share_owners.insert(id.to_owned(), owner);
+    }
+
+    pub(crate) fn share_owner(&self, id: &str) -> Option<String> {
+        self.read().share_owners.get(id).cloned()
+    }
+
+    /// Returns the Cluster that a logical cluster serves, also through a nested control plane.
+    pub(crate) fn served_cluster(&self, id: &str) -> Option<ObjectKey> {
+        self.get(id).map(|(key, _)| key).or_else(|| self.nested(id)?.cluster)
+    }
+
     /// Returns the ID and the key of each control plane that `host` stores.
     pub(crate) fn hosted_by(&self, host: &str) -> Vec<(String, ObjectKey)> {
         let maps = self.read();
@@ -67,6 +82,7 @@ impl ClusterIndex {
         maps.nested.remove(id);
         maps.hosts.remove(id);
         maps.shoots.remove(id);
+        maps.share_owners.remove(id);
         if let Some((cluster, _)) = maps.by_id.remove(id) {
             maps.by_key.remove(&(cluster, id.to_owned()));
         }

@@ -27,6 +27,7 @@ mod prefixes;
 mod quotas;
 mod readiness;
 mod snapshots;
+mod startup;
 mod tenants;
 pub mod webhook;
 mod workloads;

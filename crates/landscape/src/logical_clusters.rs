@@ -40,6 +40,7 @@ use crate::owners::Owners;
 use crate::prefixes::PrefixPolicy;
 use crate::quotas::Quotas;
 use crate::snapshots::SnapshotFiles;
+use crate::startup::Startup;
 use crate::tenants::{LogicalTenants, SharedTenants};
 use crate::workloads::Workloads;
 
@@ -73,6 +74,7 @@ pub struct LogicalClusters {
     programs: Arc<dyn Programs>,
     root_ca_pem: Arc<str>,
     template: Arc<Template>,
+    index: Arc<ClusterIndex>,
     prefixes: Arc<PrefixPolicy>,
     quotas: Arc<Quotas>,
     workloads: Arc<Workloads>,
@@ -163,7 +165,7 @@ impl LogicalClusters {
         let template = Arc::new(bootstrap_template(created));
         let quotas = Arc::new(Quotas::new(index.clone(), server.store().clone(), &template));
         server.set_quota_policy(quotas.clone());
-        server.set_share_policy(Arc::new(Owners::new(quotas.clone())));
+        server.set_share_policy(Arc::new(Owners::new(index.clone(), quotas.clone())));
         let metrics = Arc::<ControllerMetrics>::default();
         let source = metrics.clone();
         let names = index.clone();
@@ -177,7 +179,7 @@ impl LogicalClusters {
             url.clone(),
             home,
             root_ca_pem.clone(),
-            index,
+            index.clone(),
             quotas.clone(),
         ));
         server.set_stream_routes(SnapshotFiles::new(&tenants.snapshots, directory.clone(), virtual_clusters.clone()));
@@ -191,6 +193,7 @@ impl LogicalClusters {
             programs,
             root_ca_pem,
             template,
+            index,
             prefixes,
             quotas,
             workloads,
@@ -266,6 +269,14 @@ impl LogicalClusters {
         if let Some(shared) = &self.shared {
             self.server.set_tenant_source(shared.follower.clone());
         }
+    }
+
+    /// Makes a request wait for the first sync of the controllers' caches, if its checks need them. Call it before
+    /// accepting connections. On a shared store, also call [`LogicalClusters::serve_shared_clusters`].
+    #[doc(hidden)]
+    pub fn hold_requests_until_synced(&self) {
+        let has_full_index = self.shared.as_ref().map(|shared| shared.follower.has_full_index.clone());
+        self.server.set_startup_caches(Startup::new(self.index.clone(), self.directory.clone(), has_full_index));
     }
 
     /// On a shared store, limits the controllers' writes to logical clusters to `term`. Call it before they start.
@@ -403,9 +414,10 @@ impl LogicalClusters {
     pub fn set_controllers(&self, controllers: &Arc<Controllers>) {
         self.prefixes.set_controllers(controllers.clone());
         self.workloads.controllers.set(controllers.clone());
-        self.directory.controllers.set(controllers.clone());
         self.quotas.set_controllers(controllers.clone());
         self.report_issuer(controllers);
+        // This comes last, because it releases the requests that wait for the caches.
+        self.directory.controllers.set(controllers.clone());
     }
 
     fn report_issuer(&self, controllers: &Controllers) {

@@ -21,6 +21,7 @@ use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
 use allotment_store::{Entry, ListQuery, Resource, Revision, Scope, Store, StoreError, Tenant};
 
+use crate::cluster_index::ClusterIndex;
 use crate::quotas::Quotas;
 
 /// Every user can create a ProjectGroup and ServiceAccounts in it, so all of these count as one party.
@@ -33,6 +34,7 @@ const PLATFORM_PREFIX: &str = "allot-";
 /// The share policy of the platform and its logical clusters.
 #[derive(Debug)]
 pub(crate) struct Owners {
+    index: Arc<ClusterIndex>,
     quotas: Arc<Quotas>,
     /// The ProjectGroups of the last lookup, by revision.
     groups: Mutex<BTreeMap<Revision, Group>>,
@@ -46,8 +48,8 @@ struct Group {
 }
 
 impl Owners {
-    pub(crate) fn new(quotas: Arc<Quotas>) -> Self {
-        Owners { quotas, groups: Mutex::default() }
+    pub(crate) fn new(index: Arc<ClusterIndex>, quotas: Arc<Quotas>) -> Self {
+        Owners { index, quotas, groups: Mutex::default() }
     }
 
     /// Returns the owner of a Shoot's control plane that no request accounts for.
@@ -109,7 +111,9 @@ impl SharePolicy for Owners {
                 }
             }
         });
-        let party = party.unwrap_or_default();
+        // Without the cache, only the owner that a request has looked up is known.
+        let party =
+            party.unwrap_or_else(|| Party { owner: self.index.share_owner(cluster.as_str()), ..Party::default() });
         Party { owner: party.owner.or_else(|| self.project(cluster)), ..party }
     }
 

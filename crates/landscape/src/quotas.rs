@@ -126,7 +126,7 @@ impl Quotas {
         id: &str,
         read: impl FnOnce(&Snapshot, &ObjectKey, &Cluster) -> T,
     ) -> Option<T> {
-        let own = self.index.get(id).map(|(key, _)| key).or_else(|| self.index.nested(id)?.cluster);
+        let own = self.index.served_cluster(id);
         let shoot = self.shoot(id);
         self.synced_controllers()?.try_with_snapshot(|snapshot| {
             let key = own.as_ref().or_else(|| snapshot.cluster_of_shoot(shoot.as_ref()?))?;

@@ -361,7 +361,7 @@ impl Replica {
                         self.external.stand_by(&group).await;
                         if let Some(server) = &self.shared {
                             self.external.share_caches(&server.clusters);
-                            server.listen(&self.metrics);
+                            server.set_ready(&self.metrics);
                         }
                         synced.cancel();
                         std::future::pending::<Infallible>().await
@@ -389,26 +389,31 @@ impl Replica {
                     never = sync_caches => match never {},
                 }
             });
-            let mut release_clusters = std::pin::pin!(async {
+            let mut follow_leader = std::pin::pin!(async {
                 other_leader.cancelled().await;
+                // The Lease has confirmed that this is the platform's store, so reads need not wait for the caches.
+                if let Some(server) = &self.shared {
+                    self.external.share_caches(&server.clusters);
+                    server.listen();
+                }
                 if served.is_some() {
                     info!("another replica is the leader, releasing the logical clusters");
                     self.metrics.set_serving(false);
                 }
                 close(served.take()).await;
             });
-            let mut released = false;
+            let mut follows = false;
             let result = loop {
                 tokio::select! {
                     biased;
                     acquired = &mut acquired => break Ok(acquired),
                     failure = self.fatal_error() => break Err(failure),
                     failure = &mut standby => break Err(failure),
-                    () = &mut release_clusters, if !released => released = true,
+                    () = &mut follow_leader, if !follows => follows = true,
                 }
             };
-            if other_leader.is_cancelled() && !released {
-                release_clusters.await;
+            if other_leader.is_cancelled() && !follows {
+                follow_leader.await;
             }
             match result {
                 Ok(acquired) => Ok(acquired),
@@ -528,7 +533,7 @@ impl Replica {
         tasks.spawn(crate::group_quotas::run(client.clone()));
         openmcp::start_external(tasks, client, self.openmcp.as_ref(), &self.login);
         tasks.spawn(usage::publish(client.clone(), clusters.server().clone()));
-        server.listen(&self.metrics);
+        server.set_ready(&self.metrics);
         Ok(())
     }
 }

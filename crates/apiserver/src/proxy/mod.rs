@@ -25,7 +25,8 @@ use http::{Method, Response};
 
 use crate::body::{RequestBody, ResponseBody};
 use crate::query::Query;
-use crate::server::{Context, PodHost};
+use crate::request::RequestInfo;
+use crate::server::{ApiServer, Context, PodHost, TenantState};
 use crate::status::ApiError;
 
 pub(crate) use backend::{Backend, ServicePort};
@@ -86,6 +87,20 @@ impl Route {
             Route::Extension => extensions::serve(cx, parts, body).await,
         }
     }
+}
+
+/// Returns whether a read may have a [`Route`] or call a conversion webhook. It needs no user, and errs toward `true`.
+pub(crate) fn may_need_pod(server: &ApiServer, state: &TenantState, info: &RequestInfo) -> bool {
+    if server.pod_host(&state.tenant).is_none() {
+        return false;
+    }
+    let registry = state.registry();
+    if !info.is_resource {
+        let group_version = extensions::group_version(&info.path);
+        return group_version.is_some_and(|(group, version)| !registry.has_group_version(group, version));
+    }
+    let resource = registry.find(&info.group, &info.version, &info.resource);
+    !info.subresource.is_empty() || resource.is_none_or(|it| it.kind.strategy.conversion_webhook().is_some())
 }
 
 fn host(cx: &Context) -> Result<&Arc<dyn PodHost>, ApiError> {

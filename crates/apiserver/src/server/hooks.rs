@@ -20,6 +20,7 @@ pub(super) struct Hooks {
     routes: OnceLock<Box<dyn crate::service::Routes>>,
     stream_routes: OnceLock<Box<dyn crate::service::StreamRoutes>>,
     restrictions: OnceLock<Box<dyn Restrictions>>,
+    startup_caches: OnceLock<Box<dyn crate::service::StartupCaches>>,
 }
 
 impl ApiServer {
@@ -84,6 +85,18 @@ impl ApiServer {
             return None;
         }
         self.shared.hooks.restrictions.get().map(Box::as_ref)
+    }
+
+    /// Makes requests wait until `caches` have synced, if their checks need them. Only the first call has an effect.
+    #[doc(hidden)]
+    pub fn set_startup_caches(&self, caches: impl crate::service::StartupCaches) {
+        self.shared.hooks.startup_caches.get_or_init(|| Box::new(caches));
+    }
+
+    /// Returns the owner's caches until they have synced for the first time.
+    pub(crate) fn unsynced_caches(&self) -> Option<&dyn crate::service::StartupCaches> {
+        let caches = self.shared.hooks.startup_caches.get()?;
+        if caches.have_synced() { None } else { Some(caches.as_ref()) }
     }
 
     /// Waits until the audit events so far are written. [`ApiServer::stop`] does this too.

@@ -72,9 +72,11 @@ impl ApiServer {
     }
 
     pub(crate) fn find_holder(&self, cluster: &Tenant, user: &str, cache: Option<&CachedHolder>) -> Arc<Holder> {
+        // A health check does not wait for the caches, and its connection must not keep an incomplete party.
+        let is_complete = self.unsynced_caches().is_none();
         let party = self.storage().policy.get().map_or_else(Party::default, |policy| policy.party(cluster, user));
         let holder = self.ledger().holder(cluster, user, party);
-        if let Some(cache) = cache {
+        if is_complete && let Some(cache) = cache {
             *cache.0.lock().ignore_poison() = Some((Arc::clone(&holder), Instant::now() + HOLDER_LIFETIME));
         }
         holder

@@ -265,6 +265,10 @@ impl PlatformServer {
         landscape.clusters().set_fleet_options(fleets::options());
         landscape.clusters().set_serving_certificates(certificates.clone());
         landscape.clusters().serve_shared_clusters();
+        // A bootstrap server may never start its controllers.
+        if matches!(usage, Usage::Permanent) {
+            landscape.clusters().hold_requests_until_synced();
+        }
         service::serve(&tasks, listener, server_config(certificates.clone())?, &server);
         // If the other thread panicked, repeating its work reports the cause.
         let definitions = async { definitions.await.unwrap_or_else(|_| Definitions::generate()) };

@@ -1,5 +1,7 @@
 //! Tests two replicas on one in-memory store, whose requests and watch events are delayed.
 
+mod startup;
+
 use std::time::Duration;
 
 use allotment_apiserver::auth::{GROUP_AUTHENTICATED, GROUP_MASTERS, UserInfo};
