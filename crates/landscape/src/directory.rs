@@ -44,6 +44,10 @@ impl Directory for ClusterDirectory {
         self.controllers.get()
     }
 
+    fn is_synced(&self) -> bool {
+        self.controllers.with_complete_snapshot().is_some()
+    }
+
     fn cluster(&self, tenant: &Tenant) -> Option<ClusterContext> {
         let (key, uid) = self.index.get(tenant.as_str())?;
         let cluster = self.controllers.get()?.cluster(&key)?;

@@ -118,6 +118,9 @@ impl VirtualClusters {
 
     /// Takes the lock under which the Pods and claims of a cluster are measured, if a quota applies to it.
     pub(crate) async fn lock_quotas(&self, tenant: &Tenant) -> Result<Option<AdmissionGuard>, ApiError> {
+        if !self.knows_quotas() {
+            return Err(ApiError::unavailable("the quotas are unknown while the controllers restart; retry"));
+        }
         let Some(limits) = self.limits(tenant) else { return Ok(None) };
         self.lock_namespace(&limits.namespace).await.map(Some).map_err(unavailable)
     }
@@ -192,7 +195,7 @@ impl VirtualClusters {
 
     /// Returns whether the quotas are known. Until the caches are full, every cluster seems to have none.
     pub(crate) fn knows_quotas(&self) -> bool {
-        self.directory.controllers().is_none_or(|controllers| controllers.has_snapshot())
+        self.directory.is_synced()
     }
 
     /// Returns whether a namespace has deleted a cluster that still exists.
@@ -273,4 +276,42 @@ impl VirtualClusters {
 
 fn unavailable(error: StoreError) -> ApiError {
     ApiError::unavailable(error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use allotment_controllers::providers::ClusterContext;
+    use allotment_store::Memory;
+
+    use super::*;
+    use crate::replica::Directory;
+
+    struct Unsynced;
+
+    impl Directory for Unsynced {
+        fn platform(&self) -> Option<kube::Client> {
+            None
+        }
+
+        fn is_synced(&self) -> bool {
+            false
+        }
+
+        fn cluster(&self, _: &Tenant) -> Option<ClusterContext> {
+            None
+        }
+
+        fn tenant(&self, _: &ObjectKey, _: &str) -> Option<Tenant> {
+            None
+        }
+    }
+
+    #[tokio::test]
+    async fn partial_cache_does_not_pass_for_a_cluster_without_quotas() {
+        let replica = VirtualClusters::new("", Arc::new(Memory::default()), Arc::new(Unsynced));
+        let locked = replica.lock_quotas(&Tenant::logical("v-1")).await;
+        assert!(locked.is_err_and(|error| error.code == 503));
+    }
 }

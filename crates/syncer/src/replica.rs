@@ -60,6 +60,11 @@ pub trait Directory: Send + Sync + 'static {
         None
     }
 
+    /// Returns whether the controllers' cache is complete.
+    fn is_synced(&self) -> bool {
+        true
+    }
+
     /// Returns the Cluster of a logical cluster that is served.
     fn cluster(&self, tenant: &Tenant) -> Option<ClusterContext>;
 
