@@ -65,15 +65,23 @@ impl Registry {
         self.watch_with(cache, WatchOptions::default(), |object: K| object);
     }
 
-    /// Works like [`Self::watch`], but the cache can sync without this kind.
-    pub(crate) fn watch_without_waiting<K, S>(&mut self, cache: &Arc<Cache<S>>)
+    /// Works like [`Self::watch`], but the cache syncs without this kind if its first list fails, as without its CRD.
+    pub(crate) fn watch_optional<K, S>(&mut self, cache: &Arc<Cache<S>>)
     where
         K: Cached<S> + Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send,
         S: CacheState,
     {
         let cache = cache.clone();
+        let mut mark_listed = Some(cache.barrier.add_watch());
+        let mut has_started = false;
         self.watches.subscribe(WatchOptions::<K>::default(), consumer::<K, S>(cache.clone()), move |event| {
-            cache.apply_event(event)
+            // A list that starts again has failed.
+            let has_ended = has_started && matches!(event, Event::Init | Event::InitDone);
+            has_started = true;
+            cache.apply_event(event);
+            if has_ended && let Some(mark_listed) = mark_listed.take() {
+                mark_listed();
+            }
         });
     }
 

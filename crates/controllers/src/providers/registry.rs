@@ -146,7 +146,7 @@ impl ProviderRegistry {
     pub(crate) fn register_nested(mut self, registry: &mut Registry, cache: &Arc<RequestsCache>) -> Self {
         match self.nested.take() {
             // A standby replica needs only the labels that state locations.
-            Some(_) if registry.env.is_none() => registry.watch_without_waiting::<ExtendedNestedConfig, _>(cache),
+            Some(_) if registry.env.is_none() => registry.watch_optional::<ExtendedNestedConfig, _>(cache),
             Some(options) => self.providers.push(Arc::new(Nested::register(registry, cache, options))),
             None => {}
         }

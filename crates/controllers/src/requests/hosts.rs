@@ -30,7 +30,7 @@ struct HostProtection {
 pub(crate) fn register(registry: &mut Registry) {
     let Some(cache) = registry.cache::<State>() else { return };
     // During an upgrade, a standby must become ready before a new leader installs this CRD.
-    let Some(env) = registry.env.clone() else { return registry.watch_without_waiting::<HostConfig, _>(&cache) };
+    let Some(env) = registry.env.clone() else { return registry.watch_optional::<HostConfig, _>(&cache) };
     registry.watch::<HostConfig, _>(&cache);
     let client = registry.client.clone();
     let executor = Executor::new(client.clone(), "allot-host-protection", cache.clone());

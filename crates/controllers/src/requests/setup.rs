@@ -51,7 +51,7 @@ pub(crate) fn register(
 
     let Some(env) = registry.env.clone() else {
         // During an upgrade, a standby must become ready before a new leader installs this CRD.
-        registry.watch_without_waiting::<ClusterSnapshot, _>(&cache);
+        registry.watch_optional::<ClusterSnapshot, _>(&cache);
         providers.register_gardener(registry, &cache).register_nested(registry, &cache);
         return None;
     };

@@ -102,6 +102,27 @@ async fn controllers_wait_for_all_watches_of_their_own_cache() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn cache_waits_for_the_list_of_an_optional_kind() {
+    let (mut registry, _) = registry();
+    let cache = registry.add_cache(State::<0>::default());
+    registry.watch_optional::<Secret, _>(&cache);
+    registry.start().synced().await;
+    assert_eq!(cache.read().secrets.len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn cache_syncs_without_an_optional_kind_that_is_not_served() {
+    let not_found = tower::service_fn(|_: Request<Body>| async {
+        Ok::<_, kube::Error>(Response::builder().status(404).body(Body::empty()).unwrap())
+    });
+    let mut registry = Registry::new(Tasks::default(), Client::new(not_found, "default"), None);
+    let cache = registry.add_cache(State::<0>::default());
+    registry.watch_optional::<Secret, _>(&cache);
+    let controllers = registry.start();
+    tokio::time::timeout(SLOW_LIST, controllers.synced()).await.expect("the cache syncs");
+}
+
+#[tokio::test(start_paused = true)]
 async fn shares_only_watches_with_equal_options() {
     let (mut registry, lists) = registry();
     let first = registry.add_cache(State::<0>::default());
