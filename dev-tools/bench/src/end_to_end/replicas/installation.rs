@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use allotment_fields::Fields as _;
 use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _};
+use http::uri::Authority;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::runtime::watcher;
 use kube::{Client, Config, ResourceExt as _};
@@ -15,13 +16,21 @@ use tempfile::{TempDir, tempdir};
 use tokio::time::timeout;
 
 use super::etcd::Etcd;
-use crate::end_to_end::load::{CONFIG_MAPS_PATH, concurrently, create_config_map};
+use crate::end_to_end::load::{CONFIG_MAPS_PATH, concurrently, create_config_map, fetch};
 use crate::end_to_end::platform::{MAX_CONCURRENCY, create_request_and_access, start_platform_with, watch_secrets};
-use crate::end_to_end::rest::{WAIT_TIMEOUT, get};
+use crate::end_to_end::rest::{WAIT_TIMEOUT, get, wait_until};
 use crate::end_to_end::server::Server;
 
 /// The ConfigMaps of each cluster. With its 29 other keys, a cluster then has about 100 objects.
 pub(super) const OBJECTS_PER_CLUSTER: usize = 71;
+const STARTUP_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The times from the start of a replica's process.
+pub(super) struct Startup {
+    /// Until an existing cluster has listed its objects there.
+    pub(super) first_response: Duration,
+    pub(super) ready: Duration,
+}
 
 pub(super) struct Installation {
     /// At the start, the first one is the leader.
@@ -46,8 +55,39 @@ impl Installation {
 
     /// Starts a replica with an empty directory, and waits until it is ready.
     pub(super) async fn start_replica(&self, binary: &Path) -> Result<Server> {
+        self.start_replica_in(binary, &TempDir::new_in(&self.dir)?.keep()).await
+    }
+
+    /// Like [`Installation::start_replica`], while a client of an existing cluster tries to use the new replica.
+    pub(super) async fn time_startup(&self, binary: &Path) -> Result<(Server, Startup)> {
         let dir = TempDir::new_in(&self.dir)?.keep();
-        let replica = Server::start_with(binary, &dir, &["--etcd-servers", &self.etcd.member.etcd_url()]).await?;
+        let started = Instant::now();
+        let ready = async {
+            let replica = self.start_replica_in(binary, &dir).await?;
+            anyhow::Ok((replica, started.elapsed()))
+        };
+        let first_response = async {
+            self.wait_for_response(&dir).await?;
+            anyhow::Ok(started.elapsed())
+        };
+        let ((replica, ready), first_response) = tokio::try_join!(ready, first_response)?;
+        Ok((replica, Startup { first_response, ready }))
+    }
+
+    /// Waits until the replica in `dir` serves the last cluster, with that cluster's own credential.
+    async fn wait_for_response(&self, dir: &Path) -> Result<()> {
+        // The replica writes its kubeconfig only when it is ready, but records its address before it listens.
+        let file = dir.join("data").join("address");
+        wait_until("the replica's address", STARTUP_POLL_INTERVAL, async || Ok(file.exists())).await?;
+        let address: Authority = std::fs::read_to_string(&file)?.trim().parse()?;
+        let kubeconfig = Kubeconfig::from_yaml(self.clusters.last().context("there is no cluster")?)?;
+        let client = connect_to(kubeconfig, Some(address)).await?;
+        let responds = async || Ok(fetch(&client, CONFIG_MAPS_PATH).await.is_ok());
+        wait_until("the replica's first response", STARTUP_POLL_INTERVAL, responds).await
+    }
+
+    async fn start_replica_in(&self, binary: &Path, dir: &Path) -> Result<Server> {
+        let replica = Server::start_with(binary, dir, &["--etcd-servers", &self.etcd.member.etcd_url()]).await?;
         replica.ready_client().await?;
         Ok(replica)
     }
@@ -114,9 +154,13 @@ impl Installation {
 pub(super) async fn connect(kubeconfig: Kubeconfig, replica: &Server) -> Result<Client> {
     let options = KubeConfigOptions::default();
     let own = Config::from_custom_kubeconfig(Kubeconfig::read_from(&replica.kubeconfig)?, &options).await?;
-    let mut config = Config::from_custom_kubeconfig(kubeconfig, &options).await?;
+    connect_to(kubeconfig, own.cluster_url.authority().cloned()).await
+}
+
+async fn connect_to(kubeconfig: Kubeconfig, address: Option<Authority>) -> Result<Client> {
+    let mut config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;
     let mut url = config.cluster_url.into_parts();
-    url.authority = own.cluster_url.authority().cloned();
+    url.authority = address;
     config.cluster_url = http::Uri::from_parts(url)?;
     config.default_retry = false;
     Ok(Client::try_from(config)?)

@@ -124,6 +124,8 @@ struct Disruption {
     traffic: Traffic,
     /// For each replica, the time from its signal to the first response of a newly requested cluster.
     grants: Vec<Duration>,
+    /// For each new replica, the time from its start to the first response of an existing cluster.
+    first_responses: Vec<Duration>,
     startups: Vec<Duration>,
     /// The highest peak RSS in KiB afterwards.
     peak_memory: u64,
@@ -165,12 +167,13 @@ impl Disruption {
             let kubeconfig = request_kubeconfig(&admin, &mut events, &name).await?;
             fetch(&connect(kubeconfig, &installation.replicas[0]).await?, "/api/v1/namespaces").await?;
             let grant = stopped.elapsed();
-            let started = Instant::now();
-            Ok((grant, installation.start_replica(binary).await?, started.elapsed()))
+            let (replica, startup) = installation.time_startup(binary).await?;
+            Ok((grant, replica, startup))
         };
         let (grant, replica, startup) = self.traffic.during(installation, replace).await?;
         self.grants.push(grant);
-        self.startups.push(startup);
+        self.first_responses.push(startup.first_response);
+        self.startups.push(startup.ready);
         installation.replicas.push(replica);
         Ok(())
     }
@@ -193,7 +196,10 @@ impl Disruption {
         .exactly(0)
         .report()?;
         Row::new("Longest gap between a client's responses", longest_gap).report()?;
-        Row::new("Startup of a new replica", maximum(&self.startups)).report()?;
+        Row::new("Time until an existing cluster responds on a new replica", maximum(&self.first_responses))
+            .under(seconds(15.0))
+            .report()?;
+        Row::new("Startup of a new replica, until it is ready", maximum(&self.startups)).report()?;
         Row::new("Peak RSS of the largest replica afterwards", kibibytes(self.peak_memory))
             .under(megabytes(3000))
             .report()
