@@ -93,6 +93,12 @@ impl Snapshot {
             let requests = clusters.flat_map(|cluster| &cluster.spec.tenants).map(tenant_key);
             self.dirty_access.extend(requests.filter_map(|key| self.access_to_request.get(&key)).flatten().cloned());
         }
+        if !unchanged && self.purposes.get(&name).map(ceiling_inputs) != purpose.as_ref().map(ceiling_inputs) {
+            // The ceiling applies at once, although only a leader copies it to the Clusters.
+            let clusters = self.by_purpose.get(&name).into_iter().flatten().filter_map(|key| self.clusters.get(key));
+            let active = clusters.filter_map(|cluster| self.live_access.get(cluster.metadata.uid.as_ref()?));
+            self.dirty_access.extend(active.flatten().cloned());
+        }
         self.extensions.purpose.update(self.purposes.get(&name), purpose.as_ref());
         self.extensions.purpose_status.update(self.purposes.get(&name), purpose.as_ref());
         put(&mut self.purposes, name.clone(), purpose);
@@ -349,6 +355,11 @@ impl Snapshot {
         }
         self.dirty_clusters.extend(keys);
     }
+}
+
+/// Returns the Purpose fields that the permission ceilings of its Clusters depend on.
+fn ceiling_inputs(purpose: &Purpose) -> impl PartialEq {
+    (&purpose.spec.permission_ceiling, purpose.spec.dedicated)
 }
 
 /// Returns the ClusterProvider fields that access decisions depend on.
