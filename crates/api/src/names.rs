@@ -78,6 +78,9 @@ pub const SIGN_INS: &str = "cluster.openmcp.cloud/sign-ins";
 /// AccessRequest annotation: UID of the Secret that a Role lets the requester read.
 #[doc(hidden)]
 pub const READABLE_SECRET: &str = "cluster.openmcp.cloud/readable-secret";
+/// AccessRequest annotation that a standby changes after it has removed access, so that the leader checks the cluster.
+#[doc(hidden)]
+pub const DRIFT_CHECK: &str = "cluster.openmcp.cloud/drift-check";
 /// AccessRequest annotation that admission sets if the requester may reach only the clusters that they have created.
 pub const OWN_CLUSTERS_ONLY: &str = "allotment.dev/own-clusters-only";
 /// ClusterRequest and AccessPolicy annotation in which admission records the creator's user name.

@@ -74,6 +74,9 @@ enum Reference {
 }
 
 /// Runs all checks that do not need to read the target cluster.
+///
+/// A standby confirms the objects behind a refusal before it revokes. If a check of existing access reads a further
+/// object, add it to `access_inputs` in the controllers.
 pub(crate) fn authorize(snapshot: &Snapshot, request: &AccessRequest, now: Timestamp) -> Result<Allowed, Refused> {
     if let Some(refused) = expired(request, now) {
         return Err(refused);

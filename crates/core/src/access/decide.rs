@@ -388,7 +388,7 @@ fn requeue_if_current(
     Some(next_check(last_check.at, secret_deadline(request, secret)))
 }
 
-fn observes_current(request: &AccessRequest) -> bool {
+pub(super) fn observes_current(request: &AccessRequest) -> bool {
     request.status.as_ref().is_some_and(|status| status.observed_generation == request.metadata.generation)
 }
 

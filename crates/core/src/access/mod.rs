@@ -35,6 +35,8 @@ mod revocation;
 mod role_refs;
 mod secret_reader;
 mod sign_ins;
+#[doc(hidden)]
+pub mod standby;
 mod status;
 
 pub use authorize::exceeded_ceiling;

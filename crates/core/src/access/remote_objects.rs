@@ -299,7 +299,7 @@ fn update_account(desired: &Value, existing: &Value, next_epoch: Option<String>)
     Some(Change::Apply(account))
 }
 
-fn users_of(account: &Value) -> &str {
+pub(super) fn users_of(account: &Value) -> &str {
     account.entry("metadata.annotations", names::ACCESS_USERS).unwrap_or_default()
 }
 
@@ -344,7 +344,7 @@ fn object_id(object: &Value) -> ObjectId<'_> {
     (object.text("kind"), key(object))
 }
 
-fn is_account(object: &Value) -> bool {
+pub(super) fn is_account(object: &Value) -> bool {
     object.text("kind") == "ServiceAccount"
 }
 

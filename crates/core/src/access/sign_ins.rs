@@ -27,6 +27,10 @@ pub const DEFAULT_SIGN_IN_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 const RECORDS_PER_TIMEOUT: u32 = 24;
 /// Maximum number of people in the record of a group's access. It keeps the annotation below about 64 KiB.
 const MAX_PEOPLE: usize = 500;
+/// The state of a blocked person in an account's list of users.
+const BLOCKED: &str = "ended";
+/// The state of a person who has left the group: a deadline in the past.
+const LEFT_GROUP: &str = "0";
 
 /// The last sign-in of each user.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -135,10 +139,10 @@ pub fn account_users(snapshot: &Snapshot, request: &AccessRequest) -> Option<Str
     let mut lines = Vec::new();
     for (user, sign_in) in SignIns::of(request).ok()?.0 {
         let state = if holders::find_block(snapshot, request, &user).is_some() {
-            "ended".to_owned()
+            BLOCKED.to_owned()
         } else if sign_in.at == Timestamp::UNIX_EPOCH {
             // The person has left the group, so their deadline is in the past even without a timeout.
-            "0".to_owned()
+            LEFT_GROUP.to_owned()
         } else if let Some(timeout) = timeout {
             after(sign_in.at, timeout).as_second().to_string()
         } else {
@@ -147,6 +151,11 @@ pub fn account_users(snapshot: &Snapshot, request: &AccessRequest) -> Option<Str
         lines.push(format!("{state} {user}"));
     }
     (!lines.is_empty()).then(|| lines.join("\n"))
+}
+
+/// Returns the lines of [`account_users`] for the people who are blocked or have left the group.
+pub(super) fn exclusions(users: &str) -> impl Iterator<Item = &str> {
+    users.lines().filter(|line| matches!(line.split_once(' '), Some((BLOCKED | LEFT_GROUP, _))))
 }
 
 /// Returns when the tokens of one person's access are suspended, unless they sign in before.

@@ -10,6 +10,7 @@ mod oidc;
 mod prefix_ownership;
 mod renewal;
 mod role_refs;
+mod standby;
 
 use allotment_api::reasons::AccessReason;
 use allotment_core::access::prefix_policy::table;
