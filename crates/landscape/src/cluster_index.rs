@@ -97,6 +97,13 @@ impl ClusterIndex {
         self.ids(cluster, |owner| owner == uid).pop()
     }
 
+    /// Returns the ID of the control plane that serves a Cluster of the provider `nested`.
+    pub(crate) fn nested_id(&self, cluster: &ObjectKey) -> Option<String> {
+        let maps = self.read();
+        let (id, _) = maps.nested.iter().find(|(_, owner)| owner.cluster.as_ref() == Some(cluster))?;
+        Some(id.clone())
+    }
+
     pub(crate) fn nested(&self, id: &str) -> Option<NestedOwner> {
         self.read().nested.get(id).cloned()
     }

@@ -159,6 +159,14 @@ impl ExternalLandscape {
         }
     }
 
+    /// On a shared store, revokes access to `clusters` until `tasks` stop. A standby calls it after [`Self::stand_by`].
+    #[doc(hidden)]
+    pub fn revoke_as_standby(&self, clusters: &LogicalClusters, tasks: &Tasks) {
+        if let Some(controllers) = self.admission.controllers.get() {
+            clusters.revoke_as_standby(tasks, &self.client, &controllers);
+        }
+    }
+
     /// On a shared store, serves the virtual clusters to their Pods until `tasks` stop, also as a standby.
     #[doc(hidden)]
     pub fn serve_pods(&self, clusters: &LogicalClusters, tasks: &Tasks) {

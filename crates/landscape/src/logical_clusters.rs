@@ -394,6 +394,16 @@ impl LogicalClusters {
         }
     }
 
+    /// On a shared store, revokes access to the logical clusters until `tasks` stop. `standby` has only caches.
+    pub(crate) fn revoke_as_standby(&self, tasks: &Tasks, platform: &Client, standby: &Controllers) {
+        if self.shared.is_none() {
+            return;
+        }
+        // These clients are not limited to a leader's term.
+        let tenants = self.tenants.clone();
+        standby.revoke_as_standby(tasks, platform, &self.env, move |it| tenants.admin_of(&it.key, &it.uid));
+    }
+
     fn new_pod_listeners(&self, tasks: &Tasks) -> Arc<PodListeners> {
         PodListeners::new(self.virtual_clusters.clone(), tasks, self.tenants.certificates.get().cloned())
     }

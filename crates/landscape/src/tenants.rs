@@ -98,6 +98,12 @@ impl LogicalTenants {
         format!("{}/clusters/{id}", self.base_url)
     }
 
+    /// Returns an administrator's client for a Cluster, if it is logical and this replica has loaded it.
+    pub(crate) fn admin_of(&self, cluster: &ObjectKey, uid: &str) -> Option<Client> {
+        let id = self.index.id(cluster, uid).or_else(|| self.index.nested_id(cluster))?;
+        Some(self.admin(&id))
+    }
+
     /// Drops the owner and the certificate of a cluster that is no longer served.
     fn forget(&self, id: &str) {
         self.index.remove(id);

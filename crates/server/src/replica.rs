@@ -360,6 +360,7 @@ impl Replica {
                     async move {
                         self.external.stand_by(&group).await;
                         if let Some(server) = &self.shared {
+                            self.external.revoke_as_standby(&server.clusters, &group);
                             self.external.share_caches(&server.clusters);
                             server.set_ready(&self.metrics);
                         }

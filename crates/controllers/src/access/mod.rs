@@ -3,5 +3,6 @@
 mod gitops;
 mod request;
 mod secret;
+mod standby;
 
 pub(crate) use request::AccessController;

@@ -19,17 +19,17 @@ pub(crate) struct Refresher<'a, S: CacheState> {
 
 /// A list or one of its items, without the managed fields that would dominate the time to decode it.
 #[derive(Deserialize)]
-struct Listed {
-    metadata: ListedMeta,
-    items: Option<Vec<Listed>>,
+pub(super) struct Listed {
+    pub(super) metadata: ListedMeta,
+    pub(super) items: Option<Vec<Listed>>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct ListedMeta {
+pub(super) struct ListedMeta {
     namespace: String,
-    name: String,
-    resource_version: String,
+    pub(super) name: String,
+    pub(super) resource_version: String,
 }
 
 impl<S: CacheState> Refresher<'_, S> {

@@ -53,7 +53,7 @@ impl Registry {
 
     /// Returns the cache of an area that was registered earlier.
     pub(crate) fn cache<S: CacheState>(&self) -> Option<Arc<Cache<S>>> {
-        self.handle.caches.iter().find_map(|cache| (cache.clone() as Arc<dyn Any + Send + Sync>).downcast().ok())
+        self.handle.shared_cache()
     }
 
     /// Registers a watch that stores all objects of kind `K` in `cache`.
@@ -220,6 +220,11 @@ impl Controllers {
     /// Returns an area's cache, or `None` if the area is disabled. Areas build their public accessors on this.
     pub(crate) fn cache<S: CacheState>(&self) -> Option<&Cache<S>> {
         self.caches.iter().find_map(|cache| (cache.as_ref() as &dyn Any).downcast_ref())
+    }
+
+    /// Works like [`Self::cache`], for a task that outlives the borrow.
+    pub(crate) fn shared_cache<S: CacheState>(&self) -> Option<Arc<Cache<S>>> {
+        self.caches.iter().find_map(|cache| (cache.clone() as Arc<dyn Any + Send + Sync>).downcast().ok())
     }
 }
 

@@ -1,7 +1,7 @@
 //! Leader election among the embedded replicas of one shared store.
 //!
-//! Every replica serves the API. A standby runs only the caches that admission reads. A new leader keeps them until its
-//! controllers have synced, so it stays ready throughout a failover.
+//! Every replica serves the API. A standby runs only the caches that admission reads, and the revocation of access. A
+//! new leader keeps both until its controllers have synced, so it stays ready throughout a failover.
 
 #[cfg(test)]
 mod tests;
@@ -104,6 +104,7 @@ impl Candidate {
         let start = |group: Tasks| {
             let builder = ControllersBuilder::watch_only(&group, &landscape.client);
             let controllers = landscape.optional.watch_only(builder, &self.settings);
+            landscape.clusters.revoke_as_standby(&group, &landscape.client, &controllers);
             let other_leader = other_leader.clone();
             let started = self.started.clone();
             async move {

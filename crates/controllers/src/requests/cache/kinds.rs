@@ -310,6 +310,9 @@ impl Cached<State> for AccessRequest {
         if let Some((cluster, uid)) = vacated_cluster(change) {
             state.mark_for_sweep(&cluster, &uid);
         }
+        if asks_for_drift_check(change) {
+            state.needs_drift_check.insert(change.key.clone());
+        }
     }
 
     fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
@@ -330,6 +333,13 @@ impl State {
         let own = entries.take_while(|(uid, _)| uid == cluster_uid);
         own.filter_map(|(_, key)| self.access.get(key).map(|access| &**access)).collect()
     }
+}
+
+/// Returns whether a standby has just reported that it changed the AccessRequest's objects in the target cluster.
+fn asks_for_drift_check(change: &Change<AccessRequest>) -> bool {
+    let (Some(before), Some(after)) = (&change.before, &change.after) else { return false };
+    let Some(report) = after.annotations().get(names::DRIFT_CHECK) else { return false };
+    before.annotations().get(names::DRIFT_CHECK) != Some(report)
 }
 
 /// Returns the key and UID of the Cluster that an AccessRequest has just left. A replica with a stale cache can still

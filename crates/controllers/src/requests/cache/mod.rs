@@ -1,5 +1,6 @@
 //! The cache of the requests area: its objects, the snapshot that decisions read, and the work queues.
 
+mod access_inputs;
 mod access_secret;
 mod fleets;
 mod gardener;

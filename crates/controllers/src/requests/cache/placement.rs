@@ -103,6 +103,10 @@ impl RequestsCache {
 }
 
 impl State {
+    pub(super) fn projects(&self) -> &ObjectCache<Project> {
+        &self.placement.projects
+    }
+
     fn joins_shoot(&self, step: &Step) -> bool {
         let (Write::Patch { kind, key, .. } | Write::Apply { kind, key, .. }) = step.write() else { return false };
         let cluster = self.clusters.get(key).filter(|_| self.has_placement && *kind == Kind::Cluster);

@@ -1,4 +1,4 @@
-//! Tests of the order of the queues and the Secret index.
+//! Tests of the order of the queues, the Secret index and the marks for drift checks.
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::runtime::watcher::Event;
@@ -66,4 +66,18 @@ fn prefers_the_owned_secret() {
     assert_eq!(found("new").as_deref(), Some("a-earlier"), "falls back to the Secret of an earlier request");
     cache.apply_event(Event::Delete(secret("a-earlier", "old", "3")));
     assert_eq!(found("new"), None);
+}
+
+#[test]
+fn each_report_of_a_standby_causes_one_drift_check() {
+    let cache = cache();
+    for (version, report, is_marked) in
+        [("1", None, false), ("2", Some("x"), true), ("3", Some("x"), false), ("4", Some("y"), true)]
+    {
+        let annotations = report.map(|report| json!({allotment_api::names::DRIFT_CHECK: report}));
+        let metadata = json!({"namespace": "team", "name": "a", "uid": "u", "resourceVersion": version, "annotations": annotations});
+        let request = json!({"metadata": metadata, "spec": {"permissions": []}});
+        cache.apply_event(Event::Apply(serde_json::from_value::<AccessRequest>(request).expect("a request")));
+        assert_eq!(cache.take_drift_mark(&ObjectKey::new("team", "a")).is_some(), is_marked, "version {version}");
+    }
 }

@@ -1,5 +1,6 @@
 //! Tests two replicas on one in-memory store, whose requests and watch events are delayed.
 
+mod revocation;
 mod startup;
 
 use std::time::Duration;
