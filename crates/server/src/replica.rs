@@ -288,7 +288,8 @@ impl Replica {
         let mut backoff = RestartBackoff::default();
         let mut elector = self.elector.clone();
         let result = loop {
-            let mut term = match self.stand_by(&elector, &mut served, &mut on_role).await {
+            let standby = self.tasks.child();
+            let mut term = match self.stand_by(&elector, &standby, &mut served, &mut on_role).await {
                 Ok(Some(term)) => term,
                 Ok(None) => break Ok(()),
                 Err(failure) => break Err(failure),
@@ -296,7 +297,7 @@ impl Replica {
             info!("acquired the leader Lease");
             let tasks = Tasks::default();
             let since = Instant::now();
-            let end = self.lead(&mut term, &tasks, &mut served, &mut on_role).await;
+            let end = self.lead(&mut term, &tasks, &standby, &mut served, &mut on_role).await;
             if matches!(end, TermEnd::Stopped | TermEnd::Failed(_)) {
                 close(served.take()).await;
             }
@@ -344,17 +345,17 @@ impl Replica {
     async fn stand_by(
         &self,
         elector: &LeaderElector,
+        tasks: &Tasks,
         served: &mut Option<ClusterServer>,
         on_role: &mut impl FnMut(Role),
     ) -> Result<Option<Term>, Failure> {
-        let tasks = Tasks::default();
+        let synced = CancellationToken::new();
         let give_up = self.stop.child_token();
         let other_leader = CancellationToken::new();
         let acquired = {
             let mut acquired = std::pin::pin!(elector.acquire(&give_up, &other_leader));
-            let synced = CancellationToken::new();
             let sync_caches = supervise(
-                &tasks,
+                tasks,
                 |group: Tasks| {
                     let synced = synced.clone();
                     async move {
@@ -428,7 +429,11 @@ impl Replica {
                 }
             }
         };
-        tasks.stop().await;
+        // A new leader keeps revoking access as a standby until its own caches have synced.
+        let keeps_revoking = self.shared.is_some() && synced.is_cancelled();
+        if !keeps_revoking {
+            tasks.stop().await;
+        }
         match acquired? {
             Acquired::Term(term) if self.stop.is_cancelled() => {
                 term.release().await;
@@ -452,6 +457,7 @@ impl Replica {
         &self,
         term: &mut Term,
         tasks: &Tasks,
+        standby: &Tasks,
         served: &mut Option<ClusterServer>,
         on_role: &mut impl FnMut(Role),
     ) -> TermEnd {
@@ -461,7 +467,7 @@ impl Replica {
         }
         let end = {
             let leading = async {
-                let started = self.start_term(&client, tasks, served).await;
+                let started = self.start_term(&client, tasks, standby, served).await;
                 if let Err(failure) = started {
                     return failure;
                 }
@@ -481,7 +487,7 @@ impl Replica {
             }
         };
         self.metrics.set_leader(false);
-        tasks.stop().await;
+        tokio::join!(standby.stop(), tasks.stop());
         self.external.clear_caches();
         end
     }
@@ -491,6 +497,7 @@ impl Replica {
         &self,
         client: &Client,
         tasks: &Tasks,
+        standby: &Tasks,
         served: &mut Option<ClusterServer>,
     ) -> Result<(), Failure> {
         let install = async {
@@ -521,6 +528,7 @@ impl Replica {
         if self.shared.is_some() {
             clusters.set_controllers(&controllers);
         }
+        standby.stop().await;
         // Delay new connections until the first reconciles finish. Otherwise requests would be denied briefly
         // because no provider is ready.
         let start = Instant::now();
