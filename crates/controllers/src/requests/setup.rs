@@ -71,7 +71,7 @@ pub(crate) fn register(
     let scheduling_lock = SchedulingLock::default();
     let token_lifetime_secs = i64::try_from(settings.access_token_lifetime.as_secs()).unwrap_or(i64::MAX);
 
-    registry.task(defer_granted_access(cache.clone()));
+    registry.task(defer_granted_access(cache.clone(), env.clone()));
     if let Some(runtime) = providers.logical_runtime() {
         registry.task(serve_requested_first(cache.clone(), runtime.clone()));
         snapshots::register(
