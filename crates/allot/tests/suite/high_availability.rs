@@ -8,9 +8,11 @@ use allotment_api::hosts::{self, HostConfig};
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest};
 use allotment_testkit::ports;
+use futures::StreamExt as _;
+use k8s_openapi::api::admissionregistration::v1::{MutatingWebhookConfiguration, ValidatingWebhookConfiguration};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Node, Secret};
-use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, WatchParams};
 use kube::config::Kubeconfig;
 use kube::{Api, Client};
 use serde_json::json;
@@ -19,7 +21,7 @@ use crate::access::setup_access;
 use crate::controlplanes::logical::Plane;
 use crate::etcd::EtcdCluster;
 use crate::harness::{
-    LEADER_MESSAGE, STANDBY_MESSAGE, Server, TestEnv, allot, client, code, create, embedded_only, eventually,
+    LEADER_MESSAGE, STANDBY_MESSAGE, Server, TIMEOUT, TestEnv, allot, client, code, create, embedded_only, eventually,
     external_only, is_external, wait_for, wait_for_deletion,
 };
 use crate::snapshots;
@@ -147,6 +149,47 @@ async fn check_failover(admin: &Client, admin_kubeconfig: &Path, leader: Replica
     }
 }
 
+/// Kills the leader, and then deletes one AccessRequest and narrows another.
+async fn check_revocation_without_a_leader(admin: &Client, leader: Replica, standby: &Replica) {
+    let (to_delete, kubeconfig) = setup_access(admin, "deleted").await;
+    let deleted = standby.connect(&kubeconfig).await;
+    let (to_narrow, kubeconfig) = setup_access(admin, "narrowed").await;
+    let narrowed = standby.connect(&kubeconfig).await;
+    let maps = Api::<ConfigMap>::namespaced(deleted.clone(), "default");
+    let watch = maps.watch(&WatchParams::default(), "0").await.expect("a watch");
+    let holder = lease_holder(admin).await;
+    leader.server.kill();
+    if is_external() {
+        // The webhooks have the leader's own address here, in place of a Service in front of all replicas.
+        let mutating = Api::<MutatingWebhookConfiguration>::all(admin.clone());
+        mutating.delete("allotment", &DeleteParams::default()).await.expect("delete succeeds");
+        let validating = Api::<ValidatingWebhookConfiguration>::all(admin.clone());
+        validating.delete("allotment", &DeleteParams::default()).await.expect("delete succeeds");
+    }
+    assert_eq!([list(&deleted).await, list(&narrowed).await], [200, 200]);
+
+    // kube-apiserver can call deleted webhooks for another moment.
+    eventually(async || to_delete.delete("a", &DeleteParams::default()).await.map_err(|error| error.to_string())).await;
+    wait_for_code(&deleted, 401).await;
+    tokio::time::timeout(TIMEOUT, watch.count()).await.expect("the watch ends");
+
+    let rules = json!([{"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list"]}]);
+    let patch = Patch::Merge(json!({"spec": {"permissions": [{"namespace": "default", "rules": rules}]}}));
+    to_narrow.patch("a", &PatchParams::default(), &patch).await.expect("patch succeeds");
+    wait_for_code(&narrowed, 403).await;
+    assert_eq!(code(Api::<ConfigMap>::namespaced(narrowed, "default").list(&ListParams::default()).await), 200);
+    assert_eq!(lease_holder(admin).await, holder, "the killed replica still has the Lease");
+
+    shorten_lease(admin).await;
+    wait_for_deletion(&to_delete, "a").await;
+}
+
+async fn lease_holder(admin: &Client) -> String {
+    let leases = Api::<Lease>::namespaced(admin.clone(), "allot-system");
+    let lease = leases.get("allot-controllers").await.expect("the Lease exists");
+    lease.spec.and_then(|spec| spec.holder_identity).expect("a holder")
+}
+
 /// Makes the Lease of a killed leader expire soon.
 async fn shorten_lease(admin: &Client) {
     let leases = Api::<Lease>::namespaced(admin.clone(), "allot-system");
@@ -215,6 +258,30 @@ async fn replicas_of_allot_controllers_share_clusters_and_fail_over() {
     assert!(standby.server.log().contains(STANDBY_MESSAGE), "{}", standby.server.log());
     let admin = client(&env.kubeconfig()).await;
     check_failover(&admin, &env.kubeconfig(), leader, &standby).await;
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn standby_of_allot_up_revokes_access_without_a_leader() {
+    embedded_only!("tests `allot up`");
+    let installation = Installation::new().await;
+    let [leader, standby] = installation.start(&["up"]).await;
+    let admin = client(&installation.env.path().join("second/kubeconfig")).await;
+    check_revocation_without_a_leader(&admin, leader, &standby).await;
+}
+
+#[tokio::test]
+#[ignore = "needs kube-apiserver"]
+async fn standby_of_allot_controllers_revokes_access_without_a_leader() {
+    external_only!("tests `allot controllers`");
+    let installation = Installation::new().await;
+    let env = &installation.env;
+    env.kubernetes().await;
+    let kubeconfig = env.controller_kubeconfig();
+    let [leader, standby] =
+        installation.start(&["controllers", "--kubeconfig", kubeconfig.to_str().expect("a path")]).await;
+    let admin = client(&env.kubeconfig()).await;
+    check_revocation_without_a_leader(&admin, leader, &standby).await;
 }
 
 #[tokio::test]
