@@ -1,4 +1,4 @@
-//! Stops the leader of an almost empty platform cleanly.
+//! Stops the leader of an almost empty platform cleanly, and kills that of another.
 
 use std::path::Path;
 use std::time::Instant;
@@ -21,7 +21,8 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
     Row::new(format!("From the leader's SIGTERM to a grant by the next leader, p50 of {}", scaled(HANDOVERS)), ours)
         .under(seconds(1.0))
         .beside(BASELINE, theirs)
-        .report()
+        .report()?;
+    super::revocation::after_kill(&mut Installation::start(binary, 3).await?).await?.report()
 }
 
 async fn stop_leader(binary: &Path) -> Result<[Figure; 1]> {

@@ -6,4 +6,5 @@ pub(crate) mod production;
 
 mod etcd;
 mod installation;
+mod revocation;
 mod traffic;

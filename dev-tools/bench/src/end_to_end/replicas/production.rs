@@ -27,6 +27,7 @@ const LINEAR: Ratio = Ratio::Linear(10.0);
 pub(crate) async fn run(binary: &Path) -> Result<()> {
     let (mut installation, ours) = grow(binary).await?;
     let failover = lose_leader(&mut installation, binary).await?;
+    let revocation = super::revocation::after_kill(&mut installation).await?;
     drop(installation);
     let mut theirs = None;
     let mut upgrade = None;
@@ -36,6 +37,7 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
     }
     ours.report(theirs.as_ref())?;
     failover.report("Killing the leader")?;
+    revocation.report()?;
     upgrade.map_or(Ok(()), |upgrade| upgrade.report("Upgrading each replica from the baseline"))
 }
 
