@@ -14,7 +14,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: No replica runs the controllers, so access is neither granted nor revoked.
+          summary: No replica runs the controllers, so nothing is granted, and only access to logical clusters can be revoked.
       - alert: AllotmentStoreReadOnly
         expr: apiserver_store_writable{job="allotment"} == 0
         for: 2m
