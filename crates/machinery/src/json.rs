@@ -6,6 +6,7 @@
 mod map;
 mod number;
 mod parse;
+mod plain;
 #[doc(hidden)]
 pub mod scan;
 mod write;
@@ -203,23 +204,6 @@ macro_rules! json {
     ($leaf:expr) => { $crate::json::Value::from($leaf) };
 }
 
-/// Returns the number of bytes before the first quote, backslash or control character. It tests eight bytes at a time.
-fn plain_length(text: &[u8]) -> usize {
-    const ONES: u64 = u64::from_le_bytes([1; 8]);
-    // Sets the high bit of the first byte that is below `limit`. The bits of later bytes are unreliable.
-    let below = |word: u64, limit: u8| word.wrapping_sub(ONES * u64::from(limit)) & !word & (ONES << 7);
-    let equal = |word: u64, byte: u8| below(word ^ (ONES * u64::from(byte)), 1);
-    let (words, rest) = text.as_chunks::<8>();
-    for (index, word) in words.iter().enumerate() {
-        let word = u64::from_le_bytes(*word);
-        let special = below(word, 0x20) | equal(word, b'"') | equal(word, b'\\');
-        if special != 0 {
-            return index * 8 + special.trailing_zeros() as usize / 8;
-        }
-    }
-    words.len() * 8 + rest.iter().position(|byte| matches!(byte, b'"' | b'\\' | 0..=0x1f)).unwrap_or(rest.len())
-}
-
 /// Returns the position of `key` in entries that are sorted by key.
 ///
 /// A scan of a few entries is faster than a binary search, because the lengths alone rule out most of them.
@@ -249,18 +233,6 @@ mod tests {
     }
 
     #[test]
-    fn plain_length_stops_at_the_first_special_byte() {
-        for byte in 0..=u8::MAX {
-            for (at, filler) in (0..19).flat_map(|at| [b' ', b'#', b']', 0x80, 0xff].map(|filler| (at, filler))) {
-                let mut text = [filler; 19];
-                text[at] = byte;
-                let expected = if matches!(byte, b'"' | b'\\' | 0..=0x1f) { at } else { text.len() };
-                assert_eq!(plain_length(&text), expected, "{text:?}");
-            }
-        }
-    }
-
-    #[test]
     fn preserves_number_literals() {
         assert_round_trip(
             r#"{"a":1,"b":1.0,"c":1e3,"d":-0,"e":123456789012345678901234567890}"#,
@@ -287,17 +259,6 @@ mod tests {
             "[\"A\\n\\t\\\"\\\\/\",\"😀\",\"\\u0001\",\"é\"]",
         );
         assert_eq!(parse(br#""\ud800""#).expect("a lone surrogate is replaced"), Value::from("\u{fffd}"));
-    }
-
-    #[test]
-    fn finds_special_bytes_at_any_offset() {
-        for special in [b'"', b'\\', 0, b'\n', 0x1f] {
-            for (before, after) in (0..40).flat_map(|before| [0, 1, 15, 16, 40].map(|after| (before, after))) {
-                let text = [vec![b' '; before], vec![special], vec![0xff; after]].concat();
-                assert_eq!(plain_length(&text), before);
-                assert_eq!(plain_length(&text[before + 1..]), after);
-            }
-        }
     }
 
     #[test]

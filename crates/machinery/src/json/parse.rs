@@ -2,7 +2,8 @@
 
 use std::borrow::Cow;
 
-use super::{Key, Map, Number, Value, plain_length};
+use super::plain::plain_length;
+use super::{Key, Map, Number, Value};
 use crate::field::record_path;
 
 /// Maximum nesting depth of arrays and objects. It fits known real-world schemas, which use two levels per nested

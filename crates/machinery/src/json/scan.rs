@@ -1,6 +1,6 @@
 //! Finds the parts of JSON text without parsing or validating them. Truncated text has no result.
 
-use super::plain_length;
+use super::plain::plain_length;
 
 /// Returns the key and the JSON of each field of the object that `json` starts with. Keys keep their escapes.
 pub fn fields(json: &str) -> impl Iterator<Item = (&str, &str)> {

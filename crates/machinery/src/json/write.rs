@@ -1,6 +1,7 @@
 //! A compact JSON serializer that writes keys in order and preserves number literals.
 
-use super::{Value, plain_length};
+use super::Value;
+use super::plain::{is_plain, plain_length};
 
 /// Appends `value` as compact JSON.
 pub fn write_compact(value: &Value, out: &mut Vec<u8>) {
@@ -38,6 +39,17 @@ pub fn write_compact(value: &Value, out: &mut Vec<u8>) {
 /// Appends `text` as a JSON string with its quotes.
 pub fn write_string(text: &str, out: &mut Vec<u8>) {
     out.push(b'"');
+    if is_plain(text.as_bytes()) {
+        out.extend_from_slice(text.as_bytes());
+    } else {
+        write_escaped(text, out);
+    }
+    out.push(b'"');
+}
+
+// Most strings need no escapes, and should not pay for the registers of this loop.
+#[inline(never)]
+fn write_escaped(text: &str, out: &mut Vec<u8>) {
     let mut rest = text.as_bytes();
     loop {
         let index = plain_length(rest);
@@ -53,5 +65,4 @@ pub fn write_string(text: &str, out: &mut Vec<u8>) {
         }
         rest = &rest[index + 1..];
     }
-    out.push(b'"');
 }
