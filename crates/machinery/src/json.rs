@@ -209,11 +209,37 @@ macro_rules! json {
 /// A scan of a few entries is faster than a binary search, because the lengths alone rule out most of them.
 pub(crate) fn position_of<K: AsRef<str>, V>(entries: &[(K, V)], key: &str) -> Option<usize> {
     const MAX_SCANNED: usize = 24;
-    if entries.len() <= MAX_SCANNED {
-        entries.iter().position(|(candidate, _)| candidate.as_ref() == key)
-    } else {
-        entries.binary_search_by(|(candidate, _)| compare_keys(candidate.as_ref(), key)).ok()
+    if entries.len() > MAX_SCANNED {
+        return search(entries, key);
     }
+    entries.iter().position(|(candidate, _)| is_same_key(candidate.as_ref().as_bytes(), key.as_bytes()))
+}
+
+// Not inlined, so that the scan calls no function and has no registers to save.
+#[inline(never)]
+fn search<K: AsRef<str>, V>(entries: &[(K, V)], key: &str) -> Option<usize> {
+    entries.binary_search_by(|(candidate, _)| compare_keys(candidate.as_ref(), key)).ok()
+}
+
+/// Compares like `==`. For a field name, a call to `memcmp` costs more than the comparison.
+#[inline(always)]
+fn is_same_key(left: &[u8], right: &[u8]) -> bool {
+    if left.len() != right.len() {
+        return false;
+    }
+    match right.len() {
+        0..4 => left.iter().zip(right).all(|(left, right)| left == right),
+        4..8 => has_same_blocks::<4>(left, right),
+        8..16 => has_same_blocks::<8>(left, right),
+        _ => has_same_blocks::<16>(left, right),
+    }
+}
+
+/// Compares two texts of the same length, which is at least `N`. The last block overlaps the others.
+#[inline(always)]
+fn has_same_blocks<const N: usize>(left: &[u8], right: &[u8]) -> bool {
+    let mut blocks = left.as_chunks::<N>().0.iter().zip(right.as_chunks::<N>().0);
+    left.last_chunk::<N>() == right.last_chunk::<N>() && blocks.all(|(left, right)| left == right)
 }
 
 /// Orders keys like [`str::cmp`]. Most keys differ in their first byte, which saves a call to `memcmp`.
@@ -230,6 +256,20 @@ mod tests {
         let value = parse(input.as_bytes()).expect(input);
         assert_eq!(value.to_string(), expect);
         assert_eq!(parse(expect.as_bytes()).expect(expect), value);
+    }
+
+    #[test]
+    fn keys_differ_in_any_byte() {
+        for length in 0..50 {
+            let key = vec![b'a'; length];
+            assert!(is_same_key(&key, &key));
+            assert!(!is_same_key(&key, &vec![b'a'; length + 1]));
+            for at in 0..length {
+                let mut other = key.clone();
+                other[at] = b'b';
+                assert!(!is_same_key(&key, &other), "byte {at} of {length}");
+            }
+        }
     }
 
     #[test]

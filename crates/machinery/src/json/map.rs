@@ -34,6 +34,11 @@ impl Map {
         self.entries.binary_search_by(|(candidate, _)| compare_keys(candidate, key))
     }
 
+    /// Like [`Map::find`], for a key that usually exists. A scan finds it sooner than the search for its place.
+    fn find_expected(&self, key: &str) -> Result<usize, usize> {
+        position_of(&self.entries, key).map_or_else(|| self.find(key), Ok)
+    }
+
     /// Returns the value for `key`.
     pub fn get(&self, key: &str) -> Option<&Value> {
         position_of(&self.entries, key).map(|index| &self.entries[index].1)
@@ -71,7 +76,7 @@ impl Map {
 
     /// Returns the value for `key`, inserting the result of `default` if it is absent.
     pub fn get_or_insert_with(&mut self, key: &str, default: impl FnOnce() -> Value) -> &mut Value {
-        let index = match self.find(key) {
+        let index = match self.find_expected(key) {
             Ok(index) => index,
             Err(index) => {
                 self.entries.insert(index, (Key::new(key), default()));
