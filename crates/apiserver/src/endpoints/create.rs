@@ -73,7 +73,7 @@ pub(super) fn check_path_namespace(
         let message = "the namespace of the provided object does not match the namespace sent on the request";
         return Err(ApiError::bad_request(message));
     }
-    metadata.insert("namespace", namespace);
+    metadata.put("namespace", namespace);
     Ok(())
 }
 
@@ -327,10 +327,10 @@ fn set_system_fields(
 ) -> Result<(), ApiError> {
     let Some(metadata) = metadata_mut(object) else { return Err(ApiError::bad_request("metadata must be an object")) };
     drop_self_link(metadata, dry_run);
-    metadata.insert("uid", cx.server.entropy().uid());
-    metadata.insert("creationTimestamp", format_time(cx.server.clock().now()));
+    metadata.put("uid", cx.server.entropy().uid());
+    metadata.put("creationTimestamp", format_time(cx.server.clock().now()));
     if resource.kind.strategy.counts_generation() {
-        metadata.insert("generation", 1_i64);
+        metadata.put("generation", 1_i64);
     }
     if resource.kind.strategy.names_itself()
         && metadata.get("name").and_then(Value::as_str).unwrap_or_default().is_empty()

@@ -257,9 +257,9 @@ fn check_type(resource: &RegisteredResource, object: &mut Map) -> Result<(String
         return Err(ApiError::bad_request(message));
     }
     let version = short(&api_version);
-    object.insert("apiVersion", api_version);
+    object.put("apiVersion", api_version);
     if given_kind.is_empty() {
-        object.insert("kind", kind.as_str());
+        object.put("kind", kind.as_str());
     }
     Ok((kind, version))
 }
@@ -304,8 +304,8 @@ pub(super) fn subresource_object(
     let decode_error = |reason: &str| {
         ApiError::bad_request(format!("{kind} in version {version:?} cannot be handled as a {kind}: {reason}"))
     };
-    object.insert("apiVersion", api_version.as_str());
-    object.insert("kind", kind);
+    object.put("apiVersion", api_version.as_str());
+    object.put("kind", kind);
     let unknown = match builtin::message_for_kind(&api_version, kind) {
         Some(message) => {
             let decoded = builtin::decode_as_of(message, call.cx.tenant.registry().minor(), &mut object);

@@ -74,8 +74,8 @@ impl Versions for KindVersions<'_> {
         }
         let kind = &self.resource.kind;
         let mut object = object.clone();
-        object.insert("apiVersion", to);
-        object.insert("kind", kind.kind.as_str());
+        object.put("apiVersion", to);
+        object.put("kind", kind.kind.as_str());
         if !kind.custom {
             let decoded = new.schema.decode(&mut object);
             decoded.map_err(|error| error.message)?;
@@ -115,8 +115,8 @@ fn reset_fields(resource: &RegisteredResource, subresource: &str) -> Vec<(String
 /// Returns the zero value of the resource's type.
 pub(super) fn empty_object(resource: &RegisteredResource) -> Map {
     let mut object = Map::new();
-    object.insert("apiVersion", resource.api_version());
-    object.insert("kind", resource.kind.kind.as_str());
+    object.put("apiVersion", resource.api_version());
+    object.put("kind", resource.kind.kind.as_str());
     // Decoding an empty object cannot fail.
     let _ = resource.version().schema.decode(&mut object);
     object
@@ -147,7 +147,7 @@ pub(super) fn put_entries(object: &mut Map, entries: Option<Value>) {
     if let Some(entries) = entries
         && let Some(metadata) = metadata_mut(object)
     {
-        metadata.insert(MANAGED_FIELDS, entries);
+        metadata.put(MANAGED_FIELDS, entries);
     }
 }
 
@@ -227,7 +227,7 @@ pub(super) fn ignore_timestamp_changes(old: &Map, new: &mut Map) {
     if same {
         let before = before.clone();
         if let Some(metadata) = metadata_mut(new) {
-            metadata.insert(MANAGED_FIELDS, before);
+            metadata.put(MANAGED_FIELDS, before);
         }
     }
 }

@@ -265,9 +265,10 @@ pub(super) fn dedup_owner_references(cx: &Context, metadata: &mut Map) {
 
 fn copy(new: &mut Map, old: &Map, field: &str) {
     match old.get(field) {
-        Some(value) => new.insert(field, value.clone()),
-        None => new.remove(field),
-    };
+        Some(value) if new.get(field) == Some(value) => {}
+        Some(value) => _ = new.put(field, value.clone()),
+        None => _ = new.remove(field),
+    }
 }
 
 /// Checks that the object's name matches the name in the URL.

@@ -191,8 +191,8 @@ pub(super) fn decode(resource: &RegisteredResource, body: &[u8]) -> Result<Map, 
         resource.kind.strategy.to_shown(&mut object);
         version.schema.read_stored(&mut object);
     }
-    object.insert("apiVersion", version.api_version(&resource.kind.group));
-    object.insert("kind", resource.kind.kind.as_str());
+    object.put("apiVersion", version.api_version(&resource.kind.group));
+    object.put("kind", resource.kind.kind.as_str());
     Ok(object)
 }
 

@@ -265,7 +265,7 @@ fn check_revision(resource: &RegisteredResource, object: &mut Map, current: &Ent
         return Err(ApiError::conflict(subject(resource, &current.name), MODIFIED));
     }
     if let Some(metadata) = metadata_mut(object) {
-        metadata.insert("resourceVersion", current.revision.to_string());
+        metadata.put("resourceVersion", current.revision.to_string());
     }
     Ok(expected != 0)
 }
@@ -388,7 +388,7 @@ fn update_generation(
     }
     if let Some(metadata) = metadata_mut(new) {
         let generation = metadata.get("generation").and_then(Value::as_i64).unwrap_or_default();
-        metadata.insert("generation", generation + 1);
+        metadata.put("generation", generation + 1);
     }
 }
 

@@ -75,7 +75,7 @@ pub struct Applied {
 pub fn set_managers(object: &mut Map, managers: &Managers) {
     let Some(metadata) = metadata_mut(object) else { return };
     match managers.encode() {
-        Some(entries) => metadata.insert("managedFields", entries),
+        Some(entries) => metadata.put("managedFields", entries),
         None => metadata.remove("managedFields"),
     };
 }

@@ -8,6 +8,11 @@ use super::{Value, compare_keys, position_of};
 /// The key of an entry. Up to 24 bytes need no allocation, which covers nearly all field names.
 pub(crate) type Key = compact_str::CompactString;
 
+/// The capacity of an object after its first insertion, as in [`Vec`].
+const MIN_CAPACITY: usize = 4;
+/// Maximum number of entries for [`move_entries`]. A large vector can often be resized in place.
+const MAX_MOVED: usize = 64;
+
 /// A JSON object with sorted, unique keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Map {
@@ -56,17 +61,32 @@ impl Map {
 
     /// Sets `key` and returns the previous value.
     pub fn insert(&mut self, key: impl Into<String>, value: impl Into<Value>) -> Option<Value> {
-        self.insert_entry(key.into(), value.into())
+        let key: String = key.into();
+        self.insert_entry(&key, value.into())
     }
 
-    fn insert_entry(&mut self, key: String, value: Value) -> Option<Value> {
-        match self.find(&key) {
+    /// Like [`Map::insert`], but a short key needs no allocation.
+    #[doc(hidden)]
+    pub fn put(&mut self, key: &str, value: impl Into<Value>) -> Option<Value> {
+        self.insert_entry(key, value.into())
+    }
+
+    fn insert_entry(&mut self, key: &str, value: Value) -> Option<Value> {
+        match self.find(key) {
             Ok(index) => Some(std::mem::replace(&mut self.entries[index].1, value)),
             Err(index) => {
-                self.entries.insert(index, (key.into(), value));
+                self.insert_at(index, key, value);
                 None
             }
         }
+    }
+
+    fn insert_at(&mut self, index: usize, key: &str, value: Value) {
+        let len = self.entries.len();
+        if len == self.entries.capacity() && len <= MAX_MOVED {
+            move_entries(&mut self.entries, MIN_CAPACITY.max(2 * len));
+        }
+        self.entries.insert(index, (Key::new(key), value));
     }
 
     /// Removes `key` and returns its value.
@@ -79,7 +99,7 @@ impl Map {
         let index = match self.find_expected(key) {
             Ok(index) => index,
             Err(index) => {
-                self.entries.insert(index, (Key::new(key), default()));
+                self.insert_at(index, key, default());
                 index
             }
         };
@@ -122,6 +142,10 @@ impl Map {
 
     /// Builds an object from unsorted entries. For each repeated key, it calls `on_duplicate` and keeps the last value.
     pub(super) fn from_unsorted(mut entries: Vec<(Key, Value)>, mut on_duplicate: impl FnMut(&str)) -> Self {
+        let len = entries.len();
+        if len < entries.capacity() && len <= MAX_MOVED {
+            move_entries(&mut entries, len);
+        }
         entries.shrink_to_fit();
         if !entries.is_sorted_by(|left, right| compare_keys(&left.0, &right.0).is_lt()) {
             sort_entries(&mut entries);
@@ -136,6 +160,13 @@ impl Map {
         }
         Map { entries }
     }
+}
+
+/// Changes the capacity of a small vector. jemalloc's `realloc` takes several times the instructions of this.
+fn move_entries(entries: &mut Vec<(Key, Value)>, capacity: usize) {
+    let mut moved = Vec::with_capacity(capacity);
+    moved.append(entries);
+    *entries = moved;
 }
 
 fn borrow_entry((key, value): &(Key, Value)) -> (&str, &Value) {

@@ -48,7 +48,7 @@ fn fill_fields(schema: &Schema, map: &mut Map, nulls: Nulls) {
         let property = property.get();
         let Some(default) = &property.default else { continue };
         if map.get(name).is_none_or(|value| value.is_null() && !property.nullable) {
-            map.insert(&**name, (**default).clone());
+            map.put(name, (**default).clone());
         }
     }
     map.retain(|name, value| {

@@ -314,7 +314,7 @@ fn add_zero_values(message: &'static Message, out: &mut Map, root: bool) {
             continue;
         }
         if let Some(value) = unset_value(field) {
-            out.insert(field.name, value);
+            out.put(field.name, value);
         }
     }
 }

@@ -39,7 +39,7 @@ pub(crate) fn apply(name: &str, object: &mut Map) {
 
 fn set_if_unset(object: &mut Map, name: &str, value: impl Into<Value>) {
     if !is_set(object, name) {
-        object.insert(name, value);
+        object.put(name, value);
     }
 }
 

@@ -60,7 +60,7 @@ pub(crate) fn apply(message: &'static Message, object: &mut Map) {
 fn set_if_unset(object: &mut Map, name: &str, pointer: bool, default: &Value) {
     let has_value = object.get(name).is_some_and(|value| !value.is_null() && (pointer || !is_zero(value)));
     if !has_value {
-        object.insert(name, default.clone());
+        object.put(name, default.clone());
     }
 }
 
