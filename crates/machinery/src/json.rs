@@ -285,6 +285,10 @@ mod tests {
         assert_round_trip(r#"{ "b" : 1, "a" : 2, "b" : 3 }"#, r#"{"a":2,"b":3}"#);
         let parsed = parse_with_duplicates(br#"{"x":{"b":1,"b":2},"y":[{"c":1,"c":1}]}"#).expect("parses");
         assert_eq!(parsed.duplicates, ["x.b", "y[0].c"]);
+        let parsed = parse_with_duplicates(br#"[0,[{"\u0061":{"b":1,"b":2,"b":3}}]]"#).expect("parses");
+        assert_eq!(parsed.duplicates, ["[1][0].a.b"]);
+        let parsed = parse_with_duplicates(br#"{"":{"a":1,"a":2},"b":{"":1,"":2},"b":1}"#).expect("parses");
+        assert_eq!(parsed.duplicates, ["a", "b.", "b"]);
         let fields: Vec<String> = (0..50_000).map(|n| format!("\"a{n}\":1,\"a{n}\":1")).collect();
         let bomb = format!("{{\"{}\":{{{}}}}}", "k".repeat(1 << 20), fields.join(","));
         let parsed = parse_with_duplicates(bomb.as_bytes()).expect("parses");
@@ -305,6 +309,8 @@ mod tests {
     fn limits_depth() {
         let deep = [b"[".repeat(MAX_DEPTH), b"]".repeat(MAX_DEPTH)].concat();
         assert!(parse(&deep).is_ok());
+        let wide = format!("[{}0]", r#"[],{},[1],{"a":1},"#.repeat(MAX_DEPTH));
+        assert!(parse(wide.as_bytes()).is_ok(), "siblings add no depth");
         let deeper = b"[".repeat(10_000);
         assert_eq!(parse(&deeper).expect_err("too deep").kind, JsonErrorKind::TooDeep);
     }

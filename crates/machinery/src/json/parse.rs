@@ -68,7 +68,7 @@ pub fn parse_with_duplicates(input: &[u8]) -> Result<Parsed, JsonError> {
         .map_err(|error| JsonError { offset: error.valid_up_to(), kind: JsonErrorKind::NotUtf8 })?;
     let mut parser = Parser::new(text, usize::MAX);
     parser.skip_space();
-    let value = parser.value()?;
+    let value = parser.value(&Location::Root)?;
     parser.skip_space();
     if parser.offset < text.len() {
         return Err(parser.error(JsonErrorKind::Trailing));
@@ -80,7 +80,7 @@ pub fn parse_with_duplicates(input: &[u8]) -> Result<Parsed, JsonError> {
 pub fn parse_first(text: &str) -> Result<(Parsed, usize), JsonError> {
     let mut parser = Parser::new(text, usize::MAX);
     parser.skip_space();
-    let value = parser.value()?;
+    let value = parser.value(&Location::Root)?;
     Ok((Parsed { value, duplicates: parser.duplicates }, parser.offset))
 }
 
@@ -89,38 +89,44 @@ pub fn parse_first(text: &str) -> Result<(Parsed, usize), JsonError> {
 pub(crate) fn parse_first_within(text: &str, nodes_left: &mut usize) -> Option<(Parsed, usize)> {
     let mut parser = Parser::new(text, *nodes_left);
     parser.skip_space();
-    let value = parser.value();
+    let value = parser.value(&Location::Root);
     *nodes_left = parser.nodes_left;
     Some((Parsed { value: value.ok()?, duplicates: parser.duplicates }, parser.offset))
 }
 
-enum Step {
-    /// A position in [`Parser::fields`].
-    Field(usize),
-    Index(usize),
+/// The place of a value in the input. It lives on the stack, and is formatted only for a duplicate key.
+enum Location<'a> {
+    Root,
+    Field(&'a Location<'a>, &'a str),
+    Index(&'a Location<'a>, usize),
 }
 
-/// Formats the path of the field `key` below `steps`.
-fn path_to(steps: &[Step], fields: &[(Key, Value)], key: &str) -> String {
-    let mut path = String::new();
-    for step in steps {
-        match step {
-            Step::Field(at) if path.is_empty() => path.push_str(&fields[*at].0),
-            Step::Field(at) => path.extend([".", &fields[*at].0]),
-            Step::Index(index) => path.push_str(&format!("[{index}]")),
+impl Location<'_> {
+    /// Formats a path such as `spec.containers[0].name`.
+    fn path(&self) -> String {
+        match self {
+            Location::Root => String::new(),
+            Location::Field(parent, key) => {
+                let mut path = parent.path();
+                if !path.is_empty() {
+                    path.push('.');
+                }
+                path.push_str(key);
+                path
+            }
+            Location::Index(parent, index) => {
+                let mut path = parent.path();
+                path.push_str(&format!("[{index}]"));
+                path
+            }
         }
     }
-    if !path.is_empty() {
-        path.push('.');
-    }
-    path + key
 }
 
 struct Parser<'a> {
     text: &'a str,
     offset: usize,
     depth: usize,
-    path: Vec<Step>,
     /// The fields of all open objects. Each object is allocated once, when its size is known.
     fields: Vec<(Key, Value)>,
     duplicates: Vec<String>,
@@ -129,9 +135,8 @@ struct Parser<'a> {
 
 impl<'a> Parser<'a> {
     fn new(text: &'a str, nodes_left: usize) -> Self {
-        let path = Vec::with_capacity(16);
         let fields = Vec::with_capacity(64);
-        Parser { text, offset: 0, depth: 0, path, fields, duplicates: Vec::new(), nodes_left }
+        Parser { text, offset: 0, depth: 0, fields, duplicates: Vec::new(), nodes_left }
     }
 
     fn count_node(&mut self) -> Result<(), JsonError> {
@@ -148,6 +153,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Returns the error for the current character or the end of the input.
+    #[cold]
     fn unexpected(&self) -> JsonError {
         match self.text.get(self.offset..).and_then(|rest| rest.chars().next()) {
             Some(character) => self.error(JsonErrorKind::Unexpected(character)),
@@ -161,11 +167,13 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn value(&mut self) -> Result<Value, JsonError> {
+    // Inlined into the loops over fields and items, so that a string costs no call.
+    #[inline(always)]
+    fn value(&mut self, at: &Location<'_>) -> Result<Value, JsonError> {
         self.count_node()?;
         match self.peek() {
-            Some(b'{') => self.nested(Self::object),
-            Some(b'[') => self.nested(Self::array),
+            Some(b'{') => self.object(at),
+            Some(b'[') => self.array(at),
             Some(b'"') => self.string().map(|text| Value::String(text.into_owned())),
             Some(b'-' | b'0'..=b'9') => self.number(),
             Some(b't') => self.word("true", Value::Bool(true)),
@@ -183,87 +191,86 @@ impl<'a> Parser<'a> {
         Ok(value)
     }
 
-    fn nested(&mut self, read: fn(&mut Self) -> Result<Value, JsonError>) -> Result<Value, JsonError> {
+    /// Enters an array or an object.
+    fn open(&mut self) -> Result<(), JsonError> {
         if self.depth == MAX_DEPTH {
             return Err(self.error(JsonErrorKind::TooDeep));
         }
         self.depth += 1;
         self.offset += 1;
         self.skip_space();
-        let value = read(self);
-        self.depth -= 1;
-        value
+        Ok(())
     }
 
-    fn array(&mut self) -> Result<Value, JsonError> {
-        let mut items = Vec::new();
-        if self.peek() == Some(b']') {
+    /// Leaves an array or an object if `bracket` is next. Returns whether it was.
+    fn close(&mut self, bracket: u8) -> bool {
+        let is_end = self.peek() == Some(bracket);
+        if is_end {
+            self.depth -= 1;
             self.offset += 1;
+        }
+        is_end
+    }
+
+    /// Consumes a comma or a colon, and the space after it.
+    fn separator(&mut self, separator: u8) -> Result<(), JsonError> {
+        if self.peek() != Some(separator) {
+            return Err(self.unexpected());
+        }
+        self.offset += 1;
+        self.skip_space();
+        Ok(())
+    }
+
+    #[inline(never)]
+    fn array(&mut self, at: &Location<'_>) -> Result<Value, JsonError> {
+        self.open()?;
+        let mut items = Vec::new();
+        if self.close(b']') {
             return Ok(Value::Array(items));
         }
         loop {
-            self.path.push(Step::Index(items.len()));
-            items.push(self.value()?);
-            self.path.pop();
+            let item = self.value(&Location::Index(at, items.len()))?;
+            items.push(item);
             self.skip_space();
-            match self.peek() {
-                Some(b',') => {
-                    self.offset += 1;
-                    self.skip_space();
-                }
-                Some(b']') => {
-                    self.offset += 1;
-                    return Ok(Value::Array(items));
-                }
-                _ => return Err(self.unexpected()),
+            if self.close(b']') {
+                return Ok(Value::Array(items));
             }
+            self.separator(b',')?;
         }
     }
 
-    fn object(&mut self) -> Result<Value, JsonError> {
-        let start = self.fields.len();
-        if self.peek() == Some(b'}') {
-            self.offset += 1;
+    #[inline(never)]
+    fn object(&mut self, at: &Location<'_>) -> Result<Value, JsonError> {
+        self.open()?;
+        if self.close(b'}') {
             return Ok(Value::Object(Map::new()));
         }
+        let start = self.fields.len();
         loop {
             if self.peek() != Some(b'"') {
                 return Err(self.unexpected());
             }
             self.count_node()?;
-            let key = Key::new(self.string()?);
+            let key = self.string()?;
             self.skip_space();
-            if self.peek() != Some(b':') {
-                return Err(self.unexpected());
+            self.separator(b':')?;
+            let value = self.value(&Location::Field(at, &key))?;
+            self.fields.push((Key::new(&*key), value));
+            self.skip_space();
+            if self.close(b'}') {
+                return Ok(Value::Object(self.finish_object(start, at)));
             }
-            self.offset += 1;
-            self.skip_space();
-            let at = self.fields.len();
-            self.fields.push((key, Value::Null));
-            self.path.push(Step::Field(at));
-            self.fields[at].1 = self.value()?;
-            self.path.pop();
-            self.skip_space();
-            match self.peek() {
-                Some(b',') => {
-                    self.offset += 1;
-                    self.skip_space();
-                }
-                Some(b'}') => {
-                    self.offset += 1;
-                    return Ok(Value::Object(self.finish_object(start)));
-                }
-                _ => return Err(self.unexpected()),
-            }
+            self.separator(b',')?;
         }
     }
 
-    fn finish_object(&mut self, start: usize) -> Map {
+    fn finish_object(&mut self, start: usize, at: &Location<'_>) -> Map {
         let mut found = Vec::new();
         let map = Map::from_unsorted(self.fields.split_off(start), |key| found.push(key.to_owned()));
         found.dedup();
-        for key in found {
-            record_path(&mut self.duplicates, || path_to(&self.path, &self.fields, &key));
+        for key in &found {
+            record_path(&mut self.duplicates, || Location::Field(at, key).path());
         }
         map
     }
@@ -311,6 +318,7 @@ impl<'a> Parser<'a> {
         Ok(Value::Number(number))
     }
 
+    #[inline(always)]
     fn string(&mut self) -> Result<Cow<'a, str>, JsonError> {
         self.offset += 1;
         let start = self.offset;
@@ -320,6 +328,12 @@ impl<'a> Parser<'a> {
             self.offset += 1;
             return Ok(Cow::Borrowed(text));
         }
+        self.escaped_string(start).map(Cow::Owned)
+    }
+
+    /// Parses the rest of a string whose contents begin at `start`, from its first special byte.
+    #[inline(never)]
+    fn escaped_string(&mut self, start: usize) -> Result<String, JsonError> {
         // A string with one escape usually has more, so reserve extra capacity.
         let plain = &self.text[start..self.offset];
         let mut text = String::with_capacity(2 * plain.len() + ESCAPE_CAPACITY);
@@ -328,7 +342,7 @@ impl<'a> Parser<'a> {
             match self.peek() {
                 Some(b'"') => {
                     self.offset += 1;
-                    return Ok(Cow::Owned(text));
+                    return Ok(text);
                 }
                 Some(b'\\') => {
                     self.offset += 1;
@@ -343,6 +357,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Advances to the next quote, backslash or control character.
+    #[inline(always)]
     fn skip_plain(&mut self) {
         self.offset += plain_length(&self.text.as_bytes()[self.offset..]);
     }
