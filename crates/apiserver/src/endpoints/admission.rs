@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::{dynamic_admission, store};
 use crate::auth;
 use crate::registry::RegisteredResource;
-use crate::server::{AdmissionGuard, AdmissionOperation, AdmissionRequest, Context};
+use crate::server::{AdmissionGuard, AdmissionOperation, AdmissionRequest, Context, InProcessAdmission};
 use crate::status::{ApiError, Cause, ErrorSubject};
 
 /// The admission locks of a write, held until it is stored.
@@ -21,20 +21,38 @@ pub(super) struct Admission<'a> {
     pub(super) namespace: &'a str,
     pub(super) name: &'a str,
     pub(super) dry_run: bool,
+    /// The plugins that covered the write when it began.
+    plugins: Vec<&'a dyn InProcessAdmission>,
 }
 
-impl Admission<'_> {
-    fn has_plugins(&self) -> bool {
-        let admission = self.cx.server.admission();
-        admission
-            .iter()
-            .any(|plugin| plugin.covers(&self.resource.kind.group, &self.resource.kind.plural, self.namespace))
+impl<'a> Admission<'a> {
+    pub(super) fn new(
+        cx: &'a Context,
+        resource: &'a RegisteredResource,
+        operation: AdmissionOperation,
+        namespace: &'a str,
+        name: &'a str,
+        dry_run: bool,
+    ) -> Self {
+        let plugins = covering_plugins(cx, resource, namespace);
+        Admission { cx, resource, operation, namespace, name, dry_run, plugins }
+    }
+
+    /// Replaces the name of a new object.
+    pub(super) fn with_name(self, name: &'a str) -> Self {
+        Admission { name, ..self }
+    }
+
+    /// Asks the plugins again before a validation. One may have begun to reject writes while this write waited for a
+    /// lock or a webhook.
+    fn current_plugins(&self) -> Vec<&'a dyn InProcessAdmission> {
+        covering_plugins(self.cx, self.resource, self.namespace)
     }
 
     /// Acquires the plugins' locks, which the caller must hold until the write is stored. The stored object may change
     /// during the wait.
     pub(super) async fn lock(&self, object: Map, old: Option<&Value>) -> Result<(Map, Locks), ApiError> {
-        self.run(object, old, Phase::Lock).await
+        self.run(&self.plugins, object, old, Phase::Lock).await
     }
 
     /// Returns whether the stored object changed while the write waited for its locks.
@@ -48,7 +66,7 @@ impl Admission<'_> {
 
     /// Runs the mutating plugins, then the RBAC escalation check.
     pub(super) async fn mutate(&self, object: Map, old: Option<&Value>) -> Result<Map, ApiError> {
-        let (object, _) = self.run(object, old, Phase::Mutate).await?;
+        let (object, _) = self.run(&self.plugins, object, old, Phase::Mutate).await?;
         let kind = &self.resource.kind;
         let old = old.and_then(Value::as_object);
         auth::check_escalation(self.cx, &kind.group, &kind.plural, &object, old).await?;
@@ -60,26 +78,33 @@ impl Admission<'_> {
         let mut object = dynamic_admission::validate(self, object, old).await?;
         let kind = &self.resource.kind;
         auth::origin::admit(self.cx, (&kind.group, &kind.plural), &mut object, old, self.dry_run).await?;
-        let (object, _) = self.run(object, old, Phase::Validate).await?;
-        Ok(self.run(object, old, Phase::Complete).await?.0)
+        let plugins = self.current_plugins();
+        let (object, _) = self.run(&plugins, object, old, Phase::Validate).await?;
+        Ok(self.run(&plugins, object, old, Phase::Complete).await?.0)
     }
 
     /// Runs only the plugins' `validate` hooks, for a change that a write of another object causes.
     pub(super) async fn validate_side_effect(&self, object: Map, old: &Value) -> Result<Map, ApiError> {
-        Ok(self.run(object, Some(old), Phase::Validate).await?.0)
+        Ok(self.run(&self.plugins, object, Some(old), Phase::Validate).await?.0)
     }
 
     /// Runs the plugins' `reserve` hooks. The caller must hold the guards until the new object is stored.
     pub(super) async fn reserve(&self, object: Map) -> Result<(Map, Locks), ApiError> {
-        self.run(object, None, Phase::Reserve).await
+        self.run(&self.plugins, object, None, Phase::Reserve).await
     }
 
-    async fn run(&self, object: Map, old: Option<&Value>, phase: Phase) -> Result<(Map, Locks), ApiError> {
-        if !self.has_plugins() {
+    async fn run(
+        &self,
+        plugins: &[&dyn InProcessAdmission],
+        object: Map,
+        old: Option<&Value>,
+        phase: Phase,
+    ) -> Result<(Map, Locks), ApiError> {
+        if plugins.is_empty() {
             return Ok((object, Locks::new()));
         }
         let mut object = Value::Object(object);
-        let locks = self.run_plugins(&mut object, old.unwrap_or(&Value::Null), phase).await?;
+        let locks = self.run_plugins(plugins, &mut object, old.unwrap_or(&Value::Null), phase).await?;
         match object {
             Value::Object(map) => Ok((map, locks)),
             _ => Err(ApiError::internal("an admission plugin returned a value that is not an object")),
@@ -88,29 +113,29 @@ impl Admission<'_> {
 
     /// Acquires the plugins' locks for a deletion. The caller must hold them until it completes.
     pub(super) async fn lock_for_delete(&self, old: &Value) -> Result<Locks, ApiError> {
-        if !self.has_plugins() {
-            return Ok(Locks::new());
-        }
-        self.run_plugins(&mut Value::Null, old, Phase::Lock).await
+        self.run_plugins(&self.plugins, &mut Value::Null, old, Phase::Lock).await
     }
 
     /// Runs mutating and validating admission for a deletion.
     pub(super) async fn delete(&self, old: &Value) -> Result<(), ApiError> {
         let kind = &self.resource.kind;
         auth::origin::admit_deletion(self.cx, (&kind.group, &kind.plural), old, self.dry_run).await?;
-        if self.has_plugins() {
-            self.run_plugins(&mut Value::Null, old, Phase::Mutate).await?;
-            self.run_plugins(&mut Value::Null, old, Phase::Validate).await?;
-        }
+        self.run_plugins(&self.plugins, &mut Value::Null, old, Phase::Mutate).await?;
+        let plugins = self.current_plugins();
+        self.run_plugins(&plugins, &mut Value::Null, old, Phase::Validate).await?;
         Ok(())
     }
 
-    async fn run_plugins(&self, object: &mut Value, old: &Value, phase: Phase) -> Result<Locks, ApiError> {
+    async fn run_plugins(
+        &self,
+        plugins: &[&dyn InProcessAdmission],
+        object: &mut Value,
+        old: &Value,
+        phase: Phase,
+    ) -> Result<Locks, ApiError> {
         let kind = &self.resource.kind;
         let mut locks = Locks::new();
-        for plugin in
-            self.cx.server.admission().iter().filter(|plugin| plugin.covers(&kind.group, &kind.plural, self.namespace))
-        {
+        for plugin in plugins {
             let mut request = AdmissionRequest {
                 tenant: &self.cx.tenant.tenant,
                 user: &self.cx.user,
@@ -149,6 +174,22 @@ impl Admission<'_> {
         }
         Ok(locks)
     }
+}
+
+/// Returns the plugins that handle writes to `resource` in `namespace`.
+fn covering_plugins<'a>(
+    cx: &'a Context,
+    resource: &RegisteredResource,
+    namespace: &str,
+) -> Vec<&'a dyn InProcessAdmission> {
+    let kind = &resource.kind;
+    let mut covering: Vec<&'a dyn InProcessAdmission> = Vec::new();
+    for plugin in cx.server.admission() {
+        if plugin.covers(&kind.group, &kind.plural, namespace) {
+            covering.push(plugin.as_ref());
+        }
+    }
+    covering
 }
 
 /// An admission phase.

@@ -126,7 +126,7 @@ async fn begin_admission<'a>(
     if resource.kind.namespaced && cx.server.options().is_enabled(Component::NamespaceLifecycle) {
         check_namespace(cx, resource, namespace, name).await?;
     }
-    Ok(Admission { cx, resource, operation: AdmissionOperation::Create, namespace, name, dry_run })
+    Ok(Admission::new(cx, resource, AdmissionOperation::Create, namespace, name, dry_run))
 }
 
 /// Runs the mutating plugins, then the policies and webhooks. If those change the object, repeats the earlier steps.
@@ -171,7 +171,7 @@ pub(super) async fn store_new(
     // A mutation may have named the object.
     let [name, generate_name] =
         ["name", "generateName"].map(|field| metadata_str(&object, field).unwrap_or_default().to_owned());
-    let admission = Admission { name: &name, ..admission };
+    let admission = admission.with_name(&name);
     let (object, _locks) = admission.lock(object, None).await?;
     let object = admission.mutate(object, None).await?;
     if generate_name.is_empty() {

@@ -160,7 +160,7 @@ async fn delete_object(
         let namespace = &*current.namespace;
         let name = &*current.name;
         let operation = AdmissionOperation::Delete;
-        let admission = Admission { cx, resource, operation, namespace, name, dry_run: options.dry_run };
+        let admission = Admission::new(cx, resource, operation, namespace, name, options.dry_run);
         let old = Value::Object(old);
         let admitted = dynamic_admission::admit_deletion(&admission, &old, options);
         match deadline {

@@ -100,7 +100,7 @@ impl Call<'_> {
     fn admission(&self, operation: AdmissionOperation, dry_run: bool) -> admission::Admission<'_> {
         let Call { cx, resource, .. } = *self;
         let namespace = if resource.kind.namespaced { cx.info.namespace.as_str() } else { "" };
-        admission::Admission { cx, resource, operation, namespace, name: &cx.info.name, dry_run }
+        admission::Admission::new(cx, resource, operation, namespace, &cx.info.name, dry_run)
     }
 
     fn body_media(&self) -> Result<BodyMedia, ApiError> {

@@ -287,7 +287,7 @@ async fn prepare_update(
     let operation = AdmissionOperation::Update;
     let namespace = &*current.namespace;
     let name = &*current.name;
-    let admission = Admission { cx, resource, operation, namespace, name, dry_run: options.dry_run };
+    let admission = Admission::new(cx, resource, operation, namespace, name, options.dry_run);
     let (mut object, mutated) = dynamic_admission::mutate(&admission, object, Some(before)).await?;
     if mutated {
         check_names(cx, resource, &mut object)?;

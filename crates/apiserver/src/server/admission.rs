@@ -62,7 +62,7 @@ pub type AdmissionGuard = Box<dyn Send + Sync>;
 #[async_trait]
 pub trait InProcessAdmission: Debug + Send + Sync + 'static {
     /// Returns whether the plugin handles writes to this resource. `namespace` is empty for cluster-scoped objects.
-    /// Other writes skip the plugin entirely.
+    /// Other writes skip the plugin entirely. The server asks when a write begins, and again before `validate`.
     fn covers(&self, group: &str, resource: &str, namespace: &str) -> bool;
 
     /// Returns the subresources to add to a custom resource of the platform tenant, which its CRD cannot declare.

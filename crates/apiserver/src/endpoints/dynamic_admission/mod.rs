@@ -108,8 +108,7 @@ pub(crate) async fn admit_connect(cx: &Context, options: &mut Value) -> Result<(
     let info = &cx.info;
     let operation = AdmissionOperation::Connect;
     let resource = cx.tenant.registry().find("", "v1", &info.resource).ok_or_else(ApiError::unknown_resource)?;
-    let admission =
-        Admission { cx, resource: &resource, operation, namespace: &info.namespace, name: &info.name, dry_run: false };
+    let admission = Admission::new(cx, &resource, operation, &info.namespace, &info.name, false);
     admit_subresource(&admission, options, None).await.map(drop)
 }
 

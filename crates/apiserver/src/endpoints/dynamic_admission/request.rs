@@ -53,7 +53,7 @@ pub(super) struct View<'a> {
 impl<'a> Request<'a> {
     pub(super) fn new(admission: &Admission<'a>, old: Option<&'a Value>) -> Self {
         static NULL: Value = Value::Null;
-        let Admission { cx, resource, operation, namespace, name, dry_run } = *admission;
+        let Admission { cx, resource, operation, namespace, name, dry_run, .. } = *admission;
         let (operation, options_kind) = match operation {
             AdmissionOperation::Create => ("CREATE", "CreateOptions"),
             AdmissionOperation::Connect => ("CONNECT", ""),

@@ -35,14 +35,8 @@ impl Connect for Binding {
             // can also reserve the scheduling for the platform.
             if object.has("metadata.annotations") || !cx.user.is_in_process() {
                 let old = store::decode(&resource, &entry.body())?.into();
-                let admission = Admission {
-                    cx,
-                    resource: &resource,
-                    operation: AdmissionOperation::Update,
-                    namespace: &cx.info.namespace,
-                    name: &cx.info.name,
-                    dry_run,
-                };
+                let operation = AdmissionOperation::Update;
+                let admission = Admission::new(cx, &resource, operation, &cx.info.namespace, &cx.info.name, dry_run);
                 bound = admission.validate_side_effect(bound, &old).await?;
             }
             if target.get("kind").and_then(Value::as_str) == Some("Node") {
