@@ -2,7 +2,8 @@
 
 use allotment_machinery::json::{Map, Value};
 use allotment_store::{Entry, Key, Resource};
-use std::sync::Arc;
+use memchr::memmem::Finder;
+use std::sync::{Arc, LazyLock};
 
 use super::{dynamic_admission, store};
 use crate::auth;
@@ -233,9 +234,8 @@ pub(super) async fn check_namespace(
 
 /// Returns whether a stored object has a deletionTimestamp. A substring search avoids parsing in the common case.
 fn is_terminating(body: &[u8]) -> bool {
-    const NAME: &[u8] = b"\"deletionTimestamp\"";
-    // Comparing the second byte first rejects most windows at a tenth of the cost.
-    body.windows(NAME.len()).any(|window| window[1] == NAME[1] && window == NAME)
+    static FIELD: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(b"\"deletionTimestamp\""));
+    FIELD.find(body).is_some()
         && allotment_machinery::json::parse(body)
             .is_ok_and(|object| object.at(&["metadata", "deletionTimestamp"]).is_some())
 }
