@@ -20,16 +20,7 @@ pub trait Entropy: Debug + Send + Sync + 'static {
         self.fill(&mut bytes);
         bytes[6] = (bytes[6] & 0x0f) | 0x40;
         bytes[8] = (bytes[8] & 0x3f) | 0x80;
-        let mut text = String::with_capacity(36);
-        for (index, byte) in bytes.iter().enumerate() {
-            if matches!(index, 4 | 6 | 8 | 10) {
-                text.push('-');
-            }
-            for nibble in [byte >> 4, byte & 0x0f] {
-                text.push(char::from(b"0123456789abcdef"[usize::from(nibble)]));
-            }
-        }
-        text
+        format_uuid(bytes)
     }
 
     /// Returns `length` random characters from the Kubernetes `generateName` alphabet, which excludes vowels and easily
@@ -39,5 +30,28 @@ pub trait Entropy: Debug + Send + Sync + 'static {
         let mut bytes = vec![0; length];
         self.fill(&mut bytes);
         bytes.iter().map(|byte| char::from(ALPHABET[usize::from(*byte) % ALPHABET.len()])).collect()
+    }
+}
+
+/// Formats a UUID. A default method is compiled by each crate that implements its trait, and most optimize for size.
+fn format_uuid(bytes: [u8; 16]) -> String {
+    const DIGITS: &[u8; 16] = b"0123456789abcdef";
+    const OFFSETS: [usize; 16] = [0, 2, 4, 6, 9, 11, 14, 16, 19, 21, 24, 26, 28, 30, 32, 34];
+    let mut text = [b'-'; 36];
+    for (byte, at) in bytes.into_iter().zip(OFFSETS) {
+        text[at] = DIGITS[usize::from(byte >> 4)];
+        text[at + 1] = DIGITS[usize::from(byte & 0x0f)];
+    }
+    std::str::from_utf8(&text).unwrap_or_default().to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn formats_uuid_with_hyphens() {
+        let bytes = 0x0123_4567_89ab_cdef_fedc_ba98_7654_3210_u128.to_be_bytes();
+        assert_eq!(format_uuid(bytes), "01234567-89ab-cdef-fedc-ba9876543210");
     }
 }

@@ -7,6 +7,8 @@
 //! The resulting bytes are never encoded again. A list item uses them unchanged, and a single object only needs
 //! `apiVersion` and `kind` inserted after the opening brace.
 
+use compact_str::ToCompactString as _;
+
 use crate::json::{Map, Value, scan, write_compact, write_string};
 
 /// An encoded object that has no `resourceVersion` yet.
@@ -51,10 +53,14 @@ impl Encoded {
 
     /// Returns the final bytes, with `resourceVersion` set to `revision`.
     pub fn at_revision(&self, revision: u64) -> Vec<u8> {
-        let field = format!("\"resourceVersion\":\"{revision}\",");
-        let mut out = Vec::with_capacity(self.bytes.len() + field.len());
+        const START: &[u8] = b"\"resourceVersion\":\"";
+        const END: &[u8] = b"\",";
+        let digits = revision.to_compact_string();
+        let mut out = Vec::with_capacity(self.bytes.len() + START.len() + digits.len() + END.len());
         out.extend_from_slice(&self.bytes[..self.splice]);
-        out.extend_from_slice(field.as_bytes());
+        out.extend_from_slice(START);
+        out.extend_from_slice(digits.as_bytes());
+        out.extend_from_slice(END);
         out.extend_from_slice(&self.bytes[self.splice..]);
         out
     }

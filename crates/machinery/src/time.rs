@@ -47,17 +47,22 @@ pub fn parse_micro(text: &str) -> Result<Timestamp, TimeError> {
 /// Formats a time as `2006-01-02T15:04:05Z`, truncated to seconds.
 pub fn format(time: Timestamp) -> String {
     let civil = Offset::UTC.to_datetime(time);
-    let date = civil.date();
-    let clock = civil.time();
-    format!(
-        "{:04}-{:02}-{:02}T{:02}:{:02}:{:02}Z",
-        date.year(),
-        date.month(),
-        date.day(),
-        clock.hour(),
-        clock.minute(),
-        clock.second()
-    )
+    let year = civil.year();
+    // Every write formats times, and the formatter takes ten times the instructions of filling in the digits.
+    let mut text = *b"0000-00-00T00:00:00Z";
+    let mut fill = |at: usize, number: i8| {
+        text[at] += number.unsigned_abs() / 10;
+        text[at + 1] += number.unsigned_abs() % 10;
+    };
+    fill(0, (year / 100) as i8);
+    fill(2, (year % 100) as i8);
+    fill(5, civil.month());
+    fill(8, civil.day());
+    fill(11, civil.hour());
+    fill(14, civil.minute());
+    fill(17, civil.second());
+    let text = std::str::from_utf8(&text).unwrap_or_default();
+    if year < 0 { format!("{year:04}{}", &text[4..]) } else { text.to_owned() }
 }
 
 /// Formats a time as `2006-01-02T15:04:05.000000Z`, truncated to microseconds.
@@ -211,6 +216,17 @@ mod tests {
         check("2024-02-29T23:59:59.1234567891-00:00", "2024-02-29T23:59:59Z", "2024-02-29T23:59:59.123456Z");
         check("1960-01-01T00:00:00.5Z", "1960-01-01T00:00:00Z", "1960-01-01T00:00:00.500000Z");
         check("0001-01-01T00:00:00Z", "0001-01-01T00:00:00Z", "0001-01-01T00:00:00.000000Z");
+    }
+
+    #[test]
+    fn formats_like_the_formatter() {
+        let seconds = Timestamp::MIN.as_second()..=Timestamp::MAX.as_second();
+        for second in seconds.step_by(100_000_007) {
+            let time = Timestamp::from_second(second).expect("in range");
+            let civil = Offset::UTC.to_datetime(time);
+            let expected = format!("{:04}{}", civil.year(), civil.strftime("-%m-%dT%H:%M:%SZ"));
+            assert_eq!(format(time), expected);
+        }
     }
 
     #[test]

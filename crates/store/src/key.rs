@@ -106,7 +106,7 @@ pub struct Resource(Arc<str>);
 impl Resource {
     /// Creates a resource name. `group` is empty for the core group.
     pub fn new(plural: &str, group: &str) -> Self {
-        if group.is_empty() { Resource(Arc::from(plural)) } else { Resource(Arc::from(format!("{plural}.{group}"))) }
+        if group.is_empty() { Resource(Arc::from(plural)) } else { Resource(Arc::from([plural, ".", group].concat())) }
     }
 
     /// Restores a resource name from the output of [`Resource::as_str`].

@@ -146,6 +146,10 @@ fn decode_time(text: &mut String) -> Result<(), DecodeError> {
 
 /// Formats a timestamp like `metav1.Time`.
 pub(crate) fn format_time(time: jiff::Timestamp) -> String {
+    // The two formats differ in negative years.
+    if time >= jiff::Timestamp::UNIX_EPOCH {
+        return allotment_machinery::time::format(time);
+    }
     let seconds = time.as_second() - i64::from(time.subsec_nanosecond() < 0);
     // A whole second is printed without a fraction.
     jiff::Timestamp::from_second(seconds).map_or_else(|_| String::new(), |time| time.to_string())

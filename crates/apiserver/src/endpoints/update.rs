@@ -265,7 +265,7 @@ fn check_revision(resource: &RegisteredResource, object: &mut Map, current: &Ent
         return Err(ApiError::conflict(subject(resource, &current.name), MODIFIED));
     }
     if let Some(metadata) = metadata_mut(object) {
-        metadata.put("resourceVersion", current.revision.to_string());
+        metadata.put("resourceVersion", current.revision.0.to_string());
     }
     Ok(expected != 0)
 }

@@ -151,6 +151,6 @@ impl Kind {
 impl Version {
     /// Returns the `apiVersion` for this version in `group`.
     pub fn api_version(&self, group: &str) -> String {
-        if group.is_empty() { self.name.clone() } else { format!("{group}/{}", self.name) }
+        if group.is_empty() { self.name.clone() } else { [group, "/", self.name.as_str()].concat() }
     }
 }
