@@ -229,6 +229,10 @@ pub(crate) fn media_type(header: Option<&str>) -> String {
 
 /// Returns the media type of a request body, which defaults to JSON. Fails with 415 if it is unsupported.
 pub(crate) fn body_media(header: Option<&str>) -> Result<BodyMedia, ApiError> {
+    // Most clients send exactly this, which needs no normalization.
+    if header == Some("application/json") {
+        return Ok(BodyMedia::Json);
+    }
     match media_type(header).as_str() {
         "" | "application/json" => Ok(BodyMedia::Json),
         "application/yaml" => Ok(BodyMedia::Yaml),

@@ -41,11 +41,14 @@ impl Query {
 }
 
 fn decode_form(text: &str) -> String {
-    decode_percent(&text.replace('+', " "))
+    if text.contains('+') { decode_percent(&text.replace('+', " ")) } else { decode_percent(text) }
 }
 
 /// Percent-decodes `text`. Keeps invalid escapes and replaces invalid UTF-8.
 pub(crate) fn decode_percent(text: &str) -> String {
+    if !text.contains('%') {
+        return text.to_owned();
+    }
     percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 

@@ -81,8 +81,10 @@ fn object(call: &Call<'_>, body: &Bytes) -> Result<ResponseBody, ApiError> {
     let body = &store::convert(resource, body)?;
     match accept.form {
         Form::Full if accept.media == Media::Json && !accept.pretty => {
-            let mut out = type_prefix(&resource.api_version(), &resource.kind.kind);
-            out.reserve_exact(body.len());
+            let prefix = type_prefix(&resource.api_version(), &resource.kind.kind);
+            // A new buffer is cheaper than growing the prefix.
+            let mut out = Vec::with_capacity(prefix.len() + body.len());
+            out.extend_from_slice(&prefix);
             out.extend_from_slice(&body[1..]);
             out.push(b'\n');
             Ok(ResponseBody::full(out))
