@@ -95,12 +95,31 @@ fn drop_empty_nested(ty: &'static Type, value: &mut Value) {
 struct Decoder {
     minor: Minor,
     unknown: Vec<String>,
-    /// The current path, as field names and `[index]` segments.
-    path: Vec<String>,
     /// The message that contains the current field, for error messages.
     owner: &'static Message,
     /// The first type mismatch.
     first_error: Option<DecodeError>,
+}
+
+/// The place of a value in the object. It lives on the stack, and is formatted only for an error.
+enum Location<'a> {
+    Root,
+    Field(&'a Location<'a>, &'a str),
+    Index(&'a Location<'a>, usize),
+}
+
+impl Location<'_> {
+    /// Returns the field names and `[index]` segments from the root.
+    fn segments(&self) -> Vec<String> {
+        let (parent, last) = match self {
+            Location::Root => return Vec::new(),
+            Location::Field(parent, name) => (parent, (*name).to_owned()),
+            Location::Index(parent, index) => (parent, format!("[{index}]")),
+        };
+        let mut segments = parent.segments();
+        segments.push(last);
+        segments
+    }
 }
 
 /// Finds a field by name, searching embedded messages too.
@@ -125,54 +144,64 @@ fn format_path(segments: &[String]) -> String {
 
 impl Decoder {
     fn new(message: &'static Message, minor: Minor) -> Decoder {
-        Decoder { minor, unknown: Vec::new(), path: Vec::new(), owner: message, first_error: None }
+        Decoder { minor, unknown: Vec::new(), owner: message, first_error: None }
     }
 
     fn run(mut self, object: &mut Map, root: bool) -> Result<Decoded, DecodeError> {
-        *object = self.fields(self.owner, std::mem::take(object), root)?;
+        if let Err(error) = self.fields(self.owner, object, root, &Location::Root) {
+            // A caller that ignores the error must not get a partly decoded object.
+            *object = Map::new();
+            return Err(error);
+        }
         match self.first_error {
             Some(error) => Err(error),
             None => Ok(Decoded { unknown: self.unknown }),
         }
     }
 
-    fn fields(&mut self, message: &'static Message, map: Map, root: bool) -> Result<Map, DecodeError> {
+    fn fields(
+        &mut self,
+        message: &'static Message,
+        map: &mut Map,
+        root: bool,
+        at: &Location<'_>,
+    ) -> Result<(), DecodeError> {
         let outer = std::mem::replace(&mut self.owner, message);
-        let mut out = Vec::with_capacity(map.len());
-        for (name, value) in map {
-            let type_meta = message.is_kind && matches!(name.as_str(), "apiVersion" | "kind");
-            if type_meta || root && name == "metadata" {
-                out.push((name, value));
-                continue;
+        let mut failure = None;
+        map.retain(|name, value| {
+            let type_meta = message.is_kind && matches!(name, "apiVersion" | "kind");
+            if failure.is_some() || type_meta || root && name == "metadata" {
+                return true;
             }
-            let field = find_field(message, &name).filter(|_| !message.additions.is_later(&name, self.minor));
-            self.path.push(name);
-            match field {
-                None => record_path(&mut self.unknown, || format_path(&self.path)),
-                Some(field) => {
-                    if let Some(value) = self.field(field, value)? {
-                        out.push((self.path.last().cloned().unwrap_or_default(), value));
-                    }
-                }
-            }
-            self.path.pop();
+            let at = Location::Field(at, name);
+            let field = if message.additions.is_later(name, self.minor) { None } else { find_field(message, name) };
+            let Some(field) = field else {
+                record_path(&mut self.unknown, || format_path(&at.segments()));
+                return false;
+            };
+            self.field(field, value, &at).unwrap_or_else(|error| {
+                failure = Some(error);
+                true
+            })
+        });
+        if let Some(error) = failure {
+            return Err(error);
         }
         self.owner = outer;
-        let mut out = Map::from_iter(out);
-        add_zero_values(message, &mut out, root);
-        Ok(out)
+        add_zero_values(message, map, root);
+        Ok(())
     }
 
-    /// Decodes a field's value. Returns `None` if Go would omit it when encoding.
-    fn field(&mut self, field: &'static Field, value: Value) -> Result<Option<Value>, DecodeError> {
+    /// Decodes a field's value. Returns false if Go would omit it when encoding.
+    fn field(&mut self, field: &'static Field, value: &mut Value, at: &Location<'_>) -> Result<bool, DecodeError> {
         if value.is_null() {
-            return Ok(None);
+            return Ok(false);
         }
-        let value = self.value(&field.ty, value)?;
+        self.value(&field.ty, value, at)?;
         if field.pointer {
-            return Ok(Some(value));
+            return Ok(true);
         }
-        let empty = match &value {
+        let empty = match &*value {
             Value::String(text) => text.is_empty() && field.ty != Type::IntOrString,
             Value::Bool(value) => !value,
             Value::Number(number) => number.as_i64() == Some(0) && field.ty != Type::IntOrString,
@@ -180,10 +209,8 @@ impl Decoder {
             Value::Object(map) => map.is_empty() && matches!(field.ty, Type::Map(_)),
             Value::Null => true,
         };
-        if empty && field.omit_empty || field.omit_zero && Some(&value) == zero(&field.ty).as_ref() {
-            return Ok(None);
-        }
-        Ok(Some(value))
+        let is_dropped = empty && field.omit_empty || field.omit_zero && Some(&*value) == zero(&field.ty).as_ref();
+        Ok(!is_dropped)
     }
 
     /// Returns whether an empty list must be kept, because an unset list would be defaulted.
@@ -191,56 +218,58 @@ impl Decoder {
         (self.owner.name, field.name) == ("autoscaling/v2.HPAScalingRules", "policies")
     }
 
-    /// Decodes a value. On a recoverable error, records it and returns the zero value.
-    fn value(&mut self, ty: &'static Type, value: Value) -> Result<Value, DecodeError> {
-        match self.try_value(ty, value) {
+    /// Decodes a value. On a recoverable error, records it and sets the zero value.
+    fn value(&mut self, ty: &'static Type, value: &mut Value, at: &Location<'_>) -> Result<(), DecodeError> {
+        match self.try_value(ty, value, at) {
             Err(error) if !error.at_once => {
                 self.first_error.get_or_insert(error);
-                Ok(element_zero(ty))
+                *value = element_zero(ty);
+                Ok(())
             }
             done => done,
         }
     }
 
-    fn try_value(&mut self, ty: &'static Type, value: Value) -> Result<Value, DecodeError> {
-        match (ty, value) {
-            (_, Value::Null) => Ok(element_zero(ty)),
-            (Type::String | Type::Duration, value @ Value::String(_)) => Ok(value),
-            (Type::Quantity, Value::String(text)) => canonical_quantity(&text),
-            (Type::Quantity, Value::Number(number)) => canonical_quantity(number.as_str()),
-            (Type::Quantity, other) => canonical_quantity(&other.to_string()),
-            (Type::Bool, value @ Value::Bool(_)) => Ok(value),
-            (Type::Double, value @ Value::Number(_)) => Ok(value),
+    fn try_value(&mut self, ty: &'static Type, value: &mut Value, at: &Location<'_>) -> Result<(), DecodeError> {
+        let canonical = match (ty, &mut *value) {
+            (_, Value::Null) => element_zero(ty),
+            (Type::String | Type::Duration | Type::IntOrString, Value::String(_))
+            | (Type::Bool | Type::SchemaOrBool, Value::Bool(_))
+            | (Type::Double, Value::Number(_))
+            | (Type::FieldsV1, Value::Object(_))
+            | (Type::Json | Type::RawExtension, _) => return Ok(()),
+            (Type::Quantity, Value::String(text)) => canonical_quantity(text)?,
+            (Type::Quantity, Value::Number(number)) => canonical_quantity(number.as_str())?,
+            (Type::Quantity, other) => canonical_quantity(&other.to_string())?,
             (Type::Int32 | Type::Int64 | Type::IntOrString, Value::Number(number)) => {
                 let in_range = |value: &i64| *ty == Type::Int64 || i32::try_from(*value).is_ok();
                 match number.as_i64().filter(in_range) {
-                    Some(value) => Ok(Value::from(value)),
-                    None => Err(self.mismatch(&format!("number {number}"), ty)),
+                    // `-0` is the only other literal of an integer.
+                    Some(0) => Value::from(0_i64),
+                    Some(_) => return Ok(()),
+                    None => return Err(self.mismatch(&format!("number {number}"), ty, at)),
                 }
             }
-            (Type::IntOrString, value @ Value::String(_)) => Ok(value),
-            (Type::Bytes, Value::String(text)) => canonical_bytes(&text),
-            (Type::Bytes, Value::Array(items)) => self.byte_array(&items),
-            (Type::Time, Value::String(text)) => canonical_time(&text, time::parse, time::format),
-            (Type::MicroTime, Value::String(text)) => canonical_time(&text, time::parse_micro, time::format_micro),
-            (Type::Json, value) => Ok(value),
-            (Type::FieldsV1, value @ Value::Object(_)) | (Type::RawExtension, value) => Ok(value),
-            (Type::List(element), Value::Array(items)) => self.items(element, items),
-            (Type::Items, Value::Array(items)) => self.items(&Type::String, items),
-            (Type::Map(element), Value::Object(map)) => self.entries(element, map),
-            (Type::Message(name), Value::Object(map)) => self.message(name, map),
-            (Type::SchemaOrBool, value @ Value::Bool(_)) => Ok(value),
-            (Type::SchemaOrArray, Value::Array(items)) => self.items(&Type::Message(SCHEMA_PROPS), items),
-            (Type::SchemaOrStrings, Value::Array(items)) => self.items(&Type::String, items),
+            (Type::Bytes, Value::String(text)) => canonical_bytes(text)?,
+            (Type::Bytes, Value::Array(items)) => self.byte_array(items, at)?,
+            (Type::Time, Value::String(text)) => canonical_time(text, time::parse, time::format)?,
+            (Type::MicroTime, Value::String(text)) => canonical_time(text, time::parse_micro, time::format_micro)?,
+            (Type::List(element), Value::Array(items)) => return self.items(element, items, at),
+            (Type::Items | Type::SchemaOrStrings, Value::Array(items)) => return self.items(&Type::String, items, at),
+            (Type::SchemaOrArray, Value::Array(items)) => return self.items(&Type::Message(SCHEMA_PROPS), items, at),
+            (Type::Map(element), Value::Object(map)) => return self.entries(element, map, at),
+            (Type::Message(name), Value::Object(map)) => return self.message(name, map, at),
             (Type::SchemaOrBool | Type::SchemaOrArray | Type::SchemaOrStrings, Value::Object(map)) => {
-                self.message(SCHEMA_PROPS, map)
+                return self.message(SCHEMA_PROPS, map, at);
             }
-            (ty, other) => Err(self.mismatch(other.go_kind(), ty)),
-        }
+            (ty, other) => return Err(self.mismatch(other.go_kind(), ty, at)),
+        };
+        *value = canonical;
+        Ok(())
     }
 
     /// Decodes bytes from a list of numbers, which Go also accepts.
-    fn byte_array(&self, items: &[Value]) -> Result<Value, DecodeError> {
+    fn byte_array(&self, items: &[Value], at: &Location<'_>) -> Result<Value, DecodeError> {
         let mut out = Vec::with_capacity(items.len());
         for item in items {
             let byte = match item {
@@ -251,47 +280,41 @@ impl Decoder {
                 Value::Number(number) => format!("number {number}"),
                 other => other.go_kind().to_owned(),
             };
-            out.push(byte.ok_or_else(|| self.unmarshal_error(&found, "uint8"))?);
+            out.push(byte.ok_or_else(|| self.unmarshal_error(&found, "uint8", at))?);
         }
         Ok(Value::from(BASE64.encode(out)))
     }
 
-    fn message(&mut self, name: &str, map: Map) -> Result<Value, DecodeError> {
+    fn message(&mut self, name: &str, map: &mut Map, at: &Location<'_>) -> Result<(), DecodeError> {
         match types::message(name) {
-            Some(message) => Ok(Value::Object(self.fields(message, map, false)?)),
-            None => Ok(Value::Object(map)),
+            Some(message) => self.fields(message, map, false, at),
+            None => Ok(()),
         }
     }
 
-    fn items(&mut self, element: &'static Type, items: Vec<Value>) -> Result<Value, DecodeError> {
-        let mut out = Vec::with_capacity(items.len());
-        for (index, item) in items.into_iter().enumerate() {
-            self.path.push(format!("[{index}]"));
-            out.push(self.value(element, item)?);
-            self.path.pop();
+    fn items(&mut self, element: &'static Type, items: &mut [Value], at: &Location<'_>) -> Result<(), DecodeError> {
+        for (index, item) in items.iter_mut().enumerate() {
+            self.value(element, item, &Location::Index(at, index))?;
         }
-        Ok(Value::Array(out))
+        Ok(())
     }
 
-    fn entries(&mut self, element: &'static Type, map: Map) -> Result<Value, DecodeError> {
-        let mut out = Vec::with_capacity(map.len());
-        for (key, value) in map {
-            self.path.push(key);
-            let value = self.value(element, value)?;
-            out.push((self.path.pop().unwrap_or_default(), value));
+    fn entries(&mut self, element: &'static Type, map: &mut Map, at: &Location<'_>) -> Result<(), DecodeError> {
+        for (key, value) in map.iter_mut() {
+            self.value(element, value, &Location::Field(at, key))?;
         }
-        Ok(Value::Object(Map::from_iter(out)))
+        Ok(())
     }
 
-    /// Returns Go's type mismatch error for the current path.
-    fn mismatch(&self, found: &str, ty: &Type) -> DecodeError {
+    /// Returns Go's type mismatch error.
+    fn mismatch(&self, found: &str, ty: &Type, at: &Location<'_>) -> DecodeError {
         let at_once = matches!(ty, Type::IntOrString | Type::Time | Type::MicroTime | Type::Duration);
-        DecodeError { at_once, ..self.unmarshal_error(found, &go_type(ty)) }
+        DecodeError { at_once, ..self.unmarshal_error(found, &go_type(ty), at) }
     }
 
-    fn unmarshal_error(&self, found: &str, ty: &str) -> DecodeError {
-        let segments: Vec<&str> =
-            self.path.iter().map(String::as_str).filter(|segment| !segment.starts_with('[')).collect();
+    fn unmarshal_error(&self, found: &str, ty: &str, at: &Location<'_>) -> DecodeError {
+        let mut segments = at.segments();
+        segments.retain(|segment| !segment.starts_with('['));
         let owner = self.owner.name.rsplit('.').next().unwrap_or_default();
         let path = segments.join(".");
         DecodeError {

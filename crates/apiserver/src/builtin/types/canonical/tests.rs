@@ -102,6 +102,26 @@ fn type_errors_match_go() {
 }
 
 #[test]
+fn first_fatal_error_wins_over_mismatches() {
+    check(
+        "core/v1.Pod",
+        r#"{"spec":{"containers":[{"name":"a"},{"ports":[{"containerPort":"x"}]}],"hostname":1}}"#,
+        "json: cannot unmarshal string into Go struct field ContainerPort.spec.containers.ports.containerPort of type int32",
+    );
+    check(
+        "core/v1.Service",
+        r#"{"spec":{"clusterIP":1,"ports":[{"targetPort":true},{"targetPort":[]}]}}"#,
+        "json: cannot unmarshal bool into Go struct field ServicePort.spec.ports.targetPort of type intstr.IntOrString",
+    );
+}
+
+#[test]
+fn integers_have_one_literal() {
+    check("autoscaling/v1.ScaleSpec", r#"{"replicas":-1}"#, r#"{"replicas":-1}"#);
+    check("coordination/v1.LeaseSpec", r#"{"leaseTransitions":-0}"#, r#"{"leaseTransitions":0}"#);
+}
+
+#[test]
 fn decodes_recursive_schemas() {
     check(
         "apiextensions/v1.JSONSchemaProps",
