@@ -121,12 +121,11 @@ pub(super) fn object(
             return Err(unrecognised(resource, body, &cause));
         }
     };
-    let (kind, version) = check_type(resource, &mut object)?;
+    check_type(resource, &mut object)?;
     let decode_error = |reason: &str| {
-        ApiError::bad_request(format!(
-            "{kind} in version {version:?} cannot be handled as a {}: {reason}",
-            resource.kind.kind
-        ))
+        let kind = &resource.kind.kind;
+        let version = &resource.version().name;
+        ApiError::bad_request(format!("{kind} in version {version:?} cannot be handled as a {kind}: {reason}"))
     };
     let mut strict_errors =
         normalize(resource, &mut object, strict_errors).map_err(|error| decode_error(&error.message))?;
@@ -228,25 +227,26 @@ fn unrecognised(resource: &RegisteredResource, body: &[u8], cause: &str) -> ApiE
     ))
 }
 
-/// Checks `apiVersion` and `kind` against the URL and defaults them. Returns the kind and version.
-fn check_type(resource: &RegisteredResource, object: &mut Map) -> Result<(String, String), ApiError> {
-    let text = |object: &Map, name: &str| object.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
+/// Checks `apiVersion` and `kind` against the URL and defaults them.
+fn check_type(resource: &RegisteredResource, object: &mut Map) -> Result<(), ApiError> {
+    let text = |name: &str| object.get(name).and_then(Value::as_str).unwrap_or_default();
     let api_version = resource.api_version();
-    let kind = resource.kind.kind.clone();
-    let given_version = text(object, "apiVersion");
-    let given_kind = text(object, "kind");
-    let short = |api_version: &str| api_version.rsplit('/').next().unwrap_or_default().to_owned();
-    // Validation rejects an object of another custom kind later.
-    let other_custom = resource.kind.custom && short(&given_version) == resource.version().name;
-    if !given_kind.is_empty() && given_kind != kind && !other_custom {
-        let message = format!(
-            "{given_kind} in version {:?} cannot be handled as a {kind}: the kind does not match the request URL",
-            short(&given_version)
-        );
-        return Err(ApiError::bad_request(message));
+    let kind = resource.kind.kind.as_str();
+    let given_version = text("apiVersion");
+    let given_kind = text("kind");
+    if !given_kind.is_empty() && given_kind != kind {
+        let short = given_version.rsplit('/').next().unwrap_or_default();
+        // Validation rejects an object of another custom kind later.
+        let other_custom = resource.kind.custom && short == resource.version().name;
+        if !other_custom {
+            let message = format!(
+                "{given_kind} in version {short:?} cannot be handled as a {kind}: the kind does not match the request \
+                 URL"
+            );
+            return Err(ApiError::bad_request(message));
+        }
     }
     if resource.kind.custom && given_kind.is_empty() {
-        let kind = &resource.kind.kind;
         let message = format!("the object provided is unrecognized (must be of type {kind}): Object 'Kind' is missing");
         return Err(ApiError::bad_request(message));
     }
@@ -256,12 +256,15 @@ fn check_type(resource: &RegisteredResource, object: &mut Map) -> Result<(String
         );
         return Err(ApiError::bad_request(message));
     }
-    let version = short(&api_version);
-    object.put("apiVersion", api_version);
-    if given_kind.is_empty() {
-        object.put("kind", kind.as_str());
+    let lacks_version = given_version.is_empty();
+    let lacks_kind = given_kind.is_empty();
+    if lacks_version {
+        object.put("apiVersion", api_version);
     }
-    Ok((kind, version))
+    if lacks_kind {
+        object.put("kind", kind);
+    }
+    Ok(())
 }
 
 /// Decodes the body of a create on a subresource that has its own kind, such as Eviction. The subresource's handler

@@ -22,24 +22,19 @@ enum Type {
     ManagedFields,
 }
 
-/// The fields of ObjectMeta (`k8s.io/apimachinery/pkg/apis/meta/v1`).
-const FIELDS: [(&str, Type); 15] = [
-    ("annotations", Type::StringMap),
-    ("creationTimestamp", Type::Time),
-    ("deletionGracePeriodSeconds", Type::Integer),
-    ("deletionTimestamp", Type::Time),
-    ("finalizers", Type::StringList),
-    ("generateName", Type::String),
-    ("generation", Type::Integer),
-    ("labels", Type::StringMap),
-    ("managedFields", Type::ManagedFields),
-    ("name", Type::String),
-    ("namespace", Type::String),
-    ("ownerReferences", Type::Owners),
-    ("resourceVersion", Type::String),
-    ("selfLink", Type::String),
-    ("uid", Type::String),
-];
+/// Returns the type of a field of ObjectMeta (`k8s.io/apimachinery/pkg/apis/meta/v1`), or `None` if it is unknown.
+fn field_type(name: &str) -> Option<Type> {
+    Some(match name {
+        "generateName" | "name" | "namespace" | "resourceVersion" | "selfLink" | "uid" => Type::String,
+        "deletionGracePeriodSeconds" | "generation" => Type::Integer,
+        "creationTimestamp" | "deletionTimestamp" => Type::Time,
+        "finalizers" => Type::StringList,
+        "annotations" | "labels" => Type::StringMap,
+        "ownerReferences" => Type::Owners,
+        "managedFields" => Type::ManagedFields,
+        _ => return None,
+    })
+}
 
 /// The string fields of an owner reference. They are serialized even when empty.
 const OWNER_STRING_FIELDS: [&str; 4] = ["apiVersion", "kind", "name", "uid"];
@@ -55,14 +50,14 @@ pub(super) fn decode(object: &mut Map, unknown: &mut Vec<String>) -> Result<(), 
     let found = value.go_kind();
     let Some(metadata) = value.as_object_mut() else { return Err(mismatch(found, "metadata", "v1.ObjectMeta")) };
     metadata.retain(|name, _| {
-        let known = FIELDS.iter().any(|(field, _)| *field == name);
+        let known = field_type(name).is_some();
         if !known {
             record_path(unknown, || format!("metadata.{name}"));
         }
         known
     });
-    for (name, kind) in FIELDS {
-        if let Some(field) = metadata.get_mut(name) {
+    for (name, field) in metadata.iter_mut() {
+        if let Some(kind) = field_type(name) {
             decode_field(name, kind, field, unknown)?;
         }
     }
