@@ -34,13 +34,16 @@ fn parse_default(line: &'static str) -> Option<(&'static str, Value)> {
     Some((name, json::parse(value.as_bytes()).ok()?))
 }
 
+/// Returns a message's entries in `defaults.txt`.
+pub(super) fn of_message(name: &str) -> &'static [(&'static str, Value)] {
+    DEFAULTS.get(name).map(Vec::as_slice).unwrap_or_default()
+}
+
 /// Applies defaults to a decoded object, recursively.
 pub(crate) fn apply(message: &'static Message, object: &mut Map) {
-    if let Some(fields) = DEFAULTS.get(message.name) {
-        for (name, value) in fields {
-            let pointer = message.fields.iter().find(|field| field.name == *name).is_some_and(|field| field.pointer);
-            set_if_unset(object, name, pointer, value);
-        }
+    for (name, value) in message.defaults {
+        let pointer = message.fields.iter().find(|field| field.name == *name).is_some_and(|field| field.pointer);
+        set_if_unset(object, name, pointer, value);
     }
     for field in message.fields.iter().filter(|field| field.name != ".") {
         if let Some(default) = &field.default {
@@ -76,12 +79,17 @@ fn is_zero(value: &Value) -> bool {
 }
 
 fn apply_nested(field: &'static Field, object: &mut Map) {
-    let Some(inner) = nested_message(&field.ty) else {
-        if field.ty == Type::Map(Box::new(Type::Quantity)) {
+    let Some(name) = nested_message(&field.ty) else {
+        if matches!(&field.ty, Type::Map(element) if **element == Type::Quantity) {
             round_quantities(object.get_mut(field.name));
         }
         return;
     };
+    // Most fields are absent, and need no lookup of their message.
+    if field.name != "." && !object.contains_key(field.name) {
+        return;
+    }
+    let Some(inner) = types::message(name) else { return };
     if field.name == "." {
         return apply(inner, object);
     }
@@ -97,11 +105,11 @@ fn apply_nested(field: &'static Field, object: &mut Map) {
     }
 }
 
-/// Returns the message of a type or of its elements. Skips metadata and CRD schemas, which have no defaults.
-fn nested_message(ty: &'static Type) -> Option<&'static Message> {
+/// Returns the message name of a type or of its elements. Skips metadata and CRD schemas, which have no defaults.
+fn nested_message(ty: &Type) -> Option<&'static str> {
     match ty {
         Type::Message("meta/v1.ObjectMeta" | types::SCHEMA_PROPS) => None,
-        Type::Message(name) => types::message(name),
+        Type::Message(name) => Some(*name),
         Type::List(element) | Type::Map(element) => nested_message(element),
         _ => None,
     }

@@ -9,7 +9,8 @@ pub(super) mod expand;
 pub(super) mod gojson;
 pub(super) mod schema;
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
+use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::{LazyLock, OnceLock};
 
 use allotment_machinery::json::{self, Value};
@@ -31,6 +32,8 @@ pub(crate) struct Message {
     pub(crate) fields: Box<[Field]>,
     /// The fields that earlier versions lack, including those of embedded messages.
     pub(crate) additions: Additions,
+    /// The defaults that the type itself does not declare, by field name.
+    defaults: &'static [(&'static str, Value)],
 }
 
 /// A field of a message.
@@ -126,8 +129,11 @@ struct LazyMessage {
     parsed: OnceLock<Message>,
 }
 
-/// An index of the table by message name, built in one pass.
-static MESSAGES: LazyLock<BTreeMap<&'static str, LazyMessage>> = LazyLock::new(|| {
+/// A map with fixed hash keys. Drawing random ones on first use would change the trace of a simulation.
+type MessageIndex = HashMap<&'static str, LazyMessage, BuildHasherDefault<DefaultHasher>>;
+
+/// An index of the table by message name, built in one pass. Each nested object of a write needs several lookups.
+static MESSAGES: LazyLock<MessageIndex> = LazyLock::new(|| {
     let body = TABLE.find("\n=").map_or("", |start| &TABLE[start + 2..]);
     body.split("\n=")
         .map(|text| {
@@ -168,6 +174,7 @@ fn parse_message(text: &'static str) -> Message {
         atomic: flags.contains(&"atomic"),
         fields,
         additions: Additions::of(name),
+        defaults: defaults::of_message(name),
     }
 }
 
@@ -271,7 +278,9 @@ pub(crate) const SCHEMA_PROPS: &str = "apiextensions/v1.JSONSchemaProps";
 /// Returns all message names, sorted.
 #[cfg(test)]
 pub(crate) fn names() -> Vec<&'static str> {
-    MESSAGES.keys().copied().collect()
+    let mut names: Vec<&str> = MESSAGES.keys().copied().collect();
+    names.sort_unstable();
+    names
 }
 
 #[cfg(test)]
