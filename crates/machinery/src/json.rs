@@ -243,6 +243,7 @@ fn has_same_blocks<const N: usize>(left: &[u8], right: &[u8]) -> bool {
 }
 
 /// Orders keys like [`str::cmp`]. Most keys differ in their first byte, which saves a call to `memcmp`.
+#[inline]
 pub(crate) fn compare_keys(left: &str, right: &str) -> Ordering {
     left.as_bytes().first().cmp(&right.as_bytes().first()).then_with(|| left.cmp(right))
 }
@@ -270,6 +271,17 @@ mod tests {
                 assert!(!is_same_key(&key, &other), "byte {at} of {length}");
             }
         }
+    }
+
+    #[test]
+    fn pairs_the_fields_of_two_objects() {
+        let left = json!({"a": "1", "ab": "2", "c": "3"});
+        let right = json!({"": "4", "ab": "5", "d": "6"});
+        let left = left.as_object().expect("an object");
+        let right = right.as_object().expect("an object");
+        let expected = ["", "a", "ab", "c", "d"].map(|key| (key, left.get(key), right.get(key)));
+        assert_eq!(left.pair_with(right).collect::<Vec<_>>(), expected);
+        assert_eq!(Map::new().pair_with(&Map::new()).count(), 0);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::element::PathElement;
 use super::scalar;
 use super::set::{FieldSet, Node};
-use super::types::{ListAtom, MapAtom, TypeRef};
+use super::types::{ListAtom, MapAtom, TypeRef, is_scalar};
 use crate::json::{Map, Value};
 
 /// The fields in which two objects differ.
@@ -46,13 +46,11 @@ impl Comparison {
         self.removed.is_empty() && self.modified.is_empty() && self.added.is_empty()
     }
 
-    fn record(&mut self, element: PathElement, diff: ValueDiff) {
-        if diff.is_empty() {
-            return;
-        }
+    /// Adds the changes of a child. Most change one set, so `element` is built only for the sets that need it.
+    fn record(&mut self, element: impl Fn() -> PathElement, diff: ValueDiff) {
         let put = |set: &mut FieldSet, member: bool, children: FieldSet| {
             if member || !children.is_empty() {
-                set.push(Node { element: element.clone(), member, children });
+                set.push(Node { element: element(), member, children });
             }
         };
         put(&mut self.removed, diff.change == Some(Change::Removed), diff.children.removed);
@@ -86,12 +84,6 @@ struct ValueDiff {
     children: Comparison,
 }
 
-impl ValueDiff {
-    fn is_empty(&self) -> bool {
-        self.change.is_none() && self.children.is_same()
-    }
-}
-
 /// The result of comparing two values as a scalar, list or map.
 enum AtomDiff {
     /// The values must be compared atomically.
@@ -100,13 +92,10 @@ enum AtomDiff {
     Inner(Comparison),
 }
 
-/// Compares two values, at least one of which is present.
+/// Compares two values that are not identical.
 fn compare_values(old: Option<&Value>, new: Option<&Value>, ty: TypeRef<'_>) -> ValueDiff {
-    // Fast path: most values are unchanged.
-    if let (Some(old), Some(new)) = (old, new)
-        && old == new
-    {
-        return ValueDiff::default();
+    if old.is_none_or(is_scalar) && new.is_none_or(is_scalar) && ty.scalar().is_some() {
+        return ValueDiff { change: compare_leaves(old, new), children: Comparison::default() };
     }
     let atom = ty.resolve();
     let old_atom = atom.deduced(old);
@@ -171,22 +160,15 @@ fn compare_atoms(atom: super::types::Atom<'_>, old: Option<&Value>, new: Option<
 }
 
 fn compare_maps(map: &MapAtom<'_>, old: Option<&Map>, new: Option<&Map>) -> Comparison {
+    static EMPTY: Map = Map::new();
     let mut out = Comparison::default();
-    let mut left = old.into_iter().flat_map(Map::iter).peekable();
-    let mut right = new.into_iter().flat_map(Map::iter).peekable();
-    loop {
-        let name = match (left.peek(), right.peek()) {
-            (None, None) => return out,
-            (Some((name, _)), None) | (None, Some((name, _))) => *name,
-            (Some((old, _)), Some((new, _))) => *old.min(new),
-        };
-        let old = left.next_if(|(key, _)| *key == name).map(|(_, value)| value);
-        let new = right.next_if(|(key, _)| *key == name).map(|(_, value)| value);
-        let diff = compare_values(old, new, map.child_type(name));
-        if !diff.is_empty() {
-            out.record(PathElement::field(name), diff);
+    for (name, old, new) in old.unwrap_or(&EMPTY).pair_with(new.unwrap_or(&EMPTY)) {
+        // Most fields are unchanged, and need no lookup of their type.
+        if old != new {
+            out.record(|| PathElement::field(name), compare_values(old, new, map.child_type(name)));
         }
     }
+    out
 }
 
 fn compare_lists(list: &ListAtom<'_>, old: &[Value], new: &[Value]) -> Comparison {
@@ -205,6 +187,7 @@ fn compare_lists(list: &ListAtom<'_>, old: &[Value], new: &[Value]) -> Compariso
     let mut out = Comparison::default();
     for (key, (old, new)) in by_key {
         let diff = match (old.as_slice(), new.as_slice()) {
+            ([old], [new]) if old == new => continue,
             ([] | [_], [] | [_]) => compare_values(old.first().copied(), new.first().copied(), element),
             // Items with duplicate keys are treated as one atomic value.
             ([_, _, ..], [_, _, ..]) => {
@@ -213,16 +196,16 @@ fn compare_lists(list: &ListAtom<'_>, old: &[Value], new: &[Value]) -> Compariso
             }
             ([_, _, ..], _) => {
                 let single = new.first().map(|new| compare_values(None, Some(new), element)).unwrap_or_default();
-                out.record(key.clone(), single);
+                out.record(|| key.clone(), single);
                 ValueDiff { change: Some(Change::Removed), children: Comparison::default() }
             }
             (_, _) => {
                 let single = old.first().map(|old| compare_values(Some(old), None, element)).unwrap_or_default();
-                out.record(key.clone(), single);
+                out.record(|| key.clone(), single);
                 ValueDiff { change: Some(Change::Added), children: Comparison::default() }
             }
         };
-        out.record(key, diff);
+        out.record(|| key.clone(), diff);
     }
     out
 }

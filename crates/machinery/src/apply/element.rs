@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::fmt;
 
 use super::scalar;
-use crate::json::{self, Value};
+use crate::json::{self, Value, compare_keys};
 
 /// One element of a field path, which selects a child of a map or list.
 ///
@@ -124,9 +124,19 @@ impl PathElement {
 }
 
 impl Ord for PathElement {
+    #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         match (self, other) {
-            (PathElement::Field(left), PathElement::Field(right)) => left.cmp(right),
+            (PathElement::Field(left), PathElement::Field(right)) => compare_keys(left, right),
+            _ => self.compare_items(other),
+        }
+    }
+}
+
+impl PathElement {
+    /// Orders two elements that are not both fields.
+    fn compare_items(&self, other: &Self) -> Ordering {
+        match (self, other) {
             (PathElement::Key(left), PathElement::Key(right)) => {
                 let pairs = left.iter().zip(right.iter());
                 let differing = pairs

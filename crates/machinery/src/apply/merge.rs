@@ -51,19 +51,17 @@ fn merge_atoms(atom: Atom<'_>, live: &Value, applied: &Value) -> Option<Value> {
 
 fn merge_maps(map: &MapAtom<'_>, live: &Map, applied: &Map) -> Map {
     let mut out = Vec::with_capacity(live.len().max(applied.len()));
-    // Both maps are sorted by key, so one pass pairs their fields.
-    let mut left = live.iter().peekable();
-    let mut right = applied.iter().peekable();
-    loop {
-        let name = match (left.peek(), right.peek()) {
-            (None, None) => return Map::from_entries(out),
-            (Some((name, _)), None) | (None, Some((name, _))) => *name,
-            (Some((old, _)), Some((new, _))) => *old.min(new),
+    for (name, old, new) in live.pair_with(applied) {
+        let value = match (old, new) {
+            (Some(_), Some(_)) => merge_values(old, new, map.child_type(name)),
+            // The type does not matter for a field that only one side has.
+            _ => old.or(new).cloned(),
         };
-        let old = left.next_if(|(key, _)| *key == name).map(|(_, value)| value);
-        let new = right.next_if(|(key, _)| *key == name).map(|(_, value)| value);
-        out.extend(merge_values(old, new, map.child_type(name)).map(|value| (name.into(), value)));
+        if let Some(value) = value {
+            out.push((name.into(), value));
+        }
     }
+    Map::from_entries(out)
 }
 
 /// A list item and the path element that identifies it.

@@ -2,7 +2,7 @@
 
 use super::element::PathElement;
 use super::set::{FieldSet, Node};
-use super::types::{ListAtom, MapAtom, TypeRef};
+use super::types::{ListAtom, MapAtom, TypeRef, is_scalar};
 use crate::json::{Map, Value};
 
 /// Returns the fields that `object` specifies: scalars, atomic lists and maps, list items, undeclared fields, and null
@@ -16,6 +16,9 @@ pub fn fields_of(object: &Map, ty: TypeRef<'_>) -> FieldSet {
 
 /// Returns whether the value itself is a member of the set, and the set of its children.
 fn visit_value(value: &Value, ty: TypeRef<'_>) -> (bool, FieldSet) {
+    if is_scalar(value) && ty.scalar().is_some() {
+        return (true, FieldSet::new());
+    }
     let atom = ty.resolve().deduced(Some(value));
     if let Some(map) = atom.map {
         return match value.as_object() {

@@ -92,7 +92,21 @@ impl<'a> TypeRef<'a> {
         match self.0 {
             Kind::Deduced => true,
             Kind::UntypedAtomic | Kind::Nothing | Kind::String => false,
-            Kind::Schema { .. } => self.resolve().scalar == Some(Scalar::Untyped),
+            Kind::Schema { .. } => self.scalar() == Some(Scalar::Untyped),
+        }
+    }
+
+    /// Returns the scalar variant of the type's atom, at a fraction of the cost of [`TypeRef::resolve`].
+    #[inline]
+    pub(super) fn scalar(self) -> Option<Scalar> {
+        match self.0 {
+            Kind::Nothing => None,
+            Kind::String => Some(Scalar::String),
+            Kind::Deduced | Kind::UntypedAtomic => Some(Scalar::Untyped),
+            Kind::Schema { schema, .. } => match schema.shape {
+                Shape::Object | Shape::Array => None,
+                shape => Some(scalar(shape, schema.format())),
+            },
         }
     }
 
@@ -123,6 +137,11 @@ impl<'a> TypeRef<'a> {
             }
         }
     }
+}
+
+/// Returns whether a value is a string, a number or a boolean.
+pub(super) fn is_scalar(value: &Value) -> bool {
+    matches!(value, Value::String(_) | Value::Bool(_) | Value::Number(_))
 }
 
 fn scalar(shape: Shape, format: &str) -> Scalar {
@@ -156,6 +175,7 @@ impl<'a> Atom<'a> {
 
 impl<'a> MapAtom<'a> {
     /// Returns the type of the declared field `name`.
+    #[inline]
     pub(super) fn field(&self, name: &str) -> Option<TypeRef<'a>> {
         let Kind::Schema { schema, preserve_unknown, resource } = self.ty.0 else { return None };
         if resource || schema.embedded {

@@ -3,6 +3,8 @@
 //! API objects have few fields and are read far more often than modified. A sorted vector needs one allocation,
 //! iterates in canonical order and compares without hashing.
 
+use std::cmp::Ordering;
+
 use super::{Value, compare_keys, position_of};
 
 /// The key of an entry. Up to 24 bytes need no allocation, which covers nearly all field names.
@@ -126,6 +128,11 @@ impl Map {
         self.iter().map(|(key, _)| key)
     }
 
+    /// Iterates in order over the keys of both objects, each with its value in `self` and in `other`.
+    pub(crate) fn pair_with<'a>(&'a self, other: &'a Map) -> Pairs<'a> {
+        Pairs { left: &self.entries, right: &other.entries }
+    }
+
     /// Retains the entries for which `keep` returns true.
     pub fn retain(&mut self, mut keep: impl FnMut(&str, &mut Value) -> bool) {
         self.entries.retain_mut(|(key, value)| keep(key, value));
@@ -159,6 +166,29 @@ impl Map {
             });
         }
         Map { entries }
+    }
+}
+
+/// The iterator of [`Map::pair_with`], which holds the entries that remain.
+pub(crate) struct Pairs<'a> {
+    left: &'a [(Key, Value)],
+    right: &'a [(Key, Value)],
+}
+
+impl<'a> Iterator for Pairs<'a> {
+    type Item = (&'a str, Option<&'a Value>, Option<&'a Value>);
+
+    #[inline]
+    fn next(&mut self) -> Option<Self::Item> {
+        let order = match (self.left.first(), self.right.first()) {
+            (Some((left, _)), Some((right, _))) => compare_keys(left, right),
+            (Some(_), None) => Ordering::Less,
+            (None, _) => Ordering::Greater,
+        };
+        let left = if order.is_le() { self.left.split_off_first() } else { None };
+        let right = if order.is_ge() { self.right.split_off_first() } else { None };
+        let (key, _) = left.or(right)?;
+        Some((key.as_str(), left.map(|(_, value)| value), right.map(|(_, value)| value)))
     }
 }
 
