@@ -446,6 +446,34 @@ fn scale_transfers_ownership_of_replicas() {
     assert!(after.contains(r#""fieldsV1":{"f:spec":{"f:replicas":{}}},"manager":"s""#), "{after}");
 }
 
+#[test]
+fn type_errors_name_their_path() {
+    let kind = Kind::new();
+    let object = object_with_spec(r#"{"list":["a",true],"map":[{"k":"a","v":true},{"k":"a"}],"n":"1","odd":1}"#);
+    let errors = validate(&object, TypeRef::of_resource(&kind.schema), Duplicates::Refused).expect_err("invalid");
+    let expected = [
+        "errors:",
+        ".spec.list[1]: expected string, got &value.valueUnstructured{Value:true}",
+        r#".spec.map[k="a"].v: expected string, got &value.valueUnstructured{Value:true}"#,
+        r#".spec.map: duplicate entries for key [k="a"]"#,
+        ".spec.n: expected numeric (int or float), got string",
+        ".spec.odd: field not declared in schema",
+    ];
+    assert_eq!(errors.to_string(), expected.join("\n  "));
+}
+
+#[test]
+fn scalar_agrees_with_the_atom() {
+    use crate::schema::Shape::{Any, Array, Boolean, IntOrString, Integer, Number, Object, String};
+    for shape in [Any, Array, Boolean, IntOrString, Integer, Number, Object, String] {
+        for format in ["", "byte", "date-time"] {
+            let schema = Schema::of(shape).with_format(format);
+            let ty = TypeRef::of(&schema);
+            assert_eq!(ty.scalar(), ty.resolve().scalar, "{shape:?} {format}");
+        }
+    }
+}
+
 fn any_set() -> impl Strategy<Value = FieldSet> {
     let leaf = Just(FieldSet::new());
     let element = prop_oneof![
