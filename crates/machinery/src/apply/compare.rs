@@ -63,9 +63,9 @@ impl Comparison {
             return other;
         }
         Comparison {
-            removed: self.removed.union(&other.removed),
-            modified: self.modified.union(&other.modified),
-            added: self.added.union(&other.added),
+            removed: self.removed.into_union(other.removed),
+            modified: self.modified.into_union(other.modified),
+            added: self.added.into_union(other.added),
         }
     }
 }

@@ -6,6 +6,9 @@ use std::fmt;
 use super::scalar;
 use crate::json::{self, Value, compare_keys};
 
+/// The length that fits most serialized keys and values, such as a finalizer or the UID of an owner.
+const TYPICAL_TEXT_BYTES: usize = 48;
+
 /// One element of a field path, which selects a child of a map or list.
 ///
 /// Elements sort as in `FieldsV1`: field names first, then keys, values and indexes.
@@ -92,7 +95,8 @@ impl PathElement {
         match self {
             PathElement::Field(name) => ["f:", &**name].concat(),
             PathElement::Key(fields) => {
-                let mut out = String::from("k:{");
+                let mut out = String::with_capacity(TYPICAL_TEXT_BYTES);
+                out.push_str("k:{");
                 for (index, (name, value)) in fields.iter().enumerate() {
                     if index > 0 {
                         out.push(',');
@@ -105,7 +109,8 @@ impl PathElement {
                 out
             }
             PathElement::Value(value) => {
-                let mut out = String::from("v:");
+                let mut out = String::with_capacity(TYPICAL_TEXT_BYTES);
+                out.push_str("v:");
                 scalar::write_json(value, &mut out);
                 out
             }

@@ -6,7 +6,7 @@ use super::fields::FieldsError;
 use super::scalar;
 use super::set::FieldSet;
 use crate::gotext::go_quote;
-use crate::json::{Map, Value};
+use crate::json::{Key, Map, Value};
 
 /// Maximum number of update managers (`DefaultMaxUpdateManagers`). Older entries are merged, so that clients with
 /// unique manager names cannot grow an object without limit.
@@ -223,7 +223,7 @@ impl Managers {
             if let Some(old) = self.entries.remove(&id)
                 && let Some(merged) = self.entries.get_mut(&bucket)
             {
-                merged.fields = old.fields.union(&merged.fields);
+                merged.fields = old.fields.into_union(std::mem::take(&mut merged.fields));
                 merged.time = old.time;
             }
             remaining -= 1;
@@ -258,20 +258,20 @@ fn decode_entry(entry: &Map, index: usize) -> Result<(ManagerId, Managed), Manag
 }
 
 fn encode_entry(id: &ManagerId, managed: &Managed) -> Value {
-    let mut entry = Vec::with_capacity(7);
-    entry.extend([
-        ("apiVersion".into(), Value::from(managed.api_version.as_str())),
-        ("fieldsType".into(), Value::from("FieldsV1")),
-        ("fieldsV1".into(), managed.fields.to_fields()),
-    ]);
-    let mut text = |name: &str, value: &str| {
-        if !value.is_empty() {
-            entry.push((name.into(), Value::from(value)));
-        }
-    };
-    text("manager", &id.name);
-    text("operation", id.operation.as_str());
-    text("subresource", &id.subresource);
-    text("time", managed.time.as_deref().unwrap_or_default());
+    let time = managed.time.as_deref().unwrap_or_default();
+    let optional = [
+        ("manager", id.name.as_str()),
+        ("operation", id.operation.as_str()),
+        ("subresource", id.subresource.as_str()),
+        ("time", time),
+    ];
+    let present = || optional.iter().filter(|(_, value)| !value.is_empty());
+    let mut entry = Vec::with_capacity(3 + present().count());
+    entry.push((Key::const_new("apiVersion"), Value::from(managed.api_version.as_str())));
+    entry.push((Key::const_new("fieldsType"), Value::from("FieldsV1")));
+    entry.push((Key::const_new("fieldsV1"), managed.fields.to_fields()));
+    for (name, value) in present() {
+        entry.push((Key::new(name), Value::from(*value)));
+    }
     Value::Object(Map::from_entries(entry))
 }

@@ -3,8 +3,6 @@
 //! A set is a sorted trie of path elements. A field's membership is independent of its children's: a set can contain
 //! `spec.ports` without any port, or a port without `spec.ports`.
 
-use std::cmp::Ordering;
-
 use super::element::PathElement;
 use super::types::TypeRef;
 
@@ -23,6 +21,14 @@ pub(super) struct Node {
     /// Whether the field itself is in the set.
     pub(super) member: bool,
     pub(super) children: FieldSet,
+}
+
+impl Node {
+    /// Adds the members of a node for the same element.
+    fn absorb(&mut self, other: Node) {
+        self.member |= other.member;
+        self.children = std::mem::take(&mut self.children).into_union(other.children);
+    }
 }
 
 impl FieldSet {
@@ -49,7 +55,7 @@ impl FieldSet {
     pub fn from_dotted_paths<'a>(paths: impl IntoIterator<Item = &'a str>) -> Self {
         paths.into_iter().fold(FieldSet::new(), |set, path| {
             let elements: Vec<PathElement> = path.split('.').map(PathElement::field).collect();
-            set.union(&FieldSet::of_path(&elements))
+            set.into_union(FieldSet::of_path(&elements))
         })
     }
 
@@ -73,11 +79,7 @@ impl FieldSet {
             return;
         }
         match self.nodes.binary_search_by(|existing| existing.element.cmp(&node.element)) {
-            Ok(index) => {
-                let existing = &mut self.nodes[index];
-                existing.member |= node.member;
-                existing.children = existing.children.union(&node.children);
-            }
+            Ok(index) => self.nodes[index].absorb(node),
             Err(index) => self.nodes.insert(index, node),
         }
     }
@@ -96,21 +98,30 @@ impl FieldSet {
     /// Returns the fields that are in either set.
     #[must_use]
     pub fn union(&self, other: &FieldSet) -> FieldSet {
+        self.clone().into_union(other.clone())
+    }
+
+    /// Computes [`FieldSet::union`] without copying nodes.
+    #[must_use]
+    pub(super) fn into_union(self, other: FieldSet) -> FieldSet {
         if other.is_empty() {
-            return self.clone();
+            return self;
         }
         if self.is_empty() {
-            return other.clone();
+            return other;
         }
-        let mut nodes = Vec::with_capacity(self.nodes.len().max(other.nodes.len()));
-        self.zip(other, |pair| match pair {
-            Pair::Left(node) | Pair::Right(node) => nodes.push(node.clone()),
-            Pair::Both(left, right) => nodes.push(Node {
-                element: left.element.clone(),
-                member: left.member || right.member,
-                children: left.children.union(&right.children),
-            }),
-        });
+        let mut nodes = Vec::with_capacity(self.nodes.len() + other.nodes.len());
+        let mut others = other.nodes.into_iter().peekable();
+        for mut node in self.nodes {
+            while let Some(earlier) = others.next_if(|other| other.element < node.element) {
+                nodes.push(earlier);
+            }
+            if let Some(same) = others.next_if(|other| other.element == node.element) {
+                node.absorb(same);
+            }
+            nodes.push(node);
+        }
+        nodes.extend(others);
         FieldSet { nodes }
     }
 
@@ -118,15 +129,13 @@ impl FieldSet {
     #[must_use]
     pub fn intersection(&self, other: &FieldSet) -> FieldSet {
         let mut out = FieldSet::new();
-        self.zip(other, |pair| {
-            if let Pair::Both(left, right) = pair {
-                out.push(Node {
-                    element: left.element.clone(),
-                    member: left.member && right.member,
-                    children: left.children.intersection(&right.children),
-                });
+        for node in &self.nodes {
+            if let Some(found) = other.find(&node.element) {
+                let children = node.children.intersection(&found.children);
+                let member = node.member && found.member;
+                out.push(Node { element: node.element.clone(), member, children });
             }
-        });
+        }
         out
     }
 
@@ -179,28 +188,6 @@ impl FieldSet {
         })
     }
 
-    /// Walks both sets in order.
-    fn zip<'a>(&'a self, other: &'a FieldSet, mut visit: impl FnMut(Pair<'a>)) {
-        let mut left = self.nodes.iter().peekable();
-        let mut right = other.nodes.iter().peekable();
-        loop {
-            let order = match (left.peek(), right.peek()) {
-                (None, None) => return,
-                (Some(_), None) => Ordering::Less,
-                (None, Some(_)) => Ordering::Greater,
-                (Some(left), Some(right)) => left.element.cmp(&right.element),
-            };
-            let first = if order.is_le() { left.next() } else { None };
-            let second = if order.is_ge() { right.next() } else { None };
-            match (first, second) {
-                (Some(left), Some(right)) => visit(Pair::Both(left, right)),
-                (Some(node), None) => visit(Pair::Left(node)),
-                (None, Some(node)) => visit(Pair::Right(node)),
-                (None, None) => return,
-            }
-        }
-    }
-
     /// Returns the paths of all members. At each level, direct members precede their descendants.
     pub fn paths(&self) -> Vec<Vec<&PathElement>> {
         let mut paths = Vec::new();
@@ -239,10 +226,4 @@ impl FieldSet {
         });
         FieldSet { nodes: nodes.collect() }
     }
-}
-
-enum Pair<'a> {
-    Left(&'a Node),
-    Right(&'a Node),
-    Both(&'a Node, &'a Node),
 }

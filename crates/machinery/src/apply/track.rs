@@ -114,8 +114,8 @@ impl<'a> FieldManager<'a> {
         let fields = updater.update(live, new, &mut managers)?.into_difference(&STRIPPED_FIELDS);
         if !fields.is_empty() {
             let id = ManagerId::updater(name, self.api_version, self.subresource);
-            let fields = match managers.get(&id) {
-                Some(before) => fields.union(&before.fields),
+            let fields = match managers.remove(&id) {
+                Some(before) => fields.into_union(before.fields),
                 None => fields,
             };
             let time = Some(self.now.to_owned());

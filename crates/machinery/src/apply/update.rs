@@ -172,8 +172,14 @@ impl<'a> Updater<'a> {
         let mut converted: BTreeMap<String, bool> = BTreeMap::new();
         managers.retain(|_, managed| {
             let Some(ty) = self.versions.type_of(&managed.api_version) else { return false };
+            if let Some(fields) = reconcile(&managed.fields, ty) {
+                managed.fields = fields;
+            }
+            if managed.api_version == self.version {
+                return true;
+            }
             // Only the success of the conversion matters, not its result.
-            let known = converted.entry(managed.api_version.clone()).or_insert_with(|| {
+            *converted.entry(managed.api_version.clone()).or_insert_with(|| {
                 match self.convert(&live, &managed.api_version) {
                     Ok(_) => true,
                     Err(ConversionError::MissingVersion) => false,
@@ -182,11 +188,7 @@ impl<'a> Updater<'a> {
                         true
                     }
                 }
-            });
-            if let Some(fields) = reconcile(&managed.fields, ty) {
-                managed.fields = fields;
-            }
-            *known
+            })
         });
         failure.map_or(Ok(()), |message| Err(UpdateError::Failed(message)))
     }
@@ -285,7 +287,7 @@ impl<'a> Updater<'a> {
         let mut owned: BTreeMap<&str, FieldSet> = BTreeMap::new();
         for (_, managed) in managers.iter() {
             let set = owned.entry(&managed.api_version).or_default();
-            *set = set.union(&managed.fields);
+            *set = std::mem::take(set).into_union(managed.fields.clone());
         }
         let mut merged = merged.clone();
         let mut pruned = pruned;
@@ -307,7 +309,7 @@ impl<'a> Updater<'a> {
             };
             let Some(ty) = self.versions.type_of(version) else { continue };
             let present = fields_of(&merged.object, ty).with_named_fields(ty);
-            let kept = fields_of(&pruned.object, ty).with_named_fields(ty).union(&owned.with_named_fields(ty));
+            let kept = fields_of(&pruned.object, ty).with_named_fields(ty).into_union(owned.with_named_fields(ty));
             let object = remove(&merged.object, &present.difference(&kept), ty);
             pruned = Versioned { object: Cow::Owned(object), version: merged.version.clone() };
         }
@@ -324,7 +326,7 @@ struct Change {
 
 impl Change {
     fn new(Comparison { removed, modified, added }: Comparison) -> Self {
-        Change { set: if modified.is_empty() { added } else { modified.union(&added) }, removed }
+        Change { set: modified.into_union(added), removed }
     }
 }
 
