@@ -224,10 +224,11 @@ pub(super) fn ignore_timestamp_changes(old: &Map, new: &mut Map) {
     let (Some(before), Some(after)) = (old_metadata.get(MANAGED_FIELDS), new_metadata.get(MANAGED_FIELDS)) else {
         return;
     };
-    let same = before != after
-        && equal_except_times(before, after)
-        && equal_except(old, new, "metadata")
-        && equal_except(old_metadata, new_metadata, MANAGED_FIELDS);
+    // Most updates change the content, so its comparison ends first.
+    let same = equal_except(old, new, "metadata")
+        && equal_except(old_metadata, new_metadata, MANAGED_FIELDS)
+        && before != after
+        && equal_except_times(before, after);
     if same {
         let before = before.clone();
         if let Some(metadata) = metadata_mut(new) {
