@@ -85,6 +85,9 @@ pub(crate) async fn admit(
     }
     let stored = kind.resource();
     let stored = stored.as_str();
+    if old.is_some() && is_counted_only(stored) {
+        return Ok(Charge::default());
+    }
     let namespace = metadata_str(object, "namespace").unwrap_or_default();
     let name = metadata_str(object, "name").unwrap_or_default();
     if cx.server.admission().iter().any(|plugin| plugin.exempts(&cx.user, &kind.group, &kind.plural, namespace, name)) {
@@ -94,7 +97,7 @@ pub(crate) async fn admit(
         QuotaError::Store(error) => api_error(&error),
         QuotaError::ExceededShare => ApiError::too_many_requests(&error.to_string()),
     };
-    if (old.is_some() && is_counted_only(stored)) || covering(cx, namespace, stored).await.map_err(failed)?.is_empty() {
+    if covering(cx, namespace, stored).await.map_err(failed)?.is_empty() {
         return Ok(Charge::default());
     }
     let new = Consumption::of(stored, object);

@@ -102,6 +102,14 @@ pub fn validate_always(metadata: &Map) -> Vec<FieldError> {
     errors
 }
 
+/// Validates the finalizers, which is the only part of [`validate_always`] that [`validate_update`] omits.
+#[doc(hidden)]
+pub fn validate_finalizers(metadata: &Map) -> Vec<FieldError> {
+    let mut errors = Vec::new();
+    check_finalizers(list(metadata, "finalizers").unwrap_or_default(), &mut errors);
+    errors
+}
+
 /// Validates the core group's additional rule that an unqualified finalizer must be a standard one.
 pub fn validate_core_finalizers(metadata: &Map) -> Vec<FieldError> {
     const STANDARD: [&str; 3] = ["kubernetes", FINALIZER_ORPHAN, FINALIZER_FOREGROUND];

@@ -408,7 +408,10 @@ fn validate(
     // kube-apiserver validates metadata in several layers, and each reports the same errors.
     let checks = resource.kind.strategy.metadata_checks();
     let mut errors = repeat_errors(&rules::validate_update(new_metadata, old_metadata), 1 + checks.change);
-    errors.extend(repeat_errors(&rules::validate_always(new_metadata), 1 + checks.whole));
+    // Without an error so far, the checks that both layers share need not run again.
+    let always =
+        if errors.is_empty() { rules::validate_finalizers(new_metadata) } else { rules::validate_always(new_metadata) };
+    errors.extend(repeat_errors(&always, 1 + checks.whole));
     if checks.core {
         errors.extend(repeat_errors(&rules::validate_core_finalizers(new_metadata), checks.change + checks.whole));
     }
@@ -431,7 +434,11 @@ fn validate(
 
 /// Repeats the errors `times` times.
 fn repeat_errors(errors: &[FieldError], times: usize) -> Vec<FieldError> {
-    (0..times).flat_map(|_| errors.iter().cloned()).collect()
+    let mut repeated = Vec::new();
+    for _ in 0..times {
+        repeated.extend_from_slice(errors);
+    }
+    repeated
 }
 
 async fn write(

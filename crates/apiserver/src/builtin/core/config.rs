@@ -39,11 +39,10 @@ fn decoded_length(value: &Value) -> usize {
     text.len() / 4 * 3 - text.bytes().rev().take_while(|byte| *byte == b'=').count().min(text.len() / 4 * 3)
 }
 
-fn validate_keys<'a>(path: &Path, data: impl Iterator<Item = (&'a str, &'a Value)>, errors: &mut Errors) {
+fn validate_keys<'a>(field: &str, data: impl Iterator<Item = (&'a str, &'a Value)>, errors: &mut Errors) {
     for (key, _) in data {
-        errors.extend(
-            names::config_map_key(key).into_iter().map(|message| FieldError::invalid(&path.key(key), key, message)),
-        );
+        let invalid = |message| FieldError::invalid(&Path::new(field).key(key), key, message);
+        errors.extend(names::config_map_key(key).into_iter().map(invalid));
     }
 }
 
@@ -73,16 +72,17 @@ impl Strategy for ConfigMap {
         if let Operation::Update { old, .. } = operation {
             validate_immutable_data(old, object, &["data", "binaryData"], &mut errors);
         }
-        let path = Path::new("data");
-        validate_keys(&path, data(object, "data"), &mut errors);
-        for (key, _) in data(object, "data") {
-            if object.get("binaryData").is_some_and(|binary| binary.get(key).is_some()) {
-                errors.push(FieldError::invalid(&path.key(key), key, "duplicate of key present in binaryData"));
-            }
+        let empty = Map::new();
+        let texts = object.get("data").and_then(Value::as_object).unwrap_or(&empty);
+        let binaries = object.get("binaryData").and_then(Value::as_object).unwrap_or(&empty);
+        validate_keys("data", texts.iter(), &mut errors);
+        for key in texts.keys().filter(|key| binaries.contains_key(key)) {
+            let path = Path::new("data").key(key);
+            errors.push(FieldError::invalid(&path, key, "duplicate of key present in binaryData"));
         }
-        validate_keys(&Path::new("binaryData"), data(object, "binaryData"), &mut errors);
-        let text: usize = data(object, "data").filter_map(|(_, value)| value.as_str()).map(str::len).sum();
-        let binary: usize = data(object, "binaryData").map(|(_, value)| decoded_length(value)).sum();
+        validate_keys("binaryData", binaries.iter(), &mut errors);
+        let text: usize = texts.iter().filter_map(|(_, value)| value.as_str()).map(str::len).sum();
+        let binary: usize = binaries.iter().map(|(_, value)| decoded_length(value)).sum();
         if text + binary > MAX_DATA_BYTES {
             errors.push(FieldError::too_long(&Path::root().key(""), MAX_DATA_BYTES));
         }
@@ -123,7 +123,7 @@ impl Strategy for Secret {
             validate_immutable_data(old, object, &["data"], &mut errors);
         }
         let path = Path::new("data");
-        validate_keys(&path, data(object, "data"), &mut errors);
+        validate_keys("data", data(object, "data"), &mut errors);
         if data(object, "data").map(|(_, value)| decoded_length(value)).sum::<usize>() > MAX_DATA_BYTES {
             errors.push(FieldError::too_long(&path, MAX_DATA_BYTES));
         }

@@ -81,6 +81,9 @@ impl Schema for TypeSchema {
     }
 
     fn drop_gated_errors(&self, old: Option<&Map>, object: &Map, errors: &mut Vec<FieldError>) -> Vec<String> {
+        if errors.is_empty() {
+            return Vec::new();
+        }
         gates::allow_legacy_addresses(self.kind(), self.minor, old, object, errors)
     }
 
