@@ -35,11 +35,18 @@ pub(super) const MODIFIED: &str =
 pub(super) async fn update(call: &Call<'_>) -> Result<Output, ApiError> {
     let Call { cx, resource, .. } = call;
     let options = WriteOptions::parse(call.query, "UpdateOptions")?;
-    let mut object = decode::object(cx, resource, call.body_media()?, &call.body, options.field_validation)?;
-    check_names(cx, resource, &mut object)?;
+    let mut first = Some(sent_object(call, options)?);
     let key = store::request_key(call)?;
     let mut attempts = 0..MAX_ATTEMPTS;
     while !attempts.is_empty() {
+        // Few updates lose a race, so a retry decodes the body again and no attempt needs a copy.
+        let mut object = match first.take() {
+            Some(object) => object,
+            None => {
+                cx.meter.spend(call.body.len()).await;
+                sent_object(call, options)?
+            }
+        };
         let Some(current) = store::find(cx, &key).await? else {
             if resource.kind.strategy.creates_on_update() && cx.info.subresource.is_empty() {
                 check_creation(resource, &object, &key, options.dry_run)?;
@@ -55,15 +62,19 @@ pub(super) async fn update(call: &Call<'_>) -> Result<Output, ApiError> {
             return Err(ApiError::not_found(subject(resource, &key.name)));
         };
         check_uid(resource, &object, &current, options.dry_run)?;
-        // A conditional update is never retried, so it needs no copy.
-        let conditional = parse_revision(&object).is_ok_and(|revision| revision != 0);
-        let sent = if conditional { std::mem::take(&mut object) } else { object.clone() };
-        match replace(cx, resource, current, sent, options, RevisionSource::Sent).await {
+        match replace(cx, resource, current, object, options, RevisionSource::Sent).await {
             Ok(body) => return Ok(Output::Object { code: 200, body }),
             Err(failure) => failure.retry(&mut attempts)?,
         }
     }
     Err(ApiError::conflict(subject(resource, &key.name), MODIFIED))
+}
+
+fn sent_object(call: &Call<'_>, options: WriteOptions) -> Result<Map, ApiError> {
+    let Call { cx, resource, .. } = *call;
+    let mut object = decode::object(cx, resource, call.body_media()?, &call.body, options.field_validation)?;
+    check_names(cx, resource, &mut object)?;
+    Ok(object)
 }
 
 fn check_names(cx: &Context, resource: &RegisteredResource, object: &mut Map) -> Result<(), ApiError> {
