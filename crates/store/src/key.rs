@@ -1,6 +1,7 @@
 //! Revisions, keys and scopes.
 
 use std::borrow::Borrow;
+use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -31,7 +32,36 @@ struct Name {
     /// The first bytes of the name, as a number with the same order. A search among thousands of tenants then reads only
     /// the name that it finds.
     prefix: u64,
-    text: Arc<str>,
+    text: Text,
+}
+
+/// A shared string that orders like `str`. Each write compares dozens of these in the store's maps. Most are the same
+/// allocation or differ in their first byte, and neither case needs `memcmp`.
+#[derive(Clone, PartialEq, Eq, Hash)]
+struct Text(Arc<str>);
+
+impl Ord for Text {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        if Arc::ptr_eq(&self.0, &other.0) {
+            return Ordering::Equal;
+        }
+        let first = self.0.as_bytes().first().cmp(&other.0.as_bytes().first());
+        first.then_with(|| self.0.cmp(&other.0))
+    }
+}
+
+impl PartialOrd for Text {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl fmt::Debug for Text {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.0, f)
+    }
 }
 
 impl fmt::Debug for Tenant {
@@ -55,12 +85,12 @@ impl Tenant {
     /// Returns the tenant of the logical cluster `id`.
     pub fn logical(id: &str) -> Self {
         let prefix = std::array::from_fn(|index| id.as_bytes().get(index).copied().unwrap_or(0));
-        Tenant(Name { prefix: u64::from_be_bytes(prefix), text: Arc::from(id) })
+        Tenant(Name { prefix: u64::from_be_bytes(prefix), text: Text(Arc::from(id)) })
     }
 
     /// Returns the tenant's name.
     pub fn as_str(&self) -> &str {
-        &self.0.text
+        &self.0.text.0
     }
 
     /// Returns whether this is the platform's tenant.
@@ -101,35 +131,35 @@ pub(crate) fn is_base(name: &str) -> bool {
 
 /// A group-qualified resource name without a version, such as `configmaps` or `roles.rbac.authorization.k8s.io`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Resource(Arc<str>);
+pub struct Resource(Text);
 
 impl Resource {
     /// Creates a resource name. `group` is empty for the core group.
     pub fn new(plural: &str, group: &str) -> Self {
-        if group.is_empty() { Resource(Arc::from(plural)) } else { Resource(Arc::from([plural, ".", group].concat())) }
+        if group.is_empty() { Resource::stored(plural) } else { Resource::stored(&[plural, ".", group].concat()) }
     }
 
     /// Restores a resource name from the output of [`Resource::as_str`].
     pub(crate) fn stored(name: &str) -> Self {
-        Resource(Arc::from(name))
+        Resource(Text(Arc::from(name)))
     }
 
     /// Returns `plural` or `plural.group`.
     pub fn as_str(&self) -> &str {
-        &self.0
+        &self.0.0
     }
 }
 
 // Both types compare like their strings, so maps can be queried with a `&str`.
 impl Borrow<str> for Tenant {
     fn borrow(&self) -> &str {
-        &self.0.text
+        &self.0.text.0
     }
 }
 
 impl Borrow<str> for Resource {
     fn borrow(&self) -> &str {
-        &self.0
+        &self.0.0
     }
 }
 
@@ -156,16 +186,18 @@ pub struct Scope {
 mod tests {
     use std::collections::HashSet;
 
-    use super::Tenant;
+    use super::{Resource, Tenant};
 
     #[test]
-    fn tenants_compare_and_hash_like_their_names() {
+    fn tenants_and_resources_compare_and_hash_like_their_names() {
         let names = ["", "a", "a\0", "ab", "b", "abcdefgh", "abcdefgh1", "abcdefgh2", "abcdefgi", "é", ".base.a.b"];
         let hashed = HashSet::from(names.map(Tenant::logical));
+        let resources = HashSet::from(names.map(Resource::stored));
         for left in names {
-            assert!(hashed.contains(left), "{left:?}");
+            assert!(hashed.contains(left) && resources.contains(left), "{left:?}");
             for right in names {
                 assert_eq!(Tenant::logical(left).cmp(&Tenant::logical(right)), left.cmp(right), "{left:?} {right:?}");
+                assert_eq!(Resource::stored(left).cmp(&Resource::stored(right)), left.cmp(right), "{left:?} {right:?}");
             }
         }
     }

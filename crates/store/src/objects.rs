@@ -4,6 +4,7 @@
 //! tenants share a template's collections, and long lists be built outside the lock. Computing a rank takes one
 //! addition per chunk, so a page gets its remaining item count cheaply.
 
+use std::cell::Cell;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
@@ -22,12 +23,32 @@ pub(crate) fn name_of(entry: &Entry) -> Name<'_> {
     (&entry.namespace, &entry.name)
 }
 
-/// Compares an entry's key with `name`. Entries share their namespace strings, so a pointer comparison usually avoids
-/// comparing them.
-fn compare(entry: &Entry, name: Name<'_>) -> Ordering {
-    let namespace =
-        if std::ptr::eq(&*entry.namespace, name.0) { Ordering::Equal } else { (*entry.namespace).cmp(name.0) };
-    namespace.then_with(|| (*entry.name).cmp(name.1))
+/// A search for one name.
+struct Search<'a> {
+    name: Name<'a>,
+    /// The address of a string that equals the namespace. Entries share their namespace strings, so most steps of a
+    /// search need not compare them.
+    equal_namespace: Cell<*const str>,
+}
+
+impl<'a> Search<'a> {
+    fn new(name: Name<'a>) -> Self {
+        Search { name, equal_namespace: Cell::new(std::ptr::from_ref(name.0)) }
+    }
+
+    /// Compares an entry's key with the name.
+    #[inline]
+    fn compare(&self, entry: &Entry) -> Ordering {
+        let (namespace, name) = name_of(entry);
+        if !std::ptr::eq(namespace, self.equal_namespace.get()) {
+            let order = namespace.cmp(self.name.0);
+            if order.is_ne() {
+                return order;
+            }
+            self.equal_namespace.set(std::ptr::from_ref(namespace));
+        }
+        name.cmp(self.name.1)
+    }
 }
 
 /// A sorted set of entries, cheap to copy.
@@ -68,21 +89,23 @@ impl Objects {
 
     /// Returns the entry for `name`, and an equal namespace string from a neighbor that the caller can reuse.
     pub(crate) fn lookup(&self, name: Name<'_>) -> (Option<&Arc<Entry>>, Option<&Arc<str>>) {
-        let (index, position) = self.partition(|entry| compare(entry, name).is_lt());
+        let search = Search::new(name);
+        let (index, position) = self.partition(|entry| search.compare(entry).is_lt());
         let Some(chunk) = self.chunks.get(index) else { return (None, None) };
         // At the end of a chunk, the candidate is the first entry of the next chunk.
         let after = chunk.get(position).or_else(|| self.chunks.get(index + 1)?.first());
         let before = position.checked_sub(1).and_then(|position| chunk.get(position));
         let neighbors = [before, after].into_iter().flatten().map(|entry| &entry.namespace);
         (
-            after.filter(|entry| compare(entry, name).is_eq()),
+            after.filter(|entry| search.compare(entry).is_eq()),
             neighbors.into_iter().find(|namespace| ***namespace == *name.0),
         )
     }
 
     /// Inserts `entry` and returns the entry that it replaces.
     pub(crate) fn put(&mut self, entry: Arc<Entry>) -> Option<Arc<Entry>> {
-        let after = self.chunks.partition_point(|chunk| compare(&chunk[0], name_of(&entry)).is_le());
+        let search = Search::new(name_of(&entry));
+        let after = self.chunks.partition_point(|chunk| search.compare(&chunk[0]).is_le());
         let chunks = Arc::make_mut(&mut self.chunks);
         if chunks.is_empty() {
             chunks.push(Arc::new(vec![entry]));
@@ -91,7 +114,7 @@ impl Objects {
         }
         let index = after.saturating_sub(1);
         let chunk = Arc::make_mut(&mut chunks[index]);
-        match chunk.binary_search_by(|candidate| compare(candidate, name_of(&entry))) {
+        match chunk.binary_search_by(|candidate| search.compare(candidate)) {
             Ok(position) => Some(std::mem::replace(&mut chunk[position], entry)),
             Err(position) => {
                 self.len += 1;
@@ -116,8 +139,9 @@ impl Objects {
     }
 
     pub(crate) fn remove(&mut self, name: Name<'_>) -> Option<Arc<Entry>> {
-        let index = self.chunks.partition_point(|chunk| compare(&chunk[0], name).is_le()).checked_sub(1)?;
-        let position = self.chunks[index].binary_search_by(|candidate| compare(candidate, name)).ok()?;
+        let search = Search::new(name);
+        let index = self.chunks.partition_point(|chunk| search.compare(&chunk[0]).is_le()).checked_sub(1)?;
+        let position = self.chunks[index].binary_search_by(|candidate| search.compare(candidate)).ok()?;
         let chunks = Arc::make_mut(&mut self.chunks);
         let chunk = Arc::make_mut(&mut chunks[index]);
         let entry = chunk.remove(position);
