@@ -103,9 +103,9 @@ impl Watch for Cursor {
     async fn next(&mut self) -> Result<Arc<Event>, StoreError> {
         let notifier = self.notifier.clone();
         loop {
-            // Subscribe before reading to avoid a lost wake-up.
-            let mut notified = std::pin::pin!(notifier.notify.notified());
-            notified.as_mut().enable();
+            // Subscribe before reading to avoid a lost wake-up. `notify_waiters` also reaches a future that has not
+            // been polled, so only a watch that waits takes the notifier's lock.
+            let notified = notifier.notify.notified();
             if let Some(event) = self.advance()? {
                 return Ok(event);
             }

@@ -15,7 +15,7 @@ use crate::{Event, Resource, Tenant, WatchScope};
 /// The wake-up signal shared by all watchers of one scope.
 #[derive(Debug, Default)]
 pub(crate) struct Notifier {
-    /// Fires after events in the scope are published.
+    /// Fires after events in the scope are published. Cursors rely on `notify_waiters`.
     pub(crate) notify: Notify,
     /// The number of open watches. It changes only under the state's write lock.
     watches: AtomicUsize,
