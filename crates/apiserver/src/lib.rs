@@ -34,6 +34,7 @@ pub mod status;
 pub mod tls;
 mod webhook;
 mod websocket;
+mod when_woken;
 
 pub use body::ResponseBody;
 #[doc(hidden)]

@@ -56,6 +56,7 @@ use workloads::Runner;
 
 use crate::resource_quota;
 use crate::server::{ApiServer, Component};
+use crate::when_woken::WhenWoken;
 
 /// Delay before restarting the watch after an error.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
@@ -105,6 +106,7 @@ async fn list_and_watch(
     let mut workers: JoinSet<(Item, Result<(), ReconcileError>)> = JoinSet::new();
     let mut prune = tokio::time::interval(PRUNE_INTERVAL);
     prune.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut stopping = WhenWoken::new(server.stopping().cancelled());
     loop {
         while let Some(item) = queue.take(tokio::time::Instant::now()) {
             workers.spawn(run_item(server.clone(), Arc::clone(index), item));
@@ -113,7 +115,7 @@ async fn list_and_watch(
         let next_retry = queue.next_retry().into_iter().chain(runner.next_retry()).min();
         tokio::select! {
             biased;
-            () = server.stopping().cancelled() => {
+            () = &mut stopping => {
                 workers.shutdown().await;
                 return Ok(());
             }

@@ -2,7 +2,6 @@
 //!
 //! The stream reads the store's history as the client consumes frames. It needs no queue and no task.
 
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,6 +25,7 @@ use crate::registry::RegisteredResource;
 use crate::server::{Context, TenantState};
 use crate::shares::{Permit, Priority, Resource};
 use crate::status::ApiError;
+use crate::when_woken::WhenWoken;
 
 /// Watches without `timeoutSeconds` last between this and twice as long, so clients do not all reconnect at once.
 const MIN_TIMEOUT: Duration = Duration::from_secs(30 * 60);
@@ -67,9 +67,9 @@ struct WatchStream {
     /// The bookmark that ends the initial events, until it is sent.
     initial_end: Option<Revision>,
     /// The timer for the next bookmark, if the client allows bookmarks.
-    bookmark: Option<Pin<Box<Sleep>>>,
-    deadline: Pin<Box<Sleep>>,
-    stopped: Pin<Box<WaitForCancellationFutureOwned>>,
+    bookmark: Option<WhenWoken<Sleep>>,
+    deadline: WhenWoken<Sleep>,
+    stopped: WhenWoken<WaitForCancellationFutureOwned>,
     ended: bool,
     guard: Option<WatchGuard>,
     /// The context for calls to the kind's conversion webhook, if it has one.
@@ -151,9 +151,9 @@ async fn open(
         initial: Snapshot::new(call.cx, initial)?,
         initial_end: ends_initial.then_some(from),
         bookmark: options.bookmarks.then(|| next_bookmark(now, deadline)),
-        deadline: Box::pin(sleep_until(deadline)),
+        deadline: WhenWoken::new(sleep_until(deadline)),
         // Use a child token, so watches do not contend on the lock of the tenant's token.
-        stopped: Box::pin(call.cx.tenant.stop_watches.child_token().cancelled_owned()),
+        stopped: WhenWoken::new(call.cx.tenant.stop_watches.child_token().cancelled_owned()),
         ended: false,
         guard: WatchGuard::new(call.cx, call.parts),
         converter,
@@ -193,16 +193,16 @@ fn pause_after_frame(fan_out: usize) -> Option<Duration> {
 
 /// Starts the timer for the next bookmark. One is due just before `deadline`, because a busy server may have dropped the
 /// revision of an earlier one when the client resumes.
-fn next_bookmark(now: Instant, deadline: Instant) -> Pin<Box<Sleep>> {
+fn next_bookmark(now: Instant, deadline: Instant) -> WhenWoken<Sleep> {
     let until_last = deadline.saturating_duration_since(now).saturating_sub(LAST_BOOKMARK_LEAD);
     let delay = if until_last.is_zero() { BOOKMARK_INTERVAL } else { until_last.min(BOOKMARK_INTERVAL) };
-    Box::pin(sleep_until(now + delay))
+    WhenWoken::new(sleep_until(now + delay))
 }
 
 /// Waits for the bookmark timer. Never completes if bookmarks are disabled.
-async fn bookmark_timer(bookmark: &mut Option<Pin<Box<Sleep>>>) {
+async fn bookmark_timer(bookmark: &mut Option<WhenWoken<Sleep>>) {
     match bookmark {
-        Some(bookmark) => bookmark.as_mut().await,
+        Some(bookmark) => bookmark.await,
         None => std::future::pending().await,
     }
 }
@@ -232,8 +232,8 @@ impl WatchStream {
                 let access = tokio::select! {
                     biased;
                     access = guard.check(self.last_event) => access,
-                    () = self.stopped.as_mut() => return None,
-                    () = self.deadline.as_mut() => return None,
+                    () = &mut self.stopped => return None,
+                    () = &mut self.deadline => return None,
                 };
                 if let Err(error) = access {
                     self.ended = true;
@@ -273,10 +273,10 @@ impl WatchStream {
         while out.is_empty() && !self.ended {
             tokio::select! {
                 biased;
-                () = self.stopped.as_mut() => return None,
-                () = self.deadline.as_mut() => return None,
+                () = &mut self.stopped => return None,
+                () = &mut self.deadline => return None,
                 () = bookmark_timer(&mut self.bookmark) => {
-                    self.bookmark = Some(next_bookmark(Instant::now(), self.deadline.deadline()));
+                    self.bookmark = Some(next_bookmark(Instant::now(), self.deadline.get_ref().deadline()));
                     self.write_bookmark(self.source.progress(), false, &mut out);
                 }
                 event = self.source.next() => match event {
@@ -297,7 +297,7 @@ impl WatchStream {
         let Some(cx) = &self.converter else { return };
         let converted = tokio::select! {
             biased;
-            () = self.stopped.as_mut() => Err(ApiError::unavailable("the cluster is stopping")),
+            () = &mut self.stopped => Err(ApiError::unavailable("the cluster is stopping")),
             event = conversion::event(cx, &self.resource, event, !self.predicate.is_everything()) => event,
         };
         cx.share.shrink_growth(0);

@@ -43,6 +43,7 @@ use crate::auth::PeerCertificates;
 use crate::body::ResponseBody;
 use crate::service::{ApiService, ConnectionTenant};
 use crate::tls::{Peer, tenant_of_server_name};
+use crate::when_woken::WhenWoken;
 
 pub(crate) use batched_writes::BatchedWrites;
 pub use connection::ConnectionState;
@@ -261,12 +262,12 @@ impl Server {
         let ended = tokio::select! {
             biased;
             ended = connection.as_mut() => ended,
-            // This is polled at every wake-up. With a child token, connections do not contend on one lock.
-            () = self.stop.child_token().cancelled_owned() => {
+            // With a child token, connections do not contend on one lock.
+            () = WhenWoken::new(self.stop.child_token().cancelled_owned()) => {
                 connection.as_mut().graceful_shutdown();
                 connection.await
             }
-            mode = wait_for_timeout(state) => {
+            mode = WhenWoken::new(wait_for_timeout(state)) => {
                 tracing::debug!(?mode, "closing a timed-out or evicted connection");
                 if mode == CloseMode::Abrupt {
                     return;

@@ -16,6 +16,7 @@ use super::{ApiServer, TenantState};
 use crate::auth::Dependency;
 use crate::endpoints::is_configuration;
 use crate::status::ApiError;
+use crate::when_woken::WhenWoken;
 
 const CRDS: &str = "customresourcedefinitions.apiextensions.k8s.io";
 const CLUSTER_ROLES: &str = "clusterroles.rbac.authorization.k8s.io";
@@ -126,13 +127,14 @@ impl ApiServer {
         let mut source = self.store().watch(WatchScope::All, *from).await?;
         let synced = &self.shared.synced;
         let is_shared = self.store().is_shared();
+        let mut stopping = WhenWoken::new(self.stopping().cancelled());
         loop {
             if is_shared && synced.revision() < Some(Revision(synced.wanted.load(Ordering::Acquire))) {
                 synced.advance(source.progress());
             }
             let event = tokio::select! {
                 biased;
-                () = self.stopping().cancelled() => return Ok(()),
+                () = &mut stopping => return Ok(()),
                 event = source.next() => event?,
                 () = synced.wanted_changed.notified(), if is_shared => continue,
             };
