@@ -3,6 +3,7 @@
 //! The supported formats come from `k8s.io/apiextensions-apiserver/pkg/apiserver/validation`, and their rules from
 //! `k8s.io/kube-openapi/pkg/validation/strfmt`.
 
+use std::borrow::Cow;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use crate::{duration, names};
@@ -37,14 +38,19 @@ const STRING_FORMATS: [&str; 26] = [
     "uuid5",
 ];
 
-fn strip_dashes(format: &str) -> String {
-    format.replace('-', "")
+fn strip_dashes(format: &str) -> Cow<'_, str> {
+    match format {
+        // Every condition in a status has this format.
+        "date-time" => Cow::Borrowed("datetime"),
+        _ if format.contains('-') => Cow::Owned(format.replace('-', "")),
+        _ => Cow::Borrowed(format),
+    }
 }
 
 /// Returns whether `format` is validated for the type `kind`, which is empty if unspecified.
 pub(super) fn is_known(kind: &str, format: &str) -> bool {
     match kind {
-        "" | "string" => STRING_FORMATS.contains(&strip_dashes(format).as_str()),
+        "" | "string" => STRING_FORMATS.contains(&&*strip_dashes(format)),
         "integer" => matches!(format, "int32" | "int64"),
         "number" => matches!(format, "float" | "double"),
         _ => false,
@@ -58,7 +64,7 @@ pub(super) fn effective<'a>(kind: &str, format: &'a str) -> &'a str {
 
 /// Returns whether `text` matches `format`. An unknown format matches everything.
 pub fn matches(format: &str, text: &str) -> bool {
-    match strip_dashes(format).as_str() {
+    match &*strip_dashes(format) {
         "bsonobjectid" => text.len() == 24 && all_hex(text),
         "byte" => is_base64(text),
         "cidr" => is_cidr(text),
@@ -106,10 +112,21 @@ fn is_base64(text: &str) -> bool {
 }
 
 fn is_date(text: &str) -> bool {
-    let parts: Vec<&str> = text.split('-').collect();
-    let [year, month, day] = parts[..] else { return false };
-    let sizes = year.len() == 4 && month.len() == 2 && day.len() == 2;
-    sizes && [year, month, day].into_iter().all(all_digits) && text.parse::<jiff::civil::Date>().is_ok()
+    let Some([year, month, day]) = three_numbers(text, 4, b'-') else { return false };
+    jiff::civil::Date::new(year, month as i8, day as i8).is_ok()
+}
+
+/// Parses three numbers with a separator between them. The first has `first_digits` digits, and the others have two.
+fn three_numbers(text: &str, first_digits: usize, separator: u8) -> Option<[i16; 3]> {
+    let number = |digits: &[u8]| {
+        let append = |number: i16, digit: &u8| digit.is_ascii_digit().then(|| number * 10 + i16::from(digit - b'0'));
+        digits.iter().try_fold(0, append)
+    };
+    let (first, rest) = text.as_bytes().split_at_checked(first_digits)?;
+    if rest.len() != 6 || rest[0] != separator || rest[3] != separator {
+        return None;
+    }
+    Some([number(first)?, number(&rest[1..3])?, number(&rest[4..])?])
 }
 
 /// Matches RFC 3339, without checking the range of the offset.
@@ -120,12 +137,7 @@ fn is_date_time(text: &str) -> bool {
         return false;
     }
     let (clock, rest) = time.split_at(8);
-    let parts: Vec<&str> = clock.split(':').collect();
-    let [hours, minutes, seconds] = parts[..] else { return false };
-    let two_digits = |part: &str, max: &str| part.len() == 2 && all_digits(part) && part <= max;
-    if !two_digits(hours, "23") || !two_digits(minutes, "59") || !two_digits(seconds, "59") {
-        return false;
-    }
+    let Some([0..=23, 0..=59, 0..=59]) = three_numbers(clock, 2, b':') else { return false };
     let zone = match rest.strip_prefix(['.', ',']) {
         Some(fraction) => {
             let zone = fraction.trim_start_matches(|character: char| character.is_ascii_digit());
@@ -393,6 +405,31 @@ fn is_credit_card(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn dates_match_those_that_jiff_parses() {
+        for year in ["0000", "1900", "2023", "2024", "9999"] {
+            for month in 0..=13 {
+                for day in 0..=32 {
+                    let text = format!("{year}-{month:02}-{day:02}");
+                    assert_eq!(is_date(&text), text.parse::<jiff::civil::Date>().is_ok(), "{text}");
+                }
+            }
+        }
+        for text in ["", "2024-1-01", "2024-01-011", "24-01-01", "2024/01/01", "+024-01-01", "2024-01-é", "20240101"] {
+            assert!(!is_date(text), "{text}");
+        }
+    }
+
+    #[test]
+    fn date_times_have_a_clock_in_range() {
+        for clock in ["00:00:00Z", "23:59:59.5+99:00"] {
+            assert!(matches("date-time", &format!("2024-01-01T{clock}")), "{clock}");
+        }
+        for clock in ["24:00:00Z", "00:60:00Z", "00:00:60Z", "0:000:00Z", "00-00-00Z", "00:00:0aZ", "00:00:00"] {
+            assert!(!matches("date-time", &format!("2024-01-01T{clock}")), "{clock}");
+        }
+    }
 
     #[test]
     fn isbn10_rejects_multibyte_characters() {

@@ -29,8 +29,9 @@ fn walk(schema: &Schema, value: &Value, location: LazyPath<'_>, errors: &mut Vec
         Value::Object(map) => walk_fields(schema, map, location, errors),
         Value::Array(items) => {
             match &schema.list_type {
-                _ if items.len() < 2 => {}
                 ListType::Atomic => {}
+                ListType::Set if is_short_and_unique(items, |left, right| left == right) => {}
+                ListType::Map(keys) if is_short_and_unique(items, |left, right| have_same_keys(left, right, keys)) => {}
                 ListType::Set => report_duplicates(items.iter().cloned(), location, errors),
                 ListType::Map(keys) => {
                     report_duplicates(items.iter().map(|item| keys_of(item, keys)), location, errors)
@@ -43,6 +44,17 @@ fn walk(schema: &Schema, value: &Value, location: LazyPath<'_>, errors: &mut Vec
         }
         _ => {}
     }
+}
+
+/// Compares all pairs of a short list, which is cheaper than hashing copies of its items.
+fn is_short_and_unique(items: &[Value], is_same: impl Fn(&Value, &Value) -> bool) -> bool {
+    const MAX_ITEMS: usize = 8;
+    let is_repeated = |index: usize| items[..index].iter().any(|earlier| is_same(earlier, &items[index]));
+    items.len() <= MAX_ITEMS && !(1..items.len()).any(is_repeated)
+}
+
+fn have_same_keys(left: &Value, right: &Value, keys: &[Box<str>]) -> bool {
+    keys.iter().all(|key| left.get(key) == right.get(key))
 }
 
 /// Returns an item's key fields as an object, for comparison and error messages.

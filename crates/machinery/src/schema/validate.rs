@@ -235,10 +235,15 @@ impl Validator<'_> {
     }
 
     fn type_error(&self, schema: &Schema, value: &Value, name: LazyPath<'_>) -> Option<FieldError> {
-        let expected = match schema.shape {
-            Shape::Any => return None,
-            Shape::IntOrString => "integer,string",
-            shape => shape.type_name(),
+        let expected = match (schema.shape, value) {
+            (Shape::Any, _)
+            | (Shape::Object, Value::Object(_))
+            | (Shape::Array, Value::Array(_))
+            | (Shape::String, Value::String(_))
+            | (Shape::Boolean, Value::Bool(_)) => return None,
+            (Shape::Integer, Value::Number(number)) if number.as_i64().is_some() => return None,
+            (Shape::IntOrString, _) => "integer,string",
+            (shape, _) => shape.type_name(),
         };
         let (found, found_format) = match value {
             Value::Null if schema.nullable => return None,
@@ -358,7 +363,7 @@ impl Validator<'_> {
     ) {
         let Some(item_schema) = &schema.items else { return };
         let unchanged = old == Some(items);
-        let old = old.map(|old| Correlated::new(&schema.list_type, old));
+        let old = if unchanged { None } else { old.map(|old| Correlated::new(&schema.list_type, old)) };
         for (index, item) in items.iter().enumerate() {
             let old = if unchanged { Some(item) } else { old.as_ref().and_then(|old| old.find(item)) };
             self.value(item_schema.get(), item, old, LazyPath::Index(&name, index), outcome);
