@@ -26,6 +26,8 @@ pub(crate) type RequestBody = UnsyncBoxBody<Bytes, ()>;
 
 type FrameStream = Pin<Box<dyn Stream<Item = Bytes> + Send>>;
 type ChunkStream = Pin<Box<dyn Stream<Item = Result<Bytes, ApiError>> + Send>>;
+/// Boxed, because every response is moved many times, and few are compressed.
+type Encoder = Box<GzEncoder<Vec<u8>>>;
 
 /// The body of a response.
 pub struct ResponseBody {
@@ -91,10 +93,10 @@ enum Inner {
     /// The remaining segments and their total length.
     Segments(VecDeque<Segment>, usize),
     /// Segments that are compressed as they are sent.
-    Gzip(VecDeque<Segment>, Option<GzEncoder<Vec<u8>>>),
+    Gzip(VecDeque<Segment>, Option<Encoder>),
     Stream(FrameStream),
     /// The chunks of one document, and their encoder if they are compressed.
-    Chunks(ChunkStream, Option<GzEncoder<Vec<u8>>>),
+    Chunks(ChunkStream, Option<Encoder>),
     /// The body of another server's response.
     Relayed(ChunkStream),
     /// A document that ended early.
@@ -200,7 +202,7 @@ impl ResponseBody {
     #[must_use]
     pub(crate) fn gzip(self) -> Self {
         // kube-apiserver also uses the fastest level for lists.
-        let encoder = || Some(GzEncoder::new(Vec::new(), Compression::fast()));
+        let encoder = || Some(Box::new(GzEncoder::new(Vec::new(), Compression::fast())));
         let inner = match self.inner {
             Inner::Segments(segments, _) => Inner::Gzip(segments, encoder()),
             Inner::Chunks(chunks, _) => Inner::Chunks(chunks, encoder()),
@@ -244,7 +246,7 @@ fn take_chunk(segments: &mut VecDeque<Segment>) -> Option<Bytes> {
 }
 
 /// Compresses chunks until the encoder produces output. Returns `None` at the end of the body.
-fn take_compressed(segments: &mut VecDeque<Segment>, encoder: &mut Option<GzEncoder<Vec<u8>>>) -> Option<Bytes> {
+fn take_compressed(segments: &mut VecDeque<Segment>, encoder: &mut Option<Encoder>) -> Option<Bytes> {
     loop {
         let Some(chunk) = take_chunk(segments) else {
             // Writing into memory cannot fail.
@@ -266,7 +268,7 @@ fn take_compressed(segments: &mut VecDeque<Segment>, encoder: &mut Option<GzEnco
 /// Returns the next chunk, compressed if there is an encoder. The result keeps the chunk's guard.
 fn poll_chunk(
     chunks: &mut ChunkStream,
-    encoder: &mut Option<GzEncoder<Vec<u8>>>,
+    encoder: &mut Option<Encoder>,
     cx: &mut Context<'_>,
 ) -> Poll<Result<Option<Bytes>, ApiError>> {
     loop {
