@@ -161,7 +161,7 @@ fn merge(
     let api_version = resource.api_version();
     let now = managed_fields::now(cx);
     let writer = managed_fields::writer(cx, &versions as &dyn Versions, &api_version, &now);
-    let result = writer.apply(old.unwrap_or(&empty), &empty, &config.object, managers, force).map_err(apply_error)?;
+    let result = writer.apply(old.unwrap_or(&*empty), &empty, &config.object, managers, force).map_err(apply_error)?;
     let Applied { mut object, changed, managers } = result;
     if changed {
         normalize(resource, &config.object, &mut object)?;

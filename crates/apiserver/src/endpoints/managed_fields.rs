@@ -3,6 +3,8 @@
 //! This module adapts the field manager in [`allotment_machinery::apply`] to registered kinds and their versions. Reads
 //! do no extra work, and a write decodes and encodes the entries once.
 
+use std::borrow::Cow;
+
 use allotment_machinery::apply::{FieldManager, FieldSet, Managers, TypeRef, Versions, set_managers};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::object::metadata_mut;
@@ -117,7 +119,14 @@ fn reset_fields(resource: &RegisteredResource, subresource: &str) -> Vec<(String
 }
 
 /// Returns the zero value of the resource's type.
-pub(super) fn empty_object(resource: &RegisteredResource) -> Map {
+pub(super) fn empty_object(resource: &RegisteredResource) -> Cow<'_, Map> {
+    match resource.version().schema.empty_object_cache() {
+        Some(cache) => Cow::Borrowed(cache.get_or_init(|| decode_empty_object(resource))),
+        None => Cow::Owned(decode_empty_object(resource)),
+    }
+}
+
+fn decode_empty_object(resource: &RegisteredResource) -> Map {
     let mut object = Map::new();
     object.put("apiVersion", resource.api_version());
     object.put("kind", resource.kind.kind.as_str());

@@ -2,6 +2,7 @@
 //! resources with their CRD's structural schema.
 
 use std::fmt::Debug;
+use std::sync::OnceLock;
 
 use allotment_cel::Dialect;
 use allotment_machinery::apply::TypeRef;
@@ -42,6 +43,12 @@ pub trait Schema: Debug + Send + Sync + 'static {
     ///
     /// The caller has already decoded `metadata`. `apiVersion` and `kind` may be present and are not changed.
     fn decode(&self, object: &mut Map) -> Result<Decoded, DecodeError>;
+
+    /// Returns a cell for the kind's decoded empty object, with which the field manager compares each new object.
+    #[doc(hidden)]
+    fn empty_object_cache(&self) -> Option<&OnceLock<Map>> {
+        None
+    }
 
     /// Replaces empty lists and maps with null where storage does not preserve them. Runs after managedFields are
     /// updated.

@@ -22,12 +22,13 @@ pub(crate) struct TypeSchema {
     minor: Minor,
     message: OnceLock<Option<&'static Message>>,
     expanded: OnceLock<NamedSchema>,
+    empty_object: OnceLock<Map>,
 }
 
 impl TypeSchema {
     /// Creates the schema for a message such as `core/v1.ConfigMap`.
     pub(crate) fn new(name: &'static str, minor: Minor) -> Self {
-        TypeSchema { name, minor, message: OnceLock::new(), expanded: OnceLock::new() }
+        TypeSchema { name, minor, message: OnceLock::new(), expanded: OnceLock::new(), empty_object: OnceLock::new() }
     }
 
     fn expanded(&self) -> &NamedSchema {
@@ -55,6 +56,10 @@ impl TypeSchema {
 impl Schema for TypeSchema {
     fn decode(&self, object: &mut Map) -> Result<Decoded, DecodeError> {
         canonical::decode(self.message()?, self.minor, object)
+    }
+
+    fn empty_object_cache(&self) -> Option<&OnceLock<Map>> {
+        Some(&self.empty_object)
     }
 
     fn drop_empty(&self, object: &mut Map) {
