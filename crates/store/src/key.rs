@@ -4,7 +4,7 @@ use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 /// Amount added to the latest known revision, like etcd's `--bump-revision`. It exceeds any plausible number of lost
 /// writes, and a `u64` allows billions of bumps.
@@ -79,7 +79,8 @@ impl Hash for Tenant {
 impl Tenant {
     /// Returns the platform's tenant.
     pub fn platform() -> Self {
-        Tenant::logical("platform")
+        static PLATFORM: LazyLock<Tenant> = LazyLock::new(|| Tenant::logical("platform"));
+        PLATFORM.clone()
     }
 
     /// Returns the tenant of the logical cluster `id`.

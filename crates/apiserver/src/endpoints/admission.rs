@@ -210,10 +210,11 @@ pub(super) async fn check_namespace(
     namespace: &str,
     name: &str,
 ) -> Result<(), ApiError> {
+    static NAMESPACES: LazyLock<Resource> = LazyLock::new(|| Resource::new("namespaces", ""));
     let key = Key {
         tenant: cx.tenant.tenant.clone(),
-        resource: Resource::new("namespaces", ""),
-        namespace: Arc::from(""),
+        resource: NAMESPACES.clone(),
+        namespace: Arc::default(),
         name: Arc::from(namespace),
     };
     let Some(entry) = store::find(cx, &key).await? else {

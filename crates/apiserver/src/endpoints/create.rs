@@ -49,9 +49,7 @@ pub(super) async fn create(call: &Call<'_>) -> Result<Output, ApiError> {
 /// Sets the managedFields of a new object. System fields are removed first, so no manager owns them.
 pub(super) fn init_managed_fields(cx: &Context, resource: &RegisteredResource, object: &mut Map) {
     if let Some(metadata) = metadata_mut(object) {
-        for field in SYSTEM_FIELDS {
-            metadata.remove(field);
-        }
+        metadata.retain(|field, _| !SYSTEM_FIELDS.contains(&field));
     }
     managed_fields::track_create(cx, resource, object);
     resource.version().schema.settle_numbers(object);
