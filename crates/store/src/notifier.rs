@@ -144,6 +144,10 @@ impl Notifiers {
     /// Wakes the watchers affected by `changes`. Each notifier fires once, because a watcher reads all available events
     /// when it wakes.
     pub(crate) fn notify_watchers(&self, changes: &[Change]) {
+        // One event has each of its notifiers once, and needs no set.
+        if let [Change::Object(event)] = changes {
+            return self.for_event(event).for_each(|notifier| notifier.notify.notify_waiters());
+        }
         let mut notified = BTreeSet::new();
         let mut notify_once = |notifier: &Arc<Notifier>| {
             if notified.insert(Arc::as_ptr(notifier)) {

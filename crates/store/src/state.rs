@@ -400,6 +400,10 @@ impl State {
     /// Appends the events in `scope` after `cursor` to `out` until it is full. Returns the revision up to which all
     /// events have been read.
     pub(crate) fn read(&self, scope: &WatchScope, cursor: u64, out: &mut EventBatch) -> u64 {
+        // A watch that has just delivered the latest event needs no search for its scope.
+        if cursor >= self.revision {
+            return cursor;
+        }
         match scope {
             WatchScope::All => self.read_all(cursor, out),
             WatchScope::Tenant(tenant) => match self.spaces.get(tenant) {
