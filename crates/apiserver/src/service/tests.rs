@@ -1,4 +1,4 @@
-//! Tests of request cancellation and panic isolation.
+//! Tests of request cancellation, races and panic isolation.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
@@ -52,6 +52,21 @@ impl InProcessAdmission for PanickingAdmission {
     async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
         assert_ne!(request.name, PANIC_TRIGGER, "injected panic");
         Ok(Vec::new())
+    }
+}
+
+/// An admission plugin that begins to reject writes after the server has first asked it.
+#[derive(Debug, Default)]
+struct LateAdmission(AtomicUsize);
+
+#[async_trait]
+impl InProcessAdmission for LateAdmission {
+    fn covers(&self, _group: &str, resource: &str, _namespace: &str) -> bool {
+        resource == "secrets" && self.0.fetch_add(1, Ordering::Relaxed) > 0
+    }
+
+    async fn validate(&self, _request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        Err(ApiError::new(403, "Forbidden", "frozen"))
     }
 }
 
@@ -145,6 +160,40 @@ fn post(path: &str, body: String) -> Request<Full<Bytes>> {
     let mut request = request.body(Full::new(Bytes::from(body))).expect("a request");
     request.extensions_mut().insert(UserInfo::in_process("system:test", &[GROUP_MASTERS]));
     request
+}
+
+#[tokio::test]
+async fn plugin_rejects_a_write_that_began_before_it_covered_it() {
+    let store = Arc::new(Memory::new(0, HistoryLimits::default()));
+    let server = start_with(store, vec![Arc::new(LateAdmission::default())]).await;
+    let request = post("/api/v1/namespaces/default/secrets", r#"{"metadata": {"name": "late"}}"#.to_owned());
+    let response = ApiService::new(server.clone()).handle(request).await.expect("infallible");
+    assert_eq!(response.status(), 403);
+    tokio::time::timeout(TIMEOUT, server.stop()).await.expect("the server stops");
+}
+
+#[tokio::test]
+async fn unconditional_update_retries_after_a_lost_race() {
+    let store = Memory::new(0, HistoryLimits::default());
+    let server = start(&store).await;
+    let service = ApiService::new(server.clone());
+    assert_eq!(service.handle(create("raced")).await.expect("infallible").status(), 201);
+    let update = async |text: &str| {
+        let body = format!(r#"{{"metadata": {{"name": "raced"}}, "data": {{"text": "{text}"}}, "odd": 1}}"#);
+        let mut request = post("/api/v1/namespaces/default/configmaps/raced", body);
+        *request.method_mut() = Method::PUT;
+        service.handle(request).await.expect("infallible")
+    };
+
+    // The delay lets both updates read the same revision.
+    store.set_faults(Faults { delay: Duration::from_millis(20), ..Faults::default() });
+    let (first, second) = tokio::join!(update("a"), update("b"));
+    store.set_faults(Faults::default());
+    for response in [first, second] {
+        assert_eq!(response.status(), 200);
+        assert_eq!(response.headers().get_all(header::WARNING).iter().count(), 1, "a retry repeats no warning");
+    }
+    tokio::time::timeout(TIMEOUT, server.stop()).await.expect("the server stops");
 }
 
 #[tokio::test]
