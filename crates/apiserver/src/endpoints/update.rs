@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 use super::admission::{Admission, Locks};
 use super::crds::NamingGuard;
-use super::options::WriteOptions;
+use super::options::{FieldValidation, WriteOptions};
 use super::store::{self, WriteError, subject};
 use super::{
     Call, Output, certificates, class_admission, conversion, crds, create, decode, devices, dynamic_admission,
@@ -35,7 +35,7 @@ pub(super) const MODIFIED: &str =
 pub(super) async fn update(call: &Call<'_>) -> Result<Output, ApiError> {
     let Call { cx, resource, .. } = call;
     let options = WriteOptions::parse(call.query, "UpdateOptions")?;
-    let mut first = Some(sent_object(call, options)?);
+    let mut first = Some(sent_object(call, options.field_validation)?);
     let key = store::request_key(call)?;
     let mut attempts = 0..MAX_ATTEMPTS;
     while !attempts.is_empty() {
@@ -44,7 +44,8 @@ pub(super) async fn update(call: &Call<'_>) -> Result<Output, ApiError> {
             Some(object) => object,
             None => {
                 cx.meter.spend(call.body.len()).await;
-                sent_object(call, options)?
+                // The first attempt has reported the flaws of the body, and repeated warnings count toward their limit.
+                sent_object(call, FieldValidation::Ignore)?
             }
         };
         let Some(current) = store::find(cx, &key).await? else {
@@ -70,9 +71,9 @@ pub(super) async fn update(call: &Call<'_>) -> Result<Output, ApiError> {
     Err(ApiError::conflict(subject(resource, &key.name), MODIFIED))
 }
 
-fn sent_object(call: &Call<'_>, options: WriteOptions) -> Result<Map, ApiError> {
+fn sent_object(call: &Call<'_>, validation: FieldValidation) -> Result<Map, ApiError> {
     let Call { cx, resource, .. } = *call;
-    let mut object = decode::object(cx, resource, call.body_media()?, &call.body, options.field_validation)?;
+    let mut object = decode::object(cx, resource, call.body_media()?, &call.body, validation)?;
     check_names(cx, resource, &mut object)?;
     Ok(object)
 }
