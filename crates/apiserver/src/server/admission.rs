@@ -63,6 +63,9 @@ pub type AdmissionGuard = Box<dyn Send + Sync>;
 pub trait InProcessAdmission: Debug + Send + Sync + 'static {
     /// Returns whether the plugin handles writes to this resource. `namespace` is empty for cluster-scoped objects.
     /// Other writes skip the plugin entirely. The server asks when a write begins, and again before `validate`.
+    ///
+    /// The second result applies only to `validate` and `complete`. A plugin that begins to cover a write midway gets
+    /// those two calls, but not `turn`, `mutate` or `reserve`, so that write holds none of its guards.
     fn covers(&self, group: &str, resource: &str, namespace: &str) -> bool;
 
     /// Returns the subresources to add to a custom resource of the platform tenant, which its CRD cannot declare.
