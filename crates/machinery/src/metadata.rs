@@ -60,6 +60,48 @@ pub fn validate_create(metadata: &Map, namespaced: bool, rule: NameRule) -> Vec<
 
 /// Validates metadata on update. The caller must first copy the server-managed fields from `old`.
 pub fn validate_update(new: &Map, old: &Map) -> Vec<FieldError> {
+    update_errors(new, old, &SharedErrors::of(new))
+}
+
+/// Validates the fields that do not depend on the old object: labels, annotations, owner references, finalizers and
+/// managed fields.
+pub fn validate_always(metadata: &Map) -> Vec<FieldError> {
+    always_errors(metadata, &SharedErrors::of(metadata))
+}
+
+/// The errors of both layers that validate an update.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct LayerErrors {
+    /// The result of [`validate_update`].
+    pub update: Vec<FieldError>,
+    /// The result of [`validate_always`].
+    pub always: Vec<FieldError>,
+}
+
+/// Runs [`validate_update`] and [`validate_always`], but the checks that they share only once.
+#[doc(hidden)]
+pub fn validate_layers(new: &Map, old: &Map) -> LayerErrors {
+    let shared = SharedErrors::of(new);
+    LayerErrors { update: update_errors(new, old, &shared), always: always_errors(new, &shared) }
+}
+
+/// The errors that both layers report. They are two lists, because the errors of finalizers come between them.
+struct SharedErrors {
+    common: Vec<FieldError>,
+    managed_fields: Vec<FieldError>,
+}
+
+impl SharedErrors {
+    fn of(metadata: &Map) -> Self {
+        let mut shared = SharedErrors { common: Vec::new(), managed_fields: Vec::new() };
+        check_common(metadata, &mut shared.common);
+        check_managed_fields(metadata, &mut shared.managed_fields);
+        shared
+    }
+}
+
+fn update_errors(new: &Map, old: &Map, shared: &SharedErrors) -> Vec<FieldError> {
     let mut errors = Vec::new();
     if is_set(old, "deletionTimestamp") {
         check_no_new_finalizers(new, old, &mut errors);
@@ -85,28 +127,17 @@ pub fn validate_update(new: &Map, old: &Map) -> Vec<FieldError> {
     if present(new, field) != present(old, field) {
         errors.push(FieldError::invalid(&field_path(field), bad_value_or_null(present(new, field)), IMMUTABLE));
     }
-    check_common(new, &mut errors);
-    check_managed_fields(new, &mut errors);
+    errors.extend_from_slice(&shared.common);
+    errors.extend_from_slice(&shared.managed_fields);
     errors
 }
 
-/// Validates the fields that do not depend on the old object: labels, annotations, owner references, finalizers and
-/// managed fields.
-pub fn validate_always(metadata: &Map) -> Vec<FieldError> {
-    let mut errors = Vec::new();
-    check_common(metadata, &mut errors);
+fn always_errors(metadata: &Map, shared: &SharedErrors) -> Vec<FieldError> {
+    let mut errors = shared.common.clone();
     if let Some(finalizers) = list(metadata, "finalizers") {
         check_finalizers(finalizers, &mut errors);
     }
-    check_managed_fields(metadata, &mut errors);
-    errors
-}
-
-/// Validates the finalizers, which is the only part of [`validate_always`] that [`validate_update`] omits.
-#[doc(hidden)]
-pub fn validate_finalizers(metadata: &Map) -> Vec<FieldError> {
-    let mut errors = Vec::new();
-    check_finalizers(list(metadata, "finalizers").unwrap_or_default(), &mut errors);
+    errors.extend_from_slice(&shared.managed_fields);
     errors
 }
 

@@ -419,11 +419,9 @@ fn validate(
     let new_metadata = new.get("metadata").and_then(Value::as_object).unwrap_or(&empty);
     // kube-apiserver validates metadata in several layers, and each reports the same errors.
     let checks = resource.kind.strategy.metadata_checks();
-    let mut errors = repeat_errors(&rules::validate_update(new_metadata, old_metadata), 1 + checks.change);
-    // Without an error so far, the checks that both layers share need not run again.
-    let always =
-        if errors.is_empty() { rules::validate_finalizers(new_metadata) } else { rules::validate_always(new_metadata) };
-    errors.extend(repeat_errors(&always, 1 + checks.whole));
+    let layers = rules::validate_layers(new_metadata, old_metadata);
+    let mut errors = repeat_errors(&layers.update, 1 + checks.change);
+    errors.extend(repeat_errors(&layers.always, 1 + checks.whole));
     if checks.core {
         errors.extend(repeat_errors(&rules::validate_core_finalizers(new_metadata), checks.change + checks.whole));
     }

@@ -205,3 +205,20 @@ fn rejects_new_finalizers_while_terminating() {
         ]
     );
 }
+
+#[test]
+fn both_layers_of_an_update_report_the_shared_errors() {
+    let old = map(json!({"name": "a"}));
+    let new = map(json!({
+        "name": "a", "labels": {"a": "-"}, "finalizers": ["example.com/-"], "managedFields": [{"operation": "Other"}]
+    }));
+    let fields = |errors: &[FieldError]| {
+        let mut paths: Vec<String> = errors.iter().map(|error| error.path.to_string()).collect();
+        paths.dedup();
+        paths
+    };
+    let operation = "metadata.managedFields[0].operation";
+    let layers = validate_layers(&new, &old);
+    assert_eq!(fields(&layers.update), ["metadata.resourceVersion", "metadata.labels", operation]);
+    assert_eq!(fields(&layers.always), ["metadata.labels", "metadata.finalizers", operation]);
+}
