@@ -48,7 +48,9 @@ impl RequestInfo {
     fn parse_segments(&mut self, method: &Method, path: &str, query: &Query) {
         let trimmed = path.strip_prefix('/').unwrap_or(path);
         let trimmed = trimmed.strip_suffix('/').unwrap_or(trimmed);
-        let segments = split_path(trimmed);
+        // This fits the path of a subresource in an API group.
+        let mut segments: Vec<&str> = Vec::with_capacity(8);
+        segments.extend(trimmed.split('/'));
         let (group, rest) = match segments.as_slice() {
             ["api", version, rest @ ..] if !rest.is_empty() => (("", *version), rest),
             ["apis", group, version, rest @ ..] if !rest.is_empty() => ((*group, *version), rest),
@@ -99,21 +101,6 @@ impl RequestInfo {
         let nested = rest.len() < segments.len() && self.resource == "namespaces";
         self.has_surplus = nested || rest.len() > 3 || rest.iter().any(|text| text.is_empty());
     }
-}
-
-/// Splits a path at its slashes. Segments are so short that a plain loop is faster than `str::split`.
-fn split_path(path: &str) -> Vec<&str> {
-    // This fits the path of a subresource in an API group.
-    let mut segments = Vec::with_capacity(8);
-    let mut start = 0;
-    for (index, byte) in path.bytes().enumerate() {
-        if byte == b'/' {
-            segments.push(&path[start..index]);
-            start = index + 1;
-        }
-    }
-    segments.push(&path[start..]);
-    segments
 }
 
 fn method_verb(method: &Method) -> &'static str {
@@ -192,13 +179,6 @@ mod tests {
         check("GET", "/apis/g/v1/things?fieldSelector=metadata.name%3Dx", ("list", "g", "v1", "", "things", "x", ""));
         check("DELETE", "/api/v1/namespaces/n/pods", ("deletecollection", "", "v1", "n", "pods", "", ""));
         check("GET", "/api/v1/namespaces/n/pods/a%20b", ("get", "", "v1", "n", "pods", "a b", ""));
-    }
-
-    #[test]
-    fn splits_paths_like_the_standard_library() {
-        for path in ["", "/", "a", "a/", "/a", "a//é/b", "a/b/c/d/e/f/g/h/i/j"] {
-            assert_eq!(split_path(path), path.split('/').collect::<Vec<_>>(), "{path}");
-        }
     }
 
     #[test]

@@ -56,13 +56,9 @@ impl<'a> KindVersions<'a> {
     /// Finds a version of the kind. Events are served in two groups. Versions of the other group are not found, so
     /// fields written through it lose their manager.
     fn find(&self, api_version: &str) -> Option<&Version> {
+        let (group, name) = api_version.split_once('/').unwrap_or(("", api_version));
         let kind = &self.resource.kind;
-        let name = match api_version.strip_prefix(kind.group.as_str())?.strip_prefix('/') {
-            Some(name) => name,
-            None if kind.group.is_empty() => api_version,
-            None => return None,
-        };
-        kind.versions.iter().find(|version| version.name == name)
+        kind.versions.iter().find(|version| kind.group == group && version.name == name)
     }
 }
 

@@ -265,13 +265,16 @@ fn encode_entry(id: &ManagerId, managed: &Managed) -> Value {
         ("subresource", id.subresource.as_str()),
         ("time", time),
     ];
-    let present = || optional.iter().filter(|(_, value)| !value.is_empty());
-    let mut entry = Vec::with_capacity(3 + present().count());
+    // A map copies its entries if they have spare capacity. Of the optional fields, only the subresource is often empty.
+    let capacity = if id.subresource.is_empty() { 6 } else { 7 };
+    let mut entry = Vec::with_capacity(capacity);
     entry.push((Key::const_new("apiVersion"), Value::from(managed.api_version.as_str())));
     entry.push((Key::const_new("fieldsType"), Value::from("FieldsV1")));
     entry.push((Key::const_new("fieldsV1"), managed.fields.to_fields()));
-    for (name, value) in present() {
-        entry.push((Key::new(name), Value::from(*value)));
+    for (name, value) in optional {
+        if !value.is_empty() {
+            entry.push((Key::new(name), Value::from(value)));
+        }
     }
     Value::Object(Map::from_entries(entry))
 }
