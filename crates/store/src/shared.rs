@@ -202,12 +202,12 @@ impl Prepared {
         let revision = if change.is_some() { revision } else { revision - 1 };
         Prepared { change, outcome: Outcome { revision: Revision(revision), entry: None } }
     }
-}
 
-/// Records a change in `pending` so that later writes in the batch see it.
-pub(crate) fn add_to_pending(pending: &mut Pending, change: &Change) {
-    if let Change::Object(event) = change {
-        let entry = (event.kind != EventKind::Deleted).then(|| event.entry.clone());
-        pending.insert(event.entry.key(&event.tenant), entry);
+    /// Records the change in `pending` so that later writes in the batch see it.
+    pub(crate) fn add_to_pending(&self, pending: &mut Pending) {
+        if let Some(Change::Object(event)) = &self.change {
+            let entry = (event.kind != EventKind::Deleted).then(|| event.entry.clone());
+            pending.insert(event.entry.key(&event.tenant), entry);
+        }
     }
 }

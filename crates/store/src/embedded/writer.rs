@@ -29,7 +29,7 @@ use super::{
 use crate::history::Change;
 use crate::key::is_base;
 use crate::record::{put_change, put_template};
-use crate::shared::{Pending, Proposal, Shared, add_to_pending};
+use crate::shared::{Pending, Proposal, Shared};
 use crate::state::State;
 use crate::{Outcome, StoreError, Tenant};
 pub(super) use rewrite::advance;
@@ -316,13 +316,10 @@ impl Writer {
             self.commit(batch).await;
             batch = self.new_batch();
         }
-        // Only later writes read `pending`, so the last change of a batch is never added to it.
-        if let Some(previous) = batch.changes.last() {
-            add_to_pending(&mut batch.pending, previous);
-        }
         let revision = batch.first + batch.changes.len() as u64;
         let response = match self.shared.prepare(&batch.pending, proposal, revision) {
             Ok(prepared) => {
+                prepared.add_to_pending(&mut batch.pending);
                 if let Some(change) = prepared.change {
                     self.add(&mut batch, change);
                 }
