@@ -47,7 +47,10 @@ impl Pass<'_> {
         let name = self.ncp.spec.component_name(ComponentKind::ApiServer)?;
         let key = ObjectKey::new(&self.plane.namespace, name);
         let apiserver = self.controller.cache.read().component(Role::ApiServer, &key)?;
-        let api_version = starting_version(self.ncp, &apiserver, problem)?;
+        let version = starting_version(self.ncp, &apiserver, problem)?;
+        // The runtime starts another patch version if this one is not installed, and kube-proxy's image must match it.
+        let installed = self.controller.nodes.local().ok()?.apiserver_version(&version.to_string())?;
+        let api_version: Version = installed.parse().ok()?;
 
         let position = self.pools.iter().position(|other| other.metadata.name == pool.metadata.name)?;
         if check_pools(self.pools, &network)[position].is_err() {

@@ -31,6 +31,9 @@ pub trait LocalMachines: Debug + Send + Sync + 'static {
     /// Returns the installed kubelet version that runs for `version`, or why no node can start.
     fn check(&self, version: &str) -> Result<String, NodeProblem>;
 
+    /// Returns the installed kube-apiserver version that runs for `version`.
+    fn apiserver_version(&self, version: &str) -> Option<String>;
+
     /// Creates the network of a cluster's nodes, with routes from the platform to the nodes and their Pods.
     async fn ensure_network(&self, plane: &ControlPlane, pod_cidr: Option<&str>) -> Result<LocalNetwork, NodeProblem>;
 

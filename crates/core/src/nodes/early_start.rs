@@ -57,5 +57,7 @@ pub fn starting_version(ncp: &NestedControlPlane, apiserver: &Component, problem
     }
     // The API server has an applied spec once etcd is ready.
     let spec = applied_spec(apiserver)?;
-    spec.version()?.parse().ok()
+    // The status has a version only after the API server was ready.
+    let version = status.version.as_deref().or(spec.version())?;
+    version.parse().ok()
 }

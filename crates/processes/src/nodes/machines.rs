@@ -328,6 +328,10 @@ impl LocalMachines for NamespaceMachines {
         self.find_kubelet(version).map(|kubelet| kubelet.version)
     }
 
+    fn apiserver_version(&self, version: &str) -> Option<String> {
+        self.assets.find("kube-apiserver", version).ok().map(|program| program.version)
+    }
+
     async fn ensure_network(&self, plane: &ControlPlane, pod_cidr: Option<&str>) -> Result<LocalNetwork, NodeProblem> {
         self.ensure_cluster(plane, pod_cidr).await.map_err(problem)
     }

@@ -68,6 +68,13 @@ fn only_a_healthy_first_start_has_a_version() {
 }
 
 #[test]
+fn the_running_version_replaces_the_requested_one() {
+    let ncp = control_plane(&json!({"status": {"version": "1.36.3"}}));
+    let waiting = NodeProblem::new(NodeReason::WaitingForControlPlane, "");
+    assert_eq!(starting_version(&ncp, &apiserver(Some("1.36.0")), &waiting), Some(Version::new(1, 36, 3)));
+}
+
+#[test]
 fn waiting_machines_follow_the_size_of_the_pool() {
     let local = pool("a", "local", json!({"replicas": 2}));
     assert_eq!(EarlyStart::decide(&local, &[], true).run, ["a-1", "a-2"]);
