@@ -9,9 +9,10 @@ use allotment_core::controlplanes::orphaning::Orphaning;
 use allotment_core::controlplanes::ownership::is_paused;
 use allotment_core::metadata::{has_finalizer, is_forced};
 use allotment_core::nodes::validation::is_local;
-use allotment_core::nodes::{ClusterReport, NodeNetwork, NodeProblem, PoolReport, Start};
+use allotment_core::nodes::{ClusterReport, Machine, NodeNetwork, NodeProblem, PoolReport, Start};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::ResourceExt as _;
+use tracing::debug;
 
 use super::controller::{Outcome, Pass, PoolController, waiting};
 use crate::controlplanes::Progress;
@@ -141,7 +142,22 @@ impl Pass<'_> {
                 Err(failure) => Outcome::blocked(pool, &failure),
             });
         }
+        if !is_paused(&self.ncp.metadata) {
+            self.remove_waiting_orphans().await;
+        }
         outcomes
+    }
+
+    /// Removes the waiting machines of pools that lost their finalizer. The others may run Pods, so they stay for now.
+    async fn remove_waiting_orphans(&mut self) {
+        for machine in self.orphaned_machines() {
+            // No pool can report a failure, and the next reconcile repeats the removal.
+            if machine.is_waiting
+                && let Err(problem) = self.remove_machine(&machine.name).await
+            {
+                debug!(machine = %machine.name, error = %problem.message, "failed to remove a waiting machine");
+            }
+        }
     }
 
     /// Returns whether every pool is terminating.
@@ -191,12 +207,16 @@ impl Pass<'_> {
 
     /// Removes the machines of pools that lost their finalizer.
     pub(super) async fn remove_orphaned_machines(&mut self) -> Result<(), NodeProblem> {
-        for machine in self.machines.clone() {
-            if !self.pools.iter().any(|pool| pool.name_any() == machine.pool) {
-                self.remove_machine(&machine.name).await?;
-            }
+        for machine in self.orphaned_machines() {
+            self.remove_machine(&machine.name).await?;
         }
         Ok(())
+    }
+
+    /// Returns the machines whose pool does not exist.
+    fn orphaned_machines(&self) -> Vec<Machine> {
+        let has_pool = |machine: &Machine| self.pools.iter().any(|pool| pool.name_any() == machine.pool);
+        self.machines.iter().filter(|machine| !has_pool(machine)).cloned().collect()
     }
 }
 
