@@ -16,6 +16,7 @@ use allotment_machinery::json::Value;
 use allotment_volumes::{FILL, Failure, Fill, Place, Status, Transfer, is_unfilled};
 use allotment_workloads::{Kind, Object};
 use tokio::time::Instant;
+use tracing::debug;
 
 use super::{Result, Scope, Work};
 use crate::names::{SOURCE_UID, Source, VirtualCluster};
@@ -193,7 +194,9 @@ impl Scope<'_> {
             return Ok(Outcome::Filled);
         }
         if let Some(missing) = wanted.iter().find(|candidate| !candidate.is_on_host) {
-            self.replace_default_class(&data, &missing.claim).await?;
+            if self.has_foreign_default_class(&data, &missing.claim) {
+                return self.replace_default_class(&missing.claim).await;
+            }
             return Err(self.explain_missing_copy(&missing.claim).await);
         }
         let transfer = self.transfer(unfilled, &data, &wanted);
@@ -240,18 +243,24 @@ impl Scope<'_> {
         Ok(Outcome::Filled)
     }
 
-    /// Lets a claim with the default class of the snapshot's host get that of its own host, as a move does. The failure
-    /// is transient, and says that the claim has changed.
-    async fn replace_default_class(&self, data: &SnapshotData, claim: &Object) -> std::result::Result<(), Failure> {
-        let Some(class) = Claim(claim).storage_class() else { return Ok(()) };
+    /// Returns whether a claim has the default class of the snapshot's host, which its own host does not offer.
+    fn has_foreign_default_class(&self, data: &SnapshotData, claim: &Object) -> bool {
+        let Some(class) = Claim(claim).storage_class() else { return false };
         let spec = data.record.specs.get(&Source::of(CLAIM, claim).copy_name());
         let is_default = spec.is_some_and(|spec| spec.is_default_class);
-        if !is_default || self.syncer.storage_classes().iter().any(|offered| offered == class) {
-            return Ok(());
-        }
+        is_default && !self.syncer.storage_classes().iter().any(|offered| offered == class)
+    }
+
+    /// Lets a claim get the default class of its own host, as a move does.
+    async fn replace_default_class(&self, claim: &Object) -> std::result::Result<Outcome, Failure> {
+        let title = format!("{}/{}", claim.namespace(), claim.name());
         let rewritten = self.rewrite(CLAIM, claim, |claim| drop(claim.take_field("spec.storageClassName"))).await;
-        let cause = if rewritten.is_ok() { "the host's default StorageClass" } else { "the platform's store" };
-        Err(Failure::transient(format!("waiting for {cause}")))
+        if let Err(error) = rewritten {
+            debug!(claim = %title, ?error, "failed to replace the StorageClass of a claim");
+            return Err(Failure::transient("waiting for the platform's store"));
+        }
+        let progress = format!("changing claim {title} to the host's default StorageClass");
+        Ok(Outcome::Reports(Filling::Progress(progress)))
     }
 
     /// Explains why a claim has not been created on the host.
