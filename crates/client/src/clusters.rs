@@ -4,9 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::names::CREATED_BY;
 use allotment_api::reasons::Verdict;
-use allotment_api::requests::{Cluster, ClusterRequestGrant, ExtendedAccessRequest, ExtendedClusterRequest};
+use allotment_api::requests::{
+    Cluster, ClusterRequestGrant, ExtendedAccessRequest, ExtendedClusterRequest, ExtendedPurpose,
+};
 use allotment_api::tenancy::Project;
 use allotment_api::tenancy::login::PersonalAccess;
+use allotment_api::traits::VIRTUAL;
+use allotment_core::lifetimes::EXEMPT_NAMESPACES;
 use allotment_core::nodes::mounts;
 use allotment_core::providers::node_pool::{NodesSummary, node_problem};
 use allotment_system::terminal::note;
@@ -38,6 +42,8 @@ struct Related {
     grants: Index<ClusterRequestGrant>,
     clusters: Index<Cluster>,
     access: Index<ExtendedAccessRequest>,
+    /// The names of the Purposes that set `wakeOnVisit`.
+    waking_purposes: BTreeSet<String>,
 }
 
 /// Lists the clusters of one namespace or all, and warns about nodes that are not ready. Fails if none has `name`.
@@ -66,7 +72,7 @@ pub async fn list(platform: &PlatformClient, namespace: Option<&str>, name: Opti
             return Err(anyhow!("cluster {name} does not exist{location}; run `allot get clusters -A` to list all"));
         }
     }
-    let related = Related::fetch(platform, namespace).await?;
+    let related = Related::fetch(platform, namespace, &requests).await?;
     let user = login.as_ref().map(Login::user);
     let mut rows: Vec<Row> = requests.iter().map(|request| related.row(request, user)).collect();
     for PersonalAccess { cluster, shared_by, prefix, permissions, .. } in personal {
@@ -139,7 +145,11 @@ fn describe_released(cluster: &Cluster) -> Option<String> {
 }
 
 impl Related {
-    async fn fetch(platform: &PlatformClient, namespace: Option<&str>) -> Result<Self, ListError> {
+    async fn fetch(
+        platform: &PlatformClient,
+        namespace: Option<&str>,
+        requests: &[ExtendedClusterRequest],
+    ) -> Result<Self, ListError> {
         let grants: Index<ClusterRequestGrant> = index(platform, namespace).await?;
         let mut namespaces: Vec<Option<&str>> =
             grants.values().map(|grant| namespace.and(Some(grant.spec.cluster_ref.namespace.as_str()))).collect();
@@ -150,7 +160,12 @@ impl Related {
         for namespace in namespaces {
             clusters.extend(index::<Cluster>(platform, namespace).await?);
         }
-        Ok(Related { grants, clusters, access: index(platform, namespace).await? })
+        let access = index(platform, namespace).await?;
+        let mut waking_purposes = BTreeSet::new();
+        if requests.iter().any(inherits_on_visit) {
+            waking_purposes = list_waking_purposes(platform).await?;
+        }
+        Ok(Related { grants, clusters, access, waking_purposes })
     }
 
     fn row(&self, request: &ExtendedClusterRequest, user: Option<&str>) -> Row {
@@ -174,6 +189,7 @@ impl Related {
         let shares =
             self.access.range(start.clone()..).map_while(|(key, access)| Some((key.strip_prefix(&start)?, access)));
         let shares = shares.filter(|(_, access)| refers_to(access, request) && is_granted(access));
+        let has_waking_purpose = request.spec.base.purposes.iter().any(|name| self.waking_purposes.contains(name));
         Row {
             name: request.name_any(),
             namespace: request.namespace().unwrap_or_default(),
@@ -195,11 +211,30 @@ impl Related {
             host_usage: cluster.as_ref().and_then(|key| HostUsage::of(self.clusters.get(key)?)),
             urls: cluster.as_ref().and_then(|key| self.clusters.get(key)).map(host_features::urls).unwrap_or_default(),
             cluster,
-            wakes_on_visit: wakes_on_visit(request),
+            wakes_on_visit: wakes_on_visit(request) || (has_waking_purpose && inherits_on_visit(request)),
             expires_at: deadline(request),
             created: request.creation_timestamp().map(|time| time.0),
         }
     }
+}
+
+/// Returns whether the request's Purposes decide if a visit wakes its cluster.
+fn inherits_on_visit(request: &ExtendedClusterRequest) -> bool {
+    let is_virtual = granted(request).is_some_and(|granted| granted.traits.iter().any(|name| name == VIRTUAL));
+    let is_exempt = request.metadata.namespace.as_deref().is_some_and(|it| EXEMPT_NAMESPACES.contains(&it));
+    // No visit ends a requested sleep.
+    let is_overridden = request.spec.extensions.sleep.as_ref().is_some_and(|it| it.on_visit.is_some() || it.requested);
+    is_virtual && !is_exempt && !is_overridden
+}
+
+/// Lists the names of the Purposes that set `wakeOnVisit`. The result is empty if the user may not list Purposes.
+async fn list_waking_purposes(platform: &PlatformClient) -> Result<BTreeSet<String>, ListError> {
+    let purposes = match listing::all::<ExtendedPurpose>(platform, None).await {
+        Err(ListError::Forbidden(_)) => Vec::new(),
+        listed => listed?,
+    };
+    let waking = purposes.iter().filter(|purpose| purpose.spec.extensions.wake_on_visit);
+    Ok(waking.map(|purpose| purpose.name_any()).collect())
 }
 
 /// Returns who has an AccessRequest. `encoded` is the part of its name that follows the cluster's.

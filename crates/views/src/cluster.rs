@@ -38,7 +38,7 @@ pub struct Row {
     /// The addresses of the published Ingresses, routes and load balancers.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub urls: Vec<String>,
-    /// Whether the request sets `spec.sleep.onVisit`.
+    /// Whether a visit wakes the cluster, because of `spec.sleep.onVisit` or the `wakeOnVisit` of a Purpose.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub wakes_on_visit: bool,
 }

@@ -11,7 +11,7 @@ use kube::{Api, ResourceExt as _};
 use serde_json::json;
 
 use super::host::Host;
-use super::{admin, cluster_of, pod_spec, request, run_database, run_pod, until, values, wait_for_phase};
+use super::{add_purpose, admin, cluster_of, pod_spec, request, run_database, run_pod, until, values, wait_for_phase};
 use crate::garden::Verb;
 use crate::harness::{create, embedded_only, external_in_soak};
 use crate::teams::Fixture;
@@ -144,6 +144,13 @@ async fn member_creates_a_cluster_asleep_and_commands_keep_its_settings() {
     let changed = settings().await;
     assert_eq!(changed["onVisit"], false);
     assert_eq!(changed["startAsleep"], true);
+
+    add_purpose(&admin, "preview", json!({"wakeOnVisit": true})).await;
+    jane.can("create cluster inherits --pods --purpose preview", "Created");
+    jane.can("get clusters inherits", "WAKES-ON");
+    jane.can("sleep cluster inherits --wake-on-visit=false", "");
+    let printed = jane.can("get clusters inherits", "inherits");
+    assert!(!printed.contains("WAKES-ON"), "{printed}");
 
     jane.can("create cluster awake --pods", "Created");
     jane.can("create cluster awake --pods --asleep", "--asleep applies only to a new cluster");
