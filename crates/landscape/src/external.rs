@@ -150,8 +150,7 @@ impl ExternalLandscape {
         self.admission.controllers.set(controllers);
     }
 
-    /// Connects `clusters` to the platform API, and gives it admission's caches once there are any. A standby that
-    /// serves a shared store calls it before it accepts connections, and after [`Self::stand_by`].
+    /// Gives admission's caches to `clusters`. A standby that serves a shared store calls it after [`Self::stand_by`].
     pub fn share_caches(&self, clusters: &LogicalClusters) {
         clusters.connect(&self.client, &self.admission);
         if let Some(controllers) = self.admission.controllers.get() {

@@ -363,7 +363,7 @@ impl Replica {
                         if let Some(server) = &self.shared {
                             self.external.revoke_as_standby(&server.clusters, &group);
                             self.external.share_caches(&server.clusters);
-                            server.set_ready(&self.metrics);
+                            server.listen(&self.metrics);
                         }
                         synced.cancel();
                         std::future::pending::<Infallible>().await
@@ -391,31 +391,26 @@ impl Replica {
                     never = sync_caches => match never {},
                 }
             });
-            let mut follow_leader = std::pin::pin!(async {
+            let mut release_clusters = std::pin::pin!(async {
                 other_leader.cancelled().await;
-                // The Lease has confirmed that this is the platform's store, so reads need not wait for the caches.
-                if let Some(server) = &self.shared {
-                    self.external.share_caches(&server.clusters);
-                    server.listen();
-                }
                 if served.is_some() {
                     info!("another replica is the leader, releasing the logical clusters");
                     self.metrics.set_serving(false);
                 }
                 close(served.take()).await;
             });
-            let mut follows = false;
+            let mut released = false;
             let result = loop {
                 tokio::select! {
                     biased;
                     acquired = &mut acquired => break Ok(acquired),
                     failure = self.fatal_error() => break Err(failure),
                     failure = &mut standby => break Err(failure),
-                    () = &mut follow_leader, if !follows => follows = true,
+                    () = &mut release_clusters, if !released => released = true,
                 }
             };
-            if other_leader.is_cancelled() && !follows {
-                follow_leader.await;
+            if other_leader.is_cancelled() && !released {
+                release_clusters.await;
             }
             match result {
                 Ok(acquired) => Ok(acquired),
@@ -542,7 +537,7 @@ impl Replica {
         tasks.spawn(crate::group_quotas::run(client.clone()));
         openmcp::start_external(tasks, client, self.openmcp.as_ref(), &self.login);
         tasks.spawn(usage::publish(client.clone(), clusters.server().clone()));
-        server.set_ready(&self.metrics);
+        server.listen(&self.metrics);
         Ok(())
     }
 }

@@ -87,6 +87,7 @@ impl Replica {
         self.metrics.set_server(clusters.server());
         clusters.set_fleet_options(fleets::options());
         clusters.set_serving_certificates(certificates.clone());
+        // The listener opens after the caches have synced, but on etcd the owners of the clusters can still be unknown.
         clusters.hold_requests_until_synced();
         let tasks = Tasks::with_failure_signal(self.tasks.failure_signal().clone());
         fatal::monitor(&tasks, clusters.server(), &store);
@@ -158,19 +159,14 @@ impl ClusterServer {
         self.clusters.server().expect_stored_tenants().await.context("cannot list the stored clusters")
     }
 
-    /// Accepts connections, and tells the readiness probe that the server can check every request.
-    pub(super) fn set_ready(&self, metrics: &Metrics) {
-        self.listen();
-        metrics.set_serving(true);
-    }
-
     /// Starts accepting connections, unless the server already does.
-    pub(super) fn listen(&self) {
+    pub(super) fn listen(&self, metrics: &Metrics) {
         let pending = self.pending.lock().ignore_poison().take();
         let Some(PendingListener { listener, tls, certificates, issuer, since }) = pending else { return };
         service::serve(&self.tasks, listener, tls, self.clusters.server());
         // External mode has no admin kubeconfig to rewrite. Issued kubeconfigs trust the CA, which does not change.
         let renewed = |_| std::future::ready(Ok(()));
+        metrics.set_serving(true);
         self.tasks.spawn(certificates::renew(issuer, certificates, system_env(), since, renewed));
     }
 }
