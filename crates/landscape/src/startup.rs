@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use allotment_api::names::GROUP;
+use allotment_api::names::{GROUP, SYSTEM_NAMESPACE};
 use allotment_api::requests::Cluster;
 use allotment_apiserver::request::RequestInfo;
 use allotment_apiserver::service::StartupCaches;
@@ -16,6 +16,7 @@ use tokio::sync::{Mutex, Semaphore};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
+use crate::admission::owner_hosts::ACCESS_POLICIES;
 use crate::admission::signatures::ACCESS_REQUESTS;
 use crate::blocks::USER_BLOCKS;
 use crate::cluster_index::ClusterIndex;
@@ -101,8 +102,10 @@ impl StartupCaches for Startup {
     fn is_revocation(&self, request: &RequestInfo) -> bool {
         let is_deletion = matches!(request.verb, "delete" | "deletecollection");
         match (request.group.as_str(), request.resource.as_str()) {
-            (GROUP, USER_BLOCKS) => request.verb == "create",
-            (GROUP, ACCESS_REQUESTS) | (RBAC_GROUP, _) => is_deletion,
+            // A team's block needs the caches, which show the owners of the team.
+            (GROUP, USER_BLOCKS) => request.verb == "create" && request.namespace == SYSTEM_NAMESPACE,
+            (GROUP, ACCESS_REQUESTS | ACCESS_POLICIES) | (RBAC_GROUP, _) => is_deletion,
+            // Deleting a ClusterRequest ends access too, but only the caches show what depends on its cluster.
             _ => false,
         }
     }

@@ -36,6 +36,7 @@ pub(crate) use extensions::{
 };
 pub(crate) use front_proxy::authentication_data;
 pub(crate) use metrics::{METRICS_API, metrics_discovery, metrics_version};
+pub(crate) use sleep::REVIEW_GROUPS;
 
 /// A request that a Pod or its host responds to.
 pub(crate) enum Route {

@@ -9,7 +9,7 @@ use crate::server::{Context, NeededPods};
 use crate::status::ApiError;
 
 /// The groups whose writes are only questions. Dashboards send them all the time.
-const REVIEW_GROUPS: [&str; 2] = ["authentication.k8s.io", "authorization.k8s.io"];
+pub(crate) const REVIEW_GROUPS: [&str; 2] = ["authentication.k8s.io", "authorization.k8s.io"];
 /// The start of the user names of the workload controllers.
 const CONTROLLERS: &str = "system:serviceaccount:kube-system:";
 /// An APIService becomes available shortly after its Pod is ready.

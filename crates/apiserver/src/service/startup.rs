@@ -108,7 +108,9 @@ fn need(
     }
     let is_read = matches!(parts.method, Method::GET | Method::HEAD);
     if state.tenant.is_platform() {
-        return if is_read || caches.is_revocation(info) { Need::Nothing } else { Need::Everything };
+        // A review stores nothing, and runs the same authentication and authorization as a read.
+        let is_review = proxy::REVIEW_GROUPS.contains(&info.group.as_str());
+        return if is_read || is_review || caches.is_revocation(info) { Need::Nothing } else { Need::Everything };
     }
     if !is_read || proxy::may_need_pod(server, state, info) {
         return Need::Everything;

@@ -25,7 +25,7 @@ use super::local_nodes::{changes_spec, require_local_nodes};
 use super::request_limits::{name_of, writes_object};
 use super::signatures::ACCESS_REQUESTS;
 
-const ACCESS_POLICIES: &str = "accesspolicies";
+pub(crate) const ACCESS_POLICIES: &str = "accesspolicies";
 const PROJECTS: &str = "projects";
 const PROJECT_GROUPS: &str = "projectgroups";
 const OWNER_REMOVED: &str = "cannot be removed, because it also keeps tenants from the machine and from the images of \

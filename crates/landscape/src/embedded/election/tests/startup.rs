@@ -3,6 +3,7 @@
 use std::pin::pin;
 
 use allotment_controllers::framework::ObjectKey;
+use allotment_pki::login::block_name;
 
 use super::*;
 
@@ -135,6 +136,29 @@ async fn revocation_does_not_wait_and_applies_to_waiting_requests() {
     assert_eq!(user.get(CONFIG_MAPS).await, 401);
     fixture.sync_caches(landscape).await;
     assert_eq!(create.await.0, 401);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_reviews_and_revocations_that_need_no_cache_precede_the_sync() {
+    let (Fixture { leader, new, .. }, _landscape) = Fixture::start().await;
+    let namespaces = "/apis/cluster.openmcp.cloud/v1alpha1/namespaces";
+    let policies = format!("{namespaces}/default/accesspolicies");
+    let rules = json!([{"apiGroups": [""], "resources": ["configmaps"], "verbs": ["*"]}]);
+    let policy = json!({"from": [{"namespace": "guests"}], "permissions": [{"rules": rules}]});
+    leader.admin().create(&policies, object("AccessPolicy", "guests", &policy)).await;
+    let block = object("UserBlock", &block_name("bob"), &json!({"user": "bob"}));
+    let whoami = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"});
+
+    let admin = new.admin();
+    for (method, path, body) in [
+        ("POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews".to_owned(), whoami),
+        ("DELETE", format!("{policies}/guests"), Value::Null),
+        ("POST", format!("{namespaces}/allot-system/userblocks"), block.clone()),
+    ] {
+        timeout(PENDING_TIMEOUT, admin.succeed(method, &path, body)).await.expect(&path);
+    }
+    assert_waits(admin.send("POST", &format!("{namespaces}/default/userblocks"), block)).await;
+    assert_waits(admin.send("DELETE", &format!("{REQUESTS}/own"), Value::Null)).await;
 }
 
 #[tokio::test(start_paused = true)]
