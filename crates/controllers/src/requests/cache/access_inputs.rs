@@ -1,10 +1,10 @@
 //! Lists the cached objects from which an AccessRequest is authorized.
 
-use allotment_api::names::SYSTEM_NAMESPACE;
+use allotment_api::names::{FOR_MEMBER, SYSTEM_NAMESPACE};
 use allotment_api::requests::{AccessExtensions, AccessRequest, Extensions as _, ObjectRef};
 use allotment_api::tenancy::names::team_of_invited;
 use allotment_core::access::people::{holder_of, namespaces_of};
-use allotment_core::requests::TeamEntry;
+use allotment_core::metadata::annotation;
 
 use super::State;
 use crate::framework::{CachedVersions, ObjectKey};
@@ -25,9 +25,9 @@ impl State {
             for namespace in namespaces_of(request).chain([SYSTEM_NAMESPACE]) {
                 inputs.add_all(&self.blocks, namespace);
             }
-            self.add_team(&mut inputs, self.snapshot.team_in(&key.namespace));
+            self.add_team(&mut inputs, request, &key.namespace);
             if let Some(team) = team_of_invited(&holder.name) {
-                self.add_team(&mut inputs, self.snapshot.team(team));
+                inputs.add_object(self.projects(), &ObjectKey::cluster_wide(team));
             }
         }
         inputs
@@ -55,11 +55,48 @@ impl State {
         }
     }
 
-    fn add_team(&self, inputs: &mut CachedVersions, team: Option<&TeamEntry>) {
-        match team {
-            Some(team) => inputs.add_object(self.projects(), &ObjectKey::of(&team.project.metadata)),
-            // Any Project that the cache lacks could be the team.
-            None => inputs.add_all(self.projects(), ""),
+    /// Adds the team of the request's namespace.
+    fn add_team(&self, inputs: &mut CachedVersions, request: &AccessRequest, namespace: &str) {
+        if let Some(team) = self.snapshot.team_in(namespace) {
+            inputs.add_object(self.projects(), &ObjectKey::of(&team.project.metadata));
+        } else if annotation(&request.metadata, FOR_MEMBER).is_some() {
+            // Any Project that the cache lacks could be the team. Only a member's access is refused without one, and
+            // other access must not depend on this list, because no Projects are cached while tenancy is off.
+            inputs.add_all(self.projects(), "");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kube::Client;
+    use kube::client::Body;
+    use serde_json::json;
+
+    use super::*;
+    use crate::requests::cache::RequestsCache;
+
+    /// Returns a client whose mock server has no objects, and forbids listing Projects.
+    fn client() -> Client {
+        let service = tower::service_fn(|request: http::Request<Body>| async move {
+            let is_forbidden = request.uri().path().ends_with("/projects");
+            let (code, reason): (u16, &str) = if is_forbidden { (403, "Forbidden") } else { (404, "NotFound") };
+            let status = json!({"kind": "Status", "status": "Failure", "reason": reason, "code": code});
+            http::Response::builder().status(code).body(Body::from(status.to_string().into_bytes()))
+        });
+        Client::new(service, "default")
+    }
+
+    #[tokio::test]
+    async fn only_the_access_of_a_member_needs_the_list_of_projects() {
+        let cache = RequestsCache::default();
+        for (annotations, expected) in [(json!({}), Some(true)), (json!({FOR_MEMBER: "true"}), None)] {
+            // The name marks the token as the requester's own, so it has a holder.
+            let metadata = json!({"namespace": "team", "name": "a.x0123abcd-token", "annotations": annotations});
+            let spec = json!({"requestRef": {"name": "a"}, "requestedBy": {"username": "ann", "groups": []}});
+            let request: AccessRequest = serde_json::from_value(json!({"metadata": metadata, "spec": spec})).unwrap();
+            let inputs = cache.read().access_inputs(&request);
+            assert_eq!(inputs.are_current(&client()).await.ok(), expected, "{annotations}");
         }
     }
 }
