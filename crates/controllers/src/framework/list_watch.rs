@@ -36,6 +36,9 @@ pub(super) trait Consumer: Send + Sync {
 
     /// Receives the resource version of a list just before its `InitDone`, which cannot carry it.
     fn set_list_version(&self, version: u64);
+
+    /// Learns that the server does not serve the kind, or forbids its list. The watch keeps retrying.
+    fn note_refused_list(&self) {}
 }
 
 /// A decoded object with its type erased.
@@ -267,7 +270,11 @@ impl ListWatch {
 
 impl Source {
     async fn list(&self, continue_token: Option<String>) -> Result<State, Error> {
-        let (objects, metadata) = self.page(continue_token).await.map_err(Error::InitialListFailed)?;
+        let page = self.page(continue_token).await;
+        if matches!(&page, Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404)) {
+            self.consumers.iter().for_each(|consumer| consumer.note_refused_list());
+        }
+        let (objects, metadata) = page.map_err(Error::InitialListFailed)?;
         let present = |text: Option<String>| text.filter(|text| !text.is_empty());
         let next = match (present(metadata.continue_), present(metadata.resource_version)) {
             (continue_token @ Some(_), _) => AfterPage::List { continue_token },

@@ -7,8 +7,9 @@ use std::any::{Any, type_name};
 use std::fmt::Debug;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, RefUnwindSafe};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
+use allotment_machinery::sync::IgnorePoison as _;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use kube::runtime::watcher::Event;
@@ -65,21 +66,25 @@ impl Registry {
         self.watch_with(cache, WatchOptions::default(), |object: K| object);
     }
 
-    /// Works like [`Self::watch`], but the cache syncs without this kind if its first list fails, as without its CRD.
+    /// Works like [`Self::watch`], but the cache syncs without this kind if its CRD or the permission is missing.
     pub(crate) fn watch_optional<K, S>(&mut self, cache: &Arc<Cache<S>>)
     where
         K: Cached<S> + Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send,
         S: CacheState,
     {
         let cache = cache.clone();
-        let mut mark_listed = Some(cache.barrier.add_watch());
-        let mut has_started = false;
-        self.watches.subscribe(WatchOptions::<K>::default(), consumer::<K, S>(cache.clone()), move |event| {
-            // A list that starts again has failed.
-            let has_ended = has_started && matches!(event, Event::Init | Event::InitDone);
-            has_started = true;
+        let pending = Mutex::new(Some(cache.barrier.add_watch()));
+        let mark_listed: Arc<dyn Fn() + Send + Sync> = Arc::new(move || {
+            let first = pending.lock().ignore_poison().take();
+            if let Some(mark_listed) = first {
+                mark_listed();
+            }
+        });
+        let optional = OptionalKind { kind: consumer::<K, S>(cache.clone()), mark_listed: mark_listed.clone() };
+        self.watches.subscribe(WatchOptions::<K>::default(), Box::new(optional), move |event| {
+            let is_listed = matches!(event, Event::InitDone);
             cache.apply_event(event);
-            if has_ended && let Some(mark_listed) = mark_listed.take() {
+            if is_listed {
                 mark_listed();
             }
         });
@@ -168,6 +173,27 @@ impl<K: Cached<S>, S: CacheState> Consumer for CachedKind<K, S> {
 
     fn set_list_version(&self, version: u64) {
         K::objects(&mut self.0.write()).set_list_version(version);
+    }
+}
+
+/// A kind for which a cache stops waiting once the server has refused its list.
+struct OptionalKind {
+    kind: Box<dyn Consumer>,
+    /// Only the first call has an effect.
+    mark_listed: Arc<dyn Fn() + Send + Sync>,
+}
+
+impl Consumer for OptionalKind {
+    fn has(&self, key: &ObjectKey, version: u64) -> bool {
+        self.kind.has(key, version)
+    }
+
+    fn set_list_version(&self, version: u64) {
+        self.kind.set_list_version(version);
+    }
+
+    fn note_refused_list(&self) {
+        (self.mark_listed)();
     }
 }
 

@@ -111,15 +111,18 @@ async fn cache_waits_for_the_list_of_an_optional_kind() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn cache_syncs_without_an_optional_kind_that_is_not_served() {
-    let not_found = tower::service_fn(|_: Request<Body>| async {
-        Ok::<_, kube::Error>(Response::builder().status(404).body(Body::empty()).unwrap())
-    });
-    let mut registry = Registry::new(Tasks::default(), Client::new(not_found, "default"), None);
-    let cache = registry.add_cache(State::<0>::default());
-    registry.watch_optional::<Secret, _>(&cache);
-    let controllers = registry.start();
-    tokio::time::timeout(SLOW_LIST, controllers.synced()).await.expect("the cache syncs");
+async fn cache_syncs_without_an_optional_kind_only_if_its_list_is_refused() {
+    for (code, syncs) in [(404_u16, true), (403, true), (429, false), (500, false)] {
+        let failing = tower::service_fn(move |_: Request<Body>| async move {
+            Ok::<_, kube::Error>(Response::builder().status(code).body(Body::empty()).unwrap())
+        });
+        let mut registry = Registry::new(Tasks::default(), Client::new(failing, "default"), None);
+        let cache = registry.add_cache(State::<0>::default());
+        registry.watch_optional::<Secret, _>(&cache);
+        let controllers = registry.start();
+        let synced = tokio::time::timeout(SLOW_LIST, controllers.synced()).await;
+        assert_eq!(synced.is_ok(), syncs, "{code}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
