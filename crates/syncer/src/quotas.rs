@@ -23,6 +23,7 @@
 
 mod report;
 mod snapshots;
+mod unstarted;
 
 use std::borrow::Cow;
 
@@ -33,12 +34,13 @@ use allotment_apiserver::server::{AdmissionGuard, AdmissionRequest};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
 use allotment_controllers::cluster_id;
 use allotment_controllers::framework::ObjectKey;
-use allotment_core::requests::Snapshot;
+use allotment_core::requests::{Snapshot, is_provisioned};
 use allotment_machinery::json::Value;
 use allotment_store::{LockMode, Revision, StoreError, Tenant};
 use allotment_workloads::Kind;
 use kube::ResourceExt as _;
 
+use self::unstarted::UnstartedCluster;
 use crate::budget::{Budget, Excess};
 use crate::replica::VirtualClusters;
 use crate::replica::ledger::{Account, Balance};
@@ -66,6 +68,8 @@ struct Limit {
     hard: Quota,
     /// The clusters whose objects count against the quota.
     accounts: Vec<Account>,
+    /// The clusters that count too, but whose accounts are not known yet.
+    unstarted: Vec<UnstartedCluster>,
     /// The storage that the data of snapshots reserves.
     snapshots: Amounts,
 }
@@ -164,7 +168,7 @@ impl VirtualClusters {
             requested = requested.minus(&stored.amounts);
         }
         for limit in &limits.all {
-            let mut used = self.sum(&limit.accounts, kind, revision).await?.plus(&limit.snapshots);
+            let mut used = self.sum_for(limit, kind, revision).await?.plus(&limit.snapshots);
             if matches!(standing, Standing::Counted) {
                 // The sum includes the object, which must not count twice.
                 used = used.minus(&requested);
@@ -229,7 +233,8 @@ impl VirtualClusters {
             let mut all = Vec::new();
             if let Some(hard) = snapshot.cluster_quota(&key) {
                 let subject = format!("cluster {}", request.name);
-                all.push(Limit { subject, hard, accounts: vec![own.clone()], snapshots: Amounts::default() });
+                let accounts = vec![own.clone()];
+                all.push(Limit { subject, hard, accounts, unstarted: Vec::new(), snapshots: Amounts::default() });
             }
             all.extend(self.team_limit(snapshot, &request.namespace));
             // A quota without amounts limits nothing, so it needs no lock and no sums.
@@ -246,14 +251,30 @@ impl VirtualClusters {
         let team = snapshot.team_in(namespace)?;
         let quota = team.extensions.quota.as_ref()?;
         let mut accounts = Vec::new();
+        let mut unstarted = Vec::new();
         for (key, cluster, owner) in snapshot.virtual_clusters() {
-            if owner == namespace {
-                accounts.extend(self.account_of(snapshot, key, cluster));
+            if owner != namespace {
+                continue;
+            }
+            if let Some(account) = self.account_of(snapshot, key, cluster) {
+                accounts.push(account);
+            } else if is_provisioned(cluster) {
+                unstarted.push(UnstartedCluster::new(snapshot, key, cluster));
             }
         }
         let subject = format!("team {}", team.project.name_any());
         let snapshots = snapshots::storage(snapshot.snapshot_storage(namespace));
-        Some(Limit { subject, hard: quota.resources.clone(), accounts, snapshots })
+        Some(Limit { subject, hard: quota.resources.clone(), accounts, unstarted, snapshots })
+    }
+
+    /// Sums what the stored objects of one kind use in all clusters that a quota covers.
+    async fn sum_for(&self, limit: &Limit, kind: Kind, revision: Revision) -> Result<Amounts, StoreError> {
+        let mut total = self.sum(&limit.accounts, kind, revision).await?;
+        for cluster in &limit.unstarted {
+            let Some(account) = cluster.read_account(self.directory.platform()).await? else { continue };
+            total = total.plus(&self.measure(&account, kind, revision).await?.amounts);
+        }
+        Ok(total)
     }
 
     /// Sums what the stored objects of one kind use in several clusters.

@@ -52,7 +52,7 @@ impl VirtualClusters {
 
     async fn exceeds_team(&self, limit: &Limit, growth: i64) -> Result<Option<Excess>, StoreError> {
         let revision = self.sources.0.revision().await?;
-        let claims = self.sum(&limit.accounts, Kind::PersistentVolumeClaim, revision).await?;
+        let claims = self.sum_for(limit, Kind::PersistentVolumeClaim, revision).await?;
         let budget = Budget { subject: &limit.subject, hard: &limit.hard, used: claims.plus(&limit.snapshots) };
         Ok(budget.find_excess(&storage(growth)))
     }

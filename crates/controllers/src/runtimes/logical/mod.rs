@@ -370,6 +370,17 @@ impl LogicalRuntime {
     }
 }
 
+/// Reads the ID of a Cluster's storage tenant, which need not be served. `id` is the Cluster's [`crate::cluster_id`].
+#[doc(hidden)]
+pub async fn read_tenant_id(platform: Client, cluster: &ObjectKey, id: &str) -> Result<Option<String>, kube::Error> {
+    let secrets = Api::<Secret>::namespaced(platform, PLANES_NAMESPACE);
+    let Some(secret) = with_timeout(get_for_reading(&secrets, &record_name(id))).await? else { return Ok(None) };
+    if record::owner(&secret.metadata).is_none_or(|(owner, _)| owner != *cluster) {
+        return Ok(None);
+    }
+    Ok(records::entry(&secret, record::TENANT).map(str::to_owned))
+}
+
 /// Decodes a record, and returns whether it says that the control plane has had data.
 fn decode_marked(secret: &Secret, context: &ClusterContext) -> Result<(Tenant, bool), ProviderError> {
     Ok((from_secret(secret, context)?, record::is_marked(secret)))
