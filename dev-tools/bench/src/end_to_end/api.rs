@@ -15,8 +15,8 @@ use kube::config::Kubeconfig;
 use serde_json::Value;
 use tempfile::tempdir;
 
-use super::baseline::{BASELINE, baseline_binary, in_turns};
 use super::kubernetes::{KUBE_APISERVER, start_etcd, start_kubernetes};
+use super::rounds::{BASELINE, baseline_binary, in_turns};
 use super::server::Server;
 use crate::figure::{Figure, grouped, per_second, seconds};
 use crate::row::{Ratio, Row};

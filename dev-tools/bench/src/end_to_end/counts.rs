@@ -12,12 +12,12 @@ use kube::Client;
 use serde_json::json;
 use tempfile::tempdir;
 
-use super::baseline::{BASELINE, baseline_binary};
 use super::grants::{SHARED, start_shared};
 use super::load::{CONFIG_MAPS_PATH, Progress, create_config_map, create_request, fetch};
 use super::platform::{DEDICATED, OBJECT_BYTES, start_platform};
 use super::pods::output;
 use super::rest::{http_get, send, store_revision, wait_for_last_write};
+use super::rounds::{BASELINE, baseline_binary};
 use crate::callgrind::{Callgrind, Counts};
 use crate::figure::plain;
 use crate::row::Row;

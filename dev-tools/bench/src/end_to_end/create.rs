@@ -9,8 +9,8 @@ use anyhow::{Result, ensure};
 use kube::config::Kubeconfig;
 use tempfile::{TempDir, tempdir};
 
-use super::baseline::{BASELINE, with_baseline};
 use super::rest::http_get;
+use super::rounds::{BASELINE, with_baseline};
 use super::server::client;
 use crate::figure::{Figure, millis, p50};
 use crate::row::{Ratio, Row};

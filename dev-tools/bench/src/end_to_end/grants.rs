@@ -11,10 +11,10 @@ use kube::core::GroupVersionKind;
 use serde_json::json;
 use tempfile::tempdir;
 
-use super::baseline::{BASELINE, with_baseline};
 use super::load::{Progress, create_request, grant_all};
 use super::platform::{DEDICATED, object, start_platform, wait_for_clusters};
 use super::rest::wait_for_last_write;
+use super::rounds::{BASELINE, with_baseline};
 use super::server::Server;
 use crate::figure::{Figure, grouped, millis, p50, p99, per_second, rate, seconds};
 use crate::row::{Ratio, Row};

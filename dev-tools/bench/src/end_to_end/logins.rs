@@ -9,9 +9,9 @@ use anyhow::{Context as _, Result, ensure};
 use kube::config::Kubeconfig;
 use tempfile::tempdir;
 
-use super::baseline::in_turns;
 use super::load::{CONFIG_MAPS_PATH, concurrently, create_config_map, fetch};
 use super::platform::start_platform;
+use super::rounds::in_turns;
 use super::server::client;
 use crate::figure::{Figure, millis, p50};
 use crate::row::{Ratio, Row};

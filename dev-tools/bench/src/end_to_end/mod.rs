@@ -35,7 +35,6 @@ pub(crate) mod steady;
 pub(crate) mod versions;
 pub(crate) mod virtual_clusters;
 
-mod baseline;
 mod completion;
 mod console_client;
 mod kubernetes;
@@ -43,5 +42,6 @@ mod load;
 mod platform;
 mod pod_usage;
 mod rest;
+mod rounds;
 mod server;
 mod shared_console;

@@ -21,9 +21,9 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tempfile::tempdir;
 
-use super::baseline::{BASELINE, baseline_binary};
 use super::platform::{MAX_CONCURRENCY, start_platform};
 use super::rest::http_get;
+use super::rounds::{BASELINE, baseline_binary};
 use super::server::Server;
 use crate::figure::{Figure, grouped, kibibytes, megabytes, millis, p50, per_second, rate};
 use crate::procfs::peak_resident;

@@ -9,10 +9,10 @@ use futures::{AsyncBufReadExt as _, StreamExt as _, TryStreamExt as _};
 use kube::Client;
 use tempfile::tempdir;
 
-use super::baseline::{BASELINE, with_baseline};
 use super::load::{CONFIG_MAPS_PATH, concurrently, create_config_map, fetch};
 use super::platform::{request_once, start_platform, watch_secrets};
 use super::rest::http_get;
+use super::rounds::{BASELINE, with_baseline};
 use crate::figure::{Figure, rate};
 use crate::row::{Ratio, Row};
 use crate::scale::scaled;

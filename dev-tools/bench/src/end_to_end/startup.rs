@@ -8,9 +8,9 @@ use kube::api::PostParams;
 use serde_json::json;
 use tempfile::tempdir;
 
-use super::baseline::{BASELINE, with_baseline};
 use super::load::{concurrently, create_config_map};
 use super::platform::{api_in, object};
+use super::rounds::{BASELINE, with_baseline};
 use super::server::Server;
 use crate::figure::{Figure, grouped, millis, p50, seconds};
 use crate::row::{Ratio, Row};

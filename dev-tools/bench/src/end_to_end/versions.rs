@@ -9,10 +9,10 @@ use kube::config::Kubeconfig;
 use serde_json::json;
 use tempfile::tempdir;
 
-use super::baseline::in_turns;
 use super::load::{concurrently, create_config_map, fetch, post};
 use super::platform::start_platform;
 use super::pods::output;
+use super::rounds::in_turns;
 use super::server::client;
 use crate::figure::{Figure, grouped, millis, plain};
 use crate::row::{Ratio, Row};

@@ -5,8 +5,8 @@ use std::path::Path;
 use anyhow::Result;
 
 use super::installation::Installation;
-use crate::end_to_end::baseline::{BASELINE, with_baseline};
 use crate::end_to_end::rest::{store_revision, wait_for_last_write};
+use crate::end_to_end::rounds::{BASELINE, with_baseline};
 use crate::figure::{Figure, grouped, plain, rate};
 use crate::row::{Ratio, Row};
 use crate::scale::scaled;

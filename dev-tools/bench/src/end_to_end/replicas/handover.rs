@@ -6,9 +6,9 @@ use std::time::Instant;
 use anyhow::{Result, ensure};
 
 use super::installation::Installation;
-use crate::end_to_end::baseline::{BASELINE, with_baseline};
 use crate::end_to_end::load::grant_all;
 use crate::end_to_end::platform::DEDICATED;
+use crate::end_to_end::rounds::{BASELINE, with_baseline};
 use crate::figure::{Figure, seconds};
 use crate::row::Row;
 use crate::scale::scaled;

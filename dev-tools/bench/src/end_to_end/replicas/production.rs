@@ -9,10 +9,10 @@ use anyhow::{Result, ensure};
 
 use super::installation::{Installation, OBJECTS_PER_CLUSTER, connect};
 use super::traffic::Traffic;
-use crate::end_to_end::baseline::{BASELINE, baseline_binary};
 use crate::end_to_end::load::fetch;
 use crate::end_to_end::platform::{request_kubeconfig, watch_secret_of};
 use crate::end_to_end::rest::wait_for_last_write;
+use crate::end_to_end::rounds::{BASELINE, baseline_binary};
 use crate::end_to_end::server::Server;
 use crate::figure::{Figure, grouped, growth, kibibytes, maximum, megabytes, plain, seconds};
 use crate::procfs::{peak_resident, resident};

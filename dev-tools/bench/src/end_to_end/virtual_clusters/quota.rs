@@ -13,11 +13,11 @@ use serde_json::json;
 
 use super::bench::{HOST, IMAGE, POLL_INTERVAL};
 use super::kwok::raise_quota;
-use crate::end_to_end::baseline::{BASELINE, baseline_binary, in_turns};
 use crate::end_to_end::load::concurrently;
 use crate::end_to_end::platform::start_platform;
 use crate::end_to_end::pods::output;
 use crate::end_to_end::rest::{get, send, wait_until};
+use crate::end_to_end::rounds::{BASELINE, baseline_binary, in_turns};
 use crate::end_to_end::server::client;
 use crate::figure::{Figure, grouped};
 use crate::row::{Ratio, Row};
