@@ -18,15 +18,13 @@ pub(crate) struct Release {
 
 const V0_2: Release = Release { name: "0.2", commit: "45eed339c73efcf43889d6b3f9601e357c0d1847" };
 /// Its binary prints the version 0.2.0.
-const V0_3: Release = Release { name: "0.3", commit: "053ccec8c897425c9a976b7e873fa07e2df3d647" };
-const V0_4: Release = Release { name: "0.4", commit: "e86548a1afbb3ddbcf89d899eed46511f6fe356b" };
+pub(crate) const V0_3: Release = Release { name: "0.3", commit: "053ccec8c897425c9a976b7e873fa07e2df3d647" };
+pub(crate) const V0_4: Release = Release { name: "0.4", commit: "e86548a1afbb3ddbcf89d899eed46511f6fe356b" };
 
 /// The releases whose public Rust items must keep working.
 pub(crate) const RELEASES: [Release; 3] = [V0_2, V0_3, V0_4];
 /// The release to which users can roll back.
 const LAST_RELEASE: Release = V0_4;
-/// The release to which the targets of the benchmarks refer.
-pub(crate) const BENCHMARK_BASELINE: Release = V0_3;
 
 /// Copies the source of `commit` into a temporary directory.
 pub(crate) fn export(commit: &str) -> Result<TempDir> {
@@ -44,9 +42,9 @@ pub(crate) fn export(commit: &str) -> Result<TempDir> {
     Ok(source)
 }
 
-/// Returns the `allot` of the benchmarks' baseline, and builds it with its own release profile if it is missing.
-pub(crate) fn ensure_binary() -> Result<PathBuf> {
-    ensure_build(BENCHMARK_BASELINE, "release", "--release")
+/// Returns the `allot` of a release, and builds it with its own release profile if it is missing.
+pub(crate) fn ensure_binary(release: Release) -> Result<PathBuf> {
+    ensure_build(release, "release", "--release")
 }
 
 /// Returns the last release's `allot` in the fastest build: unoptimized, and without the default features.

@@ -5,6 +5,7 @@ mod pages;
 mod provenance;
 mod results;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf, absolute};
 use std::process::Command;
 
@@ -13,9 +14,13 @@ use clap::Args;
 use serde::Deserialize;
 
 use self::results::{Outcome, Report, Saved};
+use crate::baseline::Release;
 use crate::release::archive::sha256;
 use crate::run::{all, info, output, root, run, step, target_dir};
 use crate::{artifacts, assets, baseline, node};
+
+/// The releases that benchmarks run, by the variable from which `dev-tools/bench` reads the path of each binary.
+const RELEASES: [(&str, Release); 2] = [("ALLOT_RELEASE_0_3", baseline::V0_3), ("ALLOT_RELEASE_0_4", baseline::V0_4)];
 
 /// `cargo xtask bench`
 #[derive(Args)]
@@ -25,9 +30,9 @@ pub(crate) struct Bench {
     /// Measure this allot binary instead of the one that is built
     #[arg(long, value_name = "FILE", requires = "names")]
     binary: Option<PathBuf>,
-    /// Also measure the last release, as a full run does. It is built once, unless ALLOT_BASELINE names its binary
+    /// Also run releases 0.3 and 0.4 in the benchmarks that use them, as a full run does. Each is built once
     #[arg(long)]
-    baseline: bool,
+    releases: bool,
 }
 
 /// An entry of the list in `dev-tools/bench/src/benchmarks.rs`, which describes the fields.
@@ -56,7 +61,8 @@ enum Need {
 struct Binaries {
     bench: PathBuf,
     allot: PathBuf,
-    baseline: Option<PathBuf>,
+    /// The binaries of [`RELEASES`] that the run has, by their variables.
+    releases: BTreeMap<&'static str, PathBuf>,
 }
 
 /// Runs the selected benchmarks one after another. A failure does not stop the others.
@@ -64,16 +70,26 @@ pub(crate) fn run_all(arguments: &Bench) -> Result<()> {
     let bench = artifacts::release_programs()?.join("allotment-bench");
     let benchmarks = select(&bench, &arguments.names)?;
     let is_full = arguments.names.is_empty() && std::env::var_os("ALLOT_BENCH_PERCENT").is_none();
-    let baseline = match std::env::var_os("ALLOT_BASELINE") {
-        Some(path) => Some(absolute(path)?),
-        None => (is_full || arguments.baseline).then(baseline::ensure_binary).transpose()?,
-    };
+    let releases = release_binaries(is_full || arguments.releases)?;
     let allot = absolute(arguments.binary.clone().unwrap_or_else(|| bench.with_file_name("allot")))?;
-    let binaries = Binaries { bench, allot, baseline };
+    let binaries = Binaries { bench, allot, releases };
     if is_full {
         return step("all benchmarks", || publish(&benchmarks, &binaries));
     }
     run_each(&benchmarks, |benchmark| run(&mut benchmark.command(&binaries)?))
+}
+
+/// Returns the binaries that the environment names, and with `wants_all` also those of the other releases.
+fn release_binaries(wants_all: bool) -> Result<BTreeMap<&'static str, PathBuf>> {
+    let mut binaries = BTreeMap::new();
+    for (variable, release) in RELEASES {
+        if let Some(path) = std::env::var_os(variable) {
+            binaries.insert(variable, absolute(path)?);
+        } else if wants_all {
+            binaries.insert(variable, baseline::ensure_binary(release)?);
+        }
+    }
+    Ok(binaries)
 }
 
 fn select(bench: &Path, names: &[String]) -> Result<Vec<Benchmark>> {
@@ -100,7 +116,8 @@ fn run_each(benchmarks: &[Benchmark], run_one: impl Fn(&Benchmark) -> Result<()>
 fn publish(benchmarks: &[Benchmark], binaries: &Binaries) -> Result<()> {
     let (hash, machine) = (sha256(&binaries.allot)?, provenance::machine()?);
     let dir = absolute(target_dir())?.join("bench").join(&hash);
-    let setup = format!("{machine}\n{:?}", binaries.baseline.as_deref().map(sha256).transpose()?);
+    let releases = binaries.releases.values().map(|binary| sha256(binary)).collect::<Result<Vec<_>>>()?;
+    let setup = format!("{machine}\n{releases:?}");
     let saved = Saved::open(&dir, &setup, &provenance::describe_run(&machine)?)?;
     info(&format!("the rows are saved in {}; remove it to measure everything again", dir.display()));
     let render = || {
@@ -164,7 +181,7 @@ impl Benchmark {
         command.arg(&binaries.bench).arg(&self.name).arg(&binaries.allot).current_dir(root());
         command.env("KUBECTL", kubectl).env("KUBELOAD", binaries.bench.with_file_name("kubeload"));
         command.env("ALLOTMENT_KUBERNETES", &programs);
-        command.envs(binaries.baseline.as_ref().map(|path| ("ALLOT_BASELINE", path)));
+        command.envs(&binaries.releases);
         // With these programs in its search path, a platform's first start also runs them to learn their versions.
         command.envs(matches!(self.need, Some(Need::Programs)).then_some(("KUBEBUILDER_ASSETS", &programs)));
         command.envs(matches!(self.need, Some(Need::RateLimitedKwok)).then_some(("NODE_DEFAULT_RATE_LIMITS", "1")));

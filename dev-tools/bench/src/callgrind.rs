@@ -2,92 +2,147 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::{Write as _, stderr};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
+use tempfile::{TempDir, tempdir};
 
 /// The functions of jemalloc that allocate. They are C, so the compiler inlines none of them into a caller.
 const ALLOCATORS: [&str; 5] = ["_rjem_malloc", "_rjem_calloc", "_rjem_mallocx", "_rjem_realloc", "_rjem_rallocx"];
 /// Reading the clock is a system call only under Valgrind, which hides the kernel's vDSO.
 const CLOCK: &str = "clock_gettime";
+/// On one core and with the policy `--fifo`, a thread runs until it blocks, so the threads always take the same turns.
+/// Without the options for jemalloc, `allot` would leave Valgrind on a small machine, where it replaces its process.
+const SCRIPT: &str = r#"#!/bin/sh
+dir=$(dirname "$0")
+core=$(sed -n 's/^Cpus_allowed_list:[^0-9]*\([0-9]*\).*/\1/p' /proc/self/status)
+export _RJEM_MALLOC_CONF=narenas:1
+exec taskset -c "$core" chrt POLICY valgrind --quiet --tool=callgrind --collect-systime=yes --compress-strings=no \
+    --vgdb-prefix="$dir/vgdb" --callgrind-out-file="$dir/profile" "$dir/counted" "$@"
+"#;
 
 /// A program that runs under callgrind, with its files in one directory.
 pub(crate) struct Callgrind {
-    dir: PathBuf,
+    dir: TempDir,
+}
+
+/// One output of callgrind.
+pub(crate) struct Profile {
+    /// The input for `callgrind_annotate`.
+    pub(crate) text: String,
+    pub(crate) counts: Counts,
 }
 
 /// The work of all threads of a process.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Counts {
-    /// The instructions of each function, without those of its callees.
-    pub(crate) functions: BTreeMap<String, f64>,
+    pub(crate) instructions: f64,
     pub(crate) allocations: f64,
     pub(crate) system_calls: f64,
+    /// The instructions of each function, without those of its callees.
+    pub(crate) functions: BTreeMap<String, f64>,
 }
 
 impl Callgrind {
     /// Writes the script that [`Self::program`] names.
-    pub(crate) fn new(binary: &Path, dir: &Path) -> Result<Callgrind> {
-        let callgrind = Callgrind { dir: dir.to_owned() };
-        // The links keep both paths out of the script's text.
-        std::os::unix::fs::symlink(binary, dir.join("counted"))?;
-        let script = r#"#!/bin/sh
-dir=$(dirname "$0")
-exec valgrind --quiet --tool=callgrind --collect-systime=yes --compress-strings=no --vgdb-prefix="$dir/vgdb" \
-    --callgrind-out-file="$dir/profile" "$dir/counted" "$@"
-"#;
-        fs::write(callgrind.program(), script)?;
+    pub(crate) fn new(binary: &Path) -> Result<Callgrind> {
+        let callgrind = Callgrind { dir: tempdir()? };
+        // The link keeps the path out of the script's text.
+        std::os::unix::fs::symlink(binary, callgrind.dir.path().join("counted"))?;
+        fs::write(callgrind.program(), SCRIPT.replace("POLICY", scheduling_policy()?))?;
         fs::set_permissions(callgrind.program(), fs::Permissions::from_mode(0o755))?;
         Ok(callgrind)
     }
 
     /// Returns a script that takes the binary's arguments, and becomes its process.
     pub(crate) fn program(&self) -> PathBuf {
-        self.dir.join("callgrind")
+        self.dir.path().join("callgrind")
     }
 
-    /// Returns the counts of the running process since the last call, and resets them.
-    pub(crate) fn take(&self) -> Result<Counts> {
+    /// Returns the profile of the running process since the last call, and resets its counts.
+    pub(crate) fn take(&self) -> Result<Profile> {
         let mut command = Command::new("vgdb");
-        command.arg(format!("--vgdb-prefix={}", self.dir.join("vgdb").display())).arg("dump");
+        command.arg(format!("--vgdb-prefix={}", self.dir.path().join("vgdb").display())).arg("dump");
         let output = command.output().context("cannot run vgdb; install Valgrind")?;
         ensure!(output.status.success(), "vgdb: {}", String::from_utf8_lossy(&output.stderr));
         // Callgrind numbers its dumps, and this function removes each.
-        let mut files = fs::read_dir(&self.dir)?.flatten();
+        let mut files = fs::read_dir(self.dir.path())?.flatten();
         let dump = files.find(|file| file.file_name().to_string_lossy().starts_with("profile."));
         let dump = dump.context("callgrind wrote no dump")?.path();
-        let counts = Counts::parse(&fs::read_to_string(&dump)?)?;
+        let profile = Profile::read(&dump)?;
         fs::remove_file(dump)?;
-        Ok(counts)
+        Ok(profile)
     }
 
-    /// Returns the counts of the process that has exited.
-    pub(crate) fn total(&self) -> Result<Counts> {
-        Counts::parse(&fs::read_to_string(self.dir.join("profile"))?)
+    /// Returns the profile of the last process that has exited.
+    pub(crate) fn total(&self) -> Result<Profile> {
+        Profile::read(&self.dir.path().join("profile"))
     }
 }
 
-impl Counts {
-    pub(crate) fn instructions(&self) -> f64 {
-        self.functions.values().sum()
+/// Returns the arguments for `chrt`.
+fn scheduling_policy() -> Result<&'static str> {
+    let trial = Command::new("chrt").args(["--fifo", "1", "true"]).output().context("cannot run chrt")?;
+    if trial.status.success() {
+        return Ok("--fifo 1");
+    }
+    writeln!(stderr(), "warning: without a real-time priority, the counts vary more; run this benchmark as root")?;
+    Ok("--batch 0")
+}
+
+impl Profile {
+    /// Combines at least one round. A periodic task only adds work, so each count is the mean of its lower half. The text
+    /// and the functions are those of the median round.
+    pub(crate) fn typical(mut rounds: Vec<Profile>) -> Profile {
+        let instructions = mean_of_lower_half(&rounds, |counts| counts.instructions);
+        let allocations = mean_of_lower_half(&rounds, |counts| counts.allocations);
+        let system_calls = mean_of_lower_half(&rounds, |counts| counts.system_calls);
+        rounds.sort_by(|a, b| a.counts.instructions.total_cmp(&b.counts.instructions));
+        let median = rounds.swap_remove(rounds.len() / 2);
+        let counts = Counts { instructions, allocations, system_calls, functions: median.counts.functions };
+        Profile { text: median.text, counts }
     }
 
-    /// Divides the counts among a number of operations.
-    pub(crate) fn per(mut self, operations: usize) -> Counts {
-        for count in self.functions.values_mut().chain([&mut self.allocations, &mut self.system_calls]) {
-            *count /= operations as f64;
+    fn read(file: &Path) -> Result<Profile> {
+        let text = fs::read_to_string(file)?;
+        let counts = Counts::parse(&text)?;
+        Ok(Profile { text, counts })
+    }
+}
+
+fn mean_of_lower_half(rounds: &[Profile], count: fn(&Counts) -> f64) -> f64 {
+    let mut values: Vec<f64> = rounds.iter().map(|round| count(&round.counts)).collect();
+    values.sort_by(f64::total_cmp);
+    values.truncate(rounds.len().div_ceil(2));
+    values.iter().sum::<f64>() / values.len() as f64
+}
+
+impl Counts {
+    pub(crate) fn times(mut self, factor: f64) -> Counts {
+        self.instructions *= factor;
+        self.allocations *= factor;
+        self.system_calls *= factor;
+        for count in self.functions.values_mut() {
+            *count *= factor;
         }
         self
     }
 
+    /// Divides the counts among a number of operations.
+    pub(crate) fn per(self, operations: usize) -> Counts {
+        self.times(1.0 / operations as f64)
+    }
+
     pub(crate) fn without(mut self, other: &Counts) -> Counts {
+        self.instructions -= other.instructions;
+        self.allocations -= other.allocations;
+        self.system_calls -= other.system_calls;
         for (function, count) in &other.functions {
             *self.functions.entry(function.clone()).or_default() -= count;
         }
-        self.allocations -= other.allocations;
-        self.system_calls -= other.system_calls;
         self
     }
 
@@ -121,8 +176,9 @@ impl Counts {
             }
         }
         let total = total.context("the profile is incomplete")?;
-        let sum = counts.instructions();
+        let sum: f64 = counts.functions.values().sum();
         ensure!((sum - total).abs() < 1.0, "the profile has {total} instructions, but its functions have {sum}");
+        counts.instructions = total;
         Ok(counts)
     }
 }

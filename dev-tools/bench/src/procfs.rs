@@ -1,4 +1,4 @@
-//! Reads a process's memory and the machine's CPU time from `/proc`.
+//! Reads a process's memory and state, and the machine's CPU time from `/proc`.
 
 use anyhow::{Context as _, Result};
 
@@ -16,6 +16,19 @@ pub(crate) fn status_field(pid: u32, field: &str) -> Result<u64> {
 /// Returns a process's highest resident memory so far in KiB.
 pub(crate) fn peak_resident(pid: u32) -> Result<u64> {
     status_field(pid, "VmHWM:")
+}
+
+/// Returns whether every thread of a process waits for an event.
+pub(crate) fn is_asleep(pid: u32) -> Result<bool> {
+    for thread in std::fs::read_dir(format!("/proc/{pid}/task"))? {
+        // The thread may have just exited.
+        let Ok(stat) = std::fs::read_to_string(thread?.path().join("stat")) else { return Ok(false) };
+        let (_, fields) = stat.rsplit_once(") ").context("a thread has no state")?;
+        if !fields.starts_with('S') {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Returns the name and the proportional set size in KiB of each process. Processes that share a page divide its size.

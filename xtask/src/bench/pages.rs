@@ -1,16 +1,15 @@
 //! Renders the results of a run into the generated parts of the documentation.
 //!
 //! A part lies between `<!-- bench: NAME -->` and `<!-- /bench -->`. Its name is that of a table, `run` for the
-//! description of the run, `baseline`, `headlines` or `targets`. Only the last shows targets, on a page for developers.
+//! description of the run, `commits`, `headlines` or `targets`. Only the last shows targets, on a page for developers.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::chart;
 use super::results::{Outcome, Report, Row, Target};
-use crate::baseline;
+use super::{RELEASES, chart};
 
 const PAGES: [&str; 3] = ["docs/reference/benchmarks.md", "docs/dev/benchmark-targets.md", "README.md"];
 const CHART: &str = "docs/images/benchmarks.svg";
@@ -41,11 +40,14 @@ fn render_parts<'a>(description: &str, reports: &[Report<'a>]) -> Parts<'a> {
         parts.entry(*table).or_insert_with(|| render_results(table, reports));
     }
     parts.insert("run", description.to_owned());
-    let baseline::Release { name: release, commit } = baseline::BENCHMARK_BASELINE;
-    parts.insert("baseline", format!("The *baseline* is release {release}, commit {commit:.8}.\n"));
+    parts.insert("commits", render_releases());
     parts.insert("headlines", render_headlines(reports));
     parts.insert("targets", render_targets(reports));
     parts
+}
+
+fn render_releases() -> String {
+    RELEASES.map(|(_, release)| format!("Release {} is commit {:.8}.\n", release.name, release.commit)).concat()
 }
 
 fn render_results(table: &str, reports: &[Report<'_>]) -> String {

@@ -16,7 +16,7 @@ use serde_json::Value;
 use tempfile::tempdir;
 
 use super::kubernetes::{KUBE_APISERVER, start_etcd, start_kubernetes};
-use super::rounds::{BASELINE, baseline_binary, in_turns};
+use super::rounds::in_turns;
 use super::server::Server;
 use crate::figure::{Figure, grouped, per_second, seconds};
 use crate::row::{Ratio, Row};
@@ -74,22 +74,16 @@ enum Side<'a> {
 /// Compares the embedded store with kube-apiserver and with a no-op server.
 #[tokio::main]
 pub(crate) async fn embedded(binary: &Path) -> Result<()> {
-    let baseline = baseline_binary();
-    let mut sides = vec![Side::Embedded(binary), Side::Upstream, Side::NoOp];
-    sides.extend(baseline.as_deref().map(Side::Embedded));
+    let sides = [Side::Embedded(binary), Side::Upstream, Side::NoOp];
     let results = in_turns(&sides, ROUNDS, measure).await?;
     for (index, Workload { name, arguments, operation, target, .. }) in workloads().into_iter().enumerate() {
         let [rates, cpu] = columns(&results, index);
         let row = Row::new(format!("{name}, embedded store"), rates[0])
             .versus(KUBE_APISERVER, rates[1], Ratio::AtLeast(target))
-            .versus("a no-op server", rates[2], Ratio::AtLeast(0.6))
-            .versus(BASELINE, rates.get(3).copied(), Ratio::AtLeast(0.95));
+            .versus("a no-op server", rates[2], Ratio::AtLeast(0.6));
         let row = if arguments == "create" { row.headline("Creating ConfigMaps, on the default store") } else { row };
         row.report()?;
-        Row::new(format!("CPU time for each {operation}"), cpu[0])
-            .beside(KUBE_APISERVER, cpu[1])
-            .beside(BASELINE, cpu.get(3).copied())
-            .report()?;
+        Row::new(format!("CPU time for each {operation}"), cpu[0]).beside(KUBE_APISERVER, cpu[1]).report()?;
     }
     Ok(())
 }
@@ -97,20 +91,19 @@ pub(crate) async fn embedded(binary: &Path) -> Result<()> {
 /// Compares the etcd engine with kube-apiserver, both on an etcd with the same flags.
 #[tokio::main]
 pub(crate) async fn on_etcd(binary: &Path) -> Result<()> {
-    let baseline = baseline_binary();
-    let mut sides = vec![Side::OnEtcd(binary), Side::Upstream];
-    sides.extend(baseline.as_deref().map(Side::OnEtcd));
+    let sides = [Side::OnEtcd(binary), Side::Upstream];
     let results = in_turns(&sides, ROUNDS, measure).await?;
     for (index, workload) in workloads().into_iter().enumerate() {
         let [rates, cpu] = columns(&results, index);
-        let row = Row::new(format!("{}, on etcd", workload.name), rates[0])
-            .versus(KUBE_APISERVER, rates[1], Ratio::AtLeast(2.0))
-            .versus(BASELINE, rates.get(2).copied(), Ratio::AtLeast(0.95));
+        let row = Row::new(format!("{}, on etcd", workload.name), rates[0]).versus(
+            KUBE_APISERVER,
+            rates[1],
+            Ratio::AtLeast(2.0),
+        );
         let row = if workload.arguments == "create" { row.headline("Creating ConfigMaps, on etcd") } else { row };
         row.report()?;
         Row::new(format!("CPU time for each {}", workload.operation), cpu[0])
             .beside(KUBE_APISERVER, cpu[1])
-            .beside(BASELINE, cpu.get(2).copied())
             .report()?;
     }
     Ok(())

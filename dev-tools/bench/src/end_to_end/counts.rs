@@ -1,178 +1,194 @@
 //! The instructions, allocations and system calls of single operations. Unlike times, they hardly depend on the load.
 
-use std::collections::BTreeMap;
+use std::fs;
 use std::io::{Write as _, stderr};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use futures::{AsyncBufReadExt as _, TryStreamExt as _};
 use http::Method;
 use kube::Client;
 use serde_json::json;
-use tempfile::tempdir;
 
-use super::grants::{SHARED, start_shared};
+use super::counted_platform::{CountedPlatform, ROUNDS, SHARED_CLUSTERS, WARM_UP, memory_dir};
+use super::grants::SHARED;
 use super::load::{CONFIG_MAPS_PATH, Progress, create_config_map, create_request, fetch};
 use super::platform::{DEDICATED, OBJECT_BYTES, start_platform};
 use super::pods::output;
-use super::rest::{http_get, send, store_revision, wait_for_last_write};
-use super::rounds::{BASELINE, baseline_binary};
-use crate::callgrind::{Callgrind, Counts};
+use super::releases::{Release, V0_3, V0_4};
+use super::rest::{http_get, send, store_revision};
+use crate::callgrind::{Callgrind, Counts, Profile};
 use crate::figure::plain;
-use crate::row::Row;
+use crate::row::{Ratio, Row};
 use crate::scale::scaled;
 
-/// A periodic task of the server can fall into a round, so a count is that of the median round.
-const ROUNDS: usize = 5;
-/// The operations in each round.
-const API_REQUESTS: usize = 300;
-const WATCHED_UPDATES: usize = 100;
-const WATCHERS: usize = 10;
-const CLUSTER_REQUESTS: usize = 15;
-const SHARED_CLUSTERS: usize = 10;
-const TENANTS_PER_CLUSTER: usize = 1000;
-/// The operations that fill the caches before a count.
-const WARM_UP: usize = 10;
-/// The growth against the baseline above which the functions that cause it are printed.
+/// The creates, updates or GETs in each round.
+const API_REQUESTS: usize = 100;
+/// With ten watchers, the server starts to pause them, and the events in a frame depend on the timing.
+const WATCHERS: usize = 8;
+const COMMAND_ROUNDS: usize = 5;
+/// The target for the instructions of the operations that release 0.5 has tuned.
+const TUNED: Ratio = Ratio::AtMost(0.8);
+const NO_GROWTH: Ratio = Ratio::AtMost(1.0);
+/// The growth against a release above which the functions that cause it are printed.
 const NOTABLE_GROWTH: f64 = 1.05;
 const PRINTED_FUNCTIONS: usize = 15;
 
-/// The counts for one operation.
+#[derive(Clone, Copy)]
+struct Operation {
+    /// The name of its profile.
+    name: &'static str,
+    title: &'static str,
+    is_tuned: bool,
+}
+
+const CREATE: Operation = Operation { name: "create", title: "a create", is_tuned: true };
+const UPDATE: Operation = Operation { name: "update", title: "an update", is_tuned: true };
+const GET: Operation = Operation { name: "get", title: "a GET", is_tuned: false };
+const EVENT: Operation = Operation { name: "watch", title: "a watch event", is_tuned: false };
+const GRANT: Operation = Operation { name: "grant", title: "a grant", is_tuned: true };
+const CLUSTER: Operation = Operation { name: "cluster", title: "a new cluster", is_tuned: true };
+const COMMAND: Operation = Operation { name: "command", title: "`allot create cluster`", is_tuned: false };
+
 struct Cost {
-    operation: &'static str,
-    counts: Counts,
+    operation: Operation,
+    profile: Profile,
 }
 
 #[tokio::main(flavor = "current_thread")]
 pub(crate) async fn run(binary: &Path) -> Result<()> {
-    let ours = measure(binary).await?;
-    let mut baseline = BTreeMap::new();
-    if let Some(binary) = baseline_binary() {
-        baseline.extend(measure(&binary).await?.into_iter().map(|cost| (cost.operation, cost.counts)));
-    }
-    for cost in ours {
-        let theirs = baseline.get(cost.operation);
-        report(cost, theirs)?;
+    let ours = measure(binary, "current").await?;
+    let v0_3 = measure_release(V0_3).await?;
+    let v0_4 = measure_release(V0_4).await?;
+    // All lists have the same order, but that of a missing release is empty.
+    for (index, cost) in ours.iter().enumerate() {
+        report(cost, v0_3.get(index), v0_4.get(index))?;
     }
     Ok(())
 }
 
-fn report(Cost { operation, counts }: Cost, theirs: Option<&Counts>) -> Result<()> {
-    let row = |name: String, count: fn(&Counts) -> f64| {
-        Row::new(name, plain(count(&counts))).beside(BASELINE, theirs.map(count).map(plain)).report()
-    };
-    row(format!("Instructions for {operation}"), Counts::instructions)?;
-    row("Its allocations".to_owned(), |counts| counts.allocations)?;
-    row("Its system calls".to_owned(), |counts| counts.system_calls)?;
-
-    let Some(theirs) = theirs else { return Ok(()) };
-    if counts.instructions() > theirs.instructions() * NOTABLE_GROWTH {
-        let mut growth = Vec::from_iter(counts.without(theirs).functions);
-        growth.sort_by(|(_, a), (_, b)| b.total_cmp(a));
-        for (function, instructions) in growth.iter().take(PRINTED_FUNCTIONS) {
-            writeln!(stderr(), "{instructions:+12.0} {function}")?;
+fn report(Cost { operation, profile }: &Cost, v0_3: Option<&Counts>, v0_4: Option<&Counts>) -> Result<()> {
+    let ours = &profile.counts;
+    let report_count = |name: &str, count: fn(&Counts) -> f64, is_tuned: bool| {
+        let row = Row::new(format!("{name} for {}", operation.title), plain(count(ours)));
+        let older = v0_3.map(count).map(plain);
+        let newer = v0_4.map(count).map(plain);
+        if is_tuned {
+            row.beside(&V0_3.title(), older).versus(&V0_4.title(), newer, TUNED).report()
+        } else {
+            row.versus(&V0_3.title(), older, NO_GROWTH).beside(&V0_4.title(), newer).report()
         }
+    };
+    report_count("Instructions", |counts| counts.instructions, operation.is_tuned)?;
+    report_count("Allocations", |counts| counts.allocations, false)?;
+    report_count("System calls", |counts| counts.system_calls, false)?;
+    explain_growth(ours, V0_3, v0_3)?;
+    explain_growth(ours, V0_4, v0_4)
+}
+
+fn explain_growth(ours: &Counts, release: Release, theirs: Option<&Counts>) -> Result<()> {
+    let Some(theirs) = theirs else { return Ok(()) };
+    if ours.instructions <= theirs.instructions * NOTABLE_GROWTH {
+        return Ok(());
+    }
+    let mut growth = Vec::from_iter(ours.clone().without(theirs).functions);
+    growth.sort_by(|(_, a), (_, b)| b.total_cmp(a));
+    writeln!(stderr(), "These functions have grown most since {}:", release.title())?;
+    for (function, instructions) in growth.iter().take(PRINTED_FUNCTIONS) {
+        writeln!(stderr(), "{instructions:+12.0} {function}")?;
     }
     Ok(())
 }
 
-async fn measure(binary: &Path) -> Result<Vec<Cost>> {
+async fn measure_release(release: Release) -> Result<Vec<Counts>> {
+    let Some(binary) = release.binary() else { return Ok(Vec::new()) };
+    let costs = measure(&binary, release.name).await?;
+    Ok(costs.into_iter().map(|cost| cost.profile.counts).collect())
+}
+
+/// `build` names the directory for the profiles.
+async fn measure(binary: &Path, build: &str) -> Result<Vec<Cost>> {
     let mut costs = measure_api(binary).await?;
     costs.extend(measure_cluster_requests(binary).await?);
     costs.push(measure_command(binary).await?);
+    if let Some(parent) = std::env::var_os("ALLOT_BENCH_PROFILES") {
+        let dir = PathBuf::from(parent).join(build);
+        fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
+        for cost in &costs {
+            fs::write(dir.join(cost.operation.name), &cost.profile.text)?;
+        }
+    }
     Ok(costs)
 }
 
 async fn measure_api(binary: &Path) -> Result<Vec<Cost>> {
-    let dir = tempdir()?;
-    let callgrind = Callgrind::new(binary, dir.path())?;
-    let (_server, client) = start_platform(&callgrind.program(), dir.path()).await?;
+    let platform = CountedPlatform::start(binary, 0).await?;
+    let client = &platform.client;
     let requests = scaled(API_REQUESTS);
-    let create = count(&callgrind, &client, requests, async |number| create_config_map(&client, number).await).await?;
-    let update = count(&callgrind, &client, requests, async |number| replace(&client, number, "y").await).await?;
-    let get = count(&callgrind, &client, requests, async |number| fetch(&client, &path_of(number)).await).await?;
+    let create = platform.count(requests, async |number| create_config_map(client, number).await).await?;
+    // No allocation at all would meet every target.
+    ensure!(create.counts.allocations > 0.0, "{} needs jemalloc and its symbols", binary.display());
+    let update = platform.count(requests, async |number| replace(client, number, "y").await).await?;
+    let get = platform.count(requests, async |number| fetch(client, &path_of(number)).await).await?;
 
-    let path = format!("{CONFIG_MAPS_PATH}?watch=1&resourceVersion={}", store_revision(&client).await?);
+    let path = format!("{CONFIG_MAPS_PATH}?watch=1&resourceVersion={}", store_revision(client).await?);
     let mut watches = Vec::new();
     for _ in 0..WATCHERS {
         watches.push(Box::pin(client.request_stream(http_get(&path)?).await?.lines()));
     }
     let replace_and_receive = async |number| {
-        replace(&client, number, "z").await?;
+        replace(client, number, "z").await?;
         for watch in &mut watches {
             watch.try_next().await?.context("the watch ended")?;
         }
         Ok(())
     };
-    let watched = count(&callgrind, &client, scaled(WATCHED_UPDATES), replace_and_receive).await?;
-    let event = watched.without(&update).per(WATCHERS);
+    let Profile { text, counts } = platform.count(requests, replace_and_receive).await?;
+    let event = Profile { text, counts: counts.without(&update.counts).per(WATCHERS) };
     Ok(vec![
-        Cost { operation: "a create", counts: create },
-        Cost { operation: "an update", counts: update },
-        Cost { operation: "a GET", counts: get },
-        Cost { operation: "a watch event", counts: event },
+        Cost { operation: CREATE, profile: create },
+        Cost { operation: UPDATE, profile: update },
+        Cost { operation: GET, profile: get },
+        Cost { operation: EVENT, profile: event },
     ])
 }
 
+/// Each round has one request, because a second one would share some trailing writes with it.
 async fn measure_cluster_requests(binary: &Path) -> Result<Vec<Cost>> {
-    let dir = tempdir()?;
-    let callgrind = Callgrind::new(binary, dir.path())?;
-    let (_server, client) =
-        start_shared(&callgrind.program(), dir.path(), SHARED_CLUSTERS, TENANTS_PER_CLUSTER).await?;
-    let requests = scaled(CLUSTER_REQUESTS);
-    let mut granted = Progress::of_grants(&client).await?;
+    let platform = CountedPlatform::start(binary, SHARED_CLUSTERS).await?;
+    let client = &platform.client;
+    let mut granted = Progress::of_grants(client).await?;
     let request_grant = async |number| {
-        create_request(&client, SHARED, number).await?;
+        create_request(client, SHARED, number).await?;
         granted.next_name().await.map(drop)
     };
-    let grant = count(&callgrind, &client, requests, request_grant).await?;
+    let grant = platform.count(1, request_grant).await?;
 
-    let mut ready = Progress::of_clusters(&client).await?;
+    let mut ready = Progress::of_clusters(client).await?;
     let request_cluster = async |number| {
         // The requests for grants have the lower numbers.
-        create_request(&client, DEDICATED, WARM_UP + ROUNDS * requests + number).await?;
+        create_request(client, DEDICATED, WARM_UP + ROUNDS + number).await?;
         granted.next_name().await?;
         ready.next_name().await.map(drop)
     };
-    let cluster = count(&callgrind, &client, requests, request_cluster).await?;
-    Ok(vec![Cost { operation: "a grant", counts: grant }, Cost { operation: "a new cluster", counts: cluster }])
+    let cluster = platform.count(1, request_cluster).await?;
+    Ok(vec![Cost { operation: GRANT, profile: grant }, Cost { operation: CLUSTER, profile: cluster }])
 }
 
 /// Counts the command's own process, from its start to its exit.
 async fn measure_command(binary: &Path) -> Result<Cost> {
-    let dir = tempdir()?;
+    let dir = memory_dir()?;
     let (server, _client) = start_platform(binary, dir.path()).await?;
-    let callgrind = Callgrind::new(binary, dir.path())?;
-    let mut command = Command::new(callgrind.program());
-    command.env("HOME", dir.path()).env("KUBECONFIG", &server.kubeconfig).env_remove("XDG_DATA_HOME");
-    output(command.args(["create", "cluster", "counted"]))?;
-    Ok(Cost { operation: "`allot create cluster`", counts: callgrind.total()? })
-}
-
-/// Returns the server's counts for one operation. Each round has `operations`, which run one after another.
-async fn count(
-    callgrind: &Callgrind,
-    client: &Client,
-    operations: usize,
-    mut operate: impl AsyncFnMut(usize) -> Result<()>,
-) -> Result<Counts> {
-    for number in 0..WARM_UP {
-        operate(number).await?;
-    }
-    wait_for_last_write(client).await?;
-    callgrind.take()?;
+    let callgrind = Callgrind::new(binary)?;
     let mut rounds = Vec::new();
-    for round in 0..ROUNDS {
-        let first = WARM_UP + round * operations;
-        for number in first..first + operations {
-            operate(number).await?;
-        }
-        wait_for_last_write(client).await?;
-        rounds.push(callgrind.take()?.per(operations));
+    for round in 0..scaled(COMMAND_ROUNDS) {
+        let mut command = Command::new(callgrind.program());
+        command.env("HOME", dir.path()).env("KUBECONFIG", &server.kubeconfig).env_remove("XDG_DATA_HOME");
+        output(command.args(["create", "cluster", &format!("counted-{round}")]))?;
+        rounds.push(callgrind.total()?);
     }
-    rounds.sort_by(|a, b| a.instructions().total_cmp(&b.instructions()));
-    Ok(rounds.swap_remove(ROUNDS / 2))
+    Ok(Cost { operation: COMMAND, profile: Profile::typical(rounds) })
 }
 
 async fn replace(client: &Client, number: usize, letter: &str) -> Result<()> {

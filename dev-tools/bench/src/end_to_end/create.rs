@@ -10,10 +10,10 @@ use kube::config::Kubeconfig;
 use tempfile::{TempDir, tempdir};
 
 use super::rest::http_get;
-use super::rounds::{BASELINE, with_baseline};
+use super::rounds::in_rounds;
 use super::server::client;
 use crate::figure::{Figure, millis, p50};
-use crate::row::{Ratio, Row};
+use crate::row::Row;
 use crate::scale::scaled;
 
 const STARTS: usize = 10;
@@ -21,14 +21,12 @@ const CLUSTERS_PER_START: usize = 5;
 
 #[tokio::main]
 pub(crate) async fn run(binary: &Path) -> Result<()> {
-    let [cold, warm] = with_baseline(binary, STARTS, measure).await?;
-    Row::new(format!("`allot create cluster` to first call, nothing running, p50 of {}", scaled(STARTS)), cold.0)
+    let [cold, warm] = in_rounds(STARTS, async || measure(binary).await).await?;
+    Row::new(format!("`allot create cluster` to first call, nothing running, p50 of {}", scaled(STARTS)), cold)
         .under(millis(500))
-        .beside(BASELINE, cold.1)
         .report()?;
-    Row::new(format!("The same on a running platform, with {CLUSTERS_PER_START} clusters in each round"), warm.0)
+    Row::new(format!("The same on a running platform, with {CLUSTERS_PER_START} clusters in each round"), warm)
         .under(millis(100))
-        .versus(BASELINE, warm.1, Ratio::AtMost(0.5))
         .report()
 }
 

@@ -14,10 +14,10 @@ use tempfile::tempdir;
 use super::load::{Progress, create_request, grant_all};
 use super::platform::{DEDICATED, object, start_platform, wait_for_clusters};
 use super::rest::wait_for_last_write;
-use super::rounds::{BASELINE, with_baseline};
+use super::rounds::in_rounds;
 use super::server::Server;
 use crate::figure::{Figure, grouped, millis, p50, p99, per_second, rate, seconds};
-use crate::row::{Ratio, Row};
+use crate::row::Row;
 use crate::scale::scaled;
 
 /// The number of existing Clusters in `grants` and `arrivals`.
@@ -28,12 +28,7 @@ const CAPACITY: usize = 1000;
 /// The requests per second in `arrivals`.
 const RATE: u32 = 200;
 const ARRIVALS: usize = 4000;
-/// The side that runs first is often a tenth slower, so the sides take turns.
 const ROUNDS: usize = 3;
-/// The goal is 3.5 times the rate of release 0.2. The baseline, release 0.3, has reached 1.2 times.
-const SHARED_SPEEDUP: Ratio = Ratio::AtLeast(2.92);
-/// The goal is the same for dedicated clusters, where the baseline has reached 1.88 times.
-const DEDICATED_SPEEDUP: Ratio = Ratio::AtLeast(1.86);
 /// The Purpose whose requests share Clusters.
 pub(super) const SHARED: &str = "shared";
 
@@ -42,40 +37,29 @@ pub(super) const SHARED: &str = "shared";
 pub(crate) async fn shared(binary: &Path) -> Result<()> {
     let count = scaled(REQUESTS);
     let target = per_second(1000.0);
-    let [grants, cpu] =
-        with_baseline(binary, ROUNDS, async |binary| measure_shared(binary, CLUSTERS, count).await).await?;
-    Row::new(format!("{} grants on {CLUSTERS} shared clusters", grouped(count)), grants.0)
-        .at_least(target)
-        .versus(BASELINE, grants.1, Ratio::AtLeast(0.95))
-        .versus(BASELINE, grants.1, SHARED_SPEEDUP)
-        .report()?;
-    Row::new("CPU time for each, including trailing writes", cpu.0).beside(BASELINE, cpu.1).report()?;
+    let [grants, cpu] = in_rounds(ROUNDS, async || measure_shared(binary, CLUSTERS, count).await).await?;
+    Row::new(format!("{} grants on {CLUSTERS} shared clusters", grouped(count)), grants).at_least(target).report()?;
+    Row::new("CPU time for each, including trailing writes", cpu).report()?;
 
     let count = scaled(CAPACITY);
-    let [grants, _] = with_baseline(binary, ROUNDS, async |binary| measure_shared(binary, 1, count).await).await?;
-    Row::new(format!("{} grants on one shared cluster", grouped(count)), grants.0)
-        .at_least(target)
-        .beside(BASELINE, grants.1)
-        .report()
+    let [grants, _] = in_rounds(ROUNDS, async || measure_shared(binary, 1, count).await).await?;
+    Row::new(format!("{} grants on one shared cluster", grouped(count)), grants).at_least(target).report()
 }
 
 #[tokio::main(flavor = "current_thread")]
 pub(crate) async fn dedicated(binary: &Path) -> Result<()> {
-    let [clusters, cpu] = with_baseline(binary, ROUNDS, measure_dedicated).await?;
-    Row::new(format!("{} new dedicated clusters", grouped(scaled(REQUESTS))), clusters.0)
-        .versus(BASELINE, clusters.1, DEDICATED_SPEEDUP)
-        .report()?;
-    Row::new("CPU time for each, including trailing writes", cpu.0).beside(BASELINE, cpu.1).report()
+    let [clusters, cpu] = in_rounds(ROUNDS, async || measure_dedicated(binary).await).await?;
+    Row::new(format!("{} new dedicated clusters", grouped(scaled(REQUESTS))), clusters).report()?;
+    Row::new("CPU time for each, including trailing writes", cpu).report()
 }
 
 #[tokio::main(flavor = "current_thread")]
 pub(crate) async fn arrivals(binary: &Path) -> Result<()> {
-    let [median, tail] = with_baseline(binary, 1, measure_arrivals).await?;
-    Row::new(format!("Grant latency at {RATE} requests/s, p99 of {}", grouped(scaled(ARRIVALS))), tail.0)
+    let [median, tail] = measure_arrivals(binary).await?;
+    Row::new(format!("Grant latency at {RATE} requests/s, p99 of {}", grouped(scaled(ARRIVALS))), tail)
         .under(millis(50))
-        .beside(BASELINE, tail.1)
         .report()?;
-    Row::new("The same, p50", median.0).beside(BASELINE, median.1).report()
+    Row::new("The same, p50", median).report()
 }
 
 /// Returns the rate, and the server's CPU time for each request.

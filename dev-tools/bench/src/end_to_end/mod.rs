@@ -37,10 +37,12 @@ pub(crate) mod virtual_clusters;
 
 mod completion;
 mod console_client;
+mod counted_platform;
 mod kubernetes;
 mod load;
 mod platform;
 mod pod_usage;
+mod releases;
 mod rest;
 mod rounds;
 mod server;

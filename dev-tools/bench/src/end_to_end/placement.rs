@@ -23,8 +23,6 @@ use tempfile::tempdir;
 
 use super::platform::{MAX_CONCURRENCY, start_platform};
 use super::rest::http_get;
-use super::rounds::{BASELINE, baseline_binary};
-use super::server::Server;
 use crate::figure::{Figure, grouped, kibibytes, megabytes, millis, p50, per_second, rate};
 use crate::procfs::peak_resident;
 use crate::row::{Ratio, Row};
@@ -39,36 +37,24 @@ const SHOOTS: usize = 400;
 const GROUPS: usize = 10;
 const PROJECTS_PER_GROUP: usize = 4;
 const DECISIONS: usize = 2_000;
-/// The goal is the rate of release 0.2, which was 1.22 times that of the baseline, release 0.3.
-const SPEEDUP: Ratio = Ratio::AtLeast(1.22);
 const TIMEOUT: Duration = Duration::from_secs(300);
 
 #[tokio::main]
 pub(crate) async fn run(binary: &Path) -> Result<()> {
     let scale = scaled(SCALE);
     let dir = tempdir()?;
-    let theirs = match baseline_binary() {
-        Some(baseline) => Some(place(&baseline, tempdir()?.path(), scale).await?.1[1]),
-        None => None,
-    };
-    let ((server, client), [tenth, all]) = place(binary, dir.path(), scale).await?;
+    let (server, client) = start_platform(binary, dir.path()).await?;
+    tokio::time::timeout(TIMEOUT, prepare(&client, scale)).await??;
+    let [tenth, all] = tokio::time::timeout(TIMEOUT, throughput(&client, scale)).await??;
     let total = scale * SHOOTS;
     Row::new(format!("Creating and binding {} Shoots", grouped(total)), rate(total, all))
         .at_least(per_second(1000.0))
-        .versus(BASELINE, theirs.map(|time| rate(total, time)), SPEEDUP)
         .report()?;
     Row::new("The time for all of them", all)
         .versus("the first tenth", Figure::from(tenth), Ratio::Linear(10.0))
         .report()?;
     Row::new("Peak RSS", kibibytes(peak_resident(server.child.id())?)).under(megabytes(1000)).report()?;
     decisions(&client, scale).await
-}
-
-async fn place(binary: &Path, dir: &Path, scale: usize) -> Result<((Server, Client), [Duration; 2])> {
-    let (server, client) = start_platform(binary, dir).await?;
-    tokio::time::timeout(TIMEOUT, prepare(&client, scale)).await??;
-    let times = tokio::time::timeout(TIMEOUT, throughput(&client, scale)).await??;
-    Ok(((server, client), times))
 }
 
 async fn prepare(client: &Client, scale: usize) -> Result<()> {

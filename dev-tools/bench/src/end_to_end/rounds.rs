@@ -1,29 +1,21 @@
-//! Measures several sides in turns, such as this build and the last release.
-
-use std::path::{Path, PathBuf};
+//! Repeats a measurement, alone or in turns with its peers.
 
 use anyhow::Result;
 
 use crate::figure::{Figure, p50};
 use crate::scale::scaled;
 
-/// The name of the `allot` binary in `ALLOT_BASELINE`. The generated pages say which release that was.
-pub(super) const BASELINE: &str = "the baseline";
-
-pub(super) fn baseline_binary() -> Option<PathBuf> {
-    std::env::var_os("ALLOT_BASELINE").map(PathBuf::from)
-}
-
-/// Returns the median of each figure for `binary`, and for the baseline if there is one.
-pub(super) async fn with_baseline<const N: usize>(
-    binary: &Path,
+/// Returns the median of each figure.
+pub(super) async fn in_rounds<const N: usize>(
     rounds: usize,
-    measure: impl AsyncFn(&Path) -> Result<[Figure; N]>,
-) -> Result<[(Figure, Option<Figure>); N]> {
-    let baseline = baseline_binary();
-    let binaries: Vec<&Path> = std::iter::once(binary).chain(baseline.as_deref()).collect();
-    let sides = in_turns(&binaries, rounds, async |binary| Ok(measure(binary).await?.to_vec())).await?;
-    Ok(std::array::from_fn(|index| (sides[0][index], sides.get(1).map(|theirs| theirs[index]))))
+    measure: impl AsyncFn() -> Result<[Figure; N]>,
+) -> Result<[Figure; N]> {
+    let mut results = Vec::new();
+    for _ in 0..scaled(rounds) {
+        results.push(measure().await?.to_vec());
+    }
+    let figures = medians(&results);
+    Ok(std::array::from_fn(|index| figures[index]))
 }
 
 /// Measures each side in each round, in rotating order. Returns the medians of each side's figures.

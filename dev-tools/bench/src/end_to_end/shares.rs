@@ -12,9 +12,9 @@ use tempfile::tempdir;
 use super::load::{CONFIG_MAPS_PATH, concurrently, create_config_map, fetch};
 use super::platform::{request_once, start_platform, watch_secrets};
 use super::rest::http_get;
-use super::rounds::{BASELINE, with_baseline};
+use super::rounds::in_rounds;
 use crate::figure::{Figure, rate};
-use crate::row::{Ratio, Row};
+use crate::row::Row;
 use crate::scale::scaled;
 
 const ROUNDS: usize = 5;
@@ -27,8 +27,9 @@ const WATCHED_WRITES: usize = 2000;
 pub(crate) async fn run(binary: &Path) -> Result<()> {
     let names =
         ["Creates by a tenant".to_owned(), "GETs by a tenant".to_owned(), format!("Events to {WATCHES} watches")];
-    for (name, (ours, theirs)) in names.into_iter().zip(with_baseline(binary, ROUNDS, measure).await?) {
-        Row::new(name, ours).versus(BASELINE, theirs, Ratio::AtLeast(0.95)).report()?;
+    let rates = in_rounds(ROUNDS, async || measure(binary).await).await?;
+    for (name, result) in names.into_iter().zip(rates) {
+        Row::new(name, result).report()?;
     }
     Ok(())
 }

@@ -10,26 +10,21 @@ use tempfile::tempdir;
 
 use super::load::{concurrently, create_config_map};
 use super::platform::{api_in, object};
-use super::rounds::{BASELINE, with_baseline};
+use super::rounds::in_rounds;
 use super::server::Server;
 use crate::figure::{Figure, grouped, millis, p50, seconds};
-use crate::row::{Ratio, Row};
+use crate::row::Row;
 use crate::scale::scaled;
 
 const STARTS: usize = 20;
 const LARGE_STARTS: usize = 5;
 const STORED_OBJECTS: usize = 100_000;
-/// The goal is half the time of release 0.2. The baseline, release 0.3, takes 0.775 times that release's time.
-const RELATIVE_TIME: Ratio = Ratio::AtMost(0.645);
 
 #[tokio::main]
 pub(crate) async fn ready(binary: &Path) -> Result<()> {
-    let [new, existing] = with_baseline(binary, STARTS, start_twice).await?;
-    Row::new(format!("Startup with a new directory, p50 of {}", scaled(STARTS)), new.0)
-        .under(millis(500))
-        .versus(BASELINE, new.1, RELATIVE_TIME)
-        .report()?;
-    Row::new("The same with an existing directory", existing.0).under(millis(150)).beside(BASELINE, existing.1).report()
+    let [new, existing] = in_rounds(STARTS, async || start_twice(binary).await).await?;
+    Row::new(format!("Startup with a new directory, p50 of {}", scaled(STARTS)), new).under(millis(500)).report()?;
+    Row::new("The same with an existing directory", existing).under(millis(150)).report()
 }
 
 async fn start_twice(binary: &Path) -> Result<[Figure; 2]> {

@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use super::installation::Installation;
 use crate::end_to_end::load::grant_all;
 use crate::end_to_end::platform::DEDICATED;
-use crate::end_to_end::rounds::{BASELINE, with_baseline};
+use crate::end_to_end::rounds::in_rounds;
 use crate::figure::{Figure, seconds};
 use crate::row::Row;
 use crate::scale::scaled;
@@ -17,10 +17,9 @@ const HANDOVERS: usize = 3;
 
 #[tokio::main]
 pub(crate) async fn run(binary: &Path) -> Result<()> {
-    let [(ours, theirs)] = with_baseline(binary, HANDOVERS, stop_leader).await?;
-    Row::new(format!("From the leader's SIGTERM to a grant by the next leader, p50 of {}", scaled(HANDOVERS)), ours)
+    let [time] = in_rounds(HANDOVERS, async || stop_leader(binary).await).await?;
+    Row::new(format!("From the leader's SIGTERM to a grant by the next leader, p50 of {}", scaled(HANDOVERS)), time)
         .under(seconds(1.0))
-        .beside(BASELINE, theirs)
         .report()?;
     super::revocation::after_kill(&mut Installation::start(binary, 3).await?).await?.report()
 }

@@ -1,6 +1,6 @@
 //! Three replicas at the size for which one installation is designed, for `docs/operations/sizing.md`.
 //!
-//! This build fills one installation and loses its leader. The baseline fills another, which is then upgraded.
+//! This build fills one installation and loses its leader. The last release fills another, which is then upgraded.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -11,8 +11,8 @@ use super::installation::{Installation, OBJECTS_PER_CLUSTER, connect};
 use super::traffic::Traffic;
 use crate::end_to_end::load::fetch;
 use crate::end_to_end::platform::{request_kubeconfig, watch_secret_of};
+use crate::end_to_end::releases::V0_4;
 use crate::end_to_end::rest::wait_for_last_write;
-use crate::end_to_end::rounds::{BASELINE, baseline_binary};
 use crate::end_to_end::server::Server;
 use crate::figure::{Figure, grouped, growth, kibibytes, maximum, megabytes, plain, seconds};
 use crate::procfs::{peak_resident, resident};
@@ -29,16 +29,14 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
     let failover = lose_leader(&mut installation, binary).await?;
     let revocation = super::revocation::after_kill(&mut installation).await?;
     drop(installation);
-    let mut theirs = None;
-    let mut upgrade = None;
-    if let Some(baseline) = baseline_binary() {
-        let (mut installation, growth) = grow(&baseline).await?;
-        (theirs, upgrade) = (Some(growth), Some(roll(&mut installation, binary).await?));
-    }
-    ours.report(theirs.as_ref())?;
+    ours.report()?;
     failover.report("Killing the leader")?;
     revocation.report()?;
-    upgrade.map_or(Ok(()), |upgrade| upgrade.report("Upgrading each replica from the baseline"))
+
+    let Some(release) = V0_4.binary() else { return Ok(()) };
+    let (mut installation, _) = grow(&release).await?;
+    let upgrade = roll(&mut installation, binary).await?;
+    upgrade.report(&format!("Upgrading each replica from {}", V0_4.title()))
 }
 
 /// The state of an installation after one step. Times are totals, and sizes are in KiB.
@@ -92,29 +90,26 @@ fn largest(installation: &Installation, size: fn(&Server) -> Result<u64>) -> Res
 }
 
 impl Growth {
-    fn report(&self, baseline: Option<&Growth>) -> Result<()> {
+    fn report(&self) -> Result<()> {
         let clusters = scaled(CLUSTERS);
         let added = scaled(CLUSTERS) - scaled(CLUSTERS / 10);
-        let row = |title: &str, figure: &dyn Fn(&Growth) -> Figure| {
-            Row::new(title, figure(self)).beside(BASELINE, baseline.map(figure))
-        };
         let linear = |title: &str, figure: fn(&Step) -> Figure| {
-            row(title, &|it| figure(&it.full)).versus("the first tenth", figure(&self.tenth), LINEAR).report()
+            Row::new(title, figure(&self.full)).versus("the first tenth", figure(&self.tenth), LINEAR).report()
         };
         linear(&format!("Creating {} clusters with access", grouped(clusters)), |it| it.cluster_time.into())?;
         linear(&format!("Creating {} objects in them", grouped(clusters * OBJECTS_PER_CLUSTER)), |it| {
             it.object_time.into()
         })?;
         linear("Anonymous memory of the largest replica", |it| kibibytes(it.memory))?;
-        row("Peak RSS of the largest replica", &|it| kibibytes(it.peak_memory)).under(megabytes(3000)).report()?;
-        row("RSS of etcd, with its mapped database", &|it| kibibytes(it.etcd_memory)).report()?;
-        row("Size of etcd's database", &|it| kibibytes(it.etcd_file)).report()?;
+        Row::new("Peak RSS of the largest replica", kibibytes(self.peak_memory)).under(megabytes(3000)).report()?;
+        Row::new("RSS of etcd, with its mapped database", kibibytes(self.etcd_memory)).report()?;
+        Row::new("Size of etcd's database", kibibytes(self.etcd_file)).report()?;
         let database: fn(&Step) -> u64 = |it| it.database;
         for (name, size) in [("Compacted database", database), ("Memory of a replica", |it| it.memory)] {
-            row(&format!("{name}, per cluster"), &|it| growth(size(&it.tenth), size(&it.unfilled)).per(added))
-                .report()?;
-            let per_object = |it: &Growth| growth(size(&it.unfilled), size(&it.full)).per(added * OBJECTS_PER_CLUSTER);
-            row(&format!("{name}, per object"), &per_object).report()?;
+            let of_clusters = growth(size(&self.tenth), size(&self.unfilled));
+            Row::new(format!("{name}, per cluster"), of_clusters.per(added)).report()?;
+            let of_objects = growth(size(&self.unfilled), size(&self.full));
+            Row::new(format!("{name}, per object"), of_objects.per(added * OBJECTS_PER_CLUSTER)).report()?;
         }
         Ok(())
     }

@@ -17,7 +17,7 @@ use crate::end_to_end::load::concurrently;
 use crate::end_to_end::platform::start_platform;
 use crate::end_to_end::pods::output;
 use crate::end_to_end::rest::{get, send, wait_until};
-use crate::end_to_end::rounds::{BASELINE, baseline_binary, in_turns};
+use crate::end_to_end::rounds::in_turns;
 use crate::end_to_end::server::client;
 use crate::figure::{Figure, grouped};
 use crate::row::{Ratio, Row};
@@ -29,34 +29,22 @@ const GROWTH: usize = 10;
 const ROUNDS: usize = 3;
 const HOST_PODS: &str = "/api/v1/pods?limit=1";
 
-#[derive(Clone, Copy)]
-struct Side<'a> {
-    binary: &'a Path,
-    pods: usize,
-}
-
 #[tokio::main]
 pub(crate) async fn run(binary: &Path) -> Result<()> {
     let pods = scaled(PODS);
-    let mut sides = vec![Side { binary, pods }, Side { binary, pods: pods.div_ceil(GROWTH) }];
-    let baseline = baseline_binary().filter(|baseline| has_teams(baseline));
-    sides.extend(baseline.as_deref().map(|binary| Side { binary, pods }));
-    let results = in_turns(&sides, ROUNDS, measure).await?;
+    let sizes = [pods, pods.div_ceil(GROWTH)];
+    let results = in_turns(&sizes, ROUNDS, async |size| measure(binary, size).await).await?;
     for (index, step) in ["Creating", "Creating and syncing"].into_iter().enumerate() {
-        Row::new(format!("{step} {} Pods in a team with a quota, p50 of {ROUNDS}", grouped(pods)), results[0][index])
-            .versus(BASELINE, results.get(2).map(|theirs| theirs[index]), Ratio::AtMost(1.1))
+        let name = format!("{step} {} Pods in a team with a quota, p50 of {}", grouped(pods), scaled(ROUNDS));
+        Row::new(name, results[0][index])
             .versus("a tenth of them", results[1][index], Ratio::Linear(GROWTH as f64))
             .report()?;
     }
     Ok(())
 }
 
-fn has_teams(binary: &Path) -> bool {
-    output(Command::new(binary).args(["quota", "--help"])).is_ok()
-}
-
 /// Returns the times until the cluster has accepted all Pods, and until the host has them.
-async fn measure(Side { binary, pods }: Side<'_>) -> Result<Vec<Figure>> {
+async fn measure(binary: &Path, pods: usize) -> Result<Vec<Figure>> {
     let dir = tempfile::tempdir()?;
     let (server, platform) = start_platform(binary, dir.path()).await?;
     let allot = |line: &str| {
