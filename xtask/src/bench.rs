@@ -9,18 +9,25 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf, absolute};
 use std::process::Command;
 
+use allotment_skip::SKIPPED;
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use serde::Deserialize;
 
 use self::results::{Outcome, Report, Saved};
 use crate::baseline::Release;
+use crate::checks::task;
 use crate::release::archive::sha256;
+use crate::requirements::Requirement::{Clients, Kubelet, Kubernetes};
 use crate::run::{all, info, output, root, run, step, target_dir};
+use crate::runner::{Job, Weight};
 use crate::{artifacts, assets, baseline, node};
 
 /// The releases that benchmarks run, by the variable from which `dev-tools/bench` reads the path of each binary.
 const RELEASES: [(&str, Release); 2] = [("ALLOT_RELEASE_0_3", baseline::V0_3), ("ALLOT_RELEASE_0_4", baseline::V0_4)];
+
+/// The variable that shrinks the benchmarks.
+const PERCENT: &str = "ALLOT_BENCH_PERCENT";
 
 /// `cargo xtask bench`
 #[derive(Args)]
@@ -67,9 +74,12 @@ struct Binaries {
 
 /// Runs the selected benchmarks one after another. A failure does not stop the others.
 pub(crate) fn run_all(arguments: &Bench) -> Result<()> {
-    let bench = artifacts::release_programs()?.join("allotment-bench");
+    // In a soak run, `trial_jobs` has made the build, and another job can hold Cargo's lock.
+    let programs =
+        if artifacts::is_prebuilt() { absolute(target_dir())?.join("release") } else { artifacts::release_programs()? };
+    let bench = programs.join("allotment-bench");
     let benchmarks = select(&bench, &arguments.names)?;
-    let is_full = arguments.names.is_empty() && std::env::var_os("ALLOT_BENCH_PERCENT").is_none();
+    let is_full = arguments.names.is_empty() && std::env::var_os(PERCENT).is_none();
     let releases = release_binaries(is_full || arguments.releases)?;
     let allot = absolute(arguments.binary.clone().unwrap_or_else(|| bench.with_file_name("allot")))?;
     let binaries = Binaries { bench, allot, releases };
@@ -77,6 +87,27 @@ pub(crate) fn run_all(arguments: &Bench) -> Result<()> {
         return step("all benchmarks", || publish(&benchmarks, &binaries));
     }
     run_each(&benchmarks, |benchmark| run(&mut benchmark.command(&binaries)?))
+}
+
+/// Returns a job for each benchmark, which runs it at a hundredth of its size.
+pub(crate) fn trial_jobs() -> Result<Vec<Job>> {
+    let programs = artifacts::release_programs()?;
+    let mut jobs = Vec::new();
+    for benchmark in select(&programs.join("allotment-bench"), &[])? {
+        let name = benchmark.name.as_str();
+        let mut job = task(&format!("benchmark {name}"), Weight::Core, &["bench", name])?;
+        job.command.env(PERCENT, "1");
+        // This build stands in for the releases, each of which would need a release build of its own.
+        for (variable, _) in RELEASES {
+            job.command.env(variable, programs.join("allot"));
+        }
+        job = job.needs(&[Clients, Kubernetes]);
+        if !matches!(benchmark.need, None | Some(Need::Programs | Need::Operators | Need::Valgrind)) {
+            job = job.lock("node").needs(&[Kubelet]);
+        }
+        jobs.push(job);
+    }
+    Ok(jobs)
 }
 
 /// Returns the binaries that the environment names, and with `wants_all` also those of the other releases.
@@ -105,7 +136,8 @@ fn select(bench: &Path, names: &[String]) -> Result<Vec<Benchmark>> {
 fn run_each(benchmarks: &[Benchmark], run_one: impl Fn(&Benchmark) -> Result<()>) -> Result<()> {
     all(benchmarks.iter().map(|benchmark| {
         if let Some(reason) = benchmark.missing_input() {
-            info(&format!("{} is not run: {reason}", benchmark.name));
+            // The report of a soak run reads this line.
+            info(&format!("{SKIPPED}{}: {reason}", benchmark.name));
             return Ok(());
         }
         step(&benchmark.name, || run_one(benchmark))

@@ -11,7 +11,7 @@ use crate::checks::{cargo_job, compiling_task, task};
 use crate::requirements::Requirement::{Browser, Clients, Go, Kubelet, Kubernetes, PackagedKubernetes};
 use crate::runner::{Job, Weight};
 use crate::rust_tests::{self, Mode, Test, node_jobs};
-use crate::{artifacts, assets, baseline, conformance};
+use crate::{artifacts, assets, baseline, bench, conformance};
 
 const MODES: [Mode; 2] = [Mode::Embedded, Mode::External];
 const JOB_TIMEOUT_MINUTES: u64 = 180;
@@ -67,6 +67,8 @@ pub(crate) enum Part {
     Stacks,
     /// Lets Cargo verify each package, and installs from a git URL
     Packages,
+    /// Each benchmark at a hundredth of its size, in a release build
+    Benchmarks,
 }
 
 /// Fails if a test names a part that would never run it.
@@ -111,6 +113,7 @@ pub(crate) fn jobs(part: Part, tests: &[Test]) -> Result<Vec<Job>> {
         Part::Downgrade => downgrade_jobs(jobs_of(Some("downgrade")))?,
         Part::Stacks => vec![stack_job()],
         Part::Packages => vec![compiling_task("package", &["package", "--soak"])?],
+        Part::Benchmarks => bench::trial_jobs()?,
     };
     let jobs = jobs.into_iter().map(|mut job| {
         job.name += " (soak)";

@@ -67,7 +67,7 @@ pub(crate) fn maximum(samples: &[impl Into<Figure> + Copy]) -> Figure {
     percentile(samples, 1.0)
 }
 
-/// Without samples, the result is not a number, which misses every target.
+/// Without samples, the result is not a number, which a row rejects.
 fn percentile(samples: &[impl Into<Figure> + Copy], share: f64) -> Figure {
     let mut sorted: Vec<Figure> = samples.iter().map(|sample| (*sample).into()).collect();
     sorted.sort_by(|a, b| a.value.total_cmp(&b.value));

@@ -8,7 +8,7 @@ mod procfs;
 mod row;
 mod scale;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 
 use crate::benchmarks::BENCHMARKS;
 use crate::figure::plain;
@@ -33,6 +33,7 @@ fn main() -> Result<()> {
             let benchmark = BENCHMARKS.iter().find(|benchmark| benchmark.name == name.as_str()).context(usage)?;
             let before = steal_ticks()?;
             (benchmark.run)(&std::path::absolute(binary)?)?;
+            ensure!(Row::has_reported(), "{name} has reported no row");
             report_steal(before, steal_ticks()?)
         }
         _ => bail!("{usage}"),

@@ -2,8 +2,9 @@
 
 use std::fs::File;
 use std::io::{Write as _, stdout};
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use serde::Serialize;
 use serde_json::json;
 
@@ -11,6 +12,8 @@ use crate::figure::{Figure, plain};
 
 /// Growth counts as linear while the cost of each item rises by at most this factor.
 const LINEAR_TOLERANCE: f64 = 1.25;
+
+static HAS_REPORTED: AtomicBool = AtomicBool::new(false);
 
 #[must_use = "a row has no effect until it is reported"]
 pub(crate) struct Row {
@@ -102,6 +105,8 @@ impl Row {
     /// Prints the row, and appends it as JSON to the file in `ALLOT_BENCH_ROWS`, which `cargo xtask bench` reads.
     pub(crate) fn report(self) -> Result<()> {
         let Row { measurement, result, targets, peers, ratio, headline } = self;
+        ensure!(result.value.is_finite(), "{measurement}: the result is not a number; it may have no samples");
+        HAS_REPORTED.store(true, Ordering::Relaxed);
         let mut parts = vec![format!("{measurement}: {result}")];
         parts.extend(peers.iter().cloned());
         parts.extend(targets.iter().map(|it| format!("{} {}", if it.met { "met" } else { "MISSED" }, it.text)));
@@ -114,6 +119,11 @@ impl Row {
             writeln!(File::options().create(true).append(true).open(path)?, "{row}")?;
         }
         Ok(())
+    }
+
+    /// Returns whether this process has reported any row.
+    pub(crate) fn has_reported() -> bool {
+        HAS_REPORTED.load(Ordering::Relaxed)
     }
 
     fn target(mut self, text: String, is_met: impl FnOnce(f64) -> bool) -> Row {

@@ -72,7 +72,7 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
 
     allot("create cluster last --write-kubeconfig=-")?;
     let mut times = Vec::new();
-    for number in 0..REMOVALS {
+    for number in 0..scaled(REMOVALS) {
         let invitation = allot(&format!("invite leaver{number} --team shop {operator}"))?;
         allot("logout --yes")?;
         allot(invitation.trim_start_matches("allot"))?;
@@ -86,7 +86,7 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
         }
         times.push(started.elapsed());
     }
-    Row::new(format!("From the start of `team remove` until a token is refused, p50 of {REMOVALS}"), p50(&times))
+    Row::new(format!("From the start of `team remove` until a token is refused, p50 of {}", times.len()), p50(&times))
         .under(millis(1000))
         .report()?;
     Ok(())

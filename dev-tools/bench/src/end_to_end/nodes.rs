@@ -16,7 +16,7 @@ use super::server::{Server, client};
 use crate::figure::{Figure, kibibytes, megabytes, p50};
 use crate::procfs;
 use crate::row::{Ratio, Row};
-use crate::scale::scaled;
+use crate::scale::{scaled, shortened};
 
 const ROUNDS: usize = 3;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -51,11 +51,11 @@ pub(crate) async fn idle_host(binary: &Path) -> Result<()> {
     prepare_laptop(binary)?;
     let allot = |line: &str| on_laptop(binary, line);
     let mut created = 0;
-    for count in CLUSTERS {
+    for count in CLUSTERS.map(scaled) {
         for number in std::mem::replace(&mut created, count)..count {
             allot(&format!("create cluster idle-{number} --pods --yes"))?;
         }
-        tokio::time::sleep(SETTLING_TIME).await;
+        tokio::time::sleep(shortened(SETTLING_TIME)).await;
         retry(async || allot("doctor").map(drop)).await?;
         let processes = procfs::proportional_sizes()?;
         let sum = |is_counted: fn(&str) -> bool| {

@@ -53,11 +53,11 @@ async fn report_growth(binary: &Path) -> Result<()> {
     let mut few_times = Vec::new();
     let mut many_times = Vec::new();
     // The sizes take turns, so that a busy period of the machine affects both.
-    for _ in 0..LANDSCAPES {
+    for _ in 0..scaled(LANDSCAPES) {
         few_times.push(time_control_planes(binary, few).await?);
         many_times.push(time_control_planes(binary, many).await?);
     }
-    Row::new(format!("{many} ControlPlanes to first responses, p50 of {LANDSCAPES}"), p50(&many_times))
+    Row::new(format!("{many} ControlPlanes to first responses, p50 of {}", many_times.len()), p50(&many_times))
         .versus(&format!("{few} ControlPlanes"), p50(&few_times), Ratio::AtMost(12.0))
         .report()
 }

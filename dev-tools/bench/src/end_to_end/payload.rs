@@ -18,11 +18,13 @@ use crate::row::{Ratio, Row};
 use crate::scale::scaled;
 
 const DOCUMENTS: usize = 1200;
+/// The list of fewer documents can fit into a pipe, so that the process exits before its memory is read.
+const MIN_DOCUMENTS: usize = 400;
 const SAMPLES: usize = 3;
 
 pub(crate) fn run(binary: &Path) -> Result<()> {
     let dir = tempdir()?;
-    let documents = scaled(DOCUMENTS);
+    let documents = scaled(DOCUMENTS).max(MIN_DOCUMENTS);
     let [time, peak] = measure(binary, dir.path(), documents)?;
     let mut kubectl = Command::new(std::env::var_os("KUBECTL").context("KUBECTL is not set")?);
     kubectl.args(["label", "--local", "a=b", "-o", "name", "-f"]).arg(dir.path().join("release-manifests"));
@@ -43,20 +45,20 @@ pub(crate) fn run(binary: &Path) -> Result<()> {
 fn measure(binary: &Path, dir: &Path, documents: usize) -> Result<[Figure; 2]> {
     payload::generate(dir, "1.0.0", documents)?;
     let samples = (0..SAMPLES).map(|_| sample(binary, dir, documents));
-    let (times, peaks): (Vec<Duration>, Vec<Option<u64>>) = samples.collect::<Result<_>>()?;
-    Ok([p50(&times), maximum(&peaks.into_iter().flatten().map(kibibytes).collect::<Vec<_>>())])
+    let (times, peaks): (Vec<Duration>, Vec<u64>) = samples.collect::<Result<_>>()?;
+    Ok([p50(&times), maximum(&peaks.into_iter().map(kibibytes).collect::<Vec<_>>())])
 }
 
 /// Times a whole `allot release list` process and the graph of its output. Also returns the process's peak memory.
-fn sample(binary: &Path, payload: &Path, documents: usize) -> Result<(Duration, Option<u64>)> {
+fn sample(binary: &Path, payload: &Path, documents: usize) -> Result<(Duration, u64)> {
     let started = Instant::now();
     let mut child =
         Command::new(binary).args(["release", "list", "-o", "json"]).arg(payload).stdout(Stdio::piped()).spawn()?;
     let mut stdout = child.stdout.take().context("no stdout")?;
     let mut output = vec![0];
     stdout.read_exact(&mut output)?;
-    // The work is done, and the full pipe keeps the process alive unless the payload is tiny.
-    let peak = peak_resident(child.id()).ok();
+    // The work is done, and the full pipe keeps the process alive.
+    let peak = peak_resident(child.id())?;
     stdout.read_to_end(&mut output)?;
     ensure!(child.wait()?.success(), "allot release list failed");
     let loading = started.elapsed();

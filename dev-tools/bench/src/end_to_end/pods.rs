@@ -25,7 +25,7 @@ use super::rest::{get, wait_until};
 use super::server::{Server, client};
 use crate::figure::p50;
 use crate::row::{Ratio, Row};
-use crate::scale::scaled;
+use crate::scale::{scaled, shortened};
 
 const ROUNDS: usize = 3;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -57,7 +57,7 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
         if round == 0 {
             tokio::time::sleep(QUIET_PERIOD / 2).await;
             let containers = ComponentKind::ALL.map(ComponentKind::program);
-            report_usage("an upstream control plane in Pods", &host, &containers, QUIET_PERIOD).await?;
+            report_usage("an upstream control plane in Pods", &host, &containers, shortened(QUIET_PERIOD)).await?;
         }
         let objects = export()?;
         kubectl("delete ncp c")?;

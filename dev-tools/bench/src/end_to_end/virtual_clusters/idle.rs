@@ -11,7 +11,7 @@ use crate::end_to_end::pod_usage::report_usage;
 use crate::end_to_end::rest::{get, store_revision};
 use crate::figure::{millis, p50, plain};
 use crate::row::Row;
-use crate::scale::scaled;
+use crate::scale::{scaled, shortened};
 
 const CREATIONS: usize = 30;
 const QUIET_PERIOD: Duration = Duration::from_secs(15);
@@ -46,7 +46,7 @@ impl Bench<'_> {
         run_deployment(&self.create_cluster("steady", " --pods").await?, "web", 1, POLL_INTERVAL).await?;
         tokio::time::sleep(QUIET_PERIOD / 2).await;
         let before = self.writes().await?;
-        report_usage("a cluster's CoreDNS", &self.host, &["coredns"], QUIET_PERIOD).await?;
+        report_usage("a cluster's CoreDNS", &self.host, &["coredns"], shortened(QUIET_PERIOD)).await?;
         let after = self.writes().await?;
         for (index, side) in ["platform", "host"].into_iter().enumerate() {
             let writes = plain((after[index] - before[index]) as f64);

@@ -159,7 +159,7 @@ async fn count_redirects(bench: &Bench<'_>, name: &str) -> Result<()> {
     let started = Instant::now();
     let mut redirected = Vec::new();
     let mut longest_chain: usize = 0;
-    while started.elapsed() < VISITED_PERIOD {
+    while started.elapsed() < shortened(VISITED_PERIOD) {
         let sent = Instant::now();
         let answer = visit(name)?;
         ensure!(answer.pod == pod, "a visited preview has replaced the Pod {pod} with {}", answer.pod);
