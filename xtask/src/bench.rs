@@ -21,7 +21,7 @@ use crate::release::archive::sha256;
 use crate::requirements::Requirement::{Clients, Kubelet, Kubernetes};
 use crate::run::{all, info, output, root, run, step, target_dir};
 use crate::runner::{Job, Weight};
-use crate::{artifacts, assets, baseline, node};
+use crate::{artifacts, assets, baseline, markers, node};
 
 /// The releases that benchmarks run, by the variable from which `dev-tools/bench` reads the path of each binary.
 const RELEASES: [(&str, Release); 2] = [("ALLOT_RELEASE_0_3", baseline::V0_3), ("ALLOT_RELEASE_0_4", baseline::V0_4)];
@@ -166,10 +166,7 @@ fn publish(benchmarks: &[Benchmark], binaries: &Binaries) -> Result<()> {
         })
     })
     .context("nothing was published; `cargo xtask bench` repeats only the benchmarks that failed")?;
-    for (path, text) in render()? {
-        std::fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
-    }
-    Ok(())
+    markers::write(&render()?)
 }
 
 impl Benchmark {

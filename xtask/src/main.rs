@@ -19,6 +19,7 @@ mod golden;
 mod guides;
 mod keycloak;
 mod live;
+mod markers;
 mod node;
 mod npm;
 mod openapi;

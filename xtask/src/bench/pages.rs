@@ -3,33 +3,20 @@
 //! A part lies between `<!-- bench: NAME -->` and `<!-- /bench -->`. Its name is that of a table, `run` for the
 //! description of the run, `commits`, `headlines` or `targets`. Only the last shows targets, on a page for developers.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::Result;
 
 use super::results::{Outcome, Report, Row, Target};
 use super::{RELEASES, chart};
+use crate::markers::{self, Parts};
 
 const PAGES: [&str; 3] = ["docs/reference/benchmarks.md", "docs/dev/benchmark-targets.md", "README.md"];
 const CHART: &str = "docs/images/benchmarks.svg";
-const START: &str = "<!-- bench: ";
-const START_CLOSE: &str = " -->\n";
-const END: &str = "<!-- /bench -->";
-
-type Parts<'a> = BTreeMap<&'a str, String>;
 
 /// Returns the new text of each page under `root`, and then the chart. Fails unless the pages have exactly the parts that the run fills.
 pub(super) fn render(root: &Path, description: &str, reports: &[Report<'_>]) -> Result<Vec<(PathBuf, String)>> {
-    let (parts, mut pages) = (render_parts(description, reports), Vec::new());
-    for page in PAGES {
-        let text = std::fs::read_to_string(root.join(page)).with_context(|| format!("cannot read {page}"))?;
-        pages.push((root.join(page), replace_parts(&text, &parts).with_context(|| format!("cannot update {page}"))?));
-    }
-    for name in parts.keys() {
-        let marker = format!("{START}{name}{START_CLOSE}");
-        ensure!(pages.iter().any(|(_, text)| text.contains(&marker)), "no page has the part {name}");
-    }
+    let mut pages = markers::render(root, &PAGES, "bench", &render_parts(description, reports))?;
     pages.push((root.join(CHART), chart::render(reports)));
     Ok(pages)
 }
@@ -104,18 +91,6 @@ fn render_table<const N: usize>(columns: [&str; N], rows: &[[String; N]]) -> Str
     format!("{header}{}|\n{body}", "|---".repeat(used.len()))
 }
 
-fn replace_parts(page: &str, parts: &Parts<'_>) -> Result<String> {
-    let mut pieces = page.split(START);
-    let mut text = pieces.next().unwrap_or_default().to_owned();
-    for piece in pieces {
-        let (name, rest) = piece.split_once(START_CLOSE).context("a marker is not closed")?;
-        let (_, prose) = rest.split_once(END).with_context(|| format!("the part {name} has no {END}"))?;
-        let content = parts.get(name).with_context(|| format!("no benchmark fills the part {name}"))?;
-        text += &format!("{START}{name}{START_CLOSE}\n{content}\n{END}{prose}");
-    }
-    Ok(text)
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::{from_value, json};
@@ -163,25 +138,11 @@ mod tests {
     }
 
     #[test]
-    fn replaces_only_the_marked_parts() {
-        let page = |text: &str| format!("Before\n<!-- bench: run -->\n\n{text}\n\n<!-- /bench -->\nAfter\n").repeat(2);
-        assert_eq!(replace_parts(&page("Old"), &render_parts("New\n", &[])).unwrap(), page("New"));
-    }
-
-    #[test]
-    fn rejects_a_part_that_is_open_or_would_keep_old_figures() {
-        let error = |page: &str| replace_parts(page, &render_parts("", &[])).unwrap_err().to_string();
-        assert_eq!(error("<!-- bench: gone -->\n<!-- /bench -->"), "no benchmark fills the part gone");
-        let open = "<!-- bench: run -->\nProse\n<!-- bench: headlines -->\n<!-- /bench -->";
-        assert_eq!(error(open), "the part run has no <!-- /bench -->");
-    }
-
-    #[test]
     fn the_real_pages_take_their_own_tables_and_no_others() {
         let root = crate::run::root();
         let page = std::fs::read_to_string(root.join(PAGES[0])).unwrap();
         let report = |table| Report { name: "any", table, outcome: Outcome::NotRun("no input") };
-        let names = page.split(START).skip(1).map(|piece| piece.split_once(START_CLOSE).unwrap().0);
+        let names = page.split("<!-- bench: ").skip(1).map(|piece| piece.split_once(" -->").unwrap().0);
         let mut reports: Vec<_> = names.map(report).collect();
         for (path, text) in render(&root, "Monday\n", &reports).unwrap().into_iter().take(PAGES.len()) {
             let is_for_developers = path.starts_with(root.join("docs/dev"));
