@@ -3,6 +3,7 @@
 //! The test node is the reference for both. For each target, the task starts a new sandbox and runs itself in it.
 
 mod images;
+mod pages;
 mod results;
 mod suite;
 
@@ -13,14 +14,15 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 use serde_json::json;
 
+use self::pages::Run;
 use self::results::{Results, Summary};
-use self::suite::Suite;
+use self::suite::{Selection, Suite};
 use crate::checks::task;
 use crate::requirements::Requirement;
-use crate::run::{all, executable, output, run, step, target_dir};
+use crate::run::{all, executable, info, output, root, run, step, target_dir};
 use crate::runner::{Job, Weight};
 use crate::server::{self, Server};
-use crate::{artifacts, assets, node};
+use crate::{artifacts, assets, markers, node};
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -76,7 +78,7 @@ impl Target {
     }
 }
 
-/// Runs the selected tests, and fails if a cluster passes too few.
+/// Runs the selected tests, and fails if a cluster passes too few. A complete run also writes its counts to the documentation.
 pub(crate) fn check(options: &Options) -> Result<()> {
     let suite = Suite::at(&install_dir()?);
     let dir = std::path::absolute(target_dir())?.join(if options.short { "conformance-short" } else { "conformance" });
@@ -111,6 +113,9 @@ pub(crate) fn check(options: &Options) -> Result<()> {
         step(&format!("conformance tests: {}", target.name()), || run(&mut command))?;
     }
 
+    if filters.is_empty() {
+        publish(&selection, &dir)?;
+    }
     let outcomes = |target| Results::open(&dir, target)?.read();
     all(targets.iter().filter(|target| !selection.tests(**target).is_empty()).map(|&target| {
         let Some(min_percent) = target.min_percent() else { return Ok(()) };
@@ -135,6 +140,24 @@ pub(crate) fn install() -> Result<()> {
 pub(crate) fn job() -> Result<Job> {
     let job = task("conformance", Weight::Core, &["conformance"])?;
     Ok(job.lock("node").needs(&[Requirement::Conformance]))
+}
+
+fn publish(selection: &Selection, dir: &Path) -> Result<()> {
+    let results = Run {
+        tests: selection.tests(Target::Host),
+        unprivileged: selection.tests(Target::Virtual),
+        on_host: Results::open(dir, Target::Host)?.read()?,
+        on_nodes: Results::open(dir, Target::Nodes)?.read()?,
+        in_virtual: Results::open(dir, Target::Virtual)?.read()?,
+    };
+    let pages = results.render(&root())?;
+    if pages.is_empty() {
+        info("the documentation keeps its counts until every target has run all of its tests");
+        return Ok(());
+    }
+    markers::write(&pages)?;
+    info("the documentation has the new counts; compare its lists of failures with those below");
+    Ok(())
 }
 
 fn install_dir() -> Result<PathBuf> {

@@ -91,10 +91,10 @@ impl Results {
 /// The tests, by their outcome on both targets. A test that has not run on the host counts as passing there.
 #[derive(Default)]
 pub(super) struct Summary<'a> {
-    passed: Vec<&'a str>,
-    failed: Vec<&'a str>,
+    pub(super) passed: Vec<&'a str>,
+    pub(super) failed: Vec<&'a str>,
     /// These failed or were skipped on the host.
-    not_counted: Vec<&'a str>,
+    pub(super) not_counted: Vec<&'a str>,
 }
 
 impl<'a> Summary<'a> {
