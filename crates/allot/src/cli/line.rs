@@ -5,9 +5,9 @@ use std::ffi::OsString;
 use allotment_client::nouns::Noun;
 use allotment_processes::control_planes::substitute_flags::KUBERNETES_VERSION;
 use clap::error::{ContextKind, ContextValue};
-use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _};
+use clap::{ArgMatches, Args as _, Command, CommandFactory as _, FromArgMatches as _, Subcommand as _};
 
-use super::{Cli, overview};
+use super::{Cli, Create, Credential, TargetFlags, overview};
 
 /// The advice for a user who passes kind's configuration file.
 pub(super) const KIND_CONFIG_TIP: &str = "allot does not read kind's configuration file; \
@@ -18,6 +18,9 @@ pub(crate) struct Line(ArgMatches);
 
 impl Line {
     pub(crate) fn parse(mut words: Vec<OsString>) -> Result<Self, clap::Error> {
+        if let Some(line) = Line::parse_frequent(&words) {
+            return Ok(line);
+        }
         let parse = |words: &[OsString]| overview::root(false).try_get_matches_from(words).map(Line);
         parse(&words).or_else(|error| {
             // clap takes the word after `--dedicated` for its optional value, but that word can be the name.
@@ -31,6 +34,19 @@ impl Line {
                 with_config_tip(with_noun_tip(error, &line), &line)
             })
         })
+    }
+
+    /// Parses a valid line of a command that users often wait for. kubectl runs `credential` for each of its calls.
+    ///
+    /// Building the parsers of all commands would be half of the work of these two. Help and errors need them all.
+    fn parse_frequent(words: &[OsString]) -> Option<Self> {
+        let command = match words.get(1)?.to_str()? {
+            "create" => Create::augment_subcommands(Command::new("create")).subcommand_required(true),
+            "credential" => Credential::augment_args(Command::new("credential")),
+            _ => return None,
+        };
+        let root = TargetFlags::augment_args(Command::new("allot")).subcommand(command);
+        root.try_get_matches_from(words).ok().map(Line)
     }
 
     /// Parses as much as possible of an incomplete or invalid line.
@@ -135,6 +151,20 @@ mod tests {
 
     fn parse(line: &str) -> Result<Line, String> {
         Line::parse(format!("allot {line}").split(' ').map(OsString::from).collect()).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn frequent_commands_parse_as_with_the_whole_parser() {
+        let words = |line: &str| -> Vec<OsString> { format!("allot {line}").split(' ').map(OsString::from).collect() };
+        for line in ["create cluster dev --pods --context=c", "create team a", "credential a -n b --kubeconfig=file"] {
+            let frequent = Line::parse_frequent(&words(line)).unwrap();
+            let whole = Line(Cli::command().try_get_matches_from(words(line)).unwrap());
+            assert_eq!(format!("{:?}", frequent.cli().unwrap()), format!("{:?}", whole.cli().unwrap()));
+            assert_eq!(frequent.path(), whole.path());
+        }
+        for line in ["create", "create help", "create cluster --help", "create cluster a b", "get clusters"] {
+            assert!(Line::parse_frequent(&words(line)).is_none(), "{line}");
+        }
     }
 
     #[test]
