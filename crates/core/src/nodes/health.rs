@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::addresses::rival;
 use super::certificates::{Approver, GRACE_PERIOD, NODE_USER_PREFIX, RequestState, SigningRequest, Verdict};
+use super::pod_failure::waits_for_image;
 use super::problem::MAX_MESSAGE_BYTES;
 use super::{AddOnWorkload, Node, NodeNetwork, NodeProblem};
 
@@ -52,8 +53,7 @@ pub fn denied_joins(requests: &[SigningRequest], now: Timestamp) -> Vec<NodeProb
 
 /// Returns the image that a Pod cannot pull.
 pub fn missing_image(pod: &Value) -> Option<&str> {
-    let fails = |it: &&Value| matches!(it.text("state.waiting.reason"), "ErrImagePull" | "ImagePullBackOff");
-    let container = pod.list("status.containerStatuses").iter().find(fails)?;
+    let container = pod.list("status.containerStatuses").iter().find(|container| waits_for_image(container))?;
     container.field("image").as_str()
 }
 

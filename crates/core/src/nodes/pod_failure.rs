@@ -19,6 +19,8 @@ const PROGRESS_EVENTS: [&str; 4] = ["Pulling", "Pulled", "Created", "Started"];
 const CONTAINER_EVENTS: [&str; 4] = ["Failed", "BackOff", "ErrImageNeverPull", "InspectFailed"];
 /// The reasons for which a container waits without an error.
 const NORMAL_WAITS: [&str; 3] = ["", "ContainerCreating", "PodInitializing"];
+/// The reasons for which a container waits after a failed pull.
+const PULL_WAITS: [&str; 2] = ["ErrImagePull", "ImagePullBackOff"];
 /// The kubelet follows each failed pull with these warnings, which do not say why.
 const SUMMARIES: [&str; 2] = ["Error: ErrImagePull", "Error: ImagePullBackOff"];
 
@@ -68,6 +70,11 @@ pub(super) fn containers(pod: &Value) -> impl Iterator<Item = &Value> {
     pod.list("status.initContainerStatuses").iter().chain(pod.list("status.containerStatuses"))
 }
 
+/// Returns whether the last attempt to pull the image of a container has failed.
+pub(super) fn waits_for_image(container: &Value) -> bool {
+    PULL_WAITS.contains(&container.text("state.waiting.reason"))
+}
+
 fn has_failed(container: &Value) -> bool {
     let state = container.field("state");
     let has_exited = state.int("terminated.exitCode").is_some_and(|code| code != 0);
@@ -87,7 +94,12 @@ fn of_container(container: &Value, events: &[Event<'_>], now: Timestamp) -> Opti
     if latest.is_some_and(|event| event.reason == "BackOff") {
         message = describe_exit(container).unwrap_or(message);
     }
-    Some(PodWarning { message, is_failure: now.duration_since(first) >= FAILURE_GRACE })
+    // A network can drop one download. The kubelet tries again after ten seconds or more, so only that attempt decides.
+    let failing_until = match latest {
+        Some(failed_pull) if waits_for_image(container) => failed_pull.last,
+        _ => now,
+    };
+    Some(PodWarning { message, is_failure: failing_until.duration_since(first) >= FAILURE_GRACE })
 }
 
 /// Describes a Pod whose containers have not failed. The kubelet reports no success, so only a repeated error counts.

@@ -58,8 +58,19 @@ fn failed_pull_is_quoted_with_its_cause() {
     let cause = "Failed to pull image: no such host";
     let summary = event("Failed", "Error: ImagePullBackOff", 104);
     check(&backoff, &[event("Failed", cause, 112)], Some((cause, false)));
-    check(&backoff, &[event("Failed", cause, 103), summary.clone()], Some((cause, true)));
+    check(&backoff, &[event("Failed", cause, 103), summary.clone(), event("Failed", cause, 114)], Some((cause, true)));
     check(&backoff, &[summary], Some(("from the status", true)));
+}
+
+#[test]
+fn pull_fails_only_if_its_second_attempt_fails() {
+    let backoff = waiting("ImagePullBackOff");
+    let cause = "Failed to pull image: connection reset by peer";
+    let mut failed = event("Failed", cause, 101);
+    check(&backoff, &[failed.clone(), event("Failed", "Error: ImagePullBackOff", 114)], Some((cause, false)));
+
+    failed["lastTimestamp"] = json!(time(113));
+    check(&backoff, &[failed], Some((cause, true)));
 }
 
 #[test]
