@@ -7,6 +7,9 @@ use serde_json::{Value, json};
 use super::layout::{CA_BUNDLE, SERVING_PAIR, STATIC_PODS};
 use super::network::MTU;
 
+/// The most processes and threads of one Pod. All nodes share the process IDs of the machine.
+const POD_PIDS_LIMIT: u32 = 4096;
+
 pub(super) fn render_kubelet(network: &NodeNetwork) -> Value {
     let mut config = json!({
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
@@ -31,8 +34,11 @@ pub(super) fn render_kubelet(network: &NodeNetwork) -> Value {
     if network.rootless.is_some() {
         config["featureGates"] = json!({"KubeletInUserNamespace": true});
     }
-    if !network.has_cgroups() {
-        (config["cgroupsPerQOS"], config["enforceNodeAllocatable"]) = (json!(false), json!([]));
+    if network.has_cgroups() {
+        config["podPidsLimit"] = json!(POD_PIDS_LIMIT);
+    } else {
+        config["cgroupsPerQOS"] = json!(false);
+        config["enforceNodeAllocatable"] = json!([]);
     }
     config
 }

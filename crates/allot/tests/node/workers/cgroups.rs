@@ -37,6 +37,7 @@ spec:
     volumeMounts: [{name: node, mountPath: /node}]
   volumes: [{name: node, hostPath: {path: /tmp}}]
 "#;
+const POD_PIDS_LIMITS: &str = "find /sys/fs/cgroup -regex '.*/pod[^/]*/pids.max' -exec cat {} +";
 const LEFTOVERS: &str = "{ find /sys/fs/cgroup -type d; ip link; } | grep -E 'allot-|kubepods'";
 
 #[tokio::test]
@@ -85,6 +86,7 @@ async fn machine_limits_a_pod_and_removes_its_cgroups() {
             assert!(started.elapsed() < TIMEOUT, "the Pod's limit is {:?}", memory_limit(&root));
             tokio::time::sleep(Duration::from_secs(2)).await;
         }
+        assert_eq!(shell(POD_PIDS_LIMITS), "4096");
         assert_eq!(shell(LEFTOVERS).contains(".scope/kubepods"), Path::new("/run/systemd/system").exists());
         if is_last_start {
             machines.purge(&plane).await.unwrap();
