@@ -106,6 +106,11 @@ impl Profile {
         Profile { text: median.text, counts }
     }
 
+    /// Returns whether callgrind has seen jemalloc. The count cannot tell, because the idle work is subtracted from it.
+    pub(crate) fn names_an_allocator(&self) -> bool {
+        ALLOCATORS.iter().any(|name| self.text.contains(name))
+    }
+
     fn read(file: &Path) -> Result<Profile> {
         let text = fs::read_to_string(file)?;
         let counts = Counts::parse(&text)?;

@@ -128,7 +128,7 @@ async fn measure_api(binary: &Path) -> Result<Vec<Cost>> {
     let requests = scaled(API_REQUESTS);
     let create = platform.count(requests, async |number| create_config_map(client, number).await).await?;
     // No allocation at all would meet every target.
-    ensure!(create.counts.allocations > 0.0, "{} needs jemalloc and its symbols", binary.display());
+    ensure!(create.names_an_allocator(), "{} needs jemalloc and its symbols", binary.display());
     let update = platform.count(requests, async |number| replace(client, number, "y").await).await?;
     let get = platform.count(requests, async |number| fetch(client, &path_of(number)).await).await?;
 
