@@ -97,7 +97,7 @@ pub(crate) fn trial_jobs() -> Result<Vec<Job>> {
         let name = benchmark.name.as_str();
         let mut job = task(&format!("benchmark {name}"), Weight::Core, &["bench", name])?;
         job.command.env(PERCENT, "1");
-        // This build stands in for the releases, each of which would need a release build of its own.
+        // The comparisons use this build too, because each earlier release would need a release build of its own.
         for (variable, _) in RELEASES {
             job.command.env(variable, programs.join("allot"));
         }
