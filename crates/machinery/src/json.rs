@@ -300,7 +300,7 @@ mod tests {
         let parsed = parse_with_duplicates(br#"[0,[{"\u0061":{"b":1,"b":2,"b":3}}]]"#).expect("parses");
         assert_eq!(parsed.duplicates, ["[1][0].a.b"]);
         let parsed = parse_with_duplicates(br#"{"":{"a":1,"a":2},"b":{"":1,"":2},"b":1}"#).expect("parses");
-        assert_eq!(parsed.duplicates, ["a", "b.", "b"]);
+        assert_eq!(parsed.duplicates, [".a", "b.", "b"]);
         let fields: Vec<String> = (0..50_000).map(|n| format!("\"a{n}\":1,\"a{n}\":1")).collect();
         let bomb = format!("{{\"{}\":{{{}}}}}", "k".repeat(1 << 20), fields.join(","));
         let parsed = parse_with_duplicates(bomb.as_bytes()).expect("parses");

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use super::plain::plain_length;
 use super::{Key, Map, Number, Value};
-use crate::field::record_path;
+use crate::field::{LazyPath, record_path};
 
 /// Maximum nesting depth of arrays and objects. It fits known real-world schemas, which use two levels per nested
 /// property, and is safe on a small thread stack.
@@ -68,7 +68,7 @@ pub fn parse_with_duplicates(input: &[u8]) -> Result<Parsed, JsonError> {
         .map_err(|error| JsonError { offset: error.valid_up_to(), kind: JsonErrorKind::NotUtf8 })?;
     let mut parser = Parser::new(text, usize::MAX);
     parser.skip_space();
-    let value = parser.value(&Location::Root)?;
+    let value = parser.value(&LazyPath::Root)?;
     parser.skip_space();
     if parser.offset < text.len() {
         return Err(parser.error(JsonErrorKind::Trailing));
@@ -80,7 +80,7 @@ pub fn parse_with_duplicates(input: &[u8]) -> Result<Parsed, JsonError> {
 pub fn parse_first(text: &str) -> Result<(Parsed, usize), JsonError> {
     let mut parser = Parser::new(text, usize::MAX);
     parser.skip_space();
-    let value = parser.value(&Location::Root)?;
+    let value = parser.value(&LazyPath::Root)?;
     Ok((Parsed { value, duplicates: parser.duplicates }, parser.offset))
 }
 
@@ -89,38 +89,9 @@ pub fn parse_first(text: &str) -> Result<(Parsed, usize), JsonError> {
 pub(crate) fn parse_first_within(text: &str, nodes_left: &mut usize) -> Option<(Parsed, usize)> {
     let mut parser = Parser::new(text, *nodes_left);
     parser.skip_space();
-    let value = parser.value(&Location::Root);
+    let value = parser.value(&LazyPath::Root);
     *nodes_left = parser.nodes_left;
     Some((Parsed { value: value.ok()?, duplicates: parser.duplicates }, parser.offset))
-}
-
-/// The place of a value in the input. It lives on the stack, and is formatted only for a duplicate key.
-enum Location<'a> {
-    Root,
-    Field(&'a Location<'a>, &'a str),
-    Index(&'a Location<'a>, usize),
-}
-
-impl Location<'_> {
-    /// Formats a path such as `spec.containers[0].name`.
-    fn path(&self) -> String {
-        match self {
-            Location::Root => String::new(),
-            Location::Field(parent, key) => {
-                let mut path = parent.path();
-                if !path.is_empty() {
-                    path.push('.');
-                }
-                path.push_str(key);
-                path
-            }
-            Location::Index(parent, index) => {
-                let mut path = parent.path();
-                path.push_str(&format!("[{index}]"));
-                path
-            }
-        }
-    }
 }
 
 struct Parser<'a> {
@@ -169,7 +140,7 @@ impl<'a> Parser<'a> {
 
     // Inlined into the loops over fields and items, so that a string costs no call.
     #[inline(always)]
-    fn value(&mut self, at: &Location<'_>) -> Result<Value, JsonError> {
+    fn value(&mut self, at: &LazyPath<'_>) -> Result<Value, JsonError> {
         self.count_node()?;
         match self.peek() {
             Some(b'{') => self.object(at),
@@ -223,14 +194,14 @@ impl<'a> Parser<'a> {
     }
 
     #[inline(never)]
-    fn array(&mut self, at: &Location<'_>) -> Result<Value, JsonError> {
+    fn array(&mut self, at: &LazyPath<'_>) -> Result<Value, JsonError> {
         self.open()?;
         let mut items = Vec::new();
         if self.close(b']') {
             return Ok(Value::Array(items));
         }
         loop {
-            let item = self.value(&Location::Index(at, items.len()))?;
+            let item = self.value(&LazyPath::Index(at, items.len()))?;
             items.push(item);
             self.skip_space();
             if self.close(b']') {
@@ -241,7 +212,7 @@ impl<'a> Parser<'a> {
     }
 
     #[inline(never)]
-    fn object(&mut self, at: &Location<'_>) -> Result<Value, JsonError> {
+    fn object(&mut self, at: &LazyPath<'_>) -> Result<Value, JsonError> {
         self.open()?;
         if self.close(b'}') {
             return Ok(Value::Object(Map::new()));
@@ -255,7 +226,7 @@ impl<'a> Parser<'a> {
             let key = self.string()?;
             self.skip_space();
             self.separator(b':')?;
-            let value = self.value(&Location::Field(at, &key))?;
+            let value = self.value(&LazyPath::Field(at, &key))?;
             self.fields.push((Key::new(&*key), value));
             self.skip_space();
             if self.close(b'}') {
@@ -265,12 +236,12 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn finish_object(&mut self, start: usize, at: &Location<'_>) -> Map {
+    fn finish_object(&mut self, start: usize, at: &LazyPath<'_>) -> Map {
         let mut found = Vec::new();
         let map = Map::from_unsorted(self.fields.split_off(start), |key| found.push(key.to_owned()));
         found.dedup();
         for key in &found {
-            record_path(&mut self.duplicates, || Location::Field(at, key).path());
+            record_path(&mut self.duplicates, || LazyPath::Field(at, key).to_string());
         }
         map
     }

@@ -1,11 +1,10 @@
 //! Validates the default values in a schema against that schema.
 
 use super::embedded;
-use super::lazy_path::LazyPath;
 use super::node::Schema;
 use super::prune::{Unknown, prune_value};
 use super::validate::validate_value;
-use crate::field::{FieldError, Path};
+use crate::field::{FieldError, LazyPath, Path};
 use crate::json::{Map, Value};
 
 /// Validates all defaults in the root schema at `path`.

@@ -1,8 +1,7 @@
 //! Pruning and validation of the TypeMeta and ObjectMeta of embedded resources.
 
-use super::lazy_path::LazyPath;
 use super::node::Schema;
-use crate::field::{FieldError, Path, record_path};
+use crate::field::{FieldError, LazyPath, Path, record_path};
 use crate::json::{Map, Value};
 use crate::metadata;
 use crate::names::{self, NameRule};

@@ -2,9 +2,8 @@
 
 use std::collections::HashSet;
 
-use super::lazy_path::LazyPath;
 use super::node::{ListType, Schema};
-use crate::field::{FieldError, Path};
+use crate::field::{FieldError, LazyPath, Path};
 use crate::json::{Map, Value};
 
 /// Returns an error for each duplicated set item or map key.

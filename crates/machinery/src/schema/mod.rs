@@ -16,7 +16,6 @@ mod embedded;
 mod format;
 mod intern;
 mod keywords;
-mod lazy_path;
 mod lists;
 mod node;
 mod numbers;

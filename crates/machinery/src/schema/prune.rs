@@ -3,9 +3,8 @@
 //! The metadata of embedded resources is pruned to the ObjectMeta fields. The caller handles the top-level metadata.
 
 use super::embedded;
-use super::lazy_path::LazyPath;
 use super::node::{Additional, Schema, Shape};
-use crate::field::record_path;
+use crate::field::{LazyPath, record_path};
 use crate::json::{Map, Value};
 
 /// Removes unknown fields from `object`, keeping `apiVersion`, `kind` and `metadata`.

@@ -3,11 +3,10 @@
 //! Clients and their tests depend on the exact errors. Messages, causes and quirks therefore match
 //! `k8s.io/kube-openapi/pkg/validation`, as used by `k8s.io/apiextensions-apiserver/pkg/apiserver/validation`.
 
-use super::lazy_path::LazyPath;
 use super::node::{Junctors, ListType, Schema, Shape, ValueRules};
 use super::pattern::Pattern;
 use super::{embedded, format, lists};
-use crate::field::{FieldError, Path};
+use crate::field::{FieldError, LazyPath, Path};
 use crate::gotext::go_quote;
 use crate::json::{Map, Number, Value};
 use crate::work;

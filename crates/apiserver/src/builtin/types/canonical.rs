@@ -3,7 +3,7 @@
 //! Unknown fields are dropped, empty values follow the JSON tags, and times and bytes are normalized. Every response
 //! uses this form, so the conversion runs once, when a request body is decoded. Strategies validate the values.
 
-use allotment_machinery::field::record_path;
+use allotment_machinery::field::{LazyPath, record_path};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::quantity::Quantity;
 use allotment_machinery::time::{self, TimeError};
@@ -101,27 +101,6 @@ struct Decoder {
     first_error: Option<DecodeError>,
 }
 
-/// The place of a value in the object. It lives on the stack, and is formatted only for an error.
-enum Location<'a> {
-    Root,
-    Field(&'a Location<'a>, &'a str),
-    Index(&'a Location<'a>, usize),
-}
-
-impl Location<'_> {
-    /// Returns the field names and `[index]` segments from the root.
-    fn segments(&self) -> Vec<String> {
-        let (parent, last) = match self {
-            Location::Root => return Vec::new(),
-            Location::Field(parent, name) => (parent, (*name).to_owned()),
-            Location::Index(parent, index) => (parent, format!("[{index}]")),
-        };
-        let mut segments = parent.segments();
-        segments.push(last);
-        segments
-    }
-}
-
 /// Finds a field by name, searching embedded messages too.
 fn find_field(message: &'static Message, name: &str) -> Option<&'static Field> {
     message.fields.iter().find_map(|field| match (field.name, &field.ty) {
@@ -130,16 +109,17 @@ fn find_field(message: &'static Message, name: &str) -> Option<&'static Field> {
     })
 }
 
-/// Formats a path such as `spec.list[0].name`.
-fn format_path(segments: &[String]) -> String {
-    let mut text = String::new();
-    for segment in segments {
-        if !text.is_empty() && !segment.starts_with('[') {
-            text.push('.');
+/// Returns the names in a path. Go's errors omit the indexes.
+fn field_names<'a>(at: &LazyPath<'a>) -> Vec<&'a str> {
+    match *at {
+        LazyPath::Root => Vec::new(),
+        LazyPath::Index(parent, _) => field_names(parent),
+        LazyPath::Field(parent, name) | LazyPath::Key(parent, name) => {
+            let mut names = field_names(parent);
+            names.push(name);
+            names
         }
-        text.push_str(segment);
     }
-    text
 }
 
 impl Decoder {
@@ -148,7 +128,7 @@ impl Decoder {
     }
 
     fn run(mut self, object: &mut Map, root: bool) -> Result<Decoded, DecodeError> {
-        if let Err(error) = self.fields(self.owner, object, root, &Location::Root) {
+        if let Err(error) = self.fields(self.owner, object, root, &LazyPath::Root) {
             // A caller that ignores the error must not get a partly decoded object.
             *object = Map::new();
             return Err(error);
@@ -164,7 +144,7 @@ impl Decoder {
         message: &'static Message,
         map: &mut Map,
         root: bool,
-        at: &Location<'_>,
+        at: &LazyPath<'_>,
     ) -> Result<(), DecodeError> {
         let outer = std::mem::replace(&mut self.owner, message);
         let mut failure = None;
@@ -173,10 +153,10 @@ impl Decoder {
             if failure.is_some() || type_meta || root && name == "metadata" {
                 return true;
             }
-            let at = Location::Field(at, name);
+            let at = LazyPath::Field(at, name);
             let field = if message.additions.is_later(name, self.minor) { None } else { find_field(message, name) };
             let Some(field) = field else {
-                record_path(&mut self.unknown, || format_path(&at.segments()));
+                record_path(&mut self.unknown, || at.to_string());
                 return false;
             };
             self.field(field, value, &at).unwrap_or_else(|error| {
@@ -193,7 +173,7 @@ impl Decoder {
     }
 
     /// Decodes a field's value. Returns false if Go would omit it when encoding.
-    fn field(&mut self, field: &'static Field, value: &mut Value, at: &Location<'_>) -> Result<bool, DecodeError> {
+    fn field(&mut self, field: &'static Field, value: &mut Value, at: &LazyPath<'_>) -> Result<bool, DecodeError> {
         if value.is_null() {
             return Ok(false);
         }
@@ -219,7 +199,7 @@ impl Decoder {
     }
 
     /// Decodes a value. On a recoverable error, records it and sets the zero value.
-    fn value(&mut self, ty: &'static Type, value: &mut Value, at: &Location<'_>) -> Result<(), DecodeError> {
+    fn value(&mut self, ty: &'static Type, value: &mut Value, at: &LazyPath<'_>) -> Result<(), DecodeError> {
         match self.try_value(ty, value, at) {
             Err(error) if !error.at_once => {
                 self.first_error.get_or_insert(error);
@@ -230,7 +210,7 @@ impl Decoder {
         }
     }
 
-    fn try_value(&mut self, ty: &'static Type, value: &mut Value, at: &Location<'_>) -> Result<(), DecodeError> {
+    fn try_value(&mut self, ty: &'static Type, value: &mut Value, at: &LazyPath<'_>) -> Result<(), DecodeError> {
         let canonical = match (ty, &mut *value) {
             (_, Value::Null) => element_zero(ty),
             (Type::String | Type::Duration | Type::IntOrString, Value::String(_))
@@ -269,7 +249,7 @@ impl Decoder {
     }
 
     /// Decodes bytes from a list of numbers, which Go also accepts.
-    fn byte_array(&self, items: &[Value], at: &Location<'_>) -> Result<Value, DecodeError> {
+    fn byte_array(&self, items: &[Value], at: &LazyPath<'_>) -> Result<Value, DecodeError> {
         let mut out = Vec::with_capacity(items.len());
         for item in items {
             let byte = match item {
@@ -285,38 +265,36 @@ impl Decoder {
         Ok(Value::from(BASE64.encode(out)))
     }
 
-    fn message(&mut self, name: &str, map: &mut Map, at: &Location<'_>) -> Result<(), DecodeError> {
+    fn message(&mut self, name: &str, map: &mut Map, at: &LazyPath<'_>) -> Result<(), DecodeError> {
         match types::message(name) {
             Some(message) => self.fields(message, map, false, at),
             None => Ok(()),
         }
     }
 
-    fn items(&mut self, element: &'static Type, items: &mut [Value], at: &Location<'_>) -> Result<(), DecodeError> {
+    fn items(&mut self, element: &'static Type, items: &mut [Value], at: &LazyPath<'_>) -> Result<(), DecodeError> {
         for (index, item) in items.iter_mut().enumerate() {
-            self.value(element, item, &Location::Index(at, index))?;
+            self.value(element, item, &LazyPath::Index(at, index))?;
         }
         Ok(())
     }
 
-    fn entries(&mut self, element: &'static Type, map: &mut Map, at: &Location<'_>) -> Result<(), DecodeError> {
+    fn entries(&mut self, element: &'static Type, map: &mut Map, at: &LazyPath<'_>) -> Result<(), DecodeError> {
         for (key, value) in map.iter_mut() {
-            self.value(element, value, &Location::Field(at, key))?;
+            self.value(element, value, &LazyPath::Field(at, key))?;
         }
         Ok(())
     }
 
     /// Returns Go's type mismatch error.
-    fn mismatch(&self, found: &str, ty: &Type, at: &Location<'_>) -> DecodeError {
+    fn mismatch(&self, found: &str, ty: &Type, at: &LazyPath<'_>) -> DecodeError {
         let at_once = matches!(ty, Type::IntOrString | Type::Time | Type::MicroTime | Type::Duration);
         DecodeError { at_once, ..self.unmarshal_error(found, &go_type(ty), at) }
     }
 
-    fn unmarshal_error(&self, found: &str, ty: &str, at: &Location<'_>) -> DecodeError {
-        let mut segments = at.segments();
-        segments.retain(|segment| !segment.starts_with('['));
+    fn unmarshal_error(&self, found: &str, ty: &str, at: &LazyPath<'_>) -> DecodeError {
         let owner = self.owner.name.rsplit('.').next().unwrap_or_default();
-        let path = segments.join(".");
+        let path = field_names(at).join(".");
         DecodeError {
             message: format!("json: cannot unmarshal {found} into Go struct field {owner}.{path} of type {ty}"),
             at_once: false,

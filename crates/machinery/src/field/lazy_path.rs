@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use crate::field::Path;
+use super::Path;
 
 /// A path segment that borrows its parent.
-#[derive(Clone, Copy)]
-pub(super) enum LazyPath<'a> {
+#[derive(Clone, Copy, Debug)]
+pub enum LazyPath<'a> {
     /// The value at which the traversal started.
     Root,
     /// An object field, displayed as `.name`.
@@ -19,7 +19,7 @@ pub(super) enum LazyPath<'a> {
 
 impl LazyPath<'_> {
     /// Appends the segments to `base`.
-    pub(super) fn path(&self, base: &Path) -> Path {
+    pub fn path(&self, base: &Path) -> Path {
         match self {
             LazyPath::Root => base.clone(),
             LazyPath::Field(parent, name) => parent.path(base).child(name),
