@@ -17,6 +17,8 @@ struct Maps {
     /// Pairs of key and ID. A key has several IDs if its Cluster was recreated.
     by_key: BTreeSet<(ObjectKey, String)>,
     nested: BTreeMap<String, NestedOwner>,
+    /// Pairs of a Cluster's key and the ID of a nested control plane that serves it.
+    nested_by_cluster: BTreeSet<(ObjectKey, String)>,
     /// The ID of the API server that stores the NestedControlPlane.
     hosts: BTreeMap<String, String>,
     /// The Shoot whose control plane the logical cluster is.
@@ -34,6 +36,14 @@ pub(crate) struct NestedOwner {
     pub(crate) max_bytes: Option<u64>,
 }
 
+impl Maps {
+    fn remove_nested(&mut self, id: &str) {
+        if let Some(cluster) = self.nested.remove(id).and_then(|owner| owner.cluster) {
+            self.nested_by_cluster.remove(&(cluster, id.to_owned()));
+        }
+    }
+}
+
 impl ClusterIndex {
     pub(crate) fn set(&self, id: &str, cluster: ObjectKey, uid: String) {
         let mut maps = self.0.write().ignore_poison();
@@ -42,7 +52,12 @@ impl ClusterIndex {
     }
 
     pub(crate) fn set_nested(&self, id: &str, owner: NestedOwner) {
-        self.0.write().ignore_poison().nested.insert(id.to_owned(), owner);
+        let mut maps = self.0.write().ignore_poison();
+        maps.remove_nested(id);
+        if let Some(cluster) = &owner.cluster {
+            maps.nested_by_cluster.insert((cluster.clone(), id.to_owned()));
+        }
+        maps.nested.insert(id.to_owned(), owner);
     }
 
     pub(crate) fn set_host(&self, id: &str, host: &str) {
@@ -79,7 +94,7 @@ impl ClusterIndex {
 
     pub(crate) fn remove(&self, id: &str) {
         let mut maps = self.0.write().ignore_poison();
-        maps.nested.remove(id);
+        maps.remove_nested(id);
         maps.hosts.remove(id);
         maps.shoots.remove(id);
         maps.share_owners.remove(id);
@@ -100,8 +115,8 @@ impl ClusterIndex {
     /// Returns the ID of the control plane that serves a Cluster of the provider `nested`.
     pub(crate) fn nested_id(&self, cluster: &ObjectKey) -> Option<String> {
         let maps = self.read();
-        let (id, _) = maps.nested.iter().find(|(_, owner)| owner.cluster.as_ref() == Some(cluster))?;
-        Some(id.clone())
+        let (found, id) = maps.nested_by_cluster.range((cluster.clone(), String::new())..).next()?;
+        (found == cluster).then(|| id.clone())
     }
 
     pub(crate) fn nested(&self, id: &str) -> Option<NestedOwner> {
@@ -134,5 +149,28 @@ impl ClusterIndex {
 
     fn read(&self) -> RwLockReadGuard<'_, Maps> {
         self.0.read().ignore_poison()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn owner(cluster: Option<&ObjectKey>) -> NestedOwner {
+        NestedOwner { key: ObjectKey::new("planes", "plane"), cluster: cluster.cloned(), max_bytes: None }
+    }
+
+    #[test]
+    fn nested_control_plane_is_found_only_by_the_cluster_that_it_serves() {
+        let (dev, prod) = (ObjectKey::new("shop", "dev"), ObjectKey::new("shop", "prod"));
+        let index = ClusterIndex::default();
+        index.set_nested("a", owner(Some(&prod)));
+        assert_eq!(index.nested_id(&prod).as_deref(), Some("a"));
+        assert_eq!(index.nested_id(&dev), None);
+
+        index.set_nested("a", owner(Some(&dev)));
+        assert_eq!(index.nested_id(&prod), None);
+        index.remove("a");
+        assert_eq!(index.nested_id(&dev), None);
     }
 }
