@@ -23,8 +23,10 @@ const UNSCHEDULABLE_POLL_INTERVAL: Duration = Duration::from_secs(2);
 const EVENTS_INTERVAL: Duration = Duration::from_secs(2);
 /// The time for each Pod, which may have to wait for its image. The wait for a node has no limit.
 const POD_TIMEOUT: Duration = Duration::from_secs(180);
-/// The reasons for which a container waits if its image cannot be pulled.
-const PULL_FAILURES: [&str; 3] = ["ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"];
+/// The reasons for which a container waits if no attempt can pull its image.
+const UNUSABLE_IMAGE: [&str; 2] = ["ErrImageNeverPull", "InvalidImageName"];
+/// The reasons for which a container waits after a failed pull, which the kubelet repeats.
+const FAILED_PULL: [&str; 2] = ["ErrImagePull", "ImagePullBackOff"];
 
 pub(super) struct Waiter<'a> {
     pub(super) host: HostNamespace<'a>,
@@ -55,19 +57,24 @@ impl Waiter<'_> {
             }
             publish(None);
             let state = state(&pod);
-            if PULL_FAILURES.iter().any(|reason| state.starts_with(reason)) {
+            if UNUSABLE_IMAGE.iter().any(|reason| state.starts_with(reason)) {
                 let cause = self.warning(&pod).await.map_or(state, |warning| warning.message);
-                return Err(failed(format!("the host cannot pull the probe's image: {cause}; set spec.busyboxImage")));
+                return Err(cannot_pull(&cause));
             }
             if is_done(&pod) || is_finished(&pod) {
                 return Ok(pod);
             }
             let is_late = Instant::now() > deadline;
-            if is_late || (!self.is_patient && Instant::now() > next_events) {
+            let has_failed_pull = FAILED_PULL.iter().any(|reason| state.starts_with(reason));
+            let can_fail_early = has_failed_pull || !self.is_patient;
+            if is_late || (can_fail_early && Instant::now() > next_events) {
                 next_events = Instant::now() + EVENTS_INTERVAL;
                 let warning = self.warning(&pod).await;
                 if is_late || warning.as_ref().is_some_and(|warning| warning.is_failure) {
                     let cause = warning.map_or(state, |warning| warning.message);
+                    if has_failed_pull {
+                        return Err(cannot_pull(&cause));
+                    }
                     return Err(failed(format!("the probe Pod did not run: {cause}; check the host's nodes")));
                 }
             }
@@ -80,6 +87,10 @@ impl Waiter<'_> {
         let events = convert(&self.host.api.send(Method::GET, &path, None).await.ok()?)?;
         PodWarning::of(&convert(pod)?, events.list("items"), Timestamp::MIN, self.leader.env.now())
     }
+}
+
+fn cannot_pull(cause: &str) -> Problem {
+    failed(format!("the host cannot pull the probe's image: {cause}; set spec.busyboxImage"))
 }
 
 /// Returns an object in the JSON type of `core`.
