@@ -274,7 +274,7 @@ mod tests {
         let request = serde_json::from_value(request).unwrap();
         let change = Change::IdleSleep { after_idle: None, on_visit: Some(true) };
         assert!(change.describe(&request).contains("allot wake cluster"));
-        assert!(!allotment_views::request::wakes_on_visit(&request));
+        assert!(!allotment_views::request::wakes_on_visit(&request, &[]));
     }
 
     #[test]

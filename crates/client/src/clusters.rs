@@ -9,8 +9,6 @@ use allotment_api::requests::{
 };
 use allotment_api::tenancy::Project;
 use allotment_api::tenancy::login::PersonalAccess;
-use allotment_api::traits::VIRTUAL;
-use allotment_core::lifetimes::EXEMPT_NAMESPACES;
 use allotment_core::nodes::mounts;
 use allotment_core::providers::node_pool::{NodesSummary, node_problem};
 use allotment_system::terminal::note;
@@ -19,7 +17,7 @@ use allotment_views::host::HostUsage;
 use allotment_views::host_features;
 use allotment_views::lifetimes::deadline;
 use allotment_views::overview::request_state;
-use allotment_views::request::{granted, wakes_on_visit};
+use allotment_views::request::{granted, has_virtual_cluster, wakes_on_visit};
 use anyhow::anyhow;
 use kube::ResourceExt;
 
@@ -42,8 +40,7 @@ struct Related {
     grants: Index<ClusterRequestGrant>,
     clusters: Index<Cluster>,
     access: Index<ExtendedAccessRequest>,
-    /// The names of the Purposes that set `wakeOnVisit`.
-    waking_purposes: BTreeSet<String>,
+    purposes: Vec<ExtendedPurpose>,
 }
 
 /// Lists the clusters of one namespace or all, and warns about nodes that are not ready. Fails if none has `name`.
@@ -161,11 +158,8 @@ impl Related {
             clusters.extend(index::<Cluster>(platform, namespace).await?);
         }
         let access = index(platform, namespace).await?;
-        let mut waking_purposes = BTreeSet::new();
-        if requests.iter().any(inherits_on_visit) {
-            waking_purposes = list_waking_purposes(platform).await?;
-        }
-        Ok(Related { grants, clusters, access, waking_purposes })
+        let purposes = list_sleep_defaults(platform, requests).await?;
+        Ok(Related { grants, clusters, access, purposes })
     }
 
     fn row(&self, request: &ExtendedClusterRequest, user: Option<&str>) -> Row {
@@ -189,7 +183,6 @@ impl Related {
         let shares =
             self.access.range(start.clone()..).map_while(|(key, access)| Some((key.strip_prefix(&start)?, access)));
         let shares = shares.filter(|(_, access)| refers_to(access, request) && is_granted(access));
-        let has_waking_purpose = request.spec.base.purposes.iter().any(|name| self.waking_purposes.contains(name));
         Row {
             name: request.name_any(),
             namespace: request.namespace().unwrap_or_default(),
@@ -211,30 +204,25 @@ impl Related {
             host_usage: cluster.as_ref().and_then(|key| HostUsage::of(self.clusters.get(key)?)),
             urls: cluster.as_ref().and_then(|key| self.clusters.get(key)).map(host_features::urls).unwrap_or_default(),
             cluster,
-            wakes_on_visit: wakes_on_visit(request) || (has_waking_purpose && inherits_on_visit(request)),
+            wakes_on_visit: wakes_on_visit(request, &self.purposes),
             expires_at: deadline(request),
             created: request.creation_timestamp().map(|time| time.0),
         }
     }
 }
 
-/// Returns whether the request's Purposes decide if a visit wakes its cluster.
-fn inherits_on_visit(request: &ExtendedClusterRequest) -> bool {
-    let is_virtual = granted(request).is_some_and(|granted| granted.traits.iter().any(|name| name == VIRTUAL));
-    let is_exempt = request.metadata.namespace.as_deref().is_some_and(|it| EXEMPT_NAMESPACES.contains(&it));
-    // No visit ends a requested sleep.
-    let is_overridden = request.spec.extensions.sleep.as_ref().is_some_and(|it| it.on_visit.is_some() || it.requested);
-    is_virtual && !is_exempt && !is_overridden
-}
-
-/// Lists the names of the Purposes that set `wakeOnVisit`. The result is empty if the user may not list Purposes.
-async fn list_waking_purposes(platform: &PlatformClient) -> Result<BTreeSet<String>, ListError> {
-    let purposes = match listing::all::<ExtendedPurpose>(platform, None).await {
-        Err(ListError::Forbidden(_)) => Vec::new(),
-        listed => listed?,
-    };
-    let waking = purposes.iter().filter(|purpose| purpose.spec.extensions.wake_on_visit);
-    Ok(waking.map(|purpose| purpose.name_any()).collect())
+/// Lists the Purposes if they can set the sleep of one of `requests`, and if the user may list them.
+pub async fn list_sleep_defaults(
+    platform: &PlatformClient,
+    requests: &[ExtendedClusterRequest],
+) -> Result<Vec<ExtendedPurpose>, ListError> {
+    if !requests.iter().any(has_virtual_cluster) {
+        return Ok(Vec::new());
+    }
+    match listing::all(platform, None).await {
+        Err(ListError::Forbidden(_)) => Ok(Vec::new()),
+        listed => listed,
+    }
 }
 
 /// Returns who has an AccessRequest. `encoded` is the part of its name that follows the cluster's.

@@ -127,7 +127,14 @@ pub enum Verdict {
 }
 
 impl Policy {
-    pub(crate) fn new(own: Option<&SleepSettings>, purposes: &[&PurposeExtensions]) -> Self {
+    /// Returns the policy of a request in `namespace` with these settings and Purposes.
+    #[doc(hidden)]
+    pub fn of_request(namespace: Option<&str>, own: Option<&SleepSettings>, purposes: &[&PurposeExtensions]) -> Self {
+        let is_exempt = namespace.is_some_and(|namespace| lifetimes::EXEMPT_NAMESPACES.contains(&namespace));
+        Policy::new(own, if is_exempt { &[] } else { purposes })
+    }
+
+    fn new(own: Option<&SleepSettings>, purposes: &[&PurposeExtensions]) -> Self {
         let own = own.cloned().unwrap_or_default();
         let on_visit = own.on_visit.unwrap_or_else(|| purposes.iter().any(|purpose| purpose.wake_on_visit));
         let of_purposes = purposes.iter().filter_map(|purpose| parse_idle_time(purpose.sleep_after_idle.as_ref()?));
@@ -144,6 +151,11 @@ impl Policy {
             on_visit,
             starts_asleep: own.start_asleep,
         }
+    }
+
+    /// Returns whether a visit ends the cluster's sleep. No visit ends a requested sleep.
+    pub fn wakes_on_visit(&self) -> bool {
+        self.on_visit && !self.is_requested
     }
 
     /// Returns the age at which a recorded activity is replaced. A sleep is late by up to this time, and never early.

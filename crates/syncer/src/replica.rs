@@ -247,7 +247,7 @@ impl PodHost for VirtualClusters {
     fn wakes_on_visit(&self, tenant: &Tenant) -> bool {
         let policy = self.cluster_of(tenant).and_then(|cluster| self.sleep_policy(&cluster));
         // During a requested sleep, every write must get its warning.
-        policy.is_some_and(|policy| policy.on_visit && !policy.is_requested)
+        policy.is_some_and(|policy| policy.wakes_on_visit())
     }
 
     fn is_waking(&self, tenant: &Tenant) -> bool {

@@ -1,7 +1,9 @@
 //! The explanation of a ClusterRequest: its decision, its cluster and the rejected candidates.
 
 use allotment_api::reasons::{LifecycleCondition, LifecycleReason};
-use allotment_api::requests::{ClusterRequestGrant, ExtendedClusterRequest, GrantedCluster};
+use allotment_api::requests::{ClusterRequestGrant, ExtendedClusterRequest, ExtendedPurpose, GrantedCluster};
+use allotment_api::traits::VIRTUAL;
+use allotment_core::sleep::Policy;
 use jiff::Timestamp;
 use kube::ResourceExt;
 use serde_json::json;
@@ -75,9 +77,18 @@ pub fn lifecycle_state(request: &ExtendedClusterRequest) -> Option<(&'static str
     )
 }
 
-/// Returns whether the request itself asks to wake on a visit. The default of a Purpose does not show in a request.
-pub fn wakes_on_visit(request: &ExtendedClusterRequest) -> bool {
-    request.spec.extensions.sleep.as_ref().is_some_and(|sleep| sleep.on_visit == Some(true) && !sleep.requested)
+/// Returns whether the request has got a virtual cluster.
+pub fn has_virtual_cluster(request: &ExtendedClusterRequest) -> bool {
+    granted(request).is_some_and(|granted| granted.traits.iter().any(|name| name == VIRTUAL))
+}
+
+/// Returns whether a visit wakes the request's cluster. `purposes` are those of the platform that the user can read.
+pub fn wakes_on_visit(request: &ExtendedClusterRequest, purposes: &[ExtendedPurpose]) -> bool {
+    let is_virtual = has_virtual_cluster(request);
+    let applies = |purpose: &&ExtendedPurpose| is_virtual && request.spec.base.purposes.contains(&purpose.name_any());
+    let defaults: Vec<_> = purposes.iter().filter(applies).map(|purpose| &purpose.spec.extensions).collect();
+    let own = request.spec.extensions.sleep.as_ref();
+    Policy::of_request(request.metadata.namespace.as_deref(), own, &defaults).wakes_on_visit()
 }
 
 /// Returns why a copy lacks the volumes of its snapshot, if waiting may not help.
@@ -94,7 +105,11 @@ pub fn failed_move(request: &ExtendedClusterRequest) -> Option<&str> {
     }
 }
 
-pub fn as_value(request: &ExtendedClusterRequest, grant: &GrantLookup) -> serde_json::Value {
+pub fn as_value(
+    request: &ExtendedClusterRequest,
+    grant: &GrantLookup,
+    purposes: &[ExtendedPurpose],
+) -> serde_json::Value {
     let status = request.status.clone().unwrap_or_default().base;
     let mut value = json!({
         "namespace": request.namespace(),
@@ -113,7 +128,7 @@ pub fn as_value(request: &ExtendedClusterRequest, grant: &GrantLookup) -> serde_
         "findings": status.findings,
         "findingsOmitted": status.findings_omitted.unwrap_or(0),
     });
-    if wakes_on_visit(request) {
+    if wakes_on_visit(request, purposes) {
         value["wakesOnVisit"] = json!(true);
     }
     value
@@ -122,6 +137,7 @@ pub fn as_value(request: &ExtendedClusterRequest, grant: &GrantLookup) -> serde_
 pub fn as_text(
     request: &ExtendedClusterRequest,
     grant: &GrantLookup,
+    purposes: &[ExtendedPurpose],
     advice: &[String],
     wide: bool,
     now: Timestamp,
@@ -159,7 +175,7 @@ pub fn as_text(
     }
     lines.extend(granted(request).into_iter().flat_map(granted_lines));
     lines.extend(describe(request, now).map(|deadline| format!("  expires    {deadline}")));
-    if wakes_on_visit(request) {
+    if wakes_on_visit(request, purposes) {
         lines.push("  wakes on   a visit to one of its URLs".to_owned());
     }
     for condition in &status.conditions {

@@ -7,6 +7,7 @@ pub(crate) mod profile;
 pub(crate) mod shoot;
 
 use allotment_api::requests::{ClusterRequestGrant, ExtendedClusterRequest};
+use allotment_client::clusters::list_sleep_defaults;
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::dry_run::complete_findings;
 use allotment_client::scope::Scope;
@@ -63,11 +64,14 @@ pub(super) async fn explain_existing(
         complete_findings(platform, &mut request).await;
     }
     let hosts = hosts::explain(platform, &request).await;
+    let purposes = list_sleep_defaults(platform, std::slice::from_ref(&request)).await?;
+    let value = || hosts.add_to_value(as_value(&request, &grant, &purposes));
     match format {
-        DecisionFormat::Json => output::data(&output::json(&hosts.add_to_value(as_value(&request, &grant)))?),
-        DecisionFormat::Yaml => output::data(&output::yaml(&hosts.add_to_value(as_value(&request, &grant)))?),
+        DecisionFormat::Json => output::data(&output::json(&value())?),
+        DecisionFormat::Yaml => output::data(&output::yaml(&value())?),
         DecisionFormat::Text | DecisionFormat::Wide => {
-            let text = as_text(&request, &grant, &hosts.advice, format == DecisionFormat::Wide, Timestamp::now());
+            let is_wide = format == DecisionFormat::Wide;
+            let text = as_text(&request, &grant, &purposes, &hosts.advice, is_wide, Timestamp::now());
             output::data(&hosts.add_to_text(text))
         }
     }

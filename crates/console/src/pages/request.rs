@@ -1,7 +1,7 @@
 //! One ClusterRequest: the decision, the cluster that it got, and the access to that cluster.
 
 use allotment_api::reasons::{ConditionType, Verdict};
-use allotment_api::requests::{ClusterRequestGrant, ExtendedClusterRequest};
+use allotment_api::requests::{ClusterRequestGrant, ExtendedClusterRequest, ExtendedPurpose};
 use allotment_api::traits::LOCAL_NODES;
 use allotment_api::traits::VIRTUAL;
 use allotment_client::own_access::is_logical;
@@ -35,9 +35,10 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         Err(Problem::NotFound(_)) => return missing(cx, &ObjectKey::new(namespace, name)).await,
         read => read?,
     };
-    let (grant, clusters, access, own, listing) = tokio::join!(
+    let (grant, clusters, purposes, access, own, listing) = tokio::join!(
         cx.fetch::<ClusterRequestGrant>(namespace, name),
         cx.list::<ClusterRow>(),
+        cx.list::<ExtendedPurpose>(),
         list_access(cx, namespace),
         cx.own_access(&request),
         cx.personal_access(),
@@ -45,6 +46,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
     let key = ObjectKey::new(namespace, name);
     let row = RequestRow::from_object(request.clone());
     let grant = grant.ok();
+    let purposes: Vec<ExtendedPurpose> = purposes.iter().flat_map(Objects::iter).cloned().collect();
     let status = request.status.clone().unwrap_or_default();
     let is_granted = row.not_granted.is_none();
     let has_trait = |wanted| status.extensions.granted.iter().flat_map(|it| &it.traits).any(|name| name == wanted);
@@ -93,7 +95,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
     };
     let body = html! {
         (notices)
-        (ui::card("Details", details(cx, &request, &row, grant.as_ref(), clusters.as_ref().ok())))
+        (ui::card("Details", details(cx, &request, &row, grant.as_ref(), clusters.as_ref().ok(), &purposes)))
         @if let Some(cluster) = &cluster { (super::hosts::urls(&cluster.summary.urls)) }
         @if is_granted || !rows.is_empty() {
             (ui::card_with("Access", access_buttons, ui::or_problem(&access, |_| access::table(cx, &rows, creator, hint))))
@@ -198,6 +200,7 @@ fn details(
     row: &RequestRow,
     grant: Option<&ClusterRequestGrant>,
     clusters: Option<&Objects<ClusterRow>>,
+    purposes: &[ExtendedPurpose],
 ) -> Markup {
     let spec = &request.spec.base;
     let granted = request.status.as_ref().and_then(|it| it.extensions.granted.as_ref());
@@ -226,7 +229,7 @@ fn details(
     facts.extend(prefix.filter(|prefix| !prefix.is_empty()).map(|prefix| ("Name prefix", ui::text(prefix))));
     facts.extend(request.spec.extensions.snapshot_ref.as_ref().map(|it| ("Copy of snapshot", ui::text(&it.name))));
     facts.extend(request.spec.extensions.nodes.map(|nodes| ("Nodes", html! { (nodes) })));
-    if wakes_on_visit(request) {
+    if wakes_on_visit(request, purposes) {
         facts.push(("Wakes on", ui::text("A visit to one of its URLs")));
     }
     facts.extend(spec.priority.map(|priority| ("Priority", html! { (priority) })));

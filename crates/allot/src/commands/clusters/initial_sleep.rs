@@ -22,7 +22,7 @@ pub(super) async fn report(scope: &Scope, request: &ExtendedClusterRequest) {
     let name = request.name_any();
     if settings.start_asleep {
         note(&observe_sleep(scope, &name).await);
-    } else if wakes_on_visit(request) {
+    } else if wakes_on_visit(request, &[]) {
         note(&describe_idle_sleep(&name, settings));
     }
 }

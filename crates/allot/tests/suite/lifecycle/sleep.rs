@@ -148,6 +148,7 @@ async fn member_creates_a_cluster_asleep_and_commands_keep_its_settings() {
     add_purpose(&admin, "preview", json!({"wakeOnVisit": true})).await;
     jane.can("create cluster inherits --pods --purpose preview", "Created");
     jane.can("get clusters inherits", "WAKES-ON");
+    jane.can("explain cluster inherits", "a visit to one of its URLs");
     jane.can("sleep cluster inherits --wake-on-visit=false", "");
     let printed = jane.can("get clusters inherits", "inherits");
     assert!(!printed.contains("WAKES-ON"), "{printed}");

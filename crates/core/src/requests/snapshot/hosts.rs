@@ -10,7 +10,6 @@ use allotment_api::requests::{Cluster, ClusterRequest};
 use allotment_machinery::quantity::Quantity;
 
 use super::{Snapshot, set_member, tenant_key};
-use crate::lifetimes::EXEMPT_NAMESPACES;
 use crate::metadata::annotation;
 use crate::requests::retention::recorded_end;
 use crate::sleep::Policy;
@@ -92,11 +91,11 @@ impl Snapshot {
             return Policy { is_requested: true, ..Policy::default() };
         }
         let Some(request) = self.request_of(cluster) else { return Policy::default() };
-        let is_exempt = request.metadata.namespace.as_deref().is_some_and(|it| EXEMPT_NAMESPACES.contains(&it));
-        let purposes = cluster.spec.purposes.iter().filter(|_| !is_exempt).filter_map(|name| self.purposes.get(name));
+        let purposes = cluster.spec.purposes.iter().filter_map(|name| self.purposes.get(name));
         let purposes: Vec<_> = purposes.map(|purpose| self.extensions.purpose.of(purpose)).collect();
         let purposes: Vec<_> = purposes.iter().map(|it| &**it).collect();
-        Policy::new(self.extensions.request.of(request).sleep.as_ref(), &purposes)
+        let extensions = self.extensions.request.of(request);
+        Policy::of_request(request.metadata.namespace.as_deref(), extensions.sleep.as_ref(), &purposes)
     }
 
     /// Returns the Cluster that has published a host name on a host. An exact name wins over a wildcard.
