@@ -26,7 +26,7 @@ pub(super) const WARM_UP: usize = 10;
 /// then also writes that Cluster's status at once, which it does at most once a second.
 pub(super) const SHARED_CLUSTERS: usize = WARM_UP;
 pub(super) const ROUNDS: usize = SHARED_CLUSTERS - 1;
-const IDLE_ROUNDS: usize = 5;
+const IDLE_ROUNDS: usize = 21;
 const TENANTS_PER_CLUSTER: usize = 1000;
 /// The platform checks its CRDs five seconds after its start.
 const STARTUP_PERIOD: Duration = Duration::from_secs(6);

@@ -27,7 +27,7 @@ use crate::scale::scaled;
 const API_REQUESTS: usize = 100;
 /// With ten watchers, the server starts to pause them, and the events in a frame depend on the timing.
 const WATCHERS: usize = 8;
-const COMMAND_ROUNDS: usize = 5;
+const COMMAND_ROUNDS: usize = 15;
 /// The target for the instructions of the operations that release 0.5 has tuned.
 const TUNED: Ratio = Ratio::AtMost(0.8);
 const NO_GROWTH: Ratio = Ratio::AtMost(1.0);
