@@ -120,7 +120,7 @@ async fn kind_provider_conforms() {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver"]
+#[ignore = "soak(slow): starts three control planes"]
 async fn nested_provider_conforms() {
     crate::harness::embedded_only!("it starts three control planes; controlplanes::nested covers external mode");
     let env = TestEnv::new();

@@ -257,6 +257,7 @@ fn is_granted(request: &AccessRequest) -> bool {
 
 #[tokio::test]
 async fn provider_issues_approved_access_with_minimal_permissions() {
+    external_in_soak!();
     let env = TestEnv::new();
     let (_server, provider) = FakeProvider::start(&env).await;
     provider.request_access("a", "Token").await;

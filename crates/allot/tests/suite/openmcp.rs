@@ -145,6 +145,7 @@ async fn native_requests(admin: &Client) -> Vec<DynamicObject> {
 
 #[tokio::test]
 async fn cluster_gets_a_kubeconfig_that_is_renewed_and_revoked() {
+    external_in_soak!();
     let env = TestEnv::new();
     let server = Server::start_with(&env, &[MAPPINGS[0], "--openmcp-token-lifetime=5s"]).await;
     let admin = install(&env).await;

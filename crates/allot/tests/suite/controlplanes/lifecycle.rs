@@ -43,6 +43,7 @@ pub(super) async fn use_example(client: &Client, namespace: &str) -> NestedContr
 
 #[tokio::test]
 async fn example_becomes_ready_and_is_deleted_with_its_namespace() {
+    external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start_with(&env, &["--controlplane-runtime", "logical"]).await;
     let admin = client(&env.kubeconfig()).await;

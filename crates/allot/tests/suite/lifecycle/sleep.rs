@@ -199,8 +199,8 @@ async fn sleeping_cluster_frees_its_quota_and_can_be_copied_upgraded_and_deleted
 
 /// Kills the platform at growing delays after each command, which reaches the states between two writes.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "soak(slow): restarts the platform many times"]
 async fn upgrade_sleep_and_move_finish_after_a_crash_at_any_moment() {
-    external_in_soak!();
     let mut fixture = Fixture::new().await;
     let old = Host::add(&fixture, "a").await;
     let dev = fixture.member("jane", "--team shop").cluster("dev --pods --version 1.33").await;

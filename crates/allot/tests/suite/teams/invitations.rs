@@ -13,6 +13,7 @@ use crate::harness::{Server, allot, client, client_from, code, embedded_only, ex
 
 #[tokio::test]
 async fn invited_member_logs_in_and_creates_a_cluster() {
+    external_in_soak!();
     let mut fixture = Fixture::new().await;
     let jane = fixture.member("jane", "--team shop");
     jane.can("whoami", "User:        invited:shop:jane\nGroups:      system:authenticated\nTeams:       shop");

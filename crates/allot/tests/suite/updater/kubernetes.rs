@@ -29,7 +29,7 @@ rules:
 ";
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver"]
+#[ignore = "soak(slow): needs kube-apiserver, and takes over a minute"]
 async fn applies_releases_to_kube_apiserver() {
     embedded_only!("it starts its own kube-apiserver");
     let env = TestEnv::new();
