@@ -8,9 +8,8 @@ use allotment_api::requests::{
     Cluster, ClusterRequestGrant, DeletionPolicy, ExtendedAccessRequest, ExtendedClusterRequest, Tenant,
 };
 use allotment_api::tenancy::names::MANAGE_OWN;
-use allotment_api::traits::VIRTUAL;
 use allotment_core::requests::{SKIP_IDLE_GRACE, is_forced, waives_idle_grace};
-use allotment_views::request::granted;
+use allotment_views::request::has_virtual_cluster;
 use allotment_views::tree::is_lost;
 use anyhow::Context as _;
 use futures::future::LocalBoxFuture;
@@ -136,7 +135,7 @@ async fn release(
         return Ok(format!("Released cluster {name}. The platform deletes it as soon as it is idle.{caveat}"));
     }
     let released = format!("Released cluster {name}. The platform deletes it after it has been idle for {grace}.");
-    if granted(request).is_some_and(|granted| granted.traits.iter().any(|name| name == VIRTUAL)) {
+    if has_virtual_cluster(request) {
         return Ok(format!("{released} Its Pods stop now. Until then, {undelete} gives it back with its volumes."));
     }
     if cluster.as_ref().is_some_and(request_status::is_logical) {
