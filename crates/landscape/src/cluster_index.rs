@@ -162,7 +162,8 @@ mod tests {
 
     #[test]
     fn nested_control_plane_is_found_only_by_the_cluster_that_it_serves() {
-        let (dev, prod) = (ObjectKey::new("shop", "dev"), ObjectKey::new("shop", "prod"));
+        let dev = ObjectKey::new("shop", "dev");
+        let prod = ObjectKey::new("shop", "prod");
         let index = ClusterIndex::default();
         index.set_nested("a", owner(Some(&prod)));
         assert_eq!(index.nested_id(&prod).as_deref(), Some("a"));
