@@ -1,12 +1,15 @@
 //! A virtual cluster on a simulated host: unschedulable nodes, protected Ingresses, the count of Pods and the listener.
 
+use std::time::Duration;
+
 use allotment_api::hosts::{HostConfig, UNPROTECTED};
 use allotment_api::requests::Cluster;
 use allotment_testkit::simulated_node::SimulatedNode;
 use futures::future::join_all;
+use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::core::v1::{Node, Pod, Service};
+use k8s_openapi::api::core::v1::{Event, Node, Pod, Service};
 use k8s_openapi::api::networking::v1::Ingress;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt as _};
@@ -132,6 +135,30 @@ async fn full_tainted_or_empty_host_keeps_serving_its_clusters() {
     let listed: Value = serde_json::from_str(&run(&fixture.env, "host list -o json", "")).expect("JSON");
     assert_eq!([&listed[0]["ready"]["passed"], &listed[0]["checks"][2]["passed"]], [true; 2]);
     run(&fixture.env, "share cluster dev --with bob", "bob");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn probe_fails_only_after_a_second_failed_pull() {
+    external_in_soak!();
+    let fixture = Fixture::new().await;
+    patch(&fixture.hosts, "lab", json!({"spec": {"quota": {"pods": 9}}})).await;
+    let waiting = json!({"containerStatuses": [{"name": "main", "image": "busybox", "imageID": "", "ready": false,
+        "restartCount": 0, "state": {"waiting": {"reason": "ImagePullBackOff"}}}]});
+    let pod = fixture.report("probe", &waiting).await;
+    let namespace = pod.namespace().expect("a namespace");
+    let events = Api::<Event>::namespaced(fixture.host.clone(), &namespace);
+    let involved = json!({"kind": "Pod", "namespace": namespace, "name": pod.name_any(), "uid": pod.uid()});
+    let failed_at = Timestamp::now() - Duration::from_secs(60);
+    let event = json!({"metadata": {"name": "pull"}, "involvedObject": involved, "type": "Warning", "reason": "Failed",
+        "message": "connection reset", "firstTimestamp": failed_at, "lastTimestamp": failed_at});
+    create(&events, event).await;
+
+    // The probe reads the Events every two seconds.
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    let listed = run(&fixture.env, "host list -o json", "");
+    assert!(!listed.contains("cannot pull"), "{listed}");
+    patch(&events, "pull", json!({"message": "not found", "lastTimestamp": Timestamp::now()})).await;
+    fixture.wait_for_output("host list -o json", "cannot pull the probe's image: not found").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -42,7 +42,7 @@ pub use network::{
 };
 pub use node::Node;
 pub use node_ports::NodePort;
-pub use pod_failure::{PodWarning, is_ready as is_pod_ready};
+pub use pod_failure::{ImageFault, PodWarning, is_ready as is_pod_ready};
 pub use pool::{PoolSummary, check_pools, target_version};
 pub use pool_status::{ClusterReport, PoolReport};
 pub use problem::{NodeProblem, condition};

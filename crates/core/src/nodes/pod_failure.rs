@@ -19,8 +19,6 @@ const PROGRESS_EVENTS: [&str; 4] = ["Pulling", "Pulled", "Created", "Started"];
 const CONTAINER_EVENTS: [&str; 4] = ["Failed", "BackOff", "ErrImageNeverPull", "InspectFailed"];
 /// The reasons for which a container waits without an error.
 const NORMAL_WAITS: [&str; 3] = ["", "ContainerCreating", "PodInitializing"];
-/// The reasons for which a container waits after a failed pull.
-const PULL_WAITS: [&str; 2] = ["ErrImagePull", "ImagePullBackOff"];
 /// The kubelet follows each failed pull with these warnings, which do not say why.
 const SUMMARIES: [&str; 2] = ["Error: ErrImagePull", "Error: ImagePullBackOff"];
 
@@ -31,6 +29,26 @@ pub struct PodWarning {
     pub message: String,
     /// Whether the Pod keeps failing, so that waiting is unlikely to help.
     pub is_failure: bool,
+}
+
+/// Why the kubelet lacks the image of a container.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ImageFault {
+    /// A pull has failed, and the kubelet repeats it.
+    FailedPull,
+    /// No attempt can pull the image.
+    Unusable,
+}
+
+impl ImageFault {
+    /// Returns the fault for which a container waits with `reason`.
+    pub fn of_reason(reason: &str) -> Option<Self> {
+        match reason {
+            "ErrImagePull" | "ImagePullBackOff" => Some(Self::FailedPull),
+            "ErrImageNeverPull" | "InvalidImageName" => Some(Self::Unusable),
+            _ => None,
+        }
+    }
 }
 
 /// One Event about the Pod.
@@ -72,7 +90,7 @@ pub(super) fn containers(pod: &Value) -> impl Iterator<Item = &Value> {
 
 /// Returns whether the last attempt to pull the image of a container has failed.
 pub(super) fn waits_for_image(container: &Value) -> bool {
-    PULL_WAITS.contains(&container.text("state.waiting.reason"))
+    ImageFault::of_reason(container.text("state.waiting.reason")) == Some(ImageFault::FailedPull)
 }
 
 fn has_failed(container: &Value) -> bool {

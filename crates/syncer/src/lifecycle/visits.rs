@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use allotment_api::hosts::URLS;
 use allotment_api::reasons::HostCondition;
+use allotment_core::nodes::ImageFault;
 use allotment_core::requests::Filling;
 use allotment_core::sleep::visits::{Backend, DEPENDENCY_TIMEOUT, START_TIMEOUT, WakeStep, decide_wake};
 use allotment_core::sleep::{Phase, ROUTE_DELAY, Record};
@@ -268,9 +269,7 @@ fn containers(pod: &Object) -> impl Iterator<Item = &Value> {
 /// is a write and an Event.
 fn find_lasting_fault(container: &Value) -> Option<&'static str> {
     match container.text("state.waiting.reason") {
-        "ErrImagePull" | "ErrImageNeverPull" | "ImagePullBackOff" | "InvalidImageName" => {
-            Some("cannot get its image; see `kubectl describe pod`")
-        }
+        reason if ImageFault::of_reason(reason).is_some() => Some("cannot get its image; see `kubectl describe pod`"),
         "CreateContainerConfigError" => Some("cannot create a container; see `kubectl describe pod`"),
         _ if container.int("restartCount") >= Some(MAX_RESTARTS) && !container.flag("ready") => {
             Some("has a container that keeps exiting; see `kubectl logs --previous`")

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use allotment_api::reasons::HostReason;
-use allotment_core::nodes::PodWarning;
+use allotment_core::nodes::{ImageFault, PodWarning};
 use allotment_fields::Fields as _;
 use allotment_workloads::{Kind, Object, is_finished};
 use http::Method;
@@ -23,10 +23,6 @@ const UNSCHEDULABLE_POLL_INTERVAL: Duration = Duration::from_secs(2);
 const EVENTS_INTERVAL: Duration = Duration::from_secs(2);
 /// The time for each Pod, which may have to wait for its image. The wait for a node has no limit.
 const POD_TIMEOUT: Duration = Duration::from_secs(180);
-/// The reasons for which a container waits if no attempt can pull its image.
-const UNUSABLE_IMAGE: [&str; 2] = ["ErrImageNeverPull", "InvalidImageName"];
-/// The reasons for which a container waits after a failed pull, which the kubelet repeats.
-const FAILED_PULL: [&str; 2] = ["ErrImagePull", "ImagePullBackOff"];
 
 pub(super) struct Waiter<'a> {
     pub(super) host: HostNamespace<'a>,
@@ -57,7 +53,8 @@ impl Waiter<'_> {
             }
             publish(None);
             let state = state(&pod);
-            if UNUSABLE_IMAGE.iter().any(|reason| state.starts_with(reason)) {
+            let image_fault = state.split_once(' ').and_then(|(reason, _)| ImageFault::of_reason(reason));
+            if image_fault == Some(ImageFault::Unusable) {
                 let cause = self.warning(&pod).await.map_or(state, |warning| warning.message);
                 return Err(cannot_pull(&cause));
             }
@@ -65,7 +62,7 @@ impl Waiter<'_> {
                 return Ok(pod);
             }
             let is_late = Instant::now() > deadline;
-            let has_failed_pull = FAILED_PULL.iter().any(|reason| state.starts_with(reason));
+            let has_failed_pull = image_fault == Some(ImageFault::FailedPull);
             let can_fail_early = has_failed_pull || !self.is_patient;
             if is_late || (can_fail_early && Instant::now() > next_events) {
                 next_events = Instant::now() + EVENTS_INTERVAL;
