@@ -3,13 +3,12 @@
 use allotment_api::reasons::{ConditionType, Verdict};
 use allotment_api::requests::{ClusterRequestGrant, ExtendedClusterRequest, ExtendedPurpose};
 use allotment_api::traits::LOCAL_NODES;
-use allotment_api::traits::VIRTUAL;
 use allotment_client::own_access::is_logical;
 use allotment_core::conditions;
 use allotment_core::write::ObjectKey;
 use allotment_views::denial::Denial;
 use allotment_views::rejection::Rejections;
-use allotment_views::request::{failed_filling, failed_move, lifecycle_state, wakes_on_visit};
+use allotment_views::request::{failed_filling, failed_move, has_virtual_cluster, lifecycle_state, wakes_on_visit};
 use allotment_views::team::{TeamSummary, usage_without_pods};
 use kube::ResourceExt as _;
 use maud::{Markup, html};
@@ -35,10 +34,11 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         Err(Problem::NotFound(_)) => return missing(cx, &ObjectKey::new(namespace, name)).await,
         read => read?,
     };
+    let is_virtual = has_virtual_cluster(&request);
     let (grant, clusters, purposes, access, own, listing) = tokio::join!(
         cx.fetch::<ClusterRequestGrant>(namespace, name),
         cx.list::<ClusterRow>(),
-        cx.list::<ExtendedPurpose>(),
+        list_sleep_defaults(cx, is_virtual),
         list_access(cx, namespace),
         cx.own_access(&request),
         cx.personal_access(),
@@ -46,10 +46,10 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
     let key = ObjectKey::new(namespace, name);
     let row = RequestRow::from_object(request.clone());
     let grant = grant.ok();
-    let purposes: Vec<ExtendedPurpose> = purposes.iter().flat_map(Objects::iter).cloned().collect();
     let status = request.status.clone().unwrap_or_default();
     let is_granted = row.not_granted.is_none();
-    let has_trait = |wanted| status.extensions.granted.iter().flat_map(|it| &it.traits).any(|name| name == wanted);
+    let mut traits = status.extensions.granted.iter().flat_map(|it| &it.traits);
+    let has_local_nodes = traits.any(|name| name == LOCAL_NODES);
     let is_for_request = |access: &AccessRow| access.request.as_ref() == Some(&key);
     let own_access = match &own {
         Ok(own) => cx.get::<AccessRow>(namespace, &own.name).await.ok().filter(|own| is_for_request(own)),
@@ -87,8 +87,8 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
     let usage = match cluster.as_ref().filter(|it| it.summary.dedicated) {
         Some(cluster) => {
             // A team's quota covers only virtual clusters. One whose first Pod is blocked has no usage yet.
-            let is_virtual = has_trait(VIRTUAL) || cluster.summary.host_usage.is_some();
-            let team = if is_virtual { team_of(cx, namespace).await } else { None };
+            let has_quota = is_virtual || cluster.summary.host_usage.is_some();
+            let team = if has_quota { team_of(cx, namespace).await } else { None };
             super::cluster::usage(cx, &cluster.summary, team.as_ref()).await
         }
         None => html! {},
@@ -107,7 +107,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         (ui::command(cx, &["allot", "explain", "cluster", name, "-n", namespace]))
     };
     let sharing = Sharing {
-        has_local_nodes: has_trait(LOCAL_NODES),
+        has_local_nodes,
         can_be_personal: is_logical(&request),
         prefers_personal: is_personal,
         opening: super::hosts::opening_notice(cx).await,
@@ -117,10 +117,10 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         @if offers_access { (request_actions::share(cx, &key, &row.uid, &sharing)) }
         @if !is_granted && may(Action::EDIT) { (request_actions::edit(cx, &key)) }
         @if is_dedicated == Some(true) && may(Action::SNAPSHOT) {
-            (request_actions::copy(cx, &key, &row.uid, has_trait(VIRTUAL)))
+            (request_actions::copy(cx, &key, &row.uid, is_virtual))
         }
         @if is_dedicated == Some(true) && may(Action::PATCH) { (request_actions::upgrade(cx, &key, &row.uid)) }
-        @if has_trait(VIRTUAL) && may(Action::PATCH) {
+        @if is_virtual && may(Action::PATCH) {
             (request_actions::sleep_or_wake(cx, &key, &row.uid, matches!(row.state.as_str(), "Stopping" | "Sleeping")))
             @if row.state != "Moving" {
                 (request_actions::move_to_host(cx, &key, &row.uid))
@@ -150,6 +150,15 @@ async fn missing(cx: &Context, key: &ObjectKey) -> View {
     access::review(cx, &rows).await;
     let card = ui::card("Access that waits for a cluster with this name", access::table(cx, &rows, None, ""));
     Ok(Page::new(problem.title(), html! { div.card { (problem) } (card) }))
+}
+
+/// Lists the Purposes that the user can read. They set the sleep of virtual clusters only.
+async fn list_sleep_defaults(cx: &Context, is_virtual: bool) -> Vec<ExtendedPurpose> {
+    if !is_virtual {
+        return Vec::new();
+    }
+    let purposes = cx.list::<ExtendedPurpose>().await;
+    purposes.iter().flat_map(Objects::iter).cloned().collect()
 }
 
 async fn team_of(cx: &Context, namespace: &str) -> Option<TeamSummary> {

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::Console;
 use super::views::Page;
 use crate::harness::{create, embedded_only};
+use crate::lifecycle::{add_purpose, admin};
 use crate::teams::Fixture;
 
 const EXCEEDED: &str = "exceeded quota: team shop";
@@ -29,10 +30,11 @@ async fn member_and_guest_see_why_the_team_quota_blocks_a_workload() {
     let _node = fixture.add_host("lab").await;
     fixture.operate("quota team shop --cpu 500m", "cpu=500m");
     let jane = fixture.member("jane", "--team shop --role creator");
-    let cluster = jane.cluster("dev --pods").await;
+    add_purpose(&admin(&fixture).await, "preview", json!({"wakeOnVisit": true})).await;
+    let cluster = jane.cluster("dev --pods --purpose preview").await;
     let console = Console::start(&fixture.env, &jane.kubeconfig(), &[]).await;
     let mut events = console.watch("/requests/garden-shop/dev").await;
-    Page::next(&mut events, "of 500m").await.has("Whole team").has("Download kubeconfig");
+    Page::next(&mut events, "of 500m").await.has("Whole team").has("Download kubeconfig").has("Wakes on");
 
     let deployments = Api::<Deployment>::default_namespaced(cluster.clone());
     create(&deployments, replicated("small", "220m")).await;

@@ -37,12 +37,12 @@ fn request(name: &str) -> Value {
         "metadata": {"name": name, "namespace": "garden-shop"}})
 }
 
-async fn admin(fixture: &Fixture) -> User {
+pub(crate) async fn admin(fixture: &Fixture) -> User {
     User(client(&fixture.env.kubeconfig()).await)
 }
 
 /// Creates a Purpose whose requests get a dedicated cluster.
-async fn add_purpose(admin: &User, name: &str, mut spec: Value) {
+pub(crate) async fn add_purpose(admin: &User, name: &str, mut spec: Value) {
     spec["dedicated"] = json!(true);
     let purpose = json!({"apiVersion": allotment_api::names::API_VERSION, "kind": "Purpose",
         "metadata": {"name": name}, "spec": spec});
