@@ -4,14 +4,16 @@
 //! do no extra work, and a write decodes and encodes the entries once.
 
 use std::borrow::Cow;
+use std::cell::OnceCell;
+use std::sync::Arc;
 
 use allotment_machinery::apply::{FieldManager, FieldSet, Managers, TypeRef, Versions, set_managers};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::object::metadata_mut;
 
-use super::conversion::{self, Conversions};
+use super::conversion;
 use super::metadata::format_time;
-use crate::registry::{RegisteredResource, Version};
+use crate::registry::{Kind, RegisteredResource, Registry, Version};
 use crate::server::Context;
 
 const MANAGED_FIELDS: &str = "managedFields";
@@ -42,44 +44,73 @@ fn is_printable(character: char) -> bool {
 
 /// A kind's versions, as the field manager of one endpoint sees them.
 pub(super) struct KindVersions<'a> {
+    cx: &'a Context,
     resource: &'a RegisteredResource,
-    conversions: &'a Conversions,
+    /// Read only for a version that the resource's own kind lacks.
+    registry: OnceCell<Arc<Registry>>,
     /// The fields that the endpoint resets, by API version.
     reset: Vec<(String, FieldSet)>,
 }
 
 impl<'a> KindVersions<'a> {
     pub(super) fn new(cx: &'a Context, resource: &'a RegisteredResource) -> Self {
-        KindVersions { resource, conversions: &cx.conversions, reset: reset_fields(resource, &cx.info.subresource) }
+        let reset = reset_fields(resource, &cx.info.subresource);
+        KindVersions { cx, resource, registry: OnceCell::new(), reset }
     }
 
     /// Finds a version of the kind. Events are served in two groups. Versions of the other group are not found, so
     /// fields written through it lose their manager.
-    fn find(&self, api_version: &str) -> Option<&Version> {
+    fn find(&self, api_version: &str) -> Option<KindVersion<'_>> {
         let (group, name) = api_version.split_once('/').unwrap_or(("", api_version));
-        let kind = &self.resource.kind;
-        kind.versions.iter().find(|version| kind.group == group && version.name == name)
+        let own = &self.resource.kind;
+        if own.group != group {
+            return None;
+        }
+        let found = KindVersion::find(own, name);
+        if found.is_some() || own.custom {
+            return found;
+        }
+        // The versions of an autoscaler have different fields, so each is registered as a kind of its own.
+        let registry = self.registry.get_or_init(|| self.cx.tenant.registry());
+        registry.kinds_of(group, &own.plural).iter().find_map(|kind| KindVersion::find(kind, name))
+    }
+}
+
+/// A version, and the kind that has it.
+struct KindVersion<'a> {
+    kind: &'a Arc<Kind>,
+    version: &'a Version,
+}
+
+impl<'a> KindVersion<'a> {
+    fn find(kind: &'a Arc<Kind>, name: &str) -> Option<Self> {
+        let version = kind.versions.iter().find(|version| version.name == name)?;
+        Some(KindVersion { kind, version })
     }
 }
 
 impl Versions for KindVersions<'_> {
     fn type_of(&self, api_version: &str) -> Option<TypeRef<'_>> {
-        self.find(api_version)?.schema.type_ref()
+        self.find(api_version)?.version.schema.type_ref()
     }
 
     fn convert(&self, object: &Map, from: &str, to: &str) -> Result<Map, String> {
-        let (Some(_), Some(new)) = (self.find(from), self.find(to)) else {
+        let (Some(old), Some(new)) = (self.find(from), self.find(to)) else {
             return Err(format!("cannot convert objects from {from} to {to}"));
         };
         if conversion::has_webhook(self.resource) {
-            return self.conversions.require(object, to);
+            return self.cx.conversions.require(object, to);
         }
         let kind = &self.resource.kind;
         let mut object = object.clone();
+        if !Arc::ptr_eq(old.kind, new.kind) {
+            old.kind.strategy.to_stored(&mut object);
+            new.kind.strategy.to_shown(&mut object);
+        }
         object.put("apiVersion", to);
         object.put("kind", kind.kind.as_str());
         if !kind.custom {
-            let decoded = new.schema.decode(&mut object);
+            let decoded = new.version.schema.decode(&mut object);
             decoded.map_err(|error| error.message)?;
         }
         Ok(object)

@@ -65,7 +65,12 @@ impl Strategy for AutoscalerV1 {
     }
 
     fn to_stored(&self, hpa: &mut Map) {
+        let has_minimum = hpa.get("spec").and_then(|spec| spec.get("minReplicas")).is_some();
         *hpa = to_v2(hpa);
+        // An apply converts an object from which it has pruned fields. With the default, the field would count as kept.
+        if !has_minimum && let Some(spec) = hpa.object_mut("spec") {
+            spec.remove("minReplicas");
+        }
     }
 
     fn to_shown(&self, hpa: &mut Map) {
