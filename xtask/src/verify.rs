@@ -27,6 +27,9 @@ pub(crate) struct Options {
     /// Also run the soak tests, or run only the named parts of them
     #[arg(long, value_name = "PART", num_args = 0..)]
     soak: Option<Vec<Part>>,
+    /// Run only the soak jobs whose name contains this text; repeatable
+    #[arg(long, value_name = "FILTER", requires = "soak")]
+    only: Vec<String>,
     /// Also run rustdoc, install from the packages, and compare the public API with the last release
     #[arg(long)]
     release: bool,
@@ -65,8 +68,10 @@ pub(crate) fn verify(options: &Options) -> Result<bool> {
             install_laptop_beside_tests(&mut plan)?;
         }
     }
+    let is_selected = |job: &Job| options.only.is_empty() || options.only.iter().any(|text| job.name.contains(text));
     for part in parts {
-        plan.jobs.extend(soak::jobs(*part, &tests)?);
+        let jobs = soak::jobs(*part, &tests)?;
+        plan.jobs.extend(jobs.into_iter().filter(is_selected));
     }
     if options.release {
         plan.jobs.extend(checks::release()?);
