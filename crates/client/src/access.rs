@@ -1,7 +1,5 @@
 //! Waits for an AccessRequest, and builds a kubeconfig from its Secret.
 
-use std::time::Duration;
-
 use allotment_api::names::access_secret;
 use allotment_api::reasons::{AccessReason, Verdict};
 use allotment_api::requests::{ExtendedAccessRequest, ExtendedClusterRequest};
@@ -15,7 +13,7 @@ use kube::{Api, ResourceExt};
 use zeroize::Zeroizing;
 
 use crate::connection::{self, PlatformClient};
-use crate::wait::{self, WaitStatus};
+use crate::wait::{self, Deadline, WaitStatus};
 use crate::{errors, request_status};
 
 /// Waits until the AccessRequest is granted or denied. Fails with `Code::Denied` if its ClusterRequest is denied.
@@ -23,13 +21,14 @@ pub fn wait_for_decision<'a>(
     platform: &'a PlatformClient,
     namespace: &'a str,
     name: &'a str,
-    timeout: Duration,
+    deadline: impl Into<Deadline>,
 ) -> LocalBoxFuture<'a, Result<ExtendedAccessRequest, Failure>> {
+    let deadline = deadline.into();
     Box::pin(async move {
         let api = Api::<ExtendedAccessRequest>::namespaced(platform.client.clone(), namespace);
         let inspect =
             async |access: &ExtendedAccessRequest| denied_target(platform, access).await.map(|_| WaitStatus::Done);
-        let access = wait::until_with(api, name, timeout, readiness, inspect).await.map_err(|failure| Failure {
+        let access = wait::until_with(api, name, deadline, readiness, inspect).await.map_err(|failure| Failure {
             error: failure.error.context(format!("AccessRequest {namespace}/{name}")),
             ..failure
         })?;

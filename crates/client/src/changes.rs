@@ -132,7 +132,7 @@ impl Change<'_> {
                 WaitStatus::Done
             })
         };
-        let request = wait::until(scope.api(), &name, scope.remaining(), check).await?;
+        let request = wait::until(scope.api(), &name, scope.deadline(), check).await?;
         obstacle.map_or(Ok(request), |message| Err(anyhow!("cluster {name}: {message}").into()))
     }
 

@@ -278,7 +278,7 @@ pub async fn wait_with_hint(
 ) -> Result<ExtendedClusterRequest, Failure> {
     let delete = format!("`allot delete cluster {}`", scope.arguments(name));
     let wait = async || {
-        let waited = request_status::wait(&scope.platform, &scope.namespace, name, scope.remaining(), is_lost).await;
+        let waited = request_status::wait(&scope.platform, &scope.namespace, name, scope.deadline(), is_lost).await;
         waited.map_err(|failure| anyhow!("{}\nhint: {hint}", errors::describe(&failure.error)))
     };
     let mut request = wait().await?;
@@ -324,7 +324,7 @@ pub async fn wait_for_volumes(
         return Ok(request);
     }
     let name = request.name_any();
-    let waited = wait::until(scope.api(), &name, scope.remaining(), check).await;
+    let waited = wait::until(scope.api(), &name, scope.deadline(), check).await;
     let request = waited.map_err(|failure| anyhow!("{}\nhint: {hint}", errors::describe(&failure.error)))?;
     if !is_current(&request) || is_lost(&request) {
         return Err(anyhow!("cluster {name} was deleted before it had its volumes").into());

@@ -43,7 +43,7 @@ pub async fn wait(scope: &Scope, request: &ExtendedClusterRequest) -> Result<(),
             current.map_or_else(|| Some("the NodePool is missing or outdated".to_owned()), |pool| pool.problem),
         )
     };
-    until(api.clone(), &name, scope.remaining(), has_nodes).await.map_err(|failure| {
+    until(api.clone(), &name, scope.deadline(), has_nodes).await.map_err(|failure| {
         anyhow!(
             "{}\nhint: to get a kubeconfig without waiting for the nodes, omit --nodes",
             errors::describe(&failure.error)
@@ -68,7 +68,7 @@ pub async fn wait_until_started(scope: &Scope, request: &ExtendedClusterRequest,
             None => WaitStatus::Done,
         }
     };
-    until(api, &cluster.name_any(), scope.remaining(), has_started).await.map(drop)
+    until(api, &cluster.name_any(), scope.deadline(), has_started).await.map(drop)
 }
 
 /// Returns the local nodes that run the Pods of a granted request: its own, or those of its host. Only an operator can

@@ -48,7 +48,7 @@ pub async fn wait(scope: &Scope, request: &ExtendedClusterRequest, cluster: &Clu
         Some(_) => WaitStatus::Done,
         None => WaitStatus::Pending(PENDING.to_owned()),
     };
-    let cluster = until(api.clone(), &name, scope.remaining(), is_reported).await?;
+    let cluster = until(api.clone(), &name, scope.deadline(), is_reported).await?;
     let Some(cause) = problem(request, &cluster) else { return Ok(()) };
 
     // The report can be older than the user's fix.

@@ -75,7 +75,7 @@ pub async fn wait(scope: &Scope, submitted: &ExtendedClusterRequest) -> Result<R
         Stage::Running(message) => WaitStatus::Pending(message),
         Stage::Ended | Stage::Failed(_) => WaitStatus::Done,
     };
-    let request = wait::until(scope.api(), &submitted.name_any(), scope.remaining(), check).await?;
+    let request = wait::until(scope.api(), &submitted.name_any(), scope.deadline(), check).await?;
     Ok(match stage(&request, submitted) {
         Stage::Failed(message) => Err(message),
         Stage::Running(_) | Stage::Ended => Ok(()),
@@ -90,7 +90,7 @@ pub async fn wait_for_pods(scope: &Scope, name: &str) -> Result<(), Failure> {
         }
         _ => WaitStatus::Done,
     };
-    wait::until(scope.api(), name, scope.remaining(), check).await.map(drop)
+    wait::until(scope.api(), name, scope.deadline(), check).await.map(drop)
 }
 
 /// Returns a value for a field `requestedAt`. The field has whole seconds, and must change.

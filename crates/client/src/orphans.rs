@@ -35,7 +35,7 @@ pub async fn reattach(scope: &Scope, id: &str, profile: Option<&str>) -> Result<
             None => WaitStatus::Pending(format!("waiting for the provider of Cluster {name}")),
         }
     };
-    wait::until(scope.api(), &name, scope.remaining(), is_ready).await
+    wait::until(scope.api(), &name, scope.deadline(), is_ready).await
 }
 
 /// Deletes an orphan, and waits until its data is gone.
@@ -54,7 +54,7 @@ pub async fn delete(scope: &Scope, id: &str, profile: Option<&str>) -> Result<Or
         true => WaitStatus::Done,
         false => WaitStatus::Pending(format!("waiting for the provider of Cluster {name}")),
     };
-    let cluster = wait::until(scope.api(), &name, scope.remaining(), has_finalizer).await?;
+    let cluster = wait::until(scope.api(), &name, scope.deadline(), has_finalizer).await?;
     scope.delete(&cluster).await?;
     Ok(orphan)
 }

@@ -1,7 +1,5 @@
 //! Waits for a ClusterRequest and describes its outcome. Details that the user may not read are omitted.
 
-use std::time::Duration;
-
 use allotment_api::hosts::FINALIZER as VIRTUAL_FINALIZER;
 use allotment_api::reasons::{ConditionType, CopyReason, Verdict};
 use allotment_api::requests::{
@@ -20,7 +18,7 @@ use kube::{Api, ResourceExt};
 
 use crate::connection::PlatformClient;
 use crate::hosts;
-use crate::wait::{WaitStatus, until_with};
+use crate::wait::{Deadline, WaitStatus, until_with};
 
 pub const LOCAL_FINALIZER: &str = allotment_api::names::LOCAL_FINALIZER;
 
@@ -29,9 +27,10 @@ pub fn wait<'a>(
     platform: &'a PlatformClient,
     namespace: &'a str,
     name: &'a str,
-    timeout: Duration,
+    deadline: impl Into<Deadline>,
     give_up: fn(&ExtendedClusterRequest) -> bool,
 ) -> LocalBoxFuture<'a, Result<ExtendedClusterRequest, Failure>> {
+    let deadline = deadline.into();
     Box::pin(async move {
         let api = Api::<ExtendedClusterRequest>::namespaced(platform.client.clone(), namespace);
         let check =
@@ -42,7 +41,7 @@ pub fn wait<'a>(
             let text = format!("waiting for Cluster {}: {}", cluster.name_any(), health.message);
             (health.status != "True" && !health.message.is_empty()).then_some(WaitStatus::Pending(text))
         };
-        let waited = until_with(api, name, timeout, check, inspect).await;
+        let waited = until_with(api, name, deadline, check, inspect).await;
         waited.map_err(|failure| Failure {
             error: failure.error.context(format!("ClusterRequest {namespace}/{name}")),
             ..failure

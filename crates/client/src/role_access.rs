@@ -119,7 +119,7 @@ impl RoleAccess<'_> {
                     false => error.into(),
                 })?;
             let access =
-                access::wait_for_decision(&scope.platform, &scope.namespace, self.name, scope.remaining()).await?;
+                access::wait_for_decision(&scope.platform, &scope.namespace, self.name, scope.deadline()).await?;
             if let Some(status) = access.status.as_ref().filter(|status| status.status == Some(Verdict::Denied)) {
                 // The message of this reason names its own fix.
                 let is_not_allowed = status.reason == AccessReason::NotAllowed.as_str();

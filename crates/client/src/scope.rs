@@ -17,11 +17,11 @@ use kube::core::NamespaceResourceScope;
 use kube::{Api, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::time::Instant;
 
 use crate::connection::{CONTEXT_PREFIX, PlatformClient};
 use crate::errors;
 use crate::nouns::Noun;
+use crate::wait::Deadline;
 
 /// Maximum number of namespaces that a hint names.
 const MAX_SUGGESTIONS: usize = 5;
@@ -44,14 +44,13 @@ impl<K> Object for K where
 pub struct Scope {
     pub platform: PlatformClient,
     pub namespace: String,
-    started: Instant,
-    timeout: Duration,
+    deadline: Deadline,
 }
 
 impl Scope {
     pub fn new(platform: PlatformClient, namespace: Option<&str>, timeout: Duration) -> Self {
         let namespace = namespace.unwrap_or(&platform.namespace).to_owned();
-        Scope { platform, namespace, started: Instant::now(), timeout }
+        Scope { platform, namespace, deadline: timeout.into() }
     }
 
     pub fn with_namespace(&self, namespace: &str) -> Self {
@@ -60,7 +59,12 @@ impl Scope {
 
     /// Returns the time until `--timeout` elapses.
     pub fn remaining(&self) -> Duration {
-        self.timeout.saturating_sub(self.started.elapsed())
+        self.deadline.remaining()
+    }
+
+    /// Returns the end of `--timeout`.
+    pub fn deadline(&self) -> Deadline {
+        self.deadline
     }
 
     /// Returns the name of the kubeconfig context for an AccessRequest.

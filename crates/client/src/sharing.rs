@@ -173,7 +173,7 @@ pub fn ensure_account<'a>(
             Ok(_) => WaitStatus::Done,
             Err(_) => WaitStatus::Pending(format!("waiting for the token controller to fill Secret {name}")),
         };
-        let secret = wait::until(scope.api(), &name, scope.remaining(), has_token).await?;
+        let secret = wait::until(scope.api(), &name, scope.deadline(), has_token).await?;
         Ok(access::text(&secret, "token")?.into())
     })
 }

@@ -148,7 +148,7 @@ pub async fn wait_for_outcome(scope: &Scope, submitted: &ClusterSnapshot) -> Res
         let otherwise = if is_replacement(submitted) { "waiting for the new objects" } else { message };
         WaitStatus::Pending(volume_progress(snapshot).unwrap_or(otherwise).to_owned())
     };
-    wait::until(scope.api(), &submitted.name_any(), scope.remaining(), check).await
+    wait::until(scope.api(), &submitted.name_any(), scope.deadline(), check).await
 }
 
 /// Returns the content of the version that [`wait_for_outcome`] has waited for.

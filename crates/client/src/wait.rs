@@ -37,6 +37,27 @@ pub enum WaitStatus {
     Pending(String),
 }
 
+/// The end of a wait. The steps of a command share one, so that an error names the timeout that the user chose.
+#[derive(Clone, Copy)]
+pub struct Deadline {
+    started: Instant,
+    timeout: Duration,
+}
+
+impl Deadline {
+    /// Returns the time until the timeout elapses.
+    pub fn remaining(&self) -> Duration {
+        self.timeout.saturating_sub(self.started.elapsed())
+    }
+}
+
+/// Starts a timeout now.
+impl From<Duration> for Deadline {
+    fn from(timeout: Duration) -> Self {
+        Deadline { started: Instant::now(), timeout }
+    }
+}
+
 /// Runs a command, and ends it if a step without its own deadline outlasts `--timeout`.
 pub async fn with_timeout<T>(timeout: Duration, command: LocalBoxFuture<'_, Result<T, Failure>>) -> Result<T, Failure> {
     let limit = timeout.max(STARTUP_TIMEOUT).saturating_add(TIMEOUT_GRACE);
@@ -50,13 +71,13 @@ pub async fn with_timeout<T>(timeout: Duration, command: LocalBoxFuture<'_, Resu
 pub async fn until<K>(
     api: Api<K>,
     name: &str,
-    timeout: Duration,
+    deadline: impl Into<Deadline>,
     check: impl FnMut(&K) -> WaitStatus,
 ) -> Result<K, Failure>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
 {
-    until_with(api, name, timeout, check, async |_: &K| None).await
+    until_with(api, name, deadline.into(), check, async |_: &K| None).await
 }
 
 /// Waits like [`until`]. While the object is pending, `inspect` periodically reads related objects, and its result
@@ -64,7 +85,7 @@ where
 pub(crate) async fn until_with<K>(
     api: Api<K>,
     name: &str,
-    timeout: Duration,
+    deadline: Deadline,
     mut check: impl FnMut(&K) -> WaitStatus,
     inspect: impl AsyncFn(&K) -> Option<WaitStatus>,
 ) -> Result<K, Failure>
@@ -116,13 +137,13 @@ where
             }
         }
     };
-    let found = tokio::time::timeout(timeout, watching).await;
+    let found = tokio::time::timeout(deadline.remaining(), watching).await;
     progress.end();
     match found {
         Ok(Ok(Some(object))) => Ok(object),
         Ok(Ok(None)) => Err(anyhow!("the watch ended; last status: {last}").into()),
         Ok(Err(error)) => Err(error.into()),
-        Err(_) => Err(anyhow!("timed out after {}: {last}", duration::human(timeout)).into()),
+        Err(_) => Err(anyhow!("timed out after {}: {last}", duration::human(deadline.timeout)).into()),
     }
 }
 

@@ -71,7 +71,7 @@ pub(crate) async fn run(target: &Target, arguments: Access) -> Outcome {
 
 async fn replace(scope: &Scope, name: &str) -> Outcome {
     replace_access(scope, name).await?;
-    let successor = wait_for_decision(&scope.platform, &scope.namespace, name, scope.remaining()).await?;
+    let successor = wait_for_decision(&scope.platform, &scope.namespace, name, scope.deadline()).await?;
     if let Some(denied) = successor.status.as_ref().filter(|status| status.status == Some(Verdict::Denied)) {
         return Err(Failure::new(Code::Denied, format!("the new AccessRequest {name} was denied: {}", denied.message)));
     }

@@ -201,7 +201,7 @@ async fn host_with_clusters_can_be_changed_but_not_replaced_or_removed() {
     secrets.patch("virtual-host-lab", &PatchParams::default(), &force).await.expect("the Secret exists");
     secrets.delete("virtual-host-lab", &DeleteParams::default()).await.expect("the Secret exists");
     fixture.check("host add lab --host-kubeconfig two", 1, "is not known to be the same cluster");
-    fixture.check("host add lab --host-kubeconfig one --timeout 6s", 1, "waiting for the check");
+    fixture.check("host add lab --host-kubeconfig one --timeout 6s", 1, "timed out after 6.0 s: waiting for the check");
     assert!(fixture.stored_kubeconfig().await == stored);
     fixture.report(3, &["NetworkIsolated"]).await;
 

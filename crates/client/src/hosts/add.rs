@@ -352,7 +352,7 @@ impl Addition<'_> {
                 WaitStatus::Pending(format!("waiting for the check {name}{separator}{message}"))
             })
         };
-        until(api, self.name, scope.remaining(), check).await.map_err(|failure| {
+        until(api, self.name, scope.deadline(), check).await.map_err(|failure| {
             anyhow!(
                 "host {}: {}\nhint: follow the checks with `allot get hosts`; if they do not start, see `allot top providers`",
                 self.name,
@@ -392,7 +392,7 @@ async fn wait_for_profile(scope: &Scope, config: &HostConfig, host: &HostSummary
             false => WaitStatus::Pending(format!("waiting for ClusterProvider {} to publish the host", host.provider)),
         }
     };
-    until(Api::all(scope.platform.client.clone()), &host.provider, scope.remaining(), check).await.map(drop)
+    until(Api::all(scope.platform.client.clone()), &host.provider, scope.deadline(), check).await.map(drop)
 }
 
 /// Returns whether a host is a Cluster with local nodes.

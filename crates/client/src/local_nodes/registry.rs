@@ -102,7 +102,7 @@ async fn ensure_for_nodes(scope: &Scope, cluster: &Cluster) -> Result<u16, Failu
     };
     let clusters = scope.with_namespace(&cluster.namespace().unwrap_or_default()).api::<Cluster>();
     let name = cluster.name_any();
-    let settled = until(clusters.clone(), &name, scope.remaining(), has_result).await?;
+    let settled = until(clusters.clone(), &name, scope.deadline(), has_result).await?;
     let Some(failure) = NodesSummary::of(&settled).and_then(|nodes| nodes.registry_failure) else { return Ok(port) };
 
     // The user may have stopped the other program a moment ago.

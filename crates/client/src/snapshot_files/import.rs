@@ -132,7 +132,7 @@ impl<'a> Import<'a> {
                 [SnapshotReason::Pending, SnapshotReason::AwaitingFile].iter().any(|it| it.as_str() == reason);
             if is_pending { WaitStatus::Pending(message.to_owned()) } else { WaitStatus::Done }
         };
-        let snapshot = wait::until(self.scope.api(), self.name, self.scope.remaining(), check).await?;
+        let snapshot = wait::until(self.scope.api(), self.name, self.scope.deadline(), check).await?;
         crate::snapshots::outcome(self.scope, &snapshot)
     }
 

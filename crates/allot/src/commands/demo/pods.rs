@@ -59,7 +59,7 @@ pub(super) async fn run(kubeconfig: &Path, steps: &mut Steps) -> Outcome {
     let pod =
         json!({"metadata": {"name": POD}, "spec": {"containers": [container], "terminationGracePeriodSeconds": 1}});
     pods.create(&post_params(), &serde_json::from_value(pod)?).await?;
-    until(pods.clone(), POD, scope.remaining(), readiness).await?;
+    until(pods.clone(), POD, scope.deadline(), readiness).await?;
     steps.done(&format!("Pod {POD} is running, and has logged:"));
     data(pods.logs(POD, &LogParams::default()).await?.trim_end())
 }
