@@ -119,6 +119,7 @@ async fn copies_wait_for_room_report_failures_and_serve_as_spares() {
     // On a busy machine, the first attempt can time out before it waits for the volumes.
     let line = "create cluster late --purpose seeded --timeout 3s";
     jane.sees(line, "room in the quota for claim default/data-db-0").await;
+    jane.cannot(line, "room in the quota for claim default/data-db-0");
     jane.can("delete cluster late --now", "Released");
     fixture.operate("quota team shop --storage 99Gi", "storage=99Gi");
     let stall = host.storage().stall_after(STALL_BYTES);
