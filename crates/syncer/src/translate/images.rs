@@ -3,6 +3,7 @@
 //! The copy gets `NAME:TAG@DIGEST`. A tenant can write the same in a Pod, so the record gives no access to any image.
 
 use allotment_core::loaded_images::LoadedImages;
+use allotment_core::nodes::ImageFault;
 use allotment_fields::Fields as _;
 use allotment_machinery::json::Value;
 
@@ -12,8 +13,6 @@ use super::status::STATUS_LISTS;
 use crate::views::Pod;
 
 const ALWAYS: &str = "Always";
-/// The reasons of a container that waits because the node lacks its image.
-const PULL_FAILURES: [&str; 3] = ["ErrImageNeverPull", "ErrImagePull", "ImagePullBackOff"];
 
 /// Adds the digest to each of the tenant's images that was loaded for the cluster.
 pub(crate) fn pin(desired: &mut Value, pod: &Value, images: &LoadedImages) {
@@ -111,7 +110,7 @@ fn restore_container(status: &mut Value, pod: &Value, copy: &Value, images: &Loa
 }
 
 fn lacks_image(status: &Value) -> bool {
-    PULL_FAILURES.contains(&status.text("state.waiting.reason"))
+    ImageFault::of_reason(status.text("state.waiting.reason")).is_some()
 }
 
 fn image_of<'a>(pod: &'a Value, name: &str) -> &'a str {
