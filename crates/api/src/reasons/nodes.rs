@@ -117,5 +117,7 @@ string_enums! {
         MountFailed,
         /// An Event on a Service: a node port does not answer on the loopback address of the platform's machine.
         NodePortUnreachable,
+        /// An Event on a claim: its volume holds more than it requests, and the machine's disk is nearly full.
+        VolumeOverrun,
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! # Flow
 //! A [`Pass`] adopts the pools. Once the control plane is joinable, it decides on the kubelets' certificates, changes
-//! each pool's machines and Nodes, applies the add-ons, checks each node and writes the statuses. No step waits for a
-//! node. Local machines already start while a new API server does.
+//! each pool's machines and Nodes, checks the local volumes, applies the add-ons, checks each node and writes the statuses.
+//! No step waits for a node. Local machines already start while a new API server does.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -255,6 +255,7 @@ impl Pass<'_> {
         }
         self.remove_orphaned_machines().await?;
         self.delete_unused_copies().await;
+        self.check_volumes(&cluster).await;
         let mut report = self.ensure_add_ons(&cluster, &valid).await;
         self.check_nodes(&cluster, &valid, &mut report).await;
         Ok((outcomes, report))

@@ -83,6 +83,9 @@ pub trait LocalMachines: Debug + Send + Sync + 'static {
     /// Checks a path below a mount against the `type` of a `hostPath` volume, and creates a file if that asks for one.
     fn prepare_host_path(&self, mount: &Mount, relative: &str, kind: &str) -> Result<(), NodeProblem>;
 
+    /// Returns the sizes of a cluster's volumes while the machine's disk is nearly full, and otherwise none.
+    fn volumes_on_full_disk(&self, plane: &ControlPlane) -> Result<VolumeSizes, NodeProblem>;
+
     /// Stops a machine and deletes its data.
     async fn remove(&self, plane: &ControlPlane, name: &str) -> Result<Progress, NodeProblem>;
 
@@ -100,6 +103,9 @@ pub struct Forwards {
 
 /// The addresses on which the platform's machine has tried to listen, each with its error.
 pub type Listening = BTreeMap<SocketAddrV4, Option<String>>;
+
+/// The bytes that volumes occupy, by their paths on their nodes.
+pub type VolumeSizes = BTreeMap<String, u64>;
 
 /// The addresses of a cluster's local nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]

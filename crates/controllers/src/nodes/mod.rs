@@ -17,9 +17,11 @@ mod rest;
 mod rollout;
 mod templates;
 mod unused_copies;
+mod volumes;
 
 pub use certificates::list_requests;
 pub(crate) use confirmation::Confirmations;
 pub(crate) use controller::register;
-pub use machines::{DesiredMachine, Forwards, Listening, LocalMachines, LocalNetwork, NodeOptions};
+pub use machines::{DesiredMachine, Forwards, Listening, LocalMachines, LocalNetwork, NodeOptions, VolumeSizes};
 pub use rest::Rest;
+pub use volumes::OVERRUN_LABEL;

@@ -47,6 +47,8 @@ pub(super) const IMPORTS: &str = "var/lib/allot/imports";
 pub(super) const IMPORTED: &str = "var/lib/allot/imported.json";
 /// A machine writes this file at each start, unless it runs release 0.4 or an earlier one.
 pub(super) const READS_CATALOG: &str = "var/lib/allot/reads-catalog";
+/// The sizes of the machine's volumes. The file exists only while the disk is nearly full.
+pub(super) const VOLUME_SIZES: &str = "var/lib/allot/volume-sizes.json";
 /// The kubelet starts once this file exists, and restarts when it changes.
 pub(super) const KUBECONFIG: &str = "etc/kubernetes/kubelet.conf";
 pub(super) const KUBELET_CONFIG: &str = "etc/kubernetes/kubelet.json";

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use allotment_api::nodes::Mount;
 use allotment_api::reasons::NodeReason;
 use allotment_controllers::controlplanes::Progress;
-use allotment_controllers::nodes::{DesiredMachine, Forwards, Listening, LocalMachines, LocalNetwork};
+use allotment_controllers::nodes::{DesiredMachine, Forwards, Listening, LocalMachines, LocalNetwork, VolumeSizes};
 use allotment_core::controlplanes::ControlPlane;
 use allotment_core::nodes::mounts::MountState;
 use allotment_core::nodes::{IngressAliases, MAX_LOCAL_NODES, Machine, MachineAccess, NodeNetwork, NodeProblem};
@@ -26,7 +26,7 @@ use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 use tokio::task::spawn_blocking;
 use tracing::warn;
 
-use super::layout::{self, Boot};
+use super::layout::{self, Boot, VOLUME_SIZES};
 use super::machine::{MachineDir, Record};
 use super::mounts::{self, Mounts};
 use super::network::{self, Router};
@@ -300,6 +300,15 @@ impl NamespaceMachines {
         Ok(machines)
     }
 
+    fn read_volume_sizes(&self, plane: &ControlPlane) -> Result<VolumeSizes> {
+        let mut sizes = VolumeSizes::new();
+        for dir in MachineDir::all(&layout::cluster(&self.data_dir, &plane.uid)?)? {
+            let report: Option<VolumeSizes> = layout::load(&dir.root().join(VOLUME_SIZES))?;
+            sizes.extend(report.unwrap_or_default());
+        }
+        Ok(sizes)
+    }
+
     /// Leaves the router's route to the machine's Pod range, which the next machine with that range replaces.
     async fn remove_machine(&self, plane: &ControlPlane, name: &str) -> Result<()> {
         let cluster = self.lock(plane).await?;
@@ -398,6 +407,10 @@ impl LocalMachines for NamespaceMachines {
 
     fn prepare_host_path(&self, mount: &Mount, relative: &str, kind: &str) -> Result<(), NodeProblem> {
         mounts::prepare_host_path(&self.data_dir, mount, relative, kind).map_err(problem)
+    }
+
+    fn volumes_on_full_disk(&self, plane: &ControlPlane) -> Result<VolumeSizes, NodeProblem> {
+        self.read_volume_sizes(plane).map_err(problem)
     }
 
     async fn remove(&self, plane: &ControlPlane, name: &str) -> Result<Progress, NodeProblem> {

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use super::containerd::Containerd;
 use super::images::Importer;
-use super::{cgroup, directories, root, service};
+use super::{cgroup, directories, root, service, volumes};
 use crate::control_planes::directory;
 use crate::nodes::layout::{self, BOOT, BOOTING, Boot, FAILURES, KUBECONFIG, KUBELET_CONFIG};
 use crate::nodes::network::{self, MTU, Router};
@@ -54,7 +54,7 @@ pub async fn run_machine() -> Result<()> {
         import_until_credentials_exist(&mut importer).await;
         tokio::join!(importer.watch(), run_kubelet(&boot));
     };
-    tokio::join!(containerd.run(), node);
+    tokio::join!(containerd.run(), node, volumes::watch_disk());
     Ok(())
 }
 

@@ -13,6 +13,7 @@ mod permissions;
 mod registry;
 mod root;
 mod service;
+mod volumes;
 
 pub use boot::run_machine;
 pub use directories::run_mounts;
