@@ -35,6 +35,7 @@ const SIZE: &str = "spec.resources.requests.storage";
 impl Scope<'_> {
     pub(super) async fn sync_claim(&self, source: &Source) -> Result<Next> {
         self.follow_filling();
+        self.stop_overrun(source).await?;
         let claim = self.read(source).await?;
         let name = source.copy_name();
         let is_own = |copy: &Object| copy.annotation(SOURCE_UID) == claim.as_ref().map(Object::uid);

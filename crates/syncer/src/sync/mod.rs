@@ -28,6 +28,7 @@ mod mounts;
 mod namespace;
 mod network_policies;
 mod objects;
+mod overruns;
 mod pods;
 mod protection;
 mod registry;

@@ -10,6 +10,7 @@ use futures::future::join4;
 use http::Method;
 
 use super::gate::Refusal;
+use super::overruns::OVERRUN;
 use super::state::UnknownWork;
 use super::{REJECTION_RETRY_INTERVAL, Result, Scope, Work};
 use crate::names::{SOURCE_UID, Source};
@@ -222,6 +223,7 @@ impl Scope<'_> {
                     "is not on the host yet; see its Events"
                 }
                 Some(_) if copy.as_deref().is_some_and(is_unfilled) => "is not filled yet; see its Events",
+                Some(_) if copy.as_ref().is_some_and(|copy| self.is_overrun(copy)) => OVERRUN,
                 Some(_) if copy.is_some_and(|copy| Left::of(&copy).is_some()) => {
                     "has an older volume than the one that it used last; see its Events"
                 }

@@ -2,6 +2,7 @@
 //!
 //! Each module has the checks of one feature, which the test below runs on one node, and soak tests for the longer cases.
 
+mod disk;
 mod images;
 mod machine;
 mod mounts;
@@ -26,6 +27,7 @@ fn owner_works_as_in_kind_until_a_colleague_gets_access() {
     names::works(&laptop);
     machine::works(&laptop);
     registry::works(&laptop);
+    let pods_on_full_disk = disk::only_warns(&laptop);
 
     laptop.run("cd $HOME; allot share cluster dev --with colleague");
     // These two come first, because they check that nothing is left at the moment when the access starts.
@@ -34,6 +36,7 @@ fn owner_works_as_in_kind_until_a_colleague_gets_access() {
     names::is_withdrawn(&laptop);
     registry::is_withdrawn(&laptop);
     images::is_withdrawn(&laptop);
+    disk::stops_the_pod(&laptop, &pods_on_full_disk);
 
     laptop.run("cd $HOME; allot share cluster dev --with colleague --revoke");
     // The withdrawn host names become public again, which needs the flag.
