@@ -12,7 +12,7 @@ use crate::names::Source;
 use crate::settings::Audience;
 use crate::views::Pod;
 
-/// What a tenant reads about such a claim, after its name.
+/// The message for Events and Pod conditions. It follows the name of the claim.
 pub(super) const OVERRUN: &str = "holds more than it requests, and the host's disk is nearly full; delete the claim, or \
                                   ask an administrator to free space on the disk";
 /// The cache can lack a Pod that was created just before its claim got the label.
