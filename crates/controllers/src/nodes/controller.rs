@@ -255,8 +255,8 @@ impl Pass<'_> {
         }
         self.remove_orphaned_machines().await?;
         self.delete_unused_copies().await;
-        self.check_volumes(&cluster).await;
         let mut report = self.ensure_add_ons(&cluster, &valid).await;
+        self.check_volumes(&cluster, &mut report).await;
         self.check_nodes(&cluster, &valid, &mut report).await;
         Ok((outcomes, report))
     }

@@ -4,7 +4,7 @@ use allotment_api::reasons::NodeReason;
 use allotment_core::nodes::images::{INGRESS, LOAD_BALANCERS};
 use allotment_core::nodes::{AddOns, Forward, IngressAliases, LoadBalancer, NodePort, NodeProblem};
 use allotment_fields::Fields as _;
-use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::api::core::v1::{ObjectReference, Service};
 use kube::Resource as _;
 use kube::api::ListParams;
 use serde_json::{Value, json};
@@ -60,7 +60,7 @@ impl Pass<'_> {
                 balancer.status(|forward| failure(&listening, forward, is_ingress(balancer.service)));
             let is_new = balancer.service.field("status.loadBalancer.ingress") != status.field("ingress");
             if is_new && let Some(message) = balancer.moved_port() {
-                self.warn(cluster, balancer.service, NodeReason::Rootless, &message).await;
+                self.warn(cluster, service_reference(balancer.service), NodeReason::Rootless, &message).await;
             }
             result = result.and(set_status(cluster, balancer.service, status).await);
             if let Some(problem) = problem {
@@ -96,16 +96,18 @@ impl Pass<'_> {
         (!responds).then(|| format!("{INGRESS}: requests do not reach its Pod yet"))
     }
 
-    pub(super) async fn warn(&self, cluster: &Cluster, service: &Value, reason: NodeReason, message: &str) {
-        let object = Service {
-            metadata: serde_json::from_value(service.field("metadata").clone()).unwrap_or_default(),
-            ..Service::default()
-        };
-        let event = new_event(self.controller.env.now(), object.object_ref(&()), "Warning", reason, message);
+    /// Creates a warning Event in the cluster.
+    pub(super) async fn warn(&self, cluster: &Cluster, object: ObjectReference, reason: NodeReason, message: &str) {
+        let event = new_event(self.controller.env.now(), object, "Warning", reason, message);
         if let Err(error) = with_timeout(emit(&cluster.client, &event)).await {
             debug!(%error, "failed to create an Event");
         }
     }
+}
+
+pub(super) fn service_reference(service: &Value) -> ObjectReference {
+    let metadata = serde_json::from_value(service.field("metadata").clone()).unwrap_or_default();
+    Service { metadata, ..Service::default() }.object_ref(&())
 }
 
 fn ingress_port(cluster: &Cluster, add_ons: &AddOns) -> Option<u16> {

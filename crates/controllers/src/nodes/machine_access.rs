@@ -12,6 +12,7 @@ use allotment_machinery::sync::IgnorePoison as _;
 
 use super::Listening;
 use super::controller::{Cluster, Pass, PoolController};
+use super::load_balancers::service_reference;
 
 /// The Events about node ports in one reconcile. The next one continues.
 const MAX_EVENTS: usize = 16;
@@ -70,7 +71,7 @@ impl Pass<'_> {
                     continue;
                 }
                 emitted += 1;
-                self.warn(cluster, port.service, NodeReason::NodePortUnreachable, &message).await;
+                self.warn(cluster, service_reference(port.service), NodeReason::NodePortUnreachable, &message).await;
             }
             reported.insert(warning);
         }

@@ -1,19 +1,18 @@
 //! Labels the claims whose local volumes have outgrown them while the machine's disk is nearly full
 //! (docs/adr/nodes.md#local-volumes).
 
-use allotment_api::reasons::NodeReason;
-use allotment_core::nodes::NodeProblem;
+use allotment_api::reasons::{NodeCondition, NodeReason};
+use allotment_core::nodes::{ClusterReport, NodeProblem};
 use allotment_fields::Fields as _;
 use allotment_machinery::quantity::Quantity;
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::api::ListParams;
 use serde_json::{Value, json};
-use tracing::debug;
 
 use super::VolumeSizes;
 use super::controller::{Cluster, Pass, cannot};
 use super::rest::Rest;
-use crate::framework::{emit, is_not_found, new_event, with_timeout};
+use crate::framework::is_not_found;
 
 /// The label of such a claim. A host that serves tenants runs no Pod with it.
 pub const OVERRUN_LABEL: &str = "allotment.dev/volume-overrun";
@@ -22,12 +21,12 @@ const CLAIMS: &str = "/api/v1/persistentvolumeclaims";
 const VOLUMES: &str = "/api/v1/persistentvolumes";
 
 impl Pass<'_> {
-    pub(super) async fn check_volumes(&self, cluster: &Cluster) {
+    pub(super) async fn check_volumes(&self, cluster: &Cluster, report: &mut ClusterReport) {
         // A cluster with local nodes is polled, so the next pass retries soon.
         if cluster.settings.network.is_local
             && let Err(problem) = self.label_claims(cluster).await
         {
-            debug!(%problem, "failed to check the local volumes");
+            report_failure(report, &problem);
         }
     }
 
@@ -58,13 +57,20 @@ impl Pass<'_> {
             return;
         };
         let message = format!(
-            "the volume holds more than the {} that its claim requests, and the machine's disk is nearly full; delete \
-             files or the claim, or free other space on the disk",
+            "the volume holds more than the {} that its claim requests, and the machine's disk is nearly full; free \
+             space on the disk, or delete the claim",
             capacity(volume)
         );
-        let event = new_event(self.controller.env.now(), claim, "Warning", NodeReason::VolumeOverrun, &message);
-        if let Err(error) = with_timeout(emit(&cluster.client, &event)).await {
-            debug!(%error, "failed to create an Event");
+        self.warn(cluster, claim, NodeReason::VolumeOverrun, &message).await;
+    }
+}
+
+/// An add-on that does not run is the more likely cause, so its message stays.
+fn report_failure(report: &mut ClusterReport, problem: &NodeProblem) {
+    for (condition, outcome) in &mut report.further {
+        if *condition == NodeCondition::OptionalAddOnsReady && outcome.is_ok() {
+            let message = format!("cannot check the sizes of the local volumes: {}", problem.message);
+            *outcome = Err(NodeProblem::new(problem.reason, message));
         }
     }
 }
@@ -107,6 +113,19 @@ async fn set_label(cluster: &Cluster, claim: &Value, value: Option<&str>) -> Res
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn failed_check_shows_in_the_condition_of_the_add_ons() {
+        let mut report = ClusterReport::from(Ok(()));
+        report.further.push((NodeCondition::RegistryReady, Ok("serves")));
+        report.further.push((NodeCondition::OptionalAddOnsReady, Ok("available")));
+        report_failure(&mut report, &NodeProblem::new(NodeReason::MachineFailed, "first"));
+        report_failure(&mut report, &NodeProblem::new(NodeReason::MachineFailed, "second"));
+
+        assert!(report.further[0].1.is_ok());
+        let problem = report.further[1].1.as_ref().unwrap_err();
+        assert_eq!(problem.message, "cannot check the sizes of the local volumes: first");
+    }
 
     #[test]
     fn only_a_bound_volume_above_its_capacity_is_overrun() {
