@@ -35,11 +35,13 @@ const SIZE: &str = "spec.resources.requests.storage";
 impl Scope<'_> {
     pub(super) async fn sync_claim(&self, source: &Source) -> Result<Next> {
         self.follow_filling();
-        self.stop_overrun(source).await?;
-        let claim = self.read(source).await?;
         let name = source.copy_name();
-        let is_own = |copy: &Object| copy.annotation(SOURCE_UID) == claim.as_ref().map(Object::uid);
         let mut copy = self.host.cached(CLAIM, &name);
+        if copy.as_ref().is_some_and(|copy| self.is_overrun(copy)) {
+            self.stop_overrun(source).await?;
+        }
+        let claim = self.read(source).await?;
+        let is_own = |copy: &Object| copy.annotation(SOURCE_UID) == claim.as_ref().map(Object::uid);
         let is_doubtful = match &copy {
             Some(copy) => !is_own(copy),
             None => claim.as_ref().is_some_and(|claim| is_bound(claim) || claim.is_terminating()),

@@ -27,9 +27,6 @@ impl Scope<'_> {
     /// Stops the Pods that mount an overrun claim. Transfer Pods write nothing to it, and continue.
     pub(super) async fn stop_overrun(&self, source: &Source) -> Result<()> {
         let name = source.copy_name();
-        if !self.host.cached(Kind::PersistentVolumeClaim, &name).is_some_and(|copy| self.is_overrun(&copy)) {
-            return Ok(());
-        }
         let work = Work::Object(source.clone());
         self.syncer.queue.add_after(work.key(&self.cluster.namespace), RECHECK_INTERVAL);
 
