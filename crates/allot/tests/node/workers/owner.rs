@@ -26,8 +26,10 @@ fn owner_works_as_in_kind_until_a_colleague_gets_access() {
     mounts::works(&laptop);
     names::works(&laptop);
     machine::works(&laptop);
-    registry::works(&laptop);
     let pods_on_full_disk = disk::only_warns(&laptop);
+    registry::works(&laptop);
+    // The registry's checks have given the syncer time for a wrong stop.
+    assert_eq!(disk::Pods::read(&laptop), pods_on_full_disk);
 
     laptop.run("cd $HOME; allot share cluster dev --with colleague");
     // These two come first, because they check that nothing is left at the moment when the access starts.

@@ -38,7 +38,6 @@ pub(super) fn only_warns(laptop: &Laptop) -> Pods {
     fill_volume(laptop, "greedy", "1Mi", 10);
     let pods = Pods::read(laptop);
     laptop.wait_for(EVENTS, "the volume holds more than the 1Mi that its claim requests");
-    assert_eq!(Pods::read(laptop), pods);
     assert!(!laptop.run(EVENTS).contains("modest"));
     pods
 }
@@ -65,7 +64,7 @@ pub(super) struct Pods {
 }
 
 impl Pods {
-    fn read(laptop: &Laptop) -> Self {
+    pub(super) fn read(laptop: &Laptop) -> Self {
         let uid = |name: &str| laptop.run(&format!("{POD_UID} app={name}"));
         Pods { modest: uid("modest"), greedy: uid("greedy") }
     }
