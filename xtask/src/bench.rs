@@ -18,6 +18,7 @@ use self::results::{Outcome, Report, Saved};
 use crate::baseline::Release;
 use crate::checks::task;
 use crate::release::archive::sha256;
+use crate::release::pgo;
 use crate::requirements::Requirement::{Clients, Kubelet, Kubernetes};
 use crate::run::{all, info, output, root, run, step, target_dir};
 use crate::runner::{Job, Weight};
@@ -68,6 +69,8 @@ enum Need {
 struct Binaries {
     bench: PathBuf,
     allot: PathBuf,
+    /// The `allot` for `counts`. A profile would hide the effect of a change, and the earlier releases have none.
+    counted: PathBuf,
     /// The binaries of [`RELEASES`] that the run has, by their variables.
     releases: BTreeMap<&'static str, PathBuf>,
 }
@@ -81,8 +84,10 @@ pub(crate) fn run_all(arguments: &Bench) -> Result<()> {
     let benchmarks = select(&bench, &arguments.names)?;
     let is_full = arguments.names.is_empty() && std::env::var_os(PERCENT).is_none();
     let releases = release_binaries(is_full || arguments.releases)?;
-    let allot = absolute(arguments.binary.clone().unwrap_or_else(|| bench.with_file_name("allot")))?;
-    let binaries = Binaries { bench, allot, releases };
+    let counted = absolute(arguments.binary.clone().unwrap_or_else(|| bench.with_file_name("allot")))?;
+    // The published figures are those of the build that users download.
+    let allot = if is_full { pgo::stable_binary()? } else { counted.clone() };
+    let binaries = Binaries { bench, allot, counted, releases };
     if is_full {
         return step("all benchmarks", || publish(&benchmarks, &binaries));
     }
@@ -146,7 +151,8 @@ fn run_each(benchmarks: &[Benchmark], run_one: impl Fn(&Benchmark) -> Result<()>
 
 /// Runs the benchmarks that have no saved rows for this build, and writes the pages unless one fails.
 fn publish(benchmarks: &[Benchmark], binaries: &Binaries) -> Result<()> {
-    let (hash, machine) = (sha256(&binaries.allot)?, provenance::machine()?);
+    let hash = sha256(&binaries.allot)?;
+    let machine = provenance::machine()?;
     let dir = absolute(target_dir())?.join("bench").join(&hash);
     let releases = binaries.releases.values().map(|binary| sha256(binary)).collect::<Result<Vec<_>>>()?;
     let setup = format!("{machine}\n{releases:?}");
@@ -207,7 +213,8 @@ impl Benchmark {
             Some(Need::Traefik) => node::with_add_ons(node::command()?, "traefik")?,
             Some(Need::Node | Need::Kwok | Need::RateLimitedKwok) => node::command()?,
         };
-        command.arg(&binaries.bench).arg(&self.name).arg(&binaries.allot).current_dir(root());
+        let allot = if matches!(self.need, Some(Need::Valgrind)) { &binaries.counted } else { &binaries.allot };
+        command.arg(&binaries.bench).arg(&self.name).arg(allot).current_dir(root());
         command.env("KUBECTL", kubectl).env("KUBELOAD", binaries.bench.with_file_name("kubeload"));
         command.env("ALLOTMENT_KUBERNETES", &programs);
         command.envs(&binaries.releases);

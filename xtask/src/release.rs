@@ -11,7 +11,7 @@ mod licenses;
 pub(crate) mod lints;
 mod notes;
 pub(crate) mod package;
-mod pgo;
+pub(crate) mod pgo;
 mod tag;
 
 use std::path::PathBuf;

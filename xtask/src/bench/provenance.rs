@@ -20,7 +20,7 @@ pub(super) fn describe_run(machine: &str) -> Result<String> {
     let commit = last_line(Command::new("git").current_dir(root()).args(describe))?;
     let date = last_line(Command::new("date").args(["-u", "+%F"]))?;
     Ok(format!(
-        "The results come from one run, started on {date}, with a release build of commit {commit}.\n\
+        "The results come from one run, started on {date}, with the profile-guided release build of commit {commit}.\n\
          The machine had {machine}.\n"
     ))
 }

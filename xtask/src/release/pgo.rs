@@ -46,6 +46,17 @@ pub(super) fn optimized_binary() -> Result<PathBuf> {
     Ok(build.binary_in(&build.optimized))
 }
 
+/// Like [`optimized_binary`], but keeps an existing profile. Each training gives another one, and thus another binary.
+pub(crate) fn stable_binary() -> Result<PathBuf> {
+    let build = Build::new()?;
+    if !build.profile.is_file() {
+        return optimized_binary();
+    }
+    info(&format!("using the profile {}; `cargo xtask pgo` replaces it", build.profile.display()));
+    build.optimize()?;
+    Ok(build.binary_in(&build.optimized))
+}
+
 /// The files through which the stages communicate.
 struct Build {
     /// The target triple of this machine.
