@@ -36,7 +36,7 @@ pub(crate) fn run(binary: &Path) -> Result<()> {
     }
     let megabytes = LARGE_LAYERS * layer_megabytes;
     Row::new(format!("Load of a {megabytes} MB image after a small change, p50 of {}", first.len()), p50(&repeated))
-        .versus("the first load", p50(&first), Ratio::AtMost(1.0 / 3.0))
+        .versus("the first load", p50(&first), Ratio::AtMost(0.333))
         .report()
 }
 
