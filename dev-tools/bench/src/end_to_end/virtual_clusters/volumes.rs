@@ -63,7 +63,7 @@ pub(crate) async fn first_query(binary: &Path) -> Result<()> {
         delete_copy(&bench, &copy).await?;
     }
     let name = format!("From the command to the first query in a copy of PostgreSQL, p50 of {}", copied.len());
-    Row::new(name, p50(&copied)).beside("seeding its 100,000 rows anew", p50(&seeded)).report()
+    Row::new(name, p50(&copied)).beside("a new database with the same 100,000 rows", p50(&seeded)).report()
 }
 
 /// Copies the files that `write` creates, by hand on the host and then from a snapshot.
