@@ -3,6 +3,7 @@
 //! # Guarantees
 //! An object without the cluster's mark is never returned, and therefore never changed or deleted.
 
+mod new_service;
 mod own_pod;
 
 use std::net::IpAddr;
@@ -181,17 +182,27 @@ impl HostNamespace<'_> {
         self.ensure(Kind::ServiceAccount, account).await.map(drop)
     }
 
+    /// Ensures the namespace and its guards. Several replicas can do that at once.
+    async fn ensure_guards(&self, settings: &Settings, wiring: &Wiring) -> Result<()> {
+        self.ensure_access(settings, &wiring.user).await?;
+        let [guards @ .., _service] = namespace::guards(self.cluster, settings, wiring);
+        try_join_all(guards.map(|(kind, guard)| self.ensure(kind, guard))).await?;
+        Ok(())
+    }
+
     /// Ensures the namespace and its guards, and returns the Service that leads to the platform. That Service comes
     /// last, so it shows that the namespace is complete. If it is missing, it gets `address` unless another Service has it.
+    ///
+    /// Only the leader may call this, once at a time for a cluster. The host's quota also counts the create of a Service
+    /// that exists, until its next resync.
     pub(crate) async fn ensure_all(
         &self,
         settings: &Settings,
         wiring: &Wiring,
         address: Option<IpAddr>,
     ) -> Result<Object> {
-        self.ensure_access(settings, &wiring.user).await?;
-        let [guards @ .., (kind, service)] = namespace::guards(self.cluster, settings, wiring);
-        try_join_all(guards.map(|(kind, guard)| self.ensure(kind, guard))).await?;
+        self.ensure_guards(settings, wiring).await?;
+        let [.., (kind, service)] = namespace::guards(self.cluster, settings, wiring);
         if let Some(address) = address {
             self.restore_service(service.clone(), address).await?;
         }

@@ -11,12 +11,11 @@ use allotment_machinery::json::Value;
 use allotment_workloads::{Kind, Object};
 
 use super::{host_unavailable, is_api_service, store_error, subject};
-use crate::api::{code, rejection};
+use crate::api::rejection;
 use crate::connections::{Connection, within_timeout};
 use crate::host_namespace::HostNamespace;
 use crate::names::{SOURCE_UID, Source, VirtualCluster};
 use crate::replica::{VirtualClusters, is_virtual};
-use crate::translate::namespace::API_SERVICE;
 use crate::translate::node_ports::take_fixed;
 use crate::translate::remove_annotation;
 use crate::translate::services::{self, is_active, new_node_ports, replace_node_ports};
@@ -134,31 +133,7 @@ async fn allocate(
     }
     desired.take_field("spec.clusterIP");
     remove_annotation(&mut desired, SOURCE_UID);
-    let created = match host.create(Kind::Service, desired.clone()).await {
-        Err(error) if code(&error) == Some(409) => {
-            match host.fetch(Kind::Service, Metadata(&desired).name()).await? {
-                // The copy of a deleted Service with this name keeps its address.
-                Some(existing) if !Service(&existing).is_headless() => {
-                    host.apply(Kind::Service, Some(existing), desired).await?
-                }
-                // A headless Service cannot get an address.
-                Some(headless) => {
-                    host.delete(Kind::Service, &headless).await?;
-                    host.create(Kind::Service, desired).await?
-                }
-                None => host.create(Kind::Service, desired).await?,
-            }
-        }
-        // The Service that leads to the platform comes last, so without it the namespace is not complete yet.
-        Err(error)
-            if matches!(code(&error), Some(403 | 404))
-                && !matches!(host.fetch(Kind::Service, API_SERVICE).await, Ok(Some(_))) =>
-        {
-            host.ensure_all(settings, &wiring, None).await?;
-            host.create(Kind::Service, desired).await?
-        }
-        result => result?,
-    };
+    let created = host.admit_service(settings, &wiring, desired).await?;
     Ok(Some(Allocation { copy: created, node_ports }))
 }
 

@@ -26,7 +26,8 @@ pub(super) struct ClusterState {
     pub(super) api_address: tokio::sync::Mutex<Option<IpAddr>>,
     /// The address of CoreDNS, once its objects exist.
     pub(super) dns_address: tokio::sync::Mutex<Option<IpAddr>>,
-    /// Held while a ConfigMap, a Secret or the claim of a mount is written, because many Pods can need the same one.
+    /// Held while an object is written that many Pods or routes can need: a ConfigMap, a Secret, the claim of a mount or
+    /// the Service for visits.
     pub(super) copying: tokio::sync::Mutex<()>,
     /// Held while the NetworkPolicies are written, so that no Pod overtakes them.
     pub(super) network_policies: tokio::sync::Mutex<Option<Applied>>,

@@ -5,6 +5,7 @@ mod host_policies;
 mod network_policies;
 mod registry;
 mod restores;
+mod services;
 mod visits;
 mod withdrawals;
 

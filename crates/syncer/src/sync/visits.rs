@@ -132,6 +132,8 @@ impl Scope<'_> {
             return Ok(self.host.cached(Kind::Service, VISIT_SERVICE).is_some());
         };
         self.prepare().await?;
+        // The reconcile of each route gets here, and the host's quota would count each of their creates.
+        let _copying = self.state.copying.lock().await;
         let mut is_rejected = false;
         for (kind, object) in listener_objects(self.cluster, address) {
             let Err(error) = self.host.ensure(kind, object).await else { continue };

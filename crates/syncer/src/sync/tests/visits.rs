@@ -122,3 +122,23 @@ async fn route_leads_to_the_listener_once_the_host_accepts_its_service() {
     preview.wait_for_copy(leads_to_listener).await;
     assert!(!lacks_service());
 }
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_reconciles_create_the_listeners_service_once() {
+    let preview = Preview::new().await;
+    let creation = format!("POST {}", Kind::Service.path(&namespace("v-busy"), ""));
+    // After a rejection, only the Service is missing.
+    preview.reject(&creation);
+    preview.set_mode(VisitMode::Prepared);
+    sleep(REJECTION_RETRY_INTERVAL / 2).await;
+    preview.fixture.traffic.lock().unwrap().rejected.clear();
+    let before = preview.fixture.count_requests(&creation);
+
+    let share = preview.fixture.server.host_share(&Tenant::logical("v-busy")).unwrap();
+    let turn = Arc::new(share.start_work(Priority::Ordinary).await);
+    // Each request then waits for the cluster's share, so the two reconciles overlap.
+    preview.fixture.use_burst().await;
+    let reconcile = || preview.fixture.syncer.reconcile(&preview.state, Work::Visits, &turn);
+    futures::future::try_join(reconcile(), reconcile()).await.unwrap();
+    assert_eq!(preview.fixture.count_requests(&creation), before + 1, "the host's quota counts each create");
+}
