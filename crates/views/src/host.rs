@@ -173,7 +173,12 @@ impl HostSummary {
         if self.withdrawing.is_some() {
             return None;
         }
-        Some(format!("Host {} {}.", self.name, host_freedoms::describe(self.owner.as_ref()?)))
+        let owner = self.owner.as_ref()?;
+        // `problem` says that such a host serves no tenant.
+        if self.restriction().is_some() {
+            return Some(format!("The clusters of host {} have {}.", self.name, host_freedoms::describe_kept(owner)));
+        }
+        Some(format!("Host {} {}.", self.name, host_freedoms::describe(owner)))
     }
 
     /// Returns `Ready`, `OwnerOnly`, `AdministratorsOnly`, `Withdrawing`, `Cordoned`, `Draining`, `Starting`, `Checking`
@@ -423,6 +428,18 @@ mod tests {
             let found = host.problem();
             assert_eq!(found.as_ref().zip(problem).map(|(found, end)| found.ends_with(end)), problem.map(|_| true));
             assert_eq!(found.is_some(), problem.is_some(), "{found:?}");
+        }
+    }
+
+    #[test]
+    fn host_that_serves_only_administrators_does_not_claim_to_serve_tenants() {
+        for (isolated, expected) in [
+            ("True", "Host lab serves tenants, with none of the owner's freedoms."),
+            ("False", "The clusters of host lab have none of the owner's freedoms."),
+        ] {
+            let mut host = host(["True", "True", "True", isolated], 2);
+            host.owner = Some(serde_json::from_value(json!({"servesTenants": true})).unwrap());
+            assert_eq!(host.describe_freedoms().unwrap(), expected);
         }
     }
 

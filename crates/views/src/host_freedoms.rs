@@ -85,11 +85,16 @@ pub fn describe(owner: &OwnerSettings) -> String {
     if !owner.serves_tenants {
         return "serves only the machine's owner, with every freedom".to_owned();
     }
+    format!("serves tenants, with {}", describe_kept(owner))
+}
+
+/// Names the freedoms that remain on a host that is open to tenants.
+pub(crate) fn describe_kept(owner: &OwnerSettings) -> String {
     let kept: Vec<&str> = Freedom::ALL.iter().filter(|it| owner.allows(**it)).map(|it| it.as_str()).collect();
     if kept.is_empty() {
-        return "serves tenants, with none of the owner's freedoms".to_owned();
+        return "none of the owner's freedoms".to_owned();
     }
-    format!("serves tenants, with the owner's freedoms {}", kept.join(", "))
+    format!("the owner's freedoms {}", kept.join(", "))
 }
 
 #[cfg(test)]
