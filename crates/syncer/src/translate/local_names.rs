@@ -22,6 +22,10 @@ const HEADER: &str = "# The platform maintains this file.\n";
 pub(crate) const IMPORT: &str = "import /etc/coredns/*.names";
 /// The line of the default Corefile that gets the import. By default, a reload takes up to 45 seconds.
 const RELOAD: &str = "\n    reload\n";
+/// The end of the Corefile's line that changes with the names, and answers for no real name. CoreDNS reads the imported
+/// files a second time for its checksum, so it would never load a change that falls between both reads.
+const STAMP_END: &str = ".names.invalid\n";
+const STAMP_START: &str = "    template IN TXT ";
 /// CoreDNS compares each query with every name.
 const MAX_NAMES: usize = 256;
 
@@ -41,14 +45,21 @@ impl LocalNames {
             return;
         }
         let machine = self.has_machine.then_some(MACHINE_NAME);
-        config_map.set_entry("data", MACHINE_FILE, render(MACHINE_ADDRESS, machine));
+        let machine = render(MACHINE_ADDRESS, machine);
         let names = self.published.iter().map(String::as_str).filter(|name| needs_record(name)).take(MAX_NAMES);
         let published = self.controller.map_or_else(|| HEADER.to_owned(), |address| render(address, names));
+        let version = digest(format!("{machine}{published}").as_bytes());
+        let stamp = format!("{STAMP_START}{version}{STAMP_END}");
+        config_map.set_entry("data", MACHINE_FILE, machine);
         config_map.set_entry("data", PUBLISHED_FILE, published);
 
+        let current = corefile(config_map);
         if self.lack_import(config_map) {
-            let with_import = corefile(config_map).replacen(RELOAD, &format!("\n    reload 2s 1s\n    {IMPORT}\n"), 1);
+            let with_import = current.replacen(RELOAD, &format!("\n    reload 2s 1s\n    {IMPORT}\n{stamp}"), 1);
             config_map.set_entry("data", COREFILE, with_import);
+        } else if let Some(previous) = current.split_inclusive('\n').find(|line| is_stamp(line)) {
+            let stamped = current.replacen(previous, &stamp, 1);
+            config_map.set_entry("data", COREFILE, stamped);
         }
     }
 
@@ -86,6 +97,10 @@ fn corefile(config_map: &Value) -> &str {
     config_map.entry("data", COREFILE).unwrap_or_default()
 }
 
+fn is_stamp(line: &str) -> bool {
+    line.starts_with(STAMP_START) && line.ends_with(STAMP_END)
+}
+
 /// Returns false for a name that clients resolve themselves, and for one that would hide a Service.
 fn needs_record(name: &str) -> bool {
     let domain = name.strip_prefix("*.").unwrap_or(name);
@@ -120,6 +135,22 @@ mod tests {
 
     fn default_config_map() -> Value {
         dns::objects("coredns").into_iter().find(|(kind, _)| *kind == Kind::ConfigMap).unwrap().1
+    }
+
+    #[test]
+    fn one_line_of_the_corefile_changes_with_the_names() {
+        let mut names = LocalNames { has_machine: true, controller: Some([10, 96, 0, 9].into()), published: [].into() };
+        let mut config_map = default_config_map();
+        names.apply(&mut config_map);
+        let before = config_map.clone();
+        names.apply(&mut config_map);
+        assert_eq!(config_map, before);
+
+        names.published.insert("shop.test".to_owned());
+        names.apply(&mut config_map);
+        let pairs = corefile(&before).split_inclusive('\n').zip(corefile(&config_map).split_inclusive('\n'));
+        let changed: Vec<&str> = pairs.filter(|(old, new)| old != new).map(|(_, new)| new).collect();
+        assert!(matches!(changed[..], [line] if is_stamp(line)), "{changed:?}");
     }
 
     #[test]
