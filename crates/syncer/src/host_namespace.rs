@@ -185,7 +185,7 @@ impl HostNamespace<'_> {
     /// Ensures the namespace and its guards. Several replicas can do that at once.
     async fn ensure_guards(&self, settings: &Settings, wiring: &Wiring) -> Result<()> {
         self.ensure_access(settings, &wiring.user).await?;
-        let [guards @ .., _service] = namespace::guards(self.cluster, settings, wiring);
+        let guards = namespace::guards(self.cluster, settings, wiring);
         try_join_all(guards.map(|(kind, guard)| self.ensure(kind, guard))).await?;
         Ok(())
     }
@@ -202,11 +202,11 @@ impl HostNamespace<'_> {
         address: Option<IpAddr>,
     ) -> Result<Object> {
         self.ensure_guards(settings, wiring).await?;
-        let [.., (kind, service)] = namespace::guards(self.cluster, settings, wiring);
+        let service = namespace::api_service(self.cluster);
         if let Some(address) = address {
             self.restore_service(service.clone(), address).await?;
         }
-        self.ensure(kind, service).await
+        self.ensure(Kind::Service, service).await
     }
 
     /// Takes the memory that a write of a tenant's object adds to the cache. The guards of a namespace need no share.

@@ -63,7 +63,7 @@ pub(crate) fn access(cluster: &VirtualCluster, settings: &Settings, user: &str) 
 
 /// Returns the objects in the namespace that must exist before the cluster's first Pod. So must its NetworkPolicies,
 /// which only the leader can compile.
-pub(crate) fn guards(cluster: &VirtualCluster, settings: &Settings, wiring: &Wiring) -> [(Kind, Value); 4] {
+pub(crate) fn guards(cluster: &VirtualCluster, settings: &Settings, wiring: &Wiring) -> [(Kind, Value); 3] {
     let with_spec = |name: &str, spec: Value| {
         let mut object = cluster.object(name);
         object.set("spec", spec);
@@ -78,11 +78,17 @@ pub(crate) fn guards(cluster: &VirtualCluster, settings: &Settings, wiring: &Wir
     slice.set("addressType", "IPv4");
     slice.set("endpoints", json!([{"addresses": [(wiring.platform.ip().to_string())], "conditions": {"ready": true}}]));
     slice.set("ports", json!([{"name": "https", "port": (i64::from(wiring.platform.port())), "protocol": "TCP"}]));
-    let service = json!({"ipFamilies": ["IPv4"], "ports": [{"name": "https", "port": 443_i64}], "type": "ClusterIP"});
     [
         (Kind::ResourceQuota, with_spec(GUARD, json!({"hard": hard}))),
         (Kind::LimitRange, with_spec(GUARD, range)),
         (Kind::EndpointSlice, slice),
-        (Kind::Service, with_spec(API_SERVICE, service)),
     ]
+}
+
+/// Returns the Service that leads to the platform, through the EndpointSlice among the [`guards`].
+pub(crate) fn api_service(cluster: &VirtualCluster) -> Value {
+    let spec = json!({"ipFamilies": ["IPv4"], "ports": [{"name": "https", "port": 443_i64}], "type": "ClusterIP"});
+    let mut service = cluster.object(API_SERVICE);
+    service.set("spec", spec);
+    service
 }

@@ -374,6 +374,7 @@ fn objects_of_a_new_cluster_decode_strictly() {
         Wiring { platform_namespace: Some("allot".into()), nameservers: vec![[192, 0, 2, 53].into()], ..wiring() };
     let access = namespace::access(&cluster(), &settings, "syncer");
     let guards = namespace::guards(&cluster(), &settings, &wiring);
+    strict(Kind::Service, namespace::api_service(&cluster()));
     for (kind, object) in access.into_iter().chain(guards).chain(dns::objects("coredns")) {
         strict(kind, object);
     }
