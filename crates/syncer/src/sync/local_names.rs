@@ -73,6 +73,12 @@ impl Scope<'_> {
                  server block of the Corefile"
             );
             self.warn(Kind::ConfigMap, current, "Inactive", &message).await;
+        } else if let Some(line) = names.missing_stamp(next) {
+            let message = format!(
+                "CoreDNS can miss a change of the cluster's published names; add the line `{line}` to the server \
+                 block of the Corefile"
+            );
+            self.warn(Kind::ConfigMap, current, "Inactive", &message).await;
         }
     }
 

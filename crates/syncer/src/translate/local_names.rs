@@ -68,6 +68,13 @@ impl LocalNames {
         self.is_needed() && !corefile(config_map).contains(IMPORT)
     }
 
+    /// Returns the line that the Corefile needs so that CoreDNS loads every change of the names, if it lacks that line.
+    pub(crate) fn missing_stamp(&self, config_map: &Value) -> Option<String> {
+        let has_stamp = corefile(config_map).split_inclusive('\n').any(is_stamp);
+        let line = format!("{STAMP_START}0{STAMP_END}");
+        (self.is_needed() && !has_stamp).then(|| line.trim().to_owned())
+    }
+
     /// Describes the names that a ConfigMap has, and that the host no longer allows.
     pub(crate) fn withdrawn_from(&self, config_map: &Value) -> Vec<&'static str> {
         let has_names = |file| config_map.entry("data", file).is_some_and(|text| text != HEADER);
@@ -98,7 +105,7 @@ fn corefile(config_map: &Value) -> &str {
 }
 
 fn is_stamp(line: &str) -> bool {
-    line.starts_with(STAMP_START) && line.ends_with(STAMP_END)
+    line.trim_start().starts_with(STAMP_START.trim_start()) && line.ends_with(STAMP_END)
 }
 
 /// Returns false for a name that clients resolve themselves, and for one that would hide a Service.
@@ -151,6 +158,20 @@ mod tests {
         let pairs = corefile(&before).split_inclusive('\n').zip(corefile(&config_map).split_inclusive('\n'));
         let changed: Vec<&str> = pairs.filter(|(old, new)| old != new).map(|(_, new)| new).collect();
         assert!(matches!(changed[..], [line] if is_stamp(line)), "{changed:?}");
+    }
+
+    #[test]
+    fn tenant_can_add_the_missing_line_with_any_indentation() {
+        let names = LocalNames { has_machine: true, controller: None, published: [].into() };
+        let mut config_map = default_config_map();
+        config_map.set_entry("data", COREFILE, format!(". {{\n\t{IMPORT}\n}}\n"));
+        names.apply(&mut config_map);
+        let line = names.missing_stamp(&config_map).unwrap();
+
+        config_map.set_entry("data", COREFILE, format!(". {{\n\t{IMPORT}\n\t{line}\n}}\n"));
+        names.apply(&mut config_map);
+        assert_eq!(names.missing_stamp(&config_map), None);
+        assert!(!corefile(&config_map).contains(&line), "the line now has the digest");
     }
 
     #[test]

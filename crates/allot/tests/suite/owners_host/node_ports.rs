@@ -42,6 +42,11 @@ async fn fixed_port_and_local_names_last_until_the_host_serves_tenants() {
     let pod = json!({"metadata": {"name": "app"}, "spec": {"containers": [{"name": "app", "image": "app"}]}});
     create(&Api::<Pod>::default_namespaced(dev.clone()), pod).await;
     wait_for_names(&dev, |files| files.contains("192.0.0.254") && files.contains("import")).await;
+    let only_import = json!({"data": {"Corefile": ".:1053 {\n    import /etc/coredns/*.names\n}\n"}});
+    let config_maps = Api::<ConfigMap>::namespaced(dev.clone(), "kube-system");
+    let replaced = config_maps.patch("coredns", &PatchParams::default(), &Patch::Merge(only_import)).await;
+    replaced.expect("the tenant can replace the Corefile");
+    wait_for_event(&dev, "add the line `template IN TXT 0.names.invalid`").await;
 
     let patch = Patch::Merge(json!({"spec": {"owner": {"servesTenants": true}}}));
     laptop.hosts.patch("lab", &PatchParams::default(), &patch).await.expect("the host opens");
