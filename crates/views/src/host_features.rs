@@ -45,10 +45,11 @@ pub fn table(host: &HostConfig, found: &Found) -> String {
     let teams = spec.ingress.iter().flat_map(|it| &it.team_domains);
     let teams = teams.map(|it| row("team-domain", true, format!("{} for namespace {}", it.domain, it.namespace)));
     let freedoms = match &spec.owner {
-        Some(owner) => {
+        Some(owner) if owner.serves_tenants => {
             let has_any = Freedom::ALL.iter().any(|freedom| owner.allows(*freedom));
-            Some(row("freedoms", has_any, format!("the host {}", host_freedoms::describe(owner))))
+            Some(row("freedoms", has_any, format!("clusters have {}", host_freedoms::describe_kept(owner))))
         }
+        Some(owner) => Some(row("freedoms", true, format!("the host {}", host_freedoms::describe(owner)))),
         None if found.has_local_nodes => Some(row("freedoms", false, "pass --owner-only".to_owned())),
         None => None,
     };
@@ -181,6 +182,14 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn row_of_the_freedoms_does_not_claim_that_tenants_are_served() {
+        let spec = json!({"providerRef": "virtual", "host": {}, "owner": {"servesTenants": true, "keep": ["mounts"]}});
+        let host: HostConfig = serde_json::from_value(json!({"metadata": {}, "spec": spec})).unwrap();
+        let table = table(&host, &Found::default());
+        assert!(table.trim_end().ends_with("clusters have the owner's freedoms mounts"), "{table}");
+    }
 
     #[test]
     fn operator_and_tenant_see_the_same_features() {

@@ -81,8 +81,13 @@ fn describe(owner: &OwnerSettings) -> Freedoms {
         return Freedoms { reason: HostReason::OwnerOnly, message };
     }
     let kept: Vec<&str> = Freedom::ALL.iter().filter(|it| owner.allows(**it)).map(|it| it.as_str()).collect();
-    let kept = if kept.is_empty() { "none of the owner's freedoms".to_owned() } else { kept.join(", ") };
-    Freedoms { reason: HostReason::ServesTenants, message: format!("the host serves tenants, with {kept}") }
+    // The message does not say whom the host serves, because a failed check can limit it to administrators.
+    let message = if kept.is_empty() {
+        "the host's clusters have none of the owner's freedoms".to_owned()
+    } else {
+        format!("the host's clusters have the owner's freedoms {}", kept.join(", "))
+    };
+    Freedoms { reason: HostReason::ServesTenants, message }
 }
 
 /// Returns whether the stored condition already reports these freedoms, so that a restart or a change of another field

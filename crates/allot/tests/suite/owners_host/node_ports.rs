@@ -72,5 +72,5 @@ async fn fixed_port_and_local_names_last_until_the_host_serves_tenants() {
     let fix = "first run `allot create host lab --keep node-ports --yes`";
     platform.operate_until("share cluster dev --with bob --keep node-ports", 1, fix).await;
     platform.operate("get hosts", "serves tenants, with none of the owner's freedoms");
-    platform.operate("create host lab --keep node-ports --yes", "with the owner's freedoms node-ports");
+    platform.operate("create host lab --keep node-ports --yes", "clusters have the owner's freedoms node-ports");
 }
