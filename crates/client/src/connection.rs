@@ -4,13 +4,15 @@ mod discovery;
 mod forwarding;
 mod inline;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_controllers::client::{
     ClientConfig, ConfigError, Kubeconfig, RequestError, RequestTimeout, Retry, Section,
 };
+use allotment_machinery::sync::IgnorePoison as _;
 use allotment_system::daemon::{Daemon, start_command};
 use allotment_system::net::is_loopback;
 use allotment_system::{paths, terminal};
@@ -68,7 +70,7 @@ impl PlatformClient {
     /// Connects to the platform. Fetches the server version first, so that an unreachable server is reported once, with
     /// its address.
     pub fn connect(target: &Target) -> LocalBoxFuture<'_, anyhow::Result<Self>> {
-        Box::pin(async move { PlatformClient::connect_with_warnings(target, Box::new(print_warning)).await })
+        Box::pin(async move { PlatformClient::connect_with_warnings(target, warning_printer()).await })
     }
 
     /// Connects like [`PlatformClient::connect`], but passes API warnings to `on_warning` instead of printing them.
@@ -132,8 +134,19 @@ impl Selection {
     }
 }
 
-fn print_warning(text: &str) {
-    terminal::note(&format!("warning: {text}"));
+fn warning_printer() -> OnWarning {
+    without_repeats(|text| terminal::note(&format!("warning: {text}")))
+}
+
+/// Passes each warning on only once, as kubectl does. A write repeats the warnings of its dry run.
+fn without_repeats(on_warning: impl Fn(&str) + Send + Sync + 'static) -> OnWarning {
+    let seen = Mutex::new(BTreeSet::new());
+    Box::new(move |text| {
+        let is_new = seen.lock().ignore_poison().insert(text.to_owned());
+        if is_new {
+            on_warning(text);
+        }
+    })
 }
 
 /// Connects to the external API server, using `--kubeconfig`, `$KUBECONFIG` or the in-cluster configuration.
@@ -343,6 +356,16 @@ mod tests {
         let next = "check that the kubeconfig's CA signed the server's certificate";
         check(Some("f"), tls_error, &format!("{at}{tls_error}; {next}{alternative}"));
         check(None, "gone", "cannot reach https://s: gone; start it");
+    }
+
+    #[test]
+    fn repeated_warning_is_passed_on_once() {
+        let (sender, receiver) = std::sync::mpsc::channel();
+        let on_warning = without_repeats(move |text| sender.send(text.to_owned()).unwrap());
+        for text in ["public", "deprecated", "public"] {
+            on_warning(text);
+        }
+        assert_eq!(Vec::from_iter(receiver.try_iter()), ["public", "deprecated"]);
     }
 
     #[test]

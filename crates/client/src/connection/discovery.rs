@@ -12,7 +12,7 @@ use anyhow::bail;
 use futures::future::LocalBoxFuture;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::APIResourceList;
 
-use super::{PlatformClient, Target, file_list, has_kubeconfig_variable, locate, print_warning, select};
+use super::{PlatformClient, Target, file_list, has_kubeconfig_variable, locate, select, warning_printer};
 use crate::errors::{explain, root_cause};
 use crate::login::Login;
 
@@ -168,7 +168,7 @@ impl Discovered {
                 }
                 Discovered::Local(daemon) => PlatformClient::open(
                     &Target { kubeconfig: Some(daemon.kubeconfig()), context: None },
-                    Box::new(print_warning),
+                    warning_printer(),
                 ),
             }
         })
@@ -230,7 +230,7 @@ fn has_no_context(files: &[PathBuf]) -> bool {
 
 /// Returns a connection to the server, or `None` if it does not serve the Allotment API.
 async fn probe(target: &Target, timeout: Duration) -> anyhow::Result<Option<PlatformClient>> {
-    let platform = PlatformClient::open(target, Box::new(print_warning))?;
+    let platform = PlatformClient::open(target, warning_printer())?;
     let server = &platform.server;
     // The timeout excludes the credential plugin. A slow login must not make a command fall back to another platform.
     let request = http::Request::get(format!("/apis/{API_VERSION}")).extension(RequestTimeout(timeout));
