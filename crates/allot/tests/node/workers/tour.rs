@@ -6,9 +6,8 @@ use std::net::TcpListener;
 use allotment_core::nodes::pins;
 use serde_json::json;
 
-use super::user::{CREATE, Laptop, ORDINARY_USER, as_root, commands_of};
+use super::user::{CREATE, Laptop, ORDINARY_USER, POOLS, as_root, commands_of};
 
-const POOLS: &str = "kubectl --kubeconfig $HOME/.local/share/allot/kubeconfig --namespace allot-planes";
 /// Makes a device without a MAC address the default route.
 const CONNECT_VPN: &str = "ip tuntap add vpn mode tun; ip address add 198.51.100.2/24 dev vpn; ip link set vpn up
     ip route replace default dev vpn";

@@ -10,6 +10,8 @@ use crate::harness::{ALLOT, Kubectl, ROOT, has_add_ons, output};
 
 pub(super) const ORDINARY_USER: u32 = 2000;
 pub(super) const CREATE: &str = "allot create cluster shop --pods --yes";
+/// Runs kubectl as the administrator, in the namespace of the node pools.
+pub(super) const POOLS: &str = "kubectl --kubeconfig $HOME/.local/share/allot/kubeconfig --namespace allot-planes";
 const LEFTOVERS: &str =
     "cat /proc/[0-9]*/comm | grep -E 'kube|etcd|containerd|pasta|passt|allot|redis'; find $HOME -type f; true";
 

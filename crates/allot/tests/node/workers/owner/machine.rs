@@ -11,7 +11,7 @@ use allotment_testutil::polling::eventually_blocking;
 
 use crate::harness::Kubectl;
 use crate::workers::fixture::{PlatformWithNodes, image_archive};
-use crate::workers::user::{Laptop, ORDINARY_USER, commands_of};
+use crate::workers::user::{Laptop, ORDINARY_USER, POOLS, commands_of};
 
 const PAGE: &str = "docs/tasks/run-local-nodes.md";
 /// The servers of the sandbox: on loopback, on its network address, and on all addresses.
@@ -29,10 +29,7 @@ const WEB: &str = "kubectl run machine --image busybox:1.37.0 --labels app=machi
 const SERVICE: &str = "kubectl create service nodeport machine --tcp 80 --node-port 30080";
 const DENY_EGRESS: &str = "{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: dns-only}, spec: \
     {podSelector: {matchLabels: {app: machine}}, policyTypes: [Egress], egress: [{ports: [{port: 53, protocol: UDP}]}]}}";
-const CONNECT_NEWEST_POOL: &str = r#"export KUBECONFIG=$HOME/.local/share/allot/kubeconfig
-    pool=$(kubectl get nodepools -n allot-planes --sort-by .metadata.creationTimestamp -o name | tail -n 1)
-    kubectl patch $pool -n allot-planes --type merge \
-        -p '{"spec": {"source": {"local": {"publishNodePorts": true, "reachMachine": true}}}}'"#;
+const CONNECT_POOL: &str = r#"{"spec": {"source": {"local": {"publishNodePorts": true, "reachMachine": true}}}}"#;
 
 /// The number of open requests for the path `/hold`.
 static HELD: AtomicUsize = AtomicUsize::new(0);
@@ -155,7 +152,8 @@ fn owner_connects_pods_and_the_machine_until_a_colleague_gets_access() {
     // The platform is no longer personal, so a new pool is connected to the machine only on request.
     laptop.wait_for("kubectl get events", "does not set spec.source.local.publishNodePorts");
     laptop.fails(NODE_PORT, &["Failed to connect"]);
-    laptop.run(CONNECT_NEWEST_POOL);
+    let newest = format!("{POOLS} get nodepools --sort-by .metadata.creationTimestamp -o name | tail -n 1");
+    laptop.run(&format!("{POOLS} patch $({newest}) --type merge --patch '{CONNECT_POOL}'"));
     laptop.wait_for(NODE_PORT, "Hello from the Pod");
     for url in BY_NAME {
         laptop.wait_for(&fetch(url), GREETING);

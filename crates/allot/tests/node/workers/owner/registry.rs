@@ -2,10 +2,9 @@
 
 use std::net::TcpListener;
 
-use crate::workers::user::{Laptop, ORDINARY_USER, as_root, commands_of};
+use crate::workers::user::{Laptop, ORDINARY_USER, POOLS, as_root, commands_of};
 
 const PAGE: &str = "docs/tasks/use-tilt-or-skaffold.md";
-const POOLS: &str = "kubectl --kubeconfig $HOME/.local/share/allot/kubeconfig --namespace allot-planes";
 const ANNOUNCEMENT: &str = "kubectl --namespace kube-public get configmap local-registry-hosting -o jsonpath={.data}";
 /// Pushes `web.tar` as `pushed:1` to the registry at `$port`.
 const PUSH: &str = r#"url=http://localhost:$port/v2/pushed curl='curl --fail --silent --show-error'
