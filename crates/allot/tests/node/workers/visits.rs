@@ -123,7 +123,7 @@ fn migration_wakes_the_preview(preview: &Preview) {
     preview.fall_asleep();
     preview.run(&format!("{HELM_UPGRADE} --set version=migrated,migrate=true --timeout 3m"));
     preview.wait_for(&format!("{VISIT} {}", preview.url("")), &title("migrated"));
-    let mut journal = preview.journal();
+    let mut journal = preview.journal_after_rollout();
     journal.retain(|line| line.ends_with(" migrated"));
     assert_eq!(journal, ["migrate migrated", "start migrated"]);
 }

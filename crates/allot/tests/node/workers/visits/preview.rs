@@ -47,7 +47,19 @@ impl Preview {
     /// Returns what the Pods have recorded on the volume. This is a visit, but the application does not record it.
     #[track_caller]
     pub(super) fn journal(&self) -> Vec<String> {
-        let read = format!("curl --silent --show-error --max-time 180 --location --fail {}/journal", self.url(""));
+        self.read_journal("--show-error")
+    }
+
+    /// Reads the journal just after a rolling update. Until Traefik reloads, it also sends requests to the old Pod.
+    #[track_caller]
+    pub(super) fn journal_after_rollout(&self) -> Vec<String> {
+        self.read_journal("--retry 20 --retry-delay 1")
+    }
+
+    #[track_caller]
+    fn read_journal(&self, flags: &str) -> Vec<String> {
+        let url = self.url("");
+        let read = format!("curl --silent --max-time 180 --location --fail {flags} {url}/journal");
         self.run(&read).lines().map(str::to_owned).collect()
     }
 
