@@ -83,6 +83,30 @@ exec busybox sleep 1d
 
 type Facts = BTreeMap<String, String>;
 
+/// How Pods differ from those on the host.
+#[derive(Default)]
+struct Differences {
+    /// The topics of the reference page that have occurred.
+    topics: BTreeSet<&'static str>,
+    unexpected: Vec<String>,
+}
+
+impl Differences {
+    fn add(&mut self, place: &str, pod: &Value, expected: &Facts, observed: &Facts) {
+        let name = &pod["metadata"]["name"];
+        let keys: BTreeSet<&String> = expected.keys().chain(observed.keys()).collect();
+        for key in keys {
+            let on_host = expected.get(key).map(String::as_str);
+            let actual = observed.get(key).map(String::as_str);
+            match accepted(pod, key, on_host, actual) {
+                _ if on_host == actual => {}
+                Some(topic) => _ = self.topics.insert(topic),
+                None => self.unexpected.push(format!("{name} in {place}: {key} is {actual:?} instead of {on_host:?}")),
+            }
+        }
+    }
+}
+
 /// Returns the topic of the reference page that permits a Pod to have another value for a fact.
 fn accepted(pod: &Value, key: &str, on_host: Option<&str>, actual: Option<&str>) -> Option<&'static str> {
     let (spec, name) = (&pod["spec"], pod["metadata"]["name"].as_str()?);
@@ -113,41 +137,49 @@ fn pods_differ_from_those_on_the_host_only_as_documented() {
     std::fs::write(RESOLVER, format!("{resolver}search node.test\n")).expect("the write succeeds");
     let Some(platform) = PlatformWithHost::start() else { return };
     let groups = if std::env::var_os("ALLOTMENT_SOAK").is_some() { SOAK_GROUPS } else { 1 };
-    let pods: Vec<Value> = (0..groups * GROUP).map(seeded_pod).collect();
-    let list = json!({"apiVersion": "v1", "kind": "List", "items": pods}).to_string();
-    let run = |cluster: &Kubectl| {
-        for manifests in [OBJECTS, &list] {
-            cluster.try_run("-n same apply -f -", manifests).expect("the manifests are valid");
-        }
-    };
-    let source = platform.create_cluster("source");
-    [&host, &source].into_iter().for_each(run);
-    let (expected, in_source) = (observe(&host, &pods), observe(&source, &pods));
-    host.run("delete namespace same --wait=false");
-    platform.allot("create snapshot same --cluster source");
-    let copy = Kubectl::connect(&platform.allot("create cluster copy --from same --static --write-kubeconfig -"));
-    let in_copy = observe(&copy, &pods);
-    std::fs::write(RESOLVER, resolver).expect("the write succeeds");
-    platform.delete_clusters(&["source", "copy"]);
-
-    let (mut topics, mut unexpected) = (BTreeSet::new(), Vec::new());
-    for (place, observed) in [("a virtual cluster", in_source), ("a copy", in_copy)] {
-        for ((pod, expected), observed) in pods.iter().zip(&expected).zip(&observed) {
-            for key in expected.keys().chain(observed.keys()).collect::<BTreeSet<_>>() {
-                let [on_host, actual] = [expected, observed].map(|facts| facts.get(key).map(String::as_str));
-                let name = &pod["metadata"]["name"];
-                match accepted(pod, key, on_host, actual) {
-                    _ if on_host == actual => {}
-                    Some(topic) => _ = topics.insert(topic),
-                    None => unexpected.push(format!("{name} in {place}: {key} is {actual:?} instead of {on_host:?}")),
-                }
-            }
-        }
+    let mut differences = Differences::default();
+    // A node with two cores has no room for the CPU requests of all groups at once.
+    for group in 0..groups {
+        compare_group(&host, &platform, group, &mut differences);
     }
+    std::fs::write(RESOLVER, resolver).expect("the write succeeds");
+
+    let Differences { topics, unexpected } = differences;
     assert!(unexpected.is_empty(), "{}", unexpected.join("\n"));
     let page = std::fs::read_to_string(format!("{ROOT}/docs/reference/pod-differences.md")).expect("the page exists");
     let rows = page.lines().filter_map(|line| Some(line.strip_prefix("| ")?.split_once(" | ")?.0));
     assert_eq!(topics, rows.skip(1).collect::<BTreeSet<_>>(), "the page must list exactly the differences that occur");
+}
+
+/// Runs the Pods of one group in all three places, and removes them again.
+fn compare_group(host: &Kubectl, platform: &PlatformWithHost, group: usize, differences: &mut Differences) {
+    let seeds = group * GROUP..(group + 1) * GROUP;
+    let pods: Vec<Value> = seeds.map(seeded_pod).collect();
+    let list = json!({"apiVersion": "v1", "kind": "List", "items": pods}).to_string();
+    let source_name = format!("source-{group}");
+    let copy_name = format!("copy-{group}");
+    let source = platform.create_cluster(&source_name);
+    for cluster in [host, &source] {
+        for manifests in [OBJECTS, &list] {
+            cluster.try_run("-n same apply -f -", manifests).expect("the manifests are valid");
+        }
+    }
+    let expected = observe(host, &pods);
+    let in_source = observe(&source, &pods);
+    host.run("delete namespace same --wait=false");
+
+    platform.allot(&format!("create snapshot same-{group} --cluster {source_name}"));
+    let create_copy = format!("create cluster {copy_name} --from same-{group} --static --write-kubeconfig -");
+    let copy = Kubectl::connect(&platform.allot(&create_copy));
+    let in_copy = observe(&copy, &pods);
+    platform.delete_clusters(&[&source_name, &copy_name]);
+    host.wait_for("get namespace same --ignore-not-found -o name", "");
+
+    for (place, observed) in [("a virtual cluster", in_source), ("a copy", in_copy)] {
+        for ((pod, expected), observed) in pods.iter().zip(&expected).zip(&observed) {
+            differences.add(place, pod, expected, observed);
+        }
+    }
 }
 
 fn seeded_pod(seed: usize) -> Value {
