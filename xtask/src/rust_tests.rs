@@ -175,7 +175,10 @@ pub(crate) fn node_jobs(tests: &[&Test], variable: Option<(&str, &str)>) -> Resu
         command.env(add_ons::VARIABLE, tests[0].add_ons().unwrap_or_default());
         let mut job = Job { weight: Weight::Heavy, ..harness_job(tests, command) };
         job.name.extend(variable.map(|(name, value)| format!(" with {name}={value}")));
-        jobs.push(if is_empty { job.timeout_minutes(15) } else { job.timeout_minutes(60).lock("node") });
+        // In a soak run, the tests without add-ons take most of an hour on two cores.
+        let has_soak_tests = tests.iter().any(|test| test.soak_part().is_some());
+        let node_minutes = if has_soak_tests { 120 } else { 60 };
+        jobs.push(if is_empty { job.timeout_minutes(15) } else { job.timeout_minutes(node_minutes).lock("node") });
     }
     Ok(jobs)
 }
