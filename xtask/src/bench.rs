@@ -106,7 +106,8 @@ pub(crate) fn trial_jobs() -> Result<Vec<Job>> {
         for (variable, _) in RELEASES {
             job.command.env(variable, programs.join("allot"));
         }
-        job = job.needs(&[Clients, Kubernetes]);
+        // A benchmark installs its own programs.
+        job = job.needs(&[Clients, Kubernetes]).keep_user();
         if !matches!(benchmark.need, None | Some(Need::Programs | Need::Operators | Need::Valgrind)) {
             job = job.lock("node").needs(&[Kubelet]);
         }

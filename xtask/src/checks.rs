@@ -43,8 +43,11 @@ impl Check {
     }
 }
 
-/// The name, weight, xtask arguments and requirements of each single check.
-const TASKS: [(&str, Weight, &[&str], &[Requirement]); 15] = [
+/// The name, weight, xtask arguments and requirements of a single check.
+type Task = (&'static str, Weight, &'static [&'static str], &'static [Requirement]);
+
+/// The checks that lint or build, or that download into Go's module cache.
+const BUILD_TASKS: [Task; 10] = [
     ("Go lints", Weight::Background, &["check", "go-lints"], &[Go]),
     ("JavaScript lints", Weight::Background, &["check", "javascript-lints"], &[Nodejs]),
     ("Python lints", Weight::Background, &["check", "python-lints"], &[Clients]),
@@ -54,12 +57,16 @@ const TASKS: [(&str, Weight, &[&str], &[Requirement]); 15] = [
     ("book", Weight::Normal, &["book"], &[Mdbook]),
     ("packaged files", Weight::Normal, &["check", "packaged-files"], &[]),
     ("generated files", Weight::Normal, &["generate", "types", "--check"], &[Go]),
+    ("openapi", Weight::Normal, &["openapi"], &[Clients, Go]),
+];
+
+/// The checks that only run programs that are already built and installed.
+const TEST_TASKS: [Task; 5] = [
     ("faults", Weight::Core, &["faults"], &[Kubernetes]),
     ("browser", Weight::Heavy, &["check", "browser"], &[Browser]),
     ("CEL comparison", Weight::Heavy, &["live", "cel"], &[Kubernetes]),
     ("golden", Weight::Normal, &["golden"], &[Clients]),
     ("envtest", Weight::Normal, &["envtest"], &[Go]),
-    ("openapi", Weight::Normal, &["openapi"], &[Clients, Go]),
 ];
 
 /// Returns the checks of every run.
@@ -68,7 +75,10 @@ pub(crate) fn regular() -> Result<Vec<Job>> {
         cargo_job("clippy", &["clippy", "--quiet", "--locked", "--workspace", "--all-targets", "--", "-D", "warnings"]),
         cargo_job("doc tests", &["test", "--quiet", "--locked", "--workspace", "--doc"]),
     ];
-    for (name, weight, arguments, requirements) in TASKS {
+    for (name, weight, arguments, requirements) in BUILD_TASKS {
+        jobs.push(task(name, weight, arguments)?.needs(requirements).keep_user());
+    }
+    for (name, weight, arguments, requirements) in TEST_TASKS {
         jobs.push(task(name, weight, arguments)?.needs(requirements));
     }
     for script in clients::scripts() {
@@ -101,14 +111,14 @@ pub(crate) fn task(name: &str, weight: Weight, arguments: &[&str]) -> Result<Job
 
 /// Returns a job that runs an xtask task, which holds Cargo's lock.
 pub(crate) fn compiling_task(name: &str, arguments: &[&str]) -> Result<Job> {
-    Ok(task(name, Weight::Background, arguments)?.lock("cargo"))
+    Ok(task(name, Weight::Background, arguments)?.lock("cargo").keep_user())
 }
 
 /// Returns a job that runs Cargo at low priority.
 pub(crate) fn cargo_job(name: &str, arguments: &[&str]) -> Job {
     let mut command = cargo();
     command.args(arguments);
-    in_background(Job::new(name, Weight::Background, command)).lock("cargo")
+    in_background(Job::new(name, Weight::Background, command)).lock("cargo").keep_user()
 }
 
 /// A job at low priority may get no CPU time until all others have finished.

@@ -70,7 +70,7 @@ impl Requirement {
     }
 
     /// Returns `requirements` with all of their dependencies, in the order of installation.
-    fn closure(requirements: &[Self]) -> BTreeSet<Self> {
+    pub(crate) fn closure(requirements: &[Self]) -> BTreeSet<Self> {
         requirements.iter().flat_map(|it| Self::closure(it.dependencies()).into_iter().chain([*it])).collect()
     }
 

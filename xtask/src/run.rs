@@ -26,9 +26,14 @@ pub(crate) fn executable() -> Result<PathBuf> {
 
 /// Creates a temporary directory for a test server under the target directory.
 pub(crate) fn server_dir(name: &str) -> Result<TempDir> {
-    let parent = target_dir().join("test-servers");
-    std::fs::create_dir_all(&parent).with_context(|| format!("cannot create {}", parent.display()))?;
-    Ok(TempDir::with_prefix_in(format!("{name}-"), parent)?)
+    Ok(TempDir::with_prefix_in(format!("{name}-"), servers_dir()?)?)
+}
+
+/// Returns the parent of every [`server_dir`], and creates it if it is missing.
+pub(crate) fn servers_dir() -> Result<PathBuf> {
+    let dir = target_dir().join("test-servers");
+    std::fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
+    Ok(dir)
 }
 
 /// Returns a command that runs the current `cargo` in the workspace root.

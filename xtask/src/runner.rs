@@ -3,6 +3,8 @@
 //! Most tests wait for timers and other processes, so one pool runs them all to keep the cores busy.
 
 mod job;
+mod mount_namespace;
+mod ordinary_user;
 mod pool;
 mod report;
 mod run_dir;

@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result};
 
 use crate::artifacts::{self, Artifact};
 use crate::node::add_ons;
-use crate::requirements::Requirement::{self, Busybox, Clients, Kubelet, Kubernetes, Utilities};
+use crate::requirements::Requirement::{self, Busybox, Clients, Kubelet, Kubernetes, Root, Utilities};
 use crate::run::output;
 use crate::runner::{Job, Plan, Weight};
 
@@ -103,11 +103,19 @@ pub(crate) fn list() -> Result<Vec<Test>> {
 fn requirements(suite: &str, ignored: Option<&str>) -> Result<Vec<Requirement>> {
     match ignored {
         _ if suite == NODE => Ok(vec![Kubelet]),
-        // The reason of a soak test says why it is slow.
-        Some(reason) if reason.starts_with("soak(") => Ok(vec![Clients, Utilities, Busybox, Kubernetes]),
+        Some(reason) if reason.starts_with("soak(") => Ok(soak_requirements(reason)),
         Some(reason) => Requirement::named_in(reason),
         None => Ok(Vec::new()),
     }
+}
+
+/// Returns the usual programs, because the reason of a soak test says why it is slow. It must still name root.
+fn soak_requirements(reason: &str) -> Vec<Requirement> {
+    let mut requirements = vec![Clients, Utilities, Busybox, Kubernetes];
+    if Requirement::named_in(reason).is_ok_and(|named| named.contains(&Root)) {
+        requirements.push(Root);
+    }
+    requirements
 }
 
 /// The API server that stores the platform's objects during the end-to-end tests.
@@ -195,4 +203,17 @@ fn harness_job(tests: &[&Test], mut command: Command) -> Job {
     };
     Job { suite: first.suite.clone(), tests: names, ..Job::new(name, Weight::Normal, command) }
         .needs(&first.requirements)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn soak_test_needs_root_only_if_its_reason_names_it() {
+        let needs_root = |reason| requirements(END_TO_END, Some(reason)).unwrap().contains(&Root);
+        assert!(needs_root("soak(slow): needs root and BusyBox"));
+        assert!(!needs_root("soak(slow): needs etcd"));
+        assert!(!needs_root("soak(slow): takes minutes"));
+    }
 }

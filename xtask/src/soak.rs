@@ -93,6 +93,8 @@ pub(crate) fn jobs(part: Part, tests: &[Test]) -> Result<Vec<Job>> {
             let java = task("clients fabric8.sh", Weight::Normal, &["clients", "--only", crate::clients::SOAK_SCRIPT])?;
             let guides = task("guides beside", Weight::Heavy, &["guides", "beside"])?;
             let browser = task("browser", Weight::Heavy, &["check", "browser"])?;
+            // Maven downloads into the cache of the runner's user.
+            let java = java.keep_user();
             let scripts = [java.needs(&[Clients]), guides.needs(&[Clients, Kubernetes]), browser.needs(&[Browser])];
             jobs_of(Some("slow")).into_iter().chain(scripts).collect()
         }
@@ -104,10 +106,11 @@ pub(crate) fn jobs(part: Part, tests: &[Test]) -> Result<Vec<Job>> {
         Part::Conformance => vec![conformance::job()?],
         Part::CgroupV2 => vec![task("cgroup-v2", Weight::Core, &["cgroup-v2"])?.lock("node").needs(&[Kubelet])],
         Part::OtherMachines => {
-            vec![task("other machines", Weight::Core, &["other-machines"])?.needs(&[Clients, PackagedKubernetes])]
+            let job = task("other machines", Weight::Core, &["other-machines"])?;
+            vec![job.needs(&[Clients, PackagedKubernetes]).keep_user()]
         }
         Part::Faults => vec![task("faults", Weight::Core, &["faults", "--soak"])?.needs(&[Kubernetes])],
-        Part::Keycloak => vec![task("keycloak", Weight::Core, &["keycloak"])?.needs(&[Browser])],
+        Part::Keycloak => vec![task("keycloak", Weight::Core, &["keycloak"])?.needs(&[Browser]).keep_user()],
         Part::Comparison => comparison_jobs()?,
         Part::Versions => version_jobs(jobs_of(Some("versions")))?,
         Part::Downgrade => downgrade_jobs(jobs_of(Some("downgrade")))?,
@@ -165,7 +168,8 @@ fn version_jobs(mut jobs: Vec<Job>) -> Result<Vec<Job>> {
             job.command.env("ALLOTMENT_EARLIER_KUBERNETES", &programs);
         }
     }
-    jobs.push(task("generated versions", Weight::Normal, &["generate", "versions", "--check"])?.needs(&[Go]));
+    let generate = task("generated versions", Weight::Normal, &["generate", "versions", "--check"])?;
+    jobs.push(generate.needs(&[Go]).keep_user());
     jobs.push(task("clients kubectl.sh", Weight::Normal, &["clients", "--only", "kubectl.sh"])?.needs(&[Clients]));
     Ok(jobs)
 }

@@ -5,10 +5,14 @@ use std::path::PathBuf;
 const VARIABLE: &str = "ALLOTMENT_TEST_DATA";
 const DEFAULT_DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../shared/data");
 
-/// Returns a path under `$ALLOTMENT_TEST_DATA`, or under `shared/data` next to the repository. If it does not exist,
-/// reports that the test is skipped.
+/// Returns `$ALLOTMENT_TEST_DATA`, or `shared/data` next to the repository. The directory may not exist.
+pub fn dir() -> PathBuf {
+    PathBuf::from(std::env::var_os(VARIABLE).unwrap_or_else(|| DEFAULT_DIRECTORY.into()))
+}
+
+/// Returns a path under [`dir`]. If it does not exist, reports that the test is skipped.
 pub fn find(name: &str) -> Option<PathBuf> {
-    let dir = PathBuf::from(std::env::var_os(VARIABLE).unwrap_or_else(|| DEFAULT_DIRECTORY.into()));
+    let dir = dir();
     let path = dir.join(name);
     if path.exists() {
         return Some(path);

@@ -7,7 +7,9 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+use tempfile::TempDir;
 
+use super::ordinary_user::OrdinaryUser;
 use crate::requirements::Requirement;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
@@ -15,7 +17,8 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 /// Runs a command and writes its CPU time to the file `$0`.
 ///
 /// When its standard input closes, the script terminates its process group. That ends a job that has timed out, the
-/// processes that a job leaves behind, and every job of an xtask that was interrupted.
+/// processes that a job leaves behind, and every job of an xtask that was interrupted. The script itself
+/// keeps the runner's user.
 const WRAPPER: &str = r#"
 exec 3<&0 </dev/null
 { read -r _ <&3; kill -TERM 0; } &
@@ -53,6 +56,8 @@ pub(crate) struct Job {
     /// The name of a job that must have ended before this one starts, if the run has it.
     pub(crate) after: Option<&'static str>,
     pub(crate) requirements: Vec<Requirement>,
+    /// Whether the job runs as the runner's user, although it needs no privileges.
+    pub(crate) keeps_user: bool,
 }
 
 impl Job {
@@ -68,6 +73,7 @@ impl Job {
             lock: None,
             after: None,
             requirements,
+            keeps_user: false,
         }
     }
 
@@ -84,6 +90,16 @@ impl Job {
         self
     }
 
+    /// Marks a job that builds, lints or installs. Only the runner's user can write to the target directory and the caches.
+    pub(crate) fn keep_user(self) -> Self {
+        Job { keeps_user: true, ..self }
+    }
+
+    /// Returns whether the job runs as an ordinary user even if the runner is root.
+    pub(super) fn is_unprivileged(&self) -> bool {
+        !self.keeps_user && !Requirement::closure(&self.requirements).contains(&Requirement::Root)
+    }
+
     /// Returns the names under which a report counts this job.
     pub(crate) fn test_ids(&self) -> Vec<String> {
         match &self.tests[..] {
@@ -93,14 +109,21 @@ impl Job {
     }
 
     /// Starts the command with its output in `log`. `offset` is the time since the start of the run.
-    pub(super) fn start(self, log: PathBuf, offset: Duration) -> Result<Running> {
+    pub(super) fn start(self, log: PathBuf, offset: Duration, user: Option<&OrdinaryUser>) -> Result<Running> {
         let output = File::create(&log).with_context(|| format!("cannot create {}", log.display()))?;
         let mut shell = Command::new("/bin/sh");
         shell.args(["-c", WRAPPER]).arg(log.with_extension("cpu"));
         if self.weight == Weight::Background {
             shell.args(["nice", "-n", "19"]);
         }
+
+        let dir = self.command.get_current_dir().unwrap_or(Path::new("."));
+        let home = match user {
+            Some(user) if self.is_unprivileged() => Some(user.switch(&mut shell, dir, &output)?),
+            _ => None,
+        };
         shell.arg(self.command.get_program()).args(self.command.get_args());
+
         // Collecting garbage less often saves a third of the CPU time of a kubectl command.
         shell.envs([("GOGC", "800"), ("GOMEMLIMIT", "1GiB")]);
         for (name, value) in self.command.get_envs() {
@@ -109,10 +132,11 @@ impl Job {
                 None => shell.env_remove(name),
             };
         }
-        shell.current_dir(self.command.get_current_dir().unwrap_or(Path::new(".")));
+
+        shell.current_dir(dir);
         shell.process_group(0).stdin(Stdio::piped()).stdout(output.try_clone()?).stderr(output);
         let child = shell.spawn().with_context(|| format!("cannot start {}", self.name))?;
-        Ok(Running { job: self, child, log, offset, started: Instant::now() })
+        Ok(Running { job: self, child, log, offset, started: Instant::now(), _home: home })
     }
 }
 
@@ -122,6 +146,8 @@ pub(super) struct Running {
     log: PathBuf,
     offset: Duration,
     started: Instant,
+    /// The home directory of an ordinary user, which is deleted with the job.
+    _home: Option<TempDir>,
 }
 
 impl Running {

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 
 use super::job::{Finished, Job, Running, Weight};
+use super::ordinary_user::OrdinaryUser;
 
 /// The limit on the total weight for each core, on a busy and on an idle machine.
 const MIN_WEIGHT_PER_CORE: usize = Weight::Core as usize;
@@ -22,12 +23,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Runs all jobs with their output in `logs`, and passes each result to `on_finish`.
 pub(super) fn run(mut queue: Vec<Job>, logs: &Path, mut on_finish: impl FnMut(Finished)) -> Result<()> {
+    let user = OrdinaryUser::for_jobs(&queue);
     let (started, mut limit) = (Instant::now(), Limit::new());
     let mut running: Vec<Running> = Vec::new();
     while !queue.is_empty() || !running.is_empty() {
         while let Some(index) = next(&queue, &running.iter().map(|it| &it.job).collect::<Vec<_>>(), limit.weight) {
             let log = logs.join(format!("{}.log", queue.len()));
-            running.push(queue.remove(index).start(log, started.elapsed())?);
+            running.push(queue.remove(index).start(log, started.elapsed(), user.as_ref())?);
         }
         std::thread::sleep(POLL_INTERVAL);
         for job in running.extract_if(.., Running::is_over) {
