@@ -57,7 +57,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: allot
-        image: allot:0.5.0
+        image: allot:0.6.0
         args:
         - controllers
         - --data-dir=/data/clusters

@@ -21,7 +21,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: updater
-        image: allot:0.5.0
+        image: allot:0.6.0
         args:
         - release
         - run

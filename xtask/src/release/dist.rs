@@ -73,7 +73,7 @@ pub(super) fn strip(binary: &Path, dir: &Path) -> Result<PathBuf> {
     Ok(stripped)
 }
 
-/// Returns a name such as `allot-0.5.0-linux-x86_64`, from what the binary reports.
+/// Returns a name such as `allot-0.6.0-linux-x86_64`, from what the binary reports.
 fn archive_name(allot: &Path) -> Result<String> {
     let version: serde_json::Value =
         serde_json::from_str(&output(Command::new(allot).args(["version", "-o", "json"]))?)?;

@@ -13,7 +13,7 @@ use super::{ExplainFormat, ReadFlags};
 #[command(after_help = "\
 Examples:
   allot bootstrap -f landscape.yaml
-  allot bootstrap -f secrets.yaml -f landscape.yaml --data-dir ./bootstrap --image registry.example/allot:0.5.0
+  allot bootstrap -f secrets.yaml -f landscape.yaml --data-dir ./bootstrap --image registry.example/allot:0.6.0
 
 Starts a temporary server, applies the files and moves the objects to the cluster that the ClusterRequest with the \
 purpose `platform` gets. Run the command again to resume it, or to apply changed files and a new version.")]
