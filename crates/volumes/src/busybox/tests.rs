@@ -17,11 +17,12 @@ const ODD_FILES: &str = r#"
 mkdir -p volume/empty volume/lost+found 'volume/a b/-c' && cd volume
 long=`printf %0150d 7`; mkdir "$long"; echo long > "$long/$long"; ln "$long/$long" hard; ln -s "../$long" 'a b/up'
 echo text > "new
-line"; ln -s /etc/passwd "it's \$(false)"; mkfifo fifo; truncate -s 300000 sparse; echo x > setuid
+line"; ln -s /etc/passwd "it's \$(false)"; mkfifo fifo; truncate -s 300000 sparse; echo x > program
 for number in `seq 250`; do echo "many/$number"; done | xargs mkdir -p
-[ `id -u` != 0 ] || chown -hR 70:71 .
-chmod 4750 setuid; chmod 2710 .; find . -exec touch -c -h -d @1000000000 {} +
+chmod 700 program; find . -exec touch -c -h -d @1000000000 {} +
 "#;
+/// Follows [`ODD_FILES`]. BusyBox's `tar` sets owners and modes only for root, which a transfer Pod is.
+const FOREIGN_OWNERS: &str = "chown -hR 70:71 .; chmod 4750 program; chmod 2710 .";
 const DESCRIBE: &str = "cd volume; find . -exec stat -c '%N %f %u %g %Y %h' {} + | sort; \
                         find . -type f -exec md5sum {} + | sort";
 
@@ -104,8 +105,19 @@ fn mount(pod: &str) -> Mount {
 #[tokio::test]
 #[ignore = "needs BusyBox"]
 async fn files_arrive_unchanged_in_an_emptied_volume() {
+    check_arrival(ODD_FILES).await;
+}
+
+#[tokio::test]
+#[ignore = "needs root and BusyBox"]
+async fn files_keep_their_owners_and_special_modes() {
+    check_arrival(&format!("{ODD_FILES}{FOREIGN_OWNERS}")).await;
+}
+
+/// Copies the files that a script creates, and compares both volumes.
+async fn check_arrival(script: &str) {
     let contents = Local::create();
-    contents.0.shell("source", ODD_FILES).await;
+    contents.0.shell("source", script).await;
     contents.0.shell("target", "mkdir volume/.old; echo old > volume/.old/file").await;
     let archive = contents.read(&mount("source")).await.unwrap();
     let arrived = contents.fill(&mount("target"), archive, NO_LIMIT).await.unwrap();
