@@ -145,10 +145,7 @@ func exhaustQuota(l *load) {
 	for replica := range size {
 		c.waitFor("a read above the quota", func() bool { _, ok := l.list(c.t.Context(), replica); return ok })
 	}
-	c.waitFor("etcd to accept writes", func() bool {
-		c.compact()
-		return c.etcdctl("defrag") && c.etcdctl("alarm", "disarm") && c.etcdctl("put", "/probe", "x")
-	})
+	c.waitFor("the replicas to make etcd accept writes", func() bool { return c.etcdctl("put", "/probe", "x") })
 }
 
 // bugs change a correct history into one that a defective server would produce.

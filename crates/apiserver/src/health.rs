@@ -104,7 +104,9 @@ async fn store(server: &ApiServer) -> Result<(), String> {
     };
     match tokio::time::timeout(STORE_TIMEOUT, probe).await {
         Ok(Ok(())) => Ok(()),
-        Ok(Err(error)) if error.is_disk_full() => Err(error.to_string()),
+        // All servers of a shared store are full together, so a load balancer would drop every read and deletion.
+        Ok(Err(StoreError::Full { .. })) if server.store().is_shared() => Ok(()),
+        Ok(Err(error @ StoreError::Full { .. })) => Err(error.to_string()),
         // A read-only server should not receive traffic, although reads still work.
         Ok(Err(error @ StoreError::ReadOnly { .. })) => {
             Err(format!("{error}; fix the disk problem and restart the server"))

@@ -99,7 +99,7 @@ pub struct AlarmResponse {
 #[derive(Clone, Message)]
 pub struct AlarmMember {
     #[prost(uint64, tag = "1")]
-    member_id: u64,
+    pub member_id: u64,
     #[prost(int32, tag = "2")]
     alarm: i32,
 }

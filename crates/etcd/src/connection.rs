@@ -100,22 +100,8 @@ impl Connection {
         Ok(Responses { messages, _connection: self.clone(), response: PhantomData })
     }
 
-    async fn connect(mut target: Target) -> Result<Connection, ConnectError> {
-        let (host, port) = host_and_port(&target.url);
-        let stream = TcpStream::connect((host, port)).await.map_err(unreachable)?;
-        stream.set_nodelay(true).map_err(unreachable)?;
-        let Some(mut tls) = target.tls.take() else { return Connection::handshake(Box::new(stream), target).await };
-        tls.alpn_protocols = vec![b"h2".to_vec()];
-        let name = ServerName::try_from(target.server_name.unwrap_or(host).to_owned());
-        let name = name.map_err(|error| ConnectError::Tls(error.to_string()))?;
-        match TlsConnector::from(Arc::new(tls)).connect(name, stream).await {
-            Ok(stream) => Connection::handshake(Box::new(stream), target).await,
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => Err(ConnectError::Tls(error.to_string())),
-            Err(error) => Err(unreachable(error)),
-        }
-    }
-
-    async fn handshake(stream: Box<dyn Socket>, target: Target) -> Result<Connection, ConnectError> {
+    async fn connect(target: Target) -> Result<Connection, ConnectError> {
+        let stream = open_socket(&target, b"h2").await?;
         let mut builder = http2::Builder::new(TokioExecutor::new());
         builder.timer(TokioTimer::new()).keep_alive_interval(target.ping_interval);
         let (sender, connection) = builder.handshake(TokioIo::new(stream)).await.map_err(unreachable)?;
@@ -174,7 +160,24 @@ pub fn host_and_port(url: &Uri) -> (&str, u16) {
     (url.host().unwrap_or_default().trim_matches(['[', ']']), url.port_u16().unwrap_or(DEFAULT_PORT))
 }
 
-fn unreachable(error: impl ToString) -> ConnectError {
+/// Connects to the member. With TLS, it asks for the application `protocol`.
+pub(crate) async fn open_socket(target: &Target, protocol: &[u8]) -> Result<Box<dyn Socket>, ConnectError> {
+    let (host, port) = host_and_port(&target.url);
+    let stream = TcpStream::connect((host, port)).await.map_err(unreachable)?;
+    stream.set_nodelay(true).map_err(unreachable)?;
+    let Some(mut tls) = target.tls.clone() else { return Ok(Box::new(stream)) };
+
+    tls.alpn_protocols = vec![protocol.to_vec()];
+    let name = ServerName::try_from(target.server_name.unwrap_or(host).to_owned());
+    let name = name.map_err(|error| ConnectError::Tls(error.to_string()))?;
+    match TlsConnector::from(Arc::new(tls)).connect(name, stream).await {
+        Ok(stream) => Ok(Box::new(stream)),
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => Err(ConnectError::Tls(error.to_string())),
+        Err(error) => Err(unreachable(error)),
+    }
+}
+
+pub(crate) fn unreachable(error: impl ToString) -> ConnectError {
     ConnectError::Unreachable(error.to_string())
 }
 
@@ -190,7 +193,7 @@ fn decode<T: Message + Default>(message: Bytes) -> Result<T, Status> {
     T::decode(message).map_err(|error| Status::internal(error.to_string()))
 }
 
-trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
+pub(crate) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
 

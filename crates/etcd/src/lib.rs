@@ -3,7 +3,9 @@
 
 pub mod admin;
 mod connection;
+mod metrics;
 pub mod proto;
 
 pub use connection::{ConnectError, Connection, Leader, Responses, Target, host_and_port};
+pub use metrics::read_gauge;
 pub use tonic::{Code, Status};

@@ -44,6 +44,8 @@ methods! { Streamed:
 
 #[derive(Clone, Copy, Message)]
 pub struct ResponseHeader {
+    #[prost(uint64, tag = "2")]
+    pub member_id: u64,
     #[prost(int64, tag = "3")]
     pub revision: i64,
 }
@@ -220,6 +222,15 @@ pub struct TxnResponse {
 pub struct CompactionRequest {
     #[prost(int64, tag = "1")]
     pub revision: i64,
+    /// Whether the member responds only once it has removed the history from its database.
+    #[prost(bool, tag = "2")]
+    pub physical: bool,
+}
+
+impl CompactionRequest {
+    pub fn up_to(revision: i64) -> Self {
+        CompactionRequest { revision, physical: false }
+    }
 }
 
 #[derive(Clone, Message)]
@@ -314,4 +325,7 @@ pub struct StatusResponse {
     pub errors: Vec<String>,
     #[prost(int64, tag = "9")]
     pub db_size_in_use: i64,
+    /// Zero before etcd 3.6, and negative without a quota.
+    #[prost(int64, tag = "12")]
+    pub db_size_quota: i64,
 }

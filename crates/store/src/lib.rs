@@ -9,6 +9,7 @@ mod body;
 #[cfg(any(test, feature = "conformance"))]
 pub mod conformance;
 mod cursor;
+mod database;
 mod deprecated;
 mod embedded;
 mod encryption;
@@ -31,6 +32,7 @@ mod store;
 mod tests;
 mod usage;
 
+pub use database::{Database, DatabaseSpace, Occupancy};
 pub use deprecated::*;
 #[cfg(any(test, feature = "conformance"))]
 pub use embedded::simulated::{Disk, DiskFaults};

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use crate::{
-    DiskSpace, Entry, Event, Key, ListQuery, LockGuard, LockMode, Outcome, Page, Resource, Revision, Tenant, Usage,
-    WatchScope, Write,
+    Database, DiskSpace, Entry, Event, Key, ListQuery, LockGuard, LockMode, Outcome, Page, Resource, Revision, Tenant,
+    Usage, WatchScope, Write,
 };
 
 /// The reason of [`StoreError::disk_full`].
@@ -42,7 +42,13 @@ pub enum StoreError {
         /// The latest revision.
         current: Revision,
     },
-    /// The store rejects writes, but reads still work. It needs a restart unless [`StoreError::is_disk_full`].
+    /// The store has no space for the write. Reads and deletions still work, and writes resume without a restart.
+    #[error("the store is read-only: {reason}")]
+    Full {
+        /// The cause and the fix.
+        reason: &'static str,
+    },
+    /// The store rejects writes until it is restarted, but reads still work.
     #[error("the store is read-only: {reason}")]
     ReadOnly {
         /// The cause. It contains no server paths and is safe to show to clients.
@@ -62,12 +68,12 @@ pub enum StoreError {
 impl StoreError {
     /// Returns the error for a lack of disk space that the store recovers from by itself.
     pub fn disk_full() -> Self {
-        StoreError::ReadOnly { reason: DISK_FULL.into() }
+        StoreError::Full { reason: DISK_FULL }
     }
 
-    /// Returns whether this is [`StoreError::disk_full`].
+    /// Returns whether this is [`StoreError::Full`].
     pub fn is_disk_full(&self) -> bool {
-        matches!(self, StoreError::ReadOnly { reason } if **reason == *DISK_FULL)
+        matches!(self, StoreError::Full { .. })
     }
 }
 
@@ -197,6 +203,11 @@ pub trait Store: Debug + Send + Sync + 'static {
 
     /// Returns the remaining disk space, if it is known.
     fn disk_space(&self) -> Option<DiskSpace> {
+        None
+    }
+
+    /// Returns the accounts of the backend's database, if that keeps history and can have a quota.
+    fn database(&self) -> Option<&dyn Database> {
         None
     }
 

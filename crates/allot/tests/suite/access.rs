@@ -25,6 +25,11 @@ pub(crate) fn is_granted(request: &AccessRequest) -> bool {
 /// Creates ClusterRequest `r` and AccessRequest `a` in a new namespace. Returns the API and the issued kubeconfig.
 pub(crate) async fn setup_access(admin: &kube::Client, namespace: &str) -> (Api<AccessRequest>, String) {
     create_namespace(admin, namespace).await;
+    (Api::namespaced(admin.clone(), namespace), request_access(admin, namespace).await)
+}
+
+/// Like [`setup_access`], in a namespace that exists. Returns the issued kubeconfig.
+pub(crate) async fn request_access(admin: &kube::Client, namespace: &str) -> String {
     let requests = Api::<ClusterRequest>::namespaced(admin.clone(), namespace);
     create(
         &requests,
@@ -49,7 +54,7 @@ pub(crate) async fn setup_access(admin: &kube::Client, namespace: &str) -> (Api<
     for key in ["kubeconfig", "host", "ca.crt", "token", "expirationTimestamp"] {
         assert!(data.contains_key(key), "the Secret lacks {key}");
     }
-    (access, String::from_utf8(data["kubeconfig"].0.clone()).expect("text"))
+    String::from_utf8(data["kubeconfig"].0.clone()).expect("text")
 }
 
 #[tokio::test]

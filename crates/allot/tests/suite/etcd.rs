@@ -65,14 +65,13 @@ impl EtcdCluster {
     pub(crate) async fn start_with(size: usize, flags: &[&str]) -> Self {
         let dir = TempDir::with_prefix("allot-etcd-").expect("a temporary directory");
         write_certificates(dir.path());
-        let programs = PathBuf::from(std::env::var_os("ALLOTMENT_KUBERNETES").expect("ALLOTMENT_KUBERNETES is set"));
         let ports: Vec<[u16; 2]> = (0..size).map(|_| ports::unused().expect("ports")).collect();
         let urls: Vec<_> = ports.iter().map(|[client, _]| format!("https://127.0.0.1:{client}")).collect();
         let peers: Vec<_> = ports.iter().map(|[_, peer]| format!("http://127.0.0.1:{peer}")).collect();
         let cluster: Vec<_> = peers.iter().enumerate().map(|(index, peer)| format!("m{index}={peer}")).collect();
         let start = |index: usize| {
             let (url, peer) = (urls[index].as_str(), peers[index].as_str());
-            let mut command = Command::new(programs.join("etcd"));
+            let mut command = Command::new(programs().join("etcd"));
             command.current_dir(dir.path()).arg(format!("--name=m{index}"));
             command.args(["--listen-client-urls", url, "--advertise-client-urls", url]);
             command.args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]);
@@ -103,6 +102,44 @@ impl EtcdCluster {
         let servers = format!("--etcd-servers={}", self.urls.join(","));
         vec![servers, file("cafile", "ca.crt"), file("certfile", "client.crt"), file("keyfile", "client.key")]
     }
+
+    /// Stores a value as another program would. Returns whether etcd accepted it.
+    pub(crate) fn put(&self, key: &str, value: &str) -> bool {
+        // The value can exceed the limit on the length of an argument.
+        let input = self.file("value");
+        std::fs::write(&input, value).expect("the file is written");
+        let mut command = self.etcdctl(&["put", key]);
+        command.stdin(File::open(input).expect("the file exists")).output().expect("etcdctl runs").status.success()
+    }
+
+    pub(crate) fn delete_prefix(&self, prefix: &str) {
+        self.run_etcdctl(&["del", "--prefix", prefix]);
+    }
+
+    /// Discards all history.
+    pub(crate) fn compact(&self) {
+        let response = self.run_etcdctl(&["get", "/", "--write-out=json"]);
+        let response: serde_json::Value = serde_json::from_slice(&response).expect("JSON");
+        self.run_etcdctl(&["compact", &response["header"]["revision"].to_string()]);
+    }
+
+    fn run_etcdctl(&self, arguments: &[&str]) -> Vec<u8> {
+        let output = self.etcdctl(arguments).output().expect("etcdctl runs");
+        assert!(output.status.success(), "etcdctl {arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+        output.stdout
+    }
+
+    fn etcdctl(&self, arguments: &[&str]) -> Command {
+        let mut command = Command::new(programs().join("etcdctl"));
+        command.current_dir(self.dir.path()).arg(format!("--endpoints={}", self.urls.join(",")));
+        command.args(["--cacert=ca.crt", "--cert=client.crt", "--key=client.key"]);
+        command.args(["--dial-timeout=1m", "--command-timeout=1m"]).args(arguments);
+        command
+    }
+}
+
+fn programs() -> PathBuf {
+    std::env::var_os("ALLOTMENT_KUBERNETES").expect("ALLOTMENT_KUBERNETES is set").into()
 }
 
 fn write_certificates(dir: &Path) {

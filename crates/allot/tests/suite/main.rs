@@ -34,6 +34,7 @@ mod deletion;
 mod dependents;
 mod envtest;
 mod etcd;
+mod etcd_shares;
 mod existing;
 mod explain;
 mod external_providers;

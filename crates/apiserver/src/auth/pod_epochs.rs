@@ -41,7 +41,7 @@ pub(super) async fn retire(cx: &Context, namespace: &str, name: &str) -> Result<
     let mut result =
         store.commit(Write::Put { key: key.clone(), expect: Expect::Revision(entry.revision), body }).await;
     // A full store still accepts deletions, and must not block the revocation. This ends the tokens at once.
-    if let Err(StoreError::ReadOnly { .. }) = result {
+    if let Err(StoreError::Full { .. } | StoreError::ReadOnly { .. }) = result {
         result = store.commit(Write::Delete { key, expect: entry.revision, last: None }).await;
     }
     match result {

@@ -320,6 +320,7 @@ async fn try_delete(
     if options.dry_run || current.has_body(&unchanged) {
         return Ok(Deleted::Terminating { body: unchanged });
     }
+    cx.check_deletion_mark(&key, encoded.bytes.len()).map_err(WriteError::Failed)?;
     let entry = store::put(cx, key, Expect::Revision(current.revision), encoded).await?;
     Ok(match (is_finalized, was_terminating) {
         (false, _) => Deleted::Terminating { body: entry.body().into_owned() },

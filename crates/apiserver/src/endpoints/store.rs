@@ -83,9 +83,7 @@ pub(crate) fn api_error(error: &StoreError) -> ApiError {
             ApiError::expired(format!("too old resource version: {asked} ({oldest})"))
         }
         StoreError::Future { asked, current } => too_large_version(*asked, *current),
-        StoreError::ReadOnly { reason } if error.is_disk_full() => {
-            ApiError::new(507, "InternalError", format!("nothing was written: {reason}"))
-        }
+        StoreError::Full { reason } => ApiError::new(507, "InternalError", format!("nothing was written: {reason}")),
         StoreError::ReadOnly { reason } => ApiError::new(
             507,
             "InternalError",

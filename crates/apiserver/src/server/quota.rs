@@ -17,6 +17,7 @@ use tokio::sync::Notify;
 
 use super::{ApiServer, Context, TenantState};
 use crate::endpoints::api_error;
+use crate::shares::{EtcdWrite, Urgency};
 use crate::status::{ApiError, ErrorSubject};
 
 /// Disk space that a client's updates never use. It remains for deletions and the platform's controllers.
@@ -128,6 +129,11 @@ impl ApiServer {
         Some((quota.usage(self.store().as_ref(), tenant), quota.limit))
     }
 
+    /// Returns the size of all client writes in flight.
+    pub(crate) fn pending_write_bytes(&self) -> u64 {
+        self.shared.pending_writes.lock().get("").map_or(0, |pending| pending.bytes)
+    }
+
     /// Returns the policy's usage report, if there is a policy.
     pub async fn usage_report(&self) -> Option<Vec<u8>> {
         let health = self.store().writable().await;
@@ -141,17 +147,39 @@ impl Context {
     /// In-process users are exempt, so that the platform can always grant and revoke access.
     ///
     /// # Errors
-    /// 403 if the write exceeds a quota, 503 if the quota is unknown, and 507 if the disk is full.
+    /// 403 if the write exceeds a quota, 429 if it must wait for etcd's next compaction, 503 if the quota is unknown,
+    /// and 507 if the disk is full.
     pub(crate) async fn acquire_quota(&self, key: &Key, old: Usage, len: usize) -> Result<QuotaPermit<'_>, ApiError> {
         if self.user.is_in_process() {
+            // A tenant decides how large its Pods are and how often their status changes. No status revokes access.
+            if !key.tenant.is_platform() && self.info.subresource == "status" {
+                self.server.check_etcd_share(key, EtcdWrite::without_growth(len, Urgency::Ordinary))?;
+            }
             return Ok(QuotaPermit::default());
         }
-        let growth = Usage { objects: 1, bytes: len as u64 } - old;
-        if !key.tenant.is_platform() || growth.bytes == 0 || self.share.holder().is_none() {
+        if !key.tenant.is_platform() || self.share.holder().is_none() {
             return self.server.acquire_quota(&self.tenant, key, old, len).await;
         }
-        let claim = Box::pin(self.claim_platform_storage(key, growth)).await?;
-        Ok(QuotaPermit { _quota: Some(claim), ..self.server.acquire_quota(&self.tenant, key, old, len).await? })
+
+        self.server.check_etcd_share(key, EtcdWrite::replacing(key, old, len))?;
+        let growth = Usage { objects: 1, bytes: len as u64 } - old;
+        let claim = match growth.bytes {
+            0 => None,
+            _ => Some(Box::pin(self.claim_platform_storage(key, growth)).await?),
+        };
+        Ok(QuotaPermit { _quota: claim, ..self.server.acquire_quota(&self.tenant, key, old, len).await? })
+    }
+
+    /// Checks that etcd has room to mark an object of `len` bytes for deletion. No quota prevents that, but a client can
+    /// repeat it with other options.
+    ///
+    /// # Errors
+    /// 429 if the write must wait for etcd's next compaction.
+    pub(crate) fn check_deletion_mark(&self, key: &Key, len: usize) -> Result<(), ApiError> {
+        if self.user.is_in_process() || self.share.holder().is_none() {
+            return Ok(());
+        }
+        self.server.check_etcd_share(key, EtcdWrite::without_growth(len, Urgency::Cleanup))
     }
 
     /// Claims room for a user's write to the platform.
@@ -180,6 +208,7 @@ impl ApiServer {
         let disk = self.claim_disk(new, is_cleanup).await?;
         if !key.tenant.is_platform() {
             self.check_cluster_storage(key, new - old, disk.total.bytes - new.bytes)?;
+            self.check_etcd_share(key, EtcdWrite::replacing(key, old, len))?;
         }
         Ok(QuotaPermit { _quota: quota, _disk: Some(disk) })
     }

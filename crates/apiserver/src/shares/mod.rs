@@ -1,4 +1,4 @@
-//! Fair shares of everything that the server counts: connections, watches, memory, storage and the use of hosts.
+//! Fair shares of everything that the server counts: connections, watches, memory, storage, etcd and hosts.
 //!
 //! Each request has a `Holder`: the authenticated identity, its tenant in a shared cluster, the cluster, and the owner
 //! of that tenant or cluster. A `Permit` charges an amount to all of them until it is dropped. In-process users and
@@ -8,6 +8,7 @@
 
 mod controllers;
 mod estimate;
+mod etcd;
 mod holder;
 mod host;
 mod ledger;
@@ -21,6 +22,8 @@ mod unshared;
 
 pub(crate) use controllers::ControllerShare;
 pub(crate) use estimate::{MIN_ELEMENT_COST, body_cost, json_cost, may_have_aliases};
+pub use etcd::BaseExcess;
+pub(crate) use etcd::{EtcdWrite, Urgency};
 pub(crate) use holder::CachedHolder;
 pub use host::{HostMemory, HostShare, HostWork};
 pub use ledger::Priority;

@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 
-use allotment_store::{Store, StoreError, Tenant};
+use allotment_store::{Key, Store, StoreError, Tenant};
 
 const NAMESPACE_OWNER: &str = "namespace ";
 
@@ -56,6 +56,14 @@ pub struct PlatformScope {
     pub namespaces: Vec<String>,
     /// The name prefix of all scopes of this kind, if users can create more of them. They count as one owner.
     pub common_prefix: Option<&'static str>,
+}
+
+impl OwnedPart {
+    /// Returns the one of a cluster's `parts` that has an object.
+    pub(super) fn containing<'a>(parts: &'a [OwnedPart], key: &Key) -> Option<&'a OwnedPart> {
+        let find = |prefix: &str| parts.iter().find(|part| part.prefix == prefix);
+        key.prefix().and_then(find).or_else(|| find(""))
+    }
 }
 
 impl PlatformScope {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 
 use allotment_machinery::sync::IgnorePoison as _;
-use allotment_store::Tenant;
+use allotment_store::{Occupancy, Tenant};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -25,6 +25,8 @@ const MAX_HOLDERS: usize = 5;
 /// Maximum characters of a holder's name in a report.
 const MAX_NAME_CHARS: usize = 160;
 const STORAGE: &str = "stored_bytes";
+const ETCD_STORED: &str = "etcd_stored_bytes";
+const ETCD_WRITTEN: &str = "etcd_written_bytes";
 
 /// The use of one resource by the whole server or by one holder.
 struct Row {
@@ -105,7 +107,13 @@ impl ApiServer {
         let rejections = Family::<[(&str, &str); 1], Counter>::default();
         let counts = Resource::ALL.map(|resource| (resource.name(), &self.ledger().rejections[resource as usize]));
         let throttled = Rate::ALL.map(|rate| (rate.name(), &self.ledger().throttled[rate as usize]));
-        for (resource, count) in counts.into_iter().chain(throttled).chain([(STORAGE, &self.storage().rejections)]) {
+        let storage = self.storage();
+        let stored = [
+            (STORAGE, &storage.rejections),
+            (ETCD_STORED, &storage.etcd.growth_rejections),
+            (ETCD_WRITTEN, &storage.etcd.write_rejections),
+        ];
+        for (resource, count) in counts.into_iter().chain(throttled).chain(stored) {
             rejections.get_or_create(&[("resource", resource)]).inc_by(count.load(Relaxed));
         }
         registry.register("share_used", "Amount of each shared resource that is in use", used);
@@ -135,6 +143,8 @@ impl ApiServer {
             ..total(STORAGE, footprint.total, owner_limit(0, limit))
         });
         rows.extend(largest(owners));
+        rows.extend(self.etcd_rows(ETCD_STORED, |occupancy| occupancy.stored));
+        rows.extend(self.etcd_rows(ETCD_WRITTEN, |occupancy| occupancy.written));
         let accounts = ledger.accounts();
         for resource in Resource::ALL {
             rows.push(total(resource.name(), ledger.used[resource as usize].load(Relaxed), ledger.total(resource)));
@@ -147,6 +157,17 @@ impl ApiServer {
             rows.extend(largest(holders.filter(|row| row.used > 0)));
         }
         rows
+    }
+
+    fn etcd_rows(&self, resource: &'static str, amount: fn(Occupancy) -> u64) -> impl Iterator<Item = Row> {
+        largest(self.etcd_usage().into_iter().map(move |usage| Row {
+            resource,
+            level: usage.owner.is_some().then_some(Level::Owner),
+            cluster: None,
+            name: usage.owner.unwrap_or_default(),
+            used: amount(usage.used),
+            limit: amount(usage.limit),
+        }))
     }
 
     fn account_row(&self, account: &Account, resource: Resource) -> Row {

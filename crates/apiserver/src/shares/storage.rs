@@ -12,6 +12,7 @@ use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{Entry, Key, Origin, Part, Template, Tenant, Usage};
 use tokio::time::Instant;
 
+use super::etcd::EtcdShares;
 use super::ledger::owner_limit;
 use super::{OwnedPart, PlatformScope, SharePolicy};
 use crate::server::{ApiServer, PendingBases};
@@ -22,7 +23,7 @@ const CENSUS_LIFETIME: Duration = Duration::from_secs(1);
 /// The fraction of the server's total by which the owners' footprints may be out of date.
 const CENSUS_PRECISION: u64 = 256;
 /// An update in the platform that adds at most this many bytes may be a revocation.
-const MAX_REVOCATION_BYTES: u64 = 4 << 10;
+pub(super) const MAX_REVOCATION_BYTES: u64 = 4 << 10;
 
 /// The setting from which the server's total derives.
 const MEMORY_SETTING: &str = "the server's memory limit";
@@ -36,6 +37,7 @@ pub(crate) struct Storage {
     pub(super) rejections: AtomicU64,
     warning: OnceLock<()>,
     census: Mutex<Option<Census>>,
+    pub(super) etcd: EtcdShares,
 }
 
 /// The footprint of each owner's logical clusters. Counting takes time, so it is done only when the store fills up.
@@ -95,9 +97,7 @@ impl ApiServer {
         let policy = self.storage().policy.get();
         let owners = policy.map(|policy| policy.owners(&key.tenant)).unwrap_or_default();
 
-        // The part with the empty prefix has everything that belongs to no tenant.
-        let find_part = |prefix: &str| owners.iter().find(|part| part.prefix == prefix);
-        let part = key.prefix().and_then(find_part).or_else(|| find_part(""));
+        let part = OwnedPart::containing(&owners, key);
         let prefix = part.map_or("", |part| &part.prefix);
         let held = self.part_footprint(&key.tenant, prefix, &owners);
         let subject = if prefix.is_empty() { "this cluster" } else { "this tenant" };

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use allotment_api::requests::Cluster;
 use allotment_apiserver::server::{ApiServer, TenantState};
+use allotment_apiserver::shares::BaseExcess;
 use allotment_controllers::providers::AdmissionCheck;
 use allotment_controllers::runtimes::logical::{SnapshotError, SnapshotInfo, SnapshotRequest, Snapshots};
 use allotment_core::requests::is_spare;
@@ -252,8 +253,13 @@ impl StoredSnapshots {
         entries: &[Arc<Entry>],
     ) -> Result<Reservation<'_>, SnapshotError> {
         let limit = self.quotas.snapshot_limit(source);
-        let check = |pending| self.server.check_base_room(namespace, limit, entries, pending);
-        self.reserved.reserve(namespace, entries, check).map_err(SnapshotError::LimitExceeded)
+        self.reserved.reserve(namespace, entries, |pending| {
+            self.server.check_base_room(namespace, limit, entries, pending).map_err(SnapshotError::LimitExceeded)?;
+            self.server.check_base_in_etcd(namespace, entries, pending).map_err(|excess| match excess {
+                BaseExcess::Written(message) => SnapshotError::Unavailable(message),
+                BaseExcess::Stored(message) => SnapshotError::LimitExceeded(message),
+            })
+        })
     }
 
     async fn copy(

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use allotment_etcd::{Code, ConnectError, Connection, Leader, Responses, Status, Target};
+use allotment_etcd::{Code, ConnectError, Connection, Leader, Responses, Status, Target, read_gauge};
 use allotment_pki::tls::{IdentityError, ServerVerifier, client_builder, client_identity};
 use futures::Stream;
 use http::Uri;
@@ -16,6 +16,7 @@ use super::proto::{StatusRequest, StatusResponse, Unary, WatchRequest, WatchResp
 use super::{EtcdError, EtcdOptions};
 
 const PING_INTERVAL: Duration = Duration::from_secs(30);
+const QUOTA_METRIC: &str = "etcd_server_quota_backend_bytes";
 
 /// The validated URL of a member. It contains no credentials.
 #[derive(Clone, Debug)]
@@ -55,6 +56,24 @@ impl Endpoint {
 
     pub(super) fn unreachable(&self, cause: impl ToString) -> EtcdError {
         EtcdError::Unreachable { endpoint: self.name(), cause: cause.to_string() }
+    }
+
+    /// Returns the member's quota in bytes, if it serves its metrics on this URL.
+    pub(super) async fn read_quota_metric(&self, options: &EtcdOptions) -> Option<i64> {
+        let read = read_gauge(self.target(options).ok()?, QUOTA_METRIC);
+        let quota = tokio::time::timeout(options.request_timeout, read).await.ok()?.ok()??;
+        Some(quota as i64)
+    }
+
+    fn target(&self, options: &EtcdOptions) -> Result<Target, EtcdError> {
+        Ok(Target {
+            url: self.uri.clone(),
+            tls: tls_config(options)?,
+            server_name: None,
+            ping_interval: Some(PING_INTERVAL),
+            // Dropping a large tenant produces one very large watch response.
+            max_response_bytes: usize::MAX,
+        })
     }
 }
 
@@ -147,15 +166,7 @@ pub(super) struct Client {
 
 impl Client {
     pub(super) async fn connect(endpoint: &Endpoint, options: &EtcdOptions) -> Result<Client, EtcdError> {
-        let target = Target {
-            url: endpoint.uri.clone(),
-            tls: tls_config(options)?,
-            server_name: None,
-            ping_interval: Some(PING_INTERVAL),
-            // Dropping a large tenant produces one very large watch response.
-            max_response_bytes: usize::MAX,
-        };
-        match Connection::open(target).await {
+        match Connection::open(endpoint.target(options)?).await {
             Ok(connection) => Ok(Client { connection, timeout: options.request_timeout }),
             Err(ConnectError::Tls(cause)) => Err(EtcdError::Tls { endpoint: endpoint.name(), cause }),
             Err(ConnectError::Unreachable(cause)) => Err(endpoint.unreachable(cause)),
@@ -163,9 +174,13 @@ impl Client {
     }
 
     pub(super) async fn call<R: Unary>(&self, message: R) -> Result<R::Response, CallError> {
-        match tokio::time::timeout(self.timeout, self.connection.call(message, Leader::Required)).await {
+        self.call_within(self.timeout, message).await
+    }
+
+    pub(super) async fn call_within<R: Unary>(&self, timeout: Duration, message: R) -> Result<R::Response, CallError> {
+        match tokio::time::timeout(timeout, self.connection.call(message, Leader::Required)).await {
             Ok(response) => Ok(response?),
-            Err(_) => Err(CallError::Interrupted(format!("no response within {:?}", self.timeout))),
+            Err(_) => Err(CallError::Interrupted(format!("no response within {timeout:?}"))),
         }
     }
 

@@ -80,6 +80,7 @@ impl Engine {
                 biased;
                 result = self.watch(&link) => result,
                 result = self.check_health(&link) => result,
+                never = self.learn_quota(&link, &self.endpoints[index]) => Ok(never),
             };
             self.set_link(None);
             tracing::warn!(endpoint = self.endpoints[index].name(), %error, "the watch on etcd ended, reconnecting");
@@ -211,8 +212,7 @@ impl Engine {
         let mut state = State::new(meta.revision(revision).0, self.options.history);
         let mut unsealed = Vec::new();
         mirror.resident_tenants = self.options.resident_tenants;
-        let is_transfer = mirror.resident_tenants.is_some();
-        let mut pages = Pages::new(&member.client, &self.layout, revision, is_transfer);
+        let mut pages = Pages::new(&member.client, &self.layout, revision, self.options.is_transfer());
         while let Some(page) = pages.next_page().await.map_err(|error| member.endpoint.unreachable(error))? {
             for kv in &page.kvs {
                 mirror.load(&mut state, &self.layout, kv)?;
@@ -271,7 +271,10 @@ impl Engine {
             let check = async {
                 link.client.call(RangeRequest::count(self.layout.meta())).await?;
                 match link.client.status().await? {
-                    Some(status) => Ok(status.errors.iter().any(|error| is_no_space_alarm(error))),
+                    Some(status) => {
+                        self.observe_size(&status);
+                        Ok(status.errors.iter().any(|error| is_no_space_alarm(error)))
+                    }
                     None if self.quota_exceeded.load(Ordering::Relaxed) => self.rejects_writes(link).await,
                     None => Ok(false),
                 }

@@ -23,6 +23,11 @@ use crate::state::State;
 const MIN_PROGRESS_INTERVAL: Duration = Duration::from_millis(2);
 const MAX_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The cause and the fix while etcd is over its quota.
+const OVER_QUOTA: &str = "etcd is over its quota. The server compacts and defragments etcd by itself, and writes then \
+    resume. If they do not, an operator must raise etcd's --quota-backend-bytes or delete objects, and run `etcdctl \
+    compact`, `etcdctl defrag --cluster` and `etcdctl alarm disarm`";
+
 /// A connection to a member whose data continues the mirror.
 pub(super) struct Link {
     pub(super) client: Client,
@@ -47,6 +52,8 @@ pub(super) struct Engine {
     pub(super) barriers: mpsc::UnboundedSender<Waiter>,
     pub(super) locks: Locks,
     pub(super) quota_exceeded: AtomicBool,
+    /// Whether the connected member's file is about to reach the quota, although its data needs less.
+    pub(super) needs_defragmentation: AtomicBool,
     pub(super) closed: AtomicBool,
 }
 
@@ -63,6 +70,7 @@ impl Engine {
             barriers,
             locks: Locks::default(),
             quota_exceeded: AtomicBool::new(false),
+            needs_defragmentation: AtomicBool::new(false),
             closed: AtomicBool::new(false),
             options,
         })
@@ -128,10 +136,7 @@ impl Engine {
     /// Records whether etcd is over its quota, and logs a change.
     pub(super) fn set_quota_exceeded(&self, exceeded: bool) {
         match (self.quota_exceeded.swap(exceeded, Ordering::Relaxed), exceeded) {
-            (false, true) => tracing::error!(
-                "etcd is over its quota and rejects writes; compact and defragment it or raise \
-                 --quota-backend-bytes, then run `etcdctl alarm disarm`"
-            ),
+            (false, true) => tracing::error!("{OVER_QUOTA}"),
             (true, false) => tracing::info!("etcd accepts writes again"),
             _ => (),
         }
@@ -141,11 +146,15 @@ impl Engine {
     pub(super) fn not_written(&self, error: &CallError) -> StoreError {
         if matches!(error, CallError::NoSpace) {
             self.set_quota_exceeded(true);
-            return StoreError::disk_full();
+            return over_quota();
         }
         tracing::warn!(%error, "a request to etcd failed");
         unavailable("a request to etcd failed")
     }
+}
+
+pub(super) fn over_quota() -> StoreError {
+    StoreError::Full { reason: OVER_QUOTA }
 }
 
 pub(super) fn unavailable(reason: &str) -> StoreError {

@@ -76,6 +76,11 @@ impl Queues {
         }
     }
 
+    /// Returns whether any server holds the lock or waits for it.
+    pub(super) fn contains(&self, name: &str) -> bool {
+        self.by_name.contains_key(name)
+    }
+
     /// Returns whether a ticket was added since the last call.
     pub(super) fn take_changed(&mut self) -> bool {
         std::mem::take(&mut self.changed)

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::EtcdError;
+use super::accounts::Accounts;
 use super::layout::{Layout, Meta, Record, TOMBSTONE, damaged};
 use super::locks::Queues;
 use super::proto::{KeyValue, WatchEvent};
@@ -15,7 +16,7 @@ use crate::history::{Change, SharedTemplate};
 use crate::key::is_base;
 use crate::shared::{Pending, Proposal, Shared};
 use crate::state::State;
-use crate::{Entry, Expect, Key, Tenant};
+use crate::{Entry, Event, EventKind, Expect, Key, Tenant};
 
 /// The part of the copy that only this backend needs. The objects and their history are in [`State`].
 #[derive(Default)]
@@ -31,6 +32,7 @@ pub(super) struct Mirror {
     pub(super) tenants: BTreeMap<Tenant, TenantRecord>,
     pub(super) templates: BTreeMap<String, Arc<SharedTemplate>>,
     pub(super) queues: Queues,
+    pub(super) accounts: Accounts,
     /// See [`super::EtcdOptions::resident_tenants`].
     pub(super) resident_tenants: Option<fn(&Tenant) -> bool>,
     /// The size of the values that were decoded for a transfer.
@@ -107,7 +109,9 @@ impl Mirror {
                         self.meta.revision(if key.tenant.is_base() { kv.create_revision } else { kv.mod_revision });
                     let body = self.decode_object(layout, &path[0], kv)?.at(revision);
                     let Key { tenant, resource, namespace, name } = key;
-                    state.insert(&tenant, Arc::new(Entry { resource, namespace, name, revision, body }));
+                    let entry = Entry { resource, namespace, name, revision, body };
+                    self.accounts.add_loaded(&tenant, &entry);
+                    state.insert(&tenant, Arc::new(entry));
                 }
             }
             Record::Ticket(name) => self.queues.insert(&name, kv),
@@ -124,6 +128,11 @@ impl Mirror {
             self.advance(shared, revision - 1);
             let change = self.decode_transaction(shared, layout, events).inspect_err(|_| self.resumable = false)?;
             if let Some(change) = change {
+                match &change {
+                    Change::Object(event) => self.count(event),
+                    Change::Dropped(tenant) => self.accounts.remove_tenant(tenant),
+                    Change::Instantiated(..) => (),
+                }
                 shared.publish(vec![change]);
                 self.applied = revision;
             }
@@ -140,6 +149,21 @@ impl Mirror {
         if etcd_revision > self.applied {
             self.applied = etcd_revision;
             shared.write().skip_to(self.meta.revision(etcd_revision).0);
+        }
+    }
+
+    /// Updates the accounts for a write of an object.
+    fn count(&mut self, event: &Event) {
+        // An object of the template takes no space of its tenant until it is changed.
+        let inherited_until = self.tenants.get(&event.tenant).map(|record| record.template.revision);
+        if let Some(previous) = &event.previous
+            && Some(previous.revision) > inherited_until
+        {
+            self.accounts.remove_stored(&event.tenant, previous);
+        }
+
+        if event.kind != EventKind::Deleted {
+            self.accounts.add_written(&event.tenant, &event.entry);
         }
     }
 

@@ -4,18 +4,21 @@
 //! Each server mirrors the whole key prefix in memory and serves all reads and watches from there. Only the one watch on
 //! etcd changes the mirror, even for the server's own writes.
 
+mod accounts;
 mod barrier;
 mod client;
 mod commit;
+mod compaction;
 mod connection;
 mod engine;
 mod layout;
 mod locks;
-mod maintenance;
 mod mirror;
 mod options;
 mod pages;
 mod presence;
+mod recovery;
+mod reencryption;
 #[cfg(test)]
 mod tests;
 mod transfer;
@@ -31,13 +34,13 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinSet;
 
 pub use barrier::with_one_read_barrier;
-use engine::Engine;
+use engine::{Engine, over_quota};
 pub use options::{EtcdError, EtcdOptions};
 
 use crate::cursor::Cursor;
 use crate::{
-    Entry, Export, Key, ListQuery, LockGuard, LockMode, Outcome, Page, Resource, Revision, Store, StoreError, Tenant,
-    Usage, Watch, WatchScope, Write,
+    Database, DatabaseSpace, Entry, Export, Key, ListQuery, LockGuard, LockMode, Occupancy, Outcome, Page, Resource,
+    Revision, Store, StoreError, Tenant, Usage, Watch, WatchScope, Write,
 };
 
 /// A store in etcd. Clones share one connection and one mirror.
@@ -69,6 +72,10 @@ impl Etcd {
         tasks.spawn(engine.clone().renew_session());
         tasks.spawn(engine.clone().release_claims());
         tasks.spawn(engine.clone().compact_periodically());
+        if !engine.options.is_transfer() {
+            tasks.spawn(engine.clone().track_history());
+            tasks.spawn(engine.clone().recover_when_full());
+        }
         if engine.options.reencrypt {
             engine.reencrypt(unsealed).await;
         }
@@ -88,6 +95,20 @@ impl Etcd {
 impl fmt::Debug for Etcd {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Etcd").field("prefix", &self.engine.options.prefix).finish_non_exhaustive()
+    }
+}
+
+impl Database for Etcd {
+    fn space(&self) -> Option<DatabaseSpace> {
+        self.engine.mirror().accounts.space()
+    }
+
+    fn occupancy(&self, tenant: &Tenant, part: Option<&str>) -> Occupancy {
+        self.engine.mirror().accounts.occupancy(tenant, part)
+    }
+
+    fn occupants(&self) -> Vec<Tenant> {
+        self.engine.mirror().accounts.occupants()
     }
 }
 
@@ -123,7 +144,7 @@ impl Store for Etcd {
     }
 
     async fn writable(&self) -> Result<(), StoreError> {
-        if self.engine.quota_exceeded.load(Ordering::Relaxed) { Err(StoreError::disk_full()) } else { Ok(()) }
+        if self.engine.quota_exceeded.load(Ordering::Relaxed) { Err(over_quota()) } else { Ok(()) }
     }
 
     fn usage(&self, tenant: &Tenant, except: &[String]) -> Usage {
@@ -157,6 +178,10 @@ impl Store for Etcd {
 
     fn prefix_usage(&self, tenant: &Tenant, prefix: &str) -> Usage {
         self.engine.shared.prefix_usage(tenant, prefix)
+    }
+
+    fn database(&self) -> Option<&dyn Database> {
+        Some(self)
     }
 
     fn is_shared(&self) -> bool {

@@ -30,6 +30,8 @@ pub struct EtcdOptions {
     pub history: HistoryLimits,
     /// How often to compact etcd, and therefore how much history it keeps. Compaction affects all of etcd's prefixes.
     pub compaction_interval: Option<Duration>,
+    /// The history that an early compaction keeps. A server that is disconnected for longer loads all objects again.
+    pub min_history: Duration,
     /// How long opening the store waits for etcd to become reachable.
     pub open_timeout: Duration,
     /// How long each request to etcd may take.
@@ -63,12 +65,17 @@ impl EtcdOptions {
             start_after: Revision(0),
             history: HistoryLimits::default(),
             compaction_interval: Some(Self::DEFAULT_COMPACTION_INTERVAL),
+            min_history: Duration::from_secs(20),
             open_timeout: Duration::from_secs(20),
             // Longer than an election, and than etcd's own timeout of 7 seconds.
             request_timeout: Duration::from_secs(10),
             lock_ttl: Duration::from_secs(10),
             resident_tenants: None,
         }
+    }
+
+    pub(super) fn is_transfer(&self) -> bool {
+        self.resident_tenants.is_some()
     }
 }
 

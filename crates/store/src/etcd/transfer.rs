@@ -6,11 +6,12 @@ use futures::stream::{self, StreamExt as _};
 
 use super::Etcd;
 use super::client::CallError;
+use super::compaction::HISTORY_LOCK;
 use super::engine::{Engine, unavailable};
 use super::layout::Meta;
 use super::proto::RangeRequest;
 use crate::export::Record;
-use crate::{Entry, Records, Revision, Store as _, StoreError, Tenant};
+use crate::{Entry, LockMode, Records, Revision, Store as _, StoreError, Tenant};
 
 /// Maximum number of objects that are fetched at once.
 const MAX_CONCURRENCY: usize = 16;
@@ -25,9 +26,13 @@ impl Etcd {
     pub async fn records(&self) -> Result<(Revision, Records), StoreError> {
         let engine = self.engine.clone();
         let meta = self.engine.link().await?.meta;
+
+        // Without the lock, only an early compaction can fail the transfer. A full etcd must still be readable.
+        let history = self.lock(HISTORY_LOCK, LockMode::Shared).await.ok();
         let export = self.export().await?;
         let revision = export.revision();
         let records = stream::iter(export.records()).map(move |record| {
+            let _held_by_the_stream = &history;
             let engine = engine.clone();
             async move {
                 Ok(match record {

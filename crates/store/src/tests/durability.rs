@@ -59,7 +59,7 @@ async fn write(store: Embedded, tenant: String, seed: u64, writes: u64) -> Ledge
                 ledger.unconfirmed = Some(after);
                 break;
             }
-            Err(StoreError::ReadOnly { .. } | StoreError::Unavailable { .. }) => break,
+            Err(StoreError::Full { .. } | StoreError::ReadOnly { .. } | StoreError::Unavailable { .. }) => break,
             Err(error) => panic!("unexpected error for the only writer of {tenant}: {error}"),
         }
     }
@@ -368,7 +368,7 @@ async fn untruncated_partial_write_is_unknown_only_if_it_ends_in_zero() {
         disk.set_faults(DiskFaults { fail_syncs: true, ..faults });
         let result = store.commit(Write::DropTenant { tenant: Tenant::logical(tenant) }).await;
         match result {
-            Err(StoreError::ReadOnly { .. }) if known => {}
+            Err(StoreError::Full { .. } | StoreError::ReadOnly { .. }) if known => {}
             Err(StoreError::Unknown { .. }) if !known => {}
             other => panic!("tenant {tenant:?}: {other:?}"),
         }

@@ -30,4 +30,4 @@ fields! { allotment_store::Template: entries id }
 fields! { allotment_store::TemplateEntry: body name namespace resource }
 variants! { allotment_store::WatchScope: All Scope Tenant }
 variants! { allotment_store::Write: Delete DropTenant Instantiate Put }
-variants! { allotment_store::StoreError: Compacted Conflict Future NoTenant ReadOnly Unavailable Unknown }
+variants! { allotment_store::StoreError: Compacted Conflict Full Future NoTenant ReadOnly Unavailable Unknown }

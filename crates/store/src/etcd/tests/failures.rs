@@ -1,11 +1,11 @@
-//! Lost connections, compaction, etcd's quota, and a restored or replaced etcd.
+//! Lost connections, compaction, and a restored or replaced etcd.
 
 use std::time::Duration;
 
 use allotment_testutil::polling::eventually_within;
 
 use super::fixture::{Proxy, Server, TIMEOUT, call, create, put, read};
-use crate::conformance::{create_tenant, key, noise};
+use crate::conformance::{create_tenant, key};
 use crate::etcd::proto::{CompactionRequest, RangeRequest};
 use crate::{Etcd, Expect, Store, StoreError, WatchScope, Write};
 
@@ -55,7 +55,7 @@ async fn a_compacted_watch_loads_everything_again() {
     other.commit(Write::Delete { key: old.clone(), expect: created, last: None }).await.unwrap();
     let missed = create(&other, &new, "x").await;
     let revision = other.engine.mirror().applied;
-    call(&other, CompactionRequest { revision }).await;
+    call(&other, CompactionRequest::up_to(revision)).await;
     proxy.redirect(Some(server.port));
     assert!(matches!(watch.next().await, Err(StoreError::Compacted { .. })));
     assert_eq!((read(&store, &old).await, read(&store, &new).await), (None, Some(("x".to_owned(), missed))));
@@ -110,40 +110,4 @@ async fn an_empty_etcd_is_unavailable_instead_of_empty() {
     assert_eq!(call(&Etcd::open(options).await.unwrap(), meta).await.count, 0);
     proxy.redirect(Some(server.port));
     assert_eq!(eventually_within(TIMEOUT, async || store.tenants().await).await.len(), 1);
-}
-
-#[tokio::test]
-#[ignore = "needs etcd"]
-async fn the_quota_is_a_full_disk_until_it_is_lifted() {
-    let server = Server::start(&["--quota-backend-bytes=1000000"]).await;
-    let store = server.open().await;
-    create_tenant(&store, "t").await;
-    let mut created = Vec::new();
-    for index in 0.. {
-        let object = key("t", "a", &index.to_string());
-        let result = put(&store, &object, Expect::Absent, &noise(100_000, index)).await;
-        let stored = read(&store, &object).await;
-        created.extend(stored.as_ref().map(|(_, revision)| (object, *revision)));
-        match result {
-            Err(error) if error.is_disk_full() && stored.is_none() => break,
-            Ok(_) | Err(StoreError::Unknown { .. }) => assert!(stored.is_some()),
-            Err(error) => panic!("{error}"),
-        }
-    }
-    eventually_within(TIMEOUT, async || {
-        store.writable().await.err().filter(StoreError::is_disk_full).ok_or("the disk is not full")
-    })
-    .await;
-    let rejects_writes = async || store.engine.rejects_writes(&store.engine.link().await.unwrap()).await.unwrap();
-    assert!(rejects_writes().await);
-    for (key, expect) in created {
-        store.commit(Write::Delete { key, expect, last: None }).await.unwrap();
-    }
-    let revision = store.engine.mirror().applied.to_string();
-    server.etcdctl(&["compact", "--physical", &revision]).await;
-    server.etcdctl(&["defrag"]).await;
-    server.etcdctl(&["alarm", "disarm"]).await;
-    eventually_within(TIMEOUT, async || store.writable().await).await;
-    assert!(!rejects_writes().await);
-    create(&store, &key("t", "a", "again"), "x").await;
 }

@@ -100,6 +100,18 @@ impl Server {
         (Etcd::open(self.options_for(&[proxy.port])).await.unwrap(), proxy)
     }
 
+    /// Turns etcd's access control on, and gives the store's user only its prefix.
+    pub(super) async fn limit_access_to_the_prefix(&self) {
+        const USER: &str = "rcgen self signed cert";
+        self.etcdctl(&["role", "add", "store"]).await;
+        self.etcdctl(&["role", "grant-permission", "store", "--prefix", "readwrite", "/allotment/"]).await;
+        for (user, role) in [("root", "root"), (USER, "store")] {
+            self.etcdctl(&["user", "add", user, "--no-password"]).await;
+            self.etcdctl(&["user", "grant-role", user, role]).await;
+        }
+        self.etcdctl(&["auth", "enable"]).await;
+    }
+
     pub(super) async fn etcdctl(&self, arguments: &[&str]) {
         let endpoints = format!("--endpoints=https://127.0.0.1:{}", self.port);
         let connection = [&*endpoints, "--cacert=ca.crt", "--cert=leaf.crt", "--key=leaf.key", "--dial-timeout=2m"];

@@ -6,3 +6,4 @@ mod fixture;
 mod locks;
 mod opening;
 mod sharing;
+mod space;

@@ -68,19 +68,12 @@ async fn accepts_a_self_signed_server_and_a_version_1_client() {
 #[tokio::test]
 #[ignore = "needs etcd"]
 async fn a_role_for_the_prefix_allows_all_but_compaction() {
-    const USER: &str = "rcgen self signed cert";
     let server = Server::start(&[]).await;
-    server.etcdctl(&["role", "add", "store"]).await;
-    server.etcdctl(&["role", "grant-permission", "store", "--prefix", "readwrite", "/allotment/"]).await;
-    for (user, role) in [("root", "root"), (USER, "store")] {
-        server.etcdctl(&["user", "add", user, "--no-password"]).await;
-        server.etcdctl(&["user", "grant-role", user, role]).await;
-    }
-    server.etcdctl(&["auth", "enable"]).await;
+    server.limit_access_to_the_prefix().await;
 
     let store = server.open().await;
     create_tenant(&store, "t").await;
-    let compaction = store.engine.link().await.unwrap().client.call(CompactionRequest { revision: 1 }).await;
+    let compaction = store.engine.link().await.unwrap().client.call(CompactionRequest::up_to(1)).await;
     assert!(matches!(compaction, Err(CallError::Denied)), "{compaction:?}");
 }
 

@@ -1,50 +1,15 @@
-//! Compaction of etcd's history, and encryption of stored values with the current key.
-
-use std::sync::{Arc, Once};
+//! Encryption of stored values with the current key.
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
-use super::EtcdOptions;
-use super::client::CallError;
 use super::engine::{Engine, unavailable};
-use super::proto::{CompactionRequest, Compare, KeyValue, RequestOp, TxnRequest};
+use super::proto::{Compare, KeyValue, RequestOp, TxnRequest};
 use crate::StoreError;
 
 /// Maximum number of concurrent rewrites, which etcd commits together.
 const MAX_CONCURRENT_REWRITES: usize = 32;
 
 impl Engine {
-    /// Compacts etcd up to the revision of one interval ago. All servers do this, because repeating it is harmless.
-    pub(super) async fn compact_periodically(self: Arc<Self>) {
-        let interval = self.options.compaction_interval;
-        let denial = Once::new();
-        loop {
-            let (meta, revision) = {
-                let mirror = self.mirror();
-                (mirror.meta, mirror.applied)
-            };
-            tokio::time::sleep(interval.unwrap_or(EtcdOptions::DEFAULT_COMPACTION_INTERVAL)).await;
-            let Some(link) = self.link().await.ok().filter(|link| link.meta == meta) else { continue };
-            let clean_up = async {
-                // Watches have the final state of the last deleted object in its event.
-                link.client
-                    .call(TxnRequest::new(Vec::new(), vec![RequestOp::delete(self.layout.final_state())]))
-                    .await?;
-                if interval.is_some() { link.client.call(CompactionRequest { revision }).await } else { Ok(()) }
-            };
-            match clean_up.await {
-                Ok(()) | Err(CallError::Compacted) => (),
-                Err(CallError::Denied) => denial.call_once(|| {
-                    tracing::error!(
-                        "etcd lets only the role root compact its history, which otherwise grows until writes fail; \
-                         start etcd with --auto-compaction-retention=5m and pass --etcd-compaction-interval=0s"
-                    );
-                }),
-                Err(error) => tracing::warn!(%error, "failed to compact etcd, retrying after the next interval"),
-            }
-        }
-    }
-
     /// Returns the write that makes servers without the current key fail at startup, if there is a keyring.
     pub(super) fn put_key_check(&self) -> Option<RequestOp> {
         let key = self.layout.key_check();
