@@ -121,8 +121,9 @@ fn render_row(pin: Pin, all: &[Coverage]) -> Result<String> {
 }
 
 fn has_test(name: &str) -> bool {
-    let mut grep = Command::new("git");
-    grep.current_dir(root()).args(["grep", "--quiet", "--fixed-strings", &format!("fn {name}()")]);
+    // `git grep` would refuse a checkout that belongs to another user.
+    let mut grep = Command::new("grep");
+    grep.current_dir(root()).args(["--recursive", "--quiet", "--fixed-strings", &format!("fn {name}()")]);
     output(grep.args(["--", "crates/allot/tests/node"])).is_ok()
 }
 

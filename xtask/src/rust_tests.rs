@@ -28,6 +28,8 @@ const FULL_NODE: &str = "full test node";
 const UNBATCHED: [&str; 3] = [END_TO_END, "allot/compat", "sim/suite"];
 /// Prefixes of tests that have deadlines of a few seconds in real time, or less.
 const TIMING_SENSITIVE: [&str; 3] = ["apiserver/connections ", "apiserver/api hostile::", "kubeload/"];
+/// Prefixes of tests that run Cargo and read the crates in its cache, some of which only their owner can read.
+const USING_CARGO_CACHE: [&str; 2] = ["xtask release::dist::", "xtask release::licenses::"];
 /// Other tests share a process with up to this many tests of their top-level module.
 const MAX_BATCH: usize = 40;
 
@@ -64,8 +66,16 @@ impl Test {
         add_ons::named_in(self.ignored.as_ref()?)
     }
 
+    fn uses_cargo_cache(&self) -> bool {
+        USING_CARGO_CACHE.iter().any(|prefix| self.id().starts_with(prefix))
+    }
+
     /// Returns the module whose tests can share a process with this one.
     fn batch(&self) -> Option<(&str, &str)> {
+        if self.uses_cargo_cache() {
+            return None;
+        }
+
         let is_small = self.ignored.is_none() && !UNBATCHED.contains(&self.suite.as_str());
         is_small.then(|| (self.suite.as_str(), self.name.split_once("::").unwrap_or_default().0))
     }
@@ -155,6 +165,9 @@ fn job(tests: &[&Test], mode: Mode) -> Job {
         job.name += EXTERNAL;
         job.requirements.push(Kubernetes);
         job.command.env("ALLOTMENT_BESIDE", "1");
+    }
+    if first.uses_cargo_cache() {
+        job = job.keep_user();
     }
     if TIMING_SENSITIVE.iter().any(|prefix| first.id().starts_with(prefix)) {
         job.weight = Weight::Core;
