@@ -24,15 +24,22 @@ use frames::Frames;
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// The chunks that are joined into one, if they have already arrived.
 const MAX_JOINED_CHUNKS: usize = 8;
-/// The exit code of [`FILL`] for a full disk.
+/// The exit codes of [`FILL`].
 const NO_SPACE: i64 = 28;
+const NO_FSYNC: i64 = 69;
+const UNPACK_FAILED: i64 = 73;
+const FLUSH_FAILED: i64 = 74;
+const STORAGE_FIX: &str =
+    "ask an administrator to check the disk and the free space of its storage pool, and try again";
 
 /// Precedes each script, whose first argument is the directory of the mounts.
+///
+/// The scripts use `xargs`, because `find -exec … {} +` reports only the failure of its last batch.
 const PRELUDE: &str = r#"
 set -e -o pipefail
 cd "$1"
 : > activity/last
-list() { busybox find volume -exec busybox stat -c '%f %u %g %Y %s %h' {} +; }
+list() { busybox find volume -print0 | busybox xargs -0 busybox stat -c '%f %u %g %Y %s %h'; }
 "#;
 const KEEP_ALIVE: &str = "";
 const MEASURE: &str = "list";
@@ -44,30 +51,46 @@ read -r -t 3600 confirmation
 "#;
 /// Its second argument is the free space that it needs, in KiB. Creating `started` lets a container fill only once,
 /// so a late command of an earlier leader empties nothing.
+///
+/// - `tar` only prints its failure to create a directory or a pipe, so `unpack` takes any output for a failure.
+/// - Only the `fsync` of a file reports that its write has failed, because BusyBox ignores the result of `syncfs`.
+///   Debian's BusyBox calls that command `sync FILE`, whereas the `sync` of the official image ignores its arguments.
+/// - Concurrent calls of `fsync` share the commits of a journal. Each batch prints an empty line, so that a long flush
+///   does not pass for a stalled command.
 const FILL: &str = r#"
-has_space() { [ $((`busybox stat -f -c '%f * %S / 1024' volume`)) -ge "$1" ]; }
+require_space() {
+  free=`busybox stat -f -c '%f * %S / 1024' volume`
+  [ $(($free)) -ge "$1" ] || exit 28
+}
 repair_links() { owner=$1; time=$2; shift 2; busybox chown -h "$owner" "$@"; busybox touch -c -h -d "$time" "$@"; }
 unframe() {
   while read -r blocks && [ "$blocks" != 0 ]; do
     busybox dd bs=65536 count="$blocks" iflag=fullblock 2> /dev/null || return
   done
 }
+unpack() {
+  errors=`busybox tar x -f "$1" --numeric-owner 2>&1` && [ -z "$errors" ] && return
+  echo "$errors" >&2
+  return 1
+}
+fail_unpacking() { require_space 1024; exit 73; }
+case `busybox --list` in
+  *fsync*) fsync=fsync ;;
+  *) fsync=sync; if busybox sync scratch/missing 2> /dev/null; then exit 69; fi ;;
+esac
 busybox mkdir scratch/started
-busybox find volume -mindepth 1 -maxdepth 1 -exec busybox rm -rf {} +
-has_space "$2" || exit 28
-if ! unframe | busybox tar x -f - --numeric-owner; then
-  has_space 1024 || exit 28
-  exit 1
-fi
+busybox find volume -mindepth 1 -maxdepth 1 -print0 | busybox xargs -0 -r busybox rm -rf
+require_space "$2"
+unframe | unpack - || fail_unpacking
 read -r batch < scratch/batches
 while [ "$batch" -gt 0 ]; do
   . "./scratch/links-$batch"
-  busybox tar x -f "scratch/directories-$batch" --numeric-owner
+  unpack "scratch/directories-$batch" || fail_unpacking
   batch=$((batch - 1))
 done
-busybox sync -f volume &
+busybox find volume '(' -type f -o -type d ')' -print0 |
+  busybox xargs -0 -n 64 -P 64 busybox sh -c 'busybox "$@" && echo' flush "$fsync" || exit 74
 list
-wait $!
 "#;
 
 /// The next item in the output of a command.
@@ -215,12 +238,28 @@ async fn next_data(outputs: &mut Outputs) -> Result<Option<Bytes>, Failure> {
     match outputs.next().await.transpose()? {
         Some(Output::Data(data)) => Ok(Some(data)),
         Some(Output::Exit { code: 0, .. }) => Ok(None),
-        Some(Output::Exit { code: NO_SPACE, .. }) => {
-            Err(Failure::permanent("the disk of the new volume has too little free space; free some, and try again"))
-        }
-        Some(Output::Exit { code, errors }) => {
-            Err(Failure::transient(format!("the transfer Pod's command ended with code {code}: {}", quote(&errors))))
-        }
+        Some(Output::Exit { code, errors }) => Err(explain_exit(code, &errors)),
         None => Err(Failure::transient("the connection to the transfer Pod was cut")),
+    }
+}
+
+fn explain_exit(code: i64, errors: &[u8]) -> Failure {
+    let errors = quote(errors);
+    match code {
+        NO_SPACE => {
+            Failure::permanent("the disk of the new volume has too little free space; free some, and try again")
+        }
+        NO_FSYNC => Failure::permanent(
+            "the host's BusyBox image cannot confirm writes; an administrator can set its spec.busyboxImage to one \
+             with the command fsync",
+        ),
+        // An input that has ended early has the same effect.
+        UNPACK_FAILED => {
+            Failure::transient(format!("the files could not be written to the new volume: {errors}; {STORAGE_FIX}"))
+        }
+        FLUSH_FAILED => {
+            Failure::permanent(format!("the storage of the new volume has failed to write: {errors}; {STORAGE_FIX}"))
+        }
+        _ => Failure::transient(format!("the transfer Pod's command ended with code {code}: {errors}")),
     }
 }

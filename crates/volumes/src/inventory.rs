@@ -31,7 +31,7 @@ pub(crate) struct Attributes {
     pub(crate) modified: u64,
 }
 
-/// The reader of the lines that `stat -c '%f %u %g %Y %s %h'` prints.
+/// The reader of the lines that `stat -c '%f %u %g %Y %s %h'` prints. It skips empty ones.
 #[derive(Default)]
 pub(crate) struct Listing {
     inventory: Inventory,
@@ -85,6 +85,10 @@ impl Listing {
     }
 
     fn add_line(&mut self) -> Option<()> {
+        if self.line == b"\n" {
+            return Some(());
+        }
+
         let mut fields = str::from_utf8(&self.line).ok()?.split_ascii_whitespace();
         let mode = u64::from_str_radix(fields.next()?, 16).ok()?;
         // An archive has 0 for a time before 1970, which BusyBox prints with a sign or as a huge number.

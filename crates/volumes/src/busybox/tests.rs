@@ -151,6 +151,36 @@ async fn lack_of_space_and_a_cut_archive_are_failures() {
 
 #[tokio::test]
 #[ignore = "needs BusyBox"]
+async fn directory_that_tar_cannot_create_is_a_failure_with_its_cause() {
+    let contents = Local::create();
+    let name = "d".repeat(200);
+    contents.0.shell("source", &format!("mkdir -p volume/{name}/{name}")).await;
+    contents.0.shell("target", "").await;
+    let archive = contents.read(&mount("source")).await.unwrap();
+    let mut archive = archive.try_collect::<Vec<Bytes>>().await.unwrap().concat();
+
+    // No file system takes both names as one.
+    let separator = archive.windows(3).position(|bytes| bytes == b"d/d").unwrap() + 1;
+    archive[separator] = b'd';
+    let filled = contents.fill(&mount("target"), stream::iter([Ok(archive.into())]).boxed(), NO_LIMIT).await;
+    let message = filled.unwrap_err().message;
+    assert!(message.contains("can't make dir volume/ddd") && message.ends_with(STORAGE_FIX), "{message}");
+}
+
+#[tokio::test]
+#[ignore = "needs BusyBox"]
+async fn unknown_free_space_does_not_pass_for_a_full_disk() {
+    let contents = Local::create();
+    contents.0.shell("source", "").await;
+    contents.0.shell("target", "rmdir volume; ln -s missing volume").await;
+    let archive = contents.read(&mount("source")).await.unwrap();
+    let filled = contents.fill(&mount("target"), archive, Room { limit: u64::MAX, needed: 1 << 20 }).await;
+    let message = filled.unwrap_err().message;
+    assert!(message.contains("can't read file system information"), "{message}");
+}
+
+#[tokio::test]
+#[ignore = "needs BusyBox"]
 async fn slow_reader_gets_the_end_of_an_archive() {
     let contents = Local::create();
     contents.0.shell(HASTY, "echo text > volume/file").await;
