@@ -36,7 +36,8 @@ fn owning_pod(claim: &Object) -> Vec<String> {
 
 fn decide_protection(observed: &Observed<'_>) -> Plan {
     let claim = observed.object;
-    let is_used = || observed.select(Kind::Pod, |_| true).iter().any(|pod| uses(pod, claim));
+    let uses = |pod: &&Object| pod.has("spec.nodeName") && names_claim(pod, claim);
+    let is_used = || observed.select(Kind::Pod, |_| true).iter().any(uses);
     let edit = match (claim.is_terminating(), claim.has_finalizer(CLAIM_FINALIZER)) {
         (false, false) => finalizers::add,
         (true, true) if !is_used() => finalizers::remove,
@@ -47,13 +48,14 @@ fn decide_protection(observed: &Observed<'_>) -> Plan {
     Plan { writes: vec![Write::new(Kind::PersistentVolumeClaim, Action::Update(claim))], ..Plan::default() }
 }
 
-fn uses(pod: &Object, claim: &Object) -> bool {
+/// Returns whether one of a Pod's volumes is this claim of its namespace.
+pub fn names_claim(pod: &Object, claim: &Object) -> bool {
     // A Pod in foreground deletion waits for its ephemeral claims, so they must not wait for it once it has stopped.
     let is_claim = |volume: &Value| match ephemeral_claim_name(pod, volume) {
         Some(name) => name == claim.name() && !pods::is_removed(pod) && is_controlled_by(claim, pod),
         None => volume.text("persistentVolumeClaim.claimName") == claim.name(),
     };
-    pod.has("spec.nodeName") && pod.list("spec.volumes").iter().any(is_claim)
+    pod.list("spec.volumes").iter().any(is_claim)
 }
 
 /// Returns the name of the claim that the controller creates for a volume, if the volume is ephemeral.

@@ -30,7 +30,7 @@ mod timestamps;
 mod visits;
 pub mod well_known;
 
-pub use claims::ephemeral_claim_name;
+pub use claims::{ephemeral_claim_name, names_claim};
 pub use controller::{Controller, Failure, Inputs, Observed, Related};
 pub use cron_job::{Schedule, time_zone};
 pub use kind::Kind;

@@ -122,10 +122,11 @@ fn sleep(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> Op
             }
             report(Reason::SleepNotSupported, "only a virtual cluster can sleep; remove spec.sleep".to_owned())
         }
-        (Phase::Awake, Some(obstacle)) if snapshot.sleep_policy(cluster).on_visit => {
-            report(Reason::KeptAwake, format!("the cluster stays awake, because {obstacle}"))
+        (Phase::Awake, Some(obstacle)) => {
+            let policy = snapshot.sleep_policy(cluster);
+            let state = if policy.on_visit || policy.is_requested { "stays awake, because" } else { "is idle, but" };
+            report(Reason::KeptAwake, format!("the cluster {state} {obstacle}"))
         }
-        (Phase::Awake, Some(obstacle)) => report(Reason::KeptAwake, format!("the cluster is idle, but {obstacle}")),
         (Phase::Stopping, obstacle) => {
             let message = obstacle.unwrap_or_else(|| "waiting for the host to stop the Pods".to_owned());
             report(Reason::StoppingPods, message)

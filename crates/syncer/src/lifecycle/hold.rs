@@ -124,7 +124,7 @@ impl Lifecycle<'_> {
         if record.phase == Phase::Stopping && self.has_stopped(&next).await? {
             next.phase = Phase::Asleep;
         }
-        next.obstacle = if next.phase == Phase::Stopping { self.outage() } else { None };
+        next.obstacle = if next.phase == Phase::Stopping { self.find_stop_obstacle().await? } else { None };
         // The syncer reports each change of a Pod. This covers its restart.
         self.requeue(if next.phase == record.phase { RECHECK_INTERVAL } else { Duration::ZERO });
         self.patch(json!({"metadata": {"annotations": {SLEEP: next.encode()}}})).await?;

@@ -13,6 +13,7 @@ use super::Lifecycle;
 use crate::host::Hosts;
 use crate::names::{Source, VirtualCluster};
 use crate::sync::Syncer;
+use crate::translate::claim_deletion::{has_wanted_data, is_released};
 use crate::translate::incoming::{self, is_incoming};
 use crate::translate::reset::reset_claim;
 use crate::translate::volume_history::{Left, has_left_a_volume, has_newer_data, holds_data};
@@ -87,7 +88,7 @@ impl Lifecycle<'_> {
         let on_target = self.claims_on(target).await?;
         let has_newer_namespace = target.syncer.keeps_newer_data(&place.namespace);
         let mut outdated = Vec::new();
-        for claim in claims.iter().filter(|claim| !claim.is_terminating()) {
+        for claim in claims.iter().filter(|claim| !is_released(claim)) {
             let name = Source::of(CLAIM, claim).copy_name();
             let current = plan.copies.get(&name);
             let kept = on_target.iter().find(|kept| kept.name() == name && holds_data(kept));
@@ -175,7 +176,7 @@ fn check_claim(observed: Observed<'_>) -> Result<(), Failure> {
     }
     match current {
         None if Claim(claim).phase() == "Lost" => Err(refuse(claim, "it has lost its volume; see its Events")),
-        None if holds_data(claim) => wait("its volume is not known yet"),
+        None if has_wanted_data(claim) => wait("its volume is not known yet"),
         // A copy would keep the claim from getting the Warning of its last move.
         Some(_) if has_left_a_volume(claim) => wait("it still changes its volume"),
         Some(_) | None => Ok(()),

@@ -9,6 +9,7 @@ use allotment_workloads::{Kind, Object};
 use super::{Lifecycle, Result, failed};
 use crate::names::Source;
 use crate::replica::parse;
+use crate::translate::claim_deletion::has_wanted_data;
 use crate::translate::reset;
 use crate::translate::volume_history::{self, Left, holds_data, is_superseded_by};
 
@@ -84,7 +85,7 @@ impl Lifecycle<'_> {
             let volume = find_volume(&volumes, &source);
             match volume.and_then(|volume| Left::of(volume)) {
                 Some(left) => left.copy_to(claim),
-                None if holds_data(claim) || volume.is_some() => volume_history::leave(claim, now),
+                None if has_wanted_data(claim) || volume.is_some() => volume_history::leave(claim, now),
                 None => {}
             }
             // The new host's default class can have another name.
@@ -151,7 +152,7 @@ fn decide<'a>(observed: &Observed<'a>, drain: &HostDrain) -> std::result::Result
     let fix = format!("add one with `allot create host {host} --storage-class`, or select another host with --to");
     match class {
         // A claim that no host serves loses nothing.
-        _ if !holds_data(claim) => Ok(None),
+        _ if !has_wanted_data(claim) => Ok(None),
         Some(class) if offered.iter().all(|it| it != class) => {
             Err(format!("host {host} does not offer the StorageClass {class:?} of claim {name}; {fix}"))
         }

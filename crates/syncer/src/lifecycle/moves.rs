@@ -166,6 +166,14 @@ impl Lifecycle<'_> {
             if let Some(snapshot) = self.find_holding_snapshot() {
                 return Ok(Step::Waits(format!("waiting until {snapshot} has copied the volumes")));
             }
+
+            // The old host must keep the volumes, even if the cluster may go on without them.
+            if hosts.syncer(from).is_none_or(|syncer| !syncer.is_listed()) {
+                return Ok(Step::Waits(format!("host {from} is being checked")));
+            }
+            if let Some(loss) = self.find_loss().await? {
+                return Ok(Step::Blocked(loss));
+            }
         }
         // Each choice must count the previous ones toward maxClusters.
         let _selecting = hosts.selecting.lock().await;

@@ -60,7 +60,7 @@ impl Lifecycle<'_> {
             next.phase = Phase::Asleep;
         }
         if next.phase == Phase::Stopping {
-            next.obstacle = self.outage();
+            next.obstacle = self.find_stop_obstacle().await?;
         }
         // The syncer reports each change of a Pod. This covers its restart.
         if matches!(next.phase, Phase::Stopping | Phase::Waking) {
@@ -85,7 +85,15 @@ impl Lifecycle<'_> {
     async fn next_record(&self, policy: &Policy, record: &Record, active: Option<Timestamp>) -> Result<Record> {
         let env = &self.hosts.leader.env;
         match decide(policy, record, active, env.now()) {
-            Verdict::Asleep(next) => Ok(next),
+            Verdict::Asleep(next) => {
+                // A deleted cluster stops all the Pods that it can.
+                let may_stay_awake = policy.has_request && !record.is_asleep();
+                if may_stay_awake && let Some(loss) = self.find_loss().await? {
+                    self.requeue(RECHECK_INTERVAL);
+                    return self.awake(policy, record, Some(loss)).await;
+                }
+                Ok(next)
+            }
             Verdict::Idle(mut next) => {
                 if let Some(obstacle) = self.find_obstacle(policy, record, &next).await? {
                     self.requeue(policy.report_interval());
@@ -157,6 +165,17 @@ impl Lifecycle<'_> {
         Ok(next)
     }
 
+    /// Says why Pods that should stop still run.
+    pub(super) async fn find_stop_obstacle(&self) -> Result<Option<String>> {
+        Ok(self.outage().or(self.find_loss().await?))
+    }
+
+    /// Describes the data that a stop of the cluster's Pods would erase.
+    pub(super) async fn find_loss(&self) -> Result<Option<String>> {
+        let Some(syncer) = self.hosts.syncer(&self.cluster.host) else { return Ok(None) };
+        syncer.find_loss(self.cluster).await.map_err(failed)
+    }
+
     pub(super) fn outage(&self) -> Option<String> {
         let host = &self.cluster.host;
         let is_down = self.hosts.config(host).is_none_or(|config| !has_passed(&config, HostCondition::Connected));
@@ -197,6 +216,10 @@ impl Lifecycle<'_> {
     /// Describes an object that keeps an idle cluster awake.
     async fn find_obstacle(&self, policy: &Policy, record: &Record, next: &Record) -> Result<Option<String>> {
         const OPT_IN: &str = "to sleep anyway, set spec.sleep.afterIdle";
+        if let Some(loss) = self.find_loss().await? {
+            return Ok(Some(loss));
+        }
+
         if policy.on_visit {
             if let Some(obstacle) = self.find_visit_obstacle(record, next).await? {
                 return Ok(Some(obstacle));

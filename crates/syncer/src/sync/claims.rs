@@ -1,8 +1,10 @@
 //! Copies a claim to the host, and shows the tenant the volume that the host has bound to it.
 //!
-//! A finalizer lets the syncer see each deletion. A bound copy whose source is simply missing, as after a restore, keeps
-//! its volume and gets a new source. If restored state may have caused a deletion, the copy stays for [`RETENTION`], and a
-//! new claim with the same name adopts it (docs/adr/backups-and-snapshots.md#restored-decisions).
+//! A finalizer lets the syncer see each deletion, and postpone it while a Pod holds the claim.
+//!
+//! A bound copy whose source is simply missing, as after a restore, keeps its volume and gets a new source. If restored
+//! state may have caused a deletion, the copy stays for [`RETENTION`], and a new claim with the same name adopts it
+//! (docs/adr/backups-and-snapshots.md#restored-decisions).
 
 use allotment_controllers::framework::Next;
 use allotment_controllers::instance::read_instance;
@@ -19,6 +21,7 @@ use super::gate::Refusal;
 use super::{REJECTION_RETRY_INTERVAL, Result, Scope};
 use crate::names::{DELETE_AFTER, SOURCE_UID, Source};
 use crate::settings::quantity;
+use crate::translate::claim_deletion::{FINALIZER, is_released};
 use crate::translate::mirror;
 use crate::translate::namespace::GUARD;
 use crate::translate::objects;
@@ -27,7 +30,6 @@ use crate::translate::volume_history::Left;
 use crate::views::Claim;
 
 const CLAIM: Kind = Kind::PersistentVolumeClaim;
-const FINALIZER: &str = "virtual.allotment.dev/host-claim";
 /// Annotation on a copy: when a claim took it back from its retention. Until the next restore, it is not kept again.
 const RECLAIMED_AT: &str = "virtual.allotment.dev/reclaimed-at";
 const SIZE: &str = "spec.resources.requests.storage";
@@ -43,15 +45,34 @@ impl Scope<'_> {
         let claim = self.read(source).await?;
         let is_own = |copy: &Object| copy.annotation(SOURCE_UID) == claim.as_ref().map(Object::uid);
         let is_doubtful = match &copy {
+            // The cache can lack the volume that the deletion would erase.
+            _ if claim.as_ref().is_some_and(Object::is_terminating) => true,
             Some(copy) => !is_own(copy),
-            None => claim.as_ref().is_some_and(|claim| is_bound(claim) || claim.is_terminating()),
+            None => claim.as_ref().is_some_and(is_bound),
         };
         if is_doubtful {
             copy = self.host.fetch(CLAIM, &name).await?;
         }
-        if let Some((claim, copy)) = claim.as_ref().zip(copy.as_ref()).filter(|(claim, copy)| can_adopt(claim, copy)) {
+
+        // A claim that a Pod holds is synced like any other, because that Pod can still stop, move and start.
+        let mut is_ending = false;
+        if let Some(claim) = claim.as_ref().filter(|claim| claim.is_terminating()) {
+            let usable = copy.as_ref().filter(|copy| is_own(copy) || can_adopt(claim, copy));
+            is_ending = !self.postpone_deletion(claim, usable).await?;
+            // Release 0.5 has removed the finalizer, and the API server lets no terminating object get one.
+            if !is_ending && is_released(claim) {
+                self.rewrite(CLAIM, claim, |claim| finalizers::add(claim, FINALIZER)).await?;
+                return Ok(Next::Change);
+            }
+        }
+
+        if let Some((claim, copy)) = claim.as_ref().zip(copy.as_ref())
+            && !is_ending
+            && can_adopt(claim, copy)
+        {
             return self.adopt(claim, copy).await;
         }
+
         let stale = copy.take_if(|copy| !is_own(copy));
         let mut next = Next::Change;
         if let Some(stale) = &stale {
@@ -72,7 +93,7 @@ impl Scope<'_> {
             }
         }
         let Some(claim) = claim else { return Ok(next) };
-        if claim.is_terminating() {
+        if is_ending {
             if let Some(copy) = &copy {
                 self.release_volume(&claim, copy).await?;
             }
@@ -145,7 +166,6 @@ impl Scope<'_> {
         let is_early = is_bound(copy) && deleted.is_some_and(|time| instance.predates_takeover(time, self.now()));
         let is_in_doubt = |restore| is_deletion_in_doubt(claim, namespace.as_ref(), copy, restore);
         if !is_early && !instance.restored_at.is_some_and(is_in_doubt) {
-            // The host keeps its claim for as long as a Pod uses it.
             return Ok(self.host.delete(CLAIM, copy).await?);
         }
         let mut kept = copy.to_value();
@@ -278,7 +298,6 @@ fn can_adopt(claim: &Object, copy: &Object) -> bool {
     (copy.annotation(SOURCE_UID) != Some(claim.uid()) || copy.annotation(DELETE_AFTER).is_some())
         && is_bound(copy)
         && !copy.is_terminating()
-        && !claim.is_terminating()
         && ["", Claim(copy).volume_name()].contains(&Claim(claim).volume_name())
 }
 

@@ -20,6 +20,7 @@ use super::{Result, Syncer};
 use crate::cache::parse;
 use crate::names::{CLUSTER, CLUSTER_ID, DELETE_AFTER, Source};
 use crate::snapshot_data::DataRecord;
+use crate::translate::claim_deletion::has_wanted_data;
 use crate::translate::remove_annotation;
 use crate::translate::volume_history::{self, Left, holds_data};
 
@@ -168,7 +169,7 @@ impl Syncer {
                 None => {
                     let Some(source) = Source::of_copy(kept) else { continue };
                     let claim = replica.sources.get(&tenant, &source).await.map_err(ReconcileError::other)?;
-                    claim.is_some_and(|claim| holds_data(&claim))
+                    claim.is_some_and(|claim| has_wanted_data(&claim))
                 }
             };
             if is_newer {

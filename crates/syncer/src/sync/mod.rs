@@ -18,6 +18,7 @@ mod filling;
 mod finished_pods;
 mod first_pass;
 mod gate;
+mod held_claims;
 mod host_names;
 mod images;
 mod kept_volumes;

@@ -13,8 +13,8 @@ use crate::settings::Audience;
 use crate::views::Pod;
 
 /// The message for Events and Pod conditions. It follows the name of the claim.
-pub(super) const OVERRUN: &str = "holds more than it requests, and the host's disk is nearly full; delete the claim, or \
-                                  ask an administrator to free space on the disk";
+pub(super) const OVERRUN: &str = "holds more than it requests, and the host's disk is nearly full; delete the claim and \
+                                  its Pods, or ask an administrator to free space on the disk";
 /// The cache can lack a Pod that was created just before its claim got the label.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 

@@ -17,6 +17,7 @@ use crate::names::{SOURCE_UID, Source};
 use crate::policy::MAX_GRACE_SECONDS;
 use crate::pull_secrets;
 use crate::replica::HOST_UNAVAILABLE;
+use crate::translate::claim_deletion::{Stake, is_holder};
 use crate::translate::environment::{self, Network, TooManyVariables};
 use crate::translate::namespace::GUARD;
 use crate::translate::pod::resources::{self, HostRules};
@@ -211,7 +212,9 @@ impl Scope<'_> {
             let copy = self.host.cached(source.kind, &source.copy_name()).filter(|copy| !copy.is_terminating());
             let problem = match self.read(source).await? {
                 None => "not found",
-                Some(claim) if claim.is_terminating() => "is being deleted",
+                Some(claim) if claim.is_terminating() && !is_holder(pod, &claim, Stake::of(&claim, copy.as_ref())) => {
+                    "is being deleted"
+                }
                 Some(claim) if Claim(&claim).phase() == "Lost" => "has lost its volume; see its Events",
                 Some(claim)
                     if pod.list("spec.volumes").iter().any(is_ephemeral)

@@ -61,7 +61,7 @@ impl Scope<'_> {
 
     /// Takes the next step if a Pod must stop for a sleep. Returns whether it has. Each step causes the next reconcile.
     pub(super) async fn stop_if_asleep(&self, source: &Source, pod: &Object, copy: Option<&Object>) -> Result<bool> {
-        if !self.must_stop(pod) {
+        if !self.must_stop(pod) || copy.is_some_and(|copy| self.is_last_protection(pod, copy)) {
             return Ok(false);
         }
         let mut copy = copy.cloned();

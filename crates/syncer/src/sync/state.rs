@@ -48,6 +48,8 @@ pub(super) struct Memory {
     pub(super) namespace_uid: Option<String>,
     /// The objects that wait for the quota, for a claim or for CoreDNS.
     pub(super) waiting: BTreeSet<Source>,
+    /// The terminating claims that wait for the deletion of a Pod.
+    pub(super) held_claims: BTreeSet<Source>,
     /// The Pods for which no node of the host has room.
     pub(super) without_room: BTreeSet<Source>,
     /// The time until which each Pod waits for CoreDNS.

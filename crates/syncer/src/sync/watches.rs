@@ -308,6 +308,9 @@ impl Syncer {
                 self.enqueue(&state, &Work::Resync);
             }
             let is_deletion = || event.kind == EventKind::Deleted || is_terminating(entry);
+            if kind == Kind::Pod && is_deletion() {
+                self.enqueue_held_claims(&state, &entry.namespace);
+            }
             let is_synced = match kind {
                 Kind::Pod | Kind::Service | Kind::PersistentVolumeClaim | Kind::PodDisruptionBudget => {
                     self.admit_change(&state, &source, is_deletion())

@@ -2,6 +2,7 @@
 //!
 //! Each starts from an empty object and copies only the fields that it knows. [`crate::policy`] rejects all others.
 
+pub(crate) mod claim_deletion;
 pub(crate) mod dns;
 pub(crate) mod environment;
 pub(crate) mod images;

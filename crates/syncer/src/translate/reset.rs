@@ -12,7 +12,7 @@ use super::mirror::is_host_class;
 use super::registry::is_announcement;
 use super::stop::has_final_phase;
 use super::traffic::host_names;
-use super::{room, volume_history};
+use super::{claim_deletion, room, volume_history};
 use crate::views::{Metadata, Service};
 
 /// Resets an object. Returns `false` if a copy must not have it.
@@ -70,6 +70,7 @@ pub(super) fn reset_pod(pod: &mut Value) -> bool {
 /// The objects of a copy have not passed admission, so they wait for room.
 fn copy_pod(pod: &mut Value) -> bool {
     let is_kept = reset_pod(pod);
+    claim_deletion::forget_scheduling(pod);
     if !has_final_phase(pod) {
         room::release(Kind::Pod, pod);
     }
@@ -77,6 +78,7 @@ fn copy_pod(pod: &mut Value) -> bool {
 }
 
 fn copy_claim(claim: &mut Value) -> bool {
+    claim_deletion::cancel(claim);
     volume_history::forget(claim);
     room::release(Kind::PersistentVolumeClaim, claim);
     reset_claim(claim)

@@ -9,7 +9,7 @@ use allotment_workloads::{Object, is_finished};
 use jiff::Timestamp;
 
 use super::reset::reset_pod;
-use super::{images, items_mut, list_of, pick, status};
+use super::{claim_deletion, images, items_mut, list_of, pick, status};
 
 /// The exit code of a container whose result is not known.
 const KILLED: i64 = 137;
@@ -167,6 +167,8 @@ fn report_disruption(pod: &mut Value, goal: Mark, now: Timestamp) {
 
 /// Removes what the host has given to a Pod. One that stays on its host keeps the Node that its author has named.
 fn detach(pod: &mut Value, goal: Mark) {
+    claim_deletion::remember_scheduling(pod);
+
     let is_named = pod.list("metadata.managedFields").iter().any(|it| it.has("fieldsV1.f:spec.f:nodeName"));
     let node = pod.take_field("spec.nodeName");
     let gate = pod.list("status.conditions").iter().find(|it| it.text("reason") == "SchedulingGated").cloned();

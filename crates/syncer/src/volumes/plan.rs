@@ -12,6 +12,7 @@ use tracing::warn;
 use super::Volumes;
 use crate::names::{SOURCE_UID, Source, VirtualCluster};
 use crate::replica::parse;
+use crate::translate::claim_deletion::{describe_loss, is_doomed};
 use crate::translate::pod::References;
 use crate::translate::scheduling;
 use crate::translate::volume_history::{Left, holds_data};
@@ -44,7 +45,10 @@ impl Volumes {
             None => return Err(Failure::transient("waiting for the cluster to be served")),
         }
         let site = self.site(&Place { host: cluster.host.clone(), namespace: cluster.namespace.clone() }).await?;
-        let on_host = site.request(site.api().list(CLAIM, &cluster.namespace)).await?;
+        let listed = site.request(site.api().list(CLAIM, &cluster.namespace)).await?;
+        let (doomed, on_host): (Vec<Object>, Vec<Object>) = listed.into_iter().partition(is_doomed);
+        self.check_doomed(cluster, &doomed).await?;
+
         let mut claims = BTreeMap::new();
         let mut copies = BTreeMap::new();
         for claim in self.objects(cluster, CLAIM, Some).await? {
@@ -69,6 +73,15 @@ impl Volumes {
         let pods = self.objects(cluster, Kind::Pod, |pod| use_of(&pod)).await?;
         let uses: Vec<ClaimUse> = claims.iter().map(|(name, claim)| claim_use(claim, copies.get(name))).collect();
         Ok(Plan { groups: allotment_volumes::group(&uses, &pods), claims, copies })
+    }
+
+    /// Fails if the stop of a Pod would let the host erase the volume of one of these claims.
+    async fn check_doomed(&self, cluster: &VirtualCluster, doomed: &[Object]) -> Result<(), Failure> {
+        if doomed.is_empty() {
+            return Ok(());
+        }
+        let losses = self.objects(cluster, Kind::Pod, |pod| describe_loss(&pod, doomed)).await?;
+        losses.into_iter().next().map_or(Ok(()), |loss| Err(Failure::permanent(loss)))
     }
 
     /// Maps the objects of a cluster, with one of them parsed at a time.
@@ -96,6 +109,7 @@ pub(crate) fn groups(claims: &[Object], pods: impl Iterator<Item = Object>) -> V
 /// Checks that a claim without a copy on the host has had no data. Otherwise its target would be empty without a word.
 fn check_absence(claim: &Object) -> Result<(), Failure> {
     match claim.text("status.phase") {
+        // The syncer keeps the copy for as long as a Pod holds the claim.
         _ if claim.is_terminating() => Ok(()),
         "Lost" => Err(Failure::permanent("it has lost its volume; see its Events")),
         "Bound" => Err(Failure::transient("its volume is not known yet")),
