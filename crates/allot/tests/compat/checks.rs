@@ -8,12 +8,16 @@ use serde_json::{Value, json};
 use crate::corrections::{correct_cluster_health, correct_etcd_versions, ignore_host_object_count};
 use crate::etcd::Etcd;
 use crate::fixture::Fixture;
-pub(crate) use crate::life_cycle::{login_keeps_its_team_and_its_cluster, move_finishes, sleeping_cluster_wakes};
+pub(crate) use crate::life_cycle::{
+    deleted_cluster_comes_back, login_keeps_its_team_and_its_cluster, move_finishes, sleeping_cluster_wakes,
+};
 use crate::objects::{INSTALLED_BY, get};
+pub(crate) use crate::people::{blocks_hold_until_they_are_lifted, creator_manages_only_their_own_clusters};
 use crate::responses::{assert_access, assert_routes, check_response};
 use crate::superset::check_superset;
 
 pub(crate) const DATA: &str = "--data-dir data";
+const LARGE_CONFIG_MAP: &str = "/api/v1/namespaces/default/configmaps/large";
 
 /// One of the recorded platforms.
 struct Content {
@@ -87,6 +91,15 @@ pub(crate) async fn snapshot_yields_a_new_copy(fixture: Fixture) {
     assert_copies(&fixture.start(DATA).await).await;
 }
 
+pub(crate) async fn snapshot_file_imports(fixture: Fixture) {
+    // On the larger platform, the import could select the fleet's profile, whose payload is missing.
+    let fixture = fixture.start(&format!("--data-dir encrypted{}", ENCRYPTED.key_flag)).await;
+    fixture.assert_runs("create snapshot imported -n team-green --from-file golden.snapshot");
+    let flags = "--from imported --write-kubeconfig second.kubeconfig --timeout 1m";
+    fixture.assert_runs(&format!("create cluster second -n team-green {flags}"));
+    assert_has_content(&fixture, "second").await;
+}
+
 pub(crate) async fn metrics_keep_their_names_types_and_labels(fixture: Fixture) {
     let fixture = fixture.start(DATA).await;
     let client = fixture.client("admin").await;
@@ -144,19 +157,25 @@ async fn assert_serves(fixture: Fixture, flags: &str, content: Content) {
 /// Asserts that a new copy of the recorded snapshot has the source's objects, and none of the recorded copy's changes.
 async fn assert_copies(fixture: &Fixture) {
     fixture.assert_runs("create cluster second -n team-a --from golden --write-kubeconfig second.kubeconfig");
-    let (source, copy) = (fixture.client("dev").await, fixture.client("second").await);
-    let large = "/api/v1/namespaces/default/configmaps/large";
+    assert_has_content(fixture, "second").await;
+
+    // The comparison of routes accepts additional objects, so it would miss a lost deletion.
+    let deleted = json!({"kubeconfig": "copy", "path": LARGE_CONFIG_MAP, "code": 404});
+    assert_eq!(check_response(&fixture.client("copy").await, &deleted).await, Ok(()));
+}
+
+/// Asserts that a copy has the objects of the cluster `dev`.
+async fn assert_has_content(fixture: &Fixture, copy: &str) {
+    let source = fixture.client("dev").await;
+    let copy = fixture.client(copy).await;
     for path in [
-        large,
+        LARGE_CONFIG_MAP,
         "/api/v1/namespaces/default/configmaps/hello",
         "/api/v1/namespaces/default/secrets/password",
         "/apis/example.com/v1/namespaces/default/widgets/first",
     ] {
         assert_eq!(check_superset(&get(&source, path).await, &get(&copy, path).await), Ok(()), "{path}");
     }
-    // The comparison of routes accepts additional objects, so it would miss a lost deletion.
-    let deleted = json!({"kubeconfig": "copy", "path": large, "code": 404});
-    assert_eq!(check_response(&fixture.client("copy").await, &deleted).await, Ok(()));
 }
 
 /// Checks that `metrics` has the name, type and labels on a line of `metrics.txt`.

@@ -14,7 +14,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use kube::Client;
 use serde_json::{Value, json};
 
-use crate::LAST_RELEASE;
+use crate::DOWNGRADE_RELEASE;
 use crate::etcd::{Etcd, programs};
 use crate::fixture::{ALLOT, Fixture};
 use crate::newer_data::NewerData;
@@ -26,7 +26,7 @@ const NEWER_FORMAT: u8 = 99;
 #[ignore = "soak(downgrade): needs the last release's binary"]
 async fn data_directory_is_preserved_or_refused() {
     let command = "up --data-dir data";
-    let fixture = assert_round_trip(Fixture::new(LAST_RELEASE).serve(command).await, command).await;
+    let fixture = assert_round_trip(Fixture::new(DOWNGRADE_RELEASE).serve(command).await, command).await;
 
     let fixture = fixture.switch_to(previous()).await;
     fs::write(fixture.path("data/store/FORMAT"), format!("allotment-store {NEWER_FORMAT}\n")).expect("the marker");
@@ -41,13 +41,13 @@ async fn data_directory_is_preserved_or_refused() {
 #[ignore = "soak(downgrade): needs the last release's binary"]
 async fn encrypted_data_directory_is_preserved() {
     let command = "up --data-dir encrypted --encryption-key-file store.keys";
-    assert_round_trip(Fixture::new(LAST_RELEASE).serve(command).await, command).await;
+    assert_round_trip(Fixture::new(DOWNGRADE_RELEASE).serve(command).await, command).await;
 }
 
 #[tokio::test]
 #[ignore = "soak(downgrade): needs the last release's binary"]
 async fn backup_is_preserved_or_refused() {
-    let fixture = Fixture::new(LAST_RELEASE).start("--data-dir data").await;
+    let fixture = Fixture::new(DOWNGRADE_RELEASE).start("--data-dir data").await;
     let data = NewerData::write(&fixture).await;
     fixture.assert_runs("backup current.backup");
 
@@ -72,7 +72,7 @@ async fn backup_is_preserved_or_refused() {
 #[tokio::test]
 #[ignore = "soak(downgrade): needs the last release's binary and etcd"]
 async fn etcd_prefix_is_preserved_or_refused() {
-    let fixture = Fixture::new(LAST_RELEASE);
+    let fixture = Fixture::new(DOWNGRADE_RELEASE);
     let etcd = Etcd::load(&fixture.json_lines("etcd.jsonl")).await;
     let up = |address: &str| format!("up --data-dir replica --listen {address} --etcd-servers {}", etcd.url);
     let command = up(&fixture.address());
@@ -93,7 +93,7 @@ async fn etcd_prefix_is_preserved_or_refused() {
 #[tokio::test]
 #[ignore = "soak(downgrade): needs the last release's binary"]
 async fn this_build_gets_an_api_group_from_the_last_release() {
-    let fixture = Fixture::new(LAST_RELEASE).switch_to(previous()).await;
+    let fixture = Fixture::new(DOWNGRADE_RELEASE).switch_to(previous()).await;
     let fixture = fixture.serve("up --data-dir new --listen 127.0.0.1:0").await;
     let arguments = "create cluster widgets --purpose onboarding --api-group widgets.example.com \
                      --kubeconfig new/kubeconfig --write-kubeconfig widgets.kubeconfig";
@@ -106,7 +106,7 @@ async fn this_build_gets_an_api_group_from_the_last_release() {
 #[tokio::test]
 #[ignore = "soak(downgrade): needs the last release's binary and kube-apiserver"]
 async fn objects_on_an_external_api_server_are_preserved() {
-    let fixture = Fixture::new(LAST_RELEASE);
+    let fixture = Fixture::new(DOWNGRADE_RELEASE);
     let (programs, dir) = (programs(), fixture.path("kubernetes"));
     let options = Options { programs, dir, controllers: true, quotas: false, durable: false, flags: Vec::new() };
     let kubernetes = Kubernetes::start(&options).await.expect("Kubernetes starts");

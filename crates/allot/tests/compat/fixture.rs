@@ -28,15 +28,24 @@ pub(crate) struct Fixture {
     dir: TempDir,
     /// The `allot` that runs the next server and the commands.
     program: PathBuf,
+    address: String,
 }
 
 impl Fixture {
     /// Copies the recordings in the directory `release`.
     pub(crate) fn new(release: &str) -> Self {
-        rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
-        let fixture = Self { server: None, dir: TempDir::new().expect("a temporary directory"), program: ALLOT.into() };
-        fixture.copy(&Path::new(RECORDINGS).join(release), fixture.dir.path()).expect("copy the recordings");
+        let recordings = Path::new(RECORDINGS).join(release);
+        let address = fs::read_to_string(recordings.join("data/address")).expect("the recorded address");
+        let fixture = Self::empty(Path::new(ALLOT), address.trim());
+        fixture.copy(&recordings, fixture.dir.path()).expect("copy the recordings");
         fixture
+    }
+
+    /// Returns an empty directory, in which `program` can create a platform at `address`.
+    pub(crate) fn empty(program: &Path, address: &str) -> Self {
+        rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
+        let dir = TempDir::new().expect("a temporary directory");
+        Self { server: None, dir, program: program.to_owned(), address: address.to_owned() }
     }
 
     /// Runs `allot up` with `flags`, and waits until it has renewed the recorded AccessRequests' expired tokens.
@@ -80,7 +89,7 @@ impl Fixture {
 
     /// Returns the address that the recorded kubeconfigs name.
     pub(crate) fn address(&self) -> String {
-        self.read("data/address").trim().to_owned()
+        self.address.clone()
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
@@ -104,8 +113,21 @@ impl Fixture {
 
     #[track_caller]
     pub(crate) fn assert_runs(&self, arguments: &str) {
+        self.output(arguments);
+    }
+
+    /// Runs a command that must succeed, and returns its standard output.
+    #[track_caller]
+    pub(crate) fn output(&self, arguments: &str) -> String {
         let output = self.run(arguments);
         assert!(output.status.success(), "allot {arguments}: {output:?}");
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    }
+
+    /// Writes `NAME.kubeconfig` with a token for a cluster in the namespace `default`, and returns its client.
+    pub(crate) async fn connect(&self, name: &str) -> Client {
+        self.assert_runs(&format!("connect cluster {name} --static --write-kubeconfig {name}.kubeconfig --timeout 1m"));
+        self.client(name).await
     }
 
     pub(crate) async fn client(&self, name: &str) -> Client {
@@ -127,6 +149,10 @@ impl Fixture {
             fs::create_dir_all(to)?;
             for entry in from.read_dir()? {
                 let name = entry?.file_name();
+                // The release's other platforms have their own fixtures.
+                if from.join(&name).join("admin.kubeconfig").exists() {
+                    continue;
+                }
                 self.copy(&from.join(&name), &to.join(name.to_string_lossy().trim_end_matches(".gz")))?;
             }
             return fs::set_permissions(to, Permissions::from_mode(0o700));

@@ -1,4 +1,4 @@
-//! Continues what a release had begun: a member's login, a sleep and a move.
+//! Continues what a release had begun: a member's login, a sleep, a move and the grace of a deleted cluster.
 
 use allotment_fields::Fields as _;
 use allotment_testutil::polling::eventually;
@@ -50,6 +50,15 @@ pub(crate) async fn move_finishes(fixture: Fixture) {
     let path = format!("/api/v1/namespaces/{}/pods/{}", text(&copy["namespace"]), text(&copy["name"]));
     assert_eq!(patch(&old_host, &path, &json!({"metadata": {"finalizers": null}})).await, Ok(()));
     wait_for_copy(&new_host, &pod).await;
+}
+
+pub(crate) async fn deleted_cluster_comes_back(fixture: Fixture) {
+    let fixture = fixture.start(DATA).await;
+    fixture.assert_runs("undelete cluster notes -n team-a");
+    fixture.assert_runs("connect cluster notes -n team-a --write-kubeconfig notes.kubeconfig");
+
+    let recorded = get(&fixture.client("notes").await, "/api/v1/namespaces/default/configmaps/hello").await;
+    assert_eq!(recorded["data"]["from"], "notes");
 }
 
 /// Returns the UID of a cluster's Pod.

@@ -3,21 +3,29 @@
 #![expect(clippy::disallowed_types, reason = "the tests use the released types, as existing programs do")]
 
 mod checks;
+mod conditions;
 mod corrections;
 mod crd_guard;
 mod downgrade;
 mod etcd;
 mod fixture;
+mod kubelet;
 mod life_cycle;
 mod newer_data;
 mod objects;
+mod owners_host;
+mod people;
+mod previews;
 mod responses;
 mod rollback;
 mod rust_api;
 mod superset;
+mod transfers;
 
 /// The recordings of the last release.
-const LAST_RELEASE: &str = "v0.4";
+const LAST_RELEASE: &str = "v0.5";
+/// The recordings of the release whose binary the tests of a downgrade run.
+const DOWNGRADE_RELEASE: &str = "v0.4";
 
 /// Declares a module that runs the common `checks`, and the listed ones, on the recordings in one directory.
 macro_rules! release {
@@ -84,6 +92,46 @@ release! { v0_4 in "v0.4":
     etcd_prefix_opens,
     #[ignore = "needs etcd"]
     encrypted_etcd_prefix_opens,
+}
+
+release! { v0_5 in "v0.5":
+    metrics_keep_their_names_types_and_labels,
+    snapshot_yields_a_new_copy,
+    snapshot_file_imports,
+    login_keeps_its_team_and_its_cluster,
+    creator_manages_only_their_own_clusters,
+    blocks_hold_until_they_are_lifted,
+    sleeping_cluster_wakes,
+    move_finishes,
+    deleted_cluster_comes_back,
+    encrypted_store_opens_with_its_key,
+    backup_restores,
+    encrypted_backup_restores,
+    #[ignore = "needs etcd"]
+    etcd_prefix_opens,
+    #[ignore = "needs etcd"]
+    encrypted_etcd_prefix_opens,
+}
+
+/// The tests on the other platforms of 0.5. Their hosts need a worker thread while a command blocks the test.
+mod v0_5_hosts {
+    use crate::fixture::Fixture;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn previews_continue_their_sleep() {
+        crate::previews::previews_continue_their_sleep(Fixture::new("v0.5/personal")).await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn owners_host_keeps_its_freedoms_until_it_is_shared() {
+        crate::owners_host::owners_host_keeps_its_freedoms_until_it_is_shared(Fixture::new("v0.5/personal")).await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "needs root and BusyBox"]
+    async fn transfers_finish_with_their_data() {
+        crate::transfers::transfers_finish_with_their_data("v0.5").await;
+    }
 }
 
 #[test]

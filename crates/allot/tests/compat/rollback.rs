@@ -11,7 +11,7 @@ use allotment_testutil::polling::eventually;
 use kube::Client;
 use serde_json::{Value, json};
 
-use crate::LAST_RELEASE;
+use crate::DOWNGRADE_RELEASE;
 use crate::downgrade::previous;
 use crate::fixture::{ALLOT, Fixture};
 use crate::objects::{CRDS, create, get, patch, text};
@@ -26,7 +26,7 @@ const IMAGE: &str = "/spec/containers/0/image";
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "soak(downgrade): needs the last release's binary"]
 async fn owners_host_rolls_back_as_documented() {
-    let fixture = Fixture::new(LAST_RELEASE);
+    let fixture = Fixture::new(DOWNGRADE_RELEASE);
     // The recorded platform has other people, so it cannot have an owner's host.
     let command = format!("up --data-dir personal --listen {}", fixture.address());
     let fixture = fixture.serve(&command).await;

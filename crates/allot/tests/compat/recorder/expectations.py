@@ -25,7 +25,23 @@ ROUTES = [
     "/openid/v1/jwks",
 ]
 HIDDEN_COMMANDS = ["list", "credential", "etcd-stand-in", "provider-guard", "complete", "relay"]
-ALIASES = ["create manifest", "get cluster", "delete clusters", "explain nestedcontrolplane", "explain pcp"]
+ALIASES = [
+    "create manifest",
+    "get cluster",
+    "delete clusters",
+    "explain nestedcontrolplane",
+    "explain pcp",
+    "host add",
+    "host list",
+    "host remove",
+    "node list",
+    "node remove",
+    "orphan list",
+    "orphan delete",
+    "traits",
+    "get projects",
+    "delete project",
+]
 # The names of Secrets with tokens and leaf certificates end like this.
 RENEWED_SECRETS = ("-kubeconfig", "-apiserver", "-client", "-controller-manager")
 # Fields whose values depend on the time or the machine. The tests know some more.

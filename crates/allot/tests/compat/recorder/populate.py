@@ -6,8 +6,21 @@ import re
 
 from workspace import DIR, PATH, PORT, TEN_YEARS, attempt, compact, create_cluster, run
 
-# A member of a team, who has only a login.
-JANE = {"PATH": PATH, "HOME": str(DIR / "jane")}
+# The members of teams. Each has a home directory with only a login.
+PEOPLE = ["jane", "carl", "gus"]
+
+
+def environment_of(person: str) -> dict[str, str]:
+    return {"PATH": PATH, "HOME": str(DIR / person)}
+
+
+def add_member(person: str, flags: str) -> dict[str, str]:
+    """Invites a person, who then logs in. Returns the environment of their commands."""
+    (DIR / person).mkdir()
+    environment = environment_of(person)
+    login = run(f"allot invite {person} {flags}").strip()
+    run(login, environment)
+    return environment
 
 
 def populate_access() -> None:
@@ -37,8 +50,9 @@ def populate_access() -> None:
 
 
 def populate_snapshots() -> None:
-    """Creates a snapshot, and a copy with a lifetime that changes, deletes and adds an object."""
+    """Creates a snapshot, its file, and a copy with a lifetime that changes, deletes and adds an object."""
     run("allot create snapshot golden -n team-a --cluster dev")
+    run("allot export snapshot golden golden.snapshot -n team-a")
     create_cluster("copy", f"--from golden --lifetime {TEN_YEARS}")
     kubectl = "kubectl --kubeconfig copy.kubeconfig"
     run(f"{kubectl} patch configmap hello -p {compact({'data': {'from': 'copy'}})}")
@@ -49,10 +63,38 @@ def populate_snapshots() -> None:
 def populate_team() -> None:
     """Creates a team with a quota, and a member who logs in and creates a cluster."""
     run("allot create team retail --cpu 20 --memory 64Gi")
-    (DIR / "jane").mkdir()
-    run(run("allot invite jane --team retail").strip(), JANE)
-    run("allot create cluster mine --write-kubeconfig jane.kubeconfig", JANE)
-    run("kubectl --kubeconfig jane.kubeconfig create configmap hello --from-literal=from=jane", JANE)
+    jane = add_member("jane", "--team retail")
+    run("allot create cluster mine --write-kubeconfig jane.kubeconfig", jane)
+    run("kubectl --kubeconfig jane.kubeconfig create configmap hello --from-literal=from=jane", jane)
+
+
+def populate_creator() -> None:
+    """Adds a member who can manage only the cluster that he creates."""
+    carl = add_member("carl", "--team retail --role creator")
+    run("allot create cluster own --write-kubeconfig carl.kubeconfig", carl)
+    run("kubectl --kubeconfig carl.kubeconfig create configmap hello --from-literal=from=carl", carl)
+
+
+def populate_blocks() -> None:
+    """Blocks one person in a team and one on the platform. Both would have access without their block."""
+    run("allot create team travel")
+    run("allot team set travel --default-purpose mcp --sign-in-timeout 8h")
+    gus = add_member("gus", "--team travel")
+    run("allot share cluster mine --user invited:travel:gus", environment_of("jane"))
+    run("allot get kubeconfig mine -n garden-retail", gus)
+    run("allot team remove retail --user invited:travel:gus")
+
+    run("allot team add travel --group oidc:agents --role viewer")
+    run("allot block oidc:omar@example.com")
+
+
+def populate_deletion() -> None:
+    """Deletes a cluster whose grace lasts for ten years."""
+    run("kubectl apply -f inputs/long-grace.yaml")
+    create_cluster("notes", "--purpose long-grace")
+    run("kubectl --kubeconfig notes.kubeconfig create configmap hello --from-literal=from=notes")
+    # An administrator's `allot delete cluster` would skip the grace.
+    run("kubectl delete clusterrequest notes -n team-a")
 
 
 def add_host(name: str, cluster: str, port: int) -> None:

@@ -1,13 +1,15 @@
 """Records a release for the compatibility tests. ../README.md describes the result.
 
-Usage: record.py ALLOT CHECKOUT OUTPUT PORT, with etcd, kubectl and openssl on the PATH, but no kube-apiserver.
+Usage: record.py ALLOT OUTPUT PORT CHECKOUT, with etcd, kubectl and openssl on the PATH, but no kube-apiserver.
 The platform listens on PORT, etcd on the next two ports, and the listeners of two hosts on those after them.
 """
 
 import json
 import shutil
 import subprocess
+import sys
 from http.client import HTTPConnection
+from pathlib import Path
 
 from expectations import (
     ALIASES,
@@ -22,10 +24,18 @@ from expectations import (
     record_metrics,
     record_routes,
 )
-from populate import populate_access, populate_areas, populate_hosts, populate_snapshots, populate_team
+from populate import (
+    PEOPLE,
+    populate_access,
+    populate_areas,
+    populate_blocks,
+    populate_creator,
+    populate_deletion,
+    populate_hosts,
+    populate_snapshots,
+    populate_team,
+)
 from workspace import (
-    ALLOT,
-    CHECKOUT,
     DIR,
     ETCD,
     ETCD_PEER,
@@ -35,9 +45,12 @@ from workspace import (
     platform,
     run,
     save,
+    save_credentials,
     save_directory,
     save_lines,
 )
+
+CHECKOUT = Path(sys.argv[4]).resolve()
 
 
 def record_etcd(name: str, backup: str, key_flag: str) -> None:
@@ -80,6 +93,9 @@ def main() -> None:
         populate_areas()
         populate_hosts()
         populate_team()
+        populate_creator()
+        populate_blocks()
+        populate_deletion()
     # The tests cannot provide the fleet's payload at its absolute path, so the recorded status is the one without it.
     shutil.rmtree(DIR / "fleet")
     with platform("data"):
@@ -87,6 +103,8 @@ def main() -> None:
             run(f"kubectl wait clusterrequest/{name} accessrequest/{name} -n {namespace} --for=condition=Ready")
         for host in ["lab", "old"]:
             run(f"kubectl wait providerconfigs.virtual.cluster.openmcp.cloud/{host} --for=condition=Schedulable=False")
+        # A Purpose's counts lag by a few seconds, and this one has changed last.
+        run("kubectl wait purpose/long-grace --for=jsonpath={.status.clusters}=1")
         record_access()
         record_routes("routes.jsonl.gz", UNRESTRICTED, default_roles)
         record_metrics()
@@ -94,11 +112,13 @@ def main() -> None:
     save("platform.backup.gz", (DIR / "platform.backup").read_bytes())
     save_directory("data")
     save("check.json", json.dumps(mask(json.loads(run("allot store check --data-dir data -o json")))) + "\n")
-    logins = [path for path in (DIR / "jane/.kube/allot/_logins").rglob("*") if path.is_file()]
-    kubeconfigs = [DIR / f"{name}.kubeconfig" for name in [*UNRESTRICTED, *RESTRICTED, "jane", "host", "old-host"]]
-    for path in logins + kubeconfigs:
-        text = path.read_text().replace(str(DIR), "$DIR").replace(str(ALLOT), "$ALLOT")
-        save(str(path.relative_to(DIR)), text.replace("command: allot\n", "command: $ALLOT\n"))
+    save("golden.snapshot.gz", (DIR / "golden.snapshot").read_bytes())
+    for name in [*UNRESTRICTED, *RESTRICTED, "jane", "carl", "host", "old-host"]:
+        save_credentials(DIR / f"{name}.kubeconfig")
+    for person in PEOPLE:
+        for path in (DIR / person / ".kube/allot/_logins").rglob("*"):
+            if path.is_file():
+                save_credentials(path)
 
     # Encrypted data does not compress, so it has only the first three clusters.
     run("allot store new-key store.keys")

@@ -6,17 +6,17 @@ import os
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, TypeAlias
 
 Json: TypeAlias = Any
 
-ALLOT, CHECKOUT, OUTPUT = (Path(argument).resolve() for argument in sys.argv[1:4])
+ALLOT, OUTPUT = (Path(argument).resolve() for argument in sys.argv[1:3])
 HERE = Path(__file__).resolve().parent
 DIR = Path("/tmp/recording")
-PORT = int(sys.argv[4])
+PORT = int(sys.argv[3])
 ADDRESS, ETCD, ETCD_PEER = (f"127.0.0.1:{PORT + offset}" for offset in range(3))
 TEN_YEARS = "87600h"
 PATH = f"{ALLOT.parent}:{os.environ['PATH']}"
@@ -37,6 +37,14 @@ def run(command: str, environment: dict[str, str] = ENVIRONMENT) -> str:
             sys.exit(f"{command}: {result.stderr}")
         time.sleep(1)
     return result.stdout
+
+
+def wait_until(description: str, is_done: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + 60
+    while not is_done():
+        if time.monotonic() > deadline:
+            sys.exit(f"timed out waiting until {description}")
+        time.sleep(0.2)
 
 
 @contextmanager
@@ -73,3 +81,9 @@ def save_directory(name: str) -> None:
         if path.is_file() and path.name not in ["lock", "server.lock", "server.log"]:
             is_large = name == "data" and path.name.startswith(("log-", "snapshot-"))
             save(f"{path.relative_to(DIR)}{'.gz' if is_large else ''}", path.read_bytes())
+
+
+def save_credentials(path: Path) -> None:
+    """Saves a kubeconfig or a file of a login, with placeholders for the paths that differ in the tests."""
+    text = path.read_text().replace(str(DIR), "$DIR").replace(str(ALLOT), "$ALLOT")
+    save(str(path.relative_to(DIR)), text.replace("command: allot\n", "command: $ALLOT\n"))

@@ -12,7 +12,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 
 use super::{CORE, HOST, NETWORKING, REQUESTS, add, create_cluster, run_pod};
-use crate::LAST_RELEASE;
+use crate::DOWNGRADE_RELEASE;
 use crate::downgrade::previous;
 use crate::fixture::{ALLOT, Fixture};
 use crate::objects::get;
@@ -27,7 +27,7 @@ enum Backend {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "soak(downgrade): needs the last release's binary"]
 async fn last_release_returns_the_routes_of_previews_and_loses_nothing() {
-    let fixture = Fixture::new(LAST_RELEASE);
+    let fixture = Fixture::new(DOWNGRADE_RELEASE);
     let command = format!("up --data-dir previews --listen {}", fixture.address());
     let fixture = fixture.serve(&command).await;
     fs::copy(fixture.path("previews/kubeconfig"), fixture.path("admin.kubeconfig")).expect("copy the kubeconfig");
