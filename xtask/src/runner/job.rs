@@ -90,7 +90,7 @@ impl Job {
         self
     }
 
-    /// Marks a job that builds, lints or installs. Only the runner's user can write to the target directory and the caches.
+    /// Marks a job that builds, lints or installs. The target directory and the caches belong to the runner's user.
     pub(crate) fn keep_user(self) -> Self {
         Job { keeps_user: true, ..self }
     }

@@ -35,7 +35,7 @@ pub(super) struct OrdinaryUser {
 }
 
 impl OrdinaryUser {
-    /// Prepares the user for those of `jobs` that need no privileges. Returns `None` if all jobs keep the runner's user.
+    /// Prepares the user for those of `jobs` that need no privileges. Returns `None` if no job changes its user.
     pub(super) fn for_jobs(jobs: &[Job]) -> Option<Self> {
         let jobs: Vec<&Job> = jobs.iter().filter(|job| job.is_unprivileged()).collect();
         if jobs.is_empty() || !rustix::process::geteuid().is_root() {
