@@ -24,6 +24,9 @@ const TEST_NODE_BUSYBOX: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../targ
 const DEFAULT_CAPABILITIES: [&str; 6] = ["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "MKNOD", "SETFCAP"];
 
 /// Takes the root directory and its mode, the capabilities, a triple for each mount, `--` and the command.
+///
+/// A `thin` mount is ext4 on a loop device, whose pool has room for its metadata and for one more MiB. The kernel takes
+/// further writes into its cache, and fails to write them back.
 const ENTER: &str = r#"set -e
 root=$1 root_mode=$2 capabilities=$3
 shift 3
@@ -33,6 +36,12 @@ for device in null zero urandom; do mount --bind /dev/$device "$root/dev/$device
 while [ "$1" != -- ]; do
     if [ "$1" = full ]; then
         mount --types tmpfs --options size=4k,nr_inodes=1 full "$3"
+    elif [ "$1" = thin ]; then
+        mount --types tmpfs --options size=2m pool "$3"
+        truncate --size 64m "$3/disk"
+        mkfs.ext4 -q -b 4096 -N 256 -O ^has_journal "$3/disk"
+        fallocate --length 1m "$3/disk"
+        mount --options loop "$3/disk" "$3"
     else
         mount --bind --options "$1" "$2" "$3"
     fi
@@ -64,7 +73,7 @@ pub(super) struct Container {
 }
 
 struct Mount {
-    /// `ro`, `rw`, or `full` for a file system without room.
+    /// `ro`, `rw`, `full` for a file system without room, or `thin` for one whose disk fails to write.
     mode: &'static str,
     source: PathBuf,
     target: PathBuf,
@@ -95,10 +104,13 @@ impl Container {
             let target = join_inside(&root, mount.text("mountPath"))?;
             fs::create_dir_all(&source)?;
             fs::create_dir_all(&target)?;
+            let is_new_volume = !claim.is_empty() && fs::read_dir(&source)?.next().is_none();
             let mode = if mount["readOnly"] == true || volume["persistentVolumeClaim"]["readOnly"] == true {
                 "ro"
-            } else if storage.is_full() && !claim.is_empty() && fs::read_dir(&source)?.next().is_none() {
+            } else if is_new_volume && storage.is_full() {
                 "full"
+            } else if is_new_volume && storage.fails_writes() {
+                "thin"
             } else {
                 "rw"
             };
@@ -120,7 +132,7 @@ impl Container {
         for variable in self.spec.list("env") {
             command.arg(format!("{}={}", variable.text("name"), variable.text("value")));
         }
-        command.args(arguments).env_clear().env("PATH", "/usr/bin:/bin");
+        command.args(arguments).env_clear().env("PATH", "/usr/bin:/bin:/usr/sbin:/sbin");
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
         command.spawn().context("cannot run unshare")
     }

@@ -18,6 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub struct Storage {
     pub(super) dir: PathBuf,
     is_full: AtomicBool,
+    fails_writes: AtomicBool,
     commands: AtomicUsize,
     throttle: Arc<Throttle>,
 }
@@ -32,7 +33,13 @@ impl Storage {
     pub(super) fn create(dir: &Path) -> Result<Self> {
         container::create_image(&dir.join("image"))?;
         let throttle = Arc::new(Throttle { limit: AtomicUsize::new(NO_LIMIT), is_reached: AtomicBool::new(false) });
-        Ok(Storage { dir: dir.to_owned(), is_full: AtomicBool::new(false), commands: AtomicUsize::new(0), throttle })
+        Ok(Storage {
+            dir: dir.to_owned(),
+            is_full: AtomicBool::new(false),
+            fails_writes: AtomicBool::new(false),
+            commands: AtomicUsize::new(0),
+            throttle,
+        })
     }
 
     /// Returns the volume that a claim names in `spec.volumeName`. A new one is empty.
@@ -45,6 +52,17 @@ impl Storage {
     /// Sets whether the disk is full. A command then cannot create a file in an empty volume.
     pub fn set_full(&self, is_full: bool) {
         self.is_full.store(is_full, Ordering::SeqCst);
+    }
+
+    /// Returns whether this machine has what [`Self::set_failing_writes`] needs: loop devices and `mkfs.ext4`.
+    pub fn can_fail_writes() -> bool {
+        let has_mkfs = ["/usr/sbin", "/sbin"].iter().any(|dir| Path::new(dir).join("mkfs.ext4").exists());
+        has_mkfs && fs::File::open("/dev/loop-control").is_ok()
+    }
+
+    /// Sets whether an empty volume is on a real disk that loses what it gets beyond 2 MiB. Only a flush reports that.
+    pub fn set_failing_writes(&self, fails_writes: bool) {
+        self.fails_writes.store(fails_writes, Ordering::SeqCst);
     }
 
     /// Makes each stream into or out of a command wait after `bytes`, until the result is dropped.
@@ -68,6 +86,10 @@ impl Storage {
 
     pub(super) fn is_full(&self) -> bool {
         self.is_full.load(Ordering::SeqCst)
+    }
+
+    pub(super) fn fails_writes(&self) -> bool {
+        self.fails_writes.load(Ordering::SeqCst)
     }
 
     /// Waits until a stream that has carried `bytes` may go on.

@@ -2,7 +2,9 @@
 
 mod copies;
 mod damaged_state;
+mod deleted_claims;
 mod deletions;
+mod failing_disks;
 mod files;
 pub(crate) mod host;
 mod images;

@@ -138,6 +138,12 @@ impl Person<'_> {
         check_command(&mut self.command(), line, 1, expected);
     }
 
+    /// Like [`Self::cannot`], for a request that the platform has denied.
+    #[track_caller]
+    pub(crate) fn is_denied(&self, line: &str, expected: &str) {
+        check_command(&mut self.command(), line, 2, expected);
+    }
+
     /// Repeats a command until its output has the text.
     pub(crate) async fn sees(&self, line: &str, expected: &str) {
         eventually(async || {
