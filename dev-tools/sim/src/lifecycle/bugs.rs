@@ -25,11 +25,15 @@ pub enum LifecycleBug {
     ArchiveOutdated,
     /// A claim yields the archive of another team's claim with the same name.
     ArchiveOfOtherTeam,
+    /// The host's claim is deleted with its source, although a Pod still holds that.
+    HeldClaimDeleted,
+    /// A claim passes its verification from the kernel's cache, although its disk has failed to write.
+    FlushUnchecked,
 }
 
 impl LifecycleBug {
     /// All bugs.
-    pub const ALL: [LifecycleBug; 9] = [
+    pub const ALL: [LifecycleBug; 11] = [
         LifecycleBug::VolumeHistoryLost,
         LifecycleBug::QuotaIgnored,
         LifecycleBug::DefaultsUncounted,
@@ -39,6 +43,8 @@ impl LifecycleBug {
         LifecycleBug::VerificationSkipped,
         LifecycleBug::ArchiveOutdated,
         LifecycleBug::ArchiveOfOtherTeam,
+        LifecycleBug::HeldClaimDeleted,
+        LifecycleBug::FlushUnchecked,
     ];
 
     /// Returns a case that shows the bug, and a part of the violation.
@@ -53,6 +59,8 @@ impl LifecycleBug {
             LifecycleBug::VerificationSkipped => (Case::CutStream, "mounts a half-filled claim"),
             LifecycleBug::ArchiveOutdated => (Case::MoveAfterSnapshot, "reads the counter 2 instead of 4"),
             LifecycleBug::ArchiveOfOtherTeam => (Case::SnapshotsOfTwoTeams, "mounts the data of garden-blog"),
+            LifecycleBug::HeldClaimDeleted => (Case::DeletedClaim, "was deleted although Pod db-0 holds it"),
+            LifecycleBug::FlushUnchecked => (Case::FailingDisk, "mounts files that its disk has failed to write"),
         }
     }
 
@@ -64,6 +72,7 @@ impl LifecycleBug {
             LifecycleBug::GraceSkipped => Some(Bug::GraceSkipped),
             LifecycleBug::PodFailedEarly => Some(Bug::PodFailedEarly),
             LifecycleBug::VolumeHistoryLost | LifecycleBug::RestoreUnnoticed => None,
+            LifecycleBug::HeldClaimDeleted | LifecycleBug::FlushUnchecked => None,
             LifecycleBug::VerificationSkipped | LifecycleBug::ArchiveOutdated | LifecycleBug::ArchiveOfOtherTeam => {
                 None
             }
@@ -71,6 +80,10 @@ impl LifecycleBug {
     }
 
     pub(super) fn in_syncer(self) -> Option<SyncerBug> {
-        (self == LifecycleBug::VolumeHistoryLost).then_some(SyncerBug::VolumeHistoryLost)
+        match self {
+            LifecycleBug::VolumeHistoryLost => Some(SyncerBug::VolumeHistoryLost),
+            LifecycleBug::HeldClaimDeleted => Some(SyncerBug::HeldClaimDeleted),
+            _ => None,
+        }
     }
 }

@@ -47,6 +47,10 @@ pub enum Case {
     CutStream,
     /// A move and a copy find their target's disk full, and succeed once it has room.
     FullDisk,
+    /// A move, a snapshot and a copy meet disks that lose their writes, and succeed after a repair.
+    FailingDisk,
+    /// A database whose claim is deleted sleeps, is copied and moves. Its Pod is then deleted during a sleep.
+    DeletedClaim,
     /// A database goes on after its snapshot, and then moves.
     MoveAfterSnapshot,
     /// Two teams have a snapshot and a claim with the same names.
@@ -75,7 +79,7 @@ pub enum Case {
 
 impl Case {
     /// All cases.
-    pub const ALL: [Case; 28] = [
+    pub const ALL: [Case; 30] = [
         Case::MoveBack,
         Case::OlderVolumeAccepted,
         Case::RestoreBeforeMove,
@@ -92,6 +96,8 @@ impl Case {
         Case::CrashesInTransfers,
         Case::CutStream,
         Case::FullDisk,
+        Case::FailingDisk,
+        Case::DeletedClaim,
         Case::MoveAfterSnapshot,
         Case::SnapshotsOfTwoTeams,
         Case::DeletionDuringCopy,
@@ -206,6 +212,41 @@ impl Case {
                 move_away,
                 moved,
                 copied,
+            ],
+            Case::FailingDisk => &[
+                FailWrites(first),
+                FailWrites(second),
+                move_away,
+                SETTLE,
+                stayed,
+                snapshot,
+                SETTLE,
+                RepairDisks,
+                snapshot,
+                snapshot_taken,
+                FailWrites(first),
+                CopyWithVolumes,
+                SETTLE,
+                RepairDisks,
+                copied,
+            ],
+            Case::DeletedClaim => &[
+                DeleteClaim(DEV),
+                Sleep(DEV),
+                SETTLE,
+                Outage(1_000),
+                Wake(DEV),
+                stayed,
+                snapshot,
+                snapshot_taken,
+                CopyWithVolumes,
+                copied,
+                move_away,
+                moved,
+                Sleep(DEV),
+                SETTLE,
+                ReleaseClaim(DEV),
+                SETTLE,
             ],
             Case::MoveAfterSnapshot => &[snapshot, snapshot_taken, stayed, move_away, moved],
             Case::SnapshotsOfTwoTeams => &[

@@ -31,6 +31,8 @@ const TRAILER: &[u8] = b"end";
 pub(super) struct DiskFaults {
     /// The hosts that have no room for the content of a claim.
     pub(super) full: BTreeSet<&'static str>,
+    /// The hosts whose disks take the content of a claim into their cache, and then fail to write it.
+    pub(super) failing: BTreeSet<&'static str>,
     /// How each of the next archives ends early.
     pub(super) cuts: Vec<Cut>,
     pub(super) bug: Option<LifecycleBug>,
@@ -41,6 +43,7 @@ pub(super) struct DiskFaults {
 impl DiskFaults {
     pub(super) fn repair(&mut self) {
         self.full.clear();
+        self.failing.clear();
         self.cuts.clear();
     }
 }
@@ -97,13 +100,27 @@ impl Contents for Disks {
             let reported = if bug == Some(LifecycleBug::VerificationSkipped) { decode(&bytes)? } else { half_filled };
             return Ok(inventory(&reported));
         };
-        let content: Content = decode(json)?;
-        self.store(mount, content.clone()).await?;
-        Ok(inventory(&content))
+        self.flush(mount, decode(json)?).await
     }
 }
 
 impl Disks {
+    /// Writes unpacked files to the disk, and describes them as the cache has them.
+    async fn flush(&self, mount: &Mount, mut content: Content) -> Result<Inventory, Failure> {
+        let cached = inventory(&content);
+        let fails = self.with_history(|history| history.disk_faults.failing.contains(mount.place.host.as_str()));
+        if fails {
+            content.defect = Some(Defect::Unwritten);
+        }
+        self.store(mount, content).await?;
+
+        let is_checked = self.with_history(|history| history.disk_faults.bug != Some(LifecycleBug::FlushUnchecked));
+        if fails && is_checked {
+            return Err(Failure::permanent("the disk has failed to write"));
+        }
+        Ok(cached)
+    }
+
     /// Returns what a reader sees on a volume.
     async fn content(&self, mount: &Mount) -> Result<Content, Failure> {
         let volume = self.open(mount).await?;

@@ -6,6 +6,7 @@ use allotment_fields::Fields as _;
 use allotment_machinery::json::Value;
 use jiff::Timestamp;
 
+use super::deleted_claims::ClaimHistory;
 use super::disks::DiskFaults;
 use super::images::Images;
 use super::script::Consent;
@@ -43,6 +44,7 @@ pub(crate) struct History {
 pub(super) struct ClusterHistory {
     /// The number of writes that the database has made.
     pub(super) counter: u64,
+    pub(super) claims: ClaimHistory,
     /// The volumes that the database has left for an older one.
     pub(super) newer_volumes: BTreeSet<String>,
     /// What has been agreed to since the database last changed its volume.

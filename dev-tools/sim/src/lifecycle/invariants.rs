@@ -13,6 +13,7 @@ use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
 
 use super::HOSTS;
+use super::deleted_claims::Deletion;
 use super::history::History;
 use super::steps::CRON_JOB;
 use super::volumes::Database;
@@ -190,7 +191,7 @@ impl<'a> Check<'a> {
         let is_ahead = !self.is_on_own_host(&new);
         let cluster = self.history.cluster(new.tenant);
         let keeps_room = match kind {
-            Kind::Pod => cluster.restarting_pods.contains(new.object.annotation(SOURCE_UID).unwrap_or_default()),
+            Kind::Pod => cluster.restarting_pods.contains(source_uid(new.object)),
             _ => cluster.has_moved || is_ahead,
         };
         if keeps_room {
@@ -237,6 +238,8 @@ impl<'a> Check<'a> {
         let Some(volume) = self.volume_of(pod) else { return Ok(()) };
         let snapshot = self.cluster_of(pod.tenant).and_then(copied_snapshot);
         let Some(database) = self.database_of(pod.tenant) else { return Ok(()) };
+        let claim = self.claim_of(pod).map_or("", source_uid);
+        self.history.record_claim_use(pod.tenant, claim, source_uid(pod.object));
         self.history.start_database(&database, snapshot, volume)
     }
 
@@ -258,7 +261,8 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// Checks that no volume with the newest data ends before its Cluster, unless someone has agreed to an empty one.
+    /// Checks that no volume with the newest data ends before its Cluster, unless someone has agreed to an empty one,
+    /// or has deleted both its claim and the Pod that holds it.
     fn check_volume_deletion(&mut self, claim: Hosted<'_>) -> Checked {
         let is_in_use = self.cluster_of(claim.tenant).is_some_and(|it| it.metadata.deletion_timestamp.is_none());
         let volume = claim.object.text("spec.volumeName");
@@ -273,10 +277,17 @@ impl<'a> Check<'a> {
         let is_only_copy = has_newest_data(volume) && !self.all(CLAIM).any(is_duplicate);
         let cluster = self.history.cluster(claim.tenant);
         let is_newest = is_only_copy || cluster.newer_volumes.contains(volume);
-        if is_in_use && is_newest && !cluster.consent.empty {
-            return Err("was deleted although it has newer data than the claim's other volumes".to_owned());
+        if !is_in_use || !is_newest || cluster.consent.empty {
+            return Ok(());
         }
-        Ok(())
+
+        match self.history.deletion_of(claim.tenant, source_uid(claim.object), &self.model.virtual_clusters) {
+            Deletion::NotRequested => {
+                Err("was deleted although it has newer data than the claim's other volumes".to_owned())
+            }
+            Deletion::HeldBy(pod) => Err(format!("was deleted although Pod {} holds it", pod.name())),
+            Deletion::Due => Ok(()),
+        }
     }
 
     /// Returns whether an object was left behind on a lost host.
@@ -302,9 +313,12 @@ impl<'a> Check<'a> {
 
     /// Returns the name of the volume that a Pod mounts.
     fn volume_of(&self, pod: Hosted<'_>) -> Option<&'a str> {
+        Some(self.claim_of(pod)?.text("spec.volumeName"))
+    }
+
+    fn claim_of(&self, pod: Hosted<'_>) -> Option<&'a Object> {
         let claim = claim_names(pod.object).next()?;
-        let claim = self.model.virtual_clusters.get(pod.host.tenant, CLAIM, pod.object.namespace(), claim)?;
-        Some(claim.text("spec.volumeName"))
+        self.model.virtual_clusters.get(pod.host.tenant, CLAIM, pod.object.namespace(), claim)
     }
 
     fn database_of(&self, tenant: &str) -> Option<Database> {
@@ -333,6 +347,10 @@ fn work_of(pod: &Object) -> Option<&str> {
     let name = pod.annotation(SOURCE)?.rsplit('/').next()?;
     let (owner, _) = name.rsplit_once('-')?;
     is_exclusive.then_some(owner)
+}
+
+fn source_uid(copy: &Object) -> &str {
+    copy.annotation(SOURCE_UID).unwrap_or_default()
 }
 
 fn has_done_its_work(pod: &Object) -> bool {

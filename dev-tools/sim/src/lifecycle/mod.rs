@@ -6,6 +6,7 @@
 mod backup;
 mod bugs;
 mod cases;
+mod deleted_claims;
 mod disks;
 mod files;
 mod history;

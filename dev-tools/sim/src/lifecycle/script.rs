@@ -17,6 +17,8 @@ const IMAGE_STREAM: u64 = 116;
 const VOLUME_STREAM: u64 = 117;
 /// Random stream of the scripts with previews.
 const VISIT_STREAM: u64 = 118;
+/// Random stream of the deletions of claims, which happen beside the other steps.
+const CLAIM_STREAM: u64 = 119;
 const MIN_ACTIONS: usize = 4;
 const MAX_ACTIONS: usize = 24;
 /// Maximum number of store steps and host requests before a scheduled crash.
@@ -75,7 +77,13 @@ pub(super) enum Step {
     DrainWithVolumes(HostName, Jobs),
     /// Leaves no room on a host for the content of a claim.
     FillDisk(HostName),
-    /// Empties the disks, and cuts no more streams.
+    /// Makes a host's disks lose what a transfer writes.
+    FailWrites(HostName),
+    /// Deletes the claim that the cluster's database uses.
+    DeleteClaim(Name),
+    /// Deletes the database's Pod after its claim, which lets that deletion end.
+    ReleaseClaim(Name),
+    /// Empties and repairs the disks, and cuts no more streams.
     RepairDisks,
     /// Ends this many of the next archives early.
     CutStreams(usize, Cut),
@@ -235,6 +243,7 @@ impl Script {
         let mut rng = Rng::new(seed, STREAM);
         let mut member_rng = Rng::new(seed, MEMBER_STREAM);
         let mut image_rng = Rng::new(seed, IMAGE_STREAM);
+        let mut claim_rng = Rng::new(seed, CLAIM_STREAM);
         let mut steps = vec![Step::Create(DEV), Step::LoadImage(DEV), Step::Admit(DEV), Step::Wait(5_000)];
         for _ in 0..MIN_ACTIONS + rng.below(MAX_ACTIONS - MIN_ACTIONS) {
             if rng.per_mille(150) {
@@ -242,6 +251,7 @@ impl Script {
             }
             steps.push(random_action(&mut rng));
             steps.extend(random_member_change(&mut member_rng));
+            steps.extend(random_claim_change(&mut claim_rng));
             if image_rng.per_mille(200) {
                 steps.push(Step::LoadImage(*image_rng.pick(&NAMES)));
             }
@@ -254,6 +264,7 @@ impl Script {
     /// Returns a random script in which half of the actions let volumes travel, or disturb them.
     pub fn with_volumes(seed: u64) -> Self {
         let mut rng = Rng::new(seed, VOLUME_STREAM);
+        let mut claim_rng = Rng::new(seed, CLAIM_STREAM);
         let mut steps = vec![Step::Create(DEV), Step::Wait(10_000)];
         if rng.per_mille(500) {
             steps.extend([Step::Snapshot(DEV, Jobs::Spare), Step::Wait(rng.below(30_000)), Step::Export(DEV)]);
@@ -263,6 +274,7 @@ impl Script {
                 steps.push(Step::CrashAfterWrites(rng.below(MAX_CRASH_WRITES)));
             }
             steps.push(if rng.per_mille(500) { random_transfer(&mut rng) } else { random_action(&mut rng) });
+            steps.extend(random_claim_change(&mut claim_rng));
             // A transfer takes about ten seconds, so most actions arrive during one.
             let longest = *rng.pick(&[200, 3_000, 10_000, 20_000, 60_000]);
             steps.push(Step::Wait(rng.below(longest)));
@@ -362,7 +374,8 @@ fn random_transfer(rng: &mut Rng) -> Step {
         64..70 => Step::CancelMove(name),
         70..82 => Step::DrainWithVolumes(host, jobs),
         82..86 => Step::RepairHost(host),
-        86..90 => Step::FillDisk(host),
+        86..88 => Step::FillDisk(host),
+        88..90 => Step::FailWrites(host),
         90..94 => Step::RepairDisks,
         _ => Step::CutStreams(1 + rng.below(4), *rng.pick(&[Cut::WithError, Cut::Silently])),
     }
@@ -385,6 +398,15 @@ fn random_member_change(rng: &mut Rng) -> Option<Step> {
         0..6 => Some(Step::Admit(name)),
         6..14 => Some(Step::Remove(name, Removal::FromTeam)),
         14..17 => Some(Step::Remove(name, Removal::FromPlatform)),
+        _ => None,
+    }
+}
+
+fn random_claim_change(rng: &mut Rng) -> Option<Step> {
+    let name = if rng.per_mille(700) { DEV } else { *rng.pick(&NAMES) };
+    match rng.below(100) {
+        0..12 => Some(Step::DeleteClaim(name)),
+        12..20 => Some(Step::ReleaseClaim(name)),
         _ => None,
     }
 }

@@ -59,6 +59,7 @@ pub(super) async fn check(actors: &mut Actors<'_>) -> Checked {
     }
     for name in NAMES {
         verdict(actors, name, find_idle_work(actors, name).await)?;
+        verdict(actors, name, actors.find_stuck_claim(name))?;
         verdict(actors, name, actors.find_blocked_account(name).await)?;
     }
     let leftovers = find_leftovers(actors).await;

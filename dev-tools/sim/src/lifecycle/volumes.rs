@@ -46,6 +46,8 @@ pub(super) enum Defect {
     HalfFilled,
     /// They were read while a database ran.
     Torn,
+    /// They have their sizes, but the disk has lost their content.
+    Unwritten,
 }
 
 impl Content {
@@ -75,6 +77,7 @@ impl History {
         match content.defect {
             Some(Defect::HalfFilled) => return Err("mounts a half-filled claim".to_owned()),
             Some(Defect::Torn) => return Err("mounts files that were read while a database ran".to_owned()),
+            Some(Defect::Unwritten) => return Err("mounts files that its disk has failed to write".to_owned()),
             None => {}
         }
         if let Some(write) = &content.last_write {

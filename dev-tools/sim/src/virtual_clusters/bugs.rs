@@ -12,6 +12,8 @@ pub enum SyncerBug {
     SecretKept,
     /// Updates of the claims on the host are not sent, so they get no dates.
     VolumeHistoryLost,
+    /// A claim on the host is deleted instead of read. Outside a transfer, the syncer reads that of a deleted claim.
+    HeldClaimDeleted,
 }
 
 impl SyncerBug {
@@ -23,6 +25,7 @@ impl SyncerBug {
             SyncerBug::PodReplaced => ("/pods/", Method::PUT, Method::DELETE),
             SyncerBug::SecretKept => ("/secrets/", Method::DELETE, Method::GET),
             SyncerBug::VolumeHistoryLost => ("/persistentvolumeclaims/", Method::PUT, Method::GET),
+            SyncerBug::HeldClaimDeleted => ("/persistentvolumeclaims/", Method::GET, Method::DELETE),
         };
         if request.method() == intended && request.uri().path().contains(resource) {
             *request.method_mut() = sent;

@@ -3,7 +3,7 @@
 use allotment_sim::{Case, LifecycleBug, Script, Sweep, simulate_lifecycle};
 
 /// The cases that no end-to-end test repeats. The soak run has the others too.
-const REGULAR_CASES: [Case; 8] = [
+const REGULAR_CASES: [Case; 9] = [
     Case::RestoreBeforeMove,
     Case::CronJobBeforeTakeover,
     Case::WakeWhileStopping,
@@ -11,6 +11,7 @@ const REGULAR_CASES: [Case; 8] = [
     Case::DeleteBeforeTakeover,
     Case::RemovalWhileDeleted,
     Case::CrashesInTransfers,
+    Case::DeletedClaim,
     Case::VisitAfterDeploy,
 ];
 /// The bugs that only the soak run injects, because they need several transfers.
