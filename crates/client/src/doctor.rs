@@ -24,6 +24,7 @@ use serde_json::{Value, json};
 
 use crate::connection::{self, Discovered, PlatformClient, Target};
 use crate::listing::{self, ListError};
+use crate::overview::read_storage;
 use crate::{errors, hosts};
 
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(10);
@@ -248,11 +249,12 @@ fn unreadable(check: &'static str, error: &anyhow::Error) -> Finding {
     Status::Failed.of(check, errors::describe(error)).with_fix("check your credentials and the server's log")
 }
 
-/// Returns why the server is not ready, omitting the checks that pass.
+/// Returns why the server is not ready, omitting the checks that pass, or why its store rejects writes.
 pub async fn health_problem(platform: &PlatformClient) -> anyhow::Result<Option<String>> {
     let request = http::Request::get("/readyz").body(Vec::new())?;
     Ok(match tokio::time::timeout(HEALTH_TIMEOUT, platform.client.request_text(request)).await {
-        Ok(Ok(_)) => None,
+        // A replica on a full etcd stays ready, because it still serves reads.
+        Ok(Ok(_)) => read_storage(&platform.client).await.ok().flatten().and_then(|report| report.store_problem),
         Ok(Err(error)) => {
             Some(errors::explain(&error).lines().filter(|line| !line.starts_with("[+]")).collect::<Vec<_>>().join("; "))
         }

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::ops::{Add, AddAssign, Sub};
 
-use crate::{Entry, Key, Resource, Tenant};
+use crate::{Entry, Key, Resource, StoreError, Tenant};
 
 /// The size of a page of etcd's database on most machines.
 const PAGE_BYTES: u64 = 4096;
@@ -18,6 +18,12 @@ const VALUE_OVERHEAD: u64 = 96;
 pub trait Database: Send + Sync {
     /// Returns `None` if the database has no quota, or while the quota is unknown.
     fn space(&self) -> Option<DatabaseSpace>;
+
+    /// Checks that the database has not reached its quota.
+    ///
+    /// # Errors
+    /// [`StoreError::Full`] while it rejects all writes.
+    fn check_not_full(&self) -> Result<(), StoreError>;
 
     /// Returns what one [part](Key::part) of a tenant occupies, or else the whole tenant.
     fn occupancy(&self, tenant: &Tenant, part: Option<&str>) -> Occupancy;

@@ -195,7 +195,7 @@ async fn new_clusters_and_snapshots_give_a_team_no_more_writes() {
 
     let snapshots = Api::<ClusterSnapshot>::namespaced(platform.admin.clone(), "careless");
     create(&snapshots, json!({"metadata": {"name": "s"}, "spec": {"clusterRequestRef": {"name": "r"}}})).await;
-    wait_for(&snapshots, "s", |snapshot| json!(snapshot.status).to_string().contains("of its allowance of")).await;
+    wait_for(&snapshots, "s", |snapshot| json!(snapshot.status).to_string().contains("its allowance of writes")).await;
 
     platform.etcd.compact();
     wait_for(&snapshots, "s", |snapshot| json!(snapshot.status).to_string().contains("\"Taken\"")).await;
@@ -253,6 +253,35 @@ async fn a_user_of_the_platform_api_cannot_fill_etcd() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
+async fn large_requests_do_not_make_the_controllers_fill_etcd() {
+    embedded_only!("an external API server stores the platform's objects");
+    let platform = Platform::start(SMALL_QUOTA, &["--etcd-compaction-interval=0s"]).await;
+    let (careless, neighbor) = (platform.add_team("careless").await, platform.add_team("neighbor").await);
+
+    // The controller would write each of these about five times, which is more than the quota.
+    let mut noise = vec![0; 180_000];
+    Rng::from_seed(1).fill(&mut noise);
+    let mut request = careless.access.get("a").await.expect("get succeeds");
+    for number in 0..70 {
+        let metadata = json!({"name": format!("large-{number}"), "annotations": {"a": BASE64_STANDARD.encode(&noise)}});
+        request.metadata = serde_json::from_value(metadata).expect("metadata");
+        careless.access.create(&PostParams::default(), &request).await.expect("create succeeds");
+    }
+    eventually(async || {
+        let request = http::Request::get("/metrics").body(Vec::new()).expect("a request");
+        let metrics = platform.admin.request_text(request).await.expect("the metrics");
+        let rejections = metrics.lines().find(|line| line.contains("reject") && line.contains("etcd_written_bytes"));
+        rejections.filter(|line| !line.ends_with(" 0")).map(drop).ok_or("the controllers still write")
+    })
+    .await;
+
+    neighbor.maps.create(&PostParams::default(), &large_map("large")).await.expect("create succeeds");
+    neighbor.check_revocation().await;
+    careless.check_revocation().await;
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_platform_on_a_full_etcd_stays_ready_and_recovers() {
     embedded_only!("only `allot up` reports the store in its own /readyz");
     let platform = Platform::start(SMALL_QUOTA / 4, &[]).await;
@@ -265,12 +294,14 @@ async fn a_platform_on_a_full_etcd_stays_ready_and_recovers() {
         keys += 1;
     }
     let rejection = Rejection::from(team.maps.create(&PostParams::default(), &small).await.expect_err("etcd is full"));
-    assert!(matches!(rejection.code, 429 | 507), "{rejection:?}");
     assert!(rejection.message.contains("raise etcd's --quota-backend-bytes"), "{rejection:?}");
 
     let maps = Api::<ConfigMap>::namespaced(platform.admin.clone(), "default");
     let rejection = Rejection::from(maps.create(&PostParams::default(), &small).await.expect_err("etcd is full"));
     assert!(rejection.code == 507 && rejection.message.contains("`etcdctl alarm disarm`"), "{rejection:?}");
+    assert_eq!(code(team.maps.create(&PostParams::default(), &small).await), 507);
+    let doctor = run(&platform.env, &["doctor"]);
+    assert!(String::from_utf8_lossy(&doctor.stdout).contains("`etcdctl alarm disarm`"), "{doctor:?}");
     let readiness = http::Request::get("/readyz").body(Vec::new()).expect("a request");
     assert_eq!(platform.admin.request_text(readiness).await.expect("the replica is ready"), "ok");
 

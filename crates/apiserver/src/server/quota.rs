@@ -144,16 +144,15 @@ impl ApiServer {
 impl Context {
     /// Reserves room for a write that replaces `old` by an object of `len` bytes. `old` is zero for a new object.
     ///
-    /// In-process users are exempt, so that the platform can always grant and revoke access.
+    /// In-process users have no quota, so that the platform can always grant and revoke access.
     ///
     /// # Errors
     /// 403 if the write exceeds a quota, 429 if it must wait for etcd's next compaction, 503 if the quota is unknown,
     /// and 507 if the disk is full.
     pub(crate) async fn acquire_quota(&self, key: &Key, old: Usage, len: usize) -> Result<QuotaPermit<'_>, ApiError> {
         if self.user.is_in_process() {
-            // A tenant decides how large its Pods are and how often their status changes. No status revokes access.
-            if !key.tenant.is_platform() && self.info.subresource == "status" {
-                self.server.check_etcd_share(key, EtcdWrite::without_growth(len, Urgency::Ordinary))?;
+            if let Some(write) = EtcdWrite::of_controller(key, &self.info.subresource, len) {
+                self.server.check_etcd_share(key, write)?;
             }
             return Ok(QuotaPermit::default());
         }

@@ -19,6 +19,8 @@ use super::session::{Session, Sessions};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// The delay after a 429 response without a longer `Retry-After`.
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The most times that a request is repeated. client-go has the same limit.
+const MAX_RETRIES: u32 = 10;
 
 /// A request extension that replaces the default timeout. The time that a credential plugin needs does not count.
 #[derive(Clone, Copy, Debug)]
@@ -35,7 +37,8 @@ impl Retry {
     /// Returns the maximum total delay for retrying a request with this method.
     fn budget(self, method: &Method) -> Duration {
         match self {
-            Retry::ReadsAndWrites => Duration::from_secs(10),
+            // This outlasts the wait for an early compaction of etcd.
+            Retry::ReadsAndWrites => Duration::from_secs(50),
             // This fits into the five seconds that the circuit breaker allows.
             Retry::Reads if method == Method::GET => Duration::from_secs(3),
             Retry::Reads => Duration::ZERO,
@@ -99,6 +102,7 @@ fn has_flag(uri: &Uri, name: &str) -> bool {
 async fn send(sessions: &Sessions, request: Request<Body>) -> Result<Response<ResponseBody>, BoxError> {
     let (head, mut body) = request.into_parts();
     let mut budget = sessions.config.retry.budget(&head.method);
+    let mut retries = 0;
     loop {
         let session = sessions.current().await?;
         let spare = body.try_clone();
@@ -108,11 +112,17 @@ async fn send(sessions: &Sessions, request: Request<Body>) -> Result<Response<Re
         if response.status() == StatusCode::UNAUTHORIZED {
             session.reject();
         }
+        if retries == MAX_RETRIES {
+            return Ok(response);
+        }
+
         let Some((delay, spare)) = retry_delay(&response).filter(|delay| *delay <= budget).zip(spare) else {
             return Ok(response);
         };
         tokio::time::sleep(delay).await;
-        (budget, body) = (budget - delay, spare);
+        budget -= delay;
+        body = spare;
+        retries += 1;
     }
 }
 

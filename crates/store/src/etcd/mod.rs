@@ -103,6 +103,10 @@ impl Database for Etcd {
         self.engine.mirror().accounts.space()
     }
 
+    fn check_not_full(&self) -> Result<(), StoreError> {
+        if self.engine.quota_exceeded.load(Ordering::Relaxed) { Err(over_quota()) } else { Ok(()) }
+    }
+
     fn occupancy(&self, tenant: &Tenant, part: Option<&str>) -> Occupancy {
         self.engine.mirror().accounts.occupancy(tenant, part)
     }
@@ -144,7 +148,7 @@ impl Store for Etcd {
     }
 
     async fn writable(&self) -> Result<(), StoreError> {
-        if self.engine.quota_exceeded.load(Ordering::Relaxed) { Err(over_quota()) } else { Ok(()) }
+        self.check_not_full()
     }
 
     fn usage(&self, tenant: &Tenant, except: &[String]) -> Usage {

@@ -59,7 +59,8 @@ impl Scope<'_> {
         if let Some(claim) = claim.as_ref().filter(|claim| claim.is_terminating()) {
             let usable = copy.as_ref().filter(|copy| is_own(copy) || can_adopt(claim, copy));
             is_ending = !self.postpone_deletion(claim, usable).await?;
-            // Release 0.5 has removed the finalizer, and the API server lets no terminating object get one.
+
+            // A claim from release 0.5 can lack the finalizer. Only a write to the store can give a terminating object one.
             if !is_ending && is_released(claim) {
                 self.rewrite(CLAIM, claim, |claim| finalizers::add(claim, FINALIZER)).await?;
                 return Ok(Next::Change);

@@ -14,14 +14,17 @@ use allotment_store::{Database, DatabaseSpace, Entry, Key, Occupancy, Usage};
 
 use super::storage::MAX_REVOCATION_BYTES;
 use super::{OwnedPart, PlatformScope};
+use crate::endpoints::api_error;
 use crate::server::{ApiServer, PendingBases};
 use crate::status::{ApiError, Details, ErrorSubject};
 use census::{Census, occupancy_of_part};
 pub(crate) use rules::Urgency;
-use rules::{Excess, Holdings, MAX_STORED_PERCENT, check_bulk_write, check_growth, check_write};
+use rules::{Excess, Holdings, MAX_STORED_PERCENT, check_growth, check_write, fits_bulk_write};
 
 /// An update of a platform object of at most this size may be a revocation.
 const MAX_REVOKING_OBJECT_BYTES: u64 = 64 << 10;
+/// The platform's controllers never wait to write an object of at most this size.
+const MAX_EXEMPT_OBJECT_BYTES: usize = 16 << 10;
 /// client-go retries ten times, which then outlasts the wait for an early compaction.
 const RETRY_AFTER_SECONDS: u32 = 5;
 const RAISE_QUOTA: &str = "ask an operator to raise etcd's --quota-backend-bytes";
@@ -81,6 +84,18 @@ impl EtcdWrite {
         EtcdWrite { urgency: Urgency::Ordinary, bytes, growth }
     }
 
+    /// Describes a write of `len` bytes by the platform's controllers. Returns `None` if it is exempt.
+    pub(crate) fn of_controller(key: &Key, subresource: &str, len: usize) -> Option<Self> {
+        if key.tenant.is_platform() {
+            // A member decides how large a request is, and its controller rewrites it several times.
+            let is_large = len > MAX_EXEMPT_OBJECT_BYTES;
+            return is_large.then(|| EtcdWrite::without_growth(len, Urgency::Controller));
+        }
+
+        // A tenant decides how large its Pods are and how often their status changes. No status revokes access.
+        (subresource == "status").then(|| EtcdWrite::without_growth(len, Urgency::Ordinary))
+    }
+
     /// Describes a write of `len` bytes that no limit on storage may reject.
     pub(crate) fn without_growth(len: usize, urgency: Urgency) -> Self {
         EtcdWrite { urgency, bytes: len as u64, growth: 0 }
@@ -97,7 +112,8 @@ impl ApiServer {
     /// Checks that a write fits its allowances in etcd. Other stores keep no history, and have no such limits.
     ///
     /// # Errors
-    /// 429 if its holder has written too much since the last compaction, and 403 if it stores too much.
+    /// 429 if its holder has written too much since the last compaction, 403 if it stores too much, and 507 if etcd
+    /// is full.
     pub(crate) fn check_etcd_share(&self, key: &Key, write: EtcdWrite) -> Result<(), ApiError> {
         let Some((database, space)) = self.etcd_space() else { return Ok(()) };
         let pending = self.pending_write_bytes().max(write.bytes);
@@ -111,6 +127,9 @@ impl ApiServer {
             return Ok(());
         }
 
+        // Only this error names the steps that help.
+        database.check_not_full().map_err(|error| api_error(&error))?;
+
         let holders = match key.tenant.is_platform() {
             true => platform_holders(database, key),
             false => self.cluster_holders(database, space, key),
@@ -121,7 +140,7 @@ impl ApiServer {
             return Err(ApiError::forbidden(ErrorSubject { group, resource, name: &key.name }, &detail));
         }
         if let Err(excess) = check_written(holders.holdings) {
-            let error = ApiError::too_many_requests(&self.reject_write(holders.name(excess), excess));
+            let error = ApiError::too_many_requests(&self.reject_write(space, holders.name(excess), excess));
             let details = Details { retry_after_seconds: RETRY_AFTER_SECONDS, ..Details::default() };
             return Err(ApiError { details: Some(Box::new(details)), ..error });
         }
@@ -150,8 +169,15 @@ impl ApiServer {
         }
 
         let in_flight = bytes + pending.footprint + self.pending_write_bytes();
-        let fits = check_bulk_write(space, held.written, in_flight);
-        fits.map_err(|excess| BaseExcess::Written(self.reject_write(&owner, excess)))
+        if fits_bulk_write(space, held.written, in_flight) {
+            return Ok(());
+        }
+
+        // The message becomes a condition, so it has no amounts that change with every write.
+        self.storage().etcd.write_rejections.fetch_add(1, Relaxed);
+        Err(BaseExcess::Written(format!(
+            "{owner} has no room left in its allowance of writes to etcd; wait for etcd's next compaction, or {RAISE_QUOTA}"
+        )))
     }
 
     /// Returns the use of etcd by the whole store, and then by each owner.
@@ -198,12 +224,22 @@ impl ApiServer {
         census.by_owner.get(owner).copied().unwrap_or_default()
     }
 
-    fn reject_write(&self, holder: &str, Excess { held, limit, .. }: Excess) -> String {
+    fn reject_write(&self, space: DatabaseSpace, holder: &str, Excess { held, limit, .. }: Excess) -> String {
         self.storage().etcd.write_rejections.fetch_add(1, Relaxed);
-        format!(
+        let excess = format!(
             "exceeded share: {holder} has written {held} of its allowance of {limit} bytes since etcd last compacted its \
-             history; update large objects less often, or {RAISE_QUOTA}. Writes resume after the next compaction"
-        )
+             history"
+        );
+
+        // The holder may have done nothing wrong.
+        if space.free_below(MAX_STORED_PERCENT) == 0 {
+            let DatabaseSpace { used, quota, .. } = space;
+            return format!(
+                "{excess}; the allowance is small because etcd is nearly full, with {used} of {quota} bytes in use. \
+                 Retry after the next compaction, and if that fails too, {RAISE_QUOTA}"
+            );
+        }
+        format!("{excess}; update large objects less often, or {RAISE_QUOTA}. Writes resume after the next compaction")
     }
 
     fn reject_growth(&self, holder: &str, Excess { held, limit, .. }: Excess, growth: u64) -> String {

@@ -9,8 +9,11 @@ use allotment_store::{DatabaseSpace, Occupancy};
 const ORDINARY_WRITES: Rule = Rule { percent: DatabaseSpace::WORKING_PERCENT, part: (1, 8), owner: Some((1, 4)) };
 /// Deletions and revocations must work for a holder that has used up its ordinary allowance.
 const CLEANUP_WRITES: Rule = Rule { percent: 85, part: (1, 4), owner: Some((1, 2)) };
+/// This is more than a namespace's users can write, so their own writes never hold back the controllers.
+const CONTROLLER_WRITES: Rule = Rule { percent: 87, part: (1, 3), owner: None };
 /// A part that writes little keeps working, even if its owner's other clusters or other programs have taken the rest.
 const LIGHT_WRITES: Rule = Rule { percent: 90, part: (1, 512), owner: None };
+const LIGHT_CLEANUP_WRITES: Rule = Rule { percent: 95, ..LIGHT_WRITES };
 
 /// The limits on stored bytes, which are the same fractions as for the server's memory.
 const ORDINARY_STORAGE: Rule = Rule { percent: 60, part: (1, 2), owner: Some((2, 3)) };
@@ -37,6 +40,8 @@ pub(crate) enum Urgency {
     Ordinary,
     /// It starts a deletion, shrinks an object, or may revoke access.
     Cleanup,
+    /// A controller of the platform rewrites a large object.
+    Controller,
 }
 
 /// What the holders of a write occupy.
@@ -70,18 +75,17 @@ pub(super) fn check_write(
         rule.check(part, owner, free, 1)
     };
 
-    let rule = match urgency {
-        Urgency::Ordinary => ORDINARY_WRITES,
-        Urgency::Cleanup => CLEANUP_WRITES,
-    };
-    check(LIGHT_WRITES).or_else(|_| check(rule))
+    match urgency {
+        Urgency::Ordinary => check(LIGHT_WRITES).or_else(|_| check(ORDINARY_WRITES)),
+        Urgency::Cleanup => check(LIGHT_CLEANUP_WRITES).or_else(|_| check(CLEANUP_WRITES)),
+        Urgency::Controller => check(LIGHT_CLEANUP_WRITES).or_else(|_| check(CONTROLLER_WRITES)),
+    }
 }
 
-/// Checks the allowance of an owner that has `written` this much, and writes a whole snapshot at once.
-pub(super) fn check_bulk_write(space: DatabaseSpace, written: u64, pending: u64) -> Result<(), Excess> {
+/// Returns whether an owner that has `written` this much may write a whole snapshot at once.
+pub(super) fn fits_bulk_write(space: DatabaseSpace, written: u64, pending: u64) -> bool {
     let free = space.free_below(ORDINARY_WRITES.percent).saturating_sub(pending);
-    let limit = ORDINARY_WRITES.owner_limit(written, free);
-    if written < limit { Ok(()) } else { Err(Excess { is_of_owner: true, held: written, limit }) }
+    written < ORDINARY_WRITES.owner_limit(written, free)
 }
 
 /// Checks the allowance of stored bytes.
@@ -257,7 +261,28 @@ mod tests {
                 model.flood(team, urgency);
             }
         }
-        assert!(model.space.used <= model.space.share(90), "{:?}", model.space);
+        assert!(model.space.used <= model.space.share(95), "{:?}", model.space);
         assert!(model.space.used > model.space.share(85), "{:?}", model.space);
+    }
+
+    #[test]
+    fn a_team_cannot_use_up_the_allowance_of_the_controllers() {
+        let mut model = Model::new();
+        let mut team = Team::with_clusters(1);
+        model.flood(&mut team, Urgency::Ordinary);
+        model.flood(&mut team, Urgency::Cleanup);
+
+        let written = model.flood(&mut team, Urgency::Controller);
+        assert!((100..200).contains(&written), "{written}");
+    }
+
+    #[test]
+    fn only_cleanups_use_the_last_space_that_another_program_has_left() {
+        let mut model = Model::new();
+        model.space.used = model.space.share(92);
+        let holdings = Team::with_clusters(1).holdings(0);
+
+        assert!(check_write(model.space, holdings, 1000, Urgency::Ordinary).is_err());
+        assert_eq!(check_write(model.space, holdings, 1000, Urgency::Cleanup), Ok(()));
     }
 }

@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use allotment_api::names::GROUP;
 use allotment_api::requests::{ClusterSnapshot, SnapshotVolumes};
+use allotment_apiserver::server::PendingBases;
 use allotment_apiserver::service::StreamBody;
+use allotment_apiserver::shares::BaseExcess;
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::framework::is_conflict;
 use allotment_controllers::runtimes::logical::{SnapshotError, Snapshots as _};
@@ -39,6 +41,8 @@ use crate::snapshots::{content, unavailable};
 const RENEW_INTERVAL: Duration = Duration::from_secs(2);
 /// The time for one change of the ClusterSnapshot, with its conflicts.
 const UPDATE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The longest wait for a compaction of etcd. An early one takes about half of that.
+const COMPACTION_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum images that a warning names.
 const MAX_NAMED_IMAGES: usize = 10;
 
@@ -183,6 +187,7 @@ impl Import<'_> {
             unpacked = Some(self.unpacker.unpack(&mut reader, listed, &objects, self.target).await?);
         }
         reader.finish().await?;
+        self.wait_for_compaction(&objects).await;
         let mut volumes = None;
         if let Some(unpacked) = &unpacked {
             volumes = Some(self.unpacker.commit(unpacked).await?);
@@ -195,6 +200,17 @@ impl Import<'_> {
         report.warnings = objects.warnings();
         report.warnings.extend(self.describe_differences());
         Ok(report)
+    }
+
+    /// Waits until the objects fit the namespace's allowance of writes to etcd, because a failure would waste the upload.
+    async fn wait_for_compaction(&self, objects: &Objects<'_>) {
+        let Destination { snapshots, namespace, .. } = self.destination;
+        let deadline = Instant::now() + COMPACTION_TIMEOUT;
+        while Instant::now() < deadline {
+            let room = snapshots.server.check_base_in_etcd(namespace, &objects.kept, PendingBases::default());
+            let Err(BaseExcess::Written(_)) = room else { return };
+            sleep(RENEW_INTERVAL).await;
+        }
     }
 
     /// Erases the namespace's released snapshots, which would count against the limit while the objects arrive.
