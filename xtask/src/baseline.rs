@@ -16,18 +16,15 @@ pub(crate) struct Release {
     pub(crate) commit: &'static str,
 }
 
-const V0_2: Release = Release { name: "0.2", commit: "45eed339c73efcf43889d6b3f9601e357c0d1847" };
 /// Its binary prints the version 0.2.0.
 pub(crate) const V0_3: Release = Release { name: "0.3", commit: "053ccec8c897425c9a976b7e873fa07e2df3d647" };
 pub(crate) const V0_4: Release = Release { name: "0.4", commit: "e86548a1afbb3ddbcf89d899eed46511f6fe356b" };
 
-/// The releases whose public Rust items must keep working.
-pub(crate) const RELEASES: [Release; 3] = [V0_2, V0_3, V0_4];
 /// The release to which users can roll back.
 const LAST_RELEASE: Release = V0_4;
 
 /// Copies the source of `commit` into a temporary directory.
-pub(crate) fn export(commit: &str) -> Result<TempDir> {
+fn export(commit: &str) -> Result<TempDir> {
     let git = |arguments: &[&str]| output(Command::new("git").current_dir(root()).args(arguments));
     let is_shallow = git(&["rev-parse", "--is-shallow-repository"])?.trim() == "true";
     ensure!(

@@ -100,7 +100,7 @@ pub(crate) fn release() -> Result<Vec<Job>> {
     let mut rustdoc =
         cargo_job("rustdoc", &["doc", "--quiet", "--locked", "--workspace", "--no-deps", "--document-private-items"]);
     rustdoc.command.env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links");
-    Ok(vec![rustdoc, compiling_task("package", &["package"])?, compiling_task("semver", &["semver"])?])
+    Ok(vec![rustdoc, compiling_task("package", &["package"])?])
 }
 
 /// Returns a job that runs an xtask task.

@@ -31,7 +31,6 @@ mod requirements;
 mod run;
 mod runner;
 mod rust_tests;
-mod semver;
 mod server;
 mod soak;
 mod supervisor;
@@ -152,8 +151,6 @@ enum Task {
     Conformance(conformance::Options),
     #[command(flatten)]
     Release(release::Task),
-    /// Check that the public Rust API of the released crates is compatible with the releases
-    Semver(semver::Options),
     /// Regenerate committed files from the Kubernetes sources
     #[command(subcommand)]
     Generate(Generate),
@@ -220,7 +217,6 @@ fn main() -> Result<ExitCode> {
         Task::OtherMachines { targets } => other_machines::check(&targets),
         Task::Conformance(options) => conformance::check(&options),
         Task::Release(task) => task.run(),
-        Task::Semver(options) => semver::check(&options),
         Task::Generate(Generate::Types { check }) => generate::types(check),
         Task::Generate(Generate::Versions { check }) => generate::versions(check),
         Task::Openapi => openapi::check(),

@@ -4,29 +4,21 @@
 //! The rules mutate an object before it is stored, reject invalid fields and warn about likely mistakes.
 //! `allotment-core` decides later whether a request is *granted*.
 
-#![warn(missing_docs)]
-
 pub mod catalog;
 mod change;
 pub mod controlplanes;
-mod deprecated;
-#[doc(hidden)]
 pub mod lifetimes;
 pub mod lookup;
 mod mistakes;
-#[doc(hidden)]
 pub mod nodes;
 pub mod placement;
 mod quotas;
 mod requests;
-#[doc(hidden)]
 pub mod snapshots;
 pub mod tenancy;
-#[doc(hidden)]
 pub mod warnings;
 mod write;
 
-pub use deprecated::*;
 pub use mistakes::check_quoted_versions;
 pub use requests::{Request, RequiredStages, Reviewed, is_provider_restricted, mutate, required_stages, review};
 pub use write::{Caller, Config, Denial, Operation, Stage, Write};

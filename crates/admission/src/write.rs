@@ -84,7 +84,6 @@ impl Config {
     }
 
     /// Returns whether the caller is the platform or an administrator.
-    #[doc(hidden)]
     pub fn is_platform(&self, caller: &Caller) -> bool {
         self.is_own(caller) || caller.is_administrator()
     }

@@ -10,7 +10,6 @@
 pub mod catalog;
 pub mod controlplanes;
 mod crds;
-mod deprecated;
 mod folding;
 pub mod gardener;
 pub mod hosts;
@@ -26,5 +25,3 @@ pub mod traits;
 
 pub use crds::{crds, crds_yaml};
 pub use reference::reference_pages;
-#[doc(hidden)]
-pub use {catalog::crds as catalog_crds, requests::crds as request_crds};

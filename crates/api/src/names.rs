@@ -1,7 +1,5 @@
 //! Well-known API groups, namespaces, labels, annotations and finalizers. Use these constants instead of literals.
 
-pub use crate::deprecated::names::*;
-
 /// API group of the request kinds, and the domain of the platform's labels and annotations.
 pub const GROUP: &str = "cluster.openmcp.cloud";
 /// Storage version of every kind in [`GROUP`].
@@ -44,7 +42,6 @@ pub const ACCESS_NAMESPACE: &str = "allot-access";
 /// the tokens and webhooks that the account created before.
 pub const ACCESS_EPOCH: &str = "allotment.dev/access-epoch";
 /// Annotation of such a ServiceAccount that says until when the tokens of each of its users work in a logical cluster.
-#[doc(hidden)]
 pub const ACCESS_USERS: &str = "allotment.dev/access-users";
 /// ServiceAccount in that namespace whose epoch is part of every token that a virtual cluster's Pods get.
 pub const POD_TOKENS_ACCOUNT: &str = "access-pods";
@@ -73,13 +70,10 @@ pub const LIVE_IN: &str = "cluster.openmcp.cloud/live-in";
 /// AccessRequest annotation: its holder has been a member of the namespace's Project, so the access ends with that.
 pub const FOR_MEMBER: &str = "cluster.openmcp.cloud/for-member";
 /// AccessRequest annotation: the JSON record of the last sign-in of each person who uses it.
-#[doc(hidden)]
 pub const SIGN_INS: &str = "cluster.openmcp.cloud/sign-ins";
 /// AccessRequest annotation: UID of the Secret that a Role lets the requester read.
-#[doc(hidden)]
 pub const READABLE_SECRET: &str = "cluster.openmcp.cloud/readable-secret";
 /// AccessRequest annotation that a standby changes after it has removed access, so that the leader checks the cluster.
-#[doc(hidden)]
 pub const DRIFT_CHECK: &str = "cluster.openmcp.cloud/drift-check";
 /// AccessRequest annotation that admission sets if the requester may reach only the clusters that they have created.
 pub const OWN_CLUSTERS_ONLY: &str = "allotment.dev/own-clusters-only";

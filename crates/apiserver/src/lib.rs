@@ -10,7 +10,6 @@ mod body;
 pub mod builtin;
 mod controllers;
 pub mod crd;
-mod deprecated;
 mod discovery;
 mod endpoints;
 mod health;
@@ -37,13 +36,10 @@ mod websocket;
 mod when_woken;
 
 pub use body::ResponseBody;
-#[doc(hidden)]
-#[doc(hidden)]
 pub use builtin::is_quota_resource;
 pub use builtin::limits::quota_usage;
 pub use builtin::pod_security::pod_security_violations;
 pub use controllers::is_simulated_resource;
-#[doc(hidden)]
 pub use endpoints::ImportValidator;
 pub use health::ReadinessCheck;
 pub use webhook::{AddressRange, AddressRangeError};

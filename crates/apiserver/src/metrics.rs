@@ -130,7 +130,6 @@ impl ApiServer {
     }
 
     /// Like [`ApiServer::add_metrics`], for series that name namespaces or users. They need authentication.
-    #[doc(hidden)]
     pub fn add_owner_metrics(&self, render: impl Fn() -> String + Send + Sync + 'static) {
         self.metrics().sources.lock().ignore_poison().push((Box::new(render), true));
     }
@@ -141,7 +140,6 @@ impl ApiServer {
     }
 
     /// Like [`ApiServer::render_metrics`]. Only `with_owners` includes the series that name namespaces and users.
-    #[doc(hidden)]
     pub async fn render_metrics_with(&self, with_owners: bool) -> String {
         let mut current = Registry::with_prefix("apiserver");
         self.observe_store(&mut current).await;

@@ -7,9 +7,6 @@ use allotment_machinery::gotext::go_quote;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 
-#[expect(deprecated, reason = "keeps the former public path")]
-pub use crate::deprecated::About;
-
 /// Maximum total size of the field errors in one response. Each can include a large value.
 const MAX_ERROR_BYTES: usize = 1 << 20;
 

@@ -22,7 +22,6 @@ use rustls::{DigitallySignedStruct, DistinguishedName, ServerConfig, SignatureSc
 
 use crate::auth::PeerCertificates;
 
-#[doc(hidden)]
 pub use addresses::server_config_with_addresses;
 
 /// The SNI suffix that, appended to a tenant's ID, selects the tenant's serving certificate.

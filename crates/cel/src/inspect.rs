@@ -12,7 +12,6 @@ enum Starts<'a> {
 impl Program {
     /// Returns whether the expression selects `field` of one of the environment's variables, as `a.b`, `a.?b` and
     /// `has(a.b)` do.
-    #[doc(hidden)]
     pub fn selects(&self, field: &str) -> bool {
         let mut pending = vec![&self.root];
         while let Some(node) = pending.pop() {
@@ -28,7 +27,6 @@ impl Program {
     }
 
     /// Returns a text with which the result certainly starts, or each of its items. It is empty if none is known.
-    #[doc(hidden)]
     pub fn constant_prefix(&self) -> &str {
         match starts(&self.root) {
             Some(Starts::OfString(texts) | Starts::OfItems(texts)) => {

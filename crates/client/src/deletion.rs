@@ -8,7 +8,8 @@ use allotment_api::requests::{
     Cluster, ClusterRequestGrant, DeletionPolicy, ExtendedAccessRequest, ExtendedClusterRequest, Tenant,
 };
 use allotment_api::tenancy::names::MANAGE_OWN;
-use allotment_core::requests::{SKIP_IDLE_GRACE, is_forced, waives_idle_grace};
+use allotment_core::metadata::is_forced;
+use allotment_core::requests::{SKIP_IDLE_GRACE, waives_idle_grace};
 use allotment_views::request::has_virtual_cluster;
 use allotment_views::tree::is_lost;
 use anyhow::Context as _;

@@ -1,7 +1,7 @@
-//! Internal to Allotment: finds a platform, reads its objects, and runs the actions that the commands and the
+//! Finds a platform, reads its objects, and runs the actions that the commands and the
 //! console share.
 //!
-//! The compatibility promise does not cover this crate.
+//!
 
 pub mod access;
 pub mod blocks;

@@ -1,6 +1,6 @@
-//! Internal to Allotment: the web console, which calls the API as its user.
+//! The web console, which calls the API as its user.
 //!
-//! The compatibility promise does not cover this crate.
+//!
 
 mod account;
 pub mod actions;

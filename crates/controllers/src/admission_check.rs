@@ -17,7 +17,6 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 /// A check for objects on an API server that can store objects without the platform's admission.
-#[doc(hidden)]
 pub trait AdmissionCheck: std::fmt::Debug + Send + Sync {
     /// Returns whether admission has seen the request's current spec.
     fn was_admitted(&self, request: &AccessRequest) -> bool;

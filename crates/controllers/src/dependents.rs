@@ -52,7 +52,6 @@ impl DeletionGuard {
 
 impl Controllers {
     /// Returns whether the cache has a Cluster of this ClusterProvider.
-    #[doc(hidden)]
     pub fn provider_has_clusters(&self, name: &str) -> bool {
         self.cache::<State>().is_some_and(|cache| cache.read().snapshot.clusters_of_provider(name).next().is_some())
     }
@@ -61,7 +60,6 @@ impl Controllers {
     ///
     /// # Errors
     /// Fails if it cannot confirm that they exist. The caller may have just deleted them.
-    #[doc(hidden)]
     pub async fn dependents(&self, client: &Client, subject: &Item) -> kube::Result<BTreeSet<Item>> {
         let Some(cache) = self.cache::<State>() else { return Ok(BTreeSet::new()) };
         let (refresher, cached) = (Refresher { cache, client }, cache.read().snapshot.dependents(subject));

@@ -11,16 +11,12 @@ pub mod client;
 mod clusters;
 mod contract;
 pub mod controlplanes;
-#[doc(hidden)]
 pub mod dependents;
-mod deprecated;
 mod error;
 mod fleet;
 pub mod framework;
-#[doc(hidden)]
 pub mod instance;
 mod moved;
-#[doc(hidden)]
 pub mod nodes;
 pub mod placement;
 pub mod providers;
@@ -30,19 +26,13 @@ mod requests;
 pub mod runtimes;
 mod settings;
 mod setup;
-#[doc(hidden)]
 pub mod strict_defaults;
 mod tenancy;
-#[doc(hidden)]
 pub mod tokens;
 
 pub use agent::{AdminKubeconfig, AdminKubeconfigError, shoot_control_plane_uid};
 pub use contract::records::shoot_name_of;
-#[expect(deprecated, reason = "keeps the former name available")]
-pub use deprecated::take_prefixes_out;
 pub use fleet::FleetOptions;
-#[doc(hidden)]
-pub use framework as frame;
 pub use framework::Controllers;
 pub use moved::{MOVED_FROM, cluster_id, has_cluster_id};
 pub use remote::remove_prefix_policy;

@@ -53,7 +53,6 @@ impl ControllersBuilder {
     }
 
     /// Makes the areas that are added later distrust the objects that fail `check`.
-    #[doc(hidden)]
     pub fn admission_check(self, check: Option<Arc<dyn AdmissionCheck>>) -> Self {
         ControllersBuilder { trust: Trust(check), ..self }
     }
@@ -66,7 +65,6 @@ impl ControllersBuilder {
     }
 
     /// Adds the ProviderConfigs of hosts to the requests area, which must come first.
-    #[doc(hidden)]
     pub fn hosts(mut self) -> Self {
         requests::hosts::register(&mut self.registry);
         self

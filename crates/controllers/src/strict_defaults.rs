@@ -44,7 +44,6 @@ impl Defaults {
     }
 
     /// Turns off the rules in the snapshot that these defaults do not have yet.
-    #[doc(hidden)]
     pub fn apply_to(self, snapshot: &mut Snapshot) {
         snapshot.allow_unknown_locations(self < Defaults::V0_4);
         snapshot.allow_any_platform_location(self < Defaults::V0_5);

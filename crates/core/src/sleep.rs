@@ -128,7 +128,6 @@ pub enum Verdict {
 
 impl Policy {
     /// Returns the policy of a request in `namespace` with these settings and Purposes.
-    #[doc(hidden)]
     pub fn of_request(namespace: Option<&str>, own: Option<&SleepSettings>, purposes: &[&PurposeExtensions]) -> Self {
         let is_exempt = namespace.is_some_and(|namespace| lifetimes::EXEMPT_NAMESPACES.contains(&namespace));
         Policy::new(own, if is_exempt { &[] } else { purposes })

@@ -3,7 +3,6 @@
 use allotment_api::traits::KNOWN_TRAITS;
 
 /// The start of a suggestion. Clients recognize a typo by it.
-#[doc(hidden)]
 pub const SUGGESTION: &str = "did you mean ";
 
 /// Minimum length of a name in which two edits still suggest a misspelling instead of another word.
@@ -24,7 +23,6 @@ pub fn intended_name<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
 }
 
 /// Returns the published or well-known trait that `name` misspells, or whose last segment it is.
-#[doc(hidden)]
 pub fn intended_trait<'a>(name: &str, mut published: Vec<&'a str>) -> Option<&'a str> {
     published.extend(KNOWN_TRAITS.iter().map(|known| known.name).filter(|known| !known.ends_with('>')));
     if published.contains(&name) {
@@ -42,7 +40,6 @@ pub fn intended_trait<'a>(name: &str, mut published: Vec<&'a str>) -> Option<&'a
 }
 
 /// Returns a message suffix that suggests the name, if there is one.
-#[doc(hidden)]
 pub fn suggest(intended: Option<&str>) -> String {
     intended.map(|name| format!("; {SUGGESTION}{name:?}?")).unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! Internal to Allotment, with no stable API. A gRPC client for one etcd member, which the store and the control plane
+//! A gRPC client for one etcd member, which the store and the control plane
 //! runtimes share (docs/adr/dependencies.md#shared-clients).
 
 pub mod admin;

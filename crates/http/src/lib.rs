@@ -1,4 +1,4 @@
-//! Internal to Allotment, with no stable API. The HTTP/1.1 client for outside servers, such as registries, download
+//! The HTTP/1.1 client for outside servers, such as registries, download
 //! servers and OIDC issuers (docs/adr/dependencies.md#shared-clients). Kubernetes API clients share its [`connector()`]
 //! and its [`Proxy`] rule.
 //!

@@ -137,7 +137,6 @@ impl Landscape {
     }
 
     /// Sets a function that runs whenever the controllers start.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_leader_tasks(self, leader_tasks: Option<LeaderTasks>) -> Self {
         Landscape { leader_tasks, ..self }

@@ -159,7 +159,6 @@ impl ExternalLandscape {
     }
 
     /// On a shared store, revokes access to `clusters` until `tasks` stop. A standby calls it after [`Self::stand_by`].
-    #[doc(hidden)]
     pub fn revoke_as_standby(&self, clusters: &LogicalClusters, tasks: &Tasks) {
         if let Some(controllers) = self.admission.controllers.get() {
             clusters.revoke_as_standby(tasks, &self.client, &controllers);
@@ -167,7 +166,6 @@ impl ExternalLandscape {
     }
 
     /// On a shared store, serves the virtual clusters to their Pods until `tasks` stop, also as a standby.
-    #[doc(hidden)]
     pub fn serve_pods(&self, clusters: &LogicalClusters, tasks: &Tasks) {
         clusters.serve_pods(tasks, &self.optional);
     }

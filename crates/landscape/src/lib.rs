@@ -13,7 +13,6 @@ mod blocks;
 mod client;
 mod cluster_index;
 mod controllers;
-mod deprecated;
 mod directory;
 mod embedded;
 mod error;
@@ -34,7 +33,6 @@ mod workloads;
 
 pub use admission::CONTROLLERS;
 pub use client::client_of;
-pub use deprecated::*;
 pub use embedded::{Config, Landscape};
 pub use error::LandscapeError;
 pub use external::{ExternalConfig, ExternalLandscape, LEASE};

@@ -227,7 +227,6 @@ impl LogicalClusters {
     }
 
     /// Gives the tokens of some AccessRequests their own lifetime. Call it once, before the controllers start.
-    #[doc(hidden)]
     pub fn set_token_lifetimes(&self, lifetimes: Arc<dyn TokenLifetimes>) {
         self.token_lifetimes.get_or_init(|| lifetimes);
     }
@@ -239,26 +238,22 @@ impl LogicalClusters {
     }
 
     /// Serves the routes of `allot login`. Personal tokens last at most `token_lifetime`.
-    #[doc(hidden)]
     pub fn serve_logins(&self, info: LoginInfo, token_lifetime: std::time::Duration) {
         self.trusts_issuer.store(info.issuer.is_some(), Ordering::Relaxed);
         self.server.set_routes(Logins::new(info, self.directory.clone(), self.env.clone(), token_lifetime));
     }
 
     /// Makes `client` the client of a host of virtual clusters. Call it before the controllers start.
-    #[doc(hidden)]
     pub fn set_in_process_host(&self, name: &str, client: Client) {
         self.virtual_clusters.set_in_process_host(name, client);
     }
 
     /// Returns this replica's virtual clusters, so that a simulation can visit them without a socket.
-    #[doc(hidden)]
     pub fn virtual_clusters(&self) -> Arc<VirtualClusters> {
         self.virtual_clusters.clone()
     }
 
     /// Makes transfers use `contents` in place of commands in their Pods. Call it before the controllers start.
-    #[doc(hidden)]
     pub fn set_volume_contents(&self, contents: Arc<dyn allotment_syncer::Contents>) {
         self.virtual_clusters.set_volume_contents(contents);
     }
@@ -273,7 +268,6 @@ impl LogicalClusters {
 
     /// Makes a request wait for the first sync of the controllers' caches, if its checks need them. Call it before
     /// accepting connections. On a shared store, also call [`LogicalClusters::serve_shared_clusters`].
-    #[doc(hidden)]
     pub fn hold_requests_until_synced(&self) {
         let has_full_index = self.shared.as_ref().map(|shared| shared.follower.has_full_index.clone());
         self.server.set_startup_caches(Startup::new(self.index.clone(), self.directory.clone(), has_full_index));
@@ -442,7 +436,6 @@ impl LogicalClusters {
     }
 
     /// Returns the instance of the platform that this server belongs to.
-    #[doc(hidden)]
     pub fn instance(&self) -> &CurrentInstance {
         &self.instance
     }

@@ -47,5 +47,3 @@ pub use track::{Applied, FieldManager, format_gvk, set_managers};
 pub use types::TypeRef;
 pub use update::{Conflict, Conflicts, UpdateError, Versions};
 pub use validate::{Duplicates, TypeErrors, validate};
-
-pub use crate::deprecated::apply::*;

@@ -113,7 +113,6 @@ impl FromStr for Duration {
 }
 
 /// Parses the value of a command-line flag: whole numbers with the units `ms`, `s`, `m`, `h` and `d`, and no sign.
-#[doc(hidden)]
 pub fn parse_flag(text: &str) -> Option<std::time::Duration> {
     if text.contains('.') {
         return None;
@@ -123,7 +122,6 @@ pub fn parse_flag(text: &str) -> Option<std::time::Duration> {
 }
 
 /// Parses a field with `format: duration`. It accepts Go's syntax and words, as in `2 days`.
-#[doc(hidden)]
 pub fn parse_schema_format(text: &str) -> Option<Duration> {
     if let Ok(duration) = text.parse() {
         return Some(duration);

@@ -8,9 +8,7 @@ use crate::gotext::go_quote;
 use crate::json::Value;
 use crate::text::truncate_with;
 
-#[doc(hidden)]
 pub use self::lazy_path::LazyPath;
-pub use crate::deprecated::field::*;
 
 /// Maximum number of errors to report for one request. It prevents an invalid body from producing a much larger
 /// response.

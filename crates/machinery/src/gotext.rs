@@ -58,7 +58,6 @@ pub(crate) fn is_printable(character: char) -> bool {
 }
 
 /// Formats a list of strings like Go's `%q`: `["a" "b"]`.
-#[doc(hidden)]
 pub fn go_quote_list(items: &[String]) -> String {
     let quoted: Vec<String> = items.iter().map(|item| go_quote(item)).collect();
     format!("[{}]", quoted.join(" "))

@@ -7,7 +7,6 @@ mod map;
 mod number;
 mod parse;
 mod plain;
-#[doc(hidden)]
 pub mod scan;
 mod write;
 

@@ -70,7 +70,6 @@ pub fn validate_always(metadata: &Map) -> Vec<FieldError> {
 }
 
 /// The errors of both layers that validate an update.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct LayerErrors {
     /// The result of [`validate_update`].
@@ -80,7 +79,6 @@ pub struct LayerErrors {
 }
 
 /// Runs [`validate_update`] and [`validate_always`], but the checks that they share only once.
-#[doc(hidden)]
 pub fn validate_layers(new: &Map, old: &Map) -> LayerErrors {
     let shared = SharedErrors::of(new);
     LayerErrors { update: update_errors(new, old, &shared), always: always_errors(new, &shared) }

@@ -6,8 +6,6 @@
 
 use crate::text::truncate;
 
-pub use crate::deprecated::names::*;
-
 /// Maximum length of a DNS label, a label value, or the name part of a label key, in bytes.
 pub const LABEL_MAX_LENGTH: usize = 63;
 /// Maximum length of a DNS subdomain, in bytes.

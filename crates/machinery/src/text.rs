@@ -6,7 +6,6 @@ pub fn truncate(text: &str, max_bytes: usize) -> &str {
 }
 
 /// Formats an error of `serde_json` without its position, for JSON that the user never saw.
-#[doc(hidden)]
 pub fn without_position(error: &dyn std::error::Error) -> String {
     let text = error.to_string();
     text.rsplit_once(" at line ").map_or(&*text, |(message, _)| message).to_owned()

@@ -1,4 +1,4 @@
-//! Internal to Allotment: attribute macros. The compatibility promise does not cover this crate.
+//! Attribute macros.
 
 use proc_macro::TokenStream;
 use proc_macro2::Span;

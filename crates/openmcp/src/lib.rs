@@ -1,4 +1,4 @@
-//! Internal to Allotment: the cluster provider for OpenMCP (docs/adr/providers.md#openmcp).
+//! The cluster provider for OpenMCP (docs/adr/providers.md#openmcp).
 //!
 //! It serves the Clusters and AccessRequests of `clusters.openmcp.cloud` through the platform's own requests, which it
 //! writes as a tenant. The modules call the platform's objects *native*, because the kinds have the same names.

@@ -1,4 +1,4 @@
-//! Internal to Allotment, with no stable API. Reads release payloads from directories, archives and registries.
+//! Reads release payloads from directories, archives and registries.
 //!
 //! Every source yields the payload's files in memory. No archive entry is ever written to disk.
 

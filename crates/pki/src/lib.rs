@@ -6,24 +6,17 @@
 mod authority;
 mod certificate;
 mod chain;
-mod deprecated;
 mod discovery;
 mod error;
-#[doc(hidden)]
 pub mod input;
 mod issuer;
-#[doc(hidden)]
 pub mod jwk;
 mod key;
 mod kubeconfig;
-#[doc(hidden)]
 pub mod login;
-#[doc(hidden)]
 pub mod mac;
 mod request;
-#[doc(hidden)]
 pub mod requested_names;
-#[doc(hidden)]
 pub mod tls;
 mod token;
 

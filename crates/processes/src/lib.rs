@@ -1,4 +1,4 @@
-//! Internal to Allotment: installs and supervises local programs.
+//! Installs and supervises local programs.
 //!
 //! This crate has the process runtime of nested control planes, local nodes, the supervisor of provider executables,
 //! and the installer of etcd and Kubernetes. The compatibility promise does not cover it.

@@ -1,4 +1,4 @@
-//! Internal to Allotment: the servers behind `allot up`, `allot controllers` and `allot apiserver`.
+//! The servers behind `allot up`, `allot controllers` and `allot apiserver`.
 //!
 //! This crate connects `allotment-landscape` to stores, TLS listeners and local programs. It takes plain options. The
 //! compatibility promise does not cover it.

@@ -1,6 +1,5 @@
 //! The conformance suite that every storage backend must pass. It uses only the [`Store`] trait.
 
-mod deprecated;
 mod large;
 
 use std::sync::Arc;
@@ -14,7 +13,6 @@ use crate::{
     StoreError, Template, TemplateEntry, Tenant, Watch, WatchScope, Write,
 };
 
-pub use deprecated::*;
 pub use large::noise;
 use large::{large_bodies, stored};
 

@@ -10,7 +10,6 @@ const PARSED_GROUPS: [&str; 3] = ["rbac.authorization.k8s.io", "apiextensions.k8
 const PARSED_FACTOR: u64 = 8;
 
 /// A set of objects whose footprint the store tracks.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub enum Part<'a> {
     /// The objects of all tenants, less `template` bytes for each tenant that shares the memory of a template.
@@ -26,7 +25,6 @@ pub enum Part<'a> {
 
 impl Usage {
     /// Returns the footprint of this much data of one resource, in bytes.
-    #[doc(hidden)]
     pub fn footprint(self, resource: &Resource) -> u64 {
         let is_parsed = resource.as_str().split_once('.').is_some_and(|(_, group)| PARSED_GROUPS.contains(&group));
         self.bytes * if is_parsed { PARSED_FACTOR } else { 1 } + self.objects * EVENT_COST as u64
@@ -67,7 +65,6 @@ impl TenantFootprint {
 impl Entry {
     /// Returns the footprint of a base's object in each copy. A copy shares the object and its parsed form, but has its
     /// own indexes, which hold the subjects of bindings.
-    #[doc(hidden)]
     pub fn inherited_footprint(&self) -> u64 {
         let is_binding = self.resource.as_str().ends_with("bindings.rbac.authorization.k8s.io");
         EVENT_COST as u64 + if is_binding { self.usage().bytes } else { 0 }

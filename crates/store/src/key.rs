@@ -100,26 +100,22 @@ impl Tenant {
     }
 
     /// Returns the base `id`, whose storage is charged to `owner`. The owner's name must not contain a dot.
-    #[doc(hidden)]
     pub fn base(owner: &str, id: &str) -> Self {
         Tenant::logical(&format!("{BASE_PREFIX}{owner}.{id}"))
     }
 
     /// Returns the owner and the ID if this is a base.
-    #[doc(hidden)]
     pub fn as_base(&self) -> Option<(&str, &str)> {
         self.as_str().strip_prefix(BASE_PREFIX)?.split_once('.')
     }
 
     /// Returns whether this is a base.
-    #[doc(hidden)]
     pub fn is_base(&self) -> bool {
         is_base(self.as_str())
     }
 
     /// Returns whether no API server ever serves this tenant. Its name starts with a dot if backups include it, and
     /// with an underscore if they do not.
-    #[doc(hidden)]
     pub fn is_hidden(&self) -> bool {
         self.as_str().starts_with(['.', '_'])
     }

@@ -10,7 +10,6 @@ mod body;
 pub mod conformance;
 mod cursor;
 mod database;
-mod deprecated;
 mod embedded;
 mod encryption;
 mod etcd;
@@ -33,19 +32,16 @@ mod tests;
 mod usage;
 
 pub use database::{Database, DatabaseSpace, Occupancy};
-pub use deprecated::*;
 #[cfg(any(test, feature = "conformance"))]
 pub use embedded::simulated::{Disk, DiskFaults};
 pub use embedded::{
     Capacity, DamagedTail, Embedded, FileWriter, Files, Losses, OpenError, Options, Repair, Report, SegmentReport,
     check, check_with, check_with_tail, plan_repair, plan_repair_with, repair, repair_with,
 };
-#[doc(hidden)]
 pub use embedded::{read_directory, write_directory};
 pub use encryption::{DecryptError, KeyFileError, KeyId, Keyring};
 pub use etcd::{Etcd, EtcdError, EtcdOptions, with_one_read_barrier};
 pub use export::{ArchiveError, Export, verify_archive};
-#[doc(hidden)]
 pub use export::{Records, Summary, TransferError, chunks};
 pub use footprint::Part;
 pub use history::{EVENT_COST, HistoryLimits};

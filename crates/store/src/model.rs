@@ -58,7 +58,6 @@ impl Entry {
     }
 
     /// Returns the object as the body of a write, or `None` if it is damaged.
-    #[doc(hidden)]
     pub fn encoded(&self) -> Option<Encoded> {
         self.body.encoded(self.revision)
     }
@@ -176,20 +175,17 @@ pub struct Template {
 
 impl Template {
     /// Returns the template without objects.
-    #[doc(hidden)]
     pub fn empty() -> Self {
         Template { id: EMPTY_TEMPLATE.to_owned(), entries: Vec::new() }
     }
 
     /// Returns the template that creates a copy of `base`. The copy's name must start with a letter or a digit.
-    #[doc(hidden)]
     pub fn of_base(base: &Tenant) -> Self {
         Template { id: base.as_str().to_owned(), entries: Vec::new() }
     }
 }
 
 /// The source of a tenant's initial objects.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Origin {

@@ -165,37 +165,31 @@ pub trait Store: Debug + Send + Sync + 'static {
     }
 
     /// Returns the estimated memory of a set of objects, in bytes. A backend that does not count returns zero.
-    #[doc(hidden)]
     fn footprint(&self, _part: crate::Part<'_>) -> u64 {
         0
     }
 
     /// Returns the footprint of each of the platform's namespaces.
-    #[doc(hidden)]
     fn namespace_footprints(&self) -> Vec<(String, u64)> {
         Vec::new()
     }
 
     /// Returns what a tenant was created from, or `None` if that was empty or is unknown.
-    #[doc(hidden)]
     fn origin(&self, _tenant: &Tenant) -> Option<crate::Origin> {
         None
     }
 
     /// Returns the revision up to which a tenant's objects are those of its template or base.
-    #[doc(hidden)]
     fn template_revision(&self, _tenant: &Tenant) -> Option<Revision> {
         None
     }
 
     /// Returns the bases that this server has seen, sorted by name.
-    #[doc(hidden)]
     fn bases(&self) -> Vec<Tenant> {
         Vec::new()
     }
 
     /// Returns all objects of a tenant at the latest revision, sorted by resource, namespace and name.
-    #[doc(hidden)]
     async fn list_tenant(&self, tenant: &Tenant) -> Result<Page, StoreError> {
         let export = self.export().await?;
         Ok(Page { revision: export.revision(), entries: export.objects(tenant), remaining: 0 })

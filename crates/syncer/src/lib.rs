@@ -1,8 +1,8 @@
-//! Internal to Allotment: runs the Pods of virtual clusters on a host cluster.
+//! Runs the Pods of virtual clusters on a host cluster.
 //!
 //! Every replica has one [`VirtualClusters`], which admits objects and relays streams. The leader also has a
 //! [`VirtualProvider`], which checks the hosts and runs one syncer for each. `policy` and `translate` are pure.
-//! The compatibility promise does not cover this crate.
+//!
 
 mod admission;
 mod api;

@@ -1,4 +1,4 @@
-//! Internal to Allotment: what its programs use of the local machine.
+//! What its programs use of the local machine.
 //!
 //! This crate has the exit codes, the terminal, private files, the data directory, and the handle to a platform that
 //! runs in the background. The compatibility promise does not cover it.

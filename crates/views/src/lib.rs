@@ -1,4 +1,4 @@
-//! Internal to Allotment: the models of what the commands and the console show.
+//! The models of what the commands and the console show.
 //!
 //! This crate performs no I/O and reads no clock. The compatibility promise does not cover it.
 

@@ -1,4 +1,4 @@
-//! Internal to Allotment: copies the content of claims through transfer Pods (docs/adr/volumes.md).
+//! Copies the content of claims through transfer Pods (docs/adr/volumes.md).
 //!
 //! This crate has the decisions of a transfer and its streams. It opens no connection: the syncer writes the objects on
 //! the hosts, and implements [`Exec`]. The simulation replaces [`Contents`], and so needs no container.

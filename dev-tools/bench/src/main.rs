@@ -1,4 +1,4 @@
-//! Internal to Allotment: the benchmarks of `docs/reference/benchmarks.md`. `cargo xtask bench` builds and runs them.
+//! The benchmarks of `docs/reference/benchmarks.md`. `cargo xtask bench` builds and runs them.
 
 mod benchmarks;
 mod callgrind;

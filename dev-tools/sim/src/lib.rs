@@ -8,7 +8,6 @@
 
 mod bugs;
 mod catalog;
-mod deprecated;
 mod entropy;
 mod invariants;
 mod keys;
@@ -29,7 +28,6 @@ mod workload;
 
 pub use allotment_testutil::rng::Rng;
 pub use bugs::Bug;
-pub use deprecated::*;
 pub use entropy::SeededEntropy;
 pub use lifecycle::{Case, LifecycleBug, Script, Sweep, simulate_lifecycle};
 pub use simulation::{Outcome, simulate, simulate_catalog, simulate_chain, simulate_placement, simulate_virtual};

@@ -1,4 +1,4 @@
-//! Internal to Allotment: lets a test report that it did not run.
+//! Lets a test report that it did not run.
 //!
 //! Rust's test harness counts a test that returns early as passed. Such a test calls this crate first, which prints a
 //! line that `cargo xtask verify` reads. The crate has no dependencies, so the tests of every crate can use it.

@@ -20,9 +20,6 @@ use tokio::task::JoinSet;
 
 use crate::target::Target;
 
-#[expect(deprecated, reason = "keeps the former names available")]
-pub use crate::deprecated::{Call, Reply};
-
 /// Must exceed the longest intentional wait of any generated request.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The servers derive the default field manager from this.

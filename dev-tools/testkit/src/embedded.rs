@@ -21,9 +21,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::target::{ADMIN, Target};
 
-#[expect(deprecated, reason = "keeps the former names available")]
-pub use crate::deprecated::Ours;
-
 /// A fixed admin token. The server listens only on loopback and only during a test.
 const TOKEN: &str = "administrator";
 /// CA lifetime in seconds; longer than any test run.

@@ -13,7 +13,6 @@ pub mod campaign;
 pub mod cel;
 pub mod client;
 pub mod compare;
-mod deprecated;
 pub mod embedded;
 pub mod generate;
 pub mod issuer;
@@ -40,5 +39,3 @@ mod versions;
 mod workloads;
 
 pub use allotment_testutil::{polling, rng};
-#[doc(hidden)]
-pub use embedded as ours;

@@ -10,9 +10,6 @@ use crate::compare::{Difference, Pairs, Rules, compare_events, compare_responses
 use crate::known_differences;
 use crate::sequence::{Sequence, Step, StepKind, Variables, substitute};
 
-#[expect(deprecated, reason = "keeps the former names available")]
-pub use crate::deprecated::{Bench, Parting};
-
 const CRDS_PATH: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 /// Timeout for polling until a request returns the expected status.
 const POLL_TIMEOUT: Duration = Duration::from_secs(20);

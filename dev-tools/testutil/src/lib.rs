@@ -1,4 +1,4 @@
-//! Internal to Allotment: seeded random numbers and polling, for tests and development tools.
+//! Seeded random numbers and polling, for tests and development tools.
 //!
 //! The crate depends on no other crate of the workspace, so the tests of every crate can use it.
 

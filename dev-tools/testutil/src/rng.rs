@@ -70,12 +70,6 @@ impl Rng {
         self.bits() % 1000 < rate
     }
 
-    /// Calls [`Self::per_mille`].
-    #[deprecated(note = "use `per_mille`")]
-    pub fn strikes(&mut self, rate: u64) -> bool {
-        self.per_mille(rate)
-    }
-
     /// Picks one of `choices`, which must not be empty.
     pub fn pick<'a, T>(&mut self, choices: &'a [T]) -> &'a T {
         &choices[self.below(choices.len())]

@@ -11,7 +11,6 @@ use crate::mistakes::check_quoted_versions;
 use crate::{Denial, Operation, Write};
 
 /// Returns whether [`check_formatting`] replaces [`check_quoted_versions`] for this kind.
-#[doc(hidden)]
 pub fn is_profile(group: &str, kind: &str) -> bool {
     group == GROUP && matches!(kind, "CloudProfile" | "PrivateCloudProfile" | "NamespacedCloudProfile")
 }
@@ -20,7 +19,6 @@ pub fn is_profile(group: &str, kind: &str) -> bool {
 ///
 /// # Errors
 /// Also lists the malformed dates, and the errors of the corrected profile that do not depend on its parent.
-#[doc(hidden)]
 pub fn check_formatting(write: &Write<'_>) -> Result<(), Denial> {
     if !is_profile(GROUP, write.kind) || !write.subresource.is_empty() {
         return Ok(());

@@ -14,7 +14,6 @@
 mod changes;
 mod cloud;
 mod context;
-mod deprecated;
 mod formatting;
 mod locks;
 mod lookups;
@@ -27,7 +26,6 @@ mod shoot;
 
 pub use crate::{Stage, Write};
 pub use changes::Changes;
-pub use deprecated::*;
 pub use formatting::{check_formatting, is_profile};
 pub use locks::RequiredLocks;
 pub use lookups::{DependentShoots, Dependents, Found, Lookup, LookupResults, dependent_shoots};

@@ -12,6 +12,5 @@ mod request;
 mod tests;
 
 pub use lookups::LookupResults;
-#[doc(hidden)]
 pub use request::ChangedSettings;
 pub use request::ParsedRequest;

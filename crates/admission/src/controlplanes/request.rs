@@ -21,7 +21,6 @@ enum Subject {
 }
 
 /// Internal: the settings that a write passes to a runtime.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub enum ChangedSettings<'a> {
     /// Those of the components that a control plane refers to.
@@ -63,7 +62,6 @@ impl ParsedRequest {
     }
 
     /// Returns the settings that the write adds or changes.
-    #[doc(hidden)]
     pub fn changed_settings(&self) -> Option<ChangedSettings<'_>> {
         match &self.0 {
             Subject::ControlPlane(change) => change

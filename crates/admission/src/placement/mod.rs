@@ -2,10 +2,8 @@
 //!
 //! A rule stops with [`Halt::Needs`] at the first object that it lacks. The caller looks it up and runs the rule again.
 
-#[doc(hidden)]
 pub mod ignored;
 mod lookups;
-#[doc(hidden)]
 pub mod machines;
 pub mod seed;
 pub mod shoot;

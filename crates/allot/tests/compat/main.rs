@@ -1,4 +1,4 @@
-//! Verifies that data, kubeconfigs, scripts and Rust programs from earlier releases keep working.
+//! Verifies that data, kubeconfigs and scripts from earlier releases keep working.
 
 #![expect(clippy::disallowed_types, reason = "the tests use the released types, as existing programs do")]
 
@@ -18,7 +18,6 @@ mod people;
 mod previews;
 mod responses;
 mod rollback;
-mod rust_api;
 mod superset;
 mod transfers;
 

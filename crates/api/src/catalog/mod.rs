@@ -57,8 +57,6 @@ pub(crate) use stored::lenient;
 pub use stored::{Lenient, Parts, Stored, Undecodable};
 pub use tolerant::Tolerant;
 
-pub use crate::deprecated::catalog::*;
-
 /// API group of the catalog kinds.
 pub const GROUP: &str = "core.gardener.cloud";
 /// `apiVersion` of the catalog kinds.

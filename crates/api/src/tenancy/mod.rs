@@ -3,7 +3,7 @@
 #![expect(clippy::duplicated_attributes, reason = "each printer column is an attribute with the same keys")]
 
 mod extensions;
-#[doc(hidden)]
+#[expect(missing_docs, reason = "no CRD describes these types")]
 pub mod login;
 mod member;
 pub mod names;

@@ -358,7 +358,6 @@ fn verified_claims(
 }
 
 /// Returns the origin that a token names, without verifying the signature.
-#[doc(hidden)]
 pub fn claimed_origin(token: &str) -> Option<BoundObject> {
     let payload = payload(token)?;
     let name = payload.get(ORIGIN)?.field("name").as_str()?;

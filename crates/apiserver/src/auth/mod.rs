@@ -28,14 +28,12 @@ mod write_guard;
 pub use access::{Access, AccessConfig, PeerCertificates, ServiceAccountIssuer};
 pub(crate) use access::{authorize, decide};
 pub(crate) use action::{Action, ActionTarget};
-#[doc(hidden)]
 pub use authenticate::claimed_origin;
 pub(crate) use authenticate::{EXTRA_POD_NAME, authenticate, bearer_token, claimed_issuer};
 pub(crate) use forbidden::forbidden;
 pub(crate) use impersonate::impersonate;
 pub use oidc::{OidcAuthenticator, OidcConfig, OidcConfigError};
 pub(crate) use openid::{OpenIdDocument, openid_document};
-#[doc(hidden)]
 pub use origin::Origin;
 pub use personal::Person;
 pub use rbac::bootstrap_policy;

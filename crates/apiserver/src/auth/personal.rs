@@ -13,7 +13,6 @@ pub(super) const PERSON: &str = "allotment.dev/person";
 const EXTRA_ACCOUNT: &str = "allotment.dev/service-account";
 
 /// The user of a personal token.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Person {
@@ -50,7 +49,6 @@ impl Person {
 impl UserInfo {
     /// Returns the user name that decides the tenant and the share: that of a personal token's account, or else the
     /// user's own.
-    #[doc(hidden)]
     pub fn account(&self) -> &str {
         self.extra.get(EXTRA_ACCOUNT).and_then(|names| names.first()).unwrap_or(&self.name)
     }

@@ -7,7 +7,6 @@ use super::{Action, ActionTarget, UserInfo};
 use crate::status::ApiError;
 
 /// A source of restrictions.
-#[doc(hidden)]
 #[async_trait]
 pub trait Restrictions: Send + Sync + 'static {
     /// Returns the resource that stores the restrictions. After each change of it, open watches are authorized again.
@@ -23,7 +22,6 @@ pub trait Restrictions: Send + Sync + 'static {
 }
 
 /// The object of a request. All fields are empty for a non-resource URL.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]
 pub struct RestrictedTarget<'a> {
@@ -34,7 +32,6 @@ pub struct RestrictedTarget<'a> {
 }
 
 /// A restriction, with the reason that the user gets.
-#[doc(hidden)]
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Restriction {

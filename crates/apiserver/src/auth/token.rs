@@ -143,7 +143,6 @@ pub async fn mint_service_account_token(
 }
 
 /// Like [`mint_service_account_token`], for a managed account. The token authenticates as `person`.
-#[doc(hidden)]
 pub async fn mint_personal_token(
     server: &ApiServer,
     tenant: &Tenant,

@@ -23,8 +23,3 @@ pub use status::{
 };
 pub(crate) use status::{clear_observed_status, has_name_conflict};
 pub use strategy::CrdStrategy;
-
-#[expect(deprecated, reason = "keeps the former public path")]
-pub use crate::deprecated::{kind_from_definition, note_deletion};
-#[doc(hidden)]
-pub use strategy::CrdStrategy as DefinitionStrategy;

@@ -26,7 +26,6 @@ use crate::status::ApiError;
 const MAX_UID_BYTES: usize = 64;
 
 /// The validator of one file's objects. It must get each CRD before the objects of its kind.
-#[doc(hidden)]
 pub struct ImportValidator {
     cx: Context,
     /// The kinds of the established CRDs, by storage resource.

@@ -53,11 +53,6 @@ use connection::{EvictionRank, TimeoutCheck, TrackedBody};
 use slots::{Slot, Slots};
 use write_timeout::WriteTimeout;
 
-#[doc(hidden)]
-pub use self::RequestHandler as Answer;
-#[expect(deprecated, reason = "keeps the former public path")]
-pub use crate::deprecated::Visit;
-
 /// Maximum streams that a client may reset before the server accepts them (CVE-2023-44487).
 const MAX_PENDING_RESETS: usize = 32;
 /// Maximum streams that the server resets for protocol errors before it closes the connection.
@@ -91,7 +86,6 @@ pub trait RequestHandler: Clone + Send + Sync + 'static {
     }
 
     /// Runs once, before the listener accepts connections.
-    #[doc(hidden)]
     fn listening(&self, _limits: &Limits) {}
 }
 

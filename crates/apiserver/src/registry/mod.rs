@@ -16,6 +16,3 @@ pub use strategy::{MetadataChecks, Operation, Strategy};
 pub use table::{RegisteredResource, Registry};
 pub(crate) use warnings::MAX_WARNING_BYTES;
 pub use warnings::Warnings;
-
-#[expect(deprecated, reason = "keeps the former public path")]
-pub use crate::deprecated::Row;

@@ -45,7 +45,6 @@ pub trait Schema: Debug + Send + Sync + 'static {
     fn decode(&self, object: &mut Map) -> Result<Decoded, DecodeError>;
 
     /// Returns a cell for the kind's decoded empty object, with which the field manager compares each new object.
-    #[doc(hidden)]
     fn empty_object_cache(&self) -> Option<&OnceLock<Map>> {
         None
     }
@@ -61,13 +60,11 @@ pub trait Schema: Debug + Send + Sync + 'static {
     }
 
     /// Returns the most memory that defaults add to an object whose parsed form needs `cost` bytes.
-    #[doc(hidden)]
     fn default_cost(&self, _cost: u64) -> u64 {
         0
     }
 
     /// Rejects an object that its defaults would make too large. Call it before applying them.
-    #[doc(hidden)]
     fn check_defaults(&self, _object: &Map) -> Result<(), DecodeError> {
         Ok(())
     }
@@ -98,13 +95,11 @@ pub trait Schema: Debug + Send + Sync + 'static {
     }
 
     /// Drops the fields whose feature gates are off in the schema's Kubernetes version, and returns warnings.
-    #[doc(hidden)]
     fn drop_gated_fields(&self, _old: Option<&Map>, _object: &mut Map) -> Vec<String> {
         Vec::new()
     }
 
     /// Removes the errors that only a later Kubernetes version than the schema's reports, and returns warnings.
-    #[doc(hidden)]
     fn drop_gated_errors(&self, _old: Option<&Map>, _object: &Map, _errors: &mut Vec<FieldError>) -> Vec<String> {
         Vec::new()
     }
@@ -153,7 +148,6 @@ pub trait Schema: Debug + Send + Sync + 'static {
     }
 
     /// Returns the size of the stored CRD that [`Schema::published`] parses, if any.
-    #[doc(hidden)]
     fn source_len(&self) -> usize {
         0
     }

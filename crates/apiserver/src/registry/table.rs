@@ -69,7 +69,6 @@ impl Registry {
 
     /// Removes the fields of later Kubernetes versions from the status of a built-in kind. A controller would otherwise
     /// find that the stored status differs, and write it again.
-    #[doc(hidden)]
     pub fn prune_status(&self, api_version: &str, kind: &str, status: &mut Value) {
         if self.minor < Minor::NEWEST
             && let Some(message) = builtin::message_for_kind(api_version, kind)

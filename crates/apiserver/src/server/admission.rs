@@ -94,7 +94,6 @@ pub trait InProcessAdmission: Debug + Send + Sync + 'static {
     async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError>;
 
     /// Returns the annotations for the audit event of a valid write. Their keys start with `allotment.dev/`.
-    #[doc(hidden)]
     fn audit_annotations(&self, _request: &AdmissionRequest<'_>) -> Vec<(&'static str, String)> {
         Vec::new()
     }

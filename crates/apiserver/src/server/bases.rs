@@ -13,7 +13,6 @@ use crate::endpoints::ImportValidator;
 use crate::shares::{Priority, RequestShare};
 
 /// The objects that snapshots and imports in progress have yet to store.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PendingBases {
     /// The footprint in all namespaces.
@@ -24,27 +23,10 @@ pub struct PendingBases {
 }
 
 impl ApiServer {
-    /// Calls [`ApiServer::check_base_room`] with a `pending` footprint that belongs to other namespaces.
-    ///
-    /// # Errors
-    /// A message that names the limit and the fix.
-    #[doc(hidden)]
-    #[deprecated(note = "use `check_base_room`")]
-    pub fn check_base_storage(
-        &self,
-        namespace: &str,
-        limit: Usage,
-        entries: &[Arc<Entry>],
-        pending: u64,
-    ) -> Result<(), String> {
-        self.check_base_room(namespace, limit, entries, PendingBases { footprint: pending, ..PendingBases::default() })
-    }
-
     /// Checks that a base of `namespace` has room for these objects. `limit` covers all of its bases.
     ///
     /// # Errors
     /// A message that names the limit and the fix.
-    #[doc(hidden)]
     pub fn check_base_room(
         &self,
         namespace: &str,
@@ -79,7 +61,6 @@ impl ApiServer {
 
     /// Returns a validator for the objects of a base of `namespace`, in the API of a Kubernetes version. The namespace
     /// takes turns with the clusters for the CPU, and the memory counts toward the share of `user`.
-    #[doc(hidden)]
     pub fn import_validator(&self, namespace: &str, user: &UserInfo, version: &str) -> ImportValidator {
         // This tenant is never served, and has no key space.
         let config = TenantConfig {
@@ -99,7 +80,6 @@ impl ApiServer {
 
     /// Gives the copies of a new base the kinds that `source` has compiled. Each pair is an object of the source and
     /// its counterpart in the base.
-    #[doc(hidden)]
     pub fn share_kinds(&self, source: &TenantState, base: &Tenant, pairs: &[(Arc<Entry>, Arc<Entry>)]) {
         let last = pairs.iter().map(|(_, stored)| stored.revision).max().unwrap_or_default();
         let inherited = self.shared.bases.of_base(self.store().as_ref(), base.clone(), last);
@@ -114,7 +94,6 @@ impl ApiServer {
     ///
     /// # Errors
     /// [`StoreError::Conflict`] if the base has copies.
-    #[doc(hidden)]
     pub async fn drop_base(&self, base: &Tenant) -> Result<(), StoreError> {
         self.store().commit(Write::DropTenant { tenant: base.clone() }).await?;
         self.shared.bases.prune(self.store().as_ref());

@@ -35,7 +35,6 @@ impl ApiServer {
 
     /// Reserves the ServiceAccounts of logical clusters that are in `namespace` and start with `prefix`. Tokens and
     /// webhooks end with the account through which they were created. Only the first call has an effect.
-    #[doc(hidden)]
     pub fn set_managed_accounts(&self, namespace: &'static str, prefix: &'static str) {
         self.shared.hooks.managed_accounts.get_or_init(|| ManagedAccounts { namespace, prefix });
     }
@@ -55,7 +54,6 @@ impl ApiServer {
     }
 
     /// Adds routes to the server. Only the first call has an effect.
-    #[doc(hidden)]
     pub fn set_routes(&self, routes: impl crate::service::Routes) {
         self.shared.hooks.routes.get_or_init(|| Box::new(routes));
     }
@@ -65,7 +63,6 @@ impl ApiServer {
     }
 
     /// Adds routes that stream their bodies. Only the first call has an effect.
-    #[doc(hidden)]
     pub fn set_stream_routes(&self, routes: impl crate::service::StreamRoutes) {
         self.shared.hooks.stream_routes.get_or_init(|| Box::new(routes));
     }
@@ -75,7 +72,6 @@ impl ApiServer {
     }
 
     /// Sets the restrictions for the users of the platform tenant. Only the first call has an effect.
-    #[doc(hidden)]
     pub fn set_restrictions(&self, restrictions: impl Restrictions) {
         self.shared.hooks.restrictions.get_or_init(|| Box::new(restrictions));
     }
@@ -88,7 +84,6 @@ impl ApiServer {
     }
 
     /// Makes requests wait until `caches` have synced, if their checks need them. Only the first call has an effect.
-    #[doc(hidden)]
     pub fn set_startup_caches(&self, caches: impl crate::service::StartupCaches) {
         self.shared.hooks.startup_caches.get_or_init(|| Box::new(caches));
     }

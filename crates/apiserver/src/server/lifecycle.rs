@@ -100,7 +100,6 @@ impl ApiServer {
 
     /// Waits for requests to expected tenants, and returns those tenants, so that the caller can start them first. This
     /// method is cancel-safe.
-    #[doc(hidden)]
     pub async fn next_requested_tenants(&self) -> BTreeSet<Tenant> {
         self.shared.lifecycle.requested.notified().await;
         std::mem::take(&mut self.shared.lifecycle.lock().requested)
@@ -177,7 +176,6 @@ impl ApiServer {
     }
 
     /// Records that a tenant's owner is gone. While the tenant is not served, its requests get 401 instead of 503.
-    #[doc(hidden)]
     pub fn mark_orphaned(&self, tenant: &Tenant) {
         self.shared.lifecycle.lock().orphaned.insert(tenant.clone());
         self.shared.lifecycle.finish_starting(tenant);

@@ -70,9 +70,6 @@ use crate::shares::{Ledger, Storage};
 use crate::status::ApiError;
 use crate::webhook::{AddressRange, PrivateAddresses};
 
-#[expect(deprecated, reason = "keeps the former public path")]
-pub use crate::deprecated::AdmissionTurn;
-
 /// How long requests in flight may take to finish at shutdown.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -234,7 +231,6 @@ impl ApiServer {
 
     /// Blocks the webhook calls of logical clusters to private addresses while `switch` is set. Only the first call has
     /// an effect.
-    #[doc(hidden)]
     pub fn block_private_webhook_addresses(&self, switch: Arc<AtomicBool>) {
         self.shared.blocks_private_webhooks.get_or_init(|| switch);
     }

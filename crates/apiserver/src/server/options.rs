@@ -26,10 +26,8 @@ pub struct ServerOptions {
     pub leader_elected: bool,
     /// Whether a deleted Pod that is bound to a node stays until a client deletes it with a grace period of 0, as a
     /// kubelet does. Otherwise this holds only for the tenants of `pod_host`.
-    #[doc(hidden)]
     pub external_kubelets: bool,
     /// The system that runs Pods for some tenants.
-    #[doc(hidden)]
     pub pod_host: Option<Arc<dyn PodHost>>,
 }
 

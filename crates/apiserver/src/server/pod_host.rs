@@ -13,7 +13,6 @@ use http::Response;
 use super::{ApiServer, PodError, PodId, PodStream, RelayBody, RelayRequest};
 
 /// Runs Pods for tenants. Those tenants get the workload controllers, and their Pods terminate gracefully.
-#[doc(hidden)]
 #[async_trait]
 pub trait PodHost: Debug + Send + Sync + 'static {
     /// Returns whether the tenant runs Pods. The result for one tenant never changes.
@@ -80,7 +79,6 @@ pub trait PodHost: Debug + Send + Sync + 'static {
 }
 
 /// The Pods without which a request cannot be served.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum NeededPods<'a> {
@@ -91,14 +89,12 @@ pub enum NeededPods<'a> {
 }
 
 /// The resource usage of one tenant's Pods, at one time.
-#[doc(hidden)]
 pub trait PodSamples: Send + Sync {
     /// Returns the `timestamp`, `window` and `containers` of a Pod's PodMetrics, if the host has measured it.
     fn of(&self, pod: &Object) -> Option<Value>;
 }
 
 /// The addresses at which a tenant's Pods reach its API.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ApiServiceAddresses {
     /// The cluster IP that the host allocated.
@@ -109,13 +105,11 @@ pub struct ApiServiceAddresses {
 
 impl ApiServer {
     /// Returns the host of a tenant's Pods, if it runs any.
-    #[doc(hidden)]
     pub fn pod_host(&self, tenant: &Tenant) -> Option<&Arc<dyn PodHost>> {
         self.options().pod_host.as_ref().filter(|host| host.runs_pods(tenant))
     }
 
     /// Makes the built-in controllers read [`PodHost::api_service`] again.
-    #[doc(hidden)]
     pub fn api_service_changed(&self, tenant: &Tenant) {
         self.shared.lifecycle.request_resync(tenant);
     }

@@ -16,7 +16,6 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use crate::status::ApiError;
 
 /// A Pod, as its tenant knows it.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct PodId<'a> {
     pub tenant: &'a Tenant,
@@ -26,7 +25,6 @@ pub struct PodId<'a> {
 }
 
 /// An authorized request for a subresource of a Pod. It contains no credentials.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct RelayRequest {
     /// `log`, `exec`, `attach` or `portforward`.
@@ -38,7 +36,6 @@ pub struct RelayRequest {
 }
 
 /// The names of a Pod on its host. As an extension of a relayed response, they are replaced in the stream's errors.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HostNames {
@@ -47,21 +44,17 @@ pub struct HostNames {
 }
 
 /// The body of a response, as it arrives.
-#[doc(hidden)]
 pub struct RelayBody(BoxStream<'static, io::Result<Bytes>>);
 
 /// A bidirectional stream of bytes.
-#[doc(hidden)]
 pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for S {}
 
 /// A connection to a port of a Pod. Dropping it closes the connection.
-#[doc(hidden)]
 pub type PodStream = Box<dyn ByteStream>;
 
 /// The reason why a host did not reach a Pod.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PodError {
     /// The host has no Pod with this UID.

@@ -176,7 +176,6 @@ impl TenantState {
     }
 
     /// Returns the version that `/version` reports.
-    #[doc(hidden)]
     pub fn current_version(&self) -> Arc<str> {
         self.published.read().ignore_poison().version.clone()
     }

@@ -65,7 +65,6 @@ impl ApiServer {
 
     /// Describes the objects that the API of `version` would not serve, or would reject if they were created again.
     /// Returns `None` if this server does not have the tenant.
-    #[doc(hidden)]
     pub async fn unserved_after_upgrade(&self, tenant: &Tenant, version: &str) -> Option<Vec<String>> {
         let current = self.tenant(tenant)?.registry();
         let target = self.registry_of(Minor::closest(version).max(current.minor()));

@@ -21,7 +21,6 @@ pub(crate) struct FromPod;
 
 /// A handler that serves only the tenants that run Pods. A Pod's token selects its tenant. Without one, a Pod gets
 /// only the platform's version and health.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct PodService(ApiService);
 

@@ -24,7 +24,6 @@ use crate::status::ApiError;
 const MAX_BODY_BYTES: usize = 4096;
 
 /// A handler for the paths below one prefix. Pods and the connections of a single cluster do not reach it.
-#[doc(hidden)]
 #[async_trait]
 pub trait Routes: Send + Sync + 'static {
     /// Returns the first segment of the paths, with its leading slash.
@@ -35,7 +34,6 @@ pub trait Routes: Send + Sync + 'static {
 }
 
 /// A request for one of the [`Routes`].
-#[doc(hidden)]
 #[non_exhaustive]
 pub struct RouteRequest<'a> {
     pub server: &'a ApiServer,

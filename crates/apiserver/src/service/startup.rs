@@ -25,7 +25,6 @@ const NOT_SYNCED: &str = "this server is still starting, and the caches that it 
                           synced yet; no changes were saved, retry the request";
 
 /// The caches from which the server's owner supplies quotas, the owners of shares, admission and the hosts of Pods.
-#[doc(hidden)]
 #[async_trait]
 pub trait StartupCaches: Send + Sync + 'static {
     /// Returns whether the caches have been complete at any time. It runs for every request.

@@ -26,11 +26,9 @@ use crate::shares::RequestShare;
 use crate::status::ApiError;
 
 /// The body of a request or a response. An error in a response aborts it.
-#[doc(hidden)]
 pub type StreamBody = BoxStream<'static, Result<Bytes, ApiError>>;
 
 /// A handler for the paths below one prefix. Pods and the connections of a single cluster do not reach it.
-#[doc(hidden)]
 #[async_trait]
 pub trait StreamRoutes: Send + Sync + 'static {
     /// Returns the first segment of the paths, with its leading slash.
@@ -41,7 +39,6 @@ pub trait StreamRoutes: Send + Sync + 'static {
 }
 
 /// A request for one of the [`StreamRoutes`].
-#[doc(hidden)]
 #[non_exhaustive]
 pub struct StreamRequest<'a> {
     pub server: &'a ApiServer,

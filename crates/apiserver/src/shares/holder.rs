@@ -39,7 +39,6 @@ impl ApiServer {
     }
 
     /// Sets the source of tenants and owners. Only the first call has an effect.
-    #[doc(hidden)]
     pub fn set_share_policy(&self, policy: Arc<dyn SharePolicy>) {
         self.storage().policy.get_or_init(|| policy);
     }

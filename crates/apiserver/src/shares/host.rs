@@ -25,7 +25,6 @@ const BYTES_PER_REQUEST: usize = 32 << 10;
 const MAX_POLL_TIME: Duration = Duration::from_secs(2);
 
 /// The shares of one cluster, and of its current owner.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct HostShare {
     server: ApiServer,
@@ -34,12 +33,10 @@ pub struct HostShare {
 }
 
 /// Memory of the syncer that counts toward a cluster until this is dropped.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct HostMemory(Option<Permit>);
 
 /// One reconcile of the syncer.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct HostWork {
     share: HostShare,
@@ -49,7 +46,6 @@ pub struct HostWork {
 
 impl ApiServer {
     /// Returns the shares of a cluster, if it is served.
-    #[doc(hidden)]
     pub fn host_share(&self, tenant: &Tenant) -> Option<HostShare> {
         let state = self.tenant(tenant)?;
         let cache = &state.host_holder;

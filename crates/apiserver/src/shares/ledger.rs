@@ -45,7 +45,6 @@ pub(crate) enum Resource {
 }
 
 /// How far a request may go beyond a limit. A holder whose watches are at the limit can still read and delete.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Priority {
     /// Not at all.

@@ -8,7 +8,6 @@ const NAMESPACE_OWNER: &str = "namespace ";
 
 /// The source of tenants and owners. Without one, only identities and clusters have shares, and the platform API has no
 /// storage limit.
-#[doc(hidden)]
 #[async_trait::async_trait]
 pub trait SharePolicy: Debug + Send + Sync + 'static {
     /// Returns the party of a user of the platform or of a logical cluster.
@@ -25,7 +24,6 @@ pub trait SharePolicy: Debug + Send + Sync + 'static {
 }
 
 /// The groups of identities with which a user shares its limits. The names appear in errors and reports.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Party {
     /// The user's tenant, if the cluster is shared.
@@ -37,7 +35,6 @@ pub struct Party {
 }
 
 /// The objects of a logical cluster that count toward one owner.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OwnedPart {
     /// Their name prefix. The empty prefix stands for the objects of no other part.
@@ -48,7 +45,6 @@ pub struct OwnedPart {
 }
 
 /// Namespaces of the platform that share one storage limit.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlatformScope {
     /// The scope's name in errors. It is also the name of its owner.

@@ -41,7 +41,6 @@ struct Row {
 
 impl ApiServer {
     /// Returns the totals and the largest holders of each resource, as a JSON array.
-    #[doc(hidden)]
     pub fn share_report(&self) -> Value {
         self.share_rows().into_iter().map(|row| self.encode_row(row)).collect()
     }

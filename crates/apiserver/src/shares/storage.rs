@@ -142,7 +142,6 @@ impl ApiServer {
     ///
     /// # Errors
     /// A message that names the limit and the fix.
-    #[doc(hidden)]
     pub fn fits_copy(
         &self,
         entries: &[Arc<Entry>],
@@ -181,7 +180,6 @@ impl ApiServer {
     /// Returns whether the share of every owner has room for a spare copy, besides the clusters that have no owner yet.
     ///
     /// Any owner can be granted the spare, and a grant writes nothing that a share could reject.
-    #[doc(hidden)]
     pub fn fits_spare_copy(&self, entries: &[Arc<Entry>], stored: &[Tenant], pending: u64) -> bool {
         let growth = entries.iter().map(|entry| entry.inherited_footprint()).sum();
         let Some(Scarcity { used, free }) = self.scarce_storage(growth, pending) else { return true };

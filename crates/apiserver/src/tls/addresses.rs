@@ -37,14 +37,12 @@ struct Issued {
 
 impl ServingCertificates {
     /// Sets the function that issues the platform's certificate with further addresses. Call it once.
-    #[doc(hidden)]
     pub fn set_address_issuer(&self, issue: impl Fn(&[IpAddr]) -> Option<CertificatePair> + Send + Sync + 'static) {
         self.address_issuer.get_or_init(|| Box::new(issue));
     }
 }
 
 /// Like [`server_config`], but a client without a server name gets a certificate that also has the current `addresses`.
-#[doc(hidden)]
 pub fn server_config_with_addresses(
     certificates: Arc<ServingCertificates>,
     addresses: impl Fn() -> BTreeSet<IpAddr> + Send + Sync + 'static,

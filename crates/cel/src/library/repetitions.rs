@@ -6,7 +6,6 @@ use crate::error::EvalError;
 const MAX_COUNT: usize = 1000;
 
 /// Rejects `a**`, `a{1001}` and `(a{100}){11}`. `pattern` must be valid otherwise.
-#[doc(hidden)]
 pub fn check_repetitions(pattern: &str) -> Result<(), EvalError> {
     let invalid = |problem| Err(EvalError::failed(format!("error parsing regexp: invalid {problem}: `{pattern}`")));
     // The largest counts within the last operand, the current group and each enclosing group.

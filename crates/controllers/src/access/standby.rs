@@ -44,7 +44,6 @@ type AdminOf = Box<dyn Fn(&TargetCluster) -> Option<Client> + Send + Sync>;
 impl Controllers {
     /// Revokes access to the clusters for which `admin_of` returns a client, until `tasks` stop. Call it once, on the
     /// caches of a standby.
-    #[doc(hidden)]
     pub fn revoke_as_standby(
         &self,
         tasks: &Tasks,

@@ -69,7 +69,6 @@ impl ShootController {
 }
 
 /// Returns the UID of a Shoot's control plane, which names the directory of its local nodes.
-#[doc(hidden)]
 pub async fn shoot_control_plane_uid(client: &Client, shoot: &ObjectKey) -> kube::Result<Option<String>> {
     let record = Api::<Secret>::namespaced(client.clone(), PLANES_NAMESPACE).get_opt(&key(shoot).name).await?;
     Ok(record.and_then(|record| record.annotations().get(CONTROL_PLANE_UID).cloned()))

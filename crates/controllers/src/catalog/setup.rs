@@ -68,7 +68,6 @@ impl Controllers {
     }
 
     /// Works like [`Self::refresh_dependents`], and returns whether the cached dependents are now current.
-    #[doc(hidden)]
     pub async fn try_refresh_dependents(
         &self,
         client: &Client,

@@ -152,7 +152,6 @@ impl ClientConfig {
     ///
     /// # Errors
     /// Fails if the URL is malformed, or would send the credentials without TLS.
-    #[doc(hidden)]
     pub fn for_server(self, url: &str, authority: Option<&str>) -> Result<Self, ConfigError> {
         let server = parse_server(url)?;
         if !is_https(&server) {

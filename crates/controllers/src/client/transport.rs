@@ -27,7 +27,6 @@ const MAX_RETRIES: u32 = 10;
 pub struct RequestTimeout(pub Duration);
 
 /// A request extension that returns the response's body as it arrives. The caller must limit the time.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct StreamResponse;
 

@@ -28,7 +28,6 @@ pub(crate) fn uid_hash(cluster_uid: &str) -> String {
 }
 
 /// Returns the name of the Shoot that the provider `gardener` creates for a Cluster.
-#[doc(hidden)]
 pub fn shoot_name_of(cluster_uid: &str) -> String {
     allotment_core::providers::gardener::shoot_name(&uid_hash(cluster_uid))
 }

@@ -33,10 +33,8 @@ pub struct ControlPlaneOptions {
     /// The runtimes that need more than an API client. The kubernetes runtime is built in.
     pub runtimes: Vec<Arc<dyn Runtime>>,
     /// The settings of worker nodes, if the API server has their kinds.
-    #[doc(hidden)]
     pub nodes: Option<NodeOptions>,
     /// The instance that runs the controllers.
-    #[doc(hidden)]
     pub instance: CurrentInstance,
 }
 

@@ -80,7 +80,6 @@ pub trait Runtime: Debug + Send + Sync + 'static {
 
     /// Records on `host` the data that [`Runtime::stop_orphans`] kept for this key, and applies the `stored` records.
     /// A fork uses the records on the platform instead.
-    #[doc(hidden)]
     async fn reconcile_orphans(
         &self,
         _host: &Client,
@@ -101,14 +100,12 @@ pub trait Runtime: Debug + Send + Sync + 'static {
     async fn purge(&self, plane: &ControlPlane) -> Result<Progress, RuntimeError>;
 
     /// Returns the runtime's support for nodes. Only a runtime with it receives schedulers in [`Runtime::ensure`].
-    #[doc(hidden)]
     fn nodes(&self) -> Option<&dyn NodeRuntime> {
         None
     }
 }
 
 /// Internal: what a [`Runtime`] does for a control plane with nodes. The same rules apply to its calls.
-#[doc(hidden)]
 #[async_trait]
 pub trait NodeRuntime: Send + Sync {
     /// Checks that the programs of a control plane with this API server version can serve nodes.

@@ -65,7 +65,6 @@ pub(crate) fn register(registry: &mut Registry, options: &ControlPlaneOptions, k
 
 impl Controllers {
     /// Returns whether any NestedControlPlane exists.
-    #[doc(hidden)]
     pub fn has_control_planes(&self) -> bool {
         self.cache::<State>().is_some_and(|cache| cache.read().control_planes.iter().next().is_some())
     }

@@ -200,7 +200,6 @@ impl LeaderElector {
     }
 
     /// Names a ConfigMap next to the Lease, which decides on the data directory while the Lease does not exist.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_data_dir_record(self, name: &str) -> Self {
         LeaderElector { data_dir_record: Some(name.to_owned()), ..self }
@@ -210,7 +209,6 @@ impl LeaderElector {
     ///
     /// # Errors
     /// Fails if the request fails.
-    #[doc(hidden)]
     pub async fn save_data_dir_record(&self, client: &Client) -> Result<(), kube::Error> {
         let id = (self.data_dir_id)();
         let Some((name, id)) = self.data_dir_record.as_ref().zip(id) else { return Ok(()) };

@@ -56,7 +56,6 @@ impl AnyObject {
 /// Returns the events of the objects that `config` selects. Use this instead of kube's `watcher`.
 ///
 /// The stream never ends. After an error, the next poll retries at once, so the caller must back off.
-#[doc(hidden)]
 pub fn watch_events<K>(api: Api<K>, config: Config) -> BoxStream<'static, Result<Event<K>, Error>>
 where
     K: Resource + DeserializeOwned + Send + 'static,
@@ -65,7 +64,6 @@ where
 }
 
 /// Returns the events of the collection at the URL path `path`, like [`watch_events`], for a kind without a Rust type.
-#[doc(hidden)]
 pub fn watch_json(client: Client, path: &str, config: Config) -> BoxStream<'static, Result<Event<Value>, Error>> {
     let decode: Decode = |text| {
         let object = json::parse(text.as_bytes()).map_err(serde_json::Error::custom)?;
@@ -78,7 +76,6 @@ pub fn watch_json(client: Client, path: &str, config: Config) -> BoxStream<'stat
 }
 
 /// Returns the state of one object at the start and after each change. `None` means that it does not exist.
-#[doc(hidden)]
 pub fn watch_object<K>(api: Api<K>, name: &str) -> BoxStream<'static, Result<Option<K>, Error>>
 where
     K: Resource + DeserializeOwned + Send + 'static,

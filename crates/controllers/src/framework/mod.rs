@@ -32,7 +32,6 @@ mod watch_set;
 mod worker;
 mod write;
 
-pub use crate::deprecated::framework::*;
 pub use crate::error::ReconcileError;
 pub use allotment_core::write::ObjectKey;
 pub(crate) use cache::{Cache, CacheState, Cached};
@@ -44,20 +43,17 @@ pub use env::Env;
 #[cfg(test)]
 pub(crate) use env::fixed_env;
 pub use events::emit_warning;
-#[doc(hidden)]
 pub use events::{emit, new_event};
 pub(crate) use executor::Executor;
 pub use failure_signal::FailureSignal;
 pub(crate) use failure_signal::{catch_panic, catch_panic_sync};
 pub use leader_election::{Acquired, DataDirId, LeaderElector, LeaseTiming, Term, TermEnded};
-#[doc(hidden)]
 pub use list_watch::{watch_events, watch_json, watch_object};
 pub use log_throttle::LogThrottle;
 pub(crate) use metrics::Labels;
 pub use object_cache::{Change, ObjectCache};
 pub(crate) use operation::{Operation, with_timeout};
 pub use queue::Queue;
-#[doc(hidden)]
 pub use read::{get_for_reading, get_metadata};
 pub(crate) use refresh::Refresher;
 pub use registry::Controllers;

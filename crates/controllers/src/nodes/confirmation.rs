@@ -35,14 +35,12 @@ impl Confirmations {
 
 impl Controllers {
     /// Returns the cached pools of a Cluster of the provider `nested`, oldest first.
-    #[doc(hidden)]
     pub fn pools_of_cluster(&self, cluster: &Cluster) -> Vec<Arc<NodePool>> {
         let (Some(uid), Some(cache)) = (&cluster.metadata.uid, self.cache::<State>()) else { return Vec::new() };
         cache.read().pools_of(&control_plane_key(uid))
     }
 
     /// Returns the cached pools of the Cluster that has the pool `name`, oldest first.
-    #[doc(hidden)]
     pub fn pools_with(&self, name: &str) -> Vec<Arc<NodePool>> {
         let Some(cache) = self.cache::<State>() else { return Vec::new() };
         let state = cache.read();
@@ -51,7 +49,6 @@ impl Controllers {
     }
 
     /// Returns whether a Cluster has a local pool that has not confirmed in this term that its start has ended.
-    #[doc(hidden)]
     pub fn awaits_nodes(&self, cluster: &Cluster) -> bool {
         let Some(uid) = &cluster.metadata.uid else { return false };
         let plane = control_plane_key(uid);

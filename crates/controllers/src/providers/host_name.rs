@@ -5,7 +5,6 @@ use allotment_pki::sha256;
 /// The length of a hash in a name. With 48 bits, a tenant cannot practically find a name with the hash of another.
 const HASH_DIGITS: usize = 12;
 /// The length of the readable part of a name, which keeps the whole a DNS label.
-#[doc(hidden)]
 pub const MAX_STEM: usize = 62 - HASH_DIGITS;
 
 /// Returns the label below a host's domain for the cluster of a ClusterRequest. It is known before the cluster exists.
@@ -14,7 +13,6 @@ pub fn of_request(namespace: &str, name: &str) -> String {
 }
 
 /// Returns a DNS label that starts with a letter, resembles `readable`, and ends in a hash of `identity`.
-#[doc(hidden)]
 pub fn hashed(readable: &str, max_stem: usize, identity: &str) -> String {
     let letters = readable.chars().map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' });
     let lead = (!readable.starts_with(|c: char| c.is_ascii_alphabetic())).then_some('x');
@@ -25,7 +23,6 @@ pub fn hashed(readable: &str, max_stem: usize, identity: &str) -> String {
 /// Returns whether a host name has the form `LABEL-HASH.DOMAIN` of a cluster's generated name, or is below such a name.
 ///
 /// It checks only the form, so the cluster need not exist.
-#[doc(hidden)]
 pub fn is_generated(name: &str, domain: &str) -> bool {
     let Some(subdomain) = name.strip_suffix(domain).and_then(|rest| rest.strip_suffix('.')) else { return false };
     let label = subdomain.rsplit('.').next().unwrap_or_default();
@@ -34,7 +31,6 @@ pub fn is_generated(name: &str, domain: &str) -> bool {
 }
 
 /// Returns a short hash in hexadecimal.
-#[doc(hidden)]
 pub fn digest(bytes: &[u8]) -> String {
     sha256(bytes).iter().take(HASH_DIGITS / 2).map(|byte| format!("{byte:02x}")).collect()
 }

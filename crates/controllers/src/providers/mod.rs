@@ -27,16 +27,13 @@ pub(crate) use nested::control_plane_key;
 
 pub use crate::admission_check::AdmissionCheck;
 pub use crate::contract::{AdminAccess, ClusterContext, Endpoint, IsManaged};
-pub use crate::deprecated::providers::*;
 pub use crate::error::{KubeconfigFault, ProviderError, RunnerError};
 use crate::framework::ObjectKey;
 pub use crate::requests::cache::{AsConfig, Config, ConfigSettings, EXISTING, KIND, LOCAL};
-#[doc(hidden)]
 pub use crate::requests::snapshot_volumes::{SnapshotHosts, VolumeStep};
 pub(crate) use configs::ConfigController;
 pub(crate) use connection::probe_cluster;
 pub use external::{Deployments, ExternalProviders, NoopRunner, RunSpec, Runner, StateCallback};
-#[doc(hidden)]
 pub use kubeconfig::untrusted_client;
 pub use registry::ProviderRegistry;
 pub(crate) use remote_client::{KubeconfigSecret, RemoteClient};

@@ -64,21 +64,18 @@ impl ProviderRegistry {
     }
 
     /// Adds a built-in provider.
-    #[doc(hidden)]
     pub fn with_provider(mut self, provider: Arc<dyn Provider>) -> Self {
         self.providers.push(provider);
         self
     }
 
     /// Enables ClusterSnapshots of the clusters in the store of `runtime`.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_snapshots(self, runtime: Arc<LogicalRuntime>) -> Self {
         ProviderRegistry { logical_runtime: Some(runtime), ..self }
     }
 
     /// Lets ClusterSnapshots hold the content of claims.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_snapshot_hosts(self, hosts: Arc<dyn SnapshotHosts>) -> Self {
         ProviderRegistry { snapshot_hosts: Some(hosts), ..self }
@@ -89,7 +86,6 @@ impl ProviderRegistry {
     }
 
     /// Limits the providers to the clusters that `instance` may change.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_instance(self, instance: CurrentInstance) -> Self {
         ProviderRegistry { instance, ..self }
@@ -101,13 +97,11 @@ impl ProviderRegistry {
     }
 
     /// Makes the controllers distrust the objects that fail `check`.
-    #[doc(hidden)]
     pub fn with_admission_check(self, check: Arc<dyn AdmissionCheck>) -> Self {
         ProviderRegistry { admission_check: Some(check), ..self }
     }
 
     /// Returns the check that [`Self::with_admission_check`] has set.
-    #[doc(hidden)]
     pub fn admission_check(&self) -> Option<Arc<dyn AdmissionCheck>> {
         self.admission_check.clone()
     }
@@ -117,7 +111,6 @@ impl ProviderRegistry {
     }
 
     /// Gives the tokens of some AccessRequests their own lifetime.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_token_lifetimes(self, token_lifetimes: Option<Arc<dyn TokenLifetimes>>) -> Self {
         ProviderRegistry { token_lifetimes, ..self }

@@ -26,7 +26,6 @@ const LEASE_DURATION: Duration = Duration::from_secs(15);
 ///
 /// # Errors
 /// Also fails if an updater is running, or if the Lease is lost.
-#[doc(hidden)]
 pub async fn apply_exclusively(
     client: &Client,
     env: &Env,

@@ -35,7 +35,6 @@ pub async fn observe_record(client: &Client) -> Result<ClusterRecord, ApplyError
 ///
 /// # Errors
 /// Fails like [`observe_record`].
-#[doc(hidden)]
 pub async fn observe_warnings(client: &Client, new: &ReleaseInfo) -> Result<(ClusterRecord, Warnings), ApplyError> {
     let recorder = Recorder::observe(client).await?;
     let warnings = recorder.observe_warnings(new).await;

@@ -39,7 +39,6 @@ pub(crate) fn register(registry: &mut Registry) {
 
 impl Controllers {
     /// Records that people can sign in at an OIDC issuer, so that no host serves only its owner.
-    #[doc(hidden)]
     pub fn trust_issuer(&self) {
         let Some(cache) = self.cache::<State>() else { return };
         cache.write().snapshot.trust_issuer();

@@ -195,7 +195,6 @@ impl Controllers {
     }
 
     /// Compares the objects in the target cluster with the AccessRequest that has this UID, ahead of its drift check.
-    #[doc(hidden)]
     pub fn check_access_drift(&self, uid: &str) {
         if let Some(cache) = self.cache::<State>() {
             cache.mark_drift(uid);
@@ -203,7 +202,6 @@ impl Controllers {
     }
 
     /// Returns a cached Cluster.
-    #[doc(hidden)]
     pub fn cluster(&self, key: &ObjectKey) -> Option<Arc<Cluster>> {
         self.cache::<State>()?.read_consistent()?.clusters.get(key).cloned()
     }
@@ -215,20 +213,17 @@ impl Controllers {
     }
 
     /// Caches the response to a provider's own write of a Cluster.
-    #[doc(hidden)]
     pub fn observe_cluster(&self, cluster: Cluster) {
         self.cache::<State>().inspect(|cache| cache.apply_response(cluster));
     }
 
     /// Calls the provider of a Cluster again after `delay`.
-    #[doc(hidden)]
     pub fn reconcile_cluster(&self, key: &ObjectKey, delay: Duration) {
         self.cache::<State>().inspect(|cache| cache.queues.provisioning.add_after(key.clone(), delay));
     }
 
     /// Reconciles a ClusterProvider and the Clusters of one of its profiles, for a provider that watches its own
     /// ProviderConfigs.
-    #[doc(hidden)]
     pub fn profile_changed(&self, provider: &str, profile: &str) {
         let Some(cache) = self.cache::<State>() else { return };
         cache.queues.providers.add(ObjectKey::cluster_wide(provider));

@@ -42,13 +42,11 @@ pub enum VolumeStep {
 
 impl Controllers {
     /// Reconciles a ClusterSnapshot, because its source's Pods or its data have changed.
-    #[doc(hidden)]
     pub fn reconcile_snapshot(&self, key: &ObjectKey) {
         self.cache::<State>().inspect(|cache| cache.queues.snapshots.add(key.clone()));
     }
 
     /// Caches the response to a write of a ClusterSnapshot.
-    #[doc(hidden)]
     pub fn observe_snapshot(&self, snapshot: ClusterSnapshot) {
         self.cache::<State>().inspect(|cache| cache.apply_response(snapshot));
     }

@@ -173,7 +173,6 @@ fn unverified_prefix(
 }
 
 /// Returns why a permission ceiling would deny the AccessRequest, if it would.
-#[doc(hidden)]
 pub fn exceeded_ceiling(snapshot: &Snapshot, request: &AccessRequest, now: Timestamp) -> Option<String> {
     let refused = authorize(snapshot, request, now).err()?;
     (refused.reason == AccessReason::ExceedsCeiling).then_some(refused.message)

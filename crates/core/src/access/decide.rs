@@ -70,7 +70,6 @@ pub fn decide_access(snapshot: &Snapshot, observed: &AccessObserved<'_>) -> Acce
 }
 
 /// Returns the next step for an AccessRequest that bypassed admission, and whose creator is therefore unknown.
-#[doc(hidden)]
 pub fn decide_unadmitted_access(snapshot: &Snapshot, observed: &AccessObserved<'_>) -> AccessPlan {
     if observed.request.metadata.deletion_timestamp.is_some() {
         return decide_access(snapshot, observed);

@@ -13,7 +13,6 @@ mod crd_names;
 mod decide;
 mod default_ceiling;
 mod delegated;
-mod deprecated;
 mod holders;
 mod interception;
 mod leftovers;
@@ -35,7 +34,6 @@ mod revocation;
 mod role_refs;
 mod secret_reader;
 mod sign_ins;
-#[doc(hidden)]
 pub mod standby;
 mod status;
 
@@ -44,7 +42,6 @@ pub(crate) use authorize::{bound_cluster, withholding_full_access};
 pub use decide::{decide_access, decide_unadmitted_access, fallback_secret_name};
 pub(crate) use default_ceiling::default_ceiling;
 pub use delegated::secret_rbac;
-pub use deprecated::*;
 pub(crate) use interception::asks_for_webhooks;
 pub use interception::is_access_object;
 pub(crate) use leftovers::provider_leftovers;
@@ -59,11 +56,9 @@ pub use plan::{
 };
 pub use rbac_isolation::ClusterScopedWrite;
 pub use remote_objects::{OBJECT_PREFIX, uid_in_object_name};
-#[doc(hidden)]
 pub use renewal::OPENMCP_USER;
 
 /// The rules for the access of people.
-#[doc(hidden)]
 pub mod people {
     pub use super::blocks::describe_block;
     pub use super::holders::{OWN_TOKEN_SUFFIX, holder_of, namespaces_of};
@@ -73,6 +68,3 @@ pub mod people {
         DEFAULT_SIGN_IN_TIMEOUT, Visitor, account_users, decide_sign_in, has_signed_in, known_groups,
     };
 }
-
-#[doc(hidden)]
-pub use {prefix_policy as guard, redact as why};

@@ -11,7 +11,6 @@ use crate::metadata::annotation;
 use crate::requests::Snapshot;
 
 /// The annotation of a Purpose that says whether its tenants are denied node ports on clusters without a share of them.
-#[doc(hidden)]
 pub const DENY_NODE_PORTS: &str = "allotment.dev/deny-node-ports";
 
 /// A CEL expression that is true for the write of a Service.

@@ -20,7 +20,6 @@ const ADMINISTRATORS: &str = "system:masters";
 const SERVICE_ACCOUNT_PREFIX: &str = "system:serviceaccount:";
 
 /// A way in which another person than the owner has access.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OtherAccess {
@@ -48,7 +47,6 @@ impl fmt::Display for OtherAccess {
     }
 }
 
-#[doc(hidden)]
 impl Snapshot {
     /// Returns whether no other person than the machine's owner has access to the platform.
     pub fn is_personal(&self) -> bool {

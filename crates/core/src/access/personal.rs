@@ -18,7 +18,6 @@ use crate::metadata::has_finalizer;
 use crate::requests::Snapshot;
 
 /// The contents of a personal token.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct PersonalGrant {
@@ -39,7 +38,6 @@ pub struct PersonalGrant {
 ///
 /// # Errors
 /// Says why it gives nothing now.
-#[doc(hidden)]
 pub fn personal_grant(
     snapshot: &Snapshot,
     request: &AccessRequest,
@@ -74,7 +72,6 @@ pub fn personal_grant(
 }
 
 /// Returns whether the platform's own server has the cluster, and so can issue personal tokens for it.
-#[doc(hidden)]
 pub fn is_logical(cluster: &Cluster) -> bool {
     [LOCAL_FINALIZER, VIRTUAL_FINALIZER].iter().any(|finalizer| has_finalizer(&cluster.metadata, finalizer))
 }

@@ -32,7 +32,6 @@ use allotment_api::names;
 use allotment_fields::Fields as _;
 use serde_json::{Value, json};
 
-pub use super::deprecated::in_prefix_policy::*;
 use super::prefix_table::ANY;
 pub use super::prefix_table::{CapacityError, Isolation, MAX_IDENTITIES_PER_TENANT, Table, table};
 use super::{crd_names, node_ports, rbac_isolation};

@@ -102,13 +102,11 @@ impl Table {
     }
 
     /// Returns whether the policy depends on [`Table::set_strict_defaults`].
-    #[doc(hidden)]
     pub fn uses_defaults(&self) -> bool {
         self.denies_node_ports.is_none()
     }
 
     /// Sets whether the platform has strict defaults, which deny node ports unless the Purposes allow them.
-    #[doc(hidden)]
     pub fn set_strict_defaults(&mut self, is_strict: bool) {
         self.has_strict_defaults = is_strict;
     }

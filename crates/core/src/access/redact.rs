@@ -6,8 +6,6 @@
 
 use allotment_machinery::status_reason;
 
-pub use super::deprecated::in_redact::*;
-
 /// Returns a summary that is safe to show to any user, such as `503 ServiceUnavailable`.
 pub fn status_summary(code: u16, reason: &str) -> String {
     match status_reason::standard(reason) {

@@ -89,7 +89,6 @@ pub fn mark_tenant_revoked(cluster: &Cluster) -> Option<Write> {
 }
 
 /// Returns the write that records the return of an undeleted Cluster's ServiceAccounts, or `None` if none is due.
-#[doc(hidden)]
 pub fn mark_accounts_restored(cluster: &Cluster) -> Option<Write> {
     let [tenant] = &cluster.spec.tenants[..] else { return None };
     let is_due = !tenant.released && annotation(&cluster.metadata, TENANT_REVOKED).is_some();
@@ -119,7 +118,6 @@ pub fn decide_dedicated_revocation<'a>(
 }
 
 /// Returns the namespace whose ServiceAccounts a subject names. A broad group counts for the binding's own namespace.
-#[doc(hidden)]
 pub fn account_namespace<'a>(subject: &'a Value, binding: &'a Value) -> Option<&'a str> {
     let name = subject.field("name").as_str()?;
     match subject.text("kind") {

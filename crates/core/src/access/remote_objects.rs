@@ -22,7 +22,6 @@ use crate::write::ObjectKey;
 const RBAC: &str = "rbac.authorization.k8s.io/v1";
 
 /// The start of the names of AccessRequests' objects in a target cluster.
-#[doc(hidden)]
 pub const OBJECT_PREFIX: &str = "access-";
 
 /// The separator before the role in the name of a binding for `spec.roleRefs`. A UID does not contain it.
@@ -37,7 +36,6 @@ pub(crate) fn object_name(uid: &str) -> String {
 }
 
 /// Returns the UID of the AccessRequest that an object in a target cluster is named after.
-#[doc(hidden)]
 pub fn uid_in_object_name(name: &str) -> Option<&str> {
     name.strip_prefix(OBJECT_PREFIX)?.split(ROLE_SEPARATOR).next()
 }

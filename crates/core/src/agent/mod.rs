@@ -1,13 +1,11 @@
 //! Decisions of the seed agent, which runs the control planes of Shoots on Seeds.
 
-#[doc(hidden)]
 pub mod machine_settings;
 mod migration;
 mod plan;
 mod protection;
 mod record;
 mod status;
-#[doc(hidden)]
 pub mod workers;
 
 pub use migration::{Hosting, MigrationBlocker, check_migration, check_transfer};

@@ -101,7 +101,6 @@ fn follow(plane: &NestedControlPlane, version: &str) -> Plan {
 }
 
 /// Returns why a control plane that runs one version cannot get the other, with the fix.
-#[doc(hidden)]
 pub fn version_fault(running: &str, requested: &str) -> Option<String> {
     let (old, new): (Version, Version) = (running.parse().ok()?, requested.parse().ok()?);
     let major = old.major;

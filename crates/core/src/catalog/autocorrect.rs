@@ -28,7 +28,6 @@ impl Correction {
     }
 
     /// Returns whether the value is a malformed date instead of an unquoted version.
-    #[doc(hidden)]
     pub fn is_date(&self) -> bool {
         self.original.starts_with('"')
     }

@@ -143,7 +143,6 @@ impl CachedShoot {
     }
 
     /// Returns the fields that the maintenance reads, unless the Shoot is undecodable.
-    #[doc(hidden)]
     pub fn maintenance(&self) -> Option<&Maintenance> {
         self.maintenance.as_ref()
     }
@@ -373,7 +372,6 @@ impl Catalog {
     }
 
     /// Records whether admission has seen a private profile. If not, it is not rendered and loses no expired versions.
-    #[doc(hidden)]
     pub fn set_admitted(&mut self, key: &ObjectKey, is_admitted: bool) {
         _ = if is_admitted { self.unadmitted.remove(key) } else { self.unadmitted.insert(key.clone()) };
     }

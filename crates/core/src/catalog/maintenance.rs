@@ -93,7 +93,6 @@ impl Automation {
 
 impl Catalog {
     /// Plans the maintenance of a Shoot. Returns `None` if it is terminating, or its profile cannot be used.
-    #[doc(hidden)]
     pub fn plan_maintenance(&self, shoot: &CachedShoot, now: Timestamp) -> Option<MaintenancePlan> {
         let (root, private) = self.maintenance_profiles(shoot)?;
         let profile = match private {
@@ -104,7 +103,6 @@ impl Catalog {
     }
 
     /// Returns the CloudProfile and the private profile on which a Shoot's maintenance is based.
-    #[doc(hidden)]
     pub fn maintenance_profiles(
         &self,
         shoot: &CachedShoot,

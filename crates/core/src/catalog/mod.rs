@@ -9,7 +9,6 @@ mod compare;
 mod compatibility;
 mod constraint;
 mod dates;
-mod deprecated;
 mod diff;
 mod effects;
 pub(crate) mod entries;
@@ -22,7 +21,6 @@ mod internal_refs;
 mod keyed;
 mod lifecycle;
 mod lineage;
-#[doc(hidden)]
 pub mod maintenance;
 mod name_list;
 mod namespaced;
@@ -45,7 +43,6 @@ mod versions;
 
 pub use autocorrect::{Correction, correct};
 pub use dates::{corrected as corrected_date, later};
-pub use deprecated::*;
 pub use diff::{Change, Difference, diff};
 pub use effects::{Effect, effects};
 pub use entries::ValidationResult;

@@ -203,7 +203,6 @@ fn check_only_dates_set(spec: &PrivateCloudProfileSpec, result: &mut ValidationR
 }
 
 /// Returns an error for each date of a new profile that has passed. Unlike validation, it needs no parent.
-#[doc(hidden)]
 pub fn past_date_errors(spec: &PrivateCloudProfileSpec, now: Timestamp) -> Vec<FieldError> {
     let kubernetes = spec.kubernetes.as_ref();
     let images = &spec.machine_images;

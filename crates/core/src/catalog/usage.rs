@@ -139,7 +139,6 @@ impl PartialVersion {
 }
 
 /// Returns whether `key` matches `requested`, which may be partial.
-#[doc(hidden)]
 pub fn version_matches(requested: &VersionKey<'_>, key: &VersionKey<'_>) -> bool {
     match (requested, key) {
         (VersionKey::Kubernetes(requested), VersionKey::Kubernetes(version)) => {

@@ -2,15 +2,12 @@
 
 pub mod endpoint;
 mod identity;
-#[doc(hidden)]
 pub mod ignored;
-#[doc(hidden)]
 pub mod joinable;
 pub mod kubernetes;
 mod logical;
 pub mod membership;
 pub mod order;
-#[doc(hidden)]
 pub mod orphaning;
 pub mod ownership;
 mod role;

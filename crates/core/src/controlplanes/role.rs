@@ -145,7 +145,6 @@ impl From<SecretKind> for SecretId {
 }
 
 /// Returns a scheduler as a component with [`Role::Scheduler`].
-#[doc(hidden)]
 pub fn from_scheduler(NestedScheduler { mut metadata, spec, status }: NestedScheduler) -> Component {
     metadata.annotations.get_or_insert_default().insert(SCHEDULER_OF.to_owned(), spec.control_plane);
     let status = status.map(|common| ComponentStatus { common, ..ComponentStatus::default() });
@@ -153,7 +152,6 @@ pub fn from_scheduler(NestedScheduler { mut metadata, spec, status }: NestedSche
 }
 
 /// Reverses [`from_scheduler`].
-#[doc(hidden)]
 pub fn to_scheduler(Component { mut metadata, spec: component, status, .. }: Component) -> NestedScheduler {
     let mut spec = NestedSchedulerSpec::default();
     spec.control_plane = metadata.annotations.as_mut().and_then(|all| all.remove(SCHEDULER_OF)).unwrap_or_default();

@@ -42,7 +42,6 @@ pub(crate) struct Links {
     uid_hash: Option<fn(&str) -> String>,
 }
 
-#[doc(hidden)]
 impl Snapshot {
     /// Sets the hash of a Cluster's UID from which providers derive names.
     pub fn with_uid_hash(mut self, uid_hash: fn(&str) -> String) -> Self {

@@ -69,7 +69,6 @@ pub(crate) fn first_created(request: &ObjectMeta) -> Option<Timestamp> {
 }
 
 /// Returns the part of `maxLifetime` that had passed when a request undeleted its cluster.
-#[doc(hidden)]
 pub fn inherited_age(request: &ObjectMeta) -> Duration {
     let Some((created, first)) = request.creation_timestamp.as_ref().zip(first_created(request)) else {
         return Duration::ZERO;

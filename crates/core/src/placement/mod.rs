@@ -24,7 +24,6 @@ pub use scheduler::Scheduler;
 pub use seed::{SeedPlan, decide_seed, seed_labels, seed_metadata};
 pub use selector::{selector_errors, selects};
 pub use shoot::ShootEntry;
-#[doc(hidden)]
 pub use shoot::Tenants;
 pub use snapshot::Snapshot;
 pub use status::{bound_status, held_status, pending_status, status_events};

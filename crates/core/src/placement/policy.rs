@@ -138,7 +138,6 @@ impl Policy {
     }
 
     /// Stores a ProjectGroup. If it has bindings and bypassed admission, its projects can use no further Seed.
-    #[doc(hidden)]
     pub fn set_checked_group(&mut self, name: &str, group: Option<&ProjectGroup>, is_admitted: bool) -> bool {
         let entry = group.map(|group| {
             // Without this, damaged records would free the projects from the group's restrictions.
@@ -164,7 +163,6 @@ impl Policy {
 
     /// Stores a SeedBinding. If it bypassed admission, its earlier content is unknown. It then counts as locked, allows
     /// no Seed, and reserves only the Seeds that already have its taint.
-    #[doc(hidden)]
     pub fn set_checked_binding(&mut self, key: &ObjectKey, binding: Option<&SeedBinding>, is_admitted: bool) -> bool {
         let original = binding.filter(|binding| !binding.is_copy() && binding.metadata.deletion_timestamp.is_none());
         let entry = original.map(|binding| Binding::new(key, binding, created(&binding.metadata)));

@@ -85,21 +85,18 @@ impl ShootEntry {
     }
 
     /// Marks a Shoot whose spec bypassed admission. It is not placed, and occupies only the Seed in its status.
-    #[doc(hidden)]
     #[must_use]
     pub fn held(self) -> Self {
         ShootEntry { is_held: true, seed: self.status.seed_name.clone(), ..self }
     }
 
     /// Sets the tenants that a Seed must suit.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_tenants(self, tenants: Tenants) -> Self {
         ShootEntry { tenants: Some(Box::new(tenants)), ..self }
     }
 
     /// Returns whether the spec bypassed admission.
-    #[doc(hidden)]
     pub fn is_held(&self) -> bool {
         self.is_held
     }

@@ -81,7 +81,6 @@ impl Snapshot {
     }
 
     /// Stores the namespaces whose requests use a pending Shoot. Returns whether they have changed.
-    #[doc(hidden)]
     pub fn set_tenants(&mut self, key: &ObjectKey, tenants: impl Into<Tenants>) -> bool {
         let is_pending = self.shoots.get(key).is_some_and(|shoot| shoot.is_pending());
         let new = Some(tenants.into()).filter(|tenants| is_pending && !tenants.all.is_empty());
@@ -89,7 +88,6 @@ impl Snapshot {
     }
 
     /// Iterates over the pending Shoots that requests use.
-    #[doc(hidden)]
     pub fn shoots_with_tenants(&self) -> impl Iterator<Item = &ObjectKey> {
         self.tenants.keys()
     }

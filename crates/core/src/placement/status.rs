@@ -42,7 +42,6 @@ pub fn pending_status(shoot: &ShootEntry, refusal: &Refusal, now: Timestamp) -> 
 }
 
 /// Returns the status of a Shoot whose spec bypassed admission.
-#[doc(hidden)]
 pub fn held_status(shoot: &ShootEntry, now: Timestamp) -> ShootStatus {
     let mut status = shoot.status.clone();
     let reason = AdmissionReason::AdmissionBypassed.as_str();

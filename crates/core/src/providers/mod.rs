@@ -6,27 +6,23 @@
 
 mod credentials;
 mod deployment;
-mod deprecated;
 mod existing;
 pub mod gardener;
 mod heartbeat;
 mod identity;
 mod kind;
 pub mod nested;
-#[doc(hidden)]
 pub mod node_pool;
 mod package;
 mod provider;
 mod provisioning;
 mod text;
-#[doc(hidden)]
 pub mod watchdog;
 
 pub use credentials::{
     CREDENTIAL_TIMEOUT, CredentialState, CredentialStep, MAX_PENDING_CREDENTIALS, decide_credentials,
 };
 pub use deployment::{ProviderDeployment, deployment_objects};
-pub use deprecated::*;
 pub use existing::{
     Claim, ClusterInfo, ExistingObserved, ExistingPlan, ExistingRemoval, ExistingRemovalObserved, ProbeResult,
     decide_existing, decide_existing_removal, served_version,

@@ -43,7 +43,6 @@ pub enum Health {
 
 impl Health {
     /// Describes a cluster that was healthy before, and whose control plane is starting again without an error.
-    #[doc(hidden)]
     pub fn starting(message: String) -> Self {
         Health::Unhealthy { reason: ClusterConditionReason::NotReported, message }
     }
@@ -204,7 +203,6 @@ struct OwnedStatus<'a> {
 }
 
 /// Returns whether a Cluster was healthy before, and its control plane is starting again.
-#[doc(hidden)]
 pub fn is_starting(cluster: &Cluster) -> bool {
     let conditions = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
     conditions::find(conditions, ConditionType::ClusterHealthy)

@@ -106,7 +106,6 @@ pub fn schedule_with_waiting(
 
 /// Returns whether a request is unbound, and can join a Cluster or get a new one. It plans no write, so it is cheaper
 /// than [`decide_request`](super::decide_request).
-#[doc(hidden)]
 pub fn is_schedulable(snapshot: &Snapshot, key: &ObjectKey, now: Timestamp) -> bool {
     let destination = snapshot.request(key).and_then(|request| unbound_destination(snapshot, request, now));
     matches!(destination, Some(Destination::Existing { .. } | Destination::New { .. }))

@@ -63,7 +63,6 @@ impl<'a> Binding<'a> {
 }
 
 /// Returns whether the request `key` cannot be scheduled because of the Grant with its name.
-#[doc(hidden)]
 pub fn is_blocked_by_grant(snapshot: &Snapshot, key: &ObjectKey, now: Timestamp) -> bool {
     let request = snapshot.request(key).filter(|_| snapshot.grant(key).is_some());
     request.is_some_and(|request| matches!(Binding::of(snapshot, request, now), Binding::Blocked { .. }))

@@ -30,7 +30,6 @@ use crate::metadata::{
 use crate::write::{Body, Kind, ObjectKey, Write, apply_status, merge_diff, patch_status, preconditions, write_json};
 
 /// The annotation of the Cluster whose API server stores the platform's own objects, after `allot bootstrap`.
-#[doc(hidden)]
 pub const STORES_LANDSCAPE: &str = "cluster.openmcp.cloud/stores-landscape";
 
 /// Maximum number of objects that a message lists by name.
@@ -397,7 +396,6 @@ struct OwnedStatus<'a> {
 ///
 /// Returns `None` unless the scheduler created the Cluster and it is not terminating. Any other Cluster may need
 /// another write before its status.
-#[doc(hidden)]
 pub fn first_cluster_status(
     snapshot: &Snapshot,
     cluster: &Cluster,
@@ -432,7 +430,6 @@ fn throttled_until(cluster: &Cluster, old: &ClusterStatus, new: &ClusterStatus) 
 }
 
 /// The conditions that the platform owns. The provider owns all others.
-#[doc(hidden)]
 pub const PLATFORM_CONDITIONS: [ConditionType; 5] = [
     ConditionType::Provisioned,
     ConditionType::Withdrawn,

@@ -54,7 +54,6 @@ pub(super) struct CopySource<'a> {
 }
 
 /// Returns the snapshot in the `spec.snapshotRef` of a folded ClusterRequest.
-#[doc(hidden)]
 pub fn named_snapshot(request: &ClusterRequest) -> Option<ObjectKey> {
     snapshot_key(request, &RequestExtensions::of(request))
 }
@@ -70,7 +69,6 @@ pub(crate) fn supports_snapshots(package: &str) -> bool {
 }
 
 /// Returns the UID of the snapshot that a Cluster starts from.
-#[doc(hidden)]
 pub fn copied_snapshot(cluster: &Cluster) -> Option<&str> {
     annotation(&cluster.metadata, ClusterSnapshot::COPY_OF_UID)
 }
@@ -99,7 +97,6 @@ pub(super) fn starts_from(cluster: &Cluster, snapshot_uid: Option<&str>) -> bool
 
 impl Snapshot {
     /// Adds, updates or removes a ClusterSnapshot.
-    #[doc(hidden)]
     pub fn set_cluster_snapshot(&mut self, key: ObjectKey, snapshot: Option<Arc<ClusterSnapshot>>) {
         let users = self.purposes.iter().filter(|(_, it)| self.snapshot_of_purpose(it).as_ref() == Some(&key));
         let users: Vec<String> = users.map(|(name, _)| name.clone()).collect();
@@ -116,13 +113,11 @@ impl Snapshot {
     }
 
     /// Requires signatures on the objects that name a snapshot, and signs new copies.
-    #[doc(hidden)]
     pub fn set_signing_key(&mut self, key: Arc<dyn SigningKey>) {
         self.copies.signing_key = Some(key);
     }
 
     /// Returns whether an object has admission's signature of the message, or needs none.
-    #[doc(hidden)]
     pub fn is_signed(&self, metadata: &ObjectMeta, message: impl FnOnce() -> String) -> bool {
         self.copies.signing_key.as_ref().is_none_or(|key| key.verify(&message(), signature_of(metadata)))
     }
@@ -155,7 +150,6 @@ impl Snapshot {
     }
 
     /// Returns the warning for a request that would get a copy with empty claims from one of its Purposes.
-    #[doc(hidden)]
     pub fn inherited_snapshot_warning(&self, request: &ClusterRequest) -> Option<String> {
         // The check of the permission to use a named snapshot has its own warning.
         if named_snapshot(request).is_some() {

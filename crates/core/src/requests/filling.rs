@@ -15,7 +15,6 @@ use crate::state::{self, DamagedState};
 use crate::write::ObjectKey;
 
 /// Annotation on a Cluster: its [`Filling`].
-#[doc(hidden)]
 pub const FILLING: &str = "virtual.allotment.dev/filling";
 
 /// The time after its creation for which a copy keeps data that its snapshot no longer needs.
@@ -27,7 +26,6 @@ const REPORT_DELAY_SECS: i64 = 30;
 const GIB: i64 = 1 << 30;
 
 /// How far the claims of a copy are.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]

@@ -113,7 +113,6 @@ pub fn forecast(snapshot: &Snapshot, request: &ClusterRequest, now: Timestamp) -
 }
 
 /// Works like [`forecast`], but the findings name the candidates of all namespaces. Only administrators may see them.
-#[doc(hidden)]
 pub fn forecast_with_all_findings(snapshot: &Snapshot, request: &ClusterRequest, now: Timestamp) -> Forecast {
     let predicted = forecast(snapshot, request, now);
     let (Forecast::Refused(_), Ok(requirements)) = (&predicted, snapshot.resolve(request)) else { return predicted };

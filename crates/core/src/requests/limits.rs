@@ -11,7 +11,6 @@ use crate::metadata::annotation;
 use crate::write::ObjectKey;
 
 /// A namespace's use of a Purpose that limits its requests.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamespaceUsage {
     /// The maximum number of requests.
@@ -24,13 +23,11 @@ pub struct NamespaceUsage {
 
 impl Snapshot {
     /// Returns a Purpose's limit on the requests of each namespace.
-    #[doc(hidden)]
     pub fn request_limit(&self, purpose: &str) -> Option<usize> {
         annotation(&self.purposes.get(purpose)?.metadata, names::MAX_REQUESTS_PER_NAMESPACE)?.parse().ok()
     }
 
     /// Returns what counts against a Purpose's limit in a namespace, or `None` if there is no limit.
-    #[doc(hidden)]
     pub fn namespace_usage(&self, namespace: &str, purpose: &str) -> Option<NamespaceUsage> {
         let limit = self.request_limit(purpose)?;
         let clusters = self.by_purpose.get(purpose);

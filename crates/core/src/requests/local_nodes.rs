@@ -23,7 +23,6 @@ use crate::write::{Body, Kind, ObjectKey, Write};
 const STATUS_KEY: &str = "hasLocalNodes";
 
 /// The denial for a user who may not use local nodes.
-#[doc(hidden)]
 pub const LOCAL_NODES_DENIAL: &str = "local nodes give root on the platform's machine, so every author of this object \
     needs the verb use-local-nodes on nodepools; ask an administrator for a ClusterRoleBinding to allotment:local-nodes, \
     then create the object again";
@@ -33,13 +32,11 @@ pub(super) const NOT_OFFERED: &str = "no profile offers local nodes; the platfor
     and have a ProviderConfig of the provider nested with spec.nodePool.source.local";
 
 /// Returns whether a Cluster's provider may give it local nodes. Unlike the profile's trait, this never changes.
-#[doc(hidden)]
 pub fn has_local_nodes(cluster: &Cluster) -> bool {
     annotation(&cluster.metadata, HAS_LOCAL_NODES).is_some() || is_recorded(cluster)
 }
 
 /// Returns the write that repeats a Cluster's mark in its status. Removing the annotation then gives no access.
-#[doc(hidden)]
 pub fn record_local_nodes(cluster: &Cluster) -> Option<Write> {
     (cluster.status.is_some() && !is_recorded(cluster)).then(|| {
         let patch =
@@ -53,7 +50,6 @@ fn is_recorded(cluster: &Cluster) -> bool {
 }
 
 /// Returns admission's copy of a ClusterRequest's `spec.nodes`, or the value that was last applied to a NodePool.
-#[doc(hidden)]
 pub fn requested_nodes(metadata: &ObjectMeta) -> Option<i32> {
     annotation(metadata, REQUESTED_NODES)?.parse().ok()
 }
@@ -88,7 +84,6 @@ impl Snapshot {
     }
 
     /// Returns the mounts of a dedicated Cluster's request, if its authors may use local nodes.
-    #[doc(hidden)]
     pub fn mounts_of(&self, cluster: &ObjectKey) -> Vec<Mount> {
         let Some(cluster) = self.cluster(cluster) else { return Vec::new() };
         let is_in_use = cluster.spec.tenants.last().is_some_and(|tenant| !tenant.released);
@@ -101,14 +96,12 @@ impl Snapshot {
     }
 
     /// Returns whether a Cluster's profile is published, and its host gives no mounts.
-    #[doc(hidden)]
     pub fn lacks_mounts(&self, cluster: &ObjectKey) -> bool {
         let profile = self.cluster(cluster).and_then(|cluster| self.profile_of(cluster));
         profile.is_some_and(|entry| !has_trait(&entry.profile, MOUNTS_TRAIT))
     }
 
     /// Returns the write that allows local nodes for a manually created Cluster. It must precede provisioning.
-    #[doc(hidden)]
     pub fn allow_local_nodes(&self, cluster: &Cluster) -> Option<Write> {
         (self.offers_local_nodes(cluster) && may_use_local_nodes(&cluster.metadata) && !has_local_nodes(cluster))
             .then(|| annotate(Kind::Cluster, &cluster.metadata, &[(HAS_LOCAL_NODES, Some("true".to_owned()))].into()))

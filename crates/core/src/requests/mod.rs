@@ -16,7 +16,6 @@ mod batch;
 mod binding;
 mod cluster;
 mod copies;
-mod deprecated;
 mod displacement;
 mod expressions;
 mod filling;
@@ -57,9 +56,7 @@ pub use cluster::{
 };
 pub(crate) use copies::supports_snapshots;
 pub use copies::{copied_snapshot, named_snapshot};
-pub use deprecated::*;
 pub use expressions::{Constancy, Equivalences, Expression, format_entry};
-#[doc(hidden)]
 pub use filling::{FILLING, Filling};
 pub use findings::{Findings, MAX_FINDINGS};
 pub use forecast::{Forecast, forecast, forecast_with_all_findings};
@@ -74,7 +71,6 @@ pub use released::{DELETE_RELEASED, SKIP_IDLE_GRACE, asks_to_delete_released, wa
 pub use request::{decide_request, first_grant_status, tenant_of};
 pub use requested_moves::MoveOptions;
 pub use retention::{RETENTION, Takeover, describe_retention};
-#[doc(hidden)]
 pub use select::{ImportTarget, Importer};
 pub use select::{Placement, Refusal, counts_against};
 pub use snapshot::{
@@ -82,7 +78,6 @@ pub use snapshot::{
     is_closed_to_others, is_provisioned, live_tenants, same_for_provider,
 };
 pub use spares::decide_purpose;
-#[doc(hidden)]
 pub use spares::is_spare;
 pub use survival::is_retained;
 pub use undelete::can_be_undeleted;
@@ -94,11 +89,6 @@ pub use what_if::{WhatIf, WhatIfError, WhatIfOutcome, WhatIfWriteError};
 pub(crate) use cluster::list_names;
 pub(crate) use new_cluster::ceilings;
 pub(crate) use request::to_value;
-
-#[doc(hidden)]
-pub use crate::conditions::{DesiredCondition, find as find_condition};
-#[doc(hidden)]
-pub use crate::metadata::is_forced;
 
 use allotment_machinery::env::Entropy;
 

@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 use crate::state::{self, DamagedState};
 
 /// The content of the Cluster's annotation. A Cluster that neither moves nor should move has none.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 #[non_exhaustive]
@@ -32,7 +31,6 @@ pub struct Move {
 }
 
 /// The copy of a moving cluster's volumes.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -52,7 +50,6 @@ pub struct MoveTransfer {
 /// The value of `spec.moveTo` that has been carried out.
 ///
 /// It has its own annotation, because earlier releases replace that of a [`Move`].
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct HandledMove {
@@ -61,7 +58,6 @@ pub struct HandledMove {
 }
 
 /// The end of a move that a request has asked for.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MoveOutcome {
     Moved,
@@ -72,7 +68,6 @@ pub enum MoveOutcome {
 }
 
 /// The reason why a cluster should leave its host.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MoveOrder<'a> {
     Request(&'a MoveTarget),

@@ -57,7 +57,6 @@ impl Ranking {
 impl Snapshot {
     /// Selects the host `to`, or else the best one, under the rules for a new Cluster of the same user. `is_same` tells
     /// whether a host is the same cluster as the current one. The error names each host's obstacle.
-    #[doc(hidden)]
     pub fn select_host(
         &self,
         cluster: &Cluster,
@@ -68,7 +67,6 @@ impl Snapshot {
     }
 
     /// Like [`Self::select_host`], for the data that a snapshot in `namespace` has on the host `from`.
-    #[doc(hidden)]
     pub fn select_data_host(
         &self,
         namespace: &str,
@@ -93,7 +91,6 @@ impl Snapshot {
     }
 
     /// Counts the Clusters of a host whose volumes a drain copies now.
-    #[doc(hidden)]
     pub fn count_drain_transfers(&self, host: &str) -> usize {
         let is_drained = |cluster: &&Cluster| {
             let transfer = Move::of(cluster).ok().and_then(|state| state.transfer);

@@ -45,7 +45,6 @@ pub fn is_canonical(prefix: &str) -> bool {
 }
 
 /// Returns an assignable prefix that resembles `text`.
-#[doc(hidden)]
 pub fn nearest_prefix(text: &str) -> String {
     let characters = text.chars().filter(char::is_ascii_alphanumeric).skip_while(char::is_ascii_digit);
     let name = characters.take(19).collect::<String>().to_ascii_lowercase();

@@ -15,32 +15,27 @@ use crate::metadata::annotation;
 use crate::write::ObjectKey;
 
 /// The annotation with which a ClusterRequest asks for the deletion of everything that its namespace has released.
-#[doc(hidden)]
 pub const DELETE_RELEASED: &str = "allotment.dev/delete-released";
 
 /// The annotation with which a ClusterRequest waives the `idleGrace` of its own dedicated Cluster.
-#[doc(hidden)]
 pub const SKIP_IDLE_GRACE: &str = "allotment.dev/skip-idle-grace";
 
 /// The annotation that keeps that waiver on the released Cluster. It holds the request's UID.
 pub(super) const IDLE_GRACE_WAIVED_BY: &str = "cluster.openmcp.cloud/idle-grace-waived-by";
 
 /// Returns whether a request's dedicated Cluster is deleted as soon as it is idle, unless it is retained.
-#[doc(hidden)]
 pub fn waives_idle_grace(request: &ClusterRequest) -> bool {
     annotation(&request.metadata, SKIP_IDLE_GRACE) == Some("true")
 }
 
 /// Returns whether a request asks for the deletion of released data. A terminating one does not, because the fate of
 /// its own data would depend on timing.
-#[doc(hidden)]
 pub fn asks_to_delete_released(request: &ClusterRequest) -> bool {
     annotation(&request.metadata, DELETE_RELEASED) == Some("true") && request.metadata.deletion_timestamp.is_none()
 }
 
 impl Snapshot {
     /// Returns the Clusters that have a released tenant from this namespace. It scans all Clusters.
-    #[doc(hidden)]
     pub fn clusters_released_by(&self, namespace: &str) -> Vec<ObjectKey> {
         let has_tenant = |cluster: &Cluster| {
             cluster.spec.tenants.iter().any(|tenant| tenant.released && tenant.namespace == namespace)
@@ -49,7 +44,6 @@ impl Snapshot {
     }
 
     /// Returns the prefixes whose objects must be deleted from a shared Cluster.
-    #[doc(hidden)]
     pub fn prefixes_to_delete(&self, cluster: &Cluster) -> BTreeSet<String> {
         if self.deleting_released.is_empty() || stores_landscape(cluster) {
             return BTreeSet::new();

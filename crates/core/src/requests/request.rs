@@ -445,7 +445,6 @@ fn grant_status(request: &ClusterRequest, grant: &ClusterRequestGrant, phase: Gr
 }
 
 /// Returns the status that the scheduler gives a new Grant of this request.
-#[doc(hidden)]
 pub fn first_grant_status(request: &ClusterRequest) -> impl Serialize + use<> {
     GrantStatusRef { phase: GrantPhase::Bound, request: Cow::Owned(mirror(request)) }
 }

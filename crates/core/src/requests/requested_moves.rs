@@ -15,7 +15,6 @@ pub(super) const NOT_VIRTUAL: &str = "only a virtual cluster can move; remove sp
 const MAX_NAMED: usize = 10;
 
 /// The hosts of a virtual cluster: the one that it has, and those that it can move to.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct MoveOptions {
@@ -29,7 +28,6 @@ impl MoveOptions {
     pub const ANNOTATION: &'static str = "allotment.dev/move-options";
 }
 
-#[doc(hidden)]
 impl Snapshot {
     /// Returns the `spec.moveTo` of a Cluster's request, or `None` if it has no request.
     pub fn requested_move(&self, cluster: &Cluster) -> Option<Option<MoveTarget>> {

@@ -44,7 +44,6 @@ impl Snapshot {
     }
 
     /// Returns whether the Cluster comes from a backup, and the original platform may still use it.
-    #[doc(hidden)]
     pub fn awaits_takeover(&self, cluster: &Cluster) -> bool {
         self.takeover_of(cluster) == Some(Takeover::Pending)
             && self.is_restored(cluster.metadata.creation_timestamp.as_ref())

@@ -265,7 +265,6 @@ impl Snapshot {
 
     /// Declares that the caller folds its objects, so that decisions also write `status.offers` and `status.granted`.
     /// A caller that reads the released types would never see those writes, and so never converge.
-    #[doc(hidden)]
     pub fn with_folded_objects(mut self) -> Self {
         self.is_folded = true;
         self
@@ -411,7 +410,6 @@ impl Snapshot {
     }
 
     /// Returns all ClusterProviders, sorted by name.
-    #[doc(hidden)]
     pub fn all_providers(&self) -> impl Iterator<Item = &ClusterProvider> {
         self.providers.values()
     }

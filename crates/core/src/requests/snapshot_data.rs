@@ -11,7 +11,6 @@ use crate::snapshots::signatures::take_message;
 use crate::snapshots::volumes::{DataEntry, DataIndex, holding_id, is_version_of};
 use crate::write::ObjectKey;
 
-#[doc(hidden)]
 impl Snapshot {
     pub fn cluster_snapshot(&self, key: &ObjectKey) -> Option<&Arc<ClusterSnapshot>> {
         self.copies.snapshots.get(key)

@@ -351,7 +351,6 @@ fn usefulness(snapshot: &Snapshot, cluster: &Cluster, requirements: &Aggregated,
 }
 
 /// Returns whether a Cluster was created as a spare and never had a tenant.
-#[doc(hidden)]
 pub fn is_spare(cluster: &Cluster) -> bool {
     annotation(&cluster.metadata, names::SPARE).is_some()
         && cluster.spec.deletion_policy.is_some()

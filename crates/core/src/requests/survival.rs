@@ -26,14 +26,12 @@ pub(crate) struct NamespaceState {
 }
 
 /// Returns whether the platform has promised to keep the data of a Cluster's tenants.
-#[doc(hidden)]
 pub fn is_retained(cluster: &Cluster) -> bool {
     let has_policy = cluster.spec.deletion_policy == Some(DeletionPolicy::Retain) && !cluster.spec.tenants.is_empty();
     let is_reattached = cluster.spec.deletion_policy.is_none() && annotation(&cluster.metadata, MOVED_FROM).is_some();
     has_policy || is_reattached || retention::recorded_end(cluster).is_some()
 }
 
-#[doc(hidden)]
 impl Snapshot {
     /// Stores the identity and the state of a namespace, or removes them.
     pub fn set_namespace_state(&mut self, name: &str, metadata: Option<&ObjectMeta>) {

@@ -73,7 +73,6 @@ impl Snapshot {
     ///
     /// # Errors
     /// Explains that there is no such cluster.
-    #[doc(hidden)]
     pub fn spec_of_deleted(&self, deleted: &ObjectKey) -> Result<ClusterRequestSpec, String> {
         Ok(self.find_deleted(deleted)?.release.spec)
     }
@@ -244,7 +243,6 @@ impl Snapshot {
 }
 
 /// Returns whether a released Cluster has recorded its request, and its removal has not begun.
-#[doc(hidden)]
 pub fn can_be_undeleted(cluster: &Cluster) -> bool {
     let metadata = &cluster.metadata;
     annotation(metadata, DELETED_REQUEST).is_some()

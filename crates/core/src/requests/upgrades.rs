@@ -13,7 +13,6 @@ use crate::providers::PackageRef;
 use crate::write::{Body, Kind, ObjectKey, Write, preconditions};
 
 /// The reason why a Cluster cannot get a version.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum UpgradeError {
@@ -46,7 +45,6 @@ fn choices(versions: &[String], hint: Option<&str>) -> String {
     }
 }
 
-#[doc(hidden)]
 impl Snapshot {
     /// Returns the full version to which `requested` would upgrade a Cluster, or `None` if it has that version.
     pub fn check_upgrade(&self, cluster: &Cluster, requested: &str) -> Result<Option<String>, UpgradeError> {

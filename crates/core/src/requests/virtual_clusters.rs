@@ -16,17 +16,14 @@ use super::local_nodes::LOCAL_NODES_DENIAL;
 use super::snapshot::{ProfileEntry, Snapshot};
 
 /// The Purpose of the Cluster that stores a landscape.
-#[doc(hidden)]
 pub const PLATFORM_PURPOSE: &str = "platform";
 
 /// The denial for a tenant that asks for a profile which serves only administrators.
-#[doc(hidden)]
 pub const UNISOLATED_HOST: &str = "the matching profile serves only administrators, because its host does not enforce \
     NetworkPolicies or runs without root; ask an operator to correct that, or to set spec.allowUnisolated in \
     the host's ProviderConfig. A host that serves only its owner also needs `allot create host NAME --owner-only=false`";
 
 /// The default quota for ports on an owner's host that has withdrawn the freedom `no-quota`.
-#[doc(hidden)]
 pub const OPENED_HOST_PORTS: [(&str, &str); 2] = [("services.loadbalancers", "4"), ("services.nodeports", "16")];
 
 /// A rule that keeps some requests from the profiles with a trait. A request cannot override it.
@@ -103,14 +100,12 @@ impl Snapshot {
     }
 
     /// Returns whether a profile is published, and its Clusters are virtual.
-    #[doc(hidden)]
     pub fn is_virtual(&self, provider: &str, profile: &str) -> bool {
         self.profile_named(provider, profile).is_some_and(|entry| entry.is_virtual)
     }
 }
 
 /// Returns whether a profile lists the trait itself, regardless of TraitEquivalences.
-#[doc(hidden)]
 pub fn has_trait(profile: &Profile, name: &str) -> bool {
     profile.supported_traits.iter().any(|supported| supported.key() == Some(name))
 }

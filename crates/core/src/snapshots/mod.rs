@@ -97,7 +97,6 @@ pub fn decide_snapshot(snapshot: &ClusterSnapshot, stored: &Stored, now: Timesta
 }
 
 /// Returns the ID of the objects that were stored last, or else of those to store first.
-#[doc(hidden)]
 pub fn taken_id(snapshot: &ClusterSnapshot) -> String {
     match annotation(&snapshot.metadata, ClusterSnapshot::TAKEN) {
         None => snapshot.desired_data_id(),
@@ -107,7 +106,6 @@ pub fn taken_id(snapshot: &ClusterSnapshot) -> String {
 }
 
 /// Returns whether the spec asks for other objects than those that were stored.
-#[doc(hidden)]
 pub fn needs_replacement(snapshot: &ClusterSnapshot) -> bool {
     taken_id(snapshot) != snapshot.desired_data_id()
         && annotation(&snapshot.metadata, ClusterSnapshot::REPLACEMENT_FAILURE).is_none()
@@ -115,7 +113,6 @@ pub fn needs_replacement(snapshot: &ClusterSnapshot) -> bool {
 }
 
 /// Returns the snapshot with the annotation that records the outcome of its replacement, once there is one.
-#[doc(hidden)]
 pub fn decide_replacement(snapshot: &ClusterSnapshot, stored: &Stored) -> Option<ClusterSnapshot> {
     let (key, value) = match stored {
         Stored::Present(_) => (ClusterSnapshot::TAKEN, taken_mark(snapshot)),

@@ -40,13 +40,11 @@ enum NamespaceState<'a> {
 /// Returns whether a namespace's annotation asks to keep it after its team is deleted, or `None` if it has none.
 ///
 /// Like Gardener, it accepts the spellings of Go's `strconv.ParseBool`.
-#[doc(hidden)]
 pub fn asks_to_be_kept(namespace: &ObjectMeta) -> Option<bool> {
     annotation(namespace, KEEP_NAMESPACE).map(|value| matches!(value, "1" | "t" | "T" | "true" | "True" | "TRUE"))
 }
 
 /// Returns whether a namespace outlives its team. By default, it does if the platform did not create it.
-#[doc(hidden)]
 pub fn outlives_team(namespace: &ObjectMeta, team: &ObjectMeta) -> bool {
     // A team from an earlier release has no annotation.
     let is_older = namespace.creation_timestamp.is_some() && namespace.creation_timestamp < team.creation_timestamp;
@@ -56,7 +54,6 @@ pub fn outlives_team(namespace: &ObjectMeta, team: &ObjectMeta) -> bool {
 /// Returns the write to make while a team's clusters are closed to other people, or `None` if the team must wait.
 ///
 /// That is `plan`, unless it gives another person a role in the namespace. Revocations then go ahead of it.
-#[doc(hidden)]
 pub fn without_new_members(snapshot: &Snapshot, plan: Plan) -> Option<Plan> {
     let Some(key) = team_of(&plan.key.name) else { return Some(plan) };
     let team = match key.kind {

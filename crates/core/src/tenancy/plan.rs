@@ -32,7 +32,6 @@ pub struct Plan {
 
 /// A kind that the tenancy controllers write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[expect(missing_docs, reason = "each variant is the name of a kind")]
 pub enum Resource {
     Project,
     ProjectGroup,

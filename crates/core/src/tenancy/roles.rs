@@ -90,7 +90,6 @@ pub(super) fn team_of(object_name: &str) -> Option<TeamKey> {
 }
 
 /// Returns the name of the ClusterRoleBinding through which the owners of a deleted team can still read its name.
-#[doc(hidden)]
 pub fn owner_binding_name(team: &TeamKey) -> String {
     object_name(team, Role::Owner.as_str())
 }
@@ -226,7 +225,6 @@ pub(super) fn render_login_roles(team: &Team<'_>, invitations: &[Invitation]) ->
 }
 
 /// Returns the name of the ClusterRoleBinding that exists while an invitation's login is valid.
-#[doc(hidden)]
 pub fn login_binding_name(project: &str, invitation: &Invitation) -> String {
     format!("{NAME_PREFIX}project:{project}:login{}", invitation.account(""))
 }

@@ -129,7 +129,6 @@ impl Snapshot {
     }
 
     /// Records whether admission has seen a team's members. If not, the team's roles can only lose subjects.
-    #[doc(hidden)]
     pub fn set_admitted(&mut self, team: TeamKey, is_admitted: bool) {
         let has_changed =
             if is_admitted { self.unadmitted.remove(&team) } else { self.unadmitted.insert(team.clone()) };
@@ -139,7 +138,6 @@ impl Snapshot {
     }
 
     /// Records whether the members of Projects can request clusters.
-    #[doc(hidden)]
     pub fn set_project_requests(&mut self, is_enabled: bool) {
         if std::mem::replace(&mut self.project_requests, is_enabled) != is_enabled {
             self.affected.teams.extend(self.projects.keys().map(|name| TeamKind::Project.named(name)));
@@ -147,7 +145,6 @@ impl Snapshot {
     }
 
     /// Records a UserBlock.
-    #[doc(hidden)]
     pub fn set_block(&mut self, key: &ObjectKey, block: Option<&UserBlockSpec>) {
         if !self.blocks.set(key, block) {
             return;
@@ -159,7 +156,6 @@ impl Snapshot {
     }
 
     /// Records whether the API server is one that knows nothing of UserBlocks. Call it before adding objects.
-    #[doc(hidden)]
     pub fn set_external(&mut self, is_external: bool) {
         self.is_external = is_external;
     }
@@ -175,7 +171,6 @@ impl Snapshot {
     }
 
     /// Records a SeedBinding, and whether admission has seen it.
-    #[doc(hidden)]
     pub fn set_checked_binding(&mut self, key: &ObjectKey, binding: Option<Arc<SeedBinding>>, is_admitted: bool) {
         let held = &mut self.unadmitted_bindings;
         let changes_trust = if is_admitted { held.remove(key) } else { held.insert(key.clone()) };

@@ -67,7 +67,6 @@ impl<'a> Team<'a> {
     }
 
     /// Returns a user or a group that has a role, and has not created the team.
-    #[doc(hidden)]
     pub fn other_person(&self) -> Option<&'a Subject> {
         let mut subjects = self.members.iter().map(|member| &member.subject).chain(self.owner);
         subjects.find(|subject| self.is_other_person(&subject.kind, &subject.name))

@@ -24,7 +24,6 @@ impl ExternalLandscape {
     }
 
     /// Returns the handler for the mutating webhook, for callers that can get objects signed.
-    #[doc(hidden)]
     pub fn signing_webhook(&self) -> Webhook {
         let key = self.authenticator.key.clone();
         let context = self.admission.clone();
@@ -36,19 +35,16 @@ impl ExternalLandscape {
     }
 
     /// Lets the validating webhook hold the claims of catalog writes in `tasks`, until the API server has stored them.
-    #[doc(hidden)]
     pub fn hold_claims_in(&self, tasks: &Tasks) {
         self.in_flight.run_in(tasks);
     }
 
     /// Returns the authenticator for the webhooks' callers.
-    #[doc(hidden)]
     pub fn authenticator(&self) -> Arc<Authenticator> {
         self.authenticator.clone()
     }
 
     /// Keeps the authenticator current in `tasks`, and returns when it is ready.
-    #[doc(hidden)]
     pub async fn start_authenticator(&self, tasks: &Tasks) {
         let authenticator = self.authenticator();
         let client = self.client.clone();

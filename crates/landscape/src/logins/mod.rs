@@ -121,7 +121,6 @@ impl Logins {
 ///
 /// # Errors
 /// Fails if a request to the API server fails.
-#[doc(hidden)]
 pub async fn publish_login_info(client: &Client, info: &LoginInfo) -> Result<(), kube::Error> {
     let name = login::INFO_CONFIG_MAP;
     let data = json!({"data": {login::INFO_KEY: json!(info).to_string()}});

@@ -27,7 +27,6 @@ use tokio_util::sync::CancellationToken;
 use super::review::API_VERSION;
 
 /// The start of a large body, which is announced on its own so that a forged body is rejected before the rest is read.
-#[doc(hidden)]
 pub const HEAD_BYTES: usize = 64 * 1024;
 /// Name of the Lease in the system namespace, and the field manager that writes it.
 const LEASE: &str = "admission-reviews";
@@ -44,7 +43,6 @@ const WATCH_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 type Digest = [u8; 32];
 
 /// The reviews that the API server has announced, and that this replica has not received.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct Announcements {
     state: Mutex<State>,

@@ -41,7 +41,6 @@ const TOKEN_BYTES: usize = 32;
 const WATCH_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The authentication state of one replica's webhooks.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Authenticator {
     env: Env,

@@ -34,7 +34,6 @@ pub const MUTATE_PATH: &str = "/mutate";
 /// URL path of the validating webhook.
 pub const VALIDATE_PATH: &str = "/validate";
 /// URL path of the webhooks that announce the reviews of the validating ones.
-#[doc(hidden)]
 pub const ANNOUNCE_PATH: &str = "/announce";
 
 /// Annotation with the identity of the leader that last wrote a configuration.

@@ -5,14 +5,12 @@ mod announcements;
 mod authenticator;
 mod ca;
 mod configuration;
-mod deprecated;
 mod review;
 
 pub use announcements::{Announcements, HEAD_BYTES};
 pub use authenticator::Authenticator;
 pub use ca::{WEBHOOK_AUTHORITY, WebhookCa, needs_renewal};
 pub use configuration::{ANNOUNCE_PATH, MUTATE_PATH, VALIDATE_PATH, WebhookAddress};
-pub use deprecated::*;
 pub use review::{Route, Stage, Webhook};
 
 pub(crate) use authenticator::redacting_client;

@@ -27,7 +27,6 @@ pub enum Stage {
 }
 
 /// One of the webhooks that a replica serves.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Route {
     /// The webhook that runs the admission rules of a stage.

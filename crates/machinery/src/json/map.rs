@@ -68,7 +68,6 @@ impl Map {
     }
 
     /// Like [`Map::insert`], but a short key needs no allocation.
-    #[doc(hidden)]
     pub fn put(&mut self, key: &str, value: impl Into<Value>) -> Option<Value> {
         self.insert_entry(key, value.into())
     }

@@ -35,13 +35,9 @@ pub use format::matches as matches_format;
 pub use intern::Interner;
 pub use node::{Additional, Junctors, ListType, MapType, NamedSchema, Patch, Schema, SchemaRef, Shape, ValueRules};
 pub use numbers::{canonical_number, convert_integral_floats, normalise_keeping_floats, normalise_numbers};
-#[doc(hidden)]
 pub use parse::{check_pattern_budget, read_stored};
 pub use parse::{parse_structural, read_structural, unrecognized_formats};
 pub use pattern::Pattern;
-#[doc(hidden)]
 pub use pattern::{MatchCursor, PatternAccount, PatternCost, PatternPool, TooExpensive};
 pub use prune::prune;
 pub use validate::{validate, validate_parts, validate_status, validate_update};
-
-pub use crate::deprecated::schema::*;

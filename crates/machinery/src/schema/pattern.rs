@@ -65,13 +65,11 @@ impl Pattern {
     }
 
     /// Like [`Pattern::new`], but also returns the cost of compiling the pattern.
-    #[doc(hidden)]
     pub fn with_cost(source: &str) -> Result<(Self, PatternCost), String> {
         parse(source).map(|(_, cost)| (Pattern::unchecked(source), cost))
     }
 
     /// Estimates the steps that validating a pattern takes.
-    #[doc(hidden)]
     pub fn parse_steps(source: &str) -> usize {
         syntax::parse_steps(source)
     }
@@ -98,13 +96,11 @@ impl Pattern {
     }
 
     /// Like [`Pattern::is_match`], but subtracts its work from `steps`.
-    #[doc(hidden)]
     pub fn try_match(&self, text: &str, steps: &mut usize) -> Result<bool, TooExpensive> {
         self.search(text, 0, Goal::Any, steps).map(|found| found.is_some())
     }
 
     /// Returns the next match of [`Pattern::find_all`], and subtracts the work from `steps`.
-    #[doc(hidden)]
     pub fn try_find(
         &self,
         text: &str,

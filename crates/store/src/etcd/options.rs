@@ -40,7 +40,6 @@ pub struct EtcdOptions {
     pub lock_ttl: Duration,
     /// If set, the store is opened for a transfer, and keeps few bodies in memory beyond those of the tenants that this
     /// function selects. The other objects can be written, but only [`crate::Etcd::records`] can read them.
-    #[doc(hidden)]
     pub resident_tenants: Option<fn(&Tenant) -> bool>,
 }
 

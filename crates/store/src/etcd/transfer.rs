@@ -22,7 +22,6 @@ impl Etcd {
     ///
     /// # Errors
     /// Fails if etcd is unreachable.
-    #[doc(hidden)]
     pub async fn records(&self) -> Result<(Revision, Records), StoreError> {
         let engine = self.engine.clone();
         let meta = self.engine.link().await?.meta;

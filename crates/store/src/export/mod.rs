@@ -68,7 +68,6 @@ impl Export {
     }
 
     /// Like [`Export::import_revision`], for objects that were read at `revision`.
-    #[doc(hidden)]
     pub fn import_revision_after(revision: Revision) -> Revision {
         Revision(revision.0.saturating_add(REVISION_BUMP))
     }

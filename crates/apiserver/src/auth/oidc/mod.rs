@@ -65,7 +65,6 @@ impl OidcAuthenticator {
     ///
     /// # Errors
     /// Names the field that is invalid or not supported.
-    #[doc(hidden)]
     pub fn from_configuration(text: &str) -> Result<Self, String> {
         let structured::Configuration { issuers, mistakes } = structured::parse(text)?;
         let issuers = issuers.into_iter().enumerate().map(|(index, (config, extras))| {
@@ -76,13 +75,11 @@ impl OidcAuthenticator {
     }
 
     /// Describes the parts of the AuthenticationConfiguration that only an upgraded platform may tolerate.
-    #[doc(hidden)]
     pub fn mistakes(&self) -> &[String] {
         &self.mistakes
     }
 
     /// Returns the settings of the first issuer, at which people sign in.
-    #[doc(hidden)]
     pub fn first_issuer(&self) -> Option<&OidcConfig> {
         self.issuers.first().map(|issuer| &issuer.config)
     }

@@ -115,7 +115,6 @@ pub(crate) fn validate_quota_list(owner: &Map, name: &str, path: &Path, errors: 
 }
 
 /// Returns whether a ResourceQuota accepts this unqualified resource name.
-#[doc(hidden)]
 pub fn is_quota_resource(name: &str) -> bool {
     let huge = [HUGE_PAGES, "requests.hugepages-"].iter().any(|prefix| name.starts_with(prefix));
     huge || STANDARD_RESOURCES.contains(&name) && name != "storage"

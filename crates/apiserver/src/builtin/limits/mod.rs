@@ -10,7 +10,6 @@ pub(crate) use quota::{Change, ResourceQuota};
 pub(crate) use usage::{Consumption, Totals, is_counted_only};
 
 /// Returns what an object of `resource` counts against each entry of a ResourceQuota, such as `requests.cpu`.
-#[doc(hidden)]
 pub fn quota_usage(
     resource: &str,
     object: &allotment_machinery::json::Map,

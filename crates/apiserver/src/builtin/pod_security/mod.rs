@@ -46,7 +46,6 @@ impl Violations {
 ///
 /// Returns Kubernetes' reason for the rejection, such as `violates PodSecurity "baseline:latest": host namespaces
 /// (hostPID=true)`.
-#[doc(hidden)]
 pub fn pod_security_violations(level: &str, pod: &Value) -> Option<String> {
     let standard = Standard { level: Level::parse(level).unwrap_or(Level::Restricted), minor: None };
     Some(format!("violates {}", Violations::find(standard, pod.as_object()?)?.describe(standard)))

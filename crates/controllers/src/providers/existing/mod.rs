@@ -87,7 +87,6 @@ impl Existing {
     }
 
     /// Limits the provider to the clusters that `instance` holds.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_instance(self, instance: CurrentInstance) -> Self {
         Existing { instance, ..self }

@@ -41,7 +41,6 @@ use super::{
     AdminAccess, ClusterContext, Config, ConfigSettings, Health, KIND, OfferedProfile, OfferedVersion, Offers,
     ProbeOutcome, Provider, ProviderError, Readiness, Removal,
 };
-pub use crate::deprecated::kind::*;
 use crate::framework::{Env, emit_warning, error_chain};
 use crate::instance::{CurrentInstance, Fence, FenceError};
 use crate::moved::cluster_id;
@@ -147,7 +146,6 @@ impl Kind {
     }
 
     /// Limits the provider to the clusters that no other instance has taken over.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_instance(self, instance: CurrentInstance) -> Self {
         Kind { instance, ..self }

@@ -19,7 +19,6 @@
 
 mod nested;
 pub(crate) mod nested_orphans;
-#[doc(hidden)]
 pub mod orphans;
 mod record;
 mod snapshots;
@@ -70,7 +69,6 @@ impl LogicalRuntime {
     }
 
     /// Sets a prefix for the IDs of new control planes, by which the API server recognizes them.
-    #[doc(hidden)]
     pub fn with_id_prefix(self, id_prefix: &'static str) -> Self {
         LogicalRuntime { id_prefix, ..self }
     }
@@ -157,7 +155,6 @@ impl LogicalRuntime {
     }
 
     /// Sets whether release 0.3 rejects the Cluster's record, and therefore leaves the Cluster alone.
-    #[doc(hidden)]
     pub async fn set_held(&self, context: &ClusterContext, is_held: bool) -> Result<(), ProviderError> {
         let Some(secret) = get_for_reading(&self.secrets, &record_name(&context.uid)).await? else { return Ok(()) };
         let current = record::version_key(&secret);
@@ -172,7 +169,6 @@ impl LogicalRuntime {
     }
 
     /// Copies a Cluster's annotation [`LOADED_IMAGES`] to its record, so that an orphan keeps its images.
-    #[doc(hidden)]
     pub async fn record_images(&self, context: &ClusterContext, cluster: &Cluster) -> Result<(), ProviderError> {
         let Some(secret) = get_for_reading(&self.secrets, &record_name(&context.uid)).await? else { return Ok(()) };
         let images = cluster.annotations().get(LOADED_IMAGES);
@@ -371,7 +367,6 @@ impl LogicalRuntime {
 }
 
 /// Reads the ID of a Cluster's storage tenant, which need not be served. `id` is the Cluster's [`crate::cluster_id`].
-#[doc(hidden)]
 pub async fn read_tenant_id(platform: Client, cluster: &ObjectKey, id: &str) -> Result<Option<String>, kube::Error> {
     let secrets = Api::<Secret>::namespaced(platform, PLANES_NAMESPACE);
     let Some(secret) = with_timeout(get_for_reading(&secrets, &record_name(id))).await? else { return Ok(None) };

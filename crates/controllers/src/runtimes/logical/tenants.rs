@@ -56,7 +56,6 @@ pub trait Tenants: Debug + Send + Sync + 'static {
 
     /// Returns true only if the tenant is served for this Cluster and version, so that [`Tenants::ensure`] would change
     /// nothing. The caller then need not parse the tenant's keys.
-    #[doc(hidden)]
     fn is_current(&self, _id: &str, _cluster: &ObjectKey, _cluster_uid: &str, _version: &str) -> bool {
         false
     }
@@ -83,12 +82,10 @@ pub trait Tenants: Debug + Send + Sync + 'static {
     async fn stop_orphans(&self, _cluster: &ObjectKey, _uid: Option<&str>) {}
 
     /// Records that the tenant's owner is gone, so that its clients get a final refusal while it is not served.
-    #[doc(hidden)]
     fn mark_orphaned(&self, _id: &str) {}
 
     /// Waits for requests to tenants that have not been served since the server started, and returns their IDs. It must be
     /// cancel-safe.
-    #[doc(hidden)]
     async fn next_requested(&self) -> Vec<String> {
         std::future::pending().await
     }
@@ -131,7 +128,6 @@ pub trait NestedTenants: Tenants {
     fn register(&self, id: &str, owner: ObjectKey, cluster: Option<ObjectKey>, max_bytes: Option<u64>);
 
     /// Records the Shoot whose control plane the tenant is.
-    #[doc(hidden)]
     fn set_shoot(&self, _id: &str, _shoot: ObjectKey) {}
 
     /// Records the ID of the API server that stores the tenant's NestedControlPlane.
@@ -143,13 +139,11 @@ pub trait NestedTenants: Tenants {
     }
 
     /// Stores the tenant's host and NestedControlPlane with its data, for [`NestedTenants::unserved_for`].
-    #[doc(hidden)]
     async fn store_owner(&self, _id: &str, _host: &str, _owner: &ObjectKey) -> Result<(), TenantError> {
         Ok(())
     }
 
     /// Returns the ID and the NestedControlPlane of each tenant with this host that is stored but not served.
-    #[doc(hidden)]
     async fn unserved_for(&self, _host: &str) -> Result<Vec<(String, ObjectKey)>, TenantError> {
         Ok(Vec::new())
     }

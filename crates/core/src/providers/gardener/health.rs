@@ -59,7 +59,6 @@ pub fn shoot_removal(shoot: &Value) -> Removal {
 }
 
 /// Prepares a garden's message for a Cluster's users, who need not belong to the project with this namespace.
-#[doc(hidden)]
 pub fn quote_garden(message: &str, namespace: &str) -> String {
     let project = namespace.strip_prefix("garden-").unwrap_or(namespace);
     let message = message.replace(&format!("shoot--{project}--"), "shoot--PROJECT--");

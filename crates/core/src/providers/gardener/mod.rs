@@ -3,7 +3,6 @@
 //! The garden can be a Gardener installation, whose objects have other fields than ours, so they are handled as JSON.
 
 mod health;
-#[doc(hidden)]
 pub mod machines;
 mod profiles;
 mod template;

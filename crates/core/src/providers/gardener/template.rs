@@ -79,7 +79,6 @@ pub fn render_shoot(template: &ShootTemplate, config: Option<&ClusterConfigSpec>
 
 /// Keeps the image versions that the maintenance has set in the `stored` Shoot, unless `patch` changes a pool's image
 /// from the one that was `sent`. A merge patch replaces all pools, so it would otherwise revert them.
-#[doc(hidden)]
 pub fn keep_image_versions(patch: &mut Value, sent: &Value, stored: &Value) {
     let Some(pools) = patch.pointer_mut("/spec/provider/workers").and_then(Value::as_array_mut) else { return };
     for pool in pools {

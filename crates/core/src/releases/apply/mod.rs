@@ -20,9 +20,7 @@ pub use kinds::{Kind, Kinds};
 pub use plan::{Plan, Task};
 pub use progress::{Progress, Wait};
 pub use readiness::{Readiness, ReadinessCheck};
-#[doc(hidden)]
 pub use repair::{RejectedFields, merge_manifest};
 pub use selection::{ALL_CAPABILITIES, Setting};
 pub use status::{Phase, StatusInputs, decide_status, release_name, with_idle_updater, with_rejection};
-#[doc(hidden)]
 pub use warnings::Warnings;

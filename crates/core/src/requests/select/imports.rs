@@ -20,7 +20,6 @@ use crate::requests::versions::Version;
 use crate::snapshots::file::Manifest;
 
 /// The user who imports a file into a namespace.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct Importer<'a> {
     pub namespace: &'a str,
@@ -30,7 +29,6 @@ pub struct Importer<'a> {
 }
 
 /// The place of an imported snapshot.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct ImportTarget {
@@ -42,7 +40,6 @@ pub struct ImportTarget {
 
 impl Snapshot {
     /// Selects the place of a file. The error has the cause and the fix.
-    #[doc(hidden)]
     pub fn import_target(&self, importer: Importer<'_>, manifest: &Manifest) -> Result<ImportTarget, String> {
         let Importer { namespace, .. } = importer;
         let kind = if manifest.is_virtual { "virtual" } else { "logical" };

@@ -62,7 +62,6 @@ impl Merged<'_> {
 
 impl Snapshot {
     /// Returns the offers of each Purpose for a request with this metadata, which has its namespace and author.
-    #[doc(hidden)]
     pub fn review_offers(&self, metadata: &ObjectMeta, now: Timestamp) -> BTreeMap<String, OfferReview> {
         let review = |purpose: &String| {
             let request = request_for(purpose, metadata.clone());

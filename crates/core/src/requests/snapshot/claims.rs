@@ -28,7 +28,6 @@ impl Snapshot {
     }
 
     /// Returns the Clusters of a Purpose on which API groups are claimed.
-    #[doc(hidden)]
     pub fn clusters_with_claims(&self, purpose: &str) -> impl Iterator<Item = &ObjectKey> {
         let clusters = self.by_purpose.get(purpose).into_iter().flatten();
         clusters.filter(|key| self.parsed_claims.contains_key(key))

@@ -101,7 +101,6 @@ impl Garden {
 
 impl Snapshot {
     /// Sets the function that derives the name of a Cluster's Shoot from its UID. The snapshot must be empty.
-    #[doc(hidden)]
     pub fn with_shoot_names(mut self, name_shoot: fn(&str) -> String) -> Self {
         self.garden.name_shoot = Some(name_shoot);
         self
@@ -109,19 +108,16 @@ impl Snapshot {
 
     /// Changes the Seeds, projects, groups or bindings. `update` returns whether the placement rule is affected. The
     /// indexes follow in [`Snapshot::take_dirty`].
-    #[doc(hidden)]
     pub fn update_placement(&mut self, update: impl FnOnce(&mut Policy) -> bool) {
         self.garden.is_dirty |= update(&mut self.garden.policy);
     }
 
     /// Returns the Seeds, projects, groups and bindings.
-    #[doc(hidden)]
     pub fn placement(&self) -> &Policy {
         &self.garden.policy
     }
 
     /// Stores a ProviderConfig of the provider `gardener`, or removes it.
-    #[doc(hidden)]
     pub fn set_gardener_config(&mut self, name: &str, config: Option<&GardenerConfigSpec>) {
         let garden = &mut self.garden;
         garden.templates.remove(name);
@@ -135,7 +131,6 @@ impl Snapshot {
     }
 
     /// Stores the Seeds that a Shoot occupies, or removes the Shoot.
-    #[doc(hidden)]
     pub fn set_shoot(&mut self, key: &ObjectKey, seeds: Option<Vec<String>>) {
         let id = (key.name.clone(), key.namespace.clone());
         if self.garden.shoots.get(&id) == seeds.as_ref() {
@@ -168,7 +163,6 @@ impl Snapshot {
 
     /// Returns the Cluster for which the provider created a Shoot. A Shoot that imitates the name in another project
     /// has none.
-    #[doc(hidden)]
     pub fn cluster_of_shoot(&self, shoot: &ObjectKey) -> Option<&ObjectKey> {
         let key = self.garden.clusters.get(&shoot.name)?;
         let reference = &self.cluster(key)?.spec.cluster_provider_ref;

@@ -30,7 +30,6 @@ pub(crate) struct HostState {
     spec: Arc<HostConfigSpec>,
 }
 
-#[doc(hidden)]
 impl Snapshot {
     pub fn set_host_state(&mut self, name: &str, host: Option<&HostConfig>) {
         let is_closed_to_others = host.is_some_and(is_closed_to_others);
@@ -117,7 +116,6 @@ impl Snapshot {
 }
 
 /// Returns whether a host's clusters may have freedoms that its owner has not kept for other people.
-#[doc(hidden)]
 pub fn is_closed_to_others(host: &HostConfig) -> bool {
     let mut conditions = host.status.iter().flat_map(|status| &status.conditions);
     match conditions.find(|condition| condition.type_ == HostCondition::Freedoms.as_str()) {

@@ -49,14 +49,12 @@ pub(super) struct Configs {
 
 impl Snapshot {
     /// Stores the labels of a built-in provider's ProviderConfig, or removes them.
-    #[doc(hidden)]
     pub fn set_config_labels(&mut self, package: &str, name: &str, config: Option<&ObjectMeta>) {
         let configs = self.garden.configs.labels.entry(package.to_owned()).or_default();
         self.garden.is_dirty |= update(configs, name, config.and_then(|config| config.labels.clone()));
     }
 
     /// Stores the labels and the Cluster of a host, or removes them.
-    #[doc(hidden)]
     pub fn set_host_location(&mut self, name: &str, host: Option<&HostConfig>) {
         self.set_config_labels(hosts::PACKAGE, name, host.map(|host| &host.metadata));
         let entry = host.and_then(|host| {
@@ -67,7 +65,6 @@ impl Snapshot {
     }
 
     /// Returns the Seeds on which a profile's Clusters are known to run.
-    #[doc(hidden)]
     pub fn seeds_of_profile(&self, provider: &str, profile: &str) -> Vec<&str> {
         match self.locate(provider, profile, None).site {
             Site::Seeds(seeds) => seeds,

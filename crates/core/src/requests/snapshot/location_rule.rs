@@ -53,13 +53,11 @@ impl Violation {
 
 impl Snapshot {
     /// Sets whether restricted namespaces get Clusters of unknown location, as on an upgraded platform.
-    #[doc(hidden)]
     pub fn allow_unknown_locations(&mut self, is_allowed: bool) {
         self.garden.is_dirty |= std::mem::replace(&mut self.garden.allows_unknown, is_allowed) != is_allowed;
     }
 
     /// Sets whether restricted namespaces get virtual clusters wherever the platform runs, as on an upgraded platform.
-    #[doc(hidden)]
     pub fn allow_any_platform_location(&mut self, is_allowed: bool) {
         self.garden.is_dirty |= std::mem::replace(&mut self.garden.allows_any_platform, is_allowed) != is_allowed;
     }
@@ -68,7 +66,6 @@ impl Snapshot {
     ///
     /// # Errors
     /// Returns the cause and the fix if the namespace cannot use the profile's location.
-    #[doc(hidden)]
     pub fn check_location(&self, provider: &str, profile: &str, namespace: &str) -> Result<Option<String>, String> {
         let Some(violation) = self.violation(provider, profile, None, namespace) else { return Ok(None) };
         let message = self.describe_violation(violation, &format!("profile {provider}/{profile}"), namespace);
@@ -76,7 +73,6 @@ impl Snapshot {
     }
 
     /// Returns a warning if the request would be granted, but out of policy.
-    #[doc(hidden)]
     pub fn location_warning(&self, request: &ClusterRequest, forecast: &Forecast) -> Option<String> {
         let namespace = request.metadata.namespace.as_deref()?;
         match forecast {
@@ -89,14 +85,12 @@ impl Snapshot {
     }
 
     /// Returns the namespaces that limit the Seeds of the Shoot with this name.
-    #[doc(hidden)]
     pub fn users_of_shoot(&self, name: &str) -> Tenants {
         Tenants { unadmitted: self.tenants_of_shoot(name), all: self.namespaces_of_shoot(name, |_, _| true) }
     }
 
     /// Returns the namespaces that use the Shoot with this name, except those that an operator has admitted to their
     /// Cluster's profile.
-    #[doc(hidden)]
     pub fn tenants_of_shoot(&self, name: &str) -> Vec<String> {
         self.namespaces_of_shoot(name, |cluster, namespace| {
             let reference = &cluster.spec.cluster_provider_ref;

@@ -18,7 +18,6 @@ use crate::metadata::has_finalizer;
 use crate::write::ObjectKey;
 
 /// A folded Project and its later fields.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct TeamEntry {
@@ -43,7 +42,6 @@ pub(super) struct Teams {
     trusts_issuer: bool,
 }
 
-#[doc(hidden)]
 impl Snapshot {
     /// Stores a folded Project, or removes it.
     pub fn set_team(&mut self, name: &str, project: Option<Arc<Project>>, is_admitted: bool) {

@@ -1,4 +1,0 @@
-//! Deprecated names, kept for source compatibility.
-
-#[deprecated(note = "use `ObservedWrite`")]
-pub type Seen<'a> = crate::ObservedWrite<'a>;
