@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use allotment_api::reasons::Verdict;
-use allotment_api::requests::{ClusterRequest, Extensions as _, PurposeExtensions, RequestExtensions};
+use allotment_api::requests::{ClusterRequest, PurposeSpec};
 use allotment_core::lifetimes::{self, Limits, format};
 use allotment_machinery::field::{FieldError, Path};
 use k8s_openapi::jiff::Timestamp;
 
-/// A write of a ClusterRequest's spec. Both objects are folded.
+/// A write of a ClusterRequest's spec.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct LifetimeChange {
@@ -20,28 +20,24 @@ pub struct LifetimeChange {
     /// The stored request.
     pub old: Option<ClusterRequest>,
     /// The Purposes of both objects, as far as they exist.
-    pub purposes: BTreeMap<String, PurposeExtensions>,
+    pub purposes: BTreeMap<String, PurposeSpec>,
 }
 
 impl LifetimeChange {
     /// Describes a create, or an update of `old`.
-    pub fn new(
-        new: ClusterRequest,
-        old: Option<ClusterRequest>,
-        purposes: BTreeMap<String, PurposeExtensions>,
-    ) -> Self {
+    pub fn new(new: ClusterRequest, old: Option<ClusterRequest>, purposes: BTreeMap<String, PurposeSpec>) -> Self {
         LifetimeChange { new, old, purposes }
     }
 
     /// Returns the lifetime for a request that omits it although a Purpose sets one. An update keeps the stored value.
     /// Without one, the default of an added Purpose counts from `now`.
     pub fn default_lifetime(&self, now: Timestamp) -> Option<String> {
-        if RequestExtensions::of(&self.new).lifetime.is_some() {
+        if self.new.spec.lifetime.is_some() {
             return None;
         }
         let default = self.limits(&self.new, None).default?;
         let Some(old) = &self.old else { return Some(format(default)) };
-        if let Some(stored) = RequestExtensions::of(old).lifetime {
+        if let Some(stored) = old.spec.lifetime.clone() {
             return Some(stored);
         }
         // A lifetime counts from the request's creation, so the default is added to its age.
@@ -60,7 +56,7 @@ impl LifetimeChange {
     /// Rejects a malformed lifetime, a change that evades a Purpose's maximum, a late extension, and a past deadline.
     pub fn validate(&self, now: Timestamp) -> Result<(), FieldError> {
         let path = Path::new("spec").child("lifetime");
-        let text = RequestExtensions::of(&self.new).lifetime;
+        let text = self.new.spec.lifetime.clone();
         // A request without a lifetime lasts forever.
         let requested = parse("lifetime", text.as_deref())?.unwrap_or(Duration::MAX);
         let Some(old) = &self.old else {
@@ -131,7 +127,7 @@ fn check_max(limits: Limits, used: Duration, requested: Duration, text: Option<&
 ///
 /// # Errors
 /// Rejects a malformed lifetime, and a default above the maximum.
-pub fn validate_purpose(new: &PurposeExtensions, old: Option<&PurposeExtensions>) -> Result<Vec<String>, FieldError> {
+pub fn validate_purpose(new: &PurposeSpec, old: Option<&PurposeSpec>) -> Result<Vec<String>, FieldError> {
     let default = parse("defaultLifetime", new.default_lifetime.as_deref())?;
     let Some(max) = parse("maxLifetime", new.max_lifetime.as_deref())? else { return Ok(Vec::new()) };
     if default.is_some_and(|default| default > max)
@@ -163,7 +159,7 @@ fn is_denied(request: &ClusterRequest) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use allotment_api::requests::ExtendedClusterRequest;
+    use allotment_api::requests::ClusterRequest;
     use serde_json::{from_value, json};
 
     use super::*;
@@ -178,7 +174,7 @@ mod tests {
             Some(_) => object["metadata"]["annotations"] = json!({(lifetimes::EXPIRED): "u"}),
             None => {}
         }
-        from_value::<ExtendedClusterRequest>(object).unwrap().fold()
+        from_value::<ClusterRequest>(object).unwrap()
     }
 
     fn change(old: &str, new: &str) -> LifetimeChange {

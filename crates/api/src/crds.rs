@@ -37,22 +37,6 @@ pub(crate) fn crd<K: CustomResourceExt>() -> CustomResourceDefinition {
     })
 }
 
-/// Returns the CRD of the released type `K`, with the spec and status fields of `Extended`, which wraps it.
-pub(crate) fn extended_crd<K: CustomResourceExt, Extended: CustomResourceExt>() -> CustomResourceDefinition {
-    fn part<'a>(crd: &'a mut CustomResourceDefinition, name: &str) -> Option<&'a mut JSONSchemaProps> {
-        let root = crd.spec.versions.first_mut()?.schema.as_mut()?.open_api_v3_schema.as_mut()?;
-        root.properties.as_mut()?.get_mut(name)
-    }
-    let mut released = crd::<K>();
-    let mut extended = crd::<Extended>();
-    for name in ["spec", "status"] {
-        if let Some((released, extended)) = part(&mut released, name).zip(part(&mut extended, name)) {
-            released.properties = extended.properties.take();
-        }
-    }
-    released
-}
-
 /// Serves the schema as `v1` in addition to the storage version. Objects need no conversion.
 pub(crate) fn also_served_as_v1(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     let mut versions = crd.spec.versions.clone();

@@ -10,7 +10,6 @@
 pub mod catalog;
 pub mod controlplanes;
 mod crds;
-mod folding;
 pub mod gardener;
 pub mod hosts;
 pub mod names;

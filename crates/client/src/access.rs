@@ -2,7 +2,7 @@
 
 use allotment_api::names::access_secret;
 use allotment_api::reasons::{AccessReason, Verdict};
-use allotment_api::requests::{ExtendedAccessRequest, ExtendedClusterRequest};
+use allotment_api::requests::{AccessRequest, ClusterRequest};
 use allotment_controllers::kubeconfig_fault;
 use allotment_pki::{Kubeconfig, KubeconfigUser};
 use allotment_system::exit::Failure;
@@ -22,12 +22,11 @@ pub fn wait_for_decision<'a>(
     namespace: &'a str,
     name: &'a str,
     deadline: impl Into<Deadline>,
-) -> LocalBoxFuture<'a, Result<ExtendedAccessRequest, Failure>> {
+) -> LocalBoxFuture<'a, Result<AccessRequest, Failure>> {
     let deadline = deadline.into();
     Box::pin(async move {
-        let api = Api::<ExtendedAccessRequest>::namespaced(platform.client.clone(), namespace);
-        let inspect =
-            async |access: &ExtendedAccessRequest| denied_target(platform, access).await.map(|_| WaitStatus::Done);
+        let api = Api::<AccessRequest>::namespaced(platform.client.clone(), namespace);
+        let inspect = async |access: &AccessRequest| denied_target(platform, access).await.map(|_| WaitStatus::Done);
         let access = wait::until_with(api, name, deadline, readiness, inspect).await.map_err(|failure| Failure {
             error: failure.error.context(format!("AccessRequest {namespace}/{name}")),
             ..failure
@@ -40,12 +39,11 @@ pub fn wait_for_decision<'a>(
 }
 
 /// Returns the ClusterRequest that the access waits for, if it is denied and the user can read it.
-async fn denied_target(platform: &PlatformClient, access: &ExtendedAccessRequest) -> Option<ExtendedClusterRequest> {
+async fn denied_target(platform: &PlatformClient, access: &AccessRequest) -> Option<ClusterRequest> {
     let is_waiting = access.status.as_ref()?.reason == AccessReason::RequestNotGranted.as_str();
-    let target = access.spec.base.request_ref.as_ref().filter(|_| is_waiting)?;
+    let target = access.spec.request_ref.as_ref().filter(|_| is_waiting)?;
     let namespace = target.namespace.clone().or_else(|| access.namespace())?;
-    let request =
-        Api::<ExtendedClusterRequest>::namespaced(platform.client.clone(), &namespace).get(&target.name).await;
+    let request = Api::<ClusterRequest>::namespaced(platform.client.clone(), &namespace).get(&target.name).await;
     request.ok().filter(|request| request_status::denial(request).is_some())
 }
 
@@ -99,7 +97,7 @@ pub fn is_oidc(secret: &Secret) -> bool {
     secret.data.as_ref().is_some_and(|data| data.contains_key(access_secret::ISSUER))
 }
 
-fn readiness(request: &ExtendedAccessRequest) -> WaitStatus {
+fn readiness(request: &AccessRequest) -> WaitStatus {
     let status = request.status.clone().unwrap_or_default();
     if status.observed_generation != request.metadata.generation {
         return WaitStatus::Pending("waiting for access".to_owned());
@@ -114,15 +112,13 @@ fn readiness(request: &ExtendedAccessRequest) -> WaitStatus {
 /// Fetches the Secret of a granted AccessRequest. Fails with the request's reason if it is not granted.
 pub fn fetch_secret<'a>(
     platform: &'a PlatformClient,
-    request: &'a ExtendedAccessRequest,
+    request: &'a AccessRequest,
     namespace: &'a str,
 ) -> LocalBoxFuture<'a, anyhow::Result<Secret>> {
     Box::pin(async move {
         let name = request.name_any();
         let status = request.status.clone().unwrap_or_default();
-        if let Some(subject) =
-            request.spec.extensions.subject.as_ref().filter(|_| status.status == Some(Verdict::Granted))
-        {
+        if let Some(subject) = request.spec.subject.as_ref().filter(|_| status.status == Some(Verdict::Granted)) {
             return Err(anyhow!(
                 "AccessRequest {namespace}/{name} has no Secret, because it is personal; as {subject}, run `allot login`, and \
                  then `allot get kubeconfig CLUSTER`"

@@ -2,7 +2,7 @@
 
 use allotment_api::names::UPGRADE_TO;
 use allotment_api::reasons::{ConditionType, LifecycleCondition, LifecycleReason, Verdict, WarningReason};
-use allotment_api::requests::{ExtendedClusterRequest, SleepSettings};
+use allotment_api::requests::{ClusterRequest, SleepSettings};
 use allotment_system::exit::Failure;
 use allotment_views::request::{granted, lifecycle_condition};
 use anyhow::{anyhow, bail, ensure};
@@ -29,11 +29,9 @@ pub enum Change<'a> {
 }
 
 /// Returns a request that is granted.
-pub async fn get(scope: &Scope, name: &str) -> anyhow::Result<ExtendedClusterRequest> {
-    let Some(request) = scope.get::<ExtendedClusterRequest>(name).await? else {
-        bail!(scope.describe_missing(name).await)
-    };
-    let is_granted = request.status.as_ref().is_some_and(|status| status.base.status == Some(Verdict::Granted));
+pub async fn get(scope: &Scope, name: &str) -> anyhow::Result<ClusterRequest> {
+    let Some(request) = scope.get::<ClusterRequest>(name).await? else { bail!(scope.describe_missing(name).await) };
+    let is_granted = request.status.as_ref().is_some_and(|status| status.status == Some(Verdict::Granted));
     ensure!(is_granted, "cluster {name} is not granted; run `allot explain cluster {}`", scope.arguments(name));
     Ok(request)
 }
@@ -55,17 +53,17 @@ fn is_uncoded_upgrade_finding(warning: &str) -> bool {
 /// Applies a merge patch to a request, unless another one has taken its name.
 pub(crate) async fn patch_request(
     scope: &Scope,
-    request: &ExtendedClusterRequest,
+    request: &ClusterRequest,
     mut patch: Value,
     dry_run: bool,
-) -> anyhow::Result<ExtendedClusterRequest> {
+) -> anyhow::Result<ClusterRequest> {
     let name = request.name_any();
     patch["metadata"]["uid"] = json!(request.uid());
     let field_manager = post_params().field_manager;
     let field_validation = Some(ValidationDirective::Strict);
     let params = PatchParams { field_manager, field_validation, dry_run, ..PatchParams::default() };
-    let patched = scope.api::<ExtendedClusterRequest>().patch(&name, &params, &Patch::Merge(patch)).await;
-    patched.map_err(|error| scope.error::<ExtendedClusterRequest>(&name, &error))
+    let patched = scope.api::<ClusterRequest>().patch(&name, &params, &Patch::Merge(patch)).await;
+    patched.map_err(|error| scope.error::<ClusterRequest>(&name, &error))
 }
 
 impl Change<'_> {
@@ -73,13 +71,13 @@ impl Change<'_> {
     pub async fn submit(
         self,
         scope: &Scope,
-        request: &ExtendedClusterRequest,
+        request: &ClusterRequest,
         dry_run: bool,
-    ) -> anyhow::Result<ExtendedClusterRequest> {
+    ) -> anyhow::Result<ClusterRequest> {
         patch_request(scope, request, self.patch(request), dry_run).await
     }
 
-    fn patch(self, request: &ExtendedClusterRequest) -> Value {
+    fn patch(self, request: &ClusterRequest) -> Value {
         let sleep = match self {
             // The request can have the version from an earlier release, so that admission sees no change.
             Change::Upgrade(version) => {
@@ -95,14 +93,13 @@ impl Change<'_> {
             }
             Change::Wake
                 if lifecycle_condition(request, LifecycleCondition::Sleeping).is_none()
-                    && request.spec.extensions.sleep.is_none() =>
+                    && request.spec.sleep.is_none() =>
             {
                 return json!({});
             }
             Change::Wake => {
                 // The field has whole seconds, and must change.
-                let last =
-                    request.spec.extensions.sleep.as_ref().and_then(|it| Some(it.woken_at.as_ref()?.0.as_second()));
+                let last = request.spec.sleep.as_ref().and_then(|it| Some(it.woken_at.as_ref()?.0.as_second()));
                 let now = Timestamp::now().as_second();
                 let time = Timestamp::from_second(now + i64::from(last == Some(now))).unwrap_or_default();
                 json!({"requested": null, "wokenAt": time.to_string()})
@@ -112,16 +109,12 @@ impl Change<'_> {
     }
 
     /// Waits until a submitted change has its effect, and returns the request.
-    pub async fn wait(
-        self,
-        scope: &Scope,
-        submitted: &ExtendedClusterRequest,
-    ) -> Result<ExtendedClusterRequest, Failure> {
+    pub async fn wait(self, scope: &Scope, submitted: &ClusterRequest) -> Result<ClusterRequest, Failure> {
         let name = submitted.name_any();
         let mut obstacle = None;
         let mut wake = WakeAttempt::default();
-        let check = |request: &ExtendedClusterRequest| {
-            let status = request.status.as_ref().map(|status| &status.base);
+        let check = |request: &ClusterRequest| {
+            let status = request.status.as_ref();
             if status.and_then(|status| status.observed_generation) < submitted.metadata.generation {
                 return WaitStatus::Pending("waiting for the platform".to_owned());
             }
@@ -137,12 +130,12 @@ impl Change<'_> {
     }
 
     /// Returns an error if waiting cannot help.
-    fn progress(self, request: &ExtendedClusterRequest) -> Result<WaitStatus, String> {
+    fn progress(self, request: &ClusterRequest) -> Result<WaitStatus, String> {
         let is_upgrade = matches!(self, Change::Upgrade(_));
         let type_ = if is_upgrade { LifecycleCondition::VersionApplied } else { LifecycleCondition::Sleeping };
         let (reason, message) =
             lifecycle_condition(request, type_).map(|(reason, text)| (reason, text.to_owned())).unzip();
-        let status = request.status.clone().unwrap_or_default().base;
+        let status = request.status.clone().unwrap_or_default();
         Ok(match (self, reason) {
             (
                 Change::Wake,
@@ -173,7 +166,7 @@ impl Change<'_> {
     }
 
     /// Describes the result of [`Self::wait`].
-    pub fn describe(self, request: &ExtendedClusterRequest) -> String {
+    pub fn describe(self, request: &ClusterRequest) -> String {
         let name = request.name_any();
         match self {
             Change::Upgrade(_) => {
@@ -183,7 +176,7 @@ impl Change<'_> {
                 format!("Cluster {name} sleeps. It keeps its API and its volumes, but not the data in emptyDir.")
             }
             Change::IdleSleep { .. } => {
-                let settings = request.spec.extensions.sleep.clone().unwrap_or_default();
+                let settings = request.spec.sleep.clone().unwrap_or_default();
                 let effect = describe_idle_sleep(&name, &settings);
                 if settings.requested {
                     return format!("{effect} It now sleeps on command, so first wake it with `allot wake cluster`.");
@@ -203,7 +196,7 @@ struct WakeAttempt {
 
 impl WakeAttempt {
     /// Returns an error if the cluster falls asleep again, which it does an idle time after its Pods have failed.
-    fn observe(&mut self, request: &ExtendedClusterRequest) -> Result<(), String> {
+    fn observe(&mut self, request: &ClusterRequest) -> Result<(), String> {
         match (lifecycle_condition(request, LifecycleCondition::Sleeping), &self.message) {
             (Some((LifecycleReason::Waking, message)), _) => self.message = Some(message.to_owned()),
             (Some((LifecycleReason::StoppingPods | LifecycleReason::Idle, _)), Some(message)) => {
@@ -240,7 +233,7 @@ pub fn describe_idle_sleep(name: &str, settings: &SleepSettings) -> String {
 mod tests {
     use super::*;
 
-    fn request_with_reason(reason: LifecycleReason) -> ExtendedClusterRequest {
+    fn request_with_reason(reason: LifecycleReason) -> ClusterRequest {
         let condition = json!({"type": "Sleeping", "status": "False", "reason": reason.as_str(), "message": "",
             "lastTransitionTime": "2027-01-01T00:00:00Z"});
         let request = json!({"metadata": {"name": "dev"}, "spec": {"purposes": ["mcp"]},

@@ -4,9 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::names::CREATED_BY;
 use allotment_api::reasons::Verdict;
-use allotment_api::requests::{
-    Cluster, ClusterRequestGrant, ExtendedAccessRequest, ExtendedClusterRequest, ExtendedPurpose,
-};
+use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, Purpose};
 use allotment_api::tenancy::Project;
 use allotment_api::tenancy::login::PersonalAccess;
 use allotment_core::nodes::mounts;
@@ -39,8 +37,8 @@ type Index<K> = BTreeMap<String, K>;
 struct Related {
     grants: Index<ClusterRequestGrant>,
     clusters: Index<Cluster>,
-    access: Index<ExtendedAccessRequest>,
-    purposes: Vec<ExtendedPurpose>,
+    access: Index<AccessRequest>,
+    purposes: Vec<Purpose>,
 }
 
 /// Lists the clusters of one namespace or all, and warns about nodes that are not ready. Fails if none has `name`.
@@ -55,7 +53,7 @@ pub async fn list(platform: &PlatformClient, namespace: Option<&str>, name: Opti
         namespace.is_none_or(|namespace| namespace == platform.namespace || namespace == it.cluster.namespace)
     });
     let is_wanted = |access: &PersonalAccess| name.is_none_or(|name| access.cluster.name == name);
-    let mut requests = match listing::all::<ExtendedClusterRequest>(platform, namespace).await {
+    let mut requests = match listing::all::<ClusterRequest>(platform, namespace).await {
         Err(ListError::Forbidden(_)) if login.is_some() && namespace.is_none() => requests_of_teams(platform).await?,
         Err(ListError::Forbidden(_)) if personal.iter().any(is_wanted) => Vec::new(),
         Err(error @ ListError::Forbidden(_)) => return Err(suggest_namespaces(platform, namespace, error.into()).await),
@@ -119,7 +117,7 @@ pub async fn list(platform: &PlatformClient, namespace: Option<&str>, name: Opti
     Ok(rows)
 }
 
-async fn requests_of_teams(platform: &PlatformClient) -> anyhow::Result<Vec<ExtendedClusterRequest>> {
+async fn requests_of_teams(platform: &PlatformClient) -> anyhow::Result<Vec<ClusterRequest>> {
     let mut requests = Vec::new();
     for team in teams::list_own::<Project>(platform).await? {
         requests.extend(index(platform, Some(&team.namespace)).await?.into_values());
@@ -145,7 +143,7 @@ impl Related {
     async fn fetch(
         platform: &PlatformClient,
         namespace: Option<&str>,
-        requests: &[ExtendedClusterRequest],
+        requests: &[ClusterRequest],
     ) -> Result<Self, ListError> {
         let grants: Index<ClusterRequestGrant> = index(platform, namespace).await?;
         let mut namespaces: Vec<Option<&str>> =
@@ -162,7 +160,7 @@ impl Related {
         Ok(Related { grants, clusters, access, purposes })
     }
 
-    fn row(&self, request: &ExtendedClusterRequest, user: Option<&str>) -> Row {
+    fn row(&self, request: &ClusterRequest, user: Option<&str>) -> Row {
         let key = key(request);
         let grant = self.grants.get(&key).map(|grant| &grant.spec);
         let prefix = grant.map(|grant| grant.prefix.clone()).unwrap_or_default();
@@ -170,7 +168,7 @@ impl Related {
         let version = cluster.as_ref().and_then(|key| self.clusters.get(key)?.status.as_ref()?.kubernetes.clone());
         let granted = granted(request).cloned().unwrap_or_default();
         let is_granted =
-            |access: &ExtendedAccessRequest| access.status.as_ref().and_then(|s| s.status) == Some(Verdict::Granted);
+            |access: &AccessRequest| access.status.as_ref().and_then(|s| s.status) == Some(Verdict::Granted);
         // A login's personal access comes from the platform's own list.
         let own = user.map_or(key.clone(), |user| own_access::token_name(&key, user));
         let access = self.access.get(&own).filter(|access| refers_to(access, request)).and_then(|access| {
@@ -187,8 +185,8 @@ impl Related {
             name: request.name_any(),
             namespace: request.namespace().unwrap_or_default(),
             status: request_state(request).to_owned(),
-            message: request.status.as_ref().map(|status| status.base.message.clone()).unwrap_or_default(),
-            purposes: request.spec.base.purposes.clone(),
+            message: request.status.as_ref().map(|status| status.message.clone()).unwrap_or_default(),
+            purposes: request.spec.purposes.clone(),
             version: version
                 .and_then(|kubernetes| kubernetes.version)
                 .or(Some(granted.version).filter(|it| !it.is_empty())),
@@ -214,8 +212,8 @@ impl Related {
 /// Lists the Purposes if they can set the sleep of one of `requests`, and if the user may list them.
 pub async fn list_sleep_defaults(
     platform: &PlatformClient,
-    requests: &[ExtendedClusterRequest],
-) -> Result<Vec<ExtendedPurpose>, ListError> {
+    requests: &[ClusterRequest],
+) -> Result<Vec<Purpose>, ListError> {
     if !requests.iter().any(has_virtual_cluster) {
         return Ok(Vec::new());
     }
@@ -226,10 +224,10 @@ pub async fn list_sleep_defaults(
 }
 
 /// Returns who has an AccessRequest. `encoded` is the part of its name that follows the cluster's.
-fn holder(encoded: &str, access: &ExtendedAccessRequest) -> String {
-    let author = access.spec.base.requested_by.as_ref().map(|author| &author.username);
+fn holder(encoded: &str, access: &AccessRequest) -> String {
+    let author = access.spec.requested_by.as_ref().map(|author| &author.username);
     let is_own_token = |author: &&String| own_access::token_name("", author).strip_prefix('.') == Some(encoded);
-    let named = access.spec.extensions.subject.as_ref().map(|subject| &subject.name).or(author.filter(is_own_token));
+    let named = access.spec.subject.as_ref().map(|subject| &subject.name).or(author.filter(is_own_token));
     named.cloned().unwrap_or_else(|| person::decode(encoded))
 }
 

@@ -4,9 +4,7 @@ use std::time::Duration;
 
 use allotment_api::hosts::HAS_VOLUMES;
 use allotment_api::names::GROUP;
-use allotment_api::requests::{
-    Cluster, ClusterRequestGrant, DeletionPolicy, ExtendedAccessRequest, ExtendedClusterRequest, Tenant,
-};
+use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, DeletionPolicy, Tenant};
 use allotment_api::tenancy::names::MANAGE_OWN;
 use allotment_core::metadata::is_forced;
 use allotment_core::requests::{SKIP_IDLE_GRACE, waives_idle_grace};
@@ -32,7 +30,7 @@ const ACCESS_WARNING: &str = "warning: you cannot list or delete all of its Acce
     deletes those that it owns, so wait for that before you reuse the name";
 
 /// Deletes one cluster, and describes the result.
-pub fn delete<'a>(scope: &'a Scope, request: &'a ExtendedClusterRequest) -> LocalBoxFuture<'a, anyhow::Result<String>> {
+pub fn delete<'a>(scope: &'a Scope, request: &'a ClusterRequest) -> LocalBoxFuture<'a, anyhow::Result<String>> {
     Box::pin(async move {
         let grant = scope.grant(request).await.ok();
         let cluster = request_status::cluster(&scope.platform, request).await;
@@ -44,7 +42,7 @@ pub fn delete<'a>(scope: &'a Scope, request: &'a ExtendedClusterRequest) -> Loca
 }
 
 /// Lets [`delete`] ignore the cluster's dependents, and an unavailable host or provider.
-pub async fn force(scope: &Scope, request: &ExtendedClusterRequest) -> anyhow::Result<()> {
+pub async fn force(scope: &Scope, request: &ClusterRequest) -> anyhow::Result<()> {
     async fn annotate<K: Object>(scope: &Scope, object: &K) -> anyhow::Result<()> {
         let scope = scope.with_namespace(&object.namespace().unwrap_or_default());
         let name = object.name_any();
@@ -62,34 +60,30 @@ pub async fn force(scope: &Scope, request: &ExtendedClusterRequest) -> anyhow::R
 }
 
 /// Asks the platform to delete the request's dedicated Cluster as soon as it is released.
-pub async fn skip_idle_grace(
-    scope: &Scope,
-    request: &ExtendedClusterRequest,
-) -> anyhow::Result<ExtendedClusterRequest> {
+pub async fn skip_idle_grace(scope: &Scope, request: &ClusterRequest) -> anyhow::Result<ClusterRequest> {
     let name = request.name_any();
     let patch = serde_json::json!({"metadata": {"uid": request.uid(), "annotations": {SKIP_IDLE_GRACE: "true"}}});
     let patched = scope.api().patch(&name, &PatchParams::default(), &Patch::Merge(patch)).await;
-    patched.map_err(|error| scope.error::<ExtendedClusterRequest>(&name, &error))
+    patched.map_err(|error| scope.error::<ClusterRequest>(&name, &error))
 }
 
 /// Only the Cluster can confirm that it belongs to a request.
-fn is_only_tenant(request: &ExtendedClusterRequest, cluster: &Cluster) -> bool {
+fn is_only_tenant(request: &ClusterRequest, cluster: &Cluster) -> bool {
     matches!(&cluster.spec.tenants[..], [tenant] if Some(&tenant.request_uid) == request.metadata.uid.as_ref())
 }
 
 /// Deletes the request's access. Returns `false` if the user may not find or delete all of it.
 ///
 /// Until the garbage collector runs, this access would apply to a new cluster with the same name.
-async fn delete_access(scope: &Scope, request: &ExtendedClusterRequest) -> anyhow::Result<bool> {
-    let (all, mut is_complete) =
-        match listing::all::<ExtendedAccessRequest>(&scope.platform, Some(&scope.namespace)).await {
-            Ok(all) => (all, true),
-            // The requester's own access has the name of the request.
-            Err(ListError::Forbidden(_)) => {
-                (Vec::from_iter(scope.get::<ExtendedAccessRequest>(&request.name_any()).await.ok().flatten()), false)
-            }
-            Err(ListError::Failed(error)) => return Err(error),
-        };
+async fn delete_access(scope: &Scope, request: &ClusterRequest) -> anyhow::Result<bool> {
+    let (all, mut is_complete) = match listing::all::<AccessRequest>(&scope.platform, Some(&scope.namespace)).await {
+        Ok(all) => (all, true),
+        // The requester's own access has the name of the request.
+        Err(ListError::Forbidden(_)) => {
+            (Vec::from_iter(scope.get::<AccessRequest>(&request.name_any()).await.ok().flatten()), false)
+        }
+        Err(ListError::Failed(error)) => return Err(error),
+    };
     for access in all.iter().filter(|access| is_owned_by(access, request)) {
         is_complete &= delete_if_allowed(scope, access).await?;
     }
@@ -99,7 +93,7 @@ async fn delete_access(scope: &Scope, request: &ExtendedClusterRequest) -> anyho
 /// Deletes the Cluster of a deleted request if its policy allows that, and describes the result.
 async fn release(
     scope: &Scope,
-    request: &ExtendedClusterRequest,
+    request: &ClusterRequest,
     grant: Option<ClusterRequestGrant>,
     cluster: Option<Cluster>,
 ) -> anyhow::Result<String> {
@@ -125,7 +119,7 @@ async fn release(
         return Ok(format!("Released cluster {name}. Its deletion policy retains it and its data. {hint}{caveat}"));
     }
     let caveat = if cluster.as_ref().is_none_or(request_status::is_logical) { "" } else { caveat };
-    let is_waived = waives_idle_grace(&request.clone().fold());
+    let is_waived = waives_idle_grace(&request);
     if let Some(cluster) = &cluster
         && (is_waived || !needs_grace(scope, cluster).await)
         && delete_now(scope, cluster, request).await?
@@ -195,7 +189,7 @@ fn describe_shared(policy: Option<DeletionPolicy>, grace: &str, is_last: bool) -
 }
 
 /// Deletes the request's own Cluster without waiting for the idle period. Returns `false` if the user may not.
-async fn delete_now(scope: &Scope, cluster: &Cluster, request: &ExtendedClusterRequest) -> anyhow::Result<bool> {
+async fn delete_now(scope: &Scope, cluster: &Cluster, request: &ClusterRequest) -> anyhow::Result<bool> {
     if !is_only_tenant(request, cluster) {
         return Ok(false);
     }

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use allotment_api::names;
-use allotment_api::requests::{ClusterRequestStatus, ExtendedClusterRequest};
+use allotment_api::requests::{ClusterRequest, ClusterRequestStatus};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_views::preview::{Preview, describe};
 use anyhow::anyhow;
@@ -67,15 +67,10 @@ pub fn ask_for_all_findings(manifest: &mut Value) {
 }
 
 /// Adds the findings that a request's status omits, as far as a dry run shows them to the user.
-pub async fn complete_findings(platform: &PlatformClient, request: &mut ExtendedClusterRequest) {
+pub async fn complete_findings(platform: &PlatformClient, request: &mut ClusterRequest) {
     let mut manifest = manifest_of(request);
     let is_current = |status: &&mut ClusterRequestStatus| status.observed_generation == request.metadata.generation;
-    let Some(status) = request
-        .status
-        .as_mut()
-        .map(|status| &mut status.base)
-        .filter(is_current)
-        .filter(|status| status.findings_omitted > Some(0))
+    let Some(status) = request.status.as_mut().filter(is_current).filter(|status| status.findings_omitted > Some(0))
     else {
         return;
     };
@@ -90,7 +85,7 @@ pub async fn complete_findings(platform: &PlatformClient, request: &mut Extended
 }
 
 /// Returns an unnamed manifest with the whole spec of a request.
-pub(crate) fn manifest_of(request: &ExtendedClusterRequest) -> Value {
+pub(crate) fn manifest_of(request: &ClusterRequest) -> Value {
     json!({"apiVersion": names::API_VERSION, "kind": "ClusterRequest", "spec": request.spec})
 }
 
@@ -113,19 +108,19 @@ async fn submit(
     let Some(name) = name.filter(|_| matches!(&created, Err(kube::Error::Api(status)) if status.code == 409)) else {
         return created.map(Some).map_err(|error| api_error(&error));
     };
-    let requests = Api::<ExtendedClusterRequest>::namespaced(platform.client.clone(), namespace);
+    let requests = Api::<ClusterRequest>::namespaced(platform.client.clone(), namespace);
     let existing = requests.get(name).await.map_err(|error| api_error(&error))?;
     let mut changed = serde_json::to_value(&existing)?;
     changed["spec"] = manifest["spec"].clone();
     if changed["spec"].is_object()
         && changed["spec"]["lifetime"].is_null()
-        && let Some(lifetime) = &existing.spec.extensions.lifetime
+        && let Some(lifetime) = &existing.spec.lifetime
     {
         // It may be a Purpose's default, which the manifest does not repeat.
         changed["spec"]["lifetime"] = json!(lifetime);
     }
-    let same = serde_json::from_value::<ExtendedClusterRequest>(changed.clone())
-        .is_ok_and(|changed| changed.spec == existing.spec);
+    let same =
+        serde_json::from_value::<ClusterRequest>(changed.clone()).is_ok_and(|changed| changed.spec == existing.spec);
     if same {
         return Ok(None);
     }
@@ -145,8 +140,7 @@ async fn send(
     name: Option<&str>,
     object: &Value,
 ) -> kube::Result<Value> {
-    let mut url =
-        format!("/apis/{}/namespaces/{namespace}/{}", names::API_VERSION, ExtendedClusterRequest::plural(&()));
+    let mut url = format!("/apis/{}/namespaces/{namespace}/{}", names::API_VERSION, ClusterRequest::plural(&()));
     if let Some(name) = name {
         url = format!("{url}/{name}");
     }

@@ -1,7 +1,7 @@
-//! Checks that folding, dry runs and simulation lose no field. The objects are generated from the CRDs' schemas.
+//! Checks that dry runs and simulation lose no field. The objects are generated from the CRDs' schemas.
 
-use allotment_api::releases::{ExtendedClusterVersion, cluster_version_crd};
-use allotment_api::requests::{self, ExtendedAccessRequest, ExtendedClusterRequest, ExtendedPurpose};
+use allotment_api::releases::cluster_version_crd;
+use allotment_api::requests::{self};
 use allotment_core::requests::{Forecast, Object, Snapshot, WhatIf, WhatIfOutcome, forecast};
 use allotment_core::write::{Body, Kind, ObjectKey, Write};
 use jiff::Timestamp;
@@ -13,20 +13,7 @@ use crate::dry_run::manifest_of;
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 
 #[test]
-fn every_field_survives_folding_dry_runs_and_simulation() {
-    let check_folding = |kind: &str, round_trip: fn(&Value) -> Value| {
-        let object = complete_object(kind);
-        assert_eq!(round_trip(&object), object, "folding of {kind}");
-    };
-    check_folding("AccessRequest", |it| json!(ExtendedAccessRequest::unfold(ExtendedAccessRequest::fold(decode(it)))));
-    check_folding("ClusterRequest", |it| {
-        json!(ExtendedClusterRequest::unfold(ExtendedClusterRequest::fold(decode(it))))
-    });
-    check_folding("ClusterVersion", |it| {
-        json!(ExtendedClusterVersion::unfold(ExtendedClusterVersion::fold(decode(it))))
-    });
-    check_folding("Purpose", |it| json!(ExtendedPurpose::unfold(ExtendedPurpose::fold(decode(it)))));
-
+fn every_field_survives_dry_runs_and_simulation() {
     for kind in [
         Kind::AccessRequest,
         Kind::Cluster,
@@ -69,13 +56,13 @@ fn schedule(spec: &Value) -> Option<String> {
     let provider =
         json!({"metadata": {"name": "x"}, "spec": {"package": "x"}, "status": {"ready": true, "profiles": [profile]}});
     let purpose = json!({"metadata": {"name": "x"}, "spec": {"namespace": "x"}});
-    let mut snapshot = Snapshot::new().with_folded_objects();
+    let mut snapshot = Snapshot::new();
     snapshot.apply(Object::Namespace { name: "x".to_owned(), labels: [].into() });
     snapshot.apply(Object::Provider(decode::<requests::ClusterProvider>(&provider).into()));
-    snapshot.apply(Object::Purpose(ExtendedPurpose::fold(decode(&purpose)).into()));
+    snapshot.apply(Object::Purpose(decode::<requests::Purpose>(&purpose).into()));
 
     let mut simulation = WhatIf::new(snapshot.clone(), NOW);
-    let key = simulation.add_extended_requests("x", "x", &decode(spec), 1).remove(0);
+    let key = simulation.add_requests("x", "x", &decode(spec), 1).remove(0);
     simulation.run().unwrap();
     let stored = simulation.object(Kind::ClusterRequest, &key).unwrap();
     assert_eq!(stored["spec"], *spec, "simulation");
@@ -83,7 +70,7 @@ fn schedule(spec: &Value) -> Option<String> {
     let mut manifest = manifest_of(&decode(&stored));
     assert_eq!(manifest["spec"], *spec, "dry run");
     manifest["metadata"] = json!({"namespace": "x"});
-    match (forecast(&snapshot, &ExtendedClusterRequest::fold(decode(&manifest)), NOW), simulation.outcome(&key)) {
+    match (forecast(&snapshot, &decode(&manifest), NOW), simulation.outcome(&key)) {
         (Forecast::NewCluster { .. }, WhatIfOutcome::Granted { .. }) => {
             assert!(stored["status"]["granted"].is_object(), "{stored}");
             None

@@ -13,9 +13,9 @@ mod traffic;
 
 use allotment_api::hosts::HostConfig;
 use allotment_api::names::{FORCE_DELETE, PLANES_NAMESPACE, SPARE};
-use allotment_api::requests::{Cluster, ClusterRequestSpec, DeletionPolicy, ExtendedClusterRequest, ObjectRef, Tenant};
+use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestSpec, DeletionPolicy, ObjectRef, Tenant};
 use allotment_controllers::providers::host_role;
-use allotment_core::lifetimes::deadline_of;
+use allotment_core::lifetimes::deadline;
 use allotment_core::requests::{Object, Snapshot};
 use allotment_core::write::ObjectKey;
 use allotment_views::host::{self, HostDetails, HostSummary, HostUsage};
@@ -100,15 +100,12 @@ pub async fn advice(reader: &impl Reader, spec: &ClusterRequestSpec, reason: &st
 }
 
 /// Returns what the user can see of a request's host and quota, or of the hosts that could have served it.
-pub fn explain<'a>(
-    platform: &'a PlatformClient,
-    request: &'a ExtendedClusterRequest,
-) -> LocalBoxFuture<'a, HostDetails> {
+pub fn explain<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> LocalBoxFuture<'a, HostDetails> {
     Box::pin(async move {
-        let reason = request.status.as_ref().map_or("", |status| &status.base.reason);
+        let reason = request.status.as_ref().map_or("", |status| &status.reason);
         let mut details =
-            HostDetails { advice: advice(platform, &request.spec.base, reason).await, ..HostDetails::default() };
-        let reference = request.status.as_ref().and_then(|status| status.base.cluster_ref.as_ref());
+            HostDetails { advice: advice(platform, &request.spec, reason).await, ..HostDetails::default() };
+        let reference = request.status.as_ref().and_then(|status| status.cluster_ref.as_ref());
         let read = async |it: &ObjectRef| platform.get::<Cluster>(it.namespace.as_deref(), &it.name).await.ok();
         if let Some(reference) = reference
             && let Some(cluster) = read(reference).await
@@ -129,8 +126,8 @@ pub async fn lifetime_warning(scope: &Scope, cluster: &ObjectRef) -> Option<Stri
     let home = scope.with_namespace(cluster.namespace.as_deref().unwrap_or(&scope.namespace));
     let spec = home.get::<Cluster>(&cluster.name).await.ok()??.spec;
     let Tenant { namespace, name, .. } = spec.tenants.iter().find(|tenant| !tenant.released)?;
-    let request = scope.with_namespace(namespace).get::<ExtendedClusterRequest>(name).await.ok()??;
-    let deadline = deadline_of(&request.metadata, &request.spec.extensions)?;
+    let request = scope.with_namespace(namespace).get::<ClusterRequest>(name).await.ok()??;
+    let deadline = deadline(&request)?;
     (spec.deletion_policy == Some(DeletionPolicy::WhenIdle)).then(|| {
         format!(
             "cluster {name} expires at {deadline}, and is then deleted as soon as it hosts no clusters; to keep it \

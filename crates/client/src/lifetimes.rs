@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use allotment_api::requests::{ExtendedClusterRequest, ExtendedPurpose, RequestExtensions};
+use allotment_api::requests::{ClusterRequest, Purpose};
 use allotment_controllers::framework::{is_conflict, is_not_found};
 use allotment_core::lifetimes::{self, Limits};
 use allotment_system::duration;
@@ -38,7 +38,7 @@ pub fn parse(text: &str) -> Result<Duration, String> {
 /// Raises the lifetime of a cluster, and describes the result. After a success, the previous deadline has no effect.
 pub async fn extend(scope: &Scope, name: &str, extension: Extension) -> anyhow::Result<String> {
     loop {
-        let Some(mut request) = scope.get::<ExtendedClusterRequest>(name).await? else {
+        let Some(mut request) = scope.get::<ClusterRequest>(name).await? else {
             let expiry = scope.describe_expiry(name).await.unwrap_or_default();
             bail!("cluster {name} does not exist in namespace {}; it may have expired{expiry}", scope.namespace);
         };
@@ -46,41 +46,40 @@ pub async fn extend(scope: &Scope, name: &str, extension: Extension) -> anyhow::
             request.metadata.deletion_timestamp.is_none() && !lifetimes::has_expired(&request.metadata),
             "cannot extend cluster {name}, because it is already being deleted; create a new one"
         );
-        let Some(current) = request.spec.extensions.lifetime.as_deref().and_then(lifetimes::parse) else {
+        let Some(current) = request.spec.lifetime.as_deref().and_then(lifetimes::parse) else {
             bail!("cannot extend cluster {name}, because it has no lifetime and does not expire");
         };
-        let age = Duration::from_secs(lifetimes::age(&request.clone().fold(), Timestamp::now()).as_secs());
+        let age = Duration::from_secs(lifetimes::age(&request, Timestamp::now()).as_secs());
         let desired = match extension {
             Extension::By(length) => current.max(age).saturating_add(length),
             Extension::FromNow(length) => age.saturating_add(length),
             Extension::FromCreation(length) => length,
         };
-        let report = |request: &ExtendedClusterRequest, adverb: &str| {
+        let report = |request: &ClusterRequest, adverb: &str| {
             let deadline = allotment_views::lifetimes::describe(request, Timestamp::now());
             format!("Cluster {name} {adverb} expires {}.", deadline.unwrap_or_default())
         };
         if desired <= current {
             return Ok(report(&request, "still"));
         }
-        let mut changes = RequestExtensions::default();
-        changes.lifetime = Some(lifetimes::format(desired));
-        match requests::update(scope, &request.metadata, &changes).await {
+        let lifetime = lifetimes::format(desired);
+        match requests::update(scope, &request.metadata, &requests::SpecChange::Lifetime(lifetime.clone())).await {
             Ok(()) => {
-                request.spec.extensions.lifetime = changes.lifetime;
+                request.spec.lifetime = Some(lifetime);
                 return Ok(report(&request, "now"));
             }
             Err(error) if (is_conflict(&error) || is_not_found(&error)) && !scope.remaining().is_zero() => {}
-            Err(error) => return Err(scope.error::<ExtendedClusterRequest>(name, &error)),
+            Err(error) => return Err(scope.error::<ClusterRequest>(name, &error)),
         }
     }
 }
 
 /// Returns the limits of the named Purposes, as far as the user can read them.
 pub async fn limits(scope: &Scope, purposes: &[String]) -> Limits {
-    let listed = Api::<ExtendedPurpose>::all(scope.platform.client.clone()).list(&ListParams::default()).await;
+    let listed = Api::<Purpose>::all(scope.platform.client.clone()).list(&ListParams::default()).await;
     let mut limits = Limits::default();
     for purpose in listed.into_iter().flatten().filter(|purpose| purposes.contains(&purpose.name_any())) {
-        limits.add(&purpose.name_any(), &purpose.spec.extensions);
+        limits.add(&purpose.name_any(), &purpose.spec);
     }
     limits
 }

@@ -1,7 +1,7 @@
 //! Records the images that were loaded for a virtual cluster, and reads the objects that can need an image.
 
 use allotment_api::controlplanes::NestedControlPlane;
-use allotment_api::requests::{Cluster, ClusterProviderRef, ClusterSnapshot, ExtendedClusterRequest};
+use allotment_api::requests::{Cluster, ClusterProviderRef, ClusterRequest, ClusterSnapshot};
 use allotment_controllers::framework::is_conflict;
 use allotment_core::controlplanes::SecretKind;
 use allotment_core::loaded_images::{LOADED_IMAGES, LoadedImages, MAX_LOADED_NAMES};
@@ -22,9 +22,9 @@ const MAX_ATTEMPTS: usize = 100;
 
 /// Returns the Cluster of the request `name`, if that exists and is virtual.
 pub async fn virtual_cluster(platform: &PlatformClient, namespace: &str, name: &str) -> Result<Option<Cluster>> {
-    let requests = Api::<ExtendedClusterRequest>::namespaced(platform.client.clone(), namespace);
+    let requests = Api::<ClusterRequest>::namespaced(platform.client.clone(), namespace);
     let request = requests.get_opt(name).await.map_err(explain)?;
-    let Some(reference) = request.and_then(|request| request.status?.base.cluster_ref) else { return Ok(None) };
+    let Some(reference) = request.and_then(|request| request.status?.cluster_ref) else { return Ok(None) };
     let clusters =
         Api::<Cluster>::namespaced(platform.client.clone(), reference.namespace.as_deref().unwrap_or(namespace));
     let cluster = clusters.get(&reference.name).await.map_err(explain)?;

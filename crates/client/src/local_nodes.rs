@@ -8,7 +8,7 @@ use std::time::Duration;
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::hosts::HostConfig;
 use allotment_api::names::{CLUSTER_UID, PLANES_NAMESPACE};
-use allotment_api::requests::{Cluster, ExtendedClusterRequest, ObjectRef};
+use allotment_api::requests::{Cluster, ClusterRequest, ObjectRef};
 use allotment_controllers::MOVED_FROM;
 use allotment_core::providers::node_pool::NodesSummary;
 use allotment_system::exit::Failure;
@@ -29,7 +29,7 @@ const ADD_ON_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Waits until a granted request's Cluster has its nodes, and briefly for its add-ons. Does nothing if the user cannot
 /// read the Cluster.
-pub async fn wait(scope: &Scope, request: &ExtendedClusterRequest) -> Result<(), Failure> {
+pub async fn wait(scope: &Scope, request: &ClusterRequest) -> Result<(), Failure> {
     let Some(cluster) = request_status::cluster(&scope.platform, request).await else { return Ok(()) };
     let api = scope.with_namespace(&cluster.namespace().unwrap_or_default()).api();
     let name = cluster.name_any();
@@ -37,7 +37,7 @@ pub async fn wait(scope: &Scope, request: &ExtendedClusterRequest) -> Result<(),
         problem.map_or(WaitStatus::Done, |problem| WaitStatus::Pending(format!("waiting for the {subject}: {problem}")))
     };
     let has_nodes = |cluster: &Cluster| {
-        let current = NodesSummary::of(cluster).filter(|pool| pool.requested == request.spec.extensions.nodes);
+        let current = NodesSummary::of(cluster).filter(|pool| pool.requested == request.spec.nodes);
         pending(
             "nodes",
             current.map_or_else(|| Some("the NodePool is missing or outdated".to_owned()), |pool| pool.problem),
@@ -58,7 +58,7 @@ pub async fn wait(scope: &Scope, request: &ExtendedClusterRequest) -> Result<(),
 
 /// Waits until a granted request's nodes are ready, and each add-on runs or is reported to fail. It keeps waiting during a
 /// failure that [`unless_start_fails`] reports.
-pub async fn wait_until_started(scope: &Scope, request: &ExtendedClusterRequest, pulls: Pulls) -> Result<(), Failure> {
+pub async fn wait_until_started(scope: &Scope, request: &ClusterRequest, pulls: Pulls) -> Result<(), Failure> {
     let Some(cluster) = request_status::cluster(&scope.platform, request).await else { return Ok(()) };
     let api = scope.with_namespace(&cluster.namespace().unwrap_or_default()).api();
     let has_started = |cluster: &Cluster| {
@@ -73,7 +73,7 @@ pub async fn wait_until_started(scope: &Scope, request: &ExtendedClusterRequest,
 
 /// Returns the local nodes that run the Pods of a granted request: its own, or those of its host. Only an operator can
 /// read a host.
-pub async fn serving(scope: &Scope, request: &ExtendedClusterRequest) -> Option<NodesSummary> {
+pub async fn serving(scope: &Scope, request: &ClusterRequest) -> Option<NodesSummary> {
     let mut cluster = request_status::cluster(&scope.platform, request).await?;
     if request_status::is_virtual(&cluster) {
         let hosts = Api::<HostConfig>::all(scope.platform.client.clone());

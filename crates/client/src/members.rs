@@ -4,11 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use allotment_api::reasons::{AccessReason, Verdict};
-use allotment_api::requests::{AccessSubject, ExtendedAccessRequest, SubjectKind};
+use allotment_api::requests::{AccessRequest, AccessSubject, SubjectKind};
 use allotment_api::tenancy::names::INVITED_PREFIX;
-use allotment_api::tenancy::{
-    ExtendedProject, ExtendedProjectSpec, Invitation, Member, ProjectSpec, Role, Subject, TeamQuota,
-};
+use allotment_api::tenancy::{Invitation, Member, Project, ProjectSpec, Role, Subject, TeamQuota};
 use allotment_pki::login::{digest, new_secret};
 use allotment_system::exit::Failure;
 use anyhow::{Context as _, anyhow, bail, ensure};
@@ -40,8 +38,8 @@ pub struct Team<'a> {
 pub struct RoleChange {
     /// The member, with its full name.
     pub subject: AccessSubject,
-    pub(crate) before: ExtendedProject,
-    pub(crate) after: ExtendedProject,
+    pub(crate) before: Project,
+    pub(crate) after: Project,
     /// Whether the change has lifted the team's block of the user.
     pub was_blocked: bool,
     /// The warnings about access from an earlier membership.
@@ -67,10 +65,8 @@ impl Team<'_> {
         timeout: Duration,
     ) -> Result<String, Failure> {
         let owner = owner.map(|name| subject_of(&AccessSubject::new(SubjectKind::User, name)));
-        let mut spec = ExtendedProjectSpec::from_base(ProjectSpec { owner, ..ProjectSpec::default() });
-        spec.extensions.quota = quota;
-        spec.extensions.default_purpose = default_purpose;
-        let created = self.api().create(&post_params(), &ExtendedProject::new(self.name, spec.clone())).await;
+        let spec = ProjectSpec { owner, quota, default_purpose, ..ProjectSpec::default() };
+        let created = self.api().create(&post_params(), &Project::new(self.name, spec.clone())).await;
         let created = created.map_err(|error| match allotment_controllers::framework::is_conflict(&error) {
             true => anyhow!("team {0} already exists; to change its quota, run `allot quota team {0}`", self.name),
             false => self.error(&error),
@@ -78,22 +74,22 @@ impl Team<'_> {
         let is_dropped = |field: &str| {
             anyhow!("team {} has no {field}, because this platform knows none; upgrade it", self.name).into()
         };
-        if created.spec.extensions.quota != spec.extensions.quota {
+        if created.spec.quota != spec.quota {
             return Err(is_dropped("quota"));
         }
-        if created.spec.extensions.default_purpose != spec.extensions.default_purpose {
+        if created.spec.default_purpose != spec.default_purpose {
             return Err(is_dropped("default Purpose"));
         }
-        let is_ready = |project: &ExtendedProject| match project.status.as_ref().map(|status| &status.base) {
+        let is_ready = |project: &Project| match project.status.as_ref() {
             Some(status) if status.phase.as_deref() == Some("Ready") => WaitStatus::Done,
             status => WaitStatus::Pending(
                 status.and_then(|it| Some(it.conditions.first()?.message.clone())).unwrap_or_default(),
             ),
         };
-        Ok(wait::until(self.api(), self.name, timeout, is_ready).await?.fold().namespace_name())
+        Ok(wait::until(self.api(), self.name, timeout, is_ready).await?.namespace_name())
     }
 
-    pub async fn get(&self) -> anyhow::Result<ExtendedProject> {
+    pub async fn get(&self) -> anyhow::Result<Project> {
         self.api().get(self.name).await.map_err(|error| match &error {
             kube::Error::Api(status) if matches!(status.code, 403 | 404) => {
                 anyhow!("team {} does not exist, or you are not a member; run `allot get teams`", self.name)
@@ -141,7 +137,7 @@ impl Team<'_> {
         if self.is_blocked(&project, &subject).await {
             blocks::lift(self.platform, &namespace_of(&project), &user).await?;
         }
-        let roles = roles_of(&project.spec.base, &subject).join(",");
+        let roles = roles_of(&project.spec, &subject).join(",");
         Ok(Invited { user, roles, code, warnings })
     }
 
@@ -161,7 +157,7 @@ impl Team<'_> {
         &self,
         params: &PatchParams,
         change: impl Fn(&ProjectSpec) -> anyhow::Result<Value>,
-    ) -> anyhow::Result<ExtendedProject> {
+    ) -> anyhow::Result<Project> {
         let platform = &self.platform.with_warnings(Box::new(|_| {}))?;
         Team { platform, name: self.name }.patch(params, change).await
     }
@@ -177,22 +173,18 @@ impl Team<'_> {
     }
 
     /// Returns a warning for each access that others gave to a former member, and that would return with them.
-    async fn returning_access(
-        &self,
-        project: &ExtendedProject,
-        subject: &AccessSubject,
-    ) -> anyhow::Result<Vec<String>> {
-        if !roles_of(&project.spec.base, subject).is_empty() {
+    async fn returning_access(&self, project: &Project, subject: &AccessSubject) -> anyhow::Result<Vec<String>> {
+        if !roles_of(&project.spec, subject).is_empty() {
             return Ok(Vec::new());
         }
         let namespace = namespace_of(project);
-        let all = match self.platform.list::<ExtendedAccessRequest>(Some(&namespace), PAGE_SIZE).await {
+        let all = match self.platform.list::<AccessRequest>(Some(&namespace), PAGE_SIZE).await {
             Ok(all) => all,
             // The role `uam` manages members, but reads no access.
             Err(ListError::Forbidden(_)) => Vec::new(),
             Err(error) => return Err(error.into()),
         };
-        let warning = |access: &ExtendedAccessRequest| {
+        let warning = |access: &AccessRequest| {
             let name = access.name_any();
             format!(
                 "AccessRequest {name} from an earlier membership can give them access again; to end it, run \
@@ -202,17 +194,14 @@ impl Team<'_> {
         Ok(all.iter().filter(|access| is_dormant_gift(access, subject)).map(warning).collect())
     }
 
-    async fn is_blocked(&self, project: &ExtendedProject, subject: &AccessSubject) -> bool {
+    async fn is_blocked(&self, project: &Project, subject: &AccessSubject) -> bool {
         // Without the right to list blocks, the change of the role fails too, or admission warns of the block.
         let blocked = blocks::list(self.platform, &namespace_of(project)).await.unwrap_or_default();
         subject.kind == SubjectKind::User && blocked.contains(&subject.name)
     }
 
     /// Merges a patch into the Project's spec.
-    pub async fn update(
-        &self,
-        change: impl Fn(&ProjectSpec) -> anyhow::Result<Value>,
-    ) -> anyhow::Result<ExtendedProject> {
+    pub async fn update(&self, change: impl Fn(&ProjectSpec) -> anyhow::Result<Value>) -> anyhow::Result<Project> {
         self.patch(&PatchParams::default(), change).await
     }
 
@@ -220,10 +209,11 @@ impl Team<'_> {
         &self,
         params: &PatchParams,
         change: impl Fn(&ProjectSpec) -> anyhow::Result<Value>,
-    ) -> anyhow::Result<ExtendedProject> {
+    ) -> anyhow::Result<Project> {
         for _ in 0..MAX_ATTEMPTS {
             let project = self.get().await?;
-            let patch = json!({"metadata": {"resourceVersion": project.resource_version()}, "spec": change(&project.spec.base)?});
+            let patch =
+                json!({"metadata": {"resourceVersion": project.resource_version()}, "spec": change(&project.spec)?});
             match self.api().patch(self.name, params, &Patch::Merge(&patch)).await {
                 Err(kube::Error::Api(status)) if status.code == 409 => {}
                 Err(kube::Error::Api(status))
@@ -260,7 +250,7 @@ impl Team<'_> {
         Ok(json!({"members": members, "owner": next}))
     }
 
-    fn api(&self) -> Api<ExtendedProject> {
+    fn api(&self) -> Api<Project> {
         Api::all(self.platform.client.clone())
     }
 
@@ -271,24 +261,24 @@ impl Team<'_> {
 
 /// Completes a name for a command that gives access, such as `jane` to `invited:shop:jane`. Any other name must be exact,
 /// because `admins` and `contractors:admins` are different people.
-pub fn resolve_for_grant(project: &ExtendedProject, subject: &AccessSubject) -> AccessSubject {
+pub fn resolve_for_grant(project: &Project, subject: &AccessSubject) -> AccessSubject {
     find_grantee(project, subject).unwrap_or_else(|| subject.clone())
 }
 
 /// Like [`resolve_for_grant`], but returns nothing for a stranger.
-pub fn find_grantee(project: &ExtendedProject, subject: &AccessSubject) -> Option<AccessSubject> {
+pub fn find_grantee(project: &Project, subject: &AccessSubject) -> Option<AccessSubject> {
     let invited = format!("{INVITED_PREFIX}{}:{}", project.name_any(), subject.name.to_lowercase());
     let candidates = [subject.clone(), AccessSubject::new(subject.kind, invited)];
-    candidates.into_iter().find(|candidate| !roles_of(&project.spec.base, candidate).is_empty())
+    candidates.into_iter().find(|candidate| !roles_of(&project.spec, candidate).is_empty())
 }
 
 /// Completes a name for a command that ends access, to that of the only member whose name ends with it.
-pub fn resolve(project: &ExtendedProject, subject: &AccessSubject) -> AccessSubject {
+pub fn resolve(project: &Project, subject: &AccessSubject) -> AccessSubject {
     find_member(project, subject).unwrap_or_else(|| subject.clone())
 }
 
 /// Like [`resolve`], but returns nothing for a stranger.
-pub fn find_member(project: &ExtendedProject, subject: &AccessSubject) -> Option<AccessSubject> {
+pub fn find_member(project: &Project, subject: &AccessSubject) -> Option<AccessSubject> {
     complete_name(&member_names(project, subject.kind), subject)
 }
 
@@ -307,8 +297,8 @@ pub(crate) fn longer_names<'a>(names: &'a BTreeSet<String>, short: &str) -> Vec<
     names.iter().filter(|name| name.to_lowercase().ends_with(&suffix)).collect()
 }
 
-pub(crate) fn member_names(project: &ExtendedProject, kind: SubjectKind) -> BTreeSet<String> {
-    let all = project.spec.base.members.iter().map(|member| &member.subject).chain(&project.spec.base.owner);
+pub(crate) fn member_names(project: &Project, kind: SubjectKind) -> BTreeSet<String> {
+    let all = project.spec.members.iter().map(|member| &member.subject).chain(&project.spec.owner);
     all.filter(|it| it.kind == kind.as_str()).map(|it| it.name.clone()).collect()
 }
 
@@ -325,11 +315,11 @@ pub fn roles_of<'a>(spec: &'a ProjectSpec, subject: &AccessSubject) -> Vec<&'a s
 }
 
 /// Returns whether another user gave the access to the subject, and it is denied but can be granted again.
-fn is_dormant_gift(access: &ExtendedAccessRequest, subject: &AccessSubject) -> bool {
+fn is_dormant_gift(access: &AccessRequest, subject: &AccessSubject) -> bool {
     let Some(status) = &access.status else { return false };
     let is_dormant = status.status == Some(Verdict::Denied) && status.reason != AccessReason::Expired.as_str();
-    let is_own = access.spec.base.requested_by.as_ref().is_some_and(|requester| requester.username == subject.name);
-    is_dormant && !is_own && access.spec.extensions.subject.as_ref() == Some(subject)
+    let is_own = access.spec.requested_by.as_ref().is_some_and(|requester| requester.username == subject.name);
+    is_dormant && !is_own && access.spec.subject.as_ref() == Some(subject)
 }
 
 fn with_member(spec: &ProjectSpec, subject: &AccessSubject, role: &str) -> Vec<Member> {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use allotment_api::nodes::Mount;
 use allotment_api::nodes::names::MAY_USE_LOCAL_NODES;
-use allotment_api::requests::{Cluster, ExtendedClusterRequest};
+use allotment_api::requests::{Cluster, ClusterRequest};
 use allotment_core::nodes::mounts::{MountReport, describe};
 use allotment_system::exit::Failure;
 use anyhow::anyhow;
@@ -21,8 +21,8 @@ const PENDING: &str = "the nodes have not attached the mounts yet";
 
 /// Replaces the mounts of an existing request, and returns those that it has lost.
 pub async fn replace(scope: &Scope, name: &str, mounts: &[Mount]) -> anyhow::Result<Vec<Mount>> {
-    let Some(request) = scope.get::<ExtendedClusterRequest>(name).await? else { return Ok(Vec::new()) };
-    let current = &request.spec.extensions.mounts;
+    let Some(request) = scope.get::<ClusterRequest>(name).await? else { return Ok(Vec::new()) };
+    let current = &request.spec.mounts;
     if current == mounts {
         return Ok(Vec::new());
     }
@@ -35,13 +35,13 @@ pub async fn replace(scope: &Scope, name: &str, mounts: &[Mount]) -> anyhow::Res
     let field_manager = post_params().field_manager;
     let field_validation = Some(ValidationDirective::Strict);
     let params = PatchParams { field_manager, field_validation, ..PatchParams::default() };
-    let patched = scope.api::<ExtendedClusterRequest>().patch(name, &params, &Patch::Merge(patch)).await;
-    patched.map_err(|error| scope.error::<ExtendedClusterRequest>(name, &error))?;
+    let patched = scope.api::<ClusterRequest>().patch(name, &params, &Patch::Merge(patch)).await;
+    patched.map_err(|error| scope.error::<ClusterRequest>(name, &error))?;
     Ok(current.iter().filter(|old| mounts.iter().all(|new| new.path != old.path)).cloned().collect())
 }
 
 /// Waits until the Pods of a request's Cluster can use its mounts.
-pub async fn wait(scope: &Scope, request: &ExtendedClusterRequest, cluster: &Cluster) -> Result<(), Failure> {
+pub async fn wait(scope: &Scope, request: &ClusterRequest, cluster: &Cluster) -> Result<(), Failure> {
     let api = scope.with_namespace(&cluster.namespace().unwrap_or_default()).api();
     let name = cluster.name_any();
     let is_reported = |cluster: &Cluster| match current_report(request, cluster) {
@@ -60,8 +60,8 @@ pub async fn wait(scope: &Scope, request: &ExtendedClusterRequest, cluster: &Clu
 }
 
 /// Returns why the Pods of a request's Cluster cannot use its mounts.
-pub fn problem(request: &ExtendedClusterRequest, cluster: &Cluster) -> Option<String> {
-    if request.spec.extensions.mounts.is_empty() {
+pub fn problem(request: &ClusterRequest, cluster: &Cluster) -> Option<String> {
+    if request.spec.mounts.is_empty() {
         return None;
     }
     match current_report(request, cluster) {
@@ -74,11 +74,11 @@ pub fn problem(request: &ExtendedClusterRequest, cluster: &Cluster) -> Option<St
 }
 
 /// Returns the mounts of a request as `--mount` takes them, if it has any.
-pub fn list(request: &ExtendedClusterRequest) -> Option<String> {
-    let mounts: Vec<String> = request.spec.extensions.mounts.iter().map(describe).collect();
+pub fn list(request: &ClusterRequest) -> Option<String> {
+    let mounts: Vec<String> = request.spec.mounts.iter().map(describe).collect();
     (!mounts.is_empty()).then(|| mounts.join(", "))
 }
 
-fn current_report(request: &ExtendedClusterRequest, cluster: &Cluster) -> Option<MountReport> {
-    MountReport::of(cluster).filter(|report| report.mounts == request.spec.extensions.mounts)
+fn current_report(request: &ClusterRequest, cluster: &Cluster) -> Option<MountReport> {
+    MountReport::of(cluster).filter(|report| report.mounts == request.spec.mounts)
 }

@@ -1,7 +1,7 @@
 //! Moves a virtual cluster and its volumes to another host.
 
 use allotment_api::reasons::{LifecycleCondition, LifecycleReason};
-use allotment_api::requests::ExtendedClusterRequest;
+use allotment_api::requests::ClusterRequest;
 use allotment_core::requests::MoveOptions;
 use allotment_system::exit::Failure;
 use allotment_views::request::lifecycle_condition;
@@ -35,7 +35,7 @@ enum Stage {
 }
 
 /// Returns the host of a request's cluster, and those that the user can move it to.
-pub async fn options(scope: &Scope, request: &ExtendedClusterRequest) -> anyhow::Result<MoveOptions> {
+pub async fn options(scope: &Scope, request: &ClusterRequest) -> anyhow::Result<MoveOptions> {
     // This connection keeps the warnings of the dry run from the user.
     let quiet = Scope::new(DryRun::new(&scope.platform)?.platform, Some(&scope.namespace), scope.remaining());
     // The change of the spec makes the user the request's author, as a real move would.
@@ -52,10 +52,10 @@ pub async fn options(scope: &Scope, request: &ExtendedClusterRequest) -> anyhow:
 /// Asks for a move, or repeats one that has failed. A move to the same host that is running continues.
 pub async fn submit(
     scope: &Scope,
-    request: &ExtendedClusterRequest,
+    request: &ClusterRequest,
     destination: Destination<'_>,
-) -> anyhow::Result<ExtendedClusterRequest> {
-    let previous = request.spec.extensions.move_to.as_ref().and_then(|target| target.requested_at.as_ref());
+) -> anyhow::Result<ClusterRequest> {
+    let previous = request.spec.move_to.as_ref().and_then(|target| target.requested_at.as_ref());
     let target = json!({
         "host": destination.host,
         "interruptJobs": destination.interrupts_jobs.then_some(true),
@@ -65,13 +65,13 @@ pub async fn submit(
 }
 
 /// Withdraws a move. One whose volumes have been copied still finishes.
-pub async fn cancel(scope: &Scope, request: &ExtendedClusterRequest) -> anyhow::Result<ExtendedClusterRequest> {
+pub async fn cancel(scope: &Scope, request: &ClusterRequest) -> anyhow::Result<ClusterRequest> {
     patch_request(scope, request, json!({"spec": {"moveTo": null}}), false).await
 }
 
 /// Waits until a submitted move or cancellation has ended, and shows its progress. The inner error is the move's own.
-pub async fn wait(scope: &Scope, submitted: &ExtendedClusterRequest) -> Result<Result<(), String>, Failure> {
-    let check = |request: &ExtendedClusterRequest| match stage(request, submitted) {
+pub async fn wait(scope: &Scope, submitted: &ClusterRequest) -> Result<Result<(), String>, Failure> {
+    let check = |request: &ClusterRequest| match stage(request, submitted) {
         Stage::Running(message) => WaitStatus::Pending(message),
         Stage::Ended | Stage::Failed(_) => WaitStatus::Done,
     };
@@ -84,7 +84,7 @@ pub async fn wait(scope: &Scope, submitted: &ExtendedClusterRequest) -> Result<R
 
 /// Waits until the Pods that a move has stopped run again. A cluster that slept stays asleep.
 pub async fn wait_for_pods(scope: &Scope, name: &str) -> Result<(), Failure> {
-    let check = |request: &ExtendedClusterRequest| match lifecycle_condition(request, LifecycleCondition::Sleeping) {
+    let check = |request: &ClusterRequest| match lifecycle_condition(request, LifecycleCondition::Sleeping) {
         Some((LifecycleReason::HeldForTransfer | LifecycleReason::Waking, message)) => {
             WaitStatus::Pending(message.to_owned())
         }
@@ -100,9 +100,9 @@ pub(crate) fn new_request_time(previous: Option<&Time>) -> String {
     Timestamp::from_second(now.max(after_previous)).unwrap_or_default().to_string()
 }
 
-fn stage(request: &ExtendedClusterRequest, submitted: &ExtendedClusterRequest) -> Stage {
-    let host = |request: &ExtendedClusterRequest| Some(request.spec.extensions.move_to.as_ref()?.host.clone());
-    let observed = request.status.as_ref().and_then(|status| status.base.observed_generation);
+fn stage(request: &ClusterRequest, submitted: &ClusterRequest) -> Stage {
+    let host = |request: &ClusterRequest| Some(request.spec.move_to.as_ref()?.host.clone());
+    let observed = request.status.as_ref().and_then(|status| status.observed_generation);
     if request.uid() != submitted.uid() || request.metadata.deletion_timestamp.is_some() {
         return Stage::Failed("the cluster was deleted".to_owned());
     }
@@ -128,7 +128,7 @@ mod tests {
 
     use super::*;
 
-    fn request(host: Option<&str>, observed: i64, reason: Option<&str>) -> ExtendedClusterRequest {
+    fn request(host: Option<&str>, observed: i64, reason: Option<&str>) -> ClusterRequest {
         let condition = |reason| {
             json!({"type": "Moving", "status": "True", "reason": reason, "message": "text",
                 "lastTransitionTime": "2026-01-01T00:00:00Z"})

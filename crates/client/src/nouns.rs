@@ -7,9 +7,7 @@ use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::hosts::HostConfig;
 use allotment_api::nodes::NodePool;
 use allotment_api::placement::Seed;
-use allotment_api::requests::{
-    ClusterProvider, ClusterSnapshot, ExtendedAccessRequest, ExtendedClusterRequest, ExtendedPurpose,
-};
+use allotment_api::requests::{AccessRequest, ClusterProvider, ClusterRequest, ClusterSnapshot, Purpose};
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_views::objects::Table;
 use anyhow::anyhow;
@@ -37,7 +35,7 @@ pub struct Noun {
 static NOUNS: [Noun; 17] = [
     Noun::CLUSTER,
     Noun::SNAPSHOT,
-    Noun::namespaced::<ExtendedAccessRequest>("access", "access").or(&["accessrequest", "accessrequests"]),
+    Noun::namespaced::<AccessRequest>("access", "access").or(&["accessrequest", "accessrequests"]),
     Noun::namespaced::<NestedControlPlane>("controlplane", "controlplanes").or(&["ncp", "cp"]),
     Noun::namespaced::<NodePool>("nodepool", "nodepools"),
     Noun::namespaced::<Shoot>("shoot", "shoots"),
@@ -49,7 +47,7 @@ static NOUNS: [Noun; 17] = [
     Noun::cluster_scoped::<Seed>("seed", "seeds"),
     Noun::cluster_scoped::<Project>("team", "teams").or(&["project", "projects"]),
     Noun::cluster_scoped::<ProjectGroup>("projectgroup", "projectgroups"),
-    Noun::cluster_scoped::<ExtendedPurpose>("purpose", "purposes"),
+    Noun::cluster_scoped::<Purpose>("purpose", "purposes"),
     Noun::cluster_scoped::<ClusterProvider>("provider", "providers"),
     Noun::cluster_scoped::<HostConfig>("host", "hosts"),
     Noun::cluster_scoped::<Namespace>("namespace", "namespaces"),
@@ -72,7 +70,7 @@ struct Metadata {
 
 impl Noun {
     /// Users know a cluster by the name of its request.
-    pub const CLUSTER: Noun = Noun::namespaced::<ExtendedClusterRequest>("cluster", "clusters");
+    pub const CLUSTER: Noun = Noun::namespaced::<ClusterRequest>("cluster", "clusters");
     pub(crate) const SNAPSHOT: Noun = Noun::namespaced::<ClusterSnapshot>("snapshot", "snapshots");
 
     const fn namespaced<K>(singular: &'static str, plural: &'static str) -> Self

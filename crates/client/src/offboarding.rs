@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::reasons::Verdict;
-use allotment_api::requests::{AccessSubject, ExtendedAccessRequest, SubjectKind, UserBlock};
-use allotment_api::tenancy::ExtendedProject;
+use allotment_api::requests::{AccessRequest, AccessSubject, SubjectKind, UserBlock};
+use allotment_api::tenancy::Project;
 use allotment_api::tenancy::names::team_of_invited;
 use allotment_machinery::printable::sanitize;
 use allotment_system::terminal::note;
@@ -48,7 +48,7 @@ pub struct Plan {
     block: Option<UserBlock>,
     /// When an earlier removal blocked the user.
     blocked_at: Option<Timestamp>,
-    ending: Vec<ExtendedAccessRequest>,
+    ending: Vec<AccessRequest>,
     /// Whether the platform has any record of the subject.
     is_known: bool,
     /// Whether the caller could search every namespace for leftovers.
@@ -216,7 +216,7 @@ impl Plan {
 
     fn add_memberships(&mut self, holdings: &Holdings) {
         let Some(project) = &holdings.project else { return };
-        let roles = roles_of(&project.spec.base, &self.subject);
+        let roles = roles_of(&project.spec, &self.subject);
         if roles.is_empty() {
             return;
         }
@@ -286,7 +286,7 @@ impl Plan {
         for access in &self.ending {
             let namespace = access.namespace().unwrap_or_default();
             let name = access.name_any();
-            let api = Api::<ExtendedAccessRequest>::namespaced(self.platform.client.clone(), &namespace);
+            let api = Api::<AccessRequest>::namespaced(self.platform.client.clone(), &namespace);
             while let Some(doubt) = revocation_doubt(api.get(&name).await, self.includes_caller) {
                 if Instant::now() > deadline {
                     bail!(
@@ -303,7 +303,7 @@ impl Plan {
 }
 
 /// Returns why a read of an AccessRequest does not show that its access has ended.
-fn revocation_doubt(read: kube::Result<ExtendedAccessRequest>, has_removed_caller: bool) -> Option<String> {
+fn revocation_doubt(read: kube::Result<AccessRequest>, has_removed_caller: bool) -> Option<String> {
     match read {
         Ok(access) if is_granted(&access) => Some("is still granted".to_owned()),
         Ok(_) => None,
@@ -317,7 +317,7 @@ fn revocation_doubt(read: kube::Result<ExtendedAccessRequest>, has_removed_calle
 /// Returns what a member who has lost a role may still use. `project` is the team before the change.
 pub(crate) async fn leftovers_of(
     platform: &PlatformClient,
-    project: ExtendedProject,
+    project: Project,
     subject: &AccessSubject,
 ) -> anyhow::Result<Vec<Leftover>> {
     let holdings = Holdings::of_team(platform, project).await?;
@@ -352,7 +352,7 @@ async fn includes_caller(platform: &PlatformClient, subject: &AccessSubject) -> 
     subject.includes(&name, &groups)
 }
 
-fn is_granted(access: &ExtendedAccessRequest) -> bool {
+fn is_granted(access: &AccessRequest) -> bool {
     access.status.as_ref().is_some_and(|status| status.status == Some(Verdict::Granted))
 }
 

@@ -2,10 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use allotment_api::requests::{
-    ClusterRequestSpec, ExtendedClusterRequest, ExtendedClusterRequestSpec, ExtendedPurpose, OFFERS_ANNOTATION,
-    OfferReview,
-};
+use allotment_api::requests::{ClusterRequest, ClusterRequestSpec, OFFERS_ANNOTATION, OfferReview, Purpose};
 use allotment_views::offer::PurposeOffer;
 use futures::future::{LocalBoxFuture, join};
 use kube::api::PostParams;
@@ -23,23 +20,22 @@ const PLACEHOLDER: &str = "allot-offer-review";
 /// Lists all Purposes with their offers. If the user cannot create requests in `namespace`, which must be a valid
 /// name, it reports that as a note and returns the offers that are open to all namespaces.
 pub async fn list(reader: &impl Reader, namespace: &str) -> Result<Vec<PurposeOffer>, ListError> {
-    let (purposes, reviews) =
-        join(reader.list::<ExtendedPurpose>(None, PAGE_SIZE), review(reader.platform(), namespace)).await;
+    let (purposes, reviews) = join(reader.list::<Purpose>(None, PAGE_SIZE), review(reader.platform(), namespace)).await;
     let purposes = purposes?;
     let mut reviews = reviews.unwrap_or_else(|cause| {
         reader.note(&format!("These offers are not specific to namespace {namespace}: {cause}"));
         BTreeMap::new()
     });
-    let describe = |purpose: ExtendedPurpose| {
+    let describe = |purpose: Purpose| {
         let name = purpose.name_any();
         let mut public = OfferReview::default();
-        public.offers = purpose.status.map(|status| status.extensions.offers).unwrap_or_default();
+        public.offers = purpose.status.map(|status| status.offers).unwrap_or_default();
         let review = reviews.remove(&name).unwrap_or(public);
         let spec = purpose.spec;
         PurposeOffer::new(
             name,
-            spec.extensions.description.unwrap_or_default(),
-            spec.base.dedicated == Some(true) || spec.extensions.snapshot_ref.is_some(),
+            spec.description.unwrap_or_default(),
+            spec.dedicated == Some(true) || spec.snapshot_ref.is_some(),
             review,
         )
     };
@@ -53,13 +49,13 @@ fn review<'a>(
 ) -> LocalBoxFuture<'a, Result<BTreeMap<String, OfferReview>, String>> {
     Box::pin(async move {
         let spec = ClusterRequestSpec { purposes: vec![PLACEHOLDER.to_owned()], ..ClusterRequestSpec::default() };
-        let mut request = ExtendedClusterRequest::new(PLACEHOLDER, ExtendedClusterRequestSpec::from_base(spec));
+        let mut request = ClusterRequest::new(PLACEHOLDER, spec);
         request.metadata.generate_name = request.metadata.name.take();
         request.annotations_mut().insert(OFFERS_ANNOTATION.to_owned(), String::new());
         // This connection keeps the placeholder's warnings from the user.
         let client = DryRun::new(platform).map_err(|error| errors::describe(&error))?.platform.client;
         let params = PostParams { dry_run: true, ..PostParams::default() };
-        let admitted = Api::<ExtendedClusterRequest>::namespaced(client, namespace).create(&params, &request).await;
+        let admitted = Api::<ClusterRequest>::namespaced(client, namespace).create(&params, &request).await;
         let admitted = admitted.map_err(|error| errors::explain(&error))?;
         let reviews = admitted.annotations().get(OFFERS_ANNOTATION).and_then(|text| serde_json::from_str(text).ok());
         reviews.ok_or_else(|| "the platform is starting, or runs an earlier version".to_owned())

@@ -3,7 +3,7 @@
 use allotment_api::hosts;
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::reasons::ConditionType;
-use allotment_api::requests::{Cluster, ClusterProvider, ClusterProviderRef, ExtendedAccessRequest};
+use allotment_api::requests::{AccessRequest, Cluster, ClusterProvider, ClusterProviderRef};
 use allotment_controllers::providers::LOCAL;
 use allotment_controllers::runtimes::logical::orphans::{self, Orphan};
 use allotment_pki::{KeySource as _, RandomKeys};
@@ -66,10 +66,10 @@ async fn find(scope: &Scope, id: &str) -> anyhow::Result<Orphan> {
 
 /// Fails if an AccessRequest waits for the orphan's Cluster. It could be granted, and would then block the deletion.
 async fn check_unreferenced(scope: &Scope, orphan: &Orphan) -> anyhow::Result<()> {
-    for access in listing::all::<ExtendedAccessRequest>(&scope.platform, None).await? {
+    for access in listing::all::<AccessRequest>(&scope.platform, None).await? {
         let namespace = access.namespace().unwrap_or_default();
         let name = access.name_any();
-        if let Some(target) = &access.spec.base.cluster_ref
+        if let Some(target) = &access.spec.cluster_ref
             && (target.namespace.as_ref().unwrap_or(&namespace), &target.name) == (&orphan.namespace, &orphan.name)
         {
             bail!("AccessRequest {namespace}/{name} refers to the Cluster of orphan {}; delete it first", orphan.id);

@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 
 use allotment_api::names::{self, SYSTEM_NAMESPACE};
-use allotment_api::requests::{
-    Cluster, ClusterProvider, ExtendedAccessRequest, ExtendedClusterRequest, ExtendedPurpose,
-};
+use allotment_api::requests::{AccessRequest, Cluster, ClusterProvider, ClusterRequest, Purpose};
 use allotment_core::quota::{USAGE_CONFIG_MAP, USAGE_KEY, UsageReport};
 use allotment_views::overview::{
     ClusterCounts, ClusterSummary, NamespaceLabels, Overview, ProviderSummary, PurposeSummary, RequestSummary,
@@ -110,7 +108,7 @@ impl Lister<'_> {
     /// Lists namespace labels only if they affect the count, and returns `None` if that list is forbidden.
     async fn count(
         &mut self,
-        purposes: &[ExtendedPurpose],
+        purposes: &[Purpose],
         counted: &ClusterCounts,
     ) -> anyhow::Result<Option<BTreeMap<String, (usize, usize)>>> {
         let mut labels = NamespaceLabels::new();
@@ -131,9 +129,8 @@ pub fn read_overview<'a>(
     Box::pin(async move {
         let fallback = namespace.unwrap_or(&platform.namespace);
         let mut lister = Lister { platform, omissions: Vec::new() };
-        let live_in =
-            |access: PartialObjectMeta<ExtendedAccessRequest>| access.annotations().get(names::LIVE_IN).cloned();
-        let access = lister.list::<ExtendedAccessRequest, _, _>(namespace, fallback, live_in).await?;
+        let live_in = |access: PartialObjectMeta<AccessRequest>| access.annotations().get(names::LIVE_IN).cloned();
+        let access = lister.list::<AccessRequest, _, _>(namespace, fallback, live_in).await?;
         let access = access.map(|(uids, _)| {
             let mut count: BTreeMap<String, usize> = BTreeMap::new();
             uids.into_iter().flatten().for_each(|uid| *count.entry(uid).or_default() += 1);
@@ -153,7 +150,7 @@ pub fn read_overview<'a>(
         let clusters = lister.list::<Cluster, _, _>(None, fallback, row).await?;
         let all = clusters.as_ref().filter(|(_, coverage)| *coverage == Coverage::Requested);
         let counted = all.map(|(rows, _)| ClusterCounts::new(rows.iter().map(|(_, cluster)| cluster)));
-        let purposes = lister.list::<ExtendedPurpose, _, _>(None, "", |purpose: ExtendedPurpose| purpose).await?;
+        let purposes = lister.list::<Purpose, _, _>(None, "", |purpose: Purpose| purpose).await?;
         let purposes = match purposes {
             Some((purposes, _)) => {
                 let counts = match &counted {
@@ -165,7 +162,7 @@ pub fn read_overview<'a>(
             None => None,
         };
         let providers = lister.list::<ClusterProvider, _, _>(None, "", ProviderSummary::new).await?;
-        let requests = lister.list::<ExtendedClusterRequest, _, _>(namespace, fallback, RequestSummary::new).await?;
+        let requests = lister.list::<ClusterRequest, _, _>(namespace, fallback, RequestSummary::new).await?;
         let partial = [&clusters.as_ref().map(|listed| listed.1), &requests.as_ref().map(|listed| listed.1)]
             .into_iter()
             .any(|coverage| *coverage == Some(Coverage::Fallback));

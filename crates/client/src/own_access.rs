@@ -4,7 +4,7 @@
 use std::net::{ToSocketAddrs as _, UdpSocket};
 
 use allotment_api::names::access_secret;
-use allotment_api::requests::{AccessSubject, ExtendedClusterRequest, SubjectKind};
+use allotment_api::requests::{AccessSubject, ClusterRequest, SubjectKind};
 use allotment_api::tenancy::login::{AccessName, PersonalAccess, Token};
 use allotment_api::traits::VIRTUAL;
 use allotment_core::access::people::OWN_TOKEN_SUFFIX;
@@ -40,7 +40,7 @@ pub struct Entrance {
 
 impl OwnAccess {
     /// With `is_static`, the token must outlast the command, so it is that of a ServiceAccount.
-    pub fn of(scope: &Scope, request: &ExtendedClusterRequest, is_static: bool) -> Self {
+    pub fn of(scope: &Scope, request: &ClusterRequest, is_static: bool) -> Self {
         let Some(login) = Login::of(&scope.platform) else {
             return OwnAccess { name: request.name_any(), subject: None };
         };
@@ -54,7 +54,7 @@ impl OwnAccess {
 }
 
 /// Returns whether the granted traits are those of a logical or virtual cluster.
-pub fn is_logical(request: &ExtendedClusterRequest) -> bool {
+pub fn is_logical(request: &ClusterRequest) -> bool {
     granted(request)
         .is_some_and(|it| it.traits.iter().any(|name| name == VIRTUAL || name == "infrastructure/vendor/local"))
 }

@@ -2,9 +2,7 @@
 
 use allotment_api::hosts::FINALIZER as VIRTUAL_FINALIZER;
 use allotment_api::reasons::{ConditionType, CopyReason, Verdict};
-use allotment_api::requests::{
-    Cluster, ClusterRequestGrant, ClusterRequestSpec, ClusterRequestStatus, ExtendedClusterRequest,
-};
+use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestGrant, ClusterRequestSpec, ClusterRequestStatus};
 use allotment_api::traits::COMPUTE;
 use allotment_core::conditions;
 use allotment_core::providers::node_pool::NodesSummary;
@@ -28,14 +26,13 @@ pub fn wait<'a>(
     namespace: &'a str,
     name: &'a str,
     deadline: impl Into<Deadline>,
-    give_up: fn(&ExtendedClusterRequest) -> bool,
-) -> LocalBoxFuture<'a, Result<ExtendedClusterRequest, Failure>> {
+    give_up: fn(&ClusterRequest) -> bool,
+) -> LocalBoxFuture<'a, Result<ClusterRequest, Failure>> {
     let deadline = deadline.into();
     Box::pin(async move {
-        let api = Api::<ExtendedClusterRequest>::namespaced(platform.client.clone(), namespace);
-        let check =
-            |request: &ExtendedClusterRequest| if give_up(request) { WaitStatus::Done } else { readiness(request) };
-        let inspect = async |request: &ExtendedClusterRequest| {
+        let api = Api::<ClusterRequest>::namespaced(platform.client.clone(), namespace);
+        let check = |request: &ClusterRequest| if give_up(request) { WaitStatus::Done } else { readiness(request) };
+        let inspect = async |request: &ClusterRequest| {
             let cluster = cluster(platform, request).await?;
             let health = conditions::find(&cluster.status.as_ref()?.conditions, ConditionType::ClusterHealthy)?;
             let text = format!("waiting for Cluster {}: {}", cluster.name_any(), health.message);
@@ -50,8 +47,8 @@ pub fn wait<'a>(
 }
 
 /// Returns the status if it denies the current spec, or says that waiting does not help.
-pub fn denial(request: &ExtendedClusterRequest) -> Option<&ClusterRequestStatus> {
-    let status = &request.status.as_ref()?.base;
+pub fn denial(request: &ClusterRequest) -> Option<&ClusterRequestStatus> {
+    let status = &request.status.as_ref()?;
     let is_refused = status.status == Some(Verdict::Denied) || status.is_blocked() || is_failed_copy(status);
     (is_refused && status.observed_generation == request.metadata.generation).then_some(status)
 }
@@ -62,22 +59,19 @@ fn is_failed_copy(status: &ClusterRequestStatus) -> bool {
 }
 
 /// Fails with [`Code::Denied`] and the reason if the request is denied or blocked.
-pub fn check_not_denied(request: &ExtendedClusterRequest) -> Outcome {
+pub fn check_not_denied(request: &ClusterRequest) -> Outcome {
     check(request, &[])
 }
 
 /// Works like [`check_not_denied`]. If the request needs Pods, the next step says what is wrong with the hosts.
-pub fn check_with_advice<'a>(
-    platform: &'a PlatformClient,
-    request: &'a ExtendedClusterRequest,
-) -> LocalBoxFuture<'a, Outcome> {
+pub fn check_with_advice<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> LocalBoxFuture<'a, Outcome> {
     Box::pin(async move {
         let Some(status) = denial(request) else { return Ok(()) };
-        check(request, &hosts::advice(platform, &request.spec.base, &status.reason).await)
+        check(request, &hosts::advice(platform, &request.spec, &status.reason).await)
     })
 }
 
-fn check(request: &ExtendedClusterRequest, advice: &[String]) -> Outcome {
+fn check(request: &ClusterRequest, advice: &[String]) -> Outcome {
     let Some(status) = denial(request) else { return Ok(()) };
     let subject = format!("ClusterRequest {}/{} is", request.namespace().unwrap_or_default(), request.name_any());
     let message = match Denial::of(status) {
@@ -90,8 +84,8 @@ fn check(request: &ExtendedClusterRequest, advice: &[String]) -> Outcome {
 
 /// Returns the error message for a request that exists with another spec.
 pub fn conflict(namespace: &str, name: &str, stored: &ClusterRequestSpec, desired: &ClusterRequestSpec) -> String {
-    let stored = serde_json::json!(stored);
-    let desired = serde_json::json!(desired);
+    let stored = serde_json::json!(stored.selection());
+    let desired = serde_json::json!(desired.selection());
     let mut fields = [&desired, &stored].into_iter().filter_map(|spec| spec.as_object()).flat_map(|spec| spec.keys());
     let field = fields.find(|field| stored[field.as_str()] != desired[field.as_str()]);
     let version = desired["kubernetes"]["version"].as_str().filter(|_| field.is_some_and(|it| it == "kubernetes"));
@@ -112,9 +106,9 @@ pub fn conflict(namespace: &str, name: &str, stored: &ClusterRequestSpec, desire
 }
 
 /// Returns what a user must know about a granted request: its caveats, its prefix and whether it runs Pods.
-pub fn notes<'a>(platform: &'a PlatformClient, request: &'a ExtendedClusterRequest) -> LocalBoxFuture<'a, Vec<String>> {
+pub fn notes<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> LocalBoxFuture<'a, Vec<String>> {
     Box::pin(async move {
-        let Some(status) = request.status.as_ref().filter(|status| status.base.status == Some(Verdict::Granted)) else {
+        let Some(status) = request.status.as_ref().filter(|status| status.status == Some(Verdict::Granted)) else {
             return Vec::new();
         };
         let caveats = [
@@ -126,7 +120,7 @@ pub fn notes<'a>(platform: &'a PlatformClient, request: &'a ExtendedClusterReque
         let mut notes: Vec<String> = caveats
             .into_iter()
             .filter_map(|(kind, value)| {
-                conditions::find(&status.base.conditions, kind).filter(|found| found.status == value)
+                conditions::find(&status.conditions, kind).filter(|found| found.status == value)
             })
             .map(|condition| format!("warning: {}", condition.message))
             .collect();
@@ -179,12 +173,9 @@ fn node_notes(cluster: &Cluster, namespace: &str) -> Vec<String> {
 }
 
 /// Returns the Cluster that the request is bound to.
-pub fn cluster<'a>(
-    platform: &'a PlatformClient,
-    request: &'a ExtendedClusterRequest,
-) -> LocalBoxFuture<'a, Option<Cluster>> {
+pub fn cluster<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> LocalBoxFuture<'a, Option<Cluster>> {
     Box::pin(async move {
-        let reference = request.status.as_ref()?.base.cluster_ref.as_ref()?;
+        let reference = request.status.as_ref()?.cluster_ref.as_ref()?;
         Api::namespaced(platform.client.clone(), reference.namespace.as_ref()?).get(&reference.name).await.ok()
     })
 }
@@ -200,7 +191,7 @@ pub fn is_virtual(cluster: &Cluster) -> bool {
 }
 
 /// Returns whether a granted request's cluster is known to run no Pods.
-pub async fn is_workerless(platform: &PlatformClient, request: &ExtendedClusterRequest) -> bool {
+pub async fn is_workerless(platform: &PlatformClient, request: &ClusterRequest) -> bool {
     match granted(request) {
         Some(granted) => granted.runs_pods == Some(false),
         // A platform of version 0.2 does not report it.
@@ -208,8 +199,8 @@ pub async fn is_workerless(platform: &PlatformClient, request: &ExtendedClusterR
     }
 }
 
-fn readiness(request: &ExtendedClusterRequest) -> WaitStatus {
-    let status = request.status.clone().unwrap_or_default().base;
+fn readiness(request: &ClusterRequest) -> WaitStatus {
+    let status = request.status.clone().unwrap_or_default();
     if status.observed_generation != request.metadata.generation {
         return WaitStatus::Pending("waiting for a decision".to_owned());
     }

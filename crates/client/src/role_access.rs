@@ -5,8 +5,7 @@ use std::time::Duration;
 use allotment_api::names::{API_VERSION, GRANTED_AT, LIVE_IN, access_secret};
 use allotment_api::reasons::{AccessReason, Verdict};
 use allotment_api::requests::{
-    AccessRequestSpec, AccessType, ClusterRequestGrant, ExtendedAccessRequest, ExtendedAccessRequestSpec,
-    ExtendedClusterRequest, ExtendedPurpose, ObjectRef,
+    AccessRequest, AccessRequestSpec, AccessType, ClusterRequest, ClusterRequestGrant, ObjectRef, Purpose,
 };
 use allotment_api::requests::{AccessSubject, UserBlock};
 use allotment_pki::{Kubeconfig, KubeconfigUser};
@@ -37,7 +36,7 @@ const ADDRESS_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The requested access. An unset role or TTL keeps its current value, so that repeating a command never widens it.
 pub struct RoleAccess<'a> {
     pub name: &'a str,
-    pub request: &'a ExtendedClusterRequest,
+    pub request: &'a ClusterRequest,
     pub role: Option<Role>,
     pub default_role: Role,
     pub ttl: Option<Ttl>,
@@ -54,12 +53,12 @@ pub enum Ttl {
 
 /// Access that is ready to use.
 pub struct Granted {
-    pub access: ExtendedAccessRequest,
+    pub access: AccessRequest,
     pub grant: ClusterRequestGrant,
     /// Personal access has none.
     pub secret: Option<Secret>,
     /// The AccessRequest that had this name before the command.
-    pub previous: Option<ExtendedAccessRequest>,
+    pub previous: Option<AccessRequest>,
 }
 
 impl RoleAccess<'_> {
@@ -67,7 +66,7 @@ impl RoleAccess<'_> {
     pub fn submit<'a>(
         &'a self,
         scope: &'a Scope,
-    ) -> LocalBoxFuture<'a, anyhow::Result<(ClusterRequestGrant, Option<ExtendedAccessRequest>)>> {
+    ) -> LocalBoxFuture<'a, anyhow::Result<(ClusterRequestGrant, Option<AccessRequest>)>> {
         Box::pin(self.submit_in(scope, &[]))
     }
 
@@ -75,13 +74,12 @@ impl RoleAccess<'_> {
         &self,
         scope: &Scope,
         added: &[String],
-    ) -> anyhow::Result<(ClusterRequestGrant, Option<ExtendedAccessRequest>)> {
+    ) -> anyhow::Result<(ClusterRequestGrant, Option<AccessRequest>)> {
         let grant = scope.grant(self.request).await?;
         let prefix = grant.spec.prefix.as_str();
         // Read first, because admission checks a create and charges it to a quota even if the name is taken.
-        let previous = scope.get::<ExtendedAccessRequest>(self.name).await.ok().flatten();
-        let current =
-            previous.as_ref().filter(|it| !self.is_obsolete(it)).map(|it| it.spec.base.permissions.as_slice());
+        let previous = scope.get::<AccessRequest>(self.name).await.ok().flatten();
+        let current = previous.as_ref().filter(|it| !self.is_obsolete(it)).map(|it| it.spec.permissions.as_slice());
         let current_role = current.and_then(|permissions| roles::role_of(permissions, prefix));
         let added: &[String] = if prefix.is_empty() { &[] } else { added };
         let access = RoleAccess { role: self.role.or(current_role), ..*self };
@@ -90,7 +88,7 @@ impl RoleAccess<'_> {
         }
         let mut desired = access.desired(scope, &grant).await;
         let kept = roles::namespaces(current_role.and(current).unwrap_or_default());
-        roles::add_namespaces(&mut desired.spec.base.permissions, prefix, kept.chain(added.iter().cloned()));
+        roles::add_namespaces(&mut desired.spec.permissions, prefix, kept.chain(added.iter().cloned()));
         let existing = match previous.clone() {
             Some(existing) => existing,
             None => scope.ensure(&desired).await?,
@@ -147,10 +145,10 @@ impl RoleAccess<'_> {
         })
     }
 
-    async fn desired(&self, scope: &Scope, grant: &ClusterRequestGrant) -> ExtendedAccessRequest {
+    async fn desired(&self, scope: &Scope, grant: &ClusterRequestGrant) -> AccessRequest {
         let role = self.role.unwrap_or(self.default_role);
         let mut permissions = roles::permissions(role, &grant.spec.prefix, !has_ceiling(scope, grant).await);
-        let has_groups = !grant.spec.prefix.is_empty() && !self.request.spec.extensions.api_groups.is_empty();
+        let has_groups = !grant.spec.prefix.is_empty() && !self.request.spec.api_groups.is_empty();
         if has_groups && role == Role::ClusterAdmin {
             permissions.push(roles::crd_permission());
             // Release 0.4 would deny the whole request.
@@ -165,10 +163,10 @@ impl RoleAccess<'_> {
                 Some(Ttl::After(ttl)) => Some(go_duration(ttl)),
                 Some(Ttl::Never) | None => None,
             },
+            subject: self.subject.cloned(),
             ..AccessRequestSpec::default()
         };
-        let mut access = ExtendedAccessRequest::new(self.name, ExtendedAccessRequestSpec::from_base(spec));
-        access.spec.extensions.subject = self.subject.cloned();
+        let mut access = AccessRequest::new(self.name, spec);
         access.owner_references_mut().extend(self.request.owner_ref(&()));
         access
     }
@@ -176,13 +174,13 @@ impl RoleAccess<'_> {
     async fn apply(
         &self,
         scope: &Scope,
-        existing: ExtendedAccessRequest,
-        mut desired: ExtendedAccessRequest,
+        existing: AccessRequest,
+        mut desired: AccessRequest,
         prefix: &str,
     ) -> anyhow::Result<()> {
         if !refers_to(&existing, self.request)
-            || existing.spec.base.type_ == Some(AccessType::Oidc)
-            || existing.spec.extensions.subject.as_ref() != self.subject
+            || existing.spec.type_ == Some(AccessType::Oidc)
+            || existing.spec.subject.as_ref() != self.subject
         {
             bail!(
                 "AccessRequest {}/{} already exists with another target or type; delete it, or choose another name",
@@ -191,13 +189,12 @@ impl RoleAccess<'_> {
             );
         }
         let is_obsolete = self.is_obsolete(&existing);
-        let spec = &mut desired.spec.base;
+        let spec = &mut desired.spec;
         if !is_obsolete {
-            desired.spec.extensions.clone_from(&existing.spec.extensions);
+            spec.secret_format = existing.spec.secret_format;
             if self.role.is_none() {
-                spec.permissions.clone_from(&existing.spec.base.permissions);
-            } else {
-                desired.spec.extensions.role_refs.clear();
+                spec.permissions.clone_from(&existing.spec.permissions);
+                spec.role_refs.clone_from(&existing.spec.role_refs);
             }
             if self.ttl.is_none() {
                 spec.ttl = requested_ttl(&existing).map(str::to_owned);
@@ -219,8 +216,8 @@ impl RoleAccess<'_> {
     }
 
     /// Returns whether the access is ending, or belongs to an earlier cluster with this name.
-    fn is_obsolete(&self, access: &ExtendedAccessRequest) -> bool {
-        let has_owner = access.owner_references().iter().any(|owner| owner.kind == ExtendedClusterRequest::kind(&()));
+    fn is_obsolete(&self, access: &AccessRequest) -> bool {
+        let has_owner = access.owner_references().iter().any(|owner| owner.kind == ClusterRequest::kind(&()));
         // A creator's refused request must not pass its role and its limits on to a teammate.
         let is_refused = access.annotations().contains_key(allotment_api::names::OWN_CLUSTERS_ONLY)
             && access.status.as_ref().is_some_and(|it| it.reason == AccessReason::NotAllowed.as_str());
@@ -232,18 +229,13 @@ impl RoleAccess<'_> {
     }
 
     /// Changes access that may be in use. It keeps its identity, and so its tokens.
-    async fn update(
-        &self,
-        scope: &Scope,
-        existing: &ExtendedAccessRequest,
-        desired: &AccessRequestSpec,
-    ) -> anyhow::Result<()> {
+    async fn update(&self, scope: &Scope, existing: &AccessRequest, desired: &AccessRequestSpec) -> anyhow::Result<()> {
         let mut patch = json!({});
-        if desired.permissions != existing.spec.base.permissions {
+        if desired.permissions != existing.spec.permissions {
             patch["spec"]["permissions"] = json!(desired.permissions);
         }
         // A role replaces all permissions, also those of roles that are bound by name.
-        if self.role.is_some() && !existing.spec.extensions.role_refs.is_empty() {
+        if self.role.is_some() && !existing.spec.role_refs.is_empty() {
             patch["spec"]["roleRefs"] = json!(null);
         }
         if let Some(ttl) = self.ttl.filter(|_| desired.ttl.as_deref() != requested_ttl(existing)) {
@@ -262,11 +254,10 @@ impl RoleAccess<'_> {
         }
         patch["metadata"]["uid"] = json!(existing.uid());
         let patch = Patch::Merge(patch);
-        let unchanged =
-            |error| scope.error::<ExtendedAccessRequest>(self.name, &error).context("the access was not changed");
+        let unchanged = |error| scope.error::<AccessRequest>(self.name, &error).context("the access was not changed");
         if existing.annotations().contains_key(LIVE_IN) {
             let preview = DryRun::new(&scope.platform)?;
-            let api = Api::<ExtendedAccessRequest>::namespaced(preview.platform.client.clone(), &scope.namespace);
+            let api = Api::<AccessRequest>::namespaced(preview.platform.client.clone(), &scope.namespace);
             api.patch(self.name, &PatchParams::default().dry_run(), &patch).await.map_err(unchanged)?;
             if let Some(denial) = preview.take_warnings().iter().find(|warning| forecasts_denial(warning)) {
                 let message = format!("the access was not changed, because the change {denial}");
@@ -274,7 +265,7 @@ impl RoleAccess<'_> {
             }
         }
         scope
-            .api::<ExtendedAccessRequest>()
+            .api::<AccessRequest>()
             .patch(self.name, &PatchParams::default(), &patch)
             .await
             .map(drop)
@@ -290,7 +281,7 @@ async fn predates_webhooks_of_owners(scope: &Scope) -> bool {
 }
 
 /// Returns whether the Secret predates a move of the local platform that serves the cluster.
-pub(crate) async fn has_old_address(scope: &Scope, request: &ExtendedClusterRequest, secret: &Secret) -> bool {
+pub(crate) async fn has_old_address(scope: &Scope, request: &ClusterRequest, secret: &Secret) -> bool {
     let platform = &scope.platform;
     access::text(secret, access_secret::HOST).is_ok_and(|host| !host.starts_with(&format!("{}/", platform.server)))
         && Daemon::of_kubeconfig(&platform.kubeconfig).is_some()
@@ -308,13 +299,13 @@ impl Granted {
     }
 
     /// Returns the earlier AccessRequest, if it had ended and this one replaces it.
-    pub fn replaced(&self) -> Option<&ExtendedAccessRequest> {
+    pub fn replaced(&self) -> Option<&AccessRequest> {
         self.previous.as_ref().filter(|previous| previous.uid() != self.access.uid())
     }
 
     /// Returns whether the command changed the access to a role that may have fewer permissions.
     pub fn is_lowered(&self) -> bool {
-        let role = |access: &ExtendedAccessRequest| roles::role_of_access(access, &self.grant.spec.prefix);
+        let role = |access: &AccessRequest| roles::role_of_access(access, &self.grant.spec.prefix);
         let previous = self.previous.as_ref().filter(|previous| previous.uid() == self.access.uid());
         previous.zip(role(&self.access)).is_some_and(|(previous, new)| role(previous).is_none_or(|old| new < old))
     }
@@ -335,12 +326,12 @@ impl Granted {
 
     /// Returns all namespaces in the target cluster that the access names.
     pub fn namespaces(&self) -> Vec<String> {
-        roles::namespaces(&self.access.spec.base.permissions).collect()
+        roles::namespaces(&self.access.spec.permissions).collect()
     }
 
     /// Returns the namespace in the target cluster, unless the access is only cluster-wide.
     pub fn namespace(&self) -> Option<String> {
-        self.access.spec.base.permissions.iter().find_map(|permission| permission.namespace.clone())
+        self.access.spec.permissions.iter().find_map(|permission| permission.namespace.clone())
     }
 
     pub fn secret(&self) -> anyhow::Result<&Secret> {
@@ -356,34 +347,34 @@ impl Granted {
 }
 
 /// Returns the TTL that the user asked for. After a change, `spec.ttl` also includes the time before the change.
-fn requested_ttl(access: &ExtendedAccessRequest) -> Option<&str> {
-    let total = access.spec.base.ttl.as_deref()?;
+fn requested_ttl(access: &AccessRequest) -> Option<&str> {
+    let total = access.spec.ttl.as_deref()?;
     let recorded = access.annotations().get(REQUESTED_TTL).and_then(|text| text.split_once('/'));
     Some(recorded.filter(|(_, recorded)| *recorded == total).map_or(total, |(requested, _)| requested))
 }
 
 /// Returns the whole seconds since the access was granted, which is when `spec.ttl` started.
-fn elapsed(access: &ExtendedAccessRequest, now: Timestamp) -> Duration {
+fn elapsed(access: &AccessRequest, now: Timestamp) -> Duration {
     let granted = access.annotations().get(GRANTED_AT).and_then(|text| text.parse::<Timestamp>().ok());
     let seconds = granted.map_or(0, |granted| now.as_second() - granted.as_second());
     Duration::from_secs(seconds.try_into().unwrap_or(0))
 }
 
-pub(crate) fn is_owned_by(access: &ExtendedAccessRequest, request: &ExtendedClusterRequest) -> bool {
+pub(crate) fn is_owned_by(access: &AccessRequest, request: &ClusterRequest) -> bool {
     access.owner_references().iter().any(|owner| Some(&owner.uid) == request.metadata.uid.as_ref())
 }
 
-pub fn refers_to(access: &ExtendedAccessRequest, request: &ExtendedClusterRequest) -> bool {
-    access.spec.base.request_ref.as_ref().is_some_and(|target| {
+pub fn refers_to(access: &AccessRequest, request: &ClusterRequest) -> bool {
+    access.spec.request_ref.as_ref().is_some_and(|target| {
         target.name == request.name_any() && (target.namespace.is_none() || target.namespace == request.namespace())
     })
 }
 
 /// Returns whether a Purpose limits permissions. Even a ceiling that allows all resources rarely lists URLs.
 async fn has_ceiling(scope: &Scope, grant: &ClusterRequestGrant) -> bool {
-    let api = Api::<ExtendedPurpose>::all(scope.platform.client.clone());
+    let api = Api::<Purpose>::all(scope.platform.client.clone());
     let purposes = futures::future::join_all(grant.spec.resolved.purposes.iter().map(|name| api.get(name))).await;
-    purposes.iter().flatten().any(|purpose| purpose.spec.base.permission_ceiling.is_some())
+    purposes.iter().flatten().any(|purpose| purpose.spec.permission_ceiling.is_some())
 }
 
 fn go_duration(duration: Duration) -> String {
@@ -410,7 +401,7 @@ mod tests {
 
     #[test]
     fn changed_ttl_counts_from_the_change() {
-        let access = |ttl: &str| -> ExtendedAccessRequest {
+        let access = |ttl: &str| -> AccessRequest {
             let annotations = json!({GRANTED_AT: "2027-01-01T00:00:00Z", REQUESTED_TTL: "1h/4h"});
             serde_json::from_value(json!({"metadata": {"annotations": annotations}, "spec": {"ttl": ttl}})).unwrap()
         };

@@ -11,12 +11,12 @@ use crate::offboarding::{Leftover, leftovers_of};
 
 impl RoleChange {
     pub fn old_roles(&self) -> Vec<&str> {
-        roles_of(&self.before.spec.base, &self.subject)
+        roles_of(&self.before.spec, &self.subject)
     }
 
     /// Returns the roles that the stored Project gives.
     pub fn new_roles(&self) -> Vec<&str> {
-        roles_of(&self.after.spec.base, &self.subject)
+        roles_of(&self.after.spec, &self.subject)
     }
 
     /// Returns whether the member can no longer read the team's Secrets under their own name.
@@ -55,8 +55,7 @@ impl RoleChange {
 
     /// Returns whether the member is one whom this team once invited, and whose login has ended.
     fn lacks_login(&self) -> bool {
-        let mut own =
-            self.after.spec.extensions.invitations.iter().filter(|it| it.user == self.subject.name).peekable();
+        let mut own = self.after.spec.invitations.iter().filter(|it| it.user == self.subject.name).peekable();
         own.peek().is_some() && own.all(|invitation| invitation.state == InvitationState::Ended)
     }
 
@@ -68,7 +67,7 @@ impl RoleChange {
             return Vec::new();
         }
         let mut warnings = Vec::new();
-        for member in self.after.spec.base.members.iter().filter(|member| member.subject.kind == "Group") {
+        for member in self.after.spec.members.iter().filter(|member| member.subject.kind == "Group") {
             if let Some(role) = member.role_names().find(|role| is_admin(role) && !roles.contains(role)) {
                 let group = AccessSubject::new(SubjectKind::Group, &member.subject.name);
                 warnings.push(format!("if they are in {group}, they still have the role {role}"));

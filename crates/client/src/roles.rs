@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use allotment_api::requests::{ExtendedAccessRequest, Permission};
+use allotment_api::requests::{AccessRequest, Permission};
 use allotment_core::api_groups::{self, CRD_GROUP, CRD_RESOURCE};
 use allotment_core::requests::owns;
 use k8s_openapi::api::rbac::v1::PolicyRule;
@@ -69,15 +69,15 @@ pub fn name_of(granted: &[Permission], prefix: &str) -> &'static str {
 }
 
 /// Returns the name of an AccessRequest's role. Roles that it binds by name make it `custom`.
-pub fn name_of_access(access: &ExtendedAccessRequest, prefix: &str) -> &'static str {
+pub fn name_of_access(access: &AccessRequest, prefix: &str) -> &'static str {
     role_of_access(access, prefix).map_or("custom", Role::as_str)
 }
 
-pub(crate) fn role_of_access(access: &ExtendedAccessRequest, prefix: &str) -> Option<Role> {
-    if !access.spec.extensions.role_refs.is_empty() {
+pub(crate) fn role_of_access(access: &AccessRequest, prefix: &str) -> Option<Role> {
+    if !access.spec.role_refs.is_empty() {
         return None;
     }
-    role_of(&access.spec.base.permissions, prefix)
+    role_of(&access.spec.permissions, prefix)
 }
 
 /// Returns the role that has exactly these permissions, possibly in further namespaces of the tenant.

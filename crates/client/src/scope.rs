@@ -4,7 +4,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use allotment_api::reasons::{ClusterConditionReason, ConditionType, LifetimeReason, SnapshotReason};
-use allotment_api::requests::{Cluster, ClusterRequestGrant, ExtendedClusterRequest};
+use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestGrant};
 use allotment_controllers::framework::is_conflict;
 use allotment_core::lifetimes::expiry::DATA_KEPT;
 use allotment_core::requests::can_be_undeleted;
@@ -136,10 +136,7 @@ impl Scope {
     }
 
     /// Returns the Grant of a granted request.
-    pub fn grant<'a>(
-        &'a self,
-        request: &'a ExtendedClusterRequest,
-    ) -> LocalBoxFuture<'a, anyhow::Result<ClusterRequestGrant>> {
+    pub fn grant<'a>(&'a self, request: &'a ClusterRequest) -> LocalBoxFuture<'a, anyhow::Result<ClusterRequestGrant>> {
         Box::pin(async move {
             let name = request.name_any();
             let hint =

@@ -1,7 +1,7 @@
 //! Manages the ServiceAccount through which a shared kubeconfig renews its token.
 
 use allotment_api::names::{GROUP, access_secret};
-use allotment_api::requests::{ExtendedAccessRequest, ExtendedClusterRequest};
+use allotment_api::requests::{AccessRequest, ClusterRequest};
 use allotment_api::traits::VIRTUAL;
 use allotment_machinery::yaml;
 use allotment_pki::KubeconfigUser;
@@ -40,7 +40,7 @@ pub struct ClusterType {
 
 impl ClusterType {
     /// Reads the Cluster. For a user who cannot, uses the granted traits and the address of the user's own access.
-    pub async fn of(scope: &Scope, request: &ExtendedClusterRequest) -> Self {
+    pub async fn of(scope: &Scope, request: &ClusterRequest) -> Self {
         if let Some(cluster) = request_status::cluster(&scope.platform, request).await {
             return ClusterType {
                 is_logical: request_status::is_logical(&cluster),
@@ -58,15 +58,14 @@ impl ClusterType {
     }
 }
 
-async fn address(scope: &Scope, request: &ExtendedClusterRequest) -> Option<String> {
-    let own =
-        scope.get::<ExtendedAccessRequest>(&request.name_any()).await.ok()?.filter(|own| refers_to(own, request))?;
+async fn address(scope: &Scope, request: &ClusterRequest) -> Option<String> {
+    let own = scope.get::<AccessRequest>(&request.name_any()).await.ok()?.filter(|own| refers_to(own, request))?;
     let secret = access::fetch_secret(&scope.platform, &own, &scope.namespace).await.ok()?;
     access::text(&secret, access_secret::HOST).ok()
 }
 
 /// Deletes an AccessRequest and the ServiceAccount through which it is shared, if it has one.
-pub fn revoke<'a>(scope: &'a Scope, access: &'a ExtendedAccessRequest) -> LocalBoxFuture<'a, anyhow::Result<()>> {
+pub fn revoke<'a>(scope: &'a Scope, access: &'a AccessRequest) -> LocalBoxFuture<'a, anyhow::Result<()>> {
     Box::pin(async move {
         scope.delete(access).await?;
         delete_account(scope, access).await
@@ -76,8 +75,8 @@ pub fn revoke<'a>(scope: &'a Scope, access: &'a ExtendedAccessRequest) -> LocalB
 /// Describes what the holder of revoked access can still use, and how to end it.
 pub fn remaining_access<'a>(
     scope: &'a Scope,
-    request: &'a ExtendedClusterRequest,
-    access: &'a ExtendedAccessRequest,
+    request: &'a ClusterRequest,
+    access: &'a AccessRequest,
 ) -> LocalBoxFuture<'a, Vec<&'static str>> {
     Box::pin(async move {
         let prefix = scope.grant(request).await.map(|grant| grant.spec.prefix).unwrap_or_default();
@@ -124,15 +123,12 @@ fn describe_remaining(is_logical: bool, role: Option<&str>, is_dedicated: bool) 
     lines.into_iter().filter_map(|(applies, line)| applies.then_some(line)).collect()
 }
 
-fn account_name(access: &ExtendedAccessRequest) -> String {
+fn account_name(access: &AccessRequest) -> String {
     format!("{}{}", allotment_admission::tenancy::SHARE_ACCOUNT_PREFIX, access.uid().unwrap_or_default())
 }
 
 /// Deletes the ServiceAccount ahead of the garbage collector, because it could read a new request with the same name.
-pub fn delete_account<'a>(
-    scope: &'a Scope,
-    access: &'a ExtendedAccessRequest,
-) -> LocalBoxFuture<'a, anyhow::Result<()>> {
+pub fn delete_account<'a>(scope: &'a Scope, access: &'a AccessRequest) -> LocalBoxFuture<'a, anyhow::Result<()>> {
     Box::pin(async move {
         let name = account_name(access);
         match scope.api::<ServiceAccount>().get_opt(&name).await {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::tenancy::login::{INFO_CONFIG_MAP, INFO_KEY, INFO_PATH, LoginInfo};
-use allotment_api::tenancy::{ExtendedProject, names};
+use allotment_api::tenancy::{Project, names};
 use allotment_system::terminal::note;
 use anyhow::Context as _;
 use k8s_openapi::api::authentication::v1::{SelfSubjectReview, UserInfo};
@@ -39,7 +39,7 @@ pub async fn run(sign_in: SignIn, namespace: Option<String>) -> anyhow::Result<(
         }
         user => user?.username.unwrap_or_default(),
     };
-    let own = teams::list_own::<ExtendedProject>(&client).await.unwrap_or_default();
+    let own = teams::list_own::<Project>(&client).await.unwrap_or_default();
     let inviting = own.iter().find(|team| names::team_of_invited(&user) == Some(&team.name));
     let team = inviting.or(own.first()).map(|team| team.namespace.clone());
     if let (Some(chosen), Some(team)) = (&namespace, &team)

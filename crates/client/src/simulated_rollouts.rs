@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use allotment_api::names::SIMULATED;
 use allotment_api::requests::{
-    ClusterProvider, ClusterRequestSpec, ExtendedClusterRequest, ProviderConfig, ProviderConfigSpec,
+    ClusterProvider, ClusterRequest, ClusterRequestSpec, ProviderConfig, ProviderConfigSpec,
 };
 use allotment_api::traits::SIMULATED_ROLLOUTS;
 use allotment_controllers::providers::LOCAL;
@@ -35,7 +35,7 @@ pub async fn ensure_profile(scope: &Scope, request: &ClusterRequestSpec) -> Resu
 }
 
 /// Returns whether the cluster's workloads are known to never become ready.
-pub async fn lacks_rollouts(scope: &Scope, request: &ExtendedClusterRequest, client: &Client) -> bool {
+pub async fn lacks_rollouts(scope: &Scope, request: &ClusterRequest, client: &Client) -> bool {
     request_status::is_workerless(&scope.platform, request).await && !is_simulated(client).await
 }
 

@@ -1,7 +1,7 @@
 //! Lists, takes and deletes ClusterSnapshots.
 
 use allotment_api::reasons::SnapshotReason;
-use allotment_api::requests::{ClusterSnapshot, ExtendedClusterRequest, ExtendedPurpose, ObjectRef, SnapshotContent};
+use allotment_api::requests::{ClusterRequest, ClusterSnapshot, ObjectRef, Purpose, SnapshotContent};
 use allotment_controllers::framework::is_conflict;
 use allotment_core::requests::named_snapshot;
 use allotment_core::snapshots::volume_progress;
@@ -41,10 +41,9 @@ pub async fn get(reader: &impl Reader, namespace: &str, name: &str) -> anyhow::R
 }
 
 /// Returns whether a request names this snapshot, with or without its namespace.
-pub fn is_named_by(request: &ExtendedClusterRequest, snapshot: &ObjectRef) -> bool {
+pub fn is_named_by(request: &ClusterRequest, snapshot: &ObjectRef) -> bool {
     let namespace = snapshot.namespace.as_ref().or(request.metadata.namespace.as_ref());
-    named_snapshot(&request.clone().fold())
-        .is_some_and(|key| key.name == snapshot.name && Some(&key.namespace) == namespace)
+    named_snapshot(&request).is_some_and(|key| key.name == snapshot.name && Some(&key.namespace) == namespace)
 }
 
 /// Parses `NAME` or `NAMESPACE/NAME`.
@@ -213,9 +212,9 @@ pub async fn delete(scope: &Scope, name: &str) -> anyhow::Result<String> {
     }
     scope.delete(&snapshot).await?;
     let mut message = format!("Deleted snapshot {name}. Its copies are not affected.");
-    let purposes = scope.platform.list::<ExtendedPurpose>(None, PAGE_SIZE).await.unwrap_or_default();
+    let purposes = scope.platform.list::<Purpose>(None, PAGE_SIZE).await.unwrap_or_default();
     for purpose in purposes {
-        let source = purpose.spec.extensions.snapshot_ref.as_ref();
+        let source = purpose.spec.snapshot_ref.as_ref();
         if source.is_some_and(|it| it.name == name && it.namespace.as_ref() == Some(&scope.namespace)) {
             message += &format!("\nwarning: Purpose {} uses it, so its new requests are denied", purpose.name_any());
         }

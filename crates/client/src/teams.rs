@@ -8,8 +8,8 @@ use std::time::Duration;
 use allotment_api::catalog::GROUP;
 use allotment_api::names::IDLE_SINCE;
 use allotment_api::requests::{Cluster, DeletionPolicy};
+use allotment_api::tenancy::Project;
 use allotment_api::tenancy::names::PROJECT_NAMESPACE_PREFIX;
-use allotment_api::tenancy::{ExtendedProject, Project};
 use allotment_core::requests::is_retained;
 use allotment_machinery::names::dns1123_subdomain;
 use allotment_machinery::text::join_truncated;
@@ -74,14 +74,14 @@ pub async fn list_own<K: Object + Into<TeamSummary>>(platform: &PlatformClient) 
     Ok(teams)
 }
 
-pub fn namespace_of(project: &ExtendedProject) -> String {
-    project.clone().fold().namespace_name()
+pub fn namespace_of(project: &Project) -> String {
+    project.clone().namespace_name()
 }
 
 /// Returns the Project that has a namespace, if the user can read it.
-pub async fn of_namespace(platform: &PlatformClient, namespace: &str) -> Option<ExtendedProject> {
+pub async fn of_namespace(platform: &PlatformClient, namespace: &str) -> Option<Project> {
     let read = async |name: &str| {
-        let project = platform.get::<ExtendedProject>(None, name).await.ok()?;
+        let project = platform.get::<Project>(None, name).await.ok()?;
         (namespace_of(&project) == namespace).then_some(project)
     };
     // Most teams have the default namespace, which saves a list.
@@ -91,13 +91,13 @@ pub async fn of_namespace(platform: &PlatformClient, namespace: &str) -> Option<
     {
         return Some(project);
     }
-    let all = list::<ExtendedProject>(platform).await.ok()?;
+    let all = list::<Project>(platform).await.ok()?;
     read(&all.iter().find(|team| team.namespace == namespace)?.name).await
 }
 
 /// Returns the Purpose of a request that names none.
 pub async fn default_purpose(platform: &PlatformClient, namespace: &str) -> String {
-    let of_team = of_namespace(platform, namespace).await.and_then(|team| team.spec.extensions.default_purpose);
+    let of_team = of_namespace(platform, namespace).await.and_then(|team| team.spec.default_purpose);
     of_team.unwrap_or_else(|| DEFAULT_PURPOSE.to_owned())
 }
 

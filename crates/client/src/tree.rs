@@ -2,7 +2,7 @@
 
 mod control_planes;
 
-use allotment_api::requests::{AccessPolicy, Cluster, ExtendedAccessRequest, ExtendedClusterRequest};
+use allotment_api::requests::{AccessPolicy, AccessRequest, Cluster, ClusterRequest};
 use allotment_system::terminal::note;
 use allotment_views::tree::{Builder, Clusters, Objects, host_node, key};
 use anyhow::anyhow;
@@ -14,12 +14,12 @@ use crate::listing::{self, ListError, ListScope};
 /// Reads the tree of one namespace or all, and reports forbidden lists on stderr. Also returns whether it is complete.
 pub async fn read(platform: &PlatformClient, filter: Option<&str>) -> anyhow::Result<(serde_json::Value, bool)> {
     let mut lister = Lister { platform, filter, omissions: Vec::new() };
-    let requests = lister.list::<ExtendedClusterRequest>().await?;
+    let requests = lister.list::<ClusterRequest>().await?;
     let objects = Objects {
         // List Clusters after requests, so that a newly assigned Cluster does not appear to be missing.
         clusters: lister.clusters().await?,
         requests,
-        access: lister.list::<ExtendedAccessRequest>().await?.unwrap_or_default(),
+        access: lister.list::<AccessRequest>().await?.unwrap_or_default(),
         policies: lister.list::<AccessPolicy>().await?.unwrap_or_default(),
     };
     let objects = lister.add_late_requests(objects).await?;
@@ -88,7 +88,7 @@ impl Lister<'_> {
     async fn add_late_requests(&self, mut objects: Objects) -> anyhow::Result<Objects> {
         let missing = objects.missing(self.filter);
         if let (false, Some(requests)) = (missing.is_empty(), &mut objects.requests) {
-            match listing::all::<ExtendedClusterRequest>(self.platform, self.filter).await {
+            match listing::all::<ClusterRequest>(self.platform, self.filter).await {
                 Ok(all) => requests.extend(all.into_iter().filter(|request| missing.contains(&key(request)))),
                 Err(ListError::Failed(error)) => return Err(error),
                 Err(ListError::Forbidden(_)) => {}

@@ -11,7 +11,7 @@ mod requests;
 use std::time::Duration;
 
 use allotment_api::hosts::HostDrain;
-use allotment_api::requests::{ClusterSnapshot, ExtendedAccessRequest};
+use allotment_api::requests::{AccessRequest, ClusterSnapshot};
 use allotment_client::changes::Change;
 use allotment_client::scope::Scope;
 use allotment_client::{deletion, hosts, sharing};
@@ -65,7 +65,7 @@ async fn dispatch(console: &Console, action: &str, form: &Form) -> Result<Reply,
         "share" => personal::share(&scope, &form.object(&cx).await?, form).await,
         "download" => access::download(&scope, &form.object(&cx).await?).await,
         "revoke" => {
-            let access: ExtendedAccessRequest = form.object(&cx).await?;
+            let access: AccessRequest = form.object(&cx).await?;
             sharing::revoke(&scope, &access).await?;
             Ok(Reply::message(format!("Revoked access {}.", access.name_any())))
         }

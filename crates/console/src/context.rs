@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use allotment_api::requests::{AccessSubject, ExtendedClusterRequest, SubjectKind};
-use allotment_api::tenancy::ExtendedProject;
+use allotment_api::requests::{AccessSubject, ClusterRequest, SubjectKind};
+use allotment_api::tenancy::Project;
 use allotment_client::connection::PlatformClient;
 use allotment_client::own_access::{self, OwnAccess};
 use allotment_client::teams;
@@ -107,7 +107,7 @@ impl Context {
     }
 
     /// Returns the user's own AccessRequest for a granted cluster. It is personal if the user and the cluster allow.
-    pub(crate) async fn own_access(&self, request: &ExtendedClusterRequest) -> Result<OwnAccess, Problem> {
+    pub(crate) async fn own_access(&self, request: &ClusterRequest) -> Result<OwnAccess, Problem> {
         let cluster = request.name_any();
         let user = self.user.as_deref();
         let token = OwnAccess { name: own_access::download_name(&self.platform, user, &cluster), subject: None };
@@ -129,8 +129,8 @@ impl Context {
     }
 
     /// Returns the team that has a namespace, if the user can read it.
-    pub(crate) async fn team_in(&self, namespace: &str) -> Option<ExtendedProject> {
-        let Ok(all) = self.list_all::<ExtendedProject>().await else {
+    pub(crate) async fn team_in(&self, namespace: &str) -> Option<Project> {
+        let Ok(all) = self.list_all::<Project>().await else {
             return teams::of_namespace(&self.platform, namespace).await;
         };
         all.iter().find(|project| allotment_client::teams::namespace_of(project) == namespace).cloned()

@@ -8,7 +8,7 @@ use allotment_api::catalog::{NamespacedCloudProfile, PrivateCloudProfile, Shoot}
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::hosts::HostConfig;
 use allotment_api::nodes::NodePool;
-use allotment_api::requests::{Cluster, ClusterProvider, ClusterSnapshot, ExtendedClusterRequest};
+use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest, ClusterSnapshot};
 use allotment_api::tenancy::Project;
 use futures::future::join_all;
 use kube::api::{ApiResource, DynamicObject, ListParams};
@@ -196,7 +196,7 @@ impl Navigation {
 }
 
 async fn find_sections(client: &Client, namespaces: &[String]) -> Result<Vec<&'static Section>, Problem> {
-    let is_operator = probe(client, ApiResource::erase::<ExtendedClusterRequest>, None).await?.is_some();
+    let is_operator = probe(client, ApiResource::erase::<ClusterRequest>, None).await?.is_some();
     let results =
         join_all(SECTIONS.iter().map(|section| section.audience.includes(client, namespaces, is_operator))).await;
     let mut sections = Vec::new();

@@ -5,8 +5,8 @@ use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::hosts::HostConfig;
 use allotment_api::nodes::NodePool;
 use allotment_api::placement::Seed;
-use allotment_api::requests::{Cluster, ClusterProvider, ClusterSnapshot, ExtendedClusterRequest};
-use allotment_api::tenancy::ExtendedProject;
+use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest, ClusterSnapshot};
+use allotment_api::tenancy::Project;
 use allotment_core::catalog::PrivateKind;
 use futures::future::LocalBoxFuture;
 use kube::Resource;
@@ -41,13 +41,13 @@ fn route(cx: &Context) -> LocalBoxFuture<'_, View> {
         ["requests"] => Box::pin(requests::list(cx)),
         ["requests", "new"] => Box::pin(request_form::show(cx)),
         ["requests", ns, name] => {
-            let page = tabs::<ExtendedClusterRequest>(cx, ns, name, request::show(cx, ns, name));
+            let page = tabs::<ClusterRequest>(cx, ns, name, request::show(cx, ns, name));
             Box::pin(guest::show_or(cx, ns, name, page))
         }
         ["requests", ns, name, "edit"] => Box::pin(request_form::edit(cx, ns, name)),
         ["requests", ns, name, "pods", pod_ns, pod] => Box::pin(pod::show(cx, [ns, name], pod_ns, pod)),
         ["teams"] => Box::pin(teams::list(cx)),
-        ["teams", name] => tabs::<ExtendedProject>(cx, "", name, teams::show(cx, name)),
+        ["teams", name] => tabs::<Project>(cx, "", name, teams::show(cx, name)),
         ["clusters"] => Box::pin(clusters::list(cx)),
         ["clusters", ns, name] => tabs::<Cluster>(cx, ns, name, cluster::show(cx, ns, name)),
         ["snapshots"] => Box::pin(snapshots::list(cx)),

@@ -9,7 +9,7 @@ use std::fmt;
 use std::time::Duration;
 
 use allotment_api::names::{ACTIVE_AT, SLEEP};
-use allotment_api::requests::{Cluster, PurposeExtensions, SleepSettings};
+use allotment_api::requests::{Cluster, PurposeSpec, SleepSettings};
 use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -128,12 +128,12 @@ pub enum Verdict {
 
 impl Policy {
     /// Returns the policy of a request in `namespace` with these settings and Purposes.
-    pub fn of_request(namespace: Option<&str>, own: Option<&SleepSettings>, purposes: &[&PurposeExtensions]) -> Self {
+    pub fn of_request(namespace: Option<&str>, own: Option<&SleepSettings>, purposes: &[&PurposeSpec]) -> Self {
         let is_exempt = namespace.is_some_and(|namespace| lifetimes::EXEMPT_NAMESPACES.contains(&namespace));
         Policy::new(own, if is_exempt { &[] } else { purposes })
     }
 
-    fn new(own: Option<&SleepSettings>, purposes: &[&PurposeExtensions]) -> Self {
+    fn new(own: Option<&SleepSettings>, purposes: &[&PurposeSpec]) -> Self {
         let own = own.cloned().unwrap_or_default();
         let on_visit = own.on_visit.unwrap_or_else(|| purposes.iter().any(|purpose| purpose.wake_on_visit));
         let of_purposes = purposes.iter().filter_map(|purpose| parse_idle_time(purpose.sleep_after_idle.as_ref()?));
@@ -361,7 +361,7 @@ mod tests {
 
     #[test]
     fn request_replaces_the_lowest_time_of_its_purposes() {
-        let purposes: Vec<PurposeExtensions> =
+        let purposes: Vec<PurposeSpec> =
             serde_json::from_str(r#"[{"sleepAfterIdle": "2h"}, {}, {"sleepAfterIdle": "1h"}]"#).unwrap();
         for (own, expected) in
             [("{}", Some(3600)), (r#"{"afterIdle": "3h"}"#, Some(10_800)), (r#"{"afterIdle": "never"}"#, None)]
@@ -380,7 +380,7 @@ mod tests {
             (r#"{"onVisit": false}"#, r#"[{"wakeOnVisit": true}]"#, false, None, true),
         ];
         for (own, purposes, on_visit, seconds, is_default) in cases {
-            let purposes: Vec<PurposeExtensions> = serde_json::from_str(purposes).unwrap();
+            let purposes: Vec<PurposeSpec> = serde_json::from_str(purposes).unwrap();
             let policy = Policy::new(Some(&serde_json::from_str(own).unwrap()), &Vec::from_iter(&purposes));
             assert_eq!(policy.on_visit, on_visit, "{own}");
             assert_eq!(policy.idle_time, seconds.map(Duration::from_secs), "{own}");

@@ -4,8 +4,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use allotment_api::catalog::Amount;
-use allotment_api::requests::Extensions as _;
-use allotment_api::tenancy::{ProjectStatusExtensions, TeamQuota};
+use allotment_api::tenancy::TeamQuota;
 use allotment_controllers::Controllers;
 use allotment_core::requests::Snapshot;
 use allotment_machinery::sync::IgnorePoison;
@@ -71,8 +70,8 @@ pub(crate) fn render_teams(controllers: &CurrentControllers) -> String {
     let [quotas, usages] = [(); 2].map(|()| Family::<[(&str, String); 2], Gauge<f64, AtomicU64>>::default());
     let read = |snapshot: &Snapshot| {
         for team in snapshot.teams() {
-            let usage = ProjectStatusExtensions::of(&team.project).usage;
-            for (family, amounts) in [(&quotas, &team.extensions.quota), (&usages, &usage)] {
+            let usage = team.project.status.as_ref().and_then(|status| status.usage.clone());
+            for (family, amounts) in [(&quotas, &team.project.spec.quota), (&usages, &usage)] {
                 for (resource, amount) in amounts.iter().flat_map(TeamQuota::entries) {
                     let Some(quantity) = amount.and_then(Amount::quantity) else { continue };
                     let labels = [("team", team.project.name_any()), ("resource", resource.to_owned())];

@@ -249,7 +249,7 @@ impl VirtualClusters {
     /// Returns the quota of the team that owns a namespace. It covers every cluster that was last requested there.
     fn team_limit(&self, snapshot: &Snapshot, namespace: &str) -> Option<Limit> {
         let team = snapshot.team_in(namespace)?;
-        let quota = team.extensions.quota.as_ref()?;
+        let quota = team.project.spec.quota.as_ref()?;
         let mut accounts = Vec::new();
         let mut unstarted = Vec::new();
         for (key, cluster, owner) in snapshot.virtual_clusters() {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use allotment_api::requests::ExtendedClusterRequest;
+use allotment_api::requests::ClusterRequest;
 use allotment_core::lifetimes;
 use jiff::Timestamp;
 
@@ -21,12 +21,12 @@ pub fn remaining(deadline: Timestamp, now: Timestamp) -> String {
 }
 
 /// Returns the time at which a request's lifetime ends.
-pub fn deadline(request: &ExtendedClusterRequest) -> Option<Timestamp> {
-    lifetimes::deadline_of(&request.metadata, &request.spec.extensions)
+pub fn deadline(request: &ClusterRequest) -> Option<Timestamp> {
+    lifetimes::deadline(request)
 }
 
 /// Returns the deadline of a request, such as `in 2h (2030-01-01T12:00:00Z)`.
-pub fn describe(request: &ExtendedClusterRequest, now: Timestamp) -> Option<String> {
+pub fn describe(request: &ClusterRequest, now: Timestamp) -> Option<String> {
     deadline(request).map(|deadline| match deadline > now {
         true => format!("{} ({deadline})", remaining(deadline, now)),
         false => format!("late (due at {deadline}, but the platform's downtime does not count)"),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use allotment_api::names;
 use allotment_api::reasons::{ConditionType, Verdict};
-use allotment_api::requests::{Cluster, ClusterProvider, ExtendedClusterRequest, ExtendedPurpose};
+use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest, Purpose};
 use allotment_core::conditions;
 use allotment_core::quota::UsageReport;
 use allotment_core::requests::{MAX_TENANT_RECORDS, counts_against};
@@ -167,23 +167,19 @@ impl ClusterCounts {
     }
 
     /// Returns whether the labels of namespaces affect [`ClusterCounts::by_purpose`].
-    pub fn needs_labels(&self, purposes: &[ExtendedPurpose]) -> bool {
-        let mut selective = purposes.iter().filter(|purpose| purpose.spec.base.allowed_namespaces.is_some());
+    pub fn needs_labels(&self, purposes: &[Purpose]) -> bool {
+        let mut selective = purposes.iter().filter(|purpose| purpose.spec.allowed_namespaces.is_some());
         selective.any(|purpose| self.purposes.get(&purpose.name_any()).is_some_and(|counts| !counts.manual.is_empty()))
     }
 
     /// Counts the Clusters that count against each Purpose's `maxClusters`, and its spares.
-    pub fn by_purpose(
-        &self,
-        purposes: &[ExtendedPurpose],
-        labels: &NamespaceLabels,
-    ) -> BTreeMap<String, (usize, usize)> {
+    pub fn by_purpose(&self, purposes: &[Purpose], labels: &NamespaceLabels) -> BTreeMap<String, (usize, usize)> {
         let none = PurposeCounts::default();
         let unlabelled = BTreeMap::new();
-        let count = |purpose: &ExtendedPurpose| {
+        let count = |purpose: &Purpose| {
             let totals = self.purposes.get(&purpose.name_any()).unwrap_or(&none);
             let counts = |namespace: &str| {
-                counts_against(&purpose.spec.base, namespace, true, labels.get(namespace).unwrap_or(&unlabelled))
+                counts_against(&purpose.spec, namespace, true, labels.get(namespace).unwrap_or(&unlabelled))
             };
             let manual: usize =
                 totals.manual.iter().filter(|(namespace, _)| counts(namespace)).map(|(_, count)| count).sum();
@@ -253,17 +249,17 @@ fn health(cluster: &Cluster) -> &'static str {
 }
 
 impl PurposeSummary {
-    pub fn new(purpose: &ExtendedPurpose, counts: Option<&BTreeMap<String, (usize, usize)>>) -> Self {
+    pub fn new(purpose: &Purpose, counts: Option<&BTreeMap<String, (usize, usize)>>) -> Self {
         let number = |value: Option<i32>| value.and_then(|value| usize::try_from(value).ok());
-        let status = purpose.status.clone().unwrap_or_default().base;
+        let status = purpose.status.clone().unwrap_or_default();
         let reported = |value: Option<i64>| value.and_then(|value| usize::try_from(value).ok());
         let counted = counts.and_then(|counts| counts.get(&purpose.name_any()));
         PurposeSummary {
             name: purpose.name_any(),
-            dedicated: purpose.spec.base.dedicated == Some(true),
-            max_tenants: number(purpose.spec.base.max_tenants),
-            max_clusters: number(purpose.spec.base.max_clusters),
-            warm: number(purpose.spec.base.warm).unwrap_or(0),
+            dedicated: purpose.spec.dedicated == Some(true),
+            max_tenants: number(purpose.spec.max_tenants),
+            max_clusters: number(purpose.spec.max_clusters),
+            warm: number(purpose.spec.warm).unwrap_or(0),
             clusters: counted.map(|(clusters, _)| *clusters).or_else(|| reported(status.clusters)),
             spares: reported(status.spares).or_else(|| counted.map(|(_, spares)| *spares)),
             created: created(purpose),
@@ -273,8 +269,8 @@ impl PurposeSummary {
 
 impl RequestSummary {
     /// Returns `None` for granted requests, which are only counted.
-    pub fn new(request: ExtendedClusterRequest) -> Option<Self> {
-        let status = request.status.clone().unwrap_or_default().base;
+    pub fn new(request: ClusterRequest) -> Option<Self> {
+        let status = request.status.clone().unwrap_or_default();
         if status.status == Some(Verdict::Granted) {
             return None;
         }
@@ -284,7 +280,7 @@ impl RequestSummary {
             reason: if status.reason.is_empty() { "NotDecidedYet".to_owned() } else { status.reason },
             message: status.message,
             created: created(&request),
-            purposes: request.spec.base.purposes,
+            purposes: request.spec.purposes,
         })
     }
 }
@@ -371,8 +367,8 @@ pub fn usage<'a>(
 }
 
 /// Returns the request's state in one word, such as `Ready`, `Creating` or `Denied`.
-pub fn request_state(request: &ExtendedClusterRequest) -> &str {
-    let status = request.status.as_ref().map(|status| &status.base);
+pub fn request_state(request: &ClusterRequest) -> &str {
+    let status = request.status.as_ref();
     match status.and_then(|status| conditions::find(&status.conditions, ConditionType::Ready)) {
         _ if request.metadata.deletion_timestamp.is_some() => "Deleting",
         Some(ready) if ready.status == "True" => crate::request::lifecycle_state(request).map_or("Ready", |it| it.0),

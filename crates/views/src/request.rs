@@ -1,7 +1,7 @@
 //! The explanation of a ClusterRequest: its decision, its cluster and the rejected candidates.
 
 use allotment_api::reasons::{LifecycleCondition, LifecycleReason};
-use allotment_api::requests::{ClusterRequestGrant, ExtendedClusterRequest, ExtendedPurpose, GrantedCluster};
+use allotment_api::requests::{ClusterRequest, ClusterRequestGrant, GrantedCluster, Purpose};
 use allotment_api::traits::VIRTUAL;
 use allotment_core::sleep::Policy;
 use jiff::Timestamp;
@@ -22,8 +22,8 @@ pub enum GrantLookup {
 
 impl GrantLookup {
     /// Returns the Cluster reference from the Grant, or from the request's status if reading the Grant is forbidden.
-    fn cluster(&self, request: &ExtendedClusterRequest) -> serde_json::Value {
-        let from_status = request.status.as_ref().and_then(|status| status.base.cluster_ref.as_ref());
+    fn cluster(&self, request: &ClusterRequest) -> serde_json::Value {
+        let from_status = request.status.as_ref().and_then(|status| status.cluster_ref.as_ref());
         match self {
             GrantLookup::Found(grant) => json!(grant.spec.cluster_ref),
             GrantLookup::Forbidden => json!(from_status),
@@ -40,21 +40,18 @@ impl GrantLookup {
 }
 
 /// Returns a request's `status.granted`.
-pub fn granted(request: &ExtendedClusterRequest) -> Option<&GrantedCluster> {
-    request.status.as_ref()?.extensions.granted.as_ref()
+pub fn granted(request: &ClusterRequest) -> Option<&GrantedCluster> {
+    request.status.as_ref()?.granted.as_ref()
 }
 
 /// Returns the reason and the message of a condition about an upgrade, a sleep or a move.
-pub fn lifecycle_condition(
-    request: &ExtendedClusterRequest,
-    type_: LifecycleCondition,
-) -> Option<(LifecycleReason, &str)> {
-    let found = request.status.as_ref()?.base.conditions.iter().find(|it| it.type_ == type_.as_str())?;
+pub fn lifecycle_condition(request: &ClusterRequest, type_: LifecycleCondition) -> Option<(LifecycleReason, &str)> {
+    let found = request.status.as_ref()?.conditions.iter().find(|it| it.type_ == type_.as_str())?;
     Some((LifecycleReason::from_text(&found.reason)?, &found.message))
 }
 
 /// Returns the state of a cluster whose API is ready, if its Pods are stopped or wait for volumes, or its version changes.
-pub fn lifecycle_state(request: &ExtendedClusterRequest) -> Option<(&'static str, &str)> {
+pub fn lifecycle_state(request: &ClusterRequest) -> Option<(&'static str, &str)> {
     if let Some((reason, message)) = lifecycle_condition(request, LifecycleCondition::VolumesFilled) {
         return Some((if reason == LifecycleReason::CopyingVolumes { "Filling" } else { "FillFailed" }, message));
     }
@@ -78,39 +75,35 @@ pub fn lifecycle_state(request: &ExtendedClusterRequest) -> Option<(&'static str
 }
 
 /// Returns whether the request has got a virtual cluster.
-pub fn has_virtual_cluster(request: &ExtendedClusterRequest) -> bool {
+pub fn has_virtual_cluster(request: &ClusterRequest) -> bool {
     granted(request).is_some_and(|granted| granted.traits.iter().any(|name| name == VIRTUAL))
 }
 
 /// Returns whether a visit wakes the request's cluster. `purposes` are those of the platform that the user can read.
-pub fn wakes_on_visit(request: &ExtendedClusterRequest, purposes: &[ExtendedPurpose]) -> bool {
+pub fn wakes_on_visit(request: &ClusterRequest, purposes: &[Purpose]) -> bool {
     let is_virtual = has_virtual_cluster(request);
-    let applies = |purpose: &&ExtendedPurpose| is_virtual && request.spec.base.purposes.contains(&purpose.name_any());
-    let defaults: Vec<_> = purposes.iter().filter(applies).map(|purpose| &purpose.spec.extensions).collect();
-    let own = request.spec.extensions.sleep.as_ref();
+    let applies = |purpose: &&Purpose| is_virtual && request.spec.purposes.contains(&purpose.name_any());
+    let defaults: Vec<_> = purposes.iter().filter(applies).map(|purpose| &purpose.spec).collect();
+    let own = request.spec.sleep.as_ref();
     Policy::of_request(request.metadata.namespace.as_deref(), own, &defaults).wakes_on_visit()
 }
 
 /// Returns why a copy lacks the volumes of its snapshot, if waiting may not help.
-pub fn failed_filling(request: &ExtendedClusterRequest) -> Option<&str> {
+pub fn failed_filling(request: &ClusterRequest) -> Option<&str> {
     let (reason, message) = lifecycle_condition(request, LifecycleCondition::VolumesFilled)?;
     (reason != LifecycleReason::CopyingVolumes).then_some(message)
 }
 
 /// Returns why the move that a request asks for was refused, or has failed.
-pub fn failed_move(request: &ExtendedClusterRequest) -> Option<&str> {
+pub fn failed_move(request: &ClusterRequest) -> Option<&str> {
     match lifecycle_condition(request, LifecycleCondition::Moving)? {
         (LifecycleReason::MoveRefused | LifecycleReason::TransferFailed, message) => Some(message),
         _ => None,
     }
 }
 
-pub fn as_value(
-    request: &ExtendedClusterRequest,
-    grant: &GrantLookup,
-    purposes: &[ExtendedPurpose],
-) -> serde_json::Value {
-    let status = request.status.clone().unwrap_or_default().base;
+pub fn as_value(request: &ClusterRequest, grant: &GrantLookup, purposes: &[Purpose]) -> serde_json::Value {
+    let status = request.status.clone().unwrap_or_default();
     let mut value = json!({
         "namespace": request.namespace(),
         "name": request.name_any(),
@@ -135,16 +128,16 @@ pub fn as_value(
 }
 
 pub fn as_text(
-    request: &ExtendedClusterRequest,
+    request: &ClusterRequest,
     grant: &GrantLookup,
-    purposes: &[ExtendedPurpose],
+    purposes: &[Purpose],
     advice: &[String],
     wide: bool,
     now: Timestamp,
 ) -> String {
-    let status = request.status.clone().unwrap_or_default().base;
+    let status = request.status.clone().unwrap_or_default();
     let mut lines = vec![format!("ClusterRequest {}/{}", request.namespace().unwrap_or_default(), request.name_any())];
-    lines.push(format!("  purposes   {}", request.spec.base.purposes.join(", ")));
+    lines.push(format!("  purposes   {}", request.spec.purposes.join(", ")));
     let verdict = status.status.map_or("not decided yet", |verdict| verdict.as_str());
     match (status.reason.as_str(), Denial::of(&status)) {
         ("", _) => lines.push(format!("  status     {verdict}")),

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use allotment_api::catalog::Amount;
-use allotment_api::tenancy::{ExtendedProject, InvitationState, TeamQuota};
-use allotment_api::tenancy::{Project, ProjectGroup};
+use allotment_api::tenancy::ProjectGroup;
+use allotment_api::tenancy::{InvitationState, Project, TeamQuota};
 use allotment_core::tenancy::Team;
 use allotment_machinery::quantity::Quantity;
 use jiff::Timestamp;
@@ -87,16 +87,11 @@ impl fmt::Display for Amounts {
     }
 }
 
-impl From<ExtendedProject> for TeamSummary {
-    fn from(project: ExtendedProject) -> Self {
-        let usage = project.status.as_ref().and_then(|status| status.extensions.usage.clone());
-        TeamSummary { quota: project.spec.extensions.quota.clone(), usage, ..project.fold().into() }
-    }
-}
-
 impl From<Project> for TeamSummary {
     fn from(project: Project) -> Self {
-        TeamSummary::new(Team::from(&project), project.status.as_ref().and_then(|status| status.phase.clone()), None)
+        let usage = project.status.as_ref().and_then(|status| status.usage.clone());
+        let phase = project.status.as_ref().and_then(|status| status.phase.clone());
+        TeamSummary { quota: project.spec.quota.clone(), usage, ..TeamSummary::new(Team::from(&project), phase, None) }
     }
 }
 
@@ -136,15 +131,15 @@ pub fn usage_table(teams: &[TeamSummary]) -> String {
 }
 
 /// Returns the owner and the members, each once.
-pub fn members(project: &ExtendedProject, now: Timestamp) -> Vec<MemberSummary> {
-    let spec = &project.spec.base;
+pub fn members(project: &Project, now: Timestamp) -> Vec<MemberSummary> {
+    let spec = &project.spec;
     let mut roles = BTreeMap::<_, BTreeSet<&str>>::new();
     let listed = spec.members.iter().flat_map(|member| member.role_names().map(|role| (&member.subject, role)));
     for (subject, role) in listed.chain(spec.owner.iter().map(|owner| (owner, "owner"))) {
         roles.entry((&subject.name, &subject.kind)).or_default().insert(role);
     }
     let summarize = |((name, kind), roles): ((&String, &String), BTreeSet<&str>)| {
-        let own = project.spec.extensions.invitations.iter().filter(|it| it.user == *name);
+        let own = project.spec.invitations.iter().filter(|it| it.user == *name);
         let invitation = own.max_by_key(|it| it.state == InvitationState::Accepted);
         let login = invitation.map(|it| match it.state {
             InvitationState::Accepted => "logged in",

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::names;
 use allotment_api::reasons::{ConditionType, RequestReadyReason, Verdict};
-use allotment_api::requests::{AccessPolicy, Cluster, ExtendedAccessRequest, ExtendedClusterRequest, Tenant};
+use allotment_api::requests::{AccessPolicy, AccessRequest, Cluster, ClusterRequest, Tenant};
 use allotment_machinery::printable;
 use kube::ResourceExt;
 use serde_json::{Value, json};
@@ -40,14 +40,14 @@ pub fn resource_names(tree: &Value, filter: Option<&str>) -> Vec<String> {
 }
 
 /// Returns the reason that a granted request is not ready, such as `ClusterLost`.
-fn not_ready(request: &ExtendedClusterRequest) -> Option<&str> {
-    let status = request.status.as_ref().filter(|status| status.base.status == Some(Verdict::Granted))?;
-    let ready = status.base.conditions.iter().find(|condition| condition.type_ == ConditionType::Ready.as_str())?;
+fn not_ready(request: &ClusterRequest) -> Option<&str> {
+    let status = request.status.as_ref().filter(|status| status.status == Some(Verdict::Granted))?;
+    let ready = status.conditions.iter().find(|condition| condition.type_ == ConditionType::Ready.as_str())?;
     (ready.status != "True").then_some(ready.reason.as_str())
 }
 
 /// Returns whether the request's status reports that its Cluster no longer exists.
-pub fn is_lost(request: &ExtendedClusterRequest) -> bool {
+pub fn is_lost(request: &ClusterRequest) -> bool {
     not_ready(request) == Some(RequestReadyReason::ClusterLost.as_str())
 }
 
@@ -55,8 +55,8 @@ pub fn is_lost(request: &ExtendedClusterRequest) -> bool {
 pub struct Objects {
     pub clusters: Clusters,
     /// `None` if the user cannot list ClusterRequests.
-    pub requests: Option<Vec<ExtendedClusterRequest>>,
-    pub access: Vec<ExtendedAccessRequest>,
+    pub requests: Option<Vec<ClusterRequest>>,
+    pub access: Vec<AccessRequest>,
     pub policies: Vec<AccessPolicy>,
 }
 
@@ -82,7 +82,7 @@ pub struct Clusters {
 pub struct Builder<'a> {
     objects: &'a Objects,
     pub filter: Option<&'a str>,
-    pub requests: BTreeMap<String, &'a ExtendedClusterRequest>,
+    pub requests: BTreeMap<String, &'a ClusterRequest>,
     /// AccessRequest nodes, keyed by whether the target is a Cluster and by the target's name.
     pub access: BTreeMap<(bool, String), Vec<Value>>,
     bound: BTreeSet<String>,
@@ -94,7 +94,7 @@ pub struct Builder<'a> {
 
 impl<'a> Builder<'a> {
     pub fn new(objects: &'a Objects, filter: Option<&'a str>) -> Self {
-        let requests: BTreeMap<String, &ExtendedClusterRequest> =
+        let requests: BTreeMap<String, &ClusterRequest> =
             objects.requests.iter().flatten().map(|request| (key(request), request)).collect();
         let tenants = objects.clusters.visible.iter().flat_map(|cluster| &cluster.spec.tenants);
         let tenants: BTreeSet<String> = tenants.filter(|tenant| !tenant.released).map(request_key).collect();
@@ -118,7 +118,7 @@ impl<'a> Builder<'a> {
     pub fn build(mut self) -> Value {
         for request in &self.objects.access {
             let namespace = request.namespace().unwrap_or_default();
-            let reference = request.spec.base.cluster_ref.as_ref().or(request.spec.base.request_ref.as_ref());
+            let reference = request.spec.cluster_ref.as_ref().or(request.spec.request_ref.as_ref());
             let Some(reference) = reference.filter(|_| self.matches_filter(&namespace)) else { continue };
             let target_namespace = reference.namespace.clone().unwrap_or_else(|| namespace.clone());
             let status = request.status.clone().unwrap_or_default();
@@ -127,7 +127,7 @@ impl<'a> Builder<'a> {
                 "kind": "AccessRequest", "name": key(request), "state": status.status, "reason": status.reason,
                 "notAfter": until,
             });
-            let target = (request.spec.base.cluster_ref.is_some(), format!("{target_namespace}/{}", reference.name));
+            let target = (request.spec.cluster_ref.is_some(), format!("{target_namespace}/{}", reference.name));
             self.access.entry(target).or_default().push(node);
         }
         let mut roots: Vec<Value> = Vec::new();
@@ -153,7 +153,7 @@ impl<'a> Builder<'a> {
 
     fn request(&mut self, name: &str, prefix: &str) -> Value {
         let request = self.requests.get(name).copied();
-        let status = request.and_then(|request| request.status.clone()).unwrap_or_default().base;
+        let status = request.and_then(|request| request.status.clone()).unwrap_or_default();
         let mut children = self.access.remove(&(false, name.to_owned())).unwrap_or_default();
         children.extend(self.policies(name));
         self.bound.insert(name.to_owned());
@@ -254,8 +254,8 @@ pub fn host_node(host: &HostSummary) -> Value {
 }
 
 /// Returns the Cluster in a request's status.
-fn cluster_key(request: &ExtendedClusterRequest) -> Option<String> {
-    let cluster = request.status.as_ref()?.base.cluster_ref.as_ref()?;
+fn cluster_key(request: &ClusterRequest) -> Option<String> {
+    let cluster = request.status.as_ref()?.cluster_ref.as_ref()?;
     Some(format!("{}/{}", cluster.namespace.as_ref()?, cluster.name))
 }
 
@@ -342,24 +342,22 @@ mod tests {
             "metadata": {"name": "c", "namespace": "n"}, "spec": {"clusterProviderRef": {"name": "p", "profile": "q"},
             "purposes": ["mcp"], "tenants": [{"requestUID": "u", "namespace": "t", "name": "r", "prefix": "x-"}]}}))
         .unwrap();
-        let bound: ExtendedClusterRequest =
-            serde_json::from_value(json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1",
+        let bound: ClusterRequest = serde_json::from_value(json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1",
             "kind": "ClusterRequest", "metadata": {"name": "r", "namespace": "t"}, "spec": {"purposes": ["mcp"]}}))
-            .unwrap();
+        .unwrap();
         let mut spare = cluster.clone();
         spare.metadata.name = Some("s".to_owned());
         spare.spec.tenants.clear();
         spare.metadata.annotations = Some([(names::SPARE.to_owned(), "true".to_owned())].into());
         let mut alone = bound.clone();
         alone.metadata.name = Some("alone".to_owned());
-        let access: ExtendedAccessRequest = serde_json::from_value(json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1",
+        let access: AccessRequest = serde_json::from_value(json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1",
             "kind": "AccessRequest", "metadata": {"name": "a", "namespace": "t"}, "spec": {"requestRef": {"name": "r"}}}))
         .unwrap();
         let mut lost = access.clone();
         lost.metadata.name = Some("lost".to_owned());
-        lost.spec.base.request_ref = None;
-        lost.spec.base.cluster_ref =
-            Some(allotment_api::requests::ObjectRef { name: "none".to_owned(), namespace: None });
+        lost.spec.request_ref = None;
+        lost.spec.cluster_ref = Some(allotment_api::requests::ObjectRef { name: "none".to_owned(), namespace: None });
         let policy: AccessPolicy = serde_json::from_value(json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1",
             "kind": "AccessPolicy", "metadata": {"name": "p", "namespace": "t"},
             "spec": {"from": [{"namespace": "u"}, {"namespaceSelector": {}}], "names": ["r"], "permissions": []}}))
@@ -413,7 +411,7 @@ mod tests {
                 "purposes": ["mcp"], "tenants": tenants}}))
             .unwrap()
         };
-        let request = |name: &str, reason: &str| -> ExtendedClusterRequest {
+        let request = |name: &str, reason: &str| -> ClusterRequest {
             serde_json::from_value(json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "ClusterRequest",
                 "metadata": {"name": name, "namespace": "t"}, "spec": {"purposes": ["mcp"]}, "status": {
                 "status": "Granted", "reason": "Success", "clusterRef": {"name": "c", "namespace": "n"},
@@ -422,7 +420,7 @@ mod tests {
             .unwrap()
         };
         let tenant = |name: &str| json!({"requestUID": name, "namespace": "t", "name": name, "prefix": "x-"});
-        let objects = |tenants: Value, requests: Vec<ExtendedClusterRequest>| Objects {
+        let objects = |tenants: Value, requests: Vec<ClusterRequest>| Objects {
             clusters: Clusters { visible: vec![cluster(tenants)], complete: true },
             requests: Some(requests),
             access: Vec::new(),
@@ -454,7 +452,7 @@ mod tests {
 
     #[test]
     fn distinguishes_hidden_from_deleted_clusters() {
-        let read = |status: Value| -> ExtendedClusterRequest {
+        let read = |status: Value| -> ClusterRequest {
             serde_json::from_value(json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "ClusterRequest",
                 "metadata": {"name": "r", "namespace": "t"}, "spec": {"purposes": ["mcp"]}, "status": status}))
             .unwrap()
@@ -464,7 +462,7 @@ mod tests {
                 "conditions": [{"type": "Ready", "status": "False", "reason": reason, "message": "",
                     "lastTransitionTime": "2027-01-15T08:00:00Z"}]}))
         };
-        let check = |request: ExtendedClusterRequest, complete: bool, expect: &str| {
+        let check = |request: ClusterRequest, complete: bool, expect: &str| {
             let clusters = Clusters { visible: Vec::new(), complete };
             let objects = Objects { clusters, requests: Some(vec![request]), access: Vec::new(), policies: Vec::new() };
             let tree = Builder::new(&objects, Some("t")).build();

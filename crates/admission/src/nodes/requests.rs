@@ -1,6 +1,6 @@
 //! Validation of a ClusterRequest's `spec.nodes`, and of `spec.nodePool` in a ProviderConfig of the provider `nested`.
 
-use allotment_api::nodes::ExtendedNestedConfigSpec;
+use allotment_api::controlplanes::NestedConfigSpec;
 use allotment_core::nodes::MAX_LOCAL_NODES;
 use allotment_core::nodes::validation::validate_template;
 use allotment_machinery::field::{FieldError, Path};
@@ -22,10 +22,10 @@ pub fn validate_request(nodes: i64, dedicated: Option<bool>) -> Vec<FieldError> 
 }
 
 /// Validates the pool of a ProviderConfig.
-pub fn validate_config(config: &ExtendedNestedConfigSpec, old: Option<&ExtendedNestedConfigSpec>) -> Vec<FieldError> {
+pub fn validate_config(config: &NestedConfigSpec, old: Option<&NestedConfigSpec>) -> Vec<FieldError> {
     let at = Path::new("spec").child("nodePool");
     // Other Cluster API templates affect only new Clusters.
-    let source = |config: &ExtendedNestedConfigSpec| {
+    let source = |config: &NestedConfigSpec| {
         config.node_pool.as_ref().map(|template| (template.source.kind(), template.source.local.clone()))
     };
     if old.is_some_and(|old| source(old) != source(config)) {
@@ -43,7 +43,7 @@ pub fn validate_config(config: &ExtendedNestedConfigSpec, old: Option<&ExtendedN
         let detail = "name the namespace of the templates, which the platform copies for each cluster";
         errors.push(FieldError::required(&at.child("source").child("clusterAPI").child("templateNamespace"), detail));
     }
-    let obstacle = config.base.runtime.and_then(|runtime| runtime_obstacle(runtime, template));
+    let obstacle = config.runtime.and_then(|runtime| runtime_obstacle(runtime, template));
     errors.extend(obstacle.map(|obstacle| FieldError::forbidden(&Path::new("spec").child("runtime"), obstacle)));
     errors
 }

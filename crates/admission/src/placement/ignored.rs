@@ -89,7 +89,7 @@ impl Ignored {
             let cause = "the Seed gets no more Shoots, but its current ones are still reconciled";
             self.add(format!("metadata.annotations[{EMERGENCY_STOP_ANNOTATION}]"), &json!(true), cause);
         }
-        self.add_unknown("spec", &spec.other, &["machines"]);
+        self.add_unknown("spec", &spec.other, &[]);
         self.add_unknown("spec.provider", &spec.provider.other, &[]);
         self.add_unknown("spec.settings", &settings.other, &["zoneSelection"]);
     }

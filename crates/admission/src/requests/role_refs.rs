@@ -1,6 +1,6 @@
 //! Validation of the roles that an AccessRequest binds by name.
 
-use allotment_api::requests::{AccessExtensions, RoleKind};
+use allotment_api::requests::{AccessRequestSpec, RoleKind};
 use allotment_machinery::field::FieldError;
 use allotment_machinery::names::dns1123_label;
 
@@ -9,7 +9,7 @@ use super::report::{Report, spec};
 /// The characters of a role's name besides letters and digits. The name becomes part of the binding's URL.
 const PUNCTUATION: &str = "-._:@";
 
-pub(super) fn check(access: &AccessExtensions, report: &mut Report) {
+pub(super) fn check(access: &AccessRequestSpec, report: &mut Report) {
     for (index, role) in access.role_refs.iter().enumerate() {
         let path = spec().child("roleRefs").index(index);
         let name = role.name.as_str();

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use allotment_api::names::{ALL_FINDINGS, MAX_REQUESTS_PER_NAMESPACE, OPERATOR_CREATED, UNLIMITED};
 use allotment_api::requests::{
-    AccessPolicySpec, AccessRequestSpec, CeilingRule, CeilingScope, ClusterProviderSpec, ClusterRequestSpec,
-    ClusterSpec, ExtendedAccessRequest, ExtendedClusterRequest, Permission, Profile, PurposeSpec, TraitEquivalenceSpec,
+    AccessPolicySpec, AccessRequest, AccessRequestSpec, CeilingRule, CeilingScope, ClusterProviderSpec, ClusterRequest,
+    ClusterRequestSpec, ClusterSpec, Permission, Profile, PurposeSpec, TraitEquivalenceSpec,
 };
 use allotment_core::access::{DENY_NODE_PORTS, exceeded_ceiling};
 use allotment_core::providers::PackageRef;
@@ -297,7 +297,7 @@ fn cluster_request(
     {
         report.warnings.push(format!("spec.kubernetes.version: {text} is deprecated"));
     }
-    let Ok(mut candidate) = ExtendedClusterRequest::deserialize(object).map(ExtendedClusterRequest::fold) else {
+    let Ok(mut candidate) = ClusterRequest::deserialize(object) else {
         return;
     };
     candidate.metadata.namespace = Some(request.namespace.to_owned());
@@ -325,8 +325,9 @@ fn applies_after_grant(request: &Request<'_>, requested: &ClusterRequestSpec) ->
     new.field("nodes").is_number() == old.field("nodes").is_number()
         && new.field("snapshotRef") == old.field("snapshotRef")
         && new.field("undelete") == old.field("undelete")
-        && ClusterRequestSpec::deserialize(old)
-            .is_ok_and(|old| ClusterRequestSpec { kubernetes: requested.kubernetes.clone(), ..old } == *requested)
+        && ClusterRequestSpec::deserialize(old).is_ok_and(|old| {
+            ClusterRequestSpec { kubernetes: requested.kubernetes.clone(), ..old.selection() } == requested.selection()
+        })
 }
 
 /// Reports the predicted decision as warnings: the outcome, its explanation, then one finding per candidate. `allot
@@ -448,7 +449,7 @@ fn preview_access(request: &Request<'_>, object: &Value, snapshot: &Snapshot) ->
     if !request.dry_run || request.operation != Operation::Update {
         return None;
     }
-    let cause = exceeded_ceiling(snapshot, &ExtendedAccessRequest::deserialize(object).ok()?.fold(), request.now)?;
+    let cause = exceeded_ceiling(snapshot, &AccessRequest::deserialize(object).ok()?, request.now)?;
     Some(format!("would be denied: ExceedsCeiling: {cause}"))
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use allotment_api::placement::Toleration;
-use allotment_api::tenancy::{ExtendedProject, InvitationState, Project, ProjectTolerations, Role, names};
+use allotment_api::tenancy::{InvitationState, Project, ProjectTolerations, Role, names};
 use allotment_core::lifetimes;
 use allotment_core::placement::is_whitelisted;
 use allotment_core::tenancy::{Team, TeamKind};
@@ -21,35 +21,26 @@ const MIN_USUAL_SIGN_IN_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
 
 pub(super) fn mutate(
     review: &Review<'_>,
-    change: &Change<ExtendedProject>,
+    change: &Change<Project>,
     warnings: &mut Vec<String>,
-) -> Result<ExtendedProject, Stop> {
-    let bases = base(change);
+) -> Result<Project, Stop> {
     let submitted = invitations(change);
-    let base = mutate_base(review, &bases, warnings)?;
-    let mut project = change.new.clone();
+    let mut project = set_defaults(review, change, warnings)?;
     let new = submitted.without_copies();
     if new.len() < submitted.new.len() {
         warnings
             .push("spec.invitations: entries from an earlier state are ignored; run `allot invite` again".to_owned());
     }
-    let team = Team::from(&base);
-    let old = bases.old.as_ref().map(Team::from);
-    project.spec.extensions.invitations = Invitations { new: &new, ..submitted }.mutate(review, &team, old.as_ref())?;
-    project.metadata = base.metadata;
-    project.spec.base = base.spec;
+    let old = change.old.as_ref().map(Team::from);
+    let submitted = Invitations { new: &new, ..submitted };
+    project.spec.invitations = submitted.mutate(review, &Team::from(&project), old.as_ref())?;
     Ok(project)
 }
 
-pub(super) fn validate(
-    review: &Review<'_>,
-    change: &Change<ExtendedProject>,
-    warnings: &mut Vec<String>,
-) -> Result<(), Stop> {
-    let base = base(change);
-    validate_base(review, &base, warnings)?;
-    let team = Team::from(&base.new);
-    let old = base.old.as_ref().map(Team::from);
+pub(super) fn validate(review: &Review<'_>, change: &Change<Project>, warnings: &mut Vec<String>) -> Result<(), Stop> {
+    validate_ownership(review, change, warnings)?;
+    let team = Team::from(&change.new);
+    let old = change.old.as_ref().map(Team::from);
     invitations(change).validate(review, &team, old.as_ref())?;
     warn_of_ended_logins(change, warnings);
     validate_default_purpose(review, change)?;
@@ -57,9 +48,9 @@ pub(super) fn validate(
     validate_quota(review, change, &team)
 }
 
-fn validate_quota(review: &Review<'_>, change: &Change<ExtendedProject>, team: &Team<'_>) -> Result<(), Stop> {
-    let quota = change.new.spec.extensions.quota.as_ref();
-    if quota == change.old.as_ref().and_then(|old| old.spec.extensions.quota.as_ref()) {
+fn validate_quota(review: &Review<'_>, change: &Change<Project>, team: &Team<'_>) -> Result<(), Stop> {
+    let quota = change.new.spec.quota.as_ref();
+    if quota == change.old.as_ref().and_then(|old| old.spec.quota.as_ref()) {
         return Ok(());
     }
     if let Some(quota) = quota {
@@ -74,7 +65,7 @@ fn validate_quota(review: &Review<'_>, change: &Change<ExtendedProject>, team: &
 }
 
 /// A manifest that omits the invited members removes them, and only an operator can invite them again.
-fn warn_of_ended_logins(change: &Change<ExtendedProject>, warnings: &mut Vec<String>) {
+fn warn_of_ended_logins(change: &Change<Project>, warnings: &mut Vec<String>) {
     let Invitations { new, old } = invitations(change);
     for login in old.iter().filter(|it| it.state == InvitationState::Accepted) {
         if !new.iter().any(|it| it.user == login.user && it.state == InvitationState::Accepted) {
@@ -83,9 +74,9 @@ fn warn_of_ended_logins(change: &Change<ExtendedProject>, warnings: &mut Vec<Str
     }
 }
 
-fn validate_default_purpose(review: &Review<'_>, change: &Change<ExtendedProject>) -> Result<(), Stop> {
-    let purpose = change.new.spec.extensions.default_purpose.as_deref();
-    if purpose == change.old.as_ref().and_then(|old| old.spec.extensions.default_purpose.as_deref()) {
+fn validate_default_purpose(review: &Review<'_>, change: &Change<Project>) -> Result<(), Stop> {
+    let purpose = change.new.spec.default_purpose.as_deref();
+    if purpose == change.old.as_ref().and_then(|old| old.spec.default_purpose.as_deref()) {
         return Ok(());
     }
     if let Some(purpose) = purpose {
@@ -98,12 +89,12 @@ fn validate_default_purpose(review: &Review<'_>, change: &Change<ExtendedProject
 
 fn validate_sign_in_timeout(
     review: &Review<'_>,
-    change: &Change<ExtendedProject>,
+    change: &Change<Project>,
     old: Option<Team<'_>>,
     warnings: &mut Vec<String>,
 ) -> Result<(), Stop> {
-    let timeout = change.new.spec.extensions.sign_in_timeout.as_deref();
-    if timeout == change.old.as_ref().and_then(|old| old.spec.extensions.sign_in_timeout.as_deref()) {
+    let timeout = change.new.spec.sign_in_timeout.as_deref();
+    if timeout == change.old.as_ref().and_then(|old| old.spec.sign_in_timeout.as_deref()) {
         return Ok(());
     }
     if let Some(text) = timeout {
@@ -121,19 +112,12 @@ fn validate_sign_in_timeout(
     }
 }
 
-/// Returns the change without the later fields.
-fn base(change: &Change<ExtendedProject>) -> Change<Project> {
-    let base =
-        |it: &ExtendedProject| Project { metadata: it.metadata.clone(), spec: it.spec.base.clone(), status: None };
-    Change { new: base(&change.new), old: change.old.as_ref().map(base) }
+fn invitations(change: &Change<Project>) -> Invitations<'_> {
+    let old = change.old.as_ref().map(|old| old.spec.invitations.as_slice());
+    Invitations { new: &change.new.spec.invitations, old: old.unwrap_or_default() }
 }
 
-fn invitations(change: &Change<ExtendedProject>) -> Invitations<'_> {
-    let old = change.old.as_ref().map(|old| old.spec.extensions.invitations.as_slice());
-    Invitations { new: &change.new.spec.extensions.invitations, old: old.unwrap_or_default() }
-}
-
-fn mutate_base(review: &Review<'_>, change: &Change<Project>, warnings: &mut Vec<String>) -> Result<Project, Stop> {
+fn set_defaults(review: &Review<'_>, change: &Change<Project>, warnings: &mut Vec<String>) -> Result<Project, Stop> {
     let old = change.old.as_ref().map(Team::from);
     let defaults = team::defaults(review.write.caller, &Team::from(&change.new), old.as_ref());
     let mut project = Project { metadata: defaults.metadata, ..change.new.clone() };
@@ -145,7 +129,7 @@ fn mutate_base(review: &Review<'_>, change: &Change<Project>, warnings: &mut Vec
     Ok(project)
 }
 
-fn validate_base(review: &Review<'_>, change: &Change<Project>, warnings: &mut Vec<String>) -> Result<(), Stop> {
+fn validate_ownership(review: &Review<'_>, change: &Change<Project>, warnings: &mut Vec<String>) -> Result<(), Stop> {
     let new = Team::from(&change.new);
     let old = change.old.as_ref().map(Team::from);
     team::validate(review, &new, old.as_ref(), warnings)?;

@@ -1,6 +1,6 @@
 //! Decodes a write and passes it to the rules of its kind.
 
-use allotment_api::tenancy::{ExtendedProject, Project, ProjectGroup, SeedBinding};
+use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_core::write::merge_diff;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -31,7 +31,7 @@ pub struct Outcome {
 
 #[derive(Debug)]
 enum Subject {
-    Project(Box<Change<ExtendedProject>>),
+    Project(Box<Change<Project>>),
     Group(Box<Change<ProjectGroup>>),
     Binding(Box<Change<SeedBinding>>),
     ProjectDeletion(Box<Project>),

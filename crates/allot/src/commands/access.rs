@@ -4,7 +4,7 @@
 //! Secret.
 
 use allotment_api::reasons::Verdict;
-use allotment_api::requests::{ExtendedAccessRequest, ExtendedClusterRequest};
+use allotment_api::requests::{AccessRequest, ClusterRequest};
 use allotment_client::access::{
     cluster_kubeconfig, fetch_secret, is_oidc, issued_kubeconfig, plugin, wait_for_decision,
 };
@@ -34,12 +34,12 @@ pub(crate) async fn run(target: &Target, arguments: Access) -> Outcome {
     if arguments.replace {
         return replace(&Scope::new(platform, Some(&namespace), arguments.waiting.timeout), name).await;
     }
-    let requests = Api::<ExtendedAccessRequest>::namespaced(platform.client.clone(), &namespace);
+    let requests = Api::<AccessRequest>::namespaced(platform.client.clone(), &namespace);
     let hint =
         format!("hint: to request access and get a kubeconfig, run `allot connect cluster {name} -n {namespace}`");
     let request = match requests.get(name).await {
         Err(kube::Error::Api(status)) if status.code == 404 && arguments.waiting.wait => {
-            if Api::<ExtendedClusterRequest>::namespaced(platform.client.clone(), &namespace).get(name).await.is_ok() {
+            if Api::<ClusterRequest>::namespaced(platform.client.clone(), &namespace).get(name).await.is_ok() {
                 output::note(&hint);
             }
             wait_for_decision(&platform, &namespace, name, arguments.waiting.timeout).await?
@@ -76,7 +76,7 @@ async fn replace(scope: &Scope, name: &str) -> Outcome {
         return Err(Failure::new(Code::Denied, format!("the new AccessRequest {name} was denied: {}", denied.message)));
     }
     output::note(&format!("Replaced AccessRequest {}/{name}. Its earlier tokens have ended.", scope.namespace));
-    if successor.spec.extensions.subject.is_none() {
+    if successor.spec.subject.is_none() {
         output::note(&format!("For a new kubeconfig, run `allot access {} --static`.", scope.arguments(name)));
     }
     Ok(())

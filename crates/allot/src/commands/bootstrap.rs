@@ -25,7 +25,7 @@ mod transfer;
 use std::time::Duration;
 
 use allotment_api::reasons::{ClusterConditionReason, ConditionType, Verdict};
-use allotment_api::requests::{Cluster, ClusterProvider, ExtendedClusterRequest};
+use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest};
 use allotment_client::connection::{self, Target};
 use allotment_client::errors;
 use allotment_client::request_status;
@@ -401,8 +401,8 @@ impl Steps<'_> {
     }
 }
 
-fn is_pending(request: &ExtendedClusterRequest) -> bool {
-    request.status.as_ref().is_some_and(|status| status.base.status == Some(Verdict::Pending))
+fn is_pending(request: &ClusterRequest) -> bool {
+    request.status.as_ref().is_some_and(|status| status.status == Some(Verdict::Pending))
 }
 
 fn uid_of(object: &DynamicObject) -> &str {
@@ -411,7 +411,7 @@ fn uid_of(object: &DynamicObject) -> &str {
 
 /// Waits until the request's Cluster reports that its cluster belongs to another one. Returns the message.
 async fn wait_for_refusal(admin: &connection::PlatformClient, namespace: &str, name: &str) -> String {
-    let requests = Api::<ExtendedClusterRequest>::namespaced(admin.client.clone(), namespace);
+    let requests = Api::<ClusterRequest>::namespaced(admin.client.clone(), namespace);
     loop {
         sleep(SLOW_POLL_INTERVAL).await;
         let Ok(request) = requests.get(name).await else { continue };

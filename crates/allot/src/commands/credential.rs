@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use allotment_api::names::access_secret;
-use allotment_api::requests::ExtendedAccessRequest;
+use allotment_api::requests::AccessRequest;
 use allotment_api::tenancy::login::AccessName;
 use allotment_client::access::{fetch_secret, is_oidc, text};
 use allotment_client::connection::{self, PlatformClient, Target};
@@ -50,7 +50,7 @@ pub(crate) async fn run(target: &Target, arguments: Credential) -> Outcome {
         None => PlatformClient::connect(target).await?,
     };
     let namespace = arguments.namespace.clone().unwrap_or_else(|| platform.namespace.clone());
-    let requests = Api::<ExtendedAccessRequest>::namespaced(platform.client.clone(), &namespace);
+    let requests = Api::<AccessRequest>::namespaced(platform.client.clone(), &namespace);
     let request = requests.get(name).await;
     let request = request.map_err(|error| match &error {
         kube::Error::Api(status) if inline.is_some() && matches!(status.code, 401 | 403 | 404) => {
@@ -84,7 +84,7 @@ fn print(token: &str, expiry: &str) -> Outcome {
 /// Fetches the Secret, and waits briefly for the controller if its token has expired.
 async fn fetch_unexpired(
     platform: &PlatformClient,
-    mut request: ExtendedAccessRequest,
+    mut request: AccessRequest,
     namespace: &str,
 ) -> anyhow::Result<Secret> {
     let name = request.name_any();
@@ -100,7 +100,7 @@ async fn fetch_unexpired(
         );
         tokio::time::sleep(POLL_INTERVAL).await;
         // The request itself may have expired instead.
-        let latest = Api::<ExtendedAccessRequest>::namespaced(platform.client.clone(), namespace).get(&name).await;
+        let latest = Api::<AccessRequest>::namespaced(platform.client.clone(), namespace).get(&name).await;
         request = latest.map_err(|error| errors::about(&format!("AccessRequest {namespace}/{name}"), &error))?;
     }
 }

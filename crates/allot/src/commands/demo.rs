@@ -9,9 +9,7 @@ use std::time::Duration;
 
 use allotment_api::names::access_secret;
 use allotment_api::reasons::{ConditionType, Verdict};
-use allotment_api::requests::{
-    ClusterRequestSpec, ExtendedAccessRequest, ExtendedClusterRequest, ExtendedClusterRequestSpec,
-};
+use allotment_api::requests::{AccessRequest, ClusterRequest, ClusterRequestSpec};
 use allotment_client::wait::{self, WaitStatus};
 use allotment_client::{access, connection};
 use allotment_controllers::framework::FailureSignal;
@@ -156,27 +154,21 @@ async fn run_scenario(platform: &PlatformServer, dir: &Path, arguments: &Demo, s
 async fn request_cluster(client: &Client, steps: &mut Steps, spec: ClusterRequestSpec) -> Outcome {
     let requests = Api::namespaced(client.clone(), NAMESPACE);
     let purposes = spec.purposes.join(", ");
-    requests
-        .create(
-            &PostParams::default(),
-            &ExtendedClusterRequest::new("build", ExtendedClusterRequestSpec::from_base(spec)),
-        )
-        .await?;
+    requests.create(&PostParams::default(), &ClusterRequest::new("build", spec)).await?;
     steps.done(&format!("requested a cluster: ClusterRequest team-a/build, purpose {purposes}"));
     let granted = wait_until(requests, "build", |request| {
-        request.status.as_ref().is_some_and(|status| ConditionType::Ready.is_true(&status.base.conditions))
+        request.status.as_ref().is_some_and(|status| ConditionType::Ready.is_true(&status.conditions))
     })
     .await?;
-    let cluster =
-        granted.status.and_then(|status| status.base.cluster_ref).map(|cluster| cluster.name).unwrap_or_default();
+    let cluster = granted.status.and_then(|status| status.cluster_ref).map(|cluster| cluster.name).unwrap_or_default();
     steps.done(&format!("granted and ready: dedicated cluster {cluster}"));
     Ok(())
 }
 
 /// Requests limited access, and shows what it allows and forbids.
 async fn use_cluster(client: &Client, steps: &mut Steps) -> Outcome {
-    let access = Api::<ExtendedAccessRequest>::namespaced(client.clone(), NAMESPACE);
-    let request: ExtendedAccessRequest = serde_json::from_value(json!({
+    let access = Api::<AccessRequest>::namespaced(client.clone(), NAMESPACE);
+    let request: AccessRequest = serde_json::from_value(json!({
         "apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "AccessRequest", "metadata": {"name": "build"},
         "spec": {"requestRef": {"name": "build"}, "permissions": [
             {"rules": [{"apiGroups": [""], "resources": ["namespaces"], "verbs": ["get", "list"]}]}]},
@@ -214,11 +206,11 @@ async fn use_cluster(client: &Client, steps: &mut Steps) -> Outcome {
 async fn delete_requests(platform: &PlatformServer, steps: &mut Steps) -> Outcome {
     let client = connection::from_text(&std::fs::read_to_string(platform.kubeconfig())?)?;
     let params = kube::api::DeleteParams::default();
-    let access = Api::<ExtendedAccessRequest>::namespaced(client.clone(), NAMESPACE);
+    let access = Api::<AccessRequest>::namespaced(client.clone(), NAMESPACE);
     access.delete("build", &params).await?;
     wait_for_deletion(access, "build").await?;
     steps.done("deleted the AccessRequest: its token is revoked and its Secret is deleted");
-    let requests = Api::<ExtendedClusterRequest>::namespaced(client, NAMESPACE);
+    let requests = Api::<ClusterRequest>::namespaced(client, NAMESPACE);
     requests.delete("build", &params).await?;
     wait_for_deletion(requests, "build").await?;
     steps.done("deleted the ClusterRequest: the cluster is deleted after its idle grace period");

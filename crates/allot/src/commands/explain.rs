@@ -6,7 +6,7 @@ pub(super) mod control_plane;
 pub(crate) mod profile;
 pub(crate) mod shoot;
 
-use allotment_api::requests::{ClusterRequestGrant, ExtendedClusterRequest};
+use allotment_api::requests::{ClusterRequest, ClusterRequestGrant};
 use allotment_client::clusters::list_sleep_defaults;
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::dry_run::complete_findings;
@@ -36,7 +36,7 @@ pub(super) async fn explain_existing(
     name: &str,
     format: DecisionFormat,
 ) -> Outcome {
-    let requests = Api::<ExtendedClusterRequest>::namespaced(platform.client.clone(), namespace);
+    let requests = Api::<ClusterRequest>::namespaced(platform.client.clone(), namespace);
     let grants = Api::<ClusterRequestGrant>::namespaced(platform.client.clone(), namespace);
     let (request, grant) = futures::future::join(requests.get(name), grants.get_opt(name)).await;
     let mut hint = String::new();

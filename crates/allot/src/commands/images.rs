@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use allotment_api::requests::{Cluster, ExtendedClusterRequest};
+use allotment_api::requests::{Cluster, ClusterRequest};
 use allotment_client::connection::{self, PlatformClient, Target};
 use allotment_client::wait::with_timeout;
 use allotment_client::{errors, loaded_images, request_status};
@@ -232,7 +232,7 @@ pub(super) async fn warn_of_unused(platform: &PlatformClient, nodes: &Nodes) {
 }
 
 /// Returns the note for the deletion of a cluster, if images were loaded for it.
-pub(super) async fn deletion_note(platform: &PlatformClient, request: &ExtendedClusterRequest) -> Option<String> {
+pub(super) async fn deletion_note(platform: &PlatformClient, request: &ClusterRequest) -> Option<String> {
     let cluster = request_status::cluster(platform, request).await?;
     let text =
         format!("Its loaded images stay on the host. Once the cluster is gone, {DELETE_UNUSED} frees their space.");

@@ -7,7 +7,7 @@ use allotment_api::catalog::Shoot;
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::hosts::HostConfig;
 use allotment_api::names::CLUSTER_UID;
-use allotment_api::requests::{Cluster, ExtendedClusterRequest};
+use allotment_api::requests::{Cluster, ClusterRequest};
 use allotment_client::connection::{self, PlatformClient, Target};
 use allotment_client::control_planes::explain;
 use allotment_client::local_nodes::{control_plane_at, control_plane_of};
@@ -282,6 +282,6 @@ pub(super) async fn find_control_plane(
     control_plane_of(platform, &cluster).await
 }
 
-fn requests_in(platform: &PlatformClient, namespace: &str) -> Api<ExtendedClusterRequest> {
+fn requests_in(platform: &PlatformClient, namespace: &str) -> Api<ClusterRequest> {
     Api::namespaced(platform.client.clone(), namespace)
 }

@@ -90,7 +90,7 @@ pub(super) async fn run(target: &Target, command: TeamCommand) -> Outcome {
             let members = team::members(&project, Timestamp::now());
             let print = |_| output::data(&team::member_table(&members));
             output::list(output, &members, |member| &member.name, "The team has no members.", print)?;
-            let blocked = blocks::list(platform, &project.fold().namespace_name()).await.unwrap_or_default();
+            let blocked = blocks::list(platform, &project.namespace_name()).await.unwrap_or_default();
             if !blocked.is_empty() {
                 note(&format!("Blocked users: {}", sanitize(&blocked.join(", "))));
             }
@@ -155,7 +155,7 @@ async fn set(team: &Team<'_>, settings: &TeamSettings) -> Outcome {
         patch.insert("signInTimeout".to_owned(), json!(timeout.0.map(lifetimes::format)));
     }
     let project = if patch.is_empty() { team.get().await? } else { team.update(|_| Ok(json!(patch))).await? };
-    let stored = &project.spec.extensions;
+    let stored = &project.spec;
     if let Some(purpose) = &stored.default_purpose {
         warn_if_unavailable(team.platform, &teams::namespace_of(&project), purpose).await;
     }

@@ -42,7 +42,7 @@ pub(super) async fn block(target: &Target, arguments: Block) -> Outcome {
 pub(super) async fn unblock(target: &Target, arguments: Unblock) -> Outcome {
     let platform = &connection::discover_strictly(target).await?.connect().await?;
     let (namespace, place) = match &arguments.team {
-        Some(name) => (Team { platform, name }.get().await?.fold().namespace_name(), format!("in team {name}")),
+        Some(name) => (Team { platform, name }.get().await?.namespace_name(), format!("in team {name}")),
         None => (SYSTEM_NAMESPACE.to_owned(), "on the platform".to_owned()),
     };
     let blocked = blocks::list(platform, &namespace).await.map_err(|error| match (&error, &arguments.team) {

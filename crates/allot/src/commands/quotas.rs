@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use allotment_api::requests::ExtendedClusterRequest;
-use allotment_api::tenancy::{ExtendedProject, Quota, TeamQuota};
+use allotment_api::requests::ClusterRequest;
+use allotment_api::tenancy::{Project, Quota, TeamQuota};
 use allotment_client::connection::{self, PlatformClient, Target};
 use allotment_client::members::Team;
 use allotment_client::scope::Scope;
@@ -25,20 +25,20 @@ pub(super) async fn run(target: &Target, command: QuotaCommand) -> Outcome {
             let patch = limits.patch();
             let project =
                 if patch.is_empty() { team.get().await? } else { team.update(|_| Ok(json!({"quota": patch}))).await? };
-            (format!("Team {name}"), project.spec.extensions.quota.unwrap_or_default(), "no quota")
+            (format!("Team {name}"), project.spec.quota.unwrap_or_default(), "no quota")
         }
         QuotaCommand::Cluster { object, limits } => {
             let scope = Scope::new(platform, object.namespace.as_deref(), Duration::ZERO);
             let name = &object.name;
-            let Some(mut request) = scope.get::<ExtendedClusterRequest>(name).await? else {
+            let Some(mut request) = scope.get::<ClusterRequest>(name).await? else {
                 return Err(anyhow!(scope.describe_missing(name).await).into());
             };
             if !limits.patch().is_empty() {
                 let patch = Patch::Merge(json!({"spec": {"quota": limits.patch()}}));
                 let patched = scope.api().patch(name, &PatchParams::default(), &patch).await;
-                request = patched.map_err(|error| scope.error::<ExtendedClusterRequest>(name, &error))?;
+                request = patched.map_err(|error| scope.error::<ClusterRequest>(name, &error))?;
             }
-            let quota: Quota = request.spec.extensions.quota.unwrap_or_default();
+            let quota: Quota = request.spec.quota.unwrap_or_default();
             (format!("Cluster {name}"), TeamQuota::new(None, quota), "the quota of its host")
         }
     };
@@ -50,7 +50,7 @@ pub(super) async fn run(target: &Target, command: QuotaCommand) -> Outcome {
 }
 
 pub(super) async fn top_teams(platform: &PlatformClient, arguments: &Top) -> Outcome {
-    let mut teams = teams::list::<ExtendedProject>(platform).await?;
+    let mut teams = teams::list::<Project>(platform).await?;
     teams.retain(|team| arguments.namespace.as_ref().is_none_or(|namespace| team.namespace == *namespace));
     teams::count_clusters(platform, &mut teams).await;
     output::data(&match arguments.output {

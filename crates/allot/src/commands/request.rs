@@ -1,6 +1,6 @@
 //! `allot request`: creates a ClusterRequest and optionally waits for the cluster.
 
-use allotment_api::requests::{ExtendedClusterRequest, ExtendedClusterRequestSpec};
+use allotment_api::requests::{ClusterRequest, ClusterRequestSpec};
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::{errors, request_status};
 use allotment_controllers::framework::is_conflict;
@@ -18,26 +18,17 @@ pub(crate) async fn run(target: &Target, arguments: Request) -> Outcome {
     let platform = PlatformClient::connect(target).await?;
     let namespace = arguments.object.namespace.clone().unwrap_or_else(|| platform.namespace.clone());
     let name = arguments.object.name.as_str();
-    let api = Api::<ExtendedClusterRequest>::namespaced(platform.client.clone(), &namespace);
-    let desired = ExtendedClusterRequest::new(
-        name,
-        ExtendedClusterRequestSpec::from_base(request_spec::spec(&arguments.spec_args)),
-    );
+    let api = Api::<ClusterRequest>::namespaced(platform.client.clone(), &namespace);
+    let desired = ClusterRequest::new(name, request_spec::spec(&arguments.spec_args));
     let params = PostParams { field_manager: Some("allot".to_owned()), ..PostParams::default() };
     let created = match api.create(&params, &desired).await {
         Err(error) if is_conflict(&error) => {
             let read = api.get(name).await;
             let existing =
                 read.map_err(|error| errors::about(&format!("ClusterRequest {namespace}/{name}"), &error))?;
-            // The command has no flags for the later fields, and admission can set them.
-            if existing.spec.base != desired.spec.base {
-                return Err(anyhow!(request_status::conflict(
-                    &namespace,
-                    name,
-                    &existing.spec.base,
-                    &desired.spec.base
-                ))
-                .into());
+            // The command has no flags for the other fields, and admission can set them.
+            if existing.spec.selection() != desired.spec {
+                return Err(anyhow!(request_status::conflict(&namespace, name, &existing.spec, &desired.spec)).into());
             }
             existing
         }
@@ -62,9 +53,9 @@ pub(crate) async fn run(target: &Target, arguments: Request) -> Outcome {
     Ok(())
 }
 
-fn summary(request: &ExtendedClusterRequest, namespace: &str) -> String {
+fn summary(request: &ClusterRequest, namespace: &str) -> String {
     let name = request.name_any();
-    let status = request.status.clone().unwrap_or_default().base;
+    let status = request.status.clone().unwrap_or_default();
     match (status.status, status.cluster_ref) {
         (Some(verdict), Some(cluster)) => {
             let cluster_namespace = cluster.namespace.unwrap_or_else(|| namespace.to_owned());

@@ -24,6 +24,7 @@ pub(crate) fn spec(spec_args: &SpecArgs) -> ClusterRequestSpec {
         traits: spec_args.traits.iter().map(String::as_str).chain(compute).map(parse_trait).collect(),
         prefix: spec_args.prefix.clone(),
         priority: spec_args.priority,
+        ..ClusterRequestSpec::default()
     }
 }
 

@@ -9,8 +9,8 @@ use allotment_admission::{Caller, Config, Denial, Operation, Request, review};
 use allotment_api::names;
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{
-    Cluster, ClusterProvider, ClusterRequestGrant, ClusterSnapshot, ExtendedClusterRequest, ExtendedClusterRequestSpec,
-    ExtendedPurpose, TraitEquivalence,
+    Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ClusterRequestSpec, ClusterSnapshot, Purpose,
+    TraitEquivalence,
 };
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::listing::{self, ListError, ListItem, ListScope, NotServed, without_managed_fields};
@@ -77,9 +77,8 @@ pub(crate) async fn run(target: &Target, arguments: Simulate) -> Outcome {
         check_lifetime(simulation.snapshot(), spec, &namespace)?;
     }
     let count = usize::try_from(arguments.count).unwrap_or(usize::MAX);
-    let keys = spec
-        .as_ref()
-        .map_or_else(Vec::new, |spec| simulation.add_extended_requests(&namespace, NAME_PREFIX, spec, count));
+    let keys =
+        spec.as_ref().map_or_else(Vec::new, |spec| simulation.add_requests(&namespace, NAME_PREFIX, spec, count));
     let on_progress = |decided: usize, queued: usize| {
         if decided.is_multiple_of(DECISIONS_PER_UPDATE) {
             progress.hint(format!("scheduled {decided} requests, {queued} queued"));
@@ -94,7 +93,7 @@ pub(crate) async fn run(target: &Target, arguments: Simulate) -> Outcome {
     })
 }
 
-fn purposes(arguments: &Simulate) -> anyhow::Result<Vec<ExtendedPurpose>> {
+fn purposes(arguments: &Simulate) -> anyhow::Result<Vec<Purpose>> {
     let mut purposes = Vec::new();
     for path in &arguments.purpose_file {
         let sources = Input::read(&[path], arguments.read.recursive, &[(names::GROUP, "Purpose")])?.strict();
@@ -135,7 +134,7 @@ fn validated_spec(
     manifest: &Value,
     source: Option<&Manifest>,
     namespace: &str,
-) -> anyhow::Result<ExtendedClusterRequestSpec> {
+) -> anyhow::Result<ClusterRequestSpec> {
     let rejected = |errors: Vec<String>| match source {
         Some(source) => source.error(&errors),
         None => anyhow!("the ClusterRequest would be rejected: {}", errors.join("; ")),
@@ -145,13 +144,13 @@ fn validated_spec(
 }
 
 /// Checks an explicit lifetime against the Purposes of the simulation. An omitted one gets a valid default.
-fn check_lifetime(snapshot: &Snapshot, spec: &ExtendedClusterRequestSpec, namespace: &str) -> anyhow::Result<()> {
-    if spec.extensions.lifetime.is_none() {
+fn check_lifetime(snapshot: &Snapshot, spec: &ClusterRequestSpec, namespace: &str) -> anyhow::Result<()> {
+    if spec.lifetime.is_none() {
         return Ok(());
     }
-    let names = spec.base.purposes.iter().filter(|_| !EXEMPT_NAMESPACES.contains(&namespace));
-    let purposes = names.filter_map(|name| Some((name.clone(), snapshot.purpose_extensions(name)?))).collect();
-    let change = LifetimeChange::new(ExtendedClusterRequest::new(NAME_PREFIX, spec.clone()).fold(), None, purposes);
+    let names = spec.purposes.iter().filter(|_| !EXEMPT_NAMESPACES.contains(&namespace));
+    let purposes = names.filter_map(|name| Some((name.clone(), snapshot.purpose(name)?.clone()))).collect();
+    let change = LifetimeChange::new(ClusterRequest::new(NAME_PREFIX, spec.clone()), None, purposes);
     change.validate(system_env().now()).map_err(|error| anyhow!("the ClusterRequest would be rejected: {error}"))
 }
 
@@ -208,20 +207,14 @@ async fn read(platform: &PlatformClient, snapshot: Snapshot, progress: &Progress
             Object::Provider(Arc::new(without_managed_fields(provider)))
         })
         .await?;
-    reader
-        .load::<ExtendedPurpose, _>(|purpose: ExtendedPurpose| {
-            Object::Purpose(Arc::new(without_managed_fields(purpose.fold())))
-        })
-        .await?;
+    reader.load::<Purpose, _>(|purpose: Purpose| Object::Purpose(Arc::new(without_managed_fields(purpose)))).await?;
     reader
         .load::<TraitEquivalence, _>(|equivalence: TraitEquivalence| {
             Object::Equivalence(Arc::new(without_managed_fields(equivalence)))
         })
         .await?;
     reader
-        .load::<ExtendedClusterRequest, _>(|request: ExtendedClusterRequest| {
-            Object::Request(Arc::new(without_managed_fields(request.fold())))
-        })
+        .load::<ClusterRequest, _>(|request: ClusterRequest| Object::Request(Arc::new(without_managed_fields(request))))
         .await?;
     reader
         .load::<ClusterRequestGrant, _>(|grant: ClusterRequestGrant| {
@@ -293,9 +286,9 @@ fn with_permission_hint(error: ListError) -> anyhow::Error {
     }
 }
 
-fn apply_changes(simulation: &mut WhatIf, arguments: &Simulate, purposes: Vec<ExtendedPurpose>) -> anyhow::Result<()> {
+fn apply_changes(simulation: &mut WhatIf, arguments: &Simulate, purposes: Vec<Purpose>) -> anyhow::Result<()> {
     for purpose in purposes {
-        simulation.put(Object::Purpose(Arc::new(purpose.fold())));
+        simulation.put(Object::Purpose(Arc::new(purpose)));
     }
     for cluster in &arguments.drain {
         let exists = ObjectKey::parse(cluster).is_some_and(|key| simulation.drain(&key));
@@ -436,7 +429,7 @@ impl Report {
         Report { simulated, waiting, created, existing }
     }
 
-    fn as_value(&self, namespace: &str, spec: Option<&ExtendedClusterRequestSpec>) -> Value {
+    fn as_value(&self, namespace: &str, spec: Option<&ClusterRequestSpec>) -> Value {
         let created: Vec<Value> = self
             .created
             .iter()
@@ -452,10 +445,10 @@ impl Report {
             "existingClusters": existing, "waitingBefore": self.waiting.as_value()})
     }
 
-    fn as_text(&self, namespace: &str, spec: Option<&ExtendedClusterRequestSpec>) -> String {
+    fn as_text(&self, namespace: &str, spec: Option<&ClusterRequestSpec>) -> String {
         let mut lines = Vec::new();
         if let Some(spec) = spec {
-            let purposes = spec.base.purposes.join(", ");
+            let purposes = spec.purposes.join(", ");
             lines.push(format!(
                 "{} simulated in namespace {namespace} for {purposes}",
                 output::counted(self.simulated.count, "request")

@@ -1,6 +1,6 @@
 //! `allot get teams` and `allot get projectgroups`: list the teams that the user can read.
 
-use allotment_api::tenancy::{ExtendedProject, ProjectGroup};
+use allotment_api::tenancy::{Project, ProjectGroup};
 use allotment_client::connection::{self, Target};
 use allotment_client::teams;
 use allotment_core::tenancy::TeamKind;
@@ -15,7 +15,7 @@ use crate::output;
 pub(crate) async fn get(target: &Target, kind: TeamKind, arguments: GetTeams) -> Outcome {
     let platform = connection::discover(target).await?.connect().await?;
     let mut teams = match kind {
-        TeamKind::Project => teams::list::<ExtendedProject>(&platform).await?,
+        TeamKind::Project => teams::list::<Project>(&platform).await?,
         TeamKind::Group => teams::list::<ProjectGroup>(&platform).await?,
     };
     if let Some(name) = &arguments.name {

@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use allotment_api::requests::ExtendedAccessRequest;
+use allotment_api::requests::AccessRequest;
 use allotment_testkit::platform::{Server, isolated};
 use allotment_testutil::polling::eventually;
 use flate2::read::GzDecoder;
@@ -51,11 +51,11 @@ impl Fixture {
     /// Runs `allot up` with `flags`, and waits until it has renewed the recorded AccessRequests' expired tokens.
     pub(crate) async fn start(self, flags: &str) -> Self {
         let fixture = self.serve(&format!("up {flags}")).await;
-        let api = Api::<ExtendedAccessRequest>::all(fixture.client("admin").await);
+        let api = Api::<AccessRequest>::all(fixture.client("admin").await);
         eventually(async || {
             let requests = api.list(&ListParams::default()).await.map_err(|error| error.to_string())?;
             // A person gets each token from their login.
-            requests.iter().filter(|request| request.spec.extensions.subject.is_none()).try_for_each(check_token)
+            requests.iter().filter(|request| request.spec.subject.is_none()).try_for_each(check_token)
         })
         .await;
         fixture
@@ -177,7 +177,7 @@ impl Drop for Fixture {
     }
 }
 
-fn check_token(request: &ExtendedAccessRequest) -> Result<(), String> {
+fn check_token(request: &AccessRequest) -> Result<(), String> {
     let request = serde_json::to_value(request).expect("AccessRequests serialize");
     let expiry = request["status"]["access"]["notAfter"].as_str().and_then(|time| time.parse::<Timestamp>().ok());
     if expiry.is_some_and(|expiry| expiry > Timestamp::now()) {

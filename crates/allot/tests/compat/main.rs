@@ -1,7 +1,5 @@
 //! Verifies that data, kubeconfigs and scripts from earlier releases keep working.
 
-#![expect(clippy::disallowed_types, reason = "the tests use the released types, as existing programs do")]
-
 mod checks;
 mod conditions;
 mod corrections;

@@ -7,9 +7,7 @@ use std::path::Path;
 use std::process::Stdio;
 
 use allotment_api::reasons::Verdict;
-use allotment_api::requests::{
-    AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, ExtendedClusterRequest, ExtendedPurpose,
-};
+use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, Purpose};
 use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
 use kube::api::ListParams;
 use kube::config::Kubeconfig;
@@ -213,12 +211,11 @@ async fn corrects_only_requests_without_a_cluster(console: &Console) {
 
 async fn says_how_long_data_lasts(console: &Console, admin: &kube::Client) {
     let spec = json!({"dedicated": false, "defaultLifetime": "8h", "maxLifetime": "72h"});
-    create(&Api::<ExtendedPurpose>::all(admin.clone()), json!({"metadata": {"name": "review"}, "spec": spec})).await;
+    create(&Api::<Purpose>::all(admin.clone()), json!({"metadata": {"name": "review"}, "spec": spec})).await;
     let form = console.watch("/requests/new?purpose=review").await.wait_for("8h (default)").await;
     assert_eq!(form.matches("7 days").count(), 1, "only access can last that long: {form}");
     console.act("request", json!({"namespace": "other", "name": "shop", "purpose": "review", "lifetime": "3h"})).await;
-    let stored =
-        Api::<ExtendedClusterRequest>::namespaced(admin.clone(), "other").get("shop").await.expect("a request");
+    let stored = Api::<ClusterRequest>::namespaced(admin.clone(), "other").get("shop").await.expect("a request");
     assert_eq!(json!(stored)["spec"]["lifetime"], "3h");
     console.watch("/requests/other/shop").await.wait_for("your namespaces remain").await;
 }

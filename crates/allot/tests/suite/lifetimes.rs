@@ -6,7 +6,7 @@ use std::process::{Child, Stdio};
 use std::time::Instant;
 
 use allotment_api::names::API_VERSION;
-use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ExtendedClusterRequest};
+use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest};
 use k8s_openapi::api::core::v1::{ConfigMap, Event, Secret};
 use kube::api::{DeleteParams, ListParams};
 use kube::{Api, ResourceExt as _};
@@ -159,7 +159,7 @@ async fn run_returns_the_exit_code_and_leaves_no_cluster() {
     external_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
-    let requests = Api::<ExtendedClusterRequest>::default_namespaced(client(&env.kubeconfig()).await);
+    let requests = Api::<ClusterRequest>::default_namespaced(client(&env.kubeconfig()).await);
 
     let output = run(&env, &["run", "--", "sh", "-c", "echo only this; exit 42"]);
     assert_eq!((output.status.code(), &output.stdout[..]), (Some(42), &b"only this\n"[..]), "{output:?}");

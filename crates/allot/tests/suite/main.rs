@@ -3,8 +3,6 @@
 //! The whole suite runs twice: in embedded mode, and with `ALLOTMENT_BESIDE` set in external mode (see `harness`). A
 //! test runs in both unless it starts with `embedded_only!` or `external_only!`.
 
-#![expect(clippy::disallowed_types, reason = "the tests use the released types, as existing programs do")]
-
 mod access;
 mod admission;
 mod agent;

@@ -1,6 +1,6 @@
 //! A project member's first steps: finding the project and the offers, typos, and requesting clusters.
 
-use allotment_api::requests::{ClusterProvider, ClusterRequest, ExtendedPurpose, Purpose};
+use allotment_api::requests::{ClusterProvider, ClusterRequest, Purpose};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
 use kube::api::{ListParams, Patch, PatchParams, PostParams};
@@ -65,8 +65,8 @@ async fn project_member_discovers_and_requests_clusters() {
 }
 
 async fn check_offers(env: &TestEnv, garden: &Garden) {
-    let purposes = Api::<ExtendedPurpose>::all(garden.admin.0.clone());
-    let offers_local = |purpose: &ExtendedPurpose| json!(purpose.status)["offers"].to_string().contains("vendor/local");
+    let purposes = Api::<Purpose>::all(garden.admin.0.clone());
+    let offers_local = |purpose: &Purpose| json!(purpose.status)["offers"].to_string().contains("vendor/local");
     wait_for(&purposes, "mcp", offers_local).await;
     let selector = json!({"matchLabels": {"kubernetes.io/metadata.name": "garden-blog"}});
     let restricted = Patch::Merge(json!({"spec": {"restrictions": [{"allowedNamespaces": selector}]}}));

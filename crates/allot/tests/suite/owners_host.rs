@@ -3,7 +3,7 @@
 mod node_ports;
 
 use allotment_api::hosts::{Freedom, GROUP, HostConfig};
-use allotment_api::requests::{AccessPolicy, ExtendedAccessRequest, ExtendedClusterRequest};
+use allotment_api::requests::{AccessPolicy, AccessRequest, ClusterRequest};
 use allotment_core::nodes::MACHINE_ADDRESS;
 use allotment_testkit::simulated_node::SimulatedNode;
 use k8s_openapi::api::core::v1::{Event, Node, Pod, ResourceQuota, Service};
@@ -42,8 +42,8 @@ impl Laptop {
         let controller = json!({"selector": {"app": CONTROLLER}, "ports": [{"port": 80}]});
         let services = Api::<Service>::namespaced(host.clone(), "ingress");
         create(&services, json!({"metadata": {"name": "controller"}, "spec": controller})).await;
-        let request = Api::<ExtendedClusterRequest>::default_namespaced(admin.clone()).get("lab").await;
-        let cluster = request.expect("a request").status.and_then(|it| it.base.cluster_ref).expect("a Cluster");
+        let request = Api::<ClusterRequest>::default_namespaced(admin.clone()).get("lab").await;
+        let cluster = request.expect("a request").status.and_then(|it| it.cluster_ref).expect("a Cluster");
         let [port] = allotment_testkit::ports::unused().expect("a port");
         // An EndpointSlice cannot have a loopback address. Nothing connects to this one.
         let line = format!(
@@ -152,7 +152,7 @@ async fn owner_works_as_in_kind_until_a_colleague_gets_access() {
     }
 
     // A token for the owner's own pipeline is no other person.
-    let access = Api::<ExtendedAccessRequest>::default_namespaced(laptop.admin.clone());
+    let access = Api::<AccessRequest>::default_namespaced(laptop.admin.clone());
     create(&access, json!({"metadata": {"name": "dev-ci"}, "spec": {"requestRef": {"name": "dev"}}})).await;
     wait_for(&access, "dev-ci", |it| it.status.as_ref().is_some_and(|status| status.reason == "Success")).await;
     platform.operate("get hosts", "OwnerOnly");

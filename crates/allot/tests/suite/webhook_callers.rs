@@ -3,9 +3,7 @@
 use std::collections::BTreeSet;
 
 use allotment_api::catalog::{CloudProfile, Shoot};
-use allotment_api::requests::{
-    AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, ClusterSnapshot, ExtendedClusterRequest,
-};
+use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, ClusterSnapshot};
 use allotment_api::tenancy::Project;
 use allotment_testkit::ports;
 use k8s_openapi::api::admissionregistration::v1::{MutatingWebhookConfiguration, ValidatingWebhookConfiguration};
@@ -124,7 +122,7 @@ async fn objects_that_bypassed_admission_get_no_access_and_can_be_deleted() {
     let metadata = json!({"name": "unchecked", "annotations": source});
     create(&snapshots, json!({"metadata": metadata, "spec": {"clusterRequestRef": {"name": "r"}}})).await;
     let copy = json!({"metadata": {"name": "copy"}, "spec": {"purposes": ["mcp"], "snapshotRef": {"name": "any"}}});
-    create(&Api::<ExtendedClusterRequest>::namespaced(admin.clone(), "n"), copy).await;
+    create(&Api::<ClusterRequest>::namespaced(admin.clone(), "n"), copy).await;
     let clusters = Api::<Cluster>::namespaced(admin.clone(), "n");
     let metadata = json!({"name": "copy", "annotations": {(ClusterSnapshot::COPY_OF_UID): "any"}});
     let spec = json!({"clusterProviderRef": {"name": "local", "profile": "local"}});

@@ -78,6 +78,10 @@ pub struct CloudProfileSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::MAX_ITEMS))]
     pub machine_capabilities: Option<Tolerant<Vec<CapabilityDefinition>>>,
+    /// Whether the platform updates the machine images of Shoots in their maintenance windows, which replaces their
+    /// machines. It also applies to the Shoots of private profiles. Defaults to false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub automatic_image_updates: Option<Tolerant<bool>>,
     /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,

@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 
-use crate::crds::{accepting_exported_status, crd, extended_crd, without_defaults};
+use crate::crds::{accepting_exported_status, crd, without_defaults};
 
 pub use amount::Amount;
 pub use cached::{CachedNamespacedProfile, CachedProfile, CachedStatus};
@@ -39,9 +39,7 @@ pub use cloud_profile::{
 pub use date::Date;
 pub use digest::Digest;
 pub use lifecycle::{Lifecycle, LifecycleStage};
-pub use maintenance::{
-    ExtendedCloudProfile, ExtendedCloudProfileSpec, MAINTENANCE_DEFAULTS, MAINTENANCE_REQUESTED, OPERATION_ANNOTATION,
-};
+pub use maintenance::{MAINTENANCE_DEFAULTS, MAINTENANCE_REQUESTED, OPERATION_ANNOTATION};
 pub use namespaced_cloud_profile::{
     NamespacedCloudProfile, NamespacedCloudProfileSpec, NamespacedCloudProfileStatus, NamespacedParent,
 };
@@ -85,7 +83,7 @@ pub type Other = BTreeMap<String, serde_json::Value>;
 
 /// Returns the CRDs of this area, in installation order. An external API server may already serve these kinds.
 pub fn crds() -> Vec<CustomResourceDefinition> {
-    let profile = accepting_exported_status(extended_crd::<CloudProfile, ExtendedCloudProfile>());
+    let profile = accepting_exported_status(crd::<CloudProfile>());
     let shoot = accepting_exported_status(crd::<Shoot>());
     [profile, crd::<PrivateCloudProfile>(), crd::<NamespacedCloudProfile>(), shoot].map(without_defaults).into()
 }

@@ -13,8 +13,7 @@ mod status;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{CustomResourceExt, ResourceExt};
 
-use crate::crds::{crd, extended_crd, without_defaults};
-use crate::nodes::ExtendedNestedConfig;
+use crate::crds::{crd, without_defaults};
 
 pub use component::{
     Component, ComponentKind, NestedAPIServer, NestedAPIServerSpec, NestedControllerManager,
@@ -36,7 +35,7 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
         contract_crd::<NestedEtcd>(),
         contract_crd::<NestedAPIServer>(),
         contract_crd::<NestedControllerManager>(),
-        without_defaults(extended_crd::<NestedConfig, ExtendedNestedConfig>()),
+        without_defaults(crd::<NestedConfig>()),
     ]
 }
 

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::component_spec::patches_schema;
 use super::{ComponentKind, Resources, RuntimeKind};
+use crate::nodes::PoolTemplate;
 use crate::requests::FleetRelease;
 
 /// Settings for new control planes. Only changes to `release` affect existing ones.
@@ -57,6 +58,9 @@ pub struct NestedConfigSpec {
     /// The release that every Cluster gets before it becomes ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release: Option<FleetRelease>,
+    /// The NodePool of each new cluster. It cannot be added or removed later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node_pool: Option<PoolTemplate>,
 }
 
 /// The fields that the provider copies to a new component's spec.

@@ -2,7 +2,6 @@
 
 #![expect(clippy::duplicated_attributes, reason = "each printer column is an attribute with the same keys")]
 
-mod extensions;
 pub mod names;
 mod pool;
 mod scheduler;
@@ -12,7 +11,6 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 
 use crate::crds::{crd, without_defaults};
 
-pub use extensions::{ExtendedNestedConfig, ExtendedNestedConfigSpec};
 pub use pool::{
     MachineSettings, NodePool, NodePoolSpec, NodePoolStatus, NodeTaint, PoolAddOns, PoolNetwork, PoolTemplate,
 };

@@ -1,25 +1,10 @@
-//! The field `spec.machines` of a Seed. The released [`SeedSpec`] preserves it among its unknown fields.
+//! The field `spec.machines` of a Seed.
 
-use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::SeedSpec;
 use crate::nodes::{MachineSource, PoolAddOns, PoolNetwork, PoolTemplate, SourceKind};
-
-/// The complete spec of a Seed.
-#[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[kube(group = "core.gardener.cloud", version = "v1beta1", kind = "Seed")]
-#[kube(root = "ExtendedSeed", attr = "non_exhaustive", doc = "A Seed with its complete spec.")]
-#[non_exhaustive]
-pub struct ExtendedSeedSpec {
-    /// The fields of the released type.
-    #[serde(flatten)]
-    pub base: SeedSpec,
-    /// The machines for the worker pools of the Seed's Shoots. Without them, the Shoots have no nodes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub machines: Option<SeedMachines>,
-}
 
 /// The machines of a Seed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -48,7 +33,7 @@ impl SeedMachines {
 impl SeedSpec {
     /// Returns `spec.machines`. A malformed value counts as unset.
     pub fn machines(&self) -> Option<SeedMachines> {
-        SeedMachines::deserialize(self.other.get("machines")?).ok()
+        self.machines.as_ref()?.valid().cloned()
     }
 
     /// Returns the kind of `spec.machines.source`.

@@ -9,9 +9,9 @@ mod shoot_certificate;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 
-use crate::crds::{accepting_exported_status, crd, extended_crd, without_defaults};
+use crate::crds::{accepting_exported_status, crd, without_defaults};
 
-pub use machines::{ExtendedSeed, ExtendedSeedSpec, SeedMachines};
+pub use machines::SeedMachines;
 pub use seed::{
     Seed, SeedProvider, SeedResources, SeedScheduling, SeedSettings, SeedSpec, SeedStatus, Taint, ZoneSelection,
 };
@@ -52,8 +52,5 @@ pub const SEED_FINALIZER: &str = "allotment.dev/placement";
 
 /// Returns the CRDs of this area. The catalog defines Shoot.
 pub fn crds() -> Vec<CustomResourceDefinition> {
-    vec![
-        without_defaults(accepting_exported_status(extended_crd::<Seed, ExtendedSeed>())),
-        without_defaults(crd::<ShootCertificate>()),
-    ]
+    vec![without_defaults(accepting_exported_status(crd::<Seed>())), without_defaults(crd::<ShootCertificate>())]
 }

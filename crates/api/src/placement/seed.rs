@@ -7,6 +7,8 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::json;
 
 use super::EMERGENCY_STOP_ANNOTATION;
+use super::SeedMachines;
+use crate::catalog::Tolerant;
 use crate::catalog::{AccessRestriction, Amount, Other, lenient, limits};
 use crate::controlplanes::RuntimeKind;
 use crate::reasons::ConditionType;
@@ -52,6 +54,9 @@ pub struct SeedSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = limits::MAX_ITEMS))]
     pub access_restrictions: Vec<AccessRestriction>,
+    /// The machines for the worker pools of the Seed's Shoots. Without them, the Shoots have no nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machines: Option<Tolerant<SeedMachines>>,
     /// Unknown fields, preserved unchanged.
     #[serde(flatten)]
     pub other: Other,

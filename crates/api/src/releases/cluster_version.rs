@@ -8,8 +8,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::ExtendedClusterVersion;
-use crate::crds::{extended_crd, without_defaults};
+use crate::crds::{crd, without_defaults};
 use crate::requests::conditions_schema;
 
 /// The desired release and the parts of it that the cluster gets.
@@ -162,5 +161,5 @@ pub enum UpdateState {
 
 /// Returns the ClusterVersion CRD. It is not among [`crate::crds()`], which would overwrite the CRD of OpenShift.
 pub fn cluster_version_crd() -> CustomResourceDefinition {
-    without_defaults(extended_crd::<ClusterVersion, ExtendedClusterVersion>())
+    without_defaults(crd::<ClusterVersion>())
 }

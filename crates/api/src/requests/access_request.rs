@@ -6,6 +6,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::AccessSubject;
 use super::ObjectRef;
 use crate::reasons::Verdict;
 
@@ -56,6 +57,30 @@ pub struct AccessRequestSpec {
     /// The user who created the request. Admission sets this field and overwrites any submitted value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requested_by: Option<RequestedBy>,
+    /// Roles in the target cluster to bind by name, so that their later changes apply. A role can gain any permission,
+    /// so this needs a dedicated Cluster whose permission ceilings allow everything.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub role_refs: Vec<AccessRoleRef>,
+    /// The GitOps tool that reads the Secret. The Secret gets that tool's keys and labels in addition to the usual
+    /// ones. It needs the type `Token`, and the permission to create Secrets in this namespace. It cannot be changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret_format: Option<SecretFormat>,
+    /// The person or group that gets the access, in a logical or virtual cluster. There is then no Secret: each
+    /// person exchanges their login for a token with their own name. It cannot be changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject: Option<AccessSubject>,
+}
+
+/// The GitOps tool that reads a Secret: `ArgoCD` or `Flux`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub enum SecretFormat {
+    /// A cluster Secret of Argo CD.
+    #[serde(rename = "ArgoCD")]
+    ArgoCd,
+    /// A kubeconfig Secret for the `spec.kubeConfig` of a Kustomization or a HelmRelease.
+    Flux,
 }
 
 /// RBAC rules for one namespace or for the entire cluster.

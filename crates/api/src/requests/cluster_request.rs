@@ -5,8 +5,10 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{KubernetesVersion, ObjectRef};
+use super::{GrantedCluster, KubernetesVersion, NameRef, ObjectRef};
+use crate::nodes::Mount;
 use crate::reasons::Verdict;
+use crate::tenancy::Quota;
 use crate::traits::TraitEntry;
 
 /// Requirements for the cluster.
@@ -58,6 +60,117 @@ pub struct ClusterRequestSpec {
     /// 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<i32>,
+    /// Number of local nodes. The request gets a dedicated Cluster of the provider `nested`, and a later change scales
+    /// it. It needs the verb `use-local-nodes` on `nodepools`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nodes: Option<i32>,
+    /// Directories of the platform's machine that the cluster's `hostPath` volumes can use. The cluster needs local
+    /// nodes, or an owner's host. It needs the verb `use-local-nodes` on `nodepools`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    pub mounts: Vec<Mount>,
+    /// The ClusterSnapshot whose objects the cluster starts with. The cluster is dedicated, and has the kind and
+    /// version of the source. It needs the verb `use` on the snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot_ref: Option<ObjectRef>,
+    /// Time from the request's creation until the platform deletes it and its access, as a Go duration such as `2h`.
+    /// Raise it to postpone the deletion. If neither the request nor a Purpose sets one, the request does not expire.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub lifetime: Option<String>,
+    /// Limits for a virtual cluster, which replace those of its host. A change requires the verb `modify-spec-quota`.
+    /// The quota of the namespace's Project still applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota: Option<Quota>,
+    /// When the Pods of a virtual cluster stop. Its API, objects and volumes stay.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sleep: Option<SleepSettings>,
+    /// API groups to own on a shared Cluster, so that the tenant can install their CRDs. The Purposes must permit them.
+    /// You can add groups later. An owned group stays with the tenant until the request is deleted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8))]
+    pub api_groups: Vec<String>,
+    /// The deleted ClusterRequest of this namespace whose logical or virtual cluster the request takes over, with its
+    /// data. If `purposes` is empty, the request gets the Purposes, traits and version of the deleted one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undelete: Option<NameRef>,
+    /// Moves a virtual cluster and its volumes to another host, once for each value. Removing it cancels a move whose
+    /// volumes are still being copied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub move_to: Option<MoveTarget>,
+}
+
+impl ClusterRequestSpec {
+    /// The JSON names of the fields that [`Self::selection`] keeps.
+    pub(super) const SELECTION_FIELDS: [&str; 6] =
+        ["kubernetes", "dedicated", "purposes", "traits", "prefix", "priority"];
+
+    /// Returns a spec with only the fields that select among profiles and shared Clusters.
+    ///
+    /// A Grant, the record of a deleted request and a signature store these fields, so the set cannot change.
+    pub fn selection(&self) -> Self {
+        ClusterRequestSpec::default().with_selection(self)
+    }
+
+    /// Returns this spec with the [selection](Self::selection) of another.
+    pub fn with_selection(self, other: &Self) -> Self {
+        ClusterRequestSpec {
+            kubernetes: other.kubernetes.clone(),
+            dedicated: other.dedicated,
+            purposes: other.purposes.clone(),
+            traits: other.traits.clone(),
+            prefix: other.prefix.clone(),
+            priority: other.priority,
+            ..self
+        }
+    }
+}
+
+/// The move of one virtual cluster. Its Pods stop meanwhile, and its Services get new addresses.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct MoveTarget {
+    /// The host that takes the cluster. It must be one on which the request could get a new cluster.
+    #[schemars(length(min = 1, max = 63))]
+    pub host: String,
+    /// If true, the Pods stop even while a Job runs, whose Pods then fail.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub interrupt_jobs: bool,
+    /// A change of this time repeats a move that has failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requested_at: Option<Time>,
+}
+
+/// The sleep of a virtual cluster.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct SleepSettings {
+    /// If true, the cluster sleeps until this field is unset.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub requested: bool,
+    /// Time without activity after which the cluster sleeps, as a Go duration such as `30m`, or `never`. It replaces
+    /// the Purposes' `sleepAfterIdle`, and also applies to a cluster with published routes or CronJobs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub after_idle: Option<String>,
+    /// A change of this time counts as activity, so it ends an idle sleep.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub woken_at: Option<Time>,
+    /// If true, an HTTP request to a published host name wakes the cluster and keeps it awake, and most writes do not.
+    /// The idle time defaults to the Purposes' `sleepAfterIdle`, or else to 30 minutes. It replaces their `wakeOnVisit`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub on_visit: Option<bool>,
+    /// If true, a new cluster starts in an idle sleep, so it runs no Pod before its first activity. You can set it only
+    /// when you create the request.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub start_asleep: bool,
+}
+
+impl SleepSettings {
+    /// The value of `afterIdle` that turns idle sleep off.
+    pub const NEVER: &str = "never";
 }
 
 /// Observed state of the ClusterRequest.
@@ -94,6 +207,15 @@ pub struct ClusterRequestStatus {
     /// Number of findings omitted from `findings`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub findings_omitted: Option<i64>,
+    /// Age of the request without downtime, as last recorded. A restarted platform counts on from this value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub counted_age: Option<String>,
+    /// Time at which `spec.lifetime` ends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<Time>,
+    /// Version and traits of the granted Cluster, which the requester may not be able to read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub granted: Option<GrantedCluster>,
 }
 
 impl ClusterRequestStatus {

@@ -1,8 +1,9 @@
 //! ClusterRequestGrant: the binding of a ClusterRequest to a Cluster.
 
 use kube::CustomResource;
-use schemars::JsonSchema;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::{ClusterRequestSpec, DeletionPolicy};
 use crate::traits::TraitEntry;
@@ -129,7 +130,17 @@ pub struct MirroredRequest {
     /// Name and namespace of the request.
     pub metadata: MirroredMetadata,
     /// The request's spec.
+    #[schemars(schema_with = "selection_schema")]
     pub spec: ClusterRequestSpec,
+}
+
+/// Returns the schema of a [`ClusterRequestSpec::selection`].
+fn selection_schema(generator: &mut SchemaGenerator) -> Schema {
+    let mut schema = ClusterRequestSpec::json_schema(generator);
+    if let Some(Value::Object(properties)) = schema.get_mut("properties") {
+        properties.retain(|name, _| ClusterRequestSpec::SELECTION_FIELDS.contains(&name.as_str()));
+    }
+    schema
 }
 
 /// Name and namespace of a copied ClusterRequest.

@@ -10,13 +10,13 @@ mod cluster_request;
 mod cluster_snapshot;
 mod equivalence;
 mod existing_config;
-mod extensions;
 mod fleet;
 mod grant;
 mod kind_config;
 mod local_config;
 mod offer;
 mod purpose;
+mod subject;
 mod user_block;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -24,12 +24,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
-use crate::crds::{also_served_as_v1, crd, extended_crd};
+use crate::crds::{also_served_as_v1, crd};
 
 pub use access_policy::{AccessPolicy, AccessPolicySpec, PolicyPeer};
 pub use access_request::{
     AccessInfo, AccessRequest, AccessRequestSpec, AccessRequestStatus, AccessRoleRef, AccessType, Permission,
-    RequestedBy, RoleKind, SecretRef,
+    RequestedBy, RoleKind, SecretFormat, SecretRef,
 };
 pub use cluster::{
     Cluster, ClusterCeiling, ClusterConfigRef, ClusterPhase, ClusterProviderRef, ClusterSpec, ClusterStatus, Leftover,
@@ -39,18 +39,14 @@ pub use cluster_provider::{
     AccessBy, ClusterProvider, ClusterProviderSpec, ClusterProviderStatus, OidcIssuer, Profile, ProfileRestriction,
     SupportedTrait, SupportedVersion,
 };
-pub use cluster_request::{ClusterRequest, ClusterRequestSpec, ClusterRequestStatus, Finding};
+pub use cluster_request::{
+    ClusterRequest, ClusterRequestSpec, ClusterRequestStatus, Finding, MoveTarget, SleepSettings,
+};
 pub use cluster_snapshot::{
     ClusterSnapshot, ClusterSnapshotSpec, ClusterSnapshotStatus, SnapshotContent, SnapshotVolumes,
 };
 pub use equivalence::{TraitEquivalence, TraitEquivalenceSpec};
 pub use existing_config::{ExistingConfig, ExistingConfigSpec, KubeconfigRef, KubeconfigRefType};
-pub use extensions::{
-    AccessExtensions, AccessSubject, ExtendedAccessRequest, ExtendedAccessRequestSpec, ExtendedClusterRequest,
-    ExtendedClusterRequestSpec, ExtendedClusterRequestStatus, ExtendedPurpose, ExtendedPurposeSpec,
-    ExtendedPurposeStatus, MoveTarget, PurposeExtensions, PurposeStatusExtensions, RequestExtensions,
-    RequestStatusExtensions, SecretFormat, SleepSettings, SubjectKind, TenantApiGroup,
-};
 pub use fleet::{ClusterReleaseStatus, FleetRelease};
 pub use grant::{
     BoundClusterRef, ClusterRequestGrant, ClusterRequestGrantSpec, ClusterRequestGrantStatus, GrantPhase,
@@ -59,10 +55,11 @@ pub use grant::{
 pub use kind_config::{KindConfig, KindConfigSpec, KindVersion};
 pub use local_config::{ProviderConfig, ProviderConfigSpec};
 pub use offer::{GrantedCluster, OFFERS_ANNOTATION, Offer, OfferReview};
-pub use purpose::{CeilingRule, CeilingScope, DeletionPolicy, Purpose, PurposeSpec, PurposeStatus, Strategy};
+pub use purpose::{
+    CeilingRule, CeilingScope, DeletionPolicy, Purpose, PurposeSpec, PurposeStatus, Strategy, TenantApiGroup,
+};
+pub use subject::{AccessSubject, SubjectKind};
 pub use user_block::{UserBlock, UserBlockSpec};
-
-pub use crate::folding::Extensions;
 
 /// Returns the CRDs of this area, in installation order.
 pub fn crds() -> Vec<CustomResourceDefinition> {
@@ -71,12 +68,12 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
         crd::<ProviderConfig>(),
         crd::<ExistingConfig>(),
         crd::<KindConfig>(),
-        extended_crd::<Purpose, ExtendedPurpose>(),
+        crd::<Purpose>(),
         crd::<TraitEquivalence>(),
         crd::<Cluster>(),
-        extended_crd::<ClusterRequest, ExtendedClusterRequest>(),
+        crd::<ClusterRequest>(),
         also_served_as_v1(crd::<ClusterRequestGrant>()),
-        also_served_as_v1(extended_crd::<AccessRequest, ExtendedAccessRequest>()),
+        also_served_as_v1(crd::<AccessRequest>()),
         crd::<AccessPolicy>(),
         crd::<ClusterSnapshot>(),
         crd::<UserBlock>(),

@@ -5,6 +5,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::{ObjectRef, Offer};
 use crate::catalog::Amount;
 use crate::traits::TraitEntry;
 
@@ -87,6 +88,51 @@ pub struct PurposeSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub permission_ceiling: Option<Vec<CeilingRule>>,
+    /// One-line summary of the intended use, for users who choose between Purposes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 256))]
+    pub description: Option<String>,
+    /// The ClusterSnapshot whose objects each new cluster starts with. The namespace is required. The Purpose's author
+    /// needs the verb `use` on the snapshot, and its requesters do not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot_ref: Option<ObjectRef>,
+    /// The `spec.lifetime` of a new request that sets none, as a Go duration. Defaults to `maxLifetime`. If a request
+    /// has several Purposes, the lowest value applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub default_lifetime: Option<String>,
+    /// Maximum `spec.lifetime` of a request, as a Go duration. If a request has several Purposes, the lowest value
+    /// applies. Lowering it does not shorten the lifetime of existing requests.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub max_lifetime: Option<String>,
+    /// Time without activity after which a virtual cluster sleeps, as a Go duration. It skips clusters with published
+    /// routes or Services, or with active CronJobs. If a request has several Purposes, the lowest value applies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub sleep_after_idle: Option<String>,
+    /// The default of a request's `spec.sleep.onVisit`. If true, virtual clusters with published routes sleep too, and
+    /// an HTTP request wakes them. If a request has several Purposes, one is enough.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub wake_on_visit: bool,
+    /// API groups that the tenants of a shared Cluster may own. An owner can request access to its CRDs and their
+    /// objects beyond `permissionCeiling`. All Purposes of a Cluster must permit a group. If unset, tenants own none.
+    #[serde(default, rename = "tenantAPIGroups", skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub tenant_api_groups: Vec<TenantApiGroup>,
+}
+
+/// API groups that tenants may own.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct TenantApiGroup {
+    /// A group, `*.DOMAIN` for all groups below a domain, or `*`. The groups of Kubernetes and the platform never match.
+    #[schemars(length(min = 1, max = 253))]
+    pub group: String,
+    /// Whether the owner may reach the group's objects in all namespaces, and configure conversion webhooks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub all_namespaces: bool,
 }
 
 /// Observed state of the Purpose.
@@ -109,6 +155,10 @@ pub struct PurposeStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "super::conditions_schema")]
     pub conditions: Vec<Condition>,
+    /// Types of cluster that tenants can get in every allowed namespace, starting with the preferred one.
+    /// `allot get purposes` also shows those that are limited to some namespaces or users.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub offers: Vec<Offer>,
 }
 
 /// Tie-breaker between equally suitable Clusters or profiles. `Balanced` (the default) prefers the fewest tenants, and

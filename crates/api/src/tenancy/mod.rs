@@ -2,7 +2,7 @@
 
 #![expect(clippy::duplicated_attributes, reason = "each printer column is an attribute with the same keys")]
 
-mod extensions;
+mod invitation;
 #[expect(missing_docs, reason = "no CRD describes these types")]
 pub mod login;
 mod member;
@@ -14,12 +14,9 @@ mod seed_binding;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 
-use crate::crds::{accepting_exported_status, crd, extended_crd, without_defaults};
+use crate::crds::{accepting_exported_status, crd, without_defaults};
 
-pub use extensions::{
-    ExtendedProject, ExtendedProjectSpec, ExtendedProjectStatus, Invitation, InvitationState, ProjectExtensions,
-    ProjectStatusExtensions,
-};
+pub use invitation::{Invitation, InvitationState};
 pub use member::{Member, Role, Subject};
 pub use project::{Project, ProjectSpec, ProjectStatus, ProjectTolerations, Toleration};
 pub use project_group::{GroupProject, Membership, ProjectGroup, ProjectGroupSpec, ProjectGroupStatus};
@@ -28,11 +25,7 @@ pub use seed_binding::{CopiedFrom, NameList, SeedBinding, SeedBindingSpec, SeedB
 
 /// Returns the CRDs of these kinds, in installation order.
 pub fn crds() -> Vec<CustomResourceDefinition> {
-    [
-        accepting_exported_status(extended_crd::<Project, ExtendedProject>()),
-        crd::<ProjectGroup>(),
-        seed_binding::definition(),
-    ]
-    .map(without_defaults)
-    .into()
+    [accepting_exported_status(crd::<Project>()), crd::<ProjectGroup>(), seed_binding::definition()]
+        .map(without_defaults)
+        .into()
 }

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::member::MAX_MEMBERS;
+use super::{Invitation, TeamQuota};
 use super::{Member, Subject, names};
 use crate::catalog::limits::MAX_NAME_LENGTH;
 use crate::requests::conditions_schema;
@@ -15,6 +16,8 @@ const MAX_KEY_LENGTH: u32 = 253 + 1 + 63;
 
 pub(super) const MAX_TEXT_LENGTH: u32 = 4096;
 const MAX_TOLERATIONS: u32 = 1000;
+
+const MAX_INVITATIONS: u32 = 1000;
 
 /// The namespace, members and tolerations of a project.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -57,6 +60,24 @@ pub struct ProjectSpec {
     /// The tolerations of the project's Shoots.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tolerations: Option<ProjectTolerations>,
+    /// Limits for all clusters of the team together. A change requires the verb `modify-spec-quota`. Lowering a limit
+    /// stops nothing that exists.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota: Option<TeamQuota>,
+    /// The invitations of members who have no other login. A write can only add entries, and removing a member ends
+    /// that member's entries.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = MAX_INVITATIONS))]
+    pub invitations: Vec<Invitation>,
+    /// The Purpose of the team's ClusterRequests that name none. Only an operator can change it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub default_purpose: Option<String>,
+    /// Time after a person's last sign-in at which their tokens in the team's clusters are suspended, as a Go duration.
+    /// With strict defaults, it defaults to `24h`. It does not apply to invited users.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub sign_in_timeout: Option<String>,
 }
 
 /// The tolerations of a project's Shoots.
@@ -98,6 +119,9 @@ pub struct ProjectStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions_schema")]
     pub conditions: Vec<Condition>,
+    /// What counts against `spec.quota`. It is unset if the team has neither a quota nor Pods or claims.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub usage: Option<TeamQuota>,
 }
 
 impl Project {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs, slice};
 
 use allotment_api::names::access_secret;
-use allotment_api::requests::{ExtendedAccessRequest, ExtendedClusterRequest};
+use allotment_api::requests::{AccessRequest, ClusterRequest};
 use allotment_api::tenancy::login::AccessName;
 use allotment_controllers::client::{Context, Kubeconfig, Section};
 use allotment_machinery::names;
@@ -101,19 +101,18 @@ impl<'a> Issued<'a> {
         let file = quote_path(path);
         let context = self.context.name;
         let create = format!("allot create cluster {} -n {}", self.cluster, self.scope.namespace);
-        let (status, cause, command) =
-            if matches!(self.scope.get::<ExtendedClusterRequest>(self.cluster).await, Ok(None)) {
-                let remove = if is_merged {
-                    format!("kubectl --kubeconfig {file} config delete-context {context}")
-                } else {
-                    format!("rm {file}")
-                };
-                (Status::Warning, "its cluster was deleted".to_owned(), remove)
+        let (status, cause, command) = if matches!(self.scope.get::<ClusterRequest>(self.cluster).await, Ok(None)) {
+            let remove = if is_merged {
+                format!("kubectl --kubeconfig {file} config delete-context {context}")
             } else {
-                let refresh =
-                    if is_merged { format!("{create} --merge") } else { format!("{create} --write-kubeconfig {file}") };
-                (Status::Failed, errors::describe(&self.verify().await.err()?), refresh)
+                format!("rm {file}")
             };
+            (Status::Warning, "its cluster was deleted".to_owned(), remove)
+        } else {
+            let refresh =
+                if is_merged { format!("{create} --merge") } else { format!("{create} --write-kubeconfig {file}") };
+            (Status::Failed, errors::describe(&self.verify().await.err()?), refresh)
+        };
         Some(status.of(CHECK, format!("{context} in {file}: {cause}")).with_fix(format!("run `{command}`")))
     }
 
@@ -130,12 +129,10 @@ impl<'a> Issued<'a> {
             anyhow::ensure!(is_current, "its cluster was replaced, or has a new address");
             return Ok(());
         }
-        let Some(request) = scope.get::<ExtendedAccessRequest>(name).await? else {
-            anyhow::bail!("its access was deleted")
-        };
+        let Some(request) = scope.get::<AccessRequest>(name).await? else { anyhow::bail!("its access was deleted") };
         let secret = access::fetch_secret(&scope.platform, &request, &scope.namespace).await?;
         let server = access::text(&secret, access_secret::HOST)?;
-        let has_moved = match scope.get::<ExtendedClusterRequest>(cluster).await {
+        let has_moved = match scope.get::<ClusterRequest>(cluster).await {
             Ok(Some(request)) => has_old_address(scope, &request, &secret).await,
             _ => false,
         };

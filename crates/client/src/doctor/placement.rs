@@ -1,7 +1,7 @@
 //! Lists the clusters that violate the SeedBindings of their project, or another project's reservation.
 
 use allotment_api::reasons::ConditionType;
-use allotment_api::requests::{Cluster, ExtendedClusterRequest};
+use allotment_api::requests::{Cluster, ClusterRequest};
 use allotment_core::conditions;
 use allotment_core::write::ObjectKey;
 use allotment_views::doctor::{Finding, Status};
@@ -28,13 +28,13 @@ pub(super) async fn check(platform: &PlatformClient) -> Vec<Finding> {
 }
 
 async fn violations(platform: &PlatformClient, namespace: Option<&str>) -> Result<Vec<Finding>, ListError> {
-    let requests = listing::all::<ExtendedClusterRequest>(platform, namespace).await?;
+    let requests = listing::all::<ClusterRequest>(platform, namespace).await?;
     let clusters = match listing::all::<Cluster>(platform, namespace).await {
         Err(ListError::Forbidden(_)) => Vec::new(),
         clusters => clusters?,
     };
     let requests =
-        requests.iter().filter_map(|it| finding("ClusterRequest", &it.metadata, &it.status.as_ref()?.base.conditions));
+        requests.iter().filter_map(|it| finding("ClusterRequest", &it.metadata, &it.status.as_ref()?.conditions));
     let clusters = clusters.iter().filter_map(|it| finding("Cluster", &it.metadata, &it.status.as_ref()?.conditions));
     Ok(requests.chain(clusters).collect())
 }

@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use allotment_api::hosts::{Freedom, HostConfig, OwnerSettings};
-use allotment_api::requests::{Cluster, ExtendedClusterRequest, ObjectRef};
+use allotment_api::requests::{Cluster, ClusterRequest, ObjectRef};
 use allotment_controllers::providers::host_name;
 use allotment_core::requests::is_closed_to_others;
 use allotment_views::host::HostSummary;
@@ -139,10 +139,10 @@ async fn exposure(reader: &impl Reader, host: &HostConfig) -> Exposure {
     for url in clusters.iter().flat_map(host_features::urls) {
         add_url(&mut in_use, &url, domain);
     }
-    for request in reader.list::<ExtendedClusterRequest>(None, PAGE_SIZE).await.unwrap_or_default() {
+    for request in reader.list::<ClusterRequest>(None, PAGE_SIZE).await.unwrap_or_default() {
         let mut tenants = clusters.iter().flat_map(|cluster| &cluster.spec.tenants);
         if tenants.any(|tenant| request.metadata.uid.as_ref() == Some(&tenant.request_uid)) {
-            in_use.directories.extend(request.spec.extensions.mounts.into_iter().map(|mount| mount.directory));
+            in_use.directories.extend(request.spec.mounts.into_iter().map(|mount| mount.directory));
         }
     }
     Exposure { host: name, owner: host.spec.owner.clone().unwrap_or_default(), in_use }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use allotment_api::requests::ExtendedClusterRequest;
+use allotment_api::requests::ClusterRequest;
 use allotment_core::providers::node_pool::NodesSummary;
 use allotment_system::exit::Failure;
 use anyhow::anyhow;
@@ -73,7 +73,7 @@ async fn lasting_fault(scope: &Scope, name: &str, pulls: Pulls) -> String {
 
 /// Returns the current error, if there is one and the user can read it.
 async fn observe(scope: &Scope, name: &str, pulls: Pulls) -> Option<Fault> {
-    let request = scope.get::<ExtendedClusterRequest>(name).await.ok()??;
+    let request = scope.get::<ClusterRequest>(name).await.ok()??;
     let cluster = request_status::cluster(&scope.platform, &request).await?;
     if let Some(message) = NodesSummary::of(&cluster).and_then(|nodes| pulls.failure(nodes)) {
         return Some(Fault { message, grace: NODES_GRACE });

@@ -5,7 +5,7 @@ use std::time::Duration;
 use allotment_api::hosts::{Freedom, HostConfig};
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::nodes::NodePool;
-use allotment_api::requests::{Cluster, ExtendedClusterRequest};
+use allotment_api::requests::{Cluster, ClusterRequest};
 use allotment_core::nodes::images::REGISTRY;
 use allotment_core::nodes::registry::{self, HOSTING_NAME, HOSTING_NAMESPACE};
 use allotment_core::providers::node_pool::NodesSummary;
@@ -32,7 +32,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_ATTEMPTS: usize = 5;
 
 /// Turns on the registry of the nodes that run a granted request's Pods. Returns its port.
-pub async fn ensure_for_request(scope: &Scope, request: &ExtendedClusterRequest) -> Result<u16, Failure> {
+pub async fn ensure_for_request(scope: &Scope, request: &ClusterRequest) -> Result<u16, Failure> {
     let cluster = request_status::cluster(&scope.platform, request).await.context(NEEDS_ADMINISTRATOR)?;
     if request_status::is_virtual(&cluster) {
         return ensure_for_host(scope, &cluster.spec.cluster_provider_ref.profile).await;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::names::FOR_MEMBER;
 use allotment_api::reasons::{AccessReason, Verdict};
-use allotment_api::requests::{AccessSubject, ExtendedAccessRequest, SubjectKind};
-use allotment_api::tenancy::ExtendedProject;
+use allotment_api::requests::{AccessRequest, AccessSubject, SubjectKind};
+use allotment_api::tenancy::Project;
 use allotment_api::tenancy::names::{CREATOR, team_of_invited};
 use allotment_core::access::people::{has_signed_in, holder_of, known_groups};
 use allotment_core::tenancy::Team;
@@ -19,31 +19,28 @@ use crate::teams::namespace_of;
 
 pub(super) struct Holdings {
     pub(super) namespace: String,
-    pub(super) project: Option<ExtendedProject>,
+    pub(super) project: Option<Project>,
     /// `None` if the caller may not list them.
     pub(super) access: Option<Vec<Access>>,
 }
 
 pub(super) struct Access {
-    pub(super) request: ExtendedAccessRequest,
+    pub(super) request: AccessRequest,
     /// The user or group with whom the access ends.
     pub(super) holder: Option<AccessSubject>,
-    /// The form of the request that the platform's decisions read.
-    #[expect(clippy::disallowed_types, reason = "it is never written back")]
-    folded: allotment_api::requests::AccessRequest,
 }
 
 /// Access that ends for a subject.
 pub(super) struct Held<'a> {
     pub(super) description: String,
     /// The request, unless others keep using it.
-    pub(super) revoked: Option<&'a ExtendedAccessRequest>,
+    pub(super) revoked: Option<&'a AccessRequest>,
 }
 
 impl Holdings {
-    pub(super) async fn of_team(platform: &PlatformClient, project: ExtendedProject) -> anyhow::Result<Self> {
+    pub(super) async fn of_team(platform: &PlatformClient, project: Project) -> anyhow::Result<Self> {
         let namespace = namespace_of(&project);
-        let access = match platform.list::<ExtendedAccessRequest>(Some(&namespace), PAGE_SIZE).await {
+        let access = match platform.list::<AccessRequest>(Some(&namespace), PAGE_SIZE).await {
             Ok(all) => Some(all.into_iter().map(Access::new).collect()),
             Err(ListError::Forbidden(_)) => None,
             Err(error) => return Err(error.into()),
@@ -59,8 +56,8 @@ impl Holdings {
             ),
             error => error.into(),
         };
-        let projects = platform.list::<ExtendedProject>(None, PAGE_SIZE).await.map_err(for_operators)?;
-        let requests = platform.list::<ExtendedAccessRequest>(None, PAGE_SIZE).await.map_err(for_operators)?;
+        let projects = platform.list::<Project>(None, PAGE_SIZE).await.map_err(for_operators)?;
+        let requests = platform.list::<AccessRequest>(None, PAGE_SIZE).await.map_err(for_operators)?;
         let empty = |namespace: &String| Holdings { namespace: namespace.clone(), project: None, access: Some(vec![]) };
         let mut all = BTreeMap::new();
         for project in projects {
@@ -81,13 +78,13 @@ impl Holdings {
             names = member_names(project, kind);
             // An invitation keeps the name of a former member.
             if kind == SubjectKind::User {
-                names.extend(project.spec.extensions.invitations.iter().map(|invitation| invitation.user.clone()));
+                names.extend(project.spec.invitations.iter().map(|invitation| invitation.user.clone()));
             }
         }
         for access in self.all_access() {
             names.extend(access.holder.iter().filter(|it| it.kind == kind).map(|it| it.name.clone()));
             if kind == SubjectKind::User {
-                names.extend(access.request.spec.base.requested_by.iter().map(|it| it.username.clone()));
+                names.extend(access.request.spec.requested_by.iter().map(|it| it.username.clone()));
             }
         }
         names
@@ -96,7 +93,7 @@ impl Holdings {
     /// Returns whether the subject has left any trace here.
     pub(super) fn knows(&self, subject: &AccessSubject) -> bool {
         let has_requested = |access: &Access| {
-            let requester = access.request.spec.base.requested_by.as_ref();
+            let requester = access.request.spec.requested_by.as_ref();
             requester.is_some_and(|it| subject.includes(&it.username, &it.groups))
         };
         self.names(subject.kind).contains(&subject.name)
@@ -106,7 +103,7 @@ impl Holdings {
 
     /// Returns the access that ends when the subject leaves.
     pub(super) fn held_by(&self, subject: &AccessSubject) -> Vec<Held<'_>> {
-        let project = self.project.clone().map(ExtendedProject::fold);
+        let project = self.project.clone();
         let team = project.as_ref().map(Team::from);
         let mut held = Vec::new();
         for access in self.all_access().filter(|access| !access.is_denied()) {
@@ -133,7 +130,7 @@ impl Holdings {
         let Some(project) = &self.project else { return BTreeSet::new() };
         let mut groups = member_names(project, SubjectKind::Group);
         groups.retain(|group| {
-            roles_of(&project.spec.base, &AccessSubject::new(SubjectKind::Group, group)).into_iter().any(&has_role)
+            roles_of(&project.spec, &AccessSubject::new(SubjectKind::Group, group)).into_iter().any(&has_role)
         });
         groups
     }
@@ -149,7 +146,7 @@ impl Holdings {
 
     /// Returns the roles that the subject has or may have, by name or through a group.
     pub(super) fn possible_roles(&self, subject: &AccessSubject) -> BTreeSet<String> {
-        let Some(project) = self.project.clone().map(ExtendedProject::fold) else { return BTreeSet::new() };
+        let Some(project) = self.project.clone() else { return BTreeSet::new() };
         let (user, groups) = match subject.kind {
             SubjectKind::Group => ("", BTreeSet::from([subject.name.clone()])),
             _ if team_of_invited(&subject.name).is_some() => (subject.name.as_str(), BTreeSet::new()),
@@ -167,11 +164,11 @@ impl Holdings {
         let subject = AccessSubject::new(SubjectKind::User, user);
         let mut groups: Option<BTreeSet<String>> = None;
         for access in self.all_access() {
-            if let Some(requester) = access.request.spec.base.requested_by.as_ref().filter(|it| it.username == user) {
+            if let Some(requester) = access.request.spec.requested_by.as_ref().filter(|it| it.username == user) {
                 groups.get_or_insert_default().extend(requester.groups.iter().cloned());
             }
             if access.holder.as_ref() == Some(&subject) && access.has_signed_in(user) {
-                groups.get_or_insert_default().extend(known_groups(&access.folded, &subject));
+                groups.get_or_insert_default().extend(known_groups(&access.request, &subject));
             }
         }
         groups
@@ -179,15 +176,14 @@ impl Holdings {
 }
 
 impl Access {
-    fn new(request: ExtendedAccessRequest) -> Self {
-        let folded = request.clone().fold();
-        let holder = holder_of(&folded, request.spec.extensions.subject.as_ref());
-        Access { request, holder, folded }
+    fn new(request: AccessRequest) -> Self {
+        let holder = holder_of(&request);
+        Access { request, holder }
     }
 
     /// Returns the name of the ClusterRequest or Cluster.
     pub(super) fn cluster(&self) -> &str {
-        let spec = &self.request.spec.base;
+        let spec = &self.request.spec;
         spec.request_ref.as_ref().or(spec.cluster_ref.as_ref()).map_or("", |target| &target.name)
     }
 
@@ -209,17 +205,17 @@ impl Access {
     }
 
     pub(super) fn has_signed_in(&self, user: &str) -> bool {
-        has_signed_in(&self.folded, user)
+        has_signed_in(&self.request, user)
     }
 
     /// Returns whether a user's access ends because only this group gives them the role for it.
     fn rests_on_group(&self, team: &Team, holder: &AccessSubject, group: &str) -> bool {
-        let mut groups = known_groups(&self.folded, holder);
+        let mut groups = known_groups(&self.request, holder);
         let was_in_group = groups.iter().any(|it| it == group);
         groups.retain(|it| it != group);
         let remaining = team.roles_of(&holder.name, &groups);
         // Requesting one's own access needs more than receiving it.
-        let is_own = self.request.spec.base.requested_by.as_ref().is_some_and(|it| it.username == holder.name);
+        let is_own = self.request.spec.requested_by.as_ref().is_some_and(|it| it.username == holder.name);
         let is_still_covered = remaining.iter().any(|role| !is_own || is_admin(role) || *role == CREATOR);
         was_in_group && self.is_for_member() && !is_still_covered
     }

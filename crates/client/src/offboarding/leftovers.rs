@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use allotment_admission::tenancy::SHARE_ACCOUNT_PREFIX;
 use allotment_api::names::{CREATED_BY, GROUP};
-use allotment_api::requests::{AccessPolicy, AccessSubject, ExtendedAccessRequest, SubjectKind};
+use allotment_api::requests::{AccessPolicy, AccessRequest, AccessSubject, SubjectKind};
 use allotment_api::tenancy::names::{MEMBER_RBAC, team_of_invited};
-use allotment_api::tenancy::{ExtendedProject, InvitationState};
+use allotment_api::tenancy::{InvitationState, Project};
 use allotment_machinery::printable::sanitize;
 use allotment_system::shell::quote;
 use jiff::Timestamp;
@@ -36,7 +36,7 @@ pub struct Leftover {
 }
 
 enum Target {
-    Access(Box<ExtendedAccessRequest>),
+    Access(Box<AccessRequest>),
     Policy(Box<AccessPolicy>),
     Member { team: String, user: String },
 }
@@ -140,7 +140,7 @@ pub(super) async fn find(
 impl Search<'_> {
     fn of_access(&self, access: &Access) -> Option<Leftover> {
         let request = &access.request;
-        let requester = request.spec.base.requested_by.clone().unwrap_or_default();
+        let requester = request.spec.requested_by.clone().unwrap_or_default();
         let is_requesters_own = access.holder.as_ref().is_some_and(|holder| holder.name == requester.username);
         let is_theirs = self.subject.includes(&requester.username, &requester.groups);
         if access.has_expired() || access.holder.as_ref() == Some(self.subject) || (is_theirs && is_requesters_own) {
@@ -148,7 +148,7 @@ impl Search<'_> {
         }
         let cluster = access.target();
         let target = || Some(Target::Access(Box::new(request.clone())));
-        let (reason, target) = match &request.spec.extensions.subject {
+        let (reason, target) = match &request.spec.subject {
             None if is_theirs => (format!("the token for {cluster} that they requested"), target()),
             Some(guest) if is_theirs => (format!("the access to {cluster} that they gave to {guest}"), target()),
             Some(guest) if self.may_be_in_group(access, guest) => {
@@ -226,12 +226,12 @@ impl Search<'_> {
         Some(Leftover::new(command, reason, is_theirs.then(|| Target::Policy(Box::new(policy)))))
     }
 
-    fn of_invitations(&self, project: &ExtendedProject) -> Vec<Leftover> {
+    fn of_invitations(&self, project: &Project) -> Vec<Leftover> {
         let team = project.name_any();
         // Admission withdraws the unused invitations of a member whom the Project names.
-        let is_named = !roles_of(&project.spec.base, self.subject).is_empty();
+        let is_named = !roles_of(&project.spec, self.subject).is_empty();
         let mut found = Vec::new();
-        for invitation in project.spec.extensions.invitations.iter().filter(|it| it.invited_by == self.subject.name) {
+        for invitation in project.spec.invitations.iter().filter(|it| it.invited_by == self.subject.name) {
             let command = format!("allot team remove {team} --user {}", quote(&invitation.user));
             let member = Target::Member { team: team.clone(), user: invitation.user.clone() };
             match invitation.state {
@@ -248,10 +248,10 @@ impl Search<'_> {
     }
 
     /// A Project does not record who has added a member.
-    fn of_account_members(&self, project: &ExtendedProject) -> Vec<Leftover> {
+    fn of_account_members(&self, project: &Project) -> Vec<Leftover> {
         let team = project.name_any();
         let mut found = Vec::new();
-        for member in project.spec.base.members.iter().map(|member| &member.subject) {
+        for member in project.spec.members.iter().map(|member| &member.subject) {
             let user = match (member.kind.as_str(), &member.namespace) {
                 ("ServiceAccount", Some(namespace)) => format!("system:serviceaccount:{namespace}:{}", member.name),
                 ("User", _) if member.name.starts_with("system:serviceaccount:") => member.name.clone(),

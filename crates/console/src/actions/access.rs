@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use allotment_api::reasons::Verdict;
-use allotment_api::requests::{ExtendedAccessRequest, ExtendedClusterRequest};
+use allotment_api::requests::{AccessRequest, ClusterRequest};
 use allotment_client::own_access::OwnAccess;
 use allotment_client::role_access::{RoleAccess, refers_to};
 use allotment_client::scope::Scope;
@@ -25,7 +25,7 @@ const UNDECIDED: &str = "Requested access. Once it is granted, select Download k
 /// Creates or changes an AccessRequest, without waiting for the decision.
 pub(super) async fn submit(
     scope: &Scope,
-    request: &ExtendedClusterRequest,
+    request: &ClusterRequest,
     target: &OwnAccess,
     terms: AccessTerms,
 ) -> Result<Reply, Problem> {
@@ -36,7 +36,7 @@ pub(super) async fn submit(
         RoleAccess { name, request, role: Some(role), default_role: role, ttl, subject }.submit(scope).await?;
     // A shared kubeconfig for access that has ended must not read its successor.
     if let Some(previous) = previous
-        && scope.get::<ExtendedAccessRequest>(name).await?.is_none_or(|current| current.uid() != previous.uid())
+        && scope.get::<AccessRequest>(name).await?.is_none_or(|current| current.uid() != previous.uid())
     {
         sharing::delete_account(scope, &previous).await?;
     }
@@ -47,7 +47,7 @@ pub(super) async fn submit(
 pub(super) async fn grant_own(
     cx: &Context,
     scope: &Scope,
-    request: &ExtendedClusterRequest,
+    request: &ClusterRequest,
     form: &Form,
 ) -> Result<Reply, Problem> {
     let own = cx.own_access(request).await?;
@@ -63,20 +63,20 @@ pub(super) async fn grant_own(
 /// Returns the AccessRequest if the platform decides it soon.
 async fn submit_and_wait(
     scope: &Scope,
-    request: &ExtendedClusterRequest,
+    request: &ClusterRequest,
     target: &OwnAccess,
     form: &Form,
-) -> Result<Option<ExtendedAccessRequest>, Problem> {
+) -> Result<Option<AccessRequest>, Problem> {
     submit(scope, request, target, form.access_terms()?).await?;
     Ok(access::wait_for_decision(&scope.platform, &scope.namespace, &target.name, GRANT_TIMEOUT).await.ok())
 }
 
 /// Gives a colleague separate access, with the name that `allot share cluster` uses.
-pub(super) async fn share(scope: &Scope, request: &ExtendedClusterRequest, form: &Form) -> Result<Reply, Problem> {
+pub(super) async fn share(scope: &Scope, request: &ClusterRequest, form: &Form) -> Result<Reply, Problem> {
     let colleague = person::parse(form.get("with")).map_err(|cause| invalid("Colleague", &cause))?;
     let name = format!("{}.{}", request.name_any(), person::encode(&colleague));
     // A change would also apply to the files that were sent earlier, perhaps to someone else with this name.
-    if scope.get::<ExtendedAccessRequest>(&name).await?.is_some_and(|it| is_current(&it) && refers_to(&it, request)) {
+    if scope.get::<AccessRequest>(&name).await?.is_some_and(|it| is_current(&it) && refers_to(&it, request)) {
         let cause = format!("{colleague} already has access. Download its kubeconfig again, or revoke it first.");
         return Err(invalid("Colleague", &cause));
     }
@@ -86,13 +86,13 @@ pub(super) async fn share(scope: &Scope, request: &ExtendedClusterRequest, form:
     }
 }
 
-fn is_current(access: &ExtendedAccessRequest) -> bool {
+fn is_current(access: &AccessRequest) -> bool {
     access.status.as_ref().is_none_or(|status| status.status != Some(Verdict::Denied))
 }
 
 /// Fails if a new cluster with this name would find the name of its access taken.
 pub(super) async fn check_name(cx: &Context, namespace: &str, name: &str) -> Result<(), Problem> {
-    match cx.fetch::<ExtendedAccessRequest>(namespace, name).await {
+    match cx.fetch::<AccessRequest>(namespace, name).await {
         // The access of an earlier cluster with this name is replaced.
         Ok(access) if access.owner_references().iter().all(|owner| owner.name != name) => {
             Err(invalid("Name", "other access has this name. Choose another, or search for that access and revoke it."))
@@ -101,7 +101,7 @@ pub(super) async fn check_name(cx: &Context, namespace: &str, name: &str) -> Res
     }
 }
 
-pub(super) async fn download(scope: &Scope, request: &ExtendedAccessRequest) -> Result<Reply, Problem> {
+pub(super) async fn download(scope: &Scope, request: &AccessRequest) -> Result<Reply, Problem> {
     let secret = access::fetch_secret(&scope.platform, request, &scope.namespace).await?;
     let name = format!("{}.kubeconfig", request.name_any());
     let expires = request.status.as_ref().and_then(|status| status.access.as_ref()?.not_after.as_ref());

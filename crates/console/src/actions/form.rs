@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::requests::{AccessSubject, ClusterRequestSpec, KubernetesVersion, SubjectKind};
-use allotment_api::tenancy::ExtendedProject;
+use allotment_api::tenancy::Project;
 use allotment_api::traits::TraitEntry;
 use allotment_client::login_server::Credential;
 use allotment_client::request_spec;
@@ -103,9 +103,9 @@ impl Form {
     }
 
     /// Reads the team that the user saw, and never a later one with the same name.
-    pub(super) async fn team(&self, cx: &Context) -> Result<ExtendedProject, Problem> {
+    pub(super) async fn team(&self, cx: &Context) -> Result<Project, Problem> {
         let name = self.object_name("team", "Team")?;
-        let project: ExtendedProject = cx.fetch("", name).await?;
+        let project: Project = cx.fetch("", name).await?;
         if project.metadata.uid.as_deref() != Some(self.get("uid")) {
             return Err(Problem::Invalid(format!("Team {name} was replaced. Review it and try again.")));
         }
@@ -139,6 +139,7 @@ impl Form {
             dedicated: self.parse("dedicated", "Sharing", str::parse::<bool>)?,
             prefix: text("prefix"),
             priority: self.parse("priority", "Priority", str::parse::<i32>)?,
+            ..ClusterRequestSpec::default()
         })
     }
 

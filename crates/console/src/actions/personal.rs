@@ -1,7 +1,7 @@
 //! The actions for personal access, which names a user or a group and has no Secret.
 
 use allotment_api::reasons::Verdict;
-use allotment_api::requests::{AccessSubject, ExtendedAccessRequest, ExtendedClusterRequest};
+use allotment_api::requests::{AccessRequest, AccessSubject, ClusterRequest};
 use allotment_api::tenancy::login::AccessName;
 use allotment_client::login_server::{Credential, LoginServer, PersonalTarget};
 use allotment_client::members::{resolve_for_grant, roles_of};
@@ -43,7 +43,7 @@ pub(super) async fn download_decided(
     cx: &Context,
     scope: &Scope,
     cluster: &str,
-    access: &ExtendedAccessRequest,
+    access: &AccessRequest,
     credential: Credential,
 ) -> Result<Reply, Problem> {
     if let Some(status) = access.status.as_ref().filter(|status| status.status != Some(Verdict::Granted)) {
@@ -53,13 +53,13 @@ pub(super) async fn download_decided(
         context: scope.context_name(cluster),
         cluster: &AccessName { namespace: scope.namespace.clone(), name: cluster.to_owned() },
         access: &AccessName { namespace: scope.namespace.clone(), name: access.name_any() },
-        permissions: &access.spec.base.permissions,
+        permissions: &access.spec.permissions,
     };
     deliver(&login_server(cx).await?, target, credential).await
 }
 
 /// Gives a user or a group access under their own names, as `allot share cluster --user` does.
-pub(super) async fn share(scope: &Scope, request: &ExtendedClusterRequest, form: &Form) -> Result<Reply, Problem> {
+pub(super) async fn share(scope: &Scope, request: &ClusterRequest, form: &Form) -> Result<Reply, Problem> {
     let AccessTerms { role, ttl } = form.access_terms()?;
     let team = teams::of_namespace(&scope.platform, &scope.namespace).await;
     let mut subject = form.subject("with", "Colleague")?;
@@ -79,7 +79,7 @@ pub(super) async fn share(scope: &Scope, request: &ExtendedClusterRequest, form:
         warnings.push("Their role was higher, so the tokens and webhooks that they created have ended.".to_owned());
     }
     // Nothing else reveals a misspelled name.
-    if let Some(team) = team.filter(|team| roles_of(&team.spec.base, &subject).is_empty()) {
+    if let Some(team) = team.filter(|team| roles_of(&team.spec, &subject).is_empty()) {
         warnings.push(format!("Team {} does not list {subject} as a member, so check the name.", team.name_any()));
     }
     if warnings.is_empty() {
@@ -91,8 +91,8 @@ pub(super) async fn share(scope: &Scope, request: &ExtendedClusterRequest, form:
 
 /// Frees the name of access that its subject has requested. Fails while they still use it.
 async fn remove_ended_own_access(scope: &Scope, name: &str, subject: &AccessSubject) -> Result<(), Problem> {
-    let Some(existing) = scope.get::<ExtendedAccessRequest>(name).await? else { return Ok(()) };
-    if existing.spec.base.requested_by.as_ref().is_none_or(|author| author.username != subject.name) {
+    let Some(existing) = scope.get::<AccessRequest>(name).await? else { return Ok(()) };
+    if existing.spec.requested_by.as_ref().is_none_or(|author| author.username != subject.name) {
         return Ok(());
     }
     if existing.status.as_ref().is_some_and(|status| status.status == Some(Verdict::Granted)) {

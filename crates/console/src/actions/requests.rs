@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use allotment_api::reasons::Verdict;
-use allotment_api::requests::{ExtendedClusterRequest, ExtendedClusterRequestSpec};
+use allotment_api::requests::{ClusterRequest, ClusterRequestSpec};
 use allotment_client::changes::Change;
 use allotment_client::lifetimes::{self, Extension};
 use allotment_client::moves::{self, Destination};
@@ -11,7 +11,6 @@ use allotment_client::scope::{Scope, post_params};
 use allotment_client::{request_spec, request_status, snapshots};
 use kube::ResourceExt as _;
 use maud::Markup;
-use serde_json::json;
 
 use super::access;
 use super::form::{Form, invalid};
@@ -32,8 +31,7 @@ pub(super) async fn preview(console: &Console, cx: &Context, form: &Form) -> Mar
         let name = Some(form.get("name")).filter(|name| !name.is_empty());
         let existing = if name.is_some() { correctable(cx, form).await? } else { None };
         let spec = desired(cx, form, existing)?.spec;
-        let mut manifest = request_spec::unnamed_manifest(&spec.base)?;
-        manifest["spec"] = json!(spec);
+        let manifest = request_spec::unnamed_manifest(&spec)?;
         let mut dry_run = console.dry_run.lock().await;
         // An unchanged request has no preview of its own.
         for name in [name, None] {
@@ -51,7 +49,7 @@ pub(super) async fn preview(console: &Console, cx: &Context, form: &Form) -> Mar
 pub(super) async fn request(cx: &Context, scope: &Scope, form: &Form) -> Result<Reply, Problem> {
     let namespace = form.namespace()?;
     let name = form.name()?;
-    scope.api::<ExtendedClusterRequest>().create(&post_params(), &desired(cx, form, None)?).await?;
+    scope.api::<ClusterRequest>().create(&post_params(), &desired(cx, form, None)?).await?;
     Ok(Reply::message(format!("Requested cluster {name}.")).open(url(&["requests", namespace, name], &[])))
 }
 
@@ -61,14 +59,14 @@ pub(super) async fn create_cluster(cx: &Context, scope: &Scope, form: &Form) -> 
     let name = form.name()?;
     // An invalid role or duration must fail before the cluster exists.
     form.access_terms()?;
-    let api = scope.api::<ExtendedClusterRequest>();
+    let api = scope.api::<ClusterRequest>();
     let desired = desired(cx, form, correctable(cx, form).await?)?;
     let stored = match desired.metadata.uid {
         // The resource version protects a request that was granted in the meantime.
         Some(_) => api.replace(name, &post_params(), &desired).await?,
         None => api.create(&post_params(), &desired).await?,
     };
-    let is_pending = |request: &ExtendedClusterRequest| verdict(request) == Some(Verdict::Pending);
+    let is_pending = |request: &ClusterRequest| verdict(request) == Some(Verdict::Pending);
     let request = match request_status::wait(&scope.platform, namespace, name, READY_TIMEOUT, is_pending).await {
         Ok(request) => request,
         Err(_) => cx.fetch(namespace, name).await?,
@@ -83,39 +81,31 @@ pub(super) async fn create_cluster(cx: &Context, scope: &Scope, form: &Form) -> 
     Ok(reply.unwrap_or_else(without_access).open(url(&path, &[])))
 }
 
-pub(super) async fn extend(scope: &Scope, request: &ExtendedClusterRequest, form: &Form) -> Result<Reply, Problem> {
+pub(super) async fn extend(scope: &Scope, request: &ClusterRequest, form: &Form) -> Result<Reply, Problem> {
     let length = lifetimes::parse(form.get("by")).map_err(|cause| invalid("Extend by", &cause))?;
     Ok(Reply::message(lifetimes::extend(scope, &request.name_any(), Extension::By(length)).await?))
 }
 
 /// Starts an upgrade, a sleep or its end. The page shows the progress.
-pub(super) async fn change(
-    scope: &Scope,
-    request: &ExtendedClusterRequest,
-    change: Change<'_>,
-) -> Result<Reply, Problem> {
+pub(super) async fn change(scope: &Scope, request: &ClusterRequest, change: Change<'_>) -> Result<Reply, Problem> {
     change.submit(scope, request, false).await?;
     Ok(Reply::message(format!("Submitted the change of cluster {}.", request.name_any())))
 }
 
-pub(super) async fn move_cluster(
-    scope: &Scope,
-    request: &ExtendedClusterRequest,
-    form: &Form,
-) -> Result<Reply, Problem> {
+pub(super) async fn move_cluster(scope: &Scope, request: &ClusterRequest, form: &Form) -> Result<Reply, Problem> {
     let host = form.object_name("host", "New host")?;
     let interrupts_jobs = form.get("jobs") == "true";
     moves::submit(scope, request, Destination { host, interrupts_jobs }).await?;
     Ok(Reply::message(format!("Submitted the move of cluster {}.", request.name_any())))
 }
 
-pub(super) async fn cancel_move(scope: &Scope, request: &ExtendedClusterRequest) -> Result<Reply, Problem> {
+pub(super) async fn cancel_move(scope: &Scope, request: &ClusterRequest) -> Result<Reply, Problem> {
     moves::cancel(scope, request).await?;
     Ok(Reply::message(format!("Withdrew the move of cluster {}.", request.name_any())))
 }
 
 /// Takes a snapshot, and opens the form that requests its copy. One with volumes takes longer, so its own page opens.
-pub(super) async fn copy(scope: &Scope, request: &ExtendedClusterRequest, form: &Form) -> Result<Reply, Problem> {
+pub(super) async fn copy(scope: &Scope, request: &ClusterRequest, form: &Form) -> Result<Reply, Problem> {
     let snapshot = form.object_name("snapshot", "Snapshot name")?;
     let source = request.name_any();
     let with_volumes = !form.get("with-volumes").is_empty();
@@ -133,23 +123,23 @@ pub(super) async fn copy(scope: &Scope, request: &ExtendedClusterRequest, form: 
     snapshots::outcome(scope, &ended).map_err(|failure| failure.error)?;
     let from = format!("{}/{snapshot}", scope.namespace);
     let name = format!("{source}-copy");
-    let purposes = request.spec.base.purposes.join(",");
+    let purposes = request.spec.purposes.join(",");
     let query = [("namespace", &*scope.namespace), ("from", &*from), ("name", &*name), ("purpose", &*purposes)];
     Ok(Reply::message(format!("Took snapshot {snapshot}.")).open(url(&["requests", "new"], &query)))
 }
 
 /// Returns the request that the form replaces: the one that it edits, or a denied one with its name.
-async fn correctable(cx: &Context, form: &Form) -> Result<Option<ExtendedClusterRequest>, Problem> {
+async fn correctable(cx: &Context, form: &Form) -> Result<Option<ClusterRequest>, Problem> {
     if !form.get("uid").is_empty() {
-        let edited: ExtendedClusterRequest = form.object(cx).await?;
-        return match edited.status.as_ref().and_then(|status| status.base.status) {
+        let edited: ClusterRequest = form.object(cx).await?;
+        return match edited.status.as_ref().and_then(|status| status.status) {
             Some(Verdict::Granted) => {
                 Err(Problem::Invalid("This request has been granted. Open it to continue.".to_owned()))
             }
             _ => Ok(Some(edited)),
         };
     }
-    match cx.fetch::<ExtendedClusterRequest>(form.namespace()?, form.name()?).await {
+    match cx.fetch::<ClusterRequest>(form.namespace()?, form.name()?).await {
         Ok(existing) if verdict(&existing) == Some(Verdict::Denied) => Ok(Some(existing)),
         Ok(_) => Err(Problem::Invalid("A cluster with this name exists. Choose another name.".to_owned())),
         Err(Problem::NotFound(_) | Problem::Forbidden(_)) => {
@@ -160,24 +150,20 @@ async fn correctable(cx: &Context, form: &Form) -> Result<Option<ExtendedCluster
 }
 
 /// Applies the form to a new or existing request. The fields that the form lacks keep their values.
-fn desired(
-    cx: &Context,
-    form: &Form,
-    existing: Option<ExtendedClusterRequest>,
-) -> Result<ExtendedClusterRequest, Problem> {
-    let new = || ExtendedClusterRequest::new(form.get("name"), ExtendedClusterRequestSpec::default());
+fn desired(cx: &Context, form: &Form, existing: Option<ClusterRequest>) -> Result<ClusterRequest, Problem> {
+    let new = || ClusterRequest::new(form.get("name"), ClusterRequestSpec::default());
     let mut request = existing.unwrap_or_else(new);
     let length = form.parse("lifetime", "Delete after", lifetimes::parse)?;
     let age = request.creation_timestamp().map(|created| cx.now.duration_since(created.0).unsigned_abs());
     // The form counts from now, and `spec.lifetime` from the request's creation.
     let length = length.map(|length| length + age.unwrap_or_default());
-    request.spec.base = form.spec()?;
-    request.spec.extensions.snapshot_ref = form.parse("from", "Start from", snapshots::parse_reference)?;
-    request.spec.extensions.lifetime = length.map(allotment_core::lifetimes::format);
+    request.spec = request.spec.with_selection(&form.spec()?);
+    request.spec.snapshot_ref = form.parse("from", "Start from", snapshots::parse_reference)?;
+    request.spec.lifetime = length.map(allotment_core::lifetimes::format);
     Ok(request)
 }
 
 /// Returns the verdict for the current spec.
-fn verdict(request: &ExtendedClusterRequest) -> Option<Verdict> {
-    request.status.as_ref().filter(|status| status.base.observed_generation == request.metadata.generation)?.base.status
+fn verdict(request: &ClusterRequest) -> Option<Verdict> {
+    request.status.as_ref().filter(|status| status.observed_generation == request.metadata.generation)?.status
 }

@@ -1,7 +1,7 @@
 //! A team's members and blocked users, and the dialogs that change them.
 
 use allotment_api::requests::SubjectKind;
-use allotment_api::tenancy::ExtendedProject;
+use allotment_api::tenancy::Project;
 use allotment_client::blocks;
 use allotment_client::teams::namespace_of;
 use allotment_machinery::printable::{needs_escape, sanitize};
@@ -37,7 +37,7 @@ struct Dialogs<'a> {
 }
 
 /// Renders the members. A user who manages them also gets the dialogs and the blocked users.
-pub(super) async fn cards(cx: &Context, project: &ExtendedProject) -> Markup {
+pub(super) async fn cards(cx: &Context, project: &Project) -> Markup {
     let namespace = namespace_of(project);
     let members = team::members(project, cx.now);
     let describe = |it: &MemberSummary| {

@@ -1,7 +1,7 @@
 //! One ClusterRequest: the decision, the cluster that it got, and the access to that cluster.
 
 use allotment_api::reasons::{ConditionType, Verdict};
-use allotment_api::requests::{ClusterRequestGrant, ExtendedClusterRequest, ExtendedPurpose};
+use allotment_api::requests::{ClusterRequest, ClusterRequestGrant, Purpose};
 use allotment_api::traits::LOCAL_NODES;
 use allotment_client::own_access::is_logical;
 use allotment_core::conditions;
@@ -48,7 +48,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
     let grant = grant.ok();
     let status = request.status.clone().unwrap_or_default();
     let is_granted = row.not_granted.is_none();
-    let mut traits = status.extensions.granted.iter().flat_map(|it| &it.traits);
+    let mut traits = status.granted.iter().flat_map(|it| &it.traits);
     let has_local_nodes = traits.any(|name| name == LOCAL_NODES);
     let is_for_request = |access: &AccessRow| access.request.as_ref() == Some(&key);
     let own_access = match &own {
@@ -102,8 +102,8 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         }
         (pods)
         (usage)
-        (decision::candidates(&Rejections::of(&status.base)))
-        @if !status.base.conditions.is_empty() { (ui::folded("Conditions", ui::conditions(cx, &status.base.conditions))) }
+        (decision::candidates(&Rejections::of(&status)))
+        @if !status.conditions.is_empty() { (ui::folded("Conditions", ui::conditions(cx, &status.conditions))) }
         (ui::command(cx, &["allot", "explain", "cluster", name, "-n", namespace]))
     };
     let sharing = Sharing {
@@ -124,7 +124,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
             (request_actions::sleep_or_wake(cx, &key, &row.uid, matches!(row.state.as_str(), "Stopping" | "Sleeping")))
             @if row.state != "Moving" {
                 (request_actions::move_to_host(cx, &key, &row.uid))
-            } @else if request.spec.extensions.move_to.is_some() {
+            } @else if request.spec.move_to.is_some() {
                 (request_actions::cancel_move(cx, &key, &row.uid))
             }
         }
@@ -153,11 +153,11 @@ async fn missing(cx: &Context, key: &ObjectKey) -> View {
 }
 
 /// Lists the Purposes that the user can read. They set the sleep of virtual clusters only.
-async fn list_sleep_defaults(cx: &Context, is_virtual: bool) -> Vec<ExtendedPurpose> {
+async fn list_sleep_defaults(cx: &Context, is_virtual: bool) -> Vec<Purpose> {
     if !is_virtual {
         return Vec::new();
     }
-    let purposes = cx.list::<ExtendedPurpose>().await;
+    let purposes = cx.list::<Purpose>().await;
     purposes.iter().flat_map(Objects::iter).cloned().collect()
 }
 
@@ -175,14 +175,13 @@ async fn list_access(cx: &Context, namespace: &str) -> Result<Objects<AccessRow>
 }
 
 /// Renders what needs the user's attention. For a ready cluster, that is usually nothing.
-async fn notices(cx: &Context, request: &ExtendedClusterRequest, state: &str) -> Markup {
-    let Some(status) =
-        request.status.as_ref().map(|it| &it.base).filter(|it| it.observed_generation == request.metadata.generation)
+async fn notices(cx: &Context, request: &ClusterRequest, state: &str) -> Markup {
+    let Some(status) = request.status.as_ref().filter(|it| it.observed_generation == request.metadata.generation)
     else {
         return ui::notice(Tone::Info, "Waiting for a decision", "The latest spec has not been scheduled yet.");
     };
     if let Some(denial) = Denial::of(status) {
-        return decision::denial(cx, denial, &request.spec.base, "is").await;
+        return decision::denial(cx, denial, &request.spec, "is").await;
     }
     let caveats = CAVEATS
         .into_iter()
@@ -205,14 +204,14 @@ async fn notices(cx: &Context, request: &ExtendedClusterRequest, state: &str) ->
 /// Renders what the request got, or else what it asks for.
 fn details(
     cx: &Context,
-    request: &ExtendedClusterRequest,
+    request: &ClusterRequest,
     row: &RequestRow,
     grant: Option<&ClusterRequestGrant>,
     clusters: Option<&Objects<ClusterRow>>,
-    purposes: &[ExtendedPurpose],
+    purposes: &[Purpose],
 ) -> Markup {
-    let spec = &request.spec.base;
-    let granted = request.status.as_ref().and_then(|it| it.extensions.granted.as_ref());
+    let spec = &request.spec;
+    let granted = request.status.as_ref().and_then(|it| it.granted.as_ref());
     let sharing = match grant.map(|grant| grant.spec.resolved.dedicated).or(spec.dedicated) {
         Some(true) => "Dedicated",
         Some(false) => "Shared, so it cannot be copied",
@@ -236,8 +235,8 @@ fn details(
     ];
     let prefix = grant.map(|grant| grant.spec.prefix.as_str()).or(spec.prefix.as_deref());
     facts.extend(prefix.filter(|prefix| !prefix.is_empty()).map(|prefix| ("Name prefix", ui::text(prefix))));
-    facts.extend(request.spec.extensions.snapshot_ref.as_ref().map(|it| ("Copy of snapshot", ui::text(&it.name))));
-    facts.extend(request.spec.extensions.nodes.map(|nodes| ("Nodes", html! { (nodes) })));
+    facts.extend(request.spec.snapshot_ref.as_ref().map(|it| ("Copy of snapshot", ui::text(&it.name))));
+    facts.extend(request.spec.nodes.map(|nodes| ("Nodes", html! { (nodes) })));
     if wakes_on_visit(request, purposes) {
         facts.push(("Wakes on", ui::text("A visit to one of its URLs")));
     }

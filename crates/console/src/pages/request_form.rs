@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use allotment_api::requests::{ClusterSnapshot, ExtendedClusterRequestSpec, ExtendedPurpose};
+use allotment_api::requests::{ClusterRequestSpec, ClusterSnapshot, Purpose};
 use allotment_api::traits::{COMPUTE, TraitEntry};
 use allotment_client::request_spec::{DEFAULT_PURPOSE, parse_trait};
 use allotment_client::{offers, snapshots};
@@ -31,16 +31,16 @@ struct Draft<'a> {
     name: &'a str,
     /// The UID of the request that the form edits.
     uid: Option<String>,
-    spec: ExtendedClusterRequestSpec,
+    spec: ClusterRequestSpec,
 }
 
 pub(crate) async fn show(cx: &Context) -> View {
     let namespaces = cx.namespaces().await;
     let default = namespaces.first().unwrap_or(&cx.platform.namespace).as_str();
     let namespace = Some(cx.param("namespace")).filter(|name| is_namespace(name)).unwrap_or(default);
-    let mut spec = ExtendedClusterRequestSpec::default();
-    spec.base.traits.extend((cx.param("pods") == "true").then(|| parse_trait(COMPUTE)));
-    spec.extensions.snapshot_ref = snapshots::parse_reference(cx.param("from")).ok();
+    let mut spec = ClusterRequestSpec::default();
+    spec.traits.extend((cx.param("pods") == "true").then(|| parse_trait(COMPUTE)));
+    spec.snapshot_ref = snapshots::parse_reference(cx.param("from")).ok();
     render(cx, "Request a cluster", &Draft { namespace, name: cx.param("name"), uid: None, spec }).await
 }
 
@@ -59,12 +59,12 @@ async fn render(cx: &Context, title: &str, draft: &Draft<'_>) -> View {
         cx.personal_access(),
     );
     let offers = offers?;
-    let team_default = team.and_then(|team| team.spec.extensions.default_purpose);
+    let team_default = team.and_then(|team| team.spec.default_purpose);
     let purpose = selected_purpose(cx, draft, &offers, team_default.as_deref().unwrap_or(DEFAULT_PURPOSE));
     let offer = offers.iter().find(|offer| purpose.split(',').any(|name| name == offer.name));
     let mut limits = Limits::default();
     for offer in offers.iter().filter(|offer| purpose.split(',').any(|name| name == offer.name)) {
-        limits.add(&offer.name, &cx.fetch::<ExtendedPurpose>("", &offer.name).await?.spec.extensions);
+        limits.add(&offer.name, &cx.fetch::<Purpose>("", &offer.name).await?.spec);
     }
     let terms = html! {
         div.pad.stack {
@@ -110,7 +110,7 @@ async fn render(cx: &Context, title: &str, draft: &Draft<'_>) -> View {
 
 /// Returns the selected Purpose, or several with commas between them.
 fn selected_purpose(cx: &Context, draft: &Draft<'_>, offers: &[PurposeOffer], default: &str) -> String {
-    let named = [cx.param("purpose").to_owned(), draft.spec.base.purposes.join(",")];
+    let named = [cx.param("purpose").to_owned(), draft.spec.purposes.join(",")];
     let best = offers.iter().min_by_key(|offer| {
         let lacks_pods = needs_pods(draft) && offer.traits_for_pods().is_empty();
         (offer.unavailable.is_some(), lacks_pods, offer.name != default, !offer.dedicated)
@@ -119,7 +119,7 @@ fn selected_purpose(cx: &Context, draft: &Draft<'_>, offers: &[PurposeOffer], de
 }
 
 fn needs_pods(draft: &Draft<'_>) -> bool {
-    draft.spec.base.traits.iter().any(|entry| describe_trait(entry) == COMPUTE)
+    draft.spec.traits.iter().any(|entry| describe_trait(entry) == COMPUTE)
 }
 
 fn names(draft: &Draft<'_>, namespaces: &[String]) -> Markup {
@@ -203,7 +203,7 @@ fn pods(draft: &Draft<'_>, offer: Option<&PurposeOffer>, all: &[PurposeOffer]) -
 fn version(draft: &Draft<'_>, offer: Option<&PurposeOffer>) -> Markup {
     let mut choices = vec![("", "Any")];
     choices.extend(offer.into_iter().flat_map(|offer| &offer.versions).map(|it| (it.as_str(), it.as_str())));
-    let selected = draft.spec.base.kubernetes.as_ref().and_then(|kubernetes| kubernetes.version.as_deref());
+    let selected = draft.spec.kubernetes.as_ref().and_then(|kubernetes| kubernetes.version.as_deref());
     select("version", "Kubernetes version", &choices, selected.unwrap_or_default())
 }
 
@@ -213,7 +213,7 @@ fn lifetime(draft: &Draft<'_>, limits: &Limits) -> Markup {
     let is_allowed = |text: &str| limits.max.as_ref().is_none_or(|(max, _)| lifetimes::parse(text) <= Some(*max));
     let mut choices = vec![("", default.as_str())];
     choices.extend(ui::DURATIONS.into_iter().filter(|(text, _)| is_allowed(text)));
-    select("lifetime", "Delete after", &choices, draft.spec.extensions.lifetime.as_deref().unwrap_or_default())
+    select("lifetime", "Delete after", &choices, draft.spec.lifetime.as_deref().unwrap_or_default())
 }
 
 fn source(draft: &Draft<'_>, snapshots: Option<&Objects<ClusterSnapshot>>) -> Markup {
@@ -222,13 +222,13 @@ fn source(draft: &Draft<'_>, snapshots: Option<&Objects<ClusterSnapshot>>) -> Ma
     let names: Vec<_> = usable.take(MAX_CHOICES).map(|(key, _)| (key.to_string(), key.name.as_str())).collect();
     let mut choices = vec![("", "None")];
     choices.extend(names.iter().map(|(key, name)| (key.as_str(), *name)));
-    let selected = draft.spec.extensions.snapshot_ref.as_ref();
+    let selected = draft.spec.snapshot_ref.as_ref();
     let selected = selected.map(|it| format!("{}/{}", it.namespace.as_deref().unwrap_or(draft.namespace), it.name));
     select("from", "Start from snapshot", &choices, &selected.unwrap_or_default())
 }
 
 fn more_options(draft: &Draft<'_>, offer: Option<&PurposeOffer>) -> Markup {
-    let spec = &draft.spec.base;
+    let spec = &draft.spec;
     let others = spec.traits.iter().filter(|entry| describe_trait(entry) != COMPUTE);
     let (plain, expressions): (Vec<&TraitEntry>, Vec<&TraitEntry>) = others.partition(|entry| entry.key().is_some());
     let offered = offer.into_iter().flat_map(|offer| &offer.traits).map(String::as_str).filter(|name| *name != COMPUTE);

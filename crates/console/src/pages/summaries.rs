@@ -4,9 +4,7 @@ use allotment_api::catalog::CloudProfile;
 use allotment_api::names;
 use allotment_api::reasons::{AccessReason, ConditionType, Verdict};
 use allotment_api::requests::AccessSubject;
-use allotment_api::requests::{
-    AccessType, Cluster, DeletionPolicy, ExtendedAccessRequest, ExtendedClusterRequest, ExtendedPurpose, ObjectRef,
-};
+use allotment_api::requests::{AccessRequest, AccessType, Cluster, ClusterRequest, DeletionPolicy, ObjectRef, Purpose};
 use allotment_api::traits::TraitEntry;
 use allotment_client::roles;
 use allotment_core::access::people::holder_of;
@@ -77,19 +75,19 @@ pub(super) struct RequestRow {
 }
 
 impl Cached for RequestRow {
-    type Object = ExtendedClusterRequest;
+    type Object = ClusterRequest;
 
-    fn from_object(request: ExtendedClusterRequest) -> Self {
-        let granted = request.status.as_ref().and_then(|status| status.extensions.granted.clone()).unwrap_or_default();
-        let cluster = request.status.as_ref().and_then(|status| status.base.cluster_ref.as_ref());
+    fn from_object(request: ClusterRequest) -> Self {
+        let granted = request.status.as_ref().and_then(|status| status.granted.clone()).unwrap_or_default();
+        let cluster = request.status.as_ref().and_then(|status| status.cluster_ref.as_ref());
         RequestRow {
             creator: request.annotations().get(names::CREATED_BY).cloned(),
             uid: request.uid().unwrap_or_default(),
             state: overview::request_state(&request).to_owned(),
-            purposes: request.spec.base.purposes.clone(),
+            purposes: request.spec.purposes.clone(),
             cluster: cluster.map(|cluster| resolve(cluster, request.namespace())),
             created: request.creation_timestamp().map(|time| time.0),
-            deadline: lifetimes::deadline_of(&request.metadata, &request.spec.extensions),
+            deadline: lifetimes::deadline(&request),
             version: granted.version,
             runs_pods: granted.runs_pods,
             not_granted: RequestSummary::new(request).map(Box::new),
@@ -148,15 +146,15 @@ pub(super) struct AccessRow {
 }
 
 impl Cached for AccessRow {
-    type Object = ExtendedAccessRequest;
+    type Object = AccessRequest;
 
-    fn from_object(access: ExtendedAccessRequest) -> Self {
+    fn from_object(access: AccessRequest) -> Self {
         let annotation = |name: &str| access.annotations().get(name);
         let target = |target: &ObjectRef| resolve(target, access.namespace());
-        let spec = &access.spec.base;
+        let spec = &access.spec;
         let status = access.status.clone().unwrap_or_default();
         let of_rules = spec.permissions.iter().map(|permission| permission.namespace.clone());
-        let of_roles = access.spec.extensions.role_refs.iter().map(|role| role.namespace.clone());
+        let of_roles = access.spec.role_refs.iter().map(|role| role.namespace.clone());
         let namespaces: Vec<_> = of_rules.chain(of_roles).collect();
         // On a shared Cluster, a default role applies in the namespace `PREFIX-default`.
         let prefix = namespaces.iter().flatten().find_map(|namespace| namespace.strip_suffix("default"));
@@ -169,8 +167,8 @@ impl Cached for AccessRow {
             cluster: live_in_name.or_else(|| spec.cluster_ref.as_ref().map(target)),
             live_in: annotation(names::LIVE_IN).cloned(),
             requested_by: spec.requested_by.as_ref().map(|user| user.username.clone()).unwrap_or_default(),
-            subject: access.spec.extensions.subject.clone(),
-            holder: holder_of(&access.clone().fold(), access.spec.extensions.subject.as_ref()),
+            subject: access.spec.subject.clone(),
+            holder: holder_of(&access),
             role: roles::name_of_access(&access, prefix.unwrap_or_default()),
             namespaces,
             state: match access.metadata.deletion_timestamp {
@@ -222,7 +220,7 @@ pub(super) async fn purposes(
     cx: &Context,
     clusters: Option<&Objects<ClusterRow>>,
 ) -> Result<Vec<PurposeSummary>, Problem> {
-    let purposes: Vec<ExtendedPurpose> = cx.list::<ExtendedPurpose>().await?.iter().cloned().collect();
+    let purposes: Vec<Purpose> = cx.list::<Purpose>().await?.iter().cloned().collect();
     let counts = async {
         let clusters = clusters.filter(|clusters| clusters.is_complete)?;
         let counted = ClusterCounts::new(clusters.iter().map(|cluster| &cluster.summary));
@@ -288,7 +286,7 @@ mod tests {
 
     #[test]
     fn expired_access_is_not_shown_as_denied() {
-        let mut access = ExtendedAccessRequest::new("dev", Default::default());
+        let mut access = AccessRequest::new("dev", Default::default());
         access.status = from_value(json!({"status": "Denied", "reason": "Expired", "message": "update"})).unwrap();
         let row = AccessRow::from_object(access);
         assert_eq!((row.state, row.cause), ("Expired", None));

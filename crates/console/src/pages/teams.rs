@@ -1,6 +1,6 @@
 //! The teams, with their members, their clusters and their usage.
 
-use allotment_api::tenancy::ExtendedProject;
+use allotment_api::tenancy::Project;
 use allotment_client::teams;
 use allotment_views::team::{self, Amounts, TeamSummary};
 use maud::{Markup, html};
@@ -12,9 +12,9 @@ use crate::links;
 use crate::ui::{self, Page, View, cells};
 
 pub(crate) async fn list(cx: &Context) -> View {
-    let mut teams = match cx.list_all::<ExtendedProject>().await {
+    let mut teams = match cx.list_all::<Project>().await {
         Ok(all) => all.iter().cloned().map(TeamSummary::from).collect(),
-        Err(_) => teams::list_own::<ExtendedProject>(&cx.platform).await?,
+        Err(_) => teams::list_own::<Project>(&cx.platform).await?,
     };
     count_clusters(cx, &mut teams).await;
     let row = |team: &TeamSummary| {
@@ -30,8 +30,8 @@ pub(crate) async fn list(cx: &Context) -> View {
 }
 
 pub(crate) async fn show(cx: &Context, name: &str) -> View {
-    let project = cx.get::<ExtendedProject>("", name).await?;
-    let mut summary = TeamSummary::from(ExtendedProject::clone(&project));
+    let project = cx.get::<Project>("", name).await?;
+    let mut summary = TeamSummary::from(Project::clone(&project));
     count_clusters(cx, std::slice::from_mut(&mut summary)).await;
     let members = members::cards(cx, &project).await;
     let clusters = ui::or_problem(&cx.list_in::<RequestRow>(&summary.namespace).await, |all| {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::Duration;
 
-use allotment_api::requests::ExtendedClusterRequest;
+use allotment_api::requests::ClusterRequest;
 use allotment_api::tenancy::Project;
 use allotment_client::teams;
 use futures::{StreamExt as _, stream};
@@ -115,7 +115,7 @@ pub(super) async fn check(client: &Client, namespace: &str) -> Result<(), Proble
     list_one(Api::namespaced(client.clone(), namespace)).await
 }
 
-async fn list_one(requests: Api<ExtendedClusterRequest>) -> Result<(), Problem> {
+async fn list_one(requests: Api<ClusterRequest>) -> Result<(), Problem> {
     requests.list(&ListParams::default().limit(1)).await?;
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use allotment_api::requests::{AccessExtensions, AccessRequest, Extensions as _, SecretFormat};
+use allotment_api::requests::{AccessRequest, SecretFormat};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::ByteString;
@@ -26,7 +26,7 @@ pub(super) fn add_format(
     kubeconfig: &str,
 ) {
     let mut entries = scope(request);
-    match AccessExtensions::of(request).secret_format {
+    match request.spec.secret_format {
         Some(SecretFormat::ArgoCd) => {
             let mut tls = json!({"caData": STANDARD.encode(&endpoint.certificate_authority)});
             if let Some(name) = &endpoint.tls_server_name {
@@ -45,12 +45,11 @@ pub(super) fn add_format(
 
 /// Returns the entries that depend on the permissions. If `namespaces` is empty, Argo CD watches the whole cluster.
 pub(super) fn scope(request: &AccessRequest) -> Vec<(&'static str, String)> {
-    let extensions = AccessExtensions::of(request);
-    if extensions.secret_format != Some(SecretFormat::ArgoCd) {
+    if request.spec.secret_format != Some(SecretFormat::ArgoCd) {
         return Vec::new();
     }
     let mut namespaces: BTreeSet<_> = request.spec.permissions.iter().map(|it| it.namespace.as_deref()).collect();
-    namespaces.extend(extensions.role_refs.iter().map(|role| role.namespace.as_deref()));
+    namespaces.extend(request.spec.role_refs.iter().map(|role| role.namespace.as_deref()));
     let is_cluster_wide = namespaces.remove(&None);
     let namespaces: Vec<&str> = namespaces.into_iter().flatten().collect();
     vec![("namespaces", namespaces.join(",")), ("clusterResources", is_cluster_wide.to_string())]

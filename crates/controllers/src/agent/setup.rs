@@ -5,7 +5,7 @@ use std::sync::Arc;
 use allotment_api::catalog::{Shoot, Stored};
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::placement::{Seed, ShootCertificate};
-use allotment_api::tenancy::ExtendedProject;
+use allotment_api::tenancy::Project;
 use allotment_pki::KeySource;
 use k8s_openapi::api::core::v1::Secret;
 
@@ -37,7 +37,7 @@ pub(crate) fn register(
     let cache = shared_cache(registry);
     let client = registry.client.clone();
     registry.watch::<Seed, _>(&cache);
-    registry.watch_with(&cache, WatchOptions::default(), ExtendedProject::fold);
+    registry.watch::<Project, _>(&cache);
     registry.watch::<ShootCertificate, _>(&cache);
     registry.watch_with(&cache, WatchOptions::<Stored<Shoot>>::default().page_size(500), binding_of);
     let records = WatchOptions::default().namespace(PLANES_NAMESPACE).labels(SHOOT_UID_LABEL);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use allotment_api::catalog::{Shoot, Stored};
 use allotment_api::placement::Seed;
 use allotment_api::tenancy::names::{COPIED_FROM, PROJECT_NAMESPACE_PREFIX};
-use allotment_api::tenancy::{ExtendedProject, ProjectGroup, SeedBinding};
+use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_core::catalog::{PrivateKind, ProfileKey};
 use allotment_core::placement::ShootEntry;
 use kube::api::ListParams;
@@ -62,7 +62,7 @@ impl Binder<'_> {
                 && self.cache.read().snapshot.policy.project_of(namespace).is_none()
         };
         if shoots.iter().any(|shoot| lacks_project(&shoot.key.namespace)) {
-            self.refresher().refresh_kind(None, ExtendedProject::fold).await?;
+            self.refresher().refresh_kind(None, identity::<Project>).await?;
         }
         for shoot in shoots {
             let Some(ProfileKey::Private(key)) = &shoot.profile else { continue };

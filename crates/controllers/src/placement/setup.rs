@@ -4,7 +4,7 @@ use std::convert::identity;
 
 use allotment_api::catalog::{Shoot, Stored};
 use allotment_api::placement::{GARDEN_NAMESPACE, Seed};
-use allotment_api::tenancy::{ExtendedProject, ProjectGroup, SeedBinding};
+use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_core::placement::{Snapshot, Strategy};
 use allotment_machinery::env::Clock;
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -24,7 +24,7 @@ use crate::requests::cache::watch_placement;
 pub(crate) fn register(registry: &mut Registry, strategy: Strategy, trust: Trust) {
     let cache = registry.add_cache(State::new(strategy, trust.clone()));
     registry.watch::<Seed, _>(&cache);
-    registry.watch_with(&cache, WatchOptions::default(), ExtendedProject::fold);
+    registry.watch::<Project, _>(&cache);
     registry.watch::<ProjectGroup, _>(&cache);
     let bindings = || WatchOptions::<SeedBinding>::default().labels(&originals());
     registry.watch_with(&cache, bindings(), identity);

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use allotment_api::controlplanes::NestedConfig;
 use allotment_api::names::is_platform_finalizer;
-use allotment_api::nodes::ExtendedNestedConfig;
 use allotment_api::requests::{AccessRequest, Cluster};
 use allotment_core::instance::NotHolder;
 use kube::ResourceExt;
@@ -139,7 +139,7 @@ impl ProviderRegistry {
     pub(crate) fn register_nested(mut self, registry: &mut Registry, cache: &Arc<RequestsCache>) -> Self {
         match self.nested.take() {
             // A standby replica needs only the labels that state locations.
-            Some(_) if registry.env.is_none() => registry.watch_optional::<ExtendedNestedConfig, _>(cache),
+            Some(_) if registry.env.is_none() => registry.watch_optional::<NestedConfig, _>(cache),
             Some(options) => self.providers.push(Arc::new(Nested::register(registry, cache, options))),
             None => {}
         }

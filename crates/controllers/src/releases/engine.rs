@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use allotment_api::reasons::UpdaterReason;
-use allotment_api::releases::ExtendedClusterVersionStatus;
+use allotment_api::releases::ClusterVersionStatus;
 use allotment_core::releases::apply::{
     Accepted, ApplyError, ClusterRecord, Inventory, ObjectState, Phase, Plan, Progress, StatusInputs, UpdaterRule,
     Warnings, decide_status,
@@ -282,10 +282,10 @@ impl<'a> Engine<'a> {
         phase: Phase<'_>,
         progress: &Progress,
     ) -> Result<(), ApplyError> {
-        let decide = |status: &mut ExtendedClusterVersionStatus| {
-            let mut new = decide_status(&status.base, inputs.status, phase, progress, self.env.now());
-            inputs.warnings.report(&mut new, &status.base.conditions, self.env.now());
-            status.base = new;
+        let decide = |status: &mut ClusterVersionStatus| {
+            let mut new = decide_status(&status, inputs.status, phase, progress, self.env.now());
+            inputs.warnings.report(&mut new, &status.conditions, self.env.now());
+            *status = new;
         };
         recorder.save_status(decide).await
     }

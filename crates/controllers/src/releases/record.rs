@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use allotment_api::reasons::UpdaterReason;
 use allotment_api::releases::names::{CLUSTER_VERSION, FIELD_MANAGER, GROUP, INVENTORY, NAMESPACE};
-use allotment_api::releases::{ExtendedClusterVersion, ExtendedClusterVersionSpec, ExtendedClusterVersionStatus};
+use allotment_api::releases::{ClusterVersion, ClusterVersionSpec, ClusterVersionStatus};
 use allotment_core::releases::apply::{AcceptedRelease, ApplyError, ClusterRecord, Entry, Inventory, Warnings};
 use allotment_core::releases::{ObjectId, ReleaseInfo};
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
@@ -78,8 +78,8 @@ impl<'a> Recorder<'a> {
         })
     }
 
-    pub(super) fn cluster_version(&self) -> Option<ExtendedClusterVersion> {
-        self.record.cluster_version.clone().map(ExtendedClusterVersion::unfold)
+    pub(super) fn cluster_version(&self) -> Option<ClusterVersion> {
+        self.record.cluster_version.clone()
     }
 
     /// Checks a pass with the release `new`. A warning stops nothing, so unreadable ClusterOperators count as none.
@@ -97,8 +97,7 @@ impl<'a> Recorder<'a> {
 
     fn set_cluster_version(&mut self, stored: Option<DynamicObject>) -> Result<(), ApplyError> {
         let decoded = serde_json::from_value::<Option<_>>(json!(stored)).map_err(kube::Error::SerdeError);
-        self.record.cluster_version =
-            decoded.map_err(cannot("read the ClusterVersion"))?.map(ExtendedClusterVersion::fold);
+        self.record.cluster_version = decoded.map_err(cannot("read the ClusterVersion"))?;
         self.stored = stored.map_or(Value::Null, |object| object.data);
         Ok(())
     }
@@ -175,9 +174,9 @@ impl<'a> Recorder<'a> {
             version_crd::ensure(self.client).await?;
             // The inventory's UID is the same for every updater, and outlives a deleted ClusterVersion.
             let cluster_id = self.config_map.as_ref().and_then(|map| map.metadata.uid.clone()).unwrap_or_default();
-            let mut spec = ExtendedClusterVersionSpec::default();
-            spec.base.cluster_id = cluster_id;
-            let body = json!(ExtendedClusterVersion::new(CLUSTER_VERSION, spec)).to_string();
+            let mut spec = ClusterVersionSpec::default();
+            spec.cluster_id = cluster_id;
+            let body = json!(ClusterVersion::new(CLUSTER_VERSION, spec)).to_string();
             // kube-apiserver delays a POST by two seconds if the CRD is new, but not an apply.
             let created =
                 retry(|| write_cluster_version(self.client, CLUSTER_ID_MANAGER, Operation::Apply(&body))).await;
@@ -187,17 +186,14 @@ impl<'a> Recorder<'a> {
     }
 
     /// Writes the changes that `decide` makes to the status, if the ClusterVersion exists. All other fields stay.
-    pub(super) async fn save_status(
-        &mut self,
-        decide: impl Fn(&mut ExtendedClusterVersionStatus),
-    ) -> Result<(), ApplyError> {
+    pub(super) async fn save_status(&mut self, decide: impl Fn(&mut ClusterVersionStatus)) -> Result<(), ApplyError> {
         for _ in 0..MAX_CONFLICTS {
             let Some(mut object) = self.cluster_version() else { return Ok(()) };
             let old = object.status.take().unwrap_or_default();
             let mut new = old.clone();
             decide(&mut new);
             let mut without_profile = new.clone();
-            without_profile.base.cluster_profile = None;
+            without_profile.cluster_profile = None;
             if new == old || (without_profile == old && version_crd::drops_profile(self.client).await) {
                 return Ok(());
             }
@@ -239,7 +235,7 @@ async fn observe_inventory(client: &Client, namespace: &str, name: &str) -> Resu
 }
 
 async fn observe_cluster_version(client: &Client) -> Result<Option<DynamicObject>, ApplyError> {
-    let api = Api::<DynamicObject>::all_with(client.clone(), &ApiResource::erase::<ExtendedClusterVersion>(&()));
+    let api = Api::<DynamicObject>::all_with(client.clone(), &ApiResource::erase::<ClusterVersion>(&()));
     optional(with_timeout(api.get(CLUSTER_VERSION)).await).map_err(cannot("read the ClusterVersion"))
 }
 
@@ -248,7 +244,7 @@ async fn write_cluster_version(
     manager: &str,
     operation: Operation<'_>,
 ) -> kube::Result<Option<DynamicObject>> {
-    operation.send_to(client, manager, ExtendedClusterVersion::url_path(&(), None), CLUSTER_VERSION).await
+    operation.send_to(client, manager, ClusterVersion::url_path(&(), None), CLUSTER_VERSION).await
 }
 
 fn lost_race(recorded: Option<&str>, own: &str) -> ApplyError {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use allotment_api::reasons::UpdaterReason;
 use allotment_api::releases::names::{CLUSTER_VERSION, NAMESPACE};
-use allotment_api::releases::{ExtendedClusterVersion, ReleaseRef};
+use allotment_api::releases::{ClusterVersion, ReleaseRef};
 use allotment_core::releases::Payload;
 use allotment_core::releases::apply::{
     ApplyError, ClusterRecord, Progress, Setting, UpdaterRule, with_idle_updater, with_rejection,
@@ -149,9 +149,8 @@ impl Updater<'_> {
     /// Waits for one interval on a fleet's cluster. Exiting would fail a rollout that contains the updater's Deployment.
     async fn idle(&self, recorder: &Recorder<'_>) {
         let mut writer = recorder.clone();
-        if let Err(error) = writer
-            .save_status(|status| status.base = with_idle_updater(&status.base, &recorder.record, self.env.now()))
-            .await
+        if let Err(error) =
+            writer.save_status(|status| *status = with_idle_updater(&status, &recorder.record, self.env.now())).await
         {
             warn!(error = ?error.message, "failed to update the ClusterVersion's status, retrying");
         }
@@ -182,7 +181,7 @@ impl Updater<'_> {
         if reconciled.is_err_and(|error| error.is_rejection()) {
             recorder
                 .clone()
-                .save_status(|status| status.base = with_rejection(&status.base, &rejection, self.env.now()))
+                .save_status(|status| *status = with_rejection(&status, &rejection, self.env.now()))
                 .await?;
         }
         Err(rejection)
@@ -253,15 +252,15 @@ impl Updater<'_> {
 }
 
 /// Waits until the ClusterVersion asks for something else than `seen` did. Its creation by the updater is no change.
-async fn spec_change(client: &Client, seen: Option<ExtendedClusterVersion>) {
-    let request = |object: Option<ExtendedClusterVersion>| {
+async fn spec_change(client: &Client, seen: Option<ClusterVersion>) {
+    let request = |object: Option<ClusterVersion>| {
         let mut spec = object.map(|object| object.spec).unwrap_or_default();
-        spec.base.cluster_id.clear();
+        spec.cluster_id.clear();
         spec
     };
     let seen = request(seen);
     let mut failures = 0;
-    let mut events = watch_object(Api::<ExtendedClusterVersion>::all(client.clone()), CLUSTER_VERSION);
+    let mut events = watch_object(Api::<ClusterVersion>::all(client.clone()), CLUSTER_VERSION);
     while let Some(event) = events.next().await {
         match event.map(request) {
             Ok(current) if current != seen => return,

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use allotment_api::names::{ACCESS_REQUEST, HEARTBEAT, SYSTEM_NAMESPACE};
 use allotment_api::requests::{
-    AccessPolicy, Cluster, ClusterProvider, ClusterRequestGrant, ClusterSnapshot, ExistingConfig,
-    ExtendedAccessRequest, ExtendedClusterRequest, ExtendedPurpose, KindConfig, ProviderConfig, TraitEquivalence,
-    UserBlock,
+    AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ClusterSnapshot,
+    ExistingConfig, KindConfig, ProviderConfig, Purpose, TraitEquivalence, UserBlock,
 };
 use allotment_core::instance::Instance;
 use allotment_core::nodes::validation::is_local;
@@ -150,15 +149,15 @@ fn register_watches(registry: &mut Registry, cache: &Arc<RequestsCache>) {
     registry.watch::<ProviderConfig, _>(cache);
     registry.watch::<ExistingConfig, _>(cache);
     registry.watch::<KindConfig, _>(cache);
-    registry.watch_with(cache, WatchOptions::default(), ExtendedPurpose::fold);
+    registry.watch::<Purpose, _>(cache);
     registry.watch::<TraitEquivalence, _>(cache);
     registry.watch::<Namespace, _>(cache);
     registry.watch::<Cluster, _>(cache);
-    registry.watch_with(cache, WatchOptions::default(), ExtendedClusterRequest::fold);
+    registry.watch::<ClusterRequest, _>(cache);
     registry.watch::<ClusterRequestGrant, _>(cache);
     registry.watch::<AccessPolicy, _>(cache);
     registry.watch::<UserBlock, _>(cache);
-    registry.watch_with(cache, WatchOptions::default(), ExtendedAccessRequest::fold);
+    registry.watch::<AccessRequest, _>(cache);
 
     let secrets = WatchOptions::default().labels(ACCESS_REQUEST);
     registry.watch_with(cache, secrets, |secret: Secret| AccessSecret::read(&secret));

@@ -135,9 +135,7 @@ impl Controller {
                 Action::Delete(uid) => self.delete_namespace(key, uid).await.map(|()| false),
                 _ => executor.write::<Namespace>(key, operation).await,
             },
-            Resource::Project => {
-                executor.write_with(key, operation, allotment_api::tenancy::ExtendedProject::fold).await
-            }
+            Resource::Project => executor.write::<Project>(key, operation).await,
             Resource::ProjectGroup => executor.write::<ProjectGroup>(key, operation).await,
             Resource::SeedBinding => executor.write::<SeedBinding>(key, operation).await,
             Resource::Seed => executor.write::<Seed>(key, operation).await,

@@ -7,7 +7,7 @@ use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::placement::Seed;
 use allotment_api::requests::UserBlock;
 use allotment_api::tenancy::names::MEMBER_RBAC;
-use allotment_api::tenancy::{ExtendedProject, ProjectGroup, SeedBinding};
+use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_core::tenancy::{decide_binding, decide_group, decide_project, decide_taints};
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, RoleBinding};
@@ -24,7 +24,7 @@ pub(crate) fn register(registry: &mut Registry, trust: Trust) {
     // Admission does not read this cache, so a standby replica needs none.
     let Some(env) = registry.env.clone() else { return };
     let cache = registry.add_cache(State::new(trust));
-    registry.watch_with(&cache, WatchOptions::default(), ExtendedProject::fold);
+    registry.watch::<Project, _>(&cache);
     registry.watch::<ProjectGroup, _>(&cache);
     registry.watch::<SeedBinding, _>(&cache);
     registry.watch::<Seed, _>(&cache);

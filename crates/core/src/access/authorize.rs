@@ -260,7 +260,7 @@ fn check_access_policies(snapshot: &Snapshot, request: &AccessRequest, reference
             return Err(Refused::new(AccessReason::NotAllowed, message));
         }
     }
-    for role in &snapshot.extensions.access.of(request).role_refs {
+    for role in &request.spec.role_refs {
         if find_missing(&full_access(role.namespace.clone())).is_some() {
             let message = format!(
                 "{}, but no AccessPolicy in namespace {:?} allows namespace {own_namespace:?} everything; {}, or ask \

@@ -25,9 +25,9 @@ pub const OWN_TOKEN_SUFFIX: &str = "-token";
 /// The length of the digest of the user's name in such a name.
 const DIGEST_LENGTH: usize = 8;
 
-/// Returns the holder of a request whose `spec.subject` is `subject`.
-pub fn holder_of(request: &AccessRequest, subject: Option<&AccessSubject>) -> Option<AccessSubject> {
-    if let Some(subject) = subject {
+/// Returns the user or group with whom the access ends.
+pub fn holder_of(request: &AccessRequest) -> Option<AccessSubject> {
+    if let Some(subject) = &request.spec.subject {
         return Some(subject.clone());
     }
     let is_for_requester = is_own_token(request)
@@ -48,10 +48,6 @@ pub(super) fn is_own_token(request: &AccessRequest) -> bool {
     digest.len() == DIGEST_LENGTH && digest.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-pub(super) fn holder(snapshot: &Snapshot, request: &AccessRequest) -> Option<AccessSubject> {
-    holder_of(request, snapshot.extensions.access.of(request).subject.as_ref())
-}
-
 /// Returns whether the holder has requested the access.
 pub(super) fn is_own(request: &AccessRequest, holder: &AccessSubject) -> bool {
     holder.kind == SubjectKind::User && request.spec.requested_by.as_ref().is_some_and(|it| it.username == holder.name)
@@ -66,7 +62,7 @@ pub(super) fn check(snapshot: &Snapshot, request: &AccessRequest) -> Result<(), 
              namespace; ask an admin of the team to share the cluster"
         ));
     }
-    let Some(holder) = holder(snapshot, request) else { return Ok(()) };
+    let Some(holder) = holder_of(request) else { return Ok(()) };
     if holder.kind == SubjectKind::User
         && let Some(block) = find_block(snapshot, request, &holder.name)
     {
@@ -100,7 +96,7 @@ pub(super) fn mark_member(snapshot: &Snapshot, request: &AccessRequest) -> Optio
     if annotation(request, names::FOR_MEMBER).is_some() {
         return None;
     }
-    let holder = holder(snapshot, request)?;
+    let holder = holder_of(request)?;
     if !is_member(snapshot, request, &holder, &SignIns::of(request).ok()?) {
         return None;
     }
@@ -148,7 +144,7 @@ fn has_login(snapshot: &Snapshot, request: &AccessRequest, team: &str, user: &st
     if request.metadata.creation_timestamp < team.project.metadata.creation_timestamp {
         return false;
     }
-    team.extensions.invitations.iter().any(|it| it.user == user && it.state != InvitationState::Ended)
+    team.project.spec.invitations.iter().any(|it| it.user == user && it.state != InvitationState::Ended)
 }
 
 /// Returns whether the target is anything but a ClusterRequest that the requester has created in the same namespace.

@@ -56,7 +56,7 @@ pub(crate) fn select_method(
     prefix: &str,
     is_active: bool,
 ) -> Result<AccessMethod, Refused> {
-    if let Some(subject) = &snapshot.extensions.access.of(request).subject {
+    if let Some(subject) = &request.spec.subject {
         return Ok(AccessMethod::Personal(subject.clone()));
     }
     let requested = request.spec.type_.unwrap_or_default();
@@ -75,7 +75,7 @@ pub(crate) fn select_method(
         return Err(unsupported(requested, &cause));
     }
     match (profile.access_by.unwrap_or_default(), requested) {
-        (AccessBy::Provider, _) if snapshot.extensions.access.of(request).secret_format.is_some() => {
+        (AccessBy::Provider, _) if request.spec.secret_format.is_some() => {
             let message = "spec.secretFormat is not available, because the Cluster's provider writes the Secret; \
                            create the AccessRequest without it, and read the key kubeconfig";
             Err(Refused::new(AccessReason::AccessTypeNotSupported, message.to_owned()))

@@ -80,15 +80,14 @@ impl Snapshot {
         None
     }
 
-    /// Returns whether a folded AccessRequest keeps a host from serving only its owner.
+    /// Returns whether an AccessRequest keeps a host from serving only its owner.
     pub fn is_for_other_person(&self, access: &AccessRequest, host: &str) -> bool {
-        let extensions = self.extensions.access.of(access);
-        if let Some(subject) = &extensions.subject {
+        if let Some(subject) = &access.spec.subject {
             return !is_own(access, subject) || !is_from_owner(access);
         }
         if is_from_owner(access) {
             // A Secret for a GitOps tool is for a program, whatever its name is.
-            return extensions.secret_format.is_none() && is_shared_file(access);
+            return access.spec.secret_format.is_none() && is_shared_file(access);
         }
         // A ServiceAccount is a program that the owner has set up. It matters only if it would get the host's freedoms.
         let author = access.spec.requested_by.as_ref();
@@ -164,7 +163,7 @@ mod tests {
 
     use allotment_api::hosts::HostConfig;
     use allotment_api::nodes::names::MAY_USE_LOCAL_NODES;
-    use allotment_api::requests::ExtendedAccessRequest;
+    use allotment_api::requests::AccessRequest;
     use serde_json::{Value, from_value, json};
 
     use super::*;
@@ -179,7 +178,7 @@ mod tests {
         if author == OWNER {
             metadata["annotations"] = json!({MAY_USE_LOCAL_NODES: "true"});
         }
-        from_value::<ExtendedAccessRequest>(json!({"metadata": metadata, "spec": spec})).unwrap().fold()
+        from_value::<AccessRequest>(json!({"metadata": metadata, "spec": spec})).unwrap()
     }
 
     /// Returns a snapshot with the Cluster `default/on-host`, whose host has these settings and this condition.

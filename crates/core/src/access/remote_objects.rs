@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::names;
-use allotment_api::requests::{AccessExtensions, AccessRequest, Extensions as _};
+use allotment_api::requests::AccessRequest;
 use allotment_fields::Fields as _;
 use allotment_machinery::rbac::{PolicyRule, compact, uncovered};
 use k8s_openapi::api::rbac::v1::PolicyRule as ApiRule;
@@ -63,13 +63,13 @@ pub(crate) fn namespaces(request: &AccessRequest) -> BTreeSet<String> {
 
 fn requested_namespaces(request: &AccessRequest) -> impl Iterator<Item = String> {
     let of_rules = request.spec.permissions.iter().filter_map(|permission| permission.namespace.clone());
-    let of_roles = AccessExtensions::of(request).role_refs.into_iter().filter_map(|role| role.namespace);
+    let of_roles = request.spec.role_refs.iter().filter_map(|role| role.namespace.clone());
     of_rules.chain(of_roles)
 }
 
 /// Returns whether the request asks for any rules or roles.
 pub(crate) fn needs_bindings(request: &AccessRequest) -> bool {
-    !request.spec.permissions.is_empty() || !AccessExtensions::of(request).role_refs.is_empty()
+    !request.spec.permissions.is_empty() || !request.spec.role_refs.is_empty()
 }
 
 /// Returns a requested namespace that does not exist and must not be created.
@@ -118,7 +118,7 @@ pub(crate) fn desired(request: &AccessRequest, uid: &str, subject: Subject<'_>) 
             "subjects": [subject],
         }));
     }
-    for role in AccessExtensions::of(request).role_refs {
+    for role in request.spec.role_refs.clone() {
         let binding = if role.namespace.is_some() { "RoleBinding" } else { "ClusterRoleBinding" };
         let kind = role.kind.as_str();
         let mut metadata = metadata(role.namespace.as_deref());

@@ -18,8 +18,7 @@ pub(super) fn check(
     cluster: &Cluster,
     method: &AccessMethod,
 ) -> Result<(), Refused> {
-    let extensions = snapshot.extensions.access.of(request);
-    let Some(role) = extensions.role_refs.first() else { return Ok(()) };
+    let Some(role) = request.spec.role_refs.first() else { return Ok(()) };
     let key = ObjectKey::of(&cluster.metadata);
     if cluster.spec.dedicated != Some(true) {
         let message = format!("{}, but Cluster {key} is shared; {LIST_RULES}, or request a dedicated one", risk(role));

@@ -41,7 +41,7 @@ pub fn secret_reader_rbac(request: &AccessRequest, secret: &str) -> Vec<Value> {
 
 fn reads_all_secrets(snapshot: &Snapshot, request: &AccessRequest) -> Option<bool> {
     let team = holders::team_of(snapshot, request)?;
-    let holder = holders::holder(snapshot, request)?;
+    let holder = holders::holder_of(request)?;
     // A group that may contain a blocked user gets a role without Secrets.
     let guarded = snapshot.blocks().guarded_groups(&team.namespace);
     let mut groups = holders::groups_of(request, &holder, &SignIns::of(request).ok()?).to_vec();

@@ -85,7 +85,7 @@ pub fn decide_sign_in(
     visitor: Visitor<'_>,
     now: Timestamp,
 ) -> Option<BTreeMap<&'static str, String>> {
-    let holder = holders::holder(snapshot, request)?;
+    let holder = holders::holder_of(request)?;
     if !signs_in_at_issuer(visitor.name) || (holder.kind == SubjectKind::User && holder.name != visitor.name) {
         return None;
     }
@@ -132,7 +132,7 @@ pub fn known_groups(request: &AccessRequest, holder: &AccessSubject) -> Vec<Stri
 
 /// Returns the value of the annotation that gives a logical cluster the standing of each user, if it needs one.
 pub fn account_users(snapshot: &Snapshot, request: &AccessRequest) -> Option<String> {
-    if holders::holder(snapshot, request)?.kind == SubjectKind::User {
+    if holders::holder_of(request)?.kind == SubjectKind::User {
         return suspension_time(snapshot, request).map(|time| format!("{} *", time.as_second()));
     }
     let timeout = timeout(snapshot, request);
@@ -160,9 +160,9 @@ pub(super) fn exclusions(users: &str) -> impl Iterator<Item = &str> {
 
 /// Returns when the tokens of one person's access are suspended, unless they sign in before.
 pub(super) fn suspension_time(snapshot: &Snapshot, request: &AccessRequest) -> Option<Timestamp> {
-    let holder = holders::holder(snapshot, request)?;
+    let holder = holders::holder_of(request)?;
     // Other access can belong to a user with a client certificate, who never signs in.
-    let needs_login = snapshot.extensions.access.of(request).subject.is_some() || holders::is_own_token(request);
+    let needs_login = request.spec.subject.is_some() || holders::is_own_token(request);
     if !needs_login || holder.kind != SubjectKind::User || !signs_in_at_issuer(&holder.name) {
         return None;
     }
@@ -180,7 +180,7 @@ fn signs_in_at_issuer(user: &str) -> bool {
 
 fn timeout(snapshot: &Snapshot, request: &AccessRequest) -> Option<Duration> {
     let team = snapshot.team_in(request.metadata.namespace.as_deref()?);
-    let configured = team.and_then(|team| lifetimes::parse(team.extensions.sign_in_timeout.as_ref()?));
+    let configured = team.and_then(|team| lifetimes::parse(team.project.spec.sign_in_timeout.as_ref()?));
     configured.or(snapshot.default_sign_in_timeout())
 }
 

@@ -47,8 +47,7 @@ pub(crate) fn permission<'a>(
     }
     let mut limited_by = None;
     for name in purposes {
-        let extensions = snapshot.purposes.get(name).map(|purpose| snapshot.extensions.purpose.of(purpose));
-        let rules = extensions.iter().flat_map(|extensions| &extensions.tenant_api_groups);
+        let rules = snapshot.purpose(name).into_iter().flat_map(|purpose| &purpose.tenant_api_groups);
         match rules.filter(|rule| matches(&rule.group, group)).map(|rule| rule.all_namespaces).max() {
             Some(true) => {}
             Some(false) => limited_by = limited_by.or(Some(name.as_str())),

@@ -27,7 +27,7 @@ impl<'a> Holdings<'a> {
         let tenant = cluster.spec.tenants.iter().find(|tenant| !prefix.is_empty() && tenant.prefix == prefix);
         let request = tenant.and_then(|tenant| snapshot.request(&ObjectKey::new(&tenant.namespace, &tenant.name)));
         let Some((tenant, request)) = tenant.zip(request) else { return Holdings::default() };
-        Holdings::of(snapshot, cluster, tenant, &snapshot.extensions.request.of(request).api_groups)
+        Holdings::of(snapshot, cluster, tenant, &request.spec.api_groups)
     }
 
     fn of(snapshot: &Snapshot, cluster: &'a Cluster, tenant: &Tenant, requested: &[String]) -> Self {
@@ -161,8 +161,7 @@ pub(crate) fn claim_requested(snapshot: &Snapshot, request: &ClusterRequest, clu
 /// Returns the claims if they must change. An owned group stays when the request no longer lists it, because it may
 /// have CRDs.
 fn desired_claims(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster, tenant: &Tenant) -> Option<Claims> {
-    let extensions = snapshot.extensions.request.of(request);
-    let requested = &extensions.api_groups;
+    let requested = &request.spec.api_groups;
     if tenant.prefix.is_empty() || is_accessed_by_provider(snapshot, cluster) {
         return None;
     }
@@ -198,7 +197,7 @@ pub(crate) fn condition(
     if let Err(damage) = snapshot.claims(cluster) {
         return report(false, Reason::StateDamaged, &damage.to_string());
     }
-    let Holdings(groups) = Holdings::of(snapshot, cluster, tenant, &snapshot.extensions.request.of(request).api_groups);
+    let Holdings(groups) = Holdings::of(snapshot, cluster, tenant, &request.spec.api_groups);
     if groups.is_empty() {
         return None;
     }

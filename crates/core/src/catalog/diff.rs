@@ -69,6 +69,12 @@ pub fn diff(before: &CloudProfileSpec, after: &CloudProfileSpec) -> Vec<Differen
     differ.limits(before.limits.as_ref(), after.limits.as_ref());
     let capabilities = (before.machine_capabilities.as_ref(), after.machine_capabilities.as_ref());
     differ.field("spec", "machineCapabilities", capabilities.0, capabilities.1);
+    differ.field(
+        "spec",
+        "automaticImageUpdates",
+        before.automatic_image_updates.as_ref(),
+        after.automatic_image_updates.as_ref(),
+    );
     differ.other("spec", &before.other, &after.other);
     differ.differences
 }

@@ -46,6 +46,7 @@ pub fn render(parent: &Parent, private: &PrivateCloudProfileSpec) -> Rendered {
     for (name, value) in private.other.iter().filter(|(name, _)| !profile::is_inherited(name)) {
         let inherited = match name.as_str() {
             "machineCapabilities" => serde_json::to_value(&parent.spec().machine_capabilities).ok(),
+            "automaticImageUpdates" => parent.spec().automatic_image_updates.as_ref().map(|it| serde_json::json!(it)),
             _ => parent.spec().other.get(name).cloned(),
         };
         rendered.unknown(format!("spec.{name}"), inherited.as_ref(), value);

@@ -1,10 +1,10 @@
-//! The steps towards the expiry of a folded ClusterRequest (docs/adr/requests.md#lifetimes).
+//! The steps towards the expiry of a ClusterRequest (docs/adr/requests.md#lifetimes).
 
 use std::time::Duration;
 
 use allotment_api::names::LIVE_IN;
 use allotment_api::reasons::ConditionType;
-use allotment_api::requests::{ClusterRequest, Extensions as _, RequestStatusExtensions};
+use allotment_api::requests::{ClusterRequest, ClusterRequestStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
@@ -83,8 +83,9 @@ pub fn decide_expiry(
     }
     let wall_age = age(request, now);
     let deadline = deadline(request);
-    let status = RequestStatusExtensions::of(request);
-    let recorded = status.counted_age.map(|text| parse(&text).unwrap_or_default());
+    let no_status = ClusterRequestStatus::default();
+    let status = request.status.as_ref().unwrap_or(&no_status);
+    let recorded = status.counted_age.as_ref().map(|text| parse(text).unwrap_or_default());
     let initial_age = countdown.initial_age.get_or_insert_with(|| recorded.unwrap_or_else(|| first_age(request, now)));
     if status.expires_at.as_ref().zip(deadline).is_some_and(|(old, new)| old.0 != new && new > now) {
         // The user chose the new deadline by the wall clock, so the new lifetime includes any earlier downtime.
@@ -94,7 +95,7 @@ pub fn decide_expiry(
     let interval =
         lifetimes::of(request).map(|lifetime| (lifetime / 10).clamp(MIN_RECORD_INTERVAL, MAX_RECORD_INTERVAL));
     let until_record = interval.map_or(Duration::MAX, |it| (recorded.unwrap_or_default() + it).saturating_sub(age));
-    if status.expires_at.map(|time| time.0) != deadline || until_record.is_zero() {
+    if status.expires_at.as_ref().map(|time| time.0) != deadline || until_record.is_zero() {
         let is_ready = request.status.as_ref().is_some_and(|status| ConditionType::Ready.is_true(&status.conditions));
         if !is_ready && watched < STATUS_DELAY {
             return ExpiryPlan::Wait(Some(STATUS_DELAY - watched));
@@ -154,7 +155,7 @@ fn deletions(snapshot: &Snapshot, request: &ObjectMeta) -> Vec<Write> {
 mod tests {
     use std::sync::Arc;
 
-    use allotment_api::requests::ExtendedClusterRequest;
+    use allotment_api::requests::ClusterRequest;
     use serde_json::Value;
 
     use super::*;
@@ -179,7 +180,7 @@ mod tests {
 
         /// Applies the plans at the given monotonic and wall time, and lists them.
         fn at(&mut self, watched: u64, now: i64) -> String {
-            let request = serde_json::from_value::<ExtendedClusterRequest>(self.request.clone()).unwrap().fold();
+            let request = serde_json::from_value::<ClusterRequest>(self.request.clone()).unwrap();
             let (elapsed, time) = (Duration::from_secs(watched), Timestamp::from_second(now).unwrap());
             match decide_expiry(&self.snapshot, &request, &mut self.countdown, elapsed, time) {
                 ExpiryPlan::Wait(delay) => delay.map_or("idle".to_owned(), |delay| format!("wait {}", delay.as_secs())),

@@ -1,15 +1,11 @@
 //! The lifetime of a ClusterRequest: its deadline, and the limits of its Purposes (docs/adr/requests.md#lifetimes).
-//!
-//! A `ClusterRequest` argument must be folded.
 
 pub mod expiry;
 
 use std::time::Duration;
 
 use allotment_api::names::{CLUSTERS_NAMESPACE, SYSTEM_NAMESPACE};
-use allotment_api::requests::{
-    Cluster, ClusterRequest, Extensions as _, PurposeExtensions, RequestExtensions, RequestStatusExtensions,
-};
+use allotment_api::requests::{Cluster, ClusterRequest, PurposeSpec};
 use allotment_machinery::duration::Duration as GoDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
@@ -43,17 +39,12 @@ pub fn format(length: Duration) -> String {
 
 /// Returns a request's `spec.lifetime`.
 pub fn of(request: &ClusterRequest) -> Option<Duration> {
-    parse(&RequestExtensions::of(request).lifetime?)
+    parse(request.spec.lifetime.as_ref()?)
 }
 
 /// Returns the time at which a request's lifetime ends.
 pub fn deadline(request: &ClusterRequest) -> Option<Timestamp> {
-    deadline_of(&request.metadata, &RequestExtensions::of(request))
-}
-
-/// Works like [`deadline`] for the parts of a request that is not folded.
-pub fn deadline_of(metadata: &ObjectMeta, extensions: &RequestExtensions) -> Option<Timestamp> {
-    metadata.creation_timestamp.as_ref()?.0.checked_add(parse(extensions.lifetime.as_ref()?)?).ok().map(whole_seconds)
+    request.metadata.creation_timestamp.as_ref()?.0.checked_add(of(request)?).ok().map(whole_seconds)
 }
 
 /// Returns the time since a request's creation, according to the wall clock.
@@ -94,7 +85,7 @@ pub(crate) fn has_access_ended(cluster: &Cluster, namespace: &str) -> bool {
 
 /// Returns whether a request has a lifetime, or a status that still shows one.
 pub fn is_tracked(request: &ClusterRequest) -> bool {
-    of(request).is_some() || RequestStatusExtensions::of(request).expires_at.is_some()
+    of(request).is_some() || request.status.as_ref().is_some_and(|status| status.expires_at.is_some())
 }
 
 /// The lifetime settings of several Purposes together.
@@ -109,7 +100,7 @@ pub struct Limits {
 
 impl Limits {
     /// Lowers the limits to those of a Purpose.
-    pub fn add(&mut self, name: &str, purpose: &PurposeExtensions) {
+    pub fn add(&mut self, name: &str, purpose: &PurposeSpec) {
         let [default, max] = [&purpose.default_lifetime, &purpose.max_lifetime].map(|text| parse(text.as_deref()?));
         self.default = [self.default, default, max].into_iter().flatten().min();
         self.max = self.max.take().into_iter().chain(max.map(|max| (max, name.to_owned()))).min();

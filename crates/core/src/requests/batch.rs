@@ -201,7 +201,7 @@ fn classify(
             .get(cluster)
             .filter(|chosen| !requirements.dedicated && is_shared_already(chosen))
             // The write also claims the API groups, on which later requests depend.
-            .filter(|_| snapshot.extensions.request.of(request).api_groups.is_empty())
+            .filter(|_| request.spec.api_groups.is_empty())
             .and_then(|chosen| {
                 prefix_for(requirements, request, snapshot.profile_of(chosen), &chosen.spec.tenants, proposals)
             })

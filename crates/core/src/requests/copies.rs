@@ -12,8 +12,7 @@ use allotment_api::hosts;
 use allotment_api::names::LOCAL_PACKAGE;
 use allotment_api::reasons::{ClusterConditionReason, ConditionType, CopyReason, RequestReason};
 use allotment_api::requests::{
-    Cluster, ClusterRequest, ClusterSnapshot, Extensions as _, ObjectRef, Purpose, RequestExtensions, ResolvedTrait,
-    SnapshotContent,
+    Cluster, ClusterRequest, ClusterSnapshot, ObjectRef, Purpose, ResolvedTrait, SnapshotContent,
 };
 use allotment_api::traits::VIRTUAL;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -53,13 +52,9 @@ pub(super) struct CopySource<'a> {
     signing_key: Option<&'a dyn SigningKey>,
 }
 
-/// Returns the snapshot in the `spec.snapshotRef` of a folded ClusterRequest.
+/// Returns the snapshot in the `spec.snapshotRef` of a ClusterRequest.
 pub fn named_snapshot(request: &ClusterRequest) -> Option<ObjectKey> {
-    snapshot_key(request, &RequestExtensions::of(request))
-}
-
-pub(super) fn snapshot_key(request: &ClusterRequest, extensions: &RequestExtensions) -> Option<ObjectKey> {
-    let ObjectRef { name, namespace } = extensions.snapshot_ref.clone()?;
+    let ObjectRef { name, namespace } = request.spec.snapshot_ref.clone()?;
     Some(ObjectKey::new(namespace.or_else(|| request.metadata.namespace.clone()).unwrap_or_default(), name))
 }
 
@@ -123,14 +118,14 @@ impl Snapshot {
     }
 
     fn snapshot_of_purpose(&self, purpose: &Purpose) -> Option<ObjectKey> {
-        let ObjectRef { name, namespace } = self.extensions.purpose.of(purpose).snapshot_ref.clone()?;
+        let ObjectRef { name, namespace } = purpose.spec.snapshot_ref.clone()?;
         Some(ObjectKey::new(namespace.unwrap_or_default(), name))
     }
 
     /// Returns whether a stored request's reference to a snapshot has bypassed admission.
     pub(super) fn has_unsigned_reference(&self, key: &ObjectKey) -> bool {
         let Some(request) = self.requests.get(key) else { return false };
-        snapshot_key(request, &self.extensions.request.of(request))
+        named_snapshot(request)
             .is_some_and(|it| !self.is_signed(&request.metadata, || use_message(&key.namespace, &it)))
     }
 
@@ -140,7 +135,7 @@ impl Snapshot {
         if is_bound || self.undeleted_by(request).is_some() {
             return Ok(None);
         }
-        let own = snapshot_key(request, &self.extensions.request.of(request));
+        let own = named_snapshot(request);
         if own.is_some() && self.has_unsigned_reference(&ObjectKey::of(&request.metadata)) {
             let message = "spec.snapshotRef may have been written without the platform's admission webhooks; delete \
                            and re-create the request";

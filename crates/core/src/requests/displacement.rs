@@ -112,14 +112,13 @@ impl<'a> Spares<'a> {
         let requirements = snapshot.resolve(request).ok()?;
         let lacks_namespace = requirements.namespace.as_ref().is_some_and(|name| !snapshot.has_namespace(name));
         let purposes = request.spec.purposes.iter().cloned().collect();
-        let extensions = snapshot.extensions.request.of(request);
         let search = Search {
             purposes: &purposes,
             requirements: &requirements,
             from,
             is_restricted: snapshot.is_restricted(from),
             copy_of: snapshot.snapshot_uid_of(request),
-            api_groups: &extensions.api_groups,
+            api_groups: &request.spec.api_groups,
             now,
         };
         if lacks_namespace

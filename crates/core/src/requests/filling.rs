@@ -3,8 +3,8 @@
 //! A Cluster has this state from its creation, and loses it once. Its Pods wait until then.
 
 use allotment_api::catalog::Amount;
-use allotment_api::requests::{Cluster, Extensions as _, SnapshotContent};
-use allotment_api::tenancy::{ProjectStatusExtensions, TeamQuota};
+use allotment_api::requests::{Cluster, SnapshotContent};
+use allotment_api::tenancy::TeamQuota;
 use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -73,9 +73,16 @@ impl Snapshot {
     pub(super) fn has_room_for_copy(&self, data_id: &str, namespace: &str, now: Timestamp) -> bool {
         let storage = |quota: &TeamQuota| Some(Amount::quantity(quota.resources.storage.as_ref()?)?.units());
         let Some(team) = self.team_in(namespace) else { return true };
-        let Some(limit) = team.extensions.quota.as_ref().and_then(storage) else { return true };
+        let Some(limit) = team.project.spec.quota.as_ref().and_then(storage) else { return true };
         let Some(data) = self.snapshot_data(data_id) else { return true };
-        let reported = ProjectStatusExtensions::of(&team.project).usage.as_ref().and_then(storage).unwrap_or(0);
+        let reported = team
+            .project
+            .status
+            .as_ref()
+            .and_then(|status| status.usage.clone())
+            .as_ref()
+            .and_then(storage)
+            .unwrap_or(0);
         // A recent copy can count twice. The request then gets a new copy, whose claims pass the exact check.
         let used = reported.saturating_add(self.storage_of_recent_copies(namespace, now));
         used.saturating_add(data.reserved_bytes) <= limit

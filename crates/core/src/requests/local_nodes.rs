@@ -8,7 +8,7 @@ use std::borrow::Cow;
 
 use allotment_api::nodes::Mount;
 use allotment_api::nodes::names::{HAS_LOCAL_NODES, MAY_USE_LOCAL_NODES, REQUESTED_NODES};
-use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestSpec, RequestExtensions};
+use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestSpec};
 use allotment_api::traits::{LOCAL_NODES, NESTED, TraitEntry};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
@@ -58,16 +58,16 @@ pub(crate) fn may_use_local_nodes(metadata: &ObjectMeta) -> bool {
     annotation(metadata, MAY_USE_LOCAL_NODES).is_some()
 }
 
-/// Returns a request's `spec.nodes`. A request that was read as the released type has only the annotation.
-pub(super) fn node_count(request: &ClusterRequest, extensions: &RequestExtensions) -> Option<i32> {
-    extensions.nodes.or_else(|| requested_nodes(&request.metadata))
+/// Returns a request's `spec.nodes`. A request from release 0.3 has only the annotation.
+pub(super) fn node_count(request: &ClusterRequest) -> Option<i32> {
+    request.spec.nodes.or_else(|| requested_nodes(&request.metadata))
 }
 
 /// Returns a request's spec with the requirements that `spec.nodes` and `spec.mounts` imply.
 pub(super) fn effective_spec<'a>(snapshot: &Snapshot, request: &'a ClusterRequest) -> Cow<'a, ClusterRequestSpec> {
     if snapshot.nodes_of(request).is_none() {
         let mut spec = Cow::Borrowed(&request.spec);
-        if !snapshot.extensions.request.of(request).mounts.is_empty() {
+        if !request.spec.mounts.is_empty() {
             spec.to_mut().traits.push(TraitEntry::plain(MOUNTS_TRAIT));
         }
         return spec;
@@ -80,7 +80,7 @@ pub(super) fn effective_spec<'a>(snapshot: &Snapshot, request: &'a ClusterReques
 impl Snapshot {
     /// Returns the number of local nodes that a request asks for.
     pub fn nodes_of(&self, request: &ClusterRequest) -> Option<i32> {
-        node_count(request, &self.extensions.request.of(request))
+        node_count(request)
     }
 
     /// Returns the mounts of a dedicated Cluster's request, if its authors may use local nodes.
@@ -88,9 +88,7 @@ impl Snapshot {
         let Some(cluster) = self.cluster(cluster) else { return Vec::new() };
         let is_in_use = cluster.spec.tenants.last().is_some_and(|tenant| !tenant.released);
         match self.request_of(cluster) {
-            Some(request) if is_in_use && may_use_local_nodes(&request.metadata) => {
-                self.extensions.request.of(request).mounts.clone()
-            }
+            Some(request) if is_in_use && may_use_local_nodes(&request.metadata) => request.spec.mounts.clone(),
             _ => Vec::new(),
         }
     }

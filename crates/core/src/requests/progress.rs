@@ -116,7 +116,7 @@ fn sleep(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> Op
             report(Reason::AwaitingVisit, message.to_owned())
         }
         (Phase::Awake, None) => {
-            let wants_sleep = snapshot.extensions.request.of(request).sleep.is_some();
+            let wants_sleep = request.spec.sleep.is_some();
             if !wants_sleep || snapshot.profile_of(cluster)?.is_virtual {
                 return None;
             }
@@ -193,7 +193,7 @@ fn moving(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> O
     if state.from.is_some() || state.transfer.is_some() {
         return Some(running_move(state));
     }
-    let target = snapshot.extensions.request.of(request).move_to.clone()?;
+    let target = request.spec.move_to.clone()?;
     if !snapshot.has_host(cluster) {
         return Some(Report::new(false, Reason::MoveRefused, NOT_VIRTUAL.to_owned()));
     }

@@ -120,10 +120,10 @@ fn default_lifetime(snapshot: &Snapshot, request: &ClusterRequest, now: Timestam
     let metadata = &request.metadata;
     let mut limits = Limits::default();
     for (name, purpose) in request.spec.purposes.iter().filter_map(|name| snapshot.purposes.get_key_value(name)) {
-        limits.add(name, &snapshot.extensions.purpose.of(purpose));
+        limits.add(name, &purpose.spec);
     }
-    let own = snapshot.extensions.request.of(request).lifetime.as_deref().and_then(lifetimes::parse);
-    if !snapshot.is_folded || own.is_some() {
+    let own = request.spec.lifetime.as_deref().and_then(lifetimes::parse);
+    if own.is_some() {
         return None;
     }
     let default = limits.default?;
@@ -451,7 +451,7 @@ pub fn first_grant_status(request: &ClusterRequest) -> impl Serialize + use<> {
 
 fn mirror(request: &ClusterRequest) -> MirroredRequest {
     let ObjectKey { namespace, name } = ObjectKey::of(&request.metadata);
-    MirroredRequest { metadata: MirroredMetadata { name, namespace }, spec: request.spec.clone() }
+    MirroredRequest { metadata: MirroredMetadata { name, namespace }, spec: request.spec.selection() }
 }
 
 /// The Grant status in a borrowed form for serialization.

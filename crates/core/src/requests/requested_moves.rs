@@ -31,7 +31,7 @@ impl MoveOptions {
 impl Snapshot {
     /// Returns the `spec.moveTo` of a Cluster's request, or `None` if it has no request.
     pub fn requested_move(&self, cluster: &Cluster) -> Option<Option<MoveTarget>> {
-        Some(self.extensions.request.of(self.request_of(cluster)?).move_to.clone())
+        Some(self.request_of(cluster)?.spec.move_to.clone())
     }
 
     /// Returns the options of a request that has a virtual cluster. The request can differ from the stored one.

@@ -153,9 +153,8 @@ impl Snapshot {
         if let Some(source) = self.source_of_request(request)? {
             self.require_copy(&mut requirements, &source)?;
         }
-        let extensions = self.extensions.request.of(request);
-        requirements.dedicated |= extensions.undelete.is_some();
-        for group in extensions.api_groups.iter().filter(|_| !requirements.dedicated) {
+        requirements.dedicated |= request.spec.undelete.is_some();
+        for group in request.spec.api_groups.iter().filter(|_| !requirements.dedicated) {
             if let Err((code, message)) = permission(self, &request.spec.purposes, group) {
                 return Err(Refusal::plain(RequestReason::NamespaceNotAllowed, message).with_code(code));
             }
@@ -205,8 +204,7 @@ impl Snapshot {
         let from = request.metadata.namespace.as_deref().unwrap_or_default();
         let is_restricted = self.is_restricted(from);
         let copy_of = self.snapshot_uid_of(request);
-        let extensions = self.extensions.request.of(request);
-        let api_groups = &extensions.api_groups;
+        let api_groups = &request.spec.api_groups;
         run(&Search { purposes: &purposes, requirements, from, is_restricted, copy_of, api_groups, now })
     }
 

@@ -9,7 +9,6 @@ mod change;
 mod claims;
 mod cluster_classes;
 mod clusters;
-mod extensions;
 mod garden;
 mod hosts;
 mod key_map;
@@ -26,7 +25,7 @@ use std::sync::Arc;
 use allotment_api::reasons::{ClusterConditionReason, ConditionType};
 use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, Profile, Purpose,
-    PurposeExtensions, PurposeSpec, Tenant,
+    PurposeSpec, Tenant,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::jiff::Timestamp;
@@ -45,7 +44,6 @@ pub(crate) use batch_queue::BatchQueue;
 pub(crate) use cluster_classes::{ClusterClass, Origin};
 pub(crate) use clusters::PlannedCluster;
 pub use clusters::same_for_provider;
-use extensions::ParsedExtensions;
 use garden::Garden;
 pub(crate) use garden::Reservation;
 pub use hosts::is_closed_to_others;
@@ -120,7 +118,6 @@ pub struct Snapshot {
     pub(crate) grants: KeyMap<ObjectKey, Arc<ClusterRequestGrant>>,
     pub(crate) access: BTreeMap<ObjectKey, Arc<AccessRequest>>,
     pub(crate) policies: BTreeMap<ObjectKey, Arc<AccessPolicy>>,
-    pub(crate) extensions: ParsedExtensions,
     /// By Cluster.
     parsed_claims: KeyMap<ObjectKey, claims::ParsedClaims>,
     /// By provider, then profile.
@@ -178,8 +175,6 @@ pub struct Snapshot {
     pub(crate) links: Links,
     pub(crate) hosts: BTreeMap<String, hosts::HostState>,
     pub(super) copies: CopyInputs,
-    /// See [`Snapshot::with_folded_objects`].
-    pub(crate) is_folded: bool,
     pub(super) restored_at: Option<Timestamp>,
     pub(super) takeover: Option<super::Takeover>,
     pub(crate) provisioning_deadline_secs: i64,
@@ -213,7 +208,6 @@ impl Snapshot {
             grants: KeyMap::new(),
             access: BTreeMap::new(),
             policies: BTreeMap::new(),
-            extensions: ParsedExtensions::default(),
             parsed_claims: KeyMap::new(),
             profiles: BTreeMap::new(),
             shared: BTreeMap::new(),
@@ -249,7 +243,6 @@ impl Snapshot {
             links: Links::default(),
             hosts: BTreeMap::new(),
             copies: CopyInputs::default(),
-            is_folded: false,
             restored_at: None,
             takeover: None,
             provisioning_deadline_secs: seconds,
@@ -260,13 +253,6 @@ impl Snapshot {
     /// empty.
     pub fn with_representatives(mut self, count: usize) -> Self {
         self.waiting = Waiting::new(count);
-        self
-    }
-
-    /// Declares that the caller folds its objects, so that decisions also write `status.offers` and `status.granted`.
-    /// A caller that reads the released types would never see those writes, and so never converge.
-    pub fn with_folded_objects(mut self) -> Self {
-        self.is_folded = true;
         self
     }
 
@@ -372,11 +358,6 @@ impl Snapshot {
     /// Returns a ClusterRequest's position in the reconcile order.
     pub fn rank(&self, key: &ObjectKey) -> Option<Rank> {
         self.requests.get(key).map(|request| Rank::of(request))
-    }
-
-    /// Returns the later fields of a Purpose's spec.
-    pub fn purpose_extensions(&self, name: &str) -> Option<PurposeExtensions> {
-        self.purposes.get(name).map(|purpose| self.extensions.purpose.of(purpose).into_owned())
     }
 
     /// Returns the Cluster with this key.

@@ -14,11 +14,10 @@ use std::collections::BTreeMap;
 
 use allotment_api::names;
 use allotment_api::reasons::{ConditionType, SparesReason};
-use allotment_api::requests::{Cluster, ClusterProviderRef, ClusterRequestSpec, Offer, Purpose, PurposeStatus};
+use allotment_api::requests::{Cluster, ClusterProviderRef, ClusterRequestSpec, Purpose, PurposeStatus};
 use allotment_api::traits::LOCAL_NODES;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
-use serde_json::Value;
 
 use super::aggregate::{Aggregated, aggregate};
 use super::copies::copied_snapshot;
@@ -271,14 +270,12 @@ fn decide_status(
         clusters: count(snapshot.count_clusters(name)),
         spares: count(ranked.count_ready(snapshot)),
         conditions,
+        offers: snapshot.public_offers(name),
     };
-    let old_offers = snapshot.extensions.purpose_status.of(purpose).offers.clone();
-    let offers = if snapshot.is_folded { snapshot.public_offers(name) } else { old_offers.clone() };
-    if new == old && offers == old_offers {
+    if new == old {
         return PurposePlan::Done { again };
     }
-    let only_counts =
-        offers == old_offers && PurposeStatus { clusters: old.clusters, spares: old.spares, ..new.clone() } == old;
+    let only_counts = PurposeStatus { clusters: old.clusters, spares: old.spares, ..new.clone() } == old;
     let last_write = old.last_reconcile_time.as_ref().map(|time| time.0);
     let next_write =
         last_write.and_then(|at| at.saturating_add(SignedDuration::from_secs(COUNT_UPDATE_INTERVAL_SECS)).ok());
@@ -286,20 +283,12 @@ fn decide_status(
         return PurposePlan::Done { again: again.into_iter().chain([next_write]).min() };
     }
     let new = PurposeStatus { last_reconcile_time: Some(Time(whole_seconds(now))), ..new };
-    let old = with_offers(&old, &old_offers);
-    let new = with_offers(&new, &offers);
+    let old = to_value(&old);
+    let new = to_value(&new);
     match write_status(Kind::Purpose, &purpose.metadata, &old, &new, new.clone()) {
         Some(write) => PurposePlan::WriteStatus(write),
         None => PurposePlan::Done { again },
     }
-}
-
-fn with_offers(status: &PurposeStatus, offers: &[Offer]) -> Value {
-    let mut status = to_value(status);
-    if !offers.is_empty() {
-        status["offers"] = to_value(&offers);
-    }
-    status
 }
 
 /// Returns the requirements of a request for only this Purpose. Spares are created to match them.

@@ -3,12 +3,9 @@
 use allotment_api::reasons::{
     ConditionType, ControlPlaneReason, CopyReason, PrefixReason, RequestReadyReason, RequestReason,
 };
-use allotment_api::requests::{
-    Cluster, ClusterRequest, ClusterRequestGrant, ClusterRequestStatus, GrantedCluster, ObjectRef,
-};
+use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestGrant, ClusterRequestStatus, ObjectRef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
-use serde::Serialize;
 
 use super::aggregate::Aggregated;
 use super::copies::{copy_failure, copy_progress};
@@ -48,15 +45,6 @@ pub(crate) enum Outcome<'a> {
     Lost { grant: &'a ClusterRequestGrant, bound: ObjectKey },
 }
 
-/// A status with the later fields that the scheduler owns.
-#[derive(Serialize)]
-struct OwnedStatus<'a> {
-    #[serde(flatten)]
-    base: &'a ClusterRequestStatus,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    granted: &'a Option<GrantedCluster>,
-}
-
 /// Plans a status write if the status changed.
 pub(crate) fn status_plan(
     snapshot: &Snapshot,
@@ -72,16 +60,11 @@ pub(crate) fn status_plan(
         Outcome::Refused { refusal, .. } => &refusal.findings,
         Outcome::Waiting { .. } | Outcome::Bound { .. } | Outcome::Lost { .. } => &no_findings,
     };
-    let old_extensions = snapshot.extensions.request_status.of(request);
-    let old_granted = &old_extensions.granted;
-    let granted = match outcome {
-        Outcome::Bound { cluster, .. } if snapshot.is_folded => {
-            Some(snapshot.describe_granted(cluster, old_granted.as_ref()))
-        }
-        Outcome::Bound { .. } => old_granted.clone(),
+    new.granted = match outcome {
+        Outcome::Bound { cluster, .. } => Some(snapshot.describe_granted(cluster, old.granted.as_ref())),
         Outcome::Waiting { .. } | Outcome::Refused { .. } | Outcome::Lost { .. } => None,
     };
-    if granted == *old_granted && equal_except_findings(old, &new) {
+    if new.granted == old.granted && equal_except_findings(old, &new) {
         let same = old.findings_omitted == new.findings_omitted && findings.matches(&old.findings);
         match next_findings_refresh(outcome, old, same, now) {
             Some(refresh_at) if same || now < refresh_at => return Plan::Done { again: Some(refresh_at) },
@@ -89,14 +72,14 @@ pub(crate) fn status_plan(
             Some(_) | None => {}
         }
     }
-    // Adding `granted` to the status of an earlier release leaves the released fields unchanged.
-    let is_backfill = old_granted.is_none() && granted.is_some() && equal_except_findings(old, &new);
+    // Adding `granted` to the status of an earlier release is no new decision.
+    let is_backfill = old.granted.is_none() && new.granted.is_some() && equal_except_findings(old, &new);
     new.last_reconcile_time =
         if is_backfill { old.last_reconcile_time.clone() } else { Some(Time(whole_seconds(now))) };
-    let keeps_granted = old_granted.is_none() || granted == *old_granted;
+    let keeps_granted = old.granted.is_none() || new.granted == old.granted;
     if keeps_granted && keeps_all_fields(old, &new) && (old.findings.is_empty() || !findings.is_empty()) {
         return Plan::WriteStatus(apply_status(Kind::ClusterRequest, &request.metadata, |text| {
-            write_json(&OwnedStatus { base: &new, granted: &granted }, text);
+            write_json(&new, text);
             // Append the findings directly as the last field, to avoid building the long list.
             if !findings.is_empty() && text.pop().is_some() {
                 text.extend_from_slice(b",\"findings\":");
@@ -106,8 +89,10 @@ pub(crate) fn status_plan(
         }));
     }
     new.findings = findings.listed();
-    let old = to_value(&OwnedStatus { base: old, granted: old_granted });
-    let new = to_value(&OwnedStatus { base: &new, granted: &granted });
+
+    // Another controller owns the fields of the lifetime.
+    let old = to_value(&ClusterRequestStatus { counted_age: None, expires_at: None, ..old.clone() });
+    let new = to_value(&new);
     match write_status(Kind::ClusterRequest, &request.metadata, &old, &new, new.clone()) {
         Some(write) => Plan::WriteStatus(write),
         None => Plan::Done { again: None },
@@ -132,7 +117,7 @@ fn next_findings_refresh(
     from.checked_add(SignedDuration::from_secs(secs)).ok()
 }
 
-/// Compares two statuses, ignoring the findings and `lastReconcileTime`.
+/// Compares two statuses, ignoring the findings, `granted`, the lifetime and `lastReconcileTime`.
 fn equal_except_findings(old: &ClusterRequestStatus, new: &ClusterRequestStatus) -> bool {
     let ClusterRequestStatus {
         observed_generation,
@@ -144,6 +129,9 @@ fn equal_except_findings(old: &ClusterRequestStatus, new: &ClusterRequestStatus)
         conditions,
         findings: _,
         findings_omitted: _,
+        counted_age: _,
+        expires_at: _,
+        granted: _,
     } = old;
     (observed_generation, status) == (&new.observed_generation, &new.status)
         && (reason, message, cluster_ref) == (&new.reason, &new.message, &new.cluster_ref)

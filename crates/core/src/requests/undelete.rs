@@ -82,7 +82,7 @@ impl Snapshot {
         if waives_idle_grace(request) && !is_retained(cluster) {
             return None;
         }
-        // Other clusters depend on more than the released spec, such as on their number of nodes.
+        // Other clusters depend on more than the selection, such as on their number of nodes.
         let finalizers = [names::LOCAL_FINALIZER, VIRTUAL_FINALIZER];
         if !finalizers.iter().any(|finalizer| has_finalizer(&cluster.metadata, finalizer)) {
             return None;
@@ -92,7 +92,7 @@ impl Snapshot {
             owner: self.owner_of(metadata.namespace.as_deref()?),
             deleted_at: metadata.deletion_timestamp.as_ref()?.0,
             first_created: lifetimes::first_created(metadata)?,
-            spec: request.spec.clone(),
+            spec: request.spec.selection(),
             lifetime: lifetimes::of(request).map(lifetimes::format),
         };
         serde_json::to_string(&release).ok()
@@ -100,7 +100,7 @@ impl Snapshot {
 
     /// Returns the key of the deleted request that `request` names.
     pub(super) fn undeleted_by(&self, request: &ClusterRequest) -> Option<ObjectKey> {
-        let name = self.extensions.request.of(request).undelete.clone()?.name;
+        let name = request.spec.undelete.clone()?.name;
         Some(ObjectKey::new(request.metadata.namespace.clone().unwrap_or_default(), name))
     }
 
@@ -183,7 +183,7 @@ impl Snapshot {
         }
         let mut limits = Limits::default();
         for (name, purpose) in request.spec.purposes.iter().filter_map(|name| self.purposes.get_key_value(name)) {
-            limits.add(name, &self.extensions.purpose.of(purpose));
+            limits.add(name, &purpose.spec);
         }
         let (max, purpose) = limits.max?;
         let created = request.metadata.creation_timestamp.as_ref().map_or(now, |time| time.0);

@@ -14,10 +14,7 @@ use std::sync::Arc;
 use allotment_api::names;
 use allotment_api::nodes::names::MAY_USE_LOCAL_NODES;
 use allotment_api::reasons::Verdict;
-use allotment_api::requests::{
-    ClusterRequestGrant, ClusterRequestSpec, ExtendedAccessRequest, ExtendedClusterRequest, ExtendedClusterRequestSpec,
-    ExtendedPurpose,
-};
+use allotment_api::requests::{ClusterRequest, ClusterRequestGrant, ClusterRequestSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use serde::de::DeserializeOwned;
@@ -181,17 +178,6 @@ impl WhatIf {
         spec: &ClusterRequestSpec,
         count: usize,
     ) -> Vec<ObjectKey> {
-        self.add_extended_requests(namespace, stem, &ExtendedClusterRequestSpec::from_base(spec.clone()), count)
-    }
-
-    /// Works like [`WhatIf::add_requests`] for a spec with the later fields.
-    pub fn add_extended_requests(
-        &mut self,
-        namespace: &str,
-        stem: &str,
-        spec: &ExtendedClusterRequestSpec,
-        count: usize,
-    ) -> Vec<ObjectKey> {
         let width = count.to_string().len();
         let mut keys = Vec::with_capacity(count);
         let mut number = 0_usize;
@@ -201,7 +187,7 @@ impl WhatIf {
             if self.snapshot.requests.contains_key(&key) || self.snapshot.grants.contains_key(&key) {
                 continue;
             }
-            let mut request = ExtendedClusterRequest::new(&key.name, spec.clone());
+            let mut request = ClusterRequest::new(&key.name, spec.clone());
             request.metadata.namespace = Some(namespace.to_owned());
             request.metadata.uid = Some(self.next("uid"));
             let marks = [names::REQUESTED_BY_OPERATOR, MAY_USE_LOCAL_NODES];
@@ -209,7 +195,7 @@ impl WhatIf {
             request.metadata.resource_version = Some(self.next("revision"));
             request.metadata.generation = Some(1);
             request.metadata.creation_timestamp = Some(Time(whole_seconds(self.now)));
-            self.snapshot.apply(Object::Request(Arc::new(request.fold())));
+            self.snapshot.apply(Object::Request(Arc::new(request)));
             keys.push(key);
         }
         keys
@@ -394,15 +380,11 @@ impl WhatIf {
         let snapshot = &self.snapshot;
         match kind {
             Kind::ClusterProvider => snapshot.providers.get(&key.name).map(to_value),
-            Kind::Purpose => snapshot.purposes.get(&key.name).map(|it| to_value(&ExtendedPurpose::unfold(it.clone()))),
+            Kind::Purpose => snapshot.purposes.get(&key.name).map(|it| to_value(it)),
             Kind::Cluster => snapshot.clusters.get(key).map(|it| to_value(it.as_ref())),
-            Kind::ClusterRequest => {
-                snapshot.request(key).map(|it| to_value(&ExtendedClusterRequest::unfold(it.clone())))
-            }
+            Kind::ClusterRequest => snapshot.request(key).map(|it| to_value(it)),
             Kind::ClusterRequestGrant => snapshot.grants.get(key).map(|it| to_value(it.as_ref())),
-            Kind::AccessRequest => {
-                snapshot.access.get(key).map(|it| to_value(&ExtendedAccessRequest::unfold(it.as_ref().clone())))
-            }
+            Kind::AccessRequest => snapshot.access.get(key).map(|it| to_value(it.as_ref())),
         }
     }
 
@@ -447,11 +429,11 @@ fn read_object(kind: Kind, object: Value) -> Result<Object, serde_json::Error> {
     }
     Ok(match kind {
         Kind::ClusterProvider => Object::Provider(read(object)?),
-        Kind::Purpose => Object::Purpose(Arc::new(ExtendedPurpose::fold(from_value(object)?))),
+        Kind::Purpose => Object::Purpose(Arc::new(from_value(object)?)),
         Kind::Cluster => Object::Cluster(read(object)?),
-        Kind::ClusterRequest => Object::Request(Arc::new(ExtendedClusterRequest::fold(from_value(object)?))),
+        Kind::ClusterRequest => Object::Request(Arc::new(from_value(object)?)),
         Kind::ClusterRequestGrant => Object::Grant(read(object)?),
-        Kind::AccessRequest => Object::Access(Arc::new(ExtendedAccessRequest::fold(from_value(object)?))),
+        Kind::AccessRequest => Object::Access(Arc::new(from_value(object)?)),
     })
 }
 

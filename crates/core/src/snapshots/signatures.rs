@@ -6,7 +6,7 @@
 use std::fmt::Debug;
 use std::panic::RefUnwindSafe;
 
-use allotment_api::requests::{ClusterSnapshot, Extensions as _, Purpose, PurposeExtensions};
+use allotment_api::requests::{ClusterSnapshot, Purpose, PurposeSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
 
@@ -42,12 +42,26 @@ pub fn copy_message(namespace: &str, snapshot_uid: &str) -> String {
     format!("copy-snapshot/{namespace}/{snapshot_uid}")
 }
 
-/// Returns the signed text that lets a folded Purpose offer its snapshot. It has the spec, which decides who gets a copy.
+/// Returns the signed text that lets a Purpose offer its snapshot. It has the spec, which decides who gets a copy.
 pub fn offer_message(purpose: &Purpose) -> String {
     // The mutating webhook does not know a generated name.
     let ObjectMeta { name, generate_name, .. } = &purpose.metadata;
     let name = name.as_ref().filter(|_| generate_name.is_none());
-    let mut fields = json!([name, generate_name, purpose.spec, PurposeExtensions::of(purpose).snapshot_ref]);
+    let mut fields = json!([name, generate_name, signed_purpose(purpose.spec.clone()), purpose.spec.snapshot_ref]);
     fields.sort_all_objects();
     format!("offer-snapshot/{fields}")
+}
+
+/// Returns the fields of a Purpose that its signatures cover. Stored signatures were made without the others.
+pub fn signed_purpose(spec: PurposeSpec) -> PurposeSpec {
+    PurposeSpec {
+        description: None,
+        snapshot_ref: None,
+        default_lifetime: None,
+        max_lifetime: None,
+        sleep_after_idle: None,
+        wake_on_visit: false,
+        tenant_api_groups: Vec::new(),
+        ..spec
+    }
 }

@@ -1,9 +1,8 @@
 //! The lifecycle that Projects and ProjectGroups share: the finalizer, the namespace and the roles.
 
 use allotment_api::reasons::{AdmissionReason, ConditionType, ProjectPhase, TenancyReason};
-use allotment_api::requests::Extensions as _;
+use allotment_api::tenancy::SeedBinding;
 use allotment_api::tenancy::names::{ADOPTED_NAMESPACE, FINALIZER, KEEP_NAMESPACE};
-use allotment_api::tenancy::{ProjectExtensions, SeedBinding};
 use allotment_machinery::text::join_truncated;
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -112,7 +111,7 @@ impl<'a> Lifecycle<'a> {
         if team.key.kind == TeamKind::Project
             && let Some(project) = self.snapshot.projects.get(&team.key.name)
         {
-            roles.extend(render_login_roles(team, &ProjectExtensions::of(project).invitations));
+            roles.extend(render_login_roles(team, &project.spec.invitations));
         }
         roles = without_blocked(self.snapshot, team, roles);
         // A change that bypassed admission may take permissions away, but must not add a subject.

@@ -37,6 +37,8 @@ pub fn decide_project(snapshot: &Snapshot, key: &ObjectKey, now: Timestamp) -> O
         phase: Some(lifecycle.phase().to_string()),
         observed_generation: generation,
         conditions: vec![ready.to_condition(previous, generation, now)],
+        // The syncer reports the usage.
+        usage: old.and_then(|status| status.usage.clone()),
     };
     Plan::status(Resource::Project, &project.metadata, old, &status)
 }

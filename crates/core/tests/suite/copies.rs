@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use allotment_api::requests::{ClusterSnapshot, ExtendedPurpose};
-use allotment_api::tenancy::ExtendedProject;
+use allotment_api::requests::{ClusterSnapshot, Purpose};
+use allotment_api::tenancy::Project;
 use allotment_api::traits::{COMPUTE, VIRTUAL};
 use allotment_core::requests::{FILLING, Filling};
 use allotment_core::snapshots::check_source;
@@ -143,8 +143,8 @@ fn only_a_signed_reference_yields_a_signed_copy() {
     assert_eq!(fixture.request("unsigned", copy("mcp")), "SnapshotNotAllowed");
 
     let mut offer = purpose("ci", json!({"snapshotRef": {"namespace": "team", "name": "golden"}}));
-    let decoded: ExtendedPurpose = serde_json::from_value(offer.clone()).expect("a Purpose");
-    offer["metadata"]["annotations"][ClusterSnapshot::SIGNATURE] = json!(offer_message(&decoded.fold()));
+    let decoded: Purpose = serde_json::from_value(offer.clone()).expect("a Purpose");
+    offer["metadata"]["annotations"][ClusterSnapshot::SIGNATURE] = json!(offer_message(&decoded));
     fixture.put(offer);
     assert_eq!(fixture.request("a", json!({"purposes": ["ci"]})), "team local 1.35.1 one");
     let (_, cluster) = fixture.store.all("Cluster").next().expect("a Cluster");
@@ -192,8 +192,8 @@ fn spares_serve_only_the_requests_for_their_snapshot() {
 fn burst_takes_only_the_spares_that_fit_into_the_storage_quota() {
     let mut fixture = Fixture::new();
     let team = json!({"metadata": {"name": "team"}, "spec": {"namespace": "team", "quota": {"storage": "1Gi"}}});
-    let team: ExtendedProject = serde_json::from_value(team).expect("a Project");
-    fixture.scheduler.snapshot.set_team("team", Some(Arc::new(team.fold())), true);
+    let team: Project = serde_json::from_value(team).expect("a Project");
+    fixture.scheduler.snapshot.set_team("team", Some(Arc::new(team)), true);
     fixture.set_snapshot("one", Some("local"));
     fixture.add_snapshot_data();
     let reference = json!({"namespace": "team", "name": "golden"});

@@ -31,10 +31,6 @@ impl Fixture {
         fixture
     }
 
-    fn folded() -> Self {
-        Fixture::new(Snapshot::new().with_folded_objects())
-    }
-
     /// Stores an object, and returns the number of writes that it causes.
     fn put(&mut self, object: Value) -> usize {
         self.store.put(object);
@@ -54,7 +50,7 @@ impl Fixture {
 
 #[test]
 fn only_allowed_namespaces_learn_of_a_restricted_profile() {
-    let mut fixture = Fixture::folded();
+    let mut fixture = Fixture::new(Snapshot::new());
     let local = json!({"versions": ["1.36.3", "1.35.1", "1.30.4"], "runsPods": false,
         "traits": [WORKERLESS, "infrastructure/vendor/local"]});
     let aws = json!({"versions": ["1.36.9"], "traits": [COMPUTE, "x/aws"], "runsPods": true, "optInTrait": "x/aws"});
@@ -73,7 +69,7 @@ fn only_allowed_namespaces_learn_of_a_restricted_profile() {
 
 #[test]
 fn purpose_without_new_clusters_offers_only_the_existing_ones() {
-    let mut fixture = Fixture::folded();
+    let mut fixture = Fixture::new(Snapshot::new());
     let mut closed = purpose("closed", json!({}));
     closed["metadata"]["annotations"] = json!({OPERATOR_CREATED: "true"});
     fixture.put(closed);
@@ -87,7 +83,7 @@ fn purpose_without_new_clusters_offers_only_the_existing_ones() {
 
 #[test]
 fn grant_reports_its_cluster_without_another_write() {
-    let (mut fixture, new) = (Fixture::folded(), request("red", "r", json!({"purposes": ["workload"]})));
+    let (mut fixture, new) = (Fixture::new(Snapshot::new()), request("red", "r", json!({"purposes": ["workload"]})));
     assert_eq!(fixture.put(new.clone()), Fixture::new(Snapshot::new()).put(new));
     let granted =
         json!({"version": "1.36.3", "traits": [WORKERLESS, "infrastructure/vendor/local"], "runsPods": false});

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use allotment_api::requests::{ExtendedClusterRequest, ExtendedPurpose, Finding};
+use allotment_api::requests::{ClusterRequest, Finding, Purpose};
 use allotment_core::requests::{
     ClusterPlan, Forecast, Object, ObjectKind, Plan, Snapshot, decide_cluster, decide_purpose, decide_request,
     forecast_with_all_findings, schedule_batch,
@@ -253,12 +253,10 @@ fn object_of(kind: &str, object: &Value) -> Option<Object> {
     }
     Some(match kind {
         "ClusterProvider" => Object::Provider(read(object)),
-        "Purpose" => Object::Purpose(Arc::new(Arc::unwrap_or_clone(read::<ExtendedPurpose>(object)).fold())),
+        "Purpose" => Object::Purpose(Arc::new(Arc::unwrap_or_clone(read::<Purpose>(object)))),
         "TraitEquivalence" => Object::Equivalence(read(object)),
         "Cluster" => Object::Cluster(read(object)),
-        "ClusterRequest" => {
-            Object::Request(Arc::new(Arc::unwrap_or_clone(read::<ExtendedClusterRequest>(object)).fold()))
-        }
+        "ClusterRequest" => Object::Request(Arc::new(Arc::unwrap_or_clone(read::<ClusterRequest>(object)))),
         "ClusterRequestGrant" => Object::Grant(read(object)),
         "AccessRequest" => Object::Access(read(object)),
         "AccessPolicy" => Object::Policy(read(object)),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use allotment_api::catalog;
 use allotment_api::names::GROUP;
-use allotment_api::tenancy::{ExtendedProjectSpec, InvitationState, Role};
+use allotment_api::tenancy::{InvitationState, ProjectSpec, Role};
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_fields::Fields as _;
@@ -61,11 +61,11 @@ fn describe_access(old: &Value, new: &Value) -> String {
 }
 
 /// A ProjectGroup has the same fields for its members.
-fn spec_of(team: &Value) -> ExtendedProjectSpec {
+fn spec_of(team: &Value) -> ProjectSpec {
     team.get("spec").and_then(|spec| serde_json::from_slice(&spec.to_vec()).ok()).unwrap_or_default()
 }
 
-fn describe_members(old: &ExtendedProjectSpec, new: &ExtendedProjectSpec) -> Vec<String> {
+fn describe_members(old: &ProjectSpec, new: &ProjectSpec) -> Vec<String> {
     let before = roles_by_member(old);
     let after = roles_by_member(new);
     let mut changes = Vec::new();
@@ -79,17 +79,17 @@ fn describe_members(old: &ExtendedProjectSpec, new: &ExtendedProjectSpec) -> Vec
     for (member, roles) in before.iter().filter(|(member, _)| !after.contains_key(*member)) {
         changes.push(format!("removed {member} as {roles}"));
     }
-    for invitation in new.extensions.invitations.iter().filter(|it| it.state == InvitationState::Pending) {
-        if !old.extensions.invitations.contains(invitation) {
+    for invitation in new.invitations.iter().filter(|it| it.state == InvitationState::Pending) {
+        if !old.invitations.contains(invitation) {
             changes.push(format!("invited User {}", invitation.user));
         }
     }
     changes
 }
 
-fn roles_by_member(spec: &ExtendedProjectSpec) -> BTreeMap<String, String> {
-    let listed = spec.base.members.iter().flat_map(|member| member.role_names().map(|role| (&member.subject, role)));
-    let owner = spec.base.owner.iter().map(|owner| (owner, Role::Owner.as_str()));
+fn roles_by_member(spec: &ProjectSpec) -> BTreeMap<String, String> {
+    let listed = spec.members.iter().flat_map(|member| member.role_names().map(|role| (&member.subject, role)));
+    let owner = spec.owner.iter().map(|owner| (owner, Role::Owner.as_str()));
     let mut roles = BTreeMap::<String, Vec<&str>>::new();
     for (subject, role) in listed.chain(owner) {
         let namespace = subject.namespace.as_ref().map(|namespace| format!("{namespace}/")).unwrap_or_default();

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use allotment_admission::Denial;
 use allotment_admission::lifetimes::{LifetimeChange, validate_purpose};
 use allotment_api::names::GROUP;
-use allotment_api::requests::{ExtendedClusterRequest, ExtendedPurpose, PurposeExtensions};
+use allotment_api::requests::{Purpose, PurposeSpec};
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::MOVED_FROM;
@@ -25,7 +25,7 @@ use super::requests::purposes_of;
 
 const PURPOSES: &str = "purposes";
 
-type Purposes = BTreeMap<String, PurposeExtensions>;
+type Purposes = BTreeMap<String, PurposeSpec>;
 
 /// Admission for the lifetime fields.
 #[derive(Debug)]
@@ -53,8 +53,7 @@ impl InProcessAdmission for Lifetimes {
 
     async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
         let result = if request.resource == PURPOSES && writes_object(request) && changes_spec(request) {
-            let decode =
-                |object: &Value| serde_json::from_slice::<PurposeExtensions>(&object.get("spec")?.to_vec()).ok();
+            let decode = |object: &Value| serde_json::from_slice::<PurposeSpec>(&object.get("spec")?.to_vec()).ok();
             decode(request.object).map(|new| validate_purpose(&new, decode(request.old).as_ref()))
         } else {
             self.change(request).await?.map(|change| change.validate(self.0.clock.now()).map(|()| Vec::new()))
@@ -77,7 +76,7 @@ impl Lifetimes {
             return Ok(None);
         }
         let decode = |object: &Value| serde_json::from_str(std::str::from_utf8(&object.to_vec()).ok()?).ok();
-        let [new, old] = objects.map(|object| decode(object).map(ExtendedClusterRequest::fold));
+        let [new, old] = objects.map(|object| decode(object));
         Ok(new.map(|new| LifetimeChange::new(new, old, purposes)))
     }
 
@@ -90,14 +89,14 @@ impl Lifetimes {
     /// Returns the named Purposes. It lists them if the cache lacks one, which may have just been created.
     async fn purposes(&self, names: &[String]) -> Result<Purposes, LookupError> {
         let read = |snapshot: &Snapshot| -> Option<Purposes> {
-            names.iter().map(|name| Some((name.clone(), snapshot.purpose_extensions(name)?))).collect()
+            names.iter().map(|name| Some((name.clone(), snapshot.purpose(name)?.clone()))).collect()
         };
         if let Some(cached) = self.0.controllers.with_complete_snapshot().and_then(|it| it.with_snapshot(read)) {
             return Ok(cached);
         }
         let client = self.0.client().ok_or(LookupError::NoClient)?;
         let mut listed = Purposes::new();
-        let add = |purpose: ExtendedPurpose| _ = listed.insert(purpose.name_any(), purpose.spec.extensions);
+        let add = |purpose: Purpose| _ = listed.insert(purpose.name_any(), purpose.spec);
         for_each_object(&Api::all(client.clone()), add).await.map_err(failed("Purposes"))?;
         listed.retain(|name, _| names.contains(name));
         Ok(listed)

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use allotment_admission::Denial;
 use allotment_api::names::GROUP;
-use allotment_api::requests::{ClusterRequest, ExtendedClusterRequest};
+use allotment_api::requests::ClusterRequest;
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::MOVED_FROM;
@@ -81,7 +81,7 @@ impl Moves {
         request: &AdmissionRequest<'_>,
         read: impl FnOnce(&Snapshot, &ClusterRequest) -> Option<T>,
     ) -> Option<T> {
-        let mut candidate = serde_json::from_slice::<ExtendedClusterRequest>(&request.object.to_vec()).ok()?.fold();
+        let mut candidate = serde_json::from_slice::<ClusterRequest>(&request.object.to_vec()).ok()?;
         candidate.metadata.namespace = Some(request.namespace.to_owned());
         // The UID leads to the cluster, so it must not be one that the caller has chosen.
         candidate.metadata.uid = request.old.field("metadata.uid").as_str().map(str::to_owned);

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use allotment_admission::Denial;
 use allotment_admission::nodes::{Surroundings, review_pool, validate_config};
+use allotment_api::controlplanes::NestedConfig;
 use allotment_api::controlplanes::names::{GROUP, PROVIDER_GROUP};
-use allotment_api::nodes::{ClusterApiSource, ExtendedNestedConfig, NodePool};
+use allotment_api::nodes::{ClusterApiSource, NodePool};
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_core::nodes::templates::{named_templates, resource_of};
@@ -53,7 +54,7 @@ impl InProcessAdmission for NodeAdmission {
 
 impl NodeAdmission {
     async fn validate_config(&self, request: &AdmissionRequest<'_>) -> Result<(), ApiError> {
-        let spec = |object: &Value| decode::<ExtendedNestedConfig>(object).map(|config| config.spec);
+        let spec = |object: &Value| decode::<NestedConfig>(object).map(|config| config.spec);
         let config = spec(request.object)?;
         if config.node_pool.as_ref().is_some_and(|template| template.source.local.is_some()) {
             require_local_nodes(&self.0, request, "spec.nodePool.source.local").await?;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use allotment_admission::Denial;
 use allotment_api::hosts::{Freedom, GROUP as HOST_GROUP, HostConfigSpec};
-use allotment_api::requests::ExtendedAccessRequest;
+use allotment_api::requests::AccessRequest;
 use allotment_api::tenancy::{Project, ProjectGroup};
 use allotment_api::{catalog, names};
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
@@ -122,9 +122,7 @@ fn gives_other_person_access(snapshot: &Snapshot, request: &AdmissionRequest<'_>
     match request.resource {
         PROJECTS => decode::<Project>(object).is_some_and(|it| Team::from(&it).other_person().is_some()),
         PROJECT_GROUPS => decode::<ProjectGroup>(object).is_some_and(|it| Team::from(&it).other_person().is_some()),
-        ACCESS_REQUESTS => {
-            decode::<ExtendedAccessRequest>(object).is_some_and(|it| snapshot.is_for_other_person(&it.fold(), host))
-        }
+        ACCESS_REQUESTS => decode::<AccessRequest>(object).is_some_and(|it| snapshot.is_for_other_person(&it, host)),
         _ => true,
     }
 }

@@ -14,9 +14,9 @@ use allotment_admission::{Denial, Write};
 use allotment_api::catalog::{GROUP, Shoot, Stored};
 use allotment_api::placement::{BINDING_SUBRESOURCE, GARDEN_NAMESPACE, SCHEDULER_CONFIG, Seed};
 use allotment_api::requests::Cluster;
-use allotment_api::tenancy::ExtendedProject;
+use allotment_api::tenancy::Project;
+use allotment_api::tenancy::ProjectGroup;
 use allotment_api::tenancy::names::{GROUP_NAMESPACE_PREFIX, PROJECT_NAMESPACE_PREFIX, TAINT_SEEDS};
-use allotment_api::tenancy::{Project, ProjectGroup};
 use allotment_apiserver::registry::Subresource;
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
@@ -312,7 +312,7 @@ impl Resolver for PlacementResolver<'_> {
 impl PlacementResolver<'_> {
     /// Reads the Project that owns the namespace. The cache only provides its name, which saves a list.
     async fn project(&self, client: &Client) -> Result<Found, kube::Error> {
-        let api = Api::<ExtendedProject>::all(client.clone());
+        let api = Api::<Project>::all(client.clone());
         let namespace = self.request.namespace;
         if !namespace.starts_with(PROJECT_NAMESPACE_PREFIX) {
             return Ok(Found::Nothing);
@@ -321,10 +321,10 @@ impl PlacementResolver<'_> {
         let claims = |project: &Project| project.namespace_name() == namespace;
         let mut claimants = Vec::new();
         if let Some(name) = self.context.controllers.get().and_then(|controllers| controllers.with_placement(read)?) {
-            claimants.extend(get_for_reading(&api, &name).await?.map(ExtendedProject::fold).filter(claims));
+            claimants.extend(get_for_reading(&api, &name).await?.filter(claims));
         }
         if claimants.is_empty() {
-            for_each_object(&api, |project| claimants.extend(Some(project.fold()).filter(claims))).await?;
+            for_each_object(&api, |project| claimants.extend(Some(project).filter(claims))).await?;
         }
         let oldest = claimants.into_iter().min_by_key(ResourceExt::creation_timestamp);
         Ok(oldest.map(Box::new).map_or(Found::Nothing, Found::Project))

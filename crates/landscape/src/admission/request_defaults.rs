@@ -61,7 +61,7 @@ impl InProcessAdmission for RequestDefaults {
 
 impl RequestDefaults {
     fn default_purposes(&self, request: &AdmissionRequest<'_>) -> Option<Value> {
-        let of_team = |snapshot: &Snapshot| snapshot.team_in(request.namespace)?.extensions.default_purpose.clone();
+        let of_team = |snapshot: &Snapshot| snapshot.team_in(request.namespace)?.project.spec.default_purpose.clone();
         let default = self.0.controllers.with_complete_snapshot()?.with_snapshot(of_team)?;
         // A manifest that is applied again keeps the default that it got.
         let stored = request.old.at(&["spec", "purposes"]).cloned();

@@ -10,13 +10,11 @@ use allotment_api::names::{ADMISSION_SIGNATURE, API_VERSION};
 use allotment_api::nodes::names::{HAS_LOCAL_NODES, MAY_USE_LOCAL_NODES, REQUESTED_NODES};
 use allotment_api::nodes::{Mount, NodePoolSpec, SourceKind};
 use allotment_api::placement::{SeedSpec, ShootCertificate};
-use allotment_api::requests::{
-    AccessExtensions, AccessRequest, AccessRequestSpec, ClusterRequestSpec, ClusterSpec, Extensions as _, PurposeSpec,
-};
-use allotment_api::tenancy::ProjectExtensions;
+use allotment_api::requests::{AccessRequest, AccessRequestSpec, ClusterRequestSpec, ClusterSpec, PurposeSpec};
 use allotment_api::tenancy::Quota;
 use allotment_api::tenancy::names::PROJECT_UIDS;
 use allotment_api::tenancy::{ProjectGroupSpec, ProjectSpec, SeedBinding};
+use allotment_core::snapshots::signatures::signed_purpose;
 use allotment_fields::Fields as _;
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -75,14 +73,11 @@ pub(super) fn signed_fields(resource: &str, object: &Value) -> Option<Value> {
     // The controllers check objects after decoding them, which drops empty and unknown fields.
     let mut fields = match resource {
         "projects" => {
-            let folded = annotations[ProjectExtensions::KEY].as_str().and_then(|text| serde_json::from_str(text).ok());
-            let mut later = folded.unwrap_or_else(|| ProjectExtensions::deserialize(spec).unwrap_or_default());
-            // Release 0.4 must be able to verify the signature, and these fields give nobody a role.
-            later.default_purpose = None;
-            later.sign_in_timeout = None;
             let spec = ProjectSpec::deserialize(spec).unwrap_or_default();
-            let released = json!([spec.owner, spec.members, spec.tolerations.unwrap_or_default().whitelist]);
-            if later == ProjectExtensions::default() { released } else { json!([released, later]) }
+            let people = json!([spec.owner, spec.members, spec.tolerations.unwrap_or_default().whitelist]);
+            let grants =
+                json!(ProjectSpec { quota: spec.quota, invitations: spec.invitations, ..ProjectSpec::default() });
+            if grants == json!({}) { people } else { json!([people, grants]) }
         }
         "projectgroups" => {
             let spec = ProjectGroupSpec::deserialize(spec).unwrap_or_default();
@@ -106,14 +101,15 @@ pub(super) fn signed_fields(resource: &str, object: &Value) -> Option<Value> {
         }
         "clusterrequests" => {
             let nodes = may_use_nodes.then(|| {
-                json!([ClusterRequestSpec::deserialize(spec).ok(), spec.field("nodes"), annotations[REQUESTED_NODES]])
+                let selection = ClusterRequestSpec::deserialize(spec).ok().map(|spec| spec.selection());
+                json!([selection, spec.field("nodes"), annotations[REQUESTED_NODES]])
             });
             match Quota::deserialize(spec.field("quota")) {
                 Ok(quota) => json!([nodes, quota]),
                 Err(_) => nodes?,
             }
         }
-        "purposes" if may_use_nodes => json!(PurposeSpec::deserialize(spec).ok()),
+        "purposes" if may_use_nodes => json!(PurposeSpec::deserialize(spec).ok().map(signed_purpose)),
         "clusters" if may_use_nodes || has_nodes => {
             let spec = ClusterSpec::deserialize(spec).unwrap_or_default();
             json!([spec.cluster_provider_ref, spec.cluster_config_ref, has_nodes])
@@ -137,12 +133,7 @@ pub(super) fn signed_fields(resource: &str, object: &Value) -> Option<Value> {
 /// Returns the signed text of an object. If its name is still to be generated, the text has the prefix instead.
 pub(super) fn message_of(resource: &str, namespace: &str, object: &Value) -> Option<String> {
     if resource == ACCESS_REQUESTS {
-        let spec = object.field("spec");
-        return extended_message(
-            namespace,
-            &AccessRequestSpec::deserialize(spec).ok()?,
-            &AccessExtensions::deserialize(spec).ok()?,
-        );
+        return access_message(namespace, &AccessRequestSpec::deserialize(object.field("spec")).ok()?);
     }
     let name = match object.text("metadata.name") {
         "" => format!("{}*", object.text("metadata.generateName")),
@@ -180,7 +171,7 @@ pub(crate) fn is_signed(key: &AdmissionKey, resource: &str, object: &Value) -> b
     verify(&unnamed)
 }
 
-/// Returns whether a folded request has a valid signature, or is too old to have one.
+/// Returns whether a request has a valid signature, or is too old to have one.
 pub(crate) fn was_admitted(key: &AdmissionKey, request: &AccessRequest) -> bool {
     if request.metadata.creation_timestamp.as_ref().is_some_and(|created| predates(key, created.0)) {
         return true;
@@ -188,13 +179,12 @@ pub(crate) fn was_admitted(key: &AdmissionKey, request: &AccessRequest) -> bool 
     let namespace = request.metadata.namespace.as_deref().unwrap_or_default();
     let annotations = request.annotations();
     let verify = |text: Option<String>, signature: &str| text.is_some_and(|text| key.mac.verify(&text, signature));
-    let extensions = AccessExtensions::of(request);
-    if let Some(text) = role_refs_message(namespace, &request.spec, &extensions)
+    if let Some(text) = role_refs_message(namespace, &request.spec)
         && !annotations.get(ROLE_REFS_SIGNATURE).is_some_and(|signature| key.mac.verify(&text, signature))
     {
         return false;
     }
-    let text = extended_message(namespace, &request.spec, &extensions);
+    let text = access_message(namespace, &request.spec);
     annotations.get(ADMISSION_SIGNATURE).is_some_and(|it| verify(text, it))
         && annotations
             .get(MAY_USE_LOCAL_NODES)
@@ -224,19 +214,14 @@ pub(super) fn role_refs_message_of(resource: &str, namespace: &str, object: &Val
     if resource != ACCESS_REQUESTS || object.list("spec.roleRefs").is_empty() {
         return None;
     }
-    let spec = object.field("spec");
-    role_refs_message(
-        namespace,
-        &AccessRequestSpec::deserialize(spec).ok()?,
-        &AccessExtensions::deserialize(spec).ok()?,
-    )
+    role_refs_message(namespace, &AccessRequestSpec::deserialize(object.field("spec")).ok()?)
 }
 
-fn role_refs_message(namespace: &str, spec: &AccessRequestSpec, extensions: &AccessExtensions) -> Option<String> {
-    if extensions.role_refs.is_empty() {
+fn role_refs_message(namespace: &str, spec: &AccessRequestSpec) -> Option<String> {
+    if spec.role_refs.is_empty() {
         return None;
     }
-    let mut fields = json!([extensions.role_refs, extensions.subject]);
+    let mut fields = json!([spec.role_refs, spec.subject]);
     fields.sort_all_objects();
     Some(format!("role-refs/{}/{fields}", message(namespace, spec)?))
 }
@@ -247,14 +232,16 @@ pub(super) fn predates(key: &AdmissionKey, created: Timestamp) -> bool {
 
 /// Returns the signed text of an AccessRequest. The mutating webhook knows neither the UID nor a generated name.
 fn message(namespace: &str, spec: &AccessRequestSpec) -> Option<String> {
+    // The callers add these fields to the texts that need them.
+    let spec = AccessRequestSpec { role_refs: Vec::new(), secret_format: None, subject: None, ..spec.clone() };
     let mut spec = serde_json::to_value(spec).ok()?;
     spec.sort_all_objects();
     Some(format!("accessrequests/{namespace}/{spec}"))
 }
 
 /// Returns the signed text of an AccessRequest, followed by its `spec.secretFormat` if it has one.
-fn extended_message(namespace: &str, spec: &AccessRequestSpec, extensions: &AccessExtensions) -> Option<String> {
-    let suffix = extensions.secret_format.map(|format| format!("/{}", json!(format)));
+fn access_message(namespace: &str, spec: &AccessRequestSpec) -> Option<String> {
+    let suffix = spec.secret_format.map(|format| format!("/{}", json!(format)));
     Some(format!("{}{}", message(namespace, spec)?, suffix.unwrap_or_default()))
 }
 
@@ -288,7 +275,7 @@ mod tests {
         assert!(!was_admitted(&key, &request(101, "other", "dev", &signature)));
 
         let mut formatted = request(101, "team", "dev", &signature);
-        AccessExtensions::deserialize(&json!({"secretFormat": "ArgoCD"})).unwrap().attach(&mut formatted.metadata);
+        formatted.spec.secret_format = Some(allotment_api::requests::SecretFormat::ArgoCd);
         assert!(!was_admitted(&key, &formatted));
 
         let mut marked = request(101, "team", "dev", &signature);
@@ -303,17 +290,15 @@ mod tests {
     fn role_refs_need_their_own_signature() {
         let key = key();
         let signature = key.mac.sign(&message("team", &request(0, "team", "dev", "").spec).unwrap());
-        let bound = |name: &str| {
-            AccessExtensions::deserialize(&json!({"roleRefs": [{"kind": "ClusterRole", "name": name}]})).unwrap()
-        };
+        let bound = |name: &str| serde_json::from_value(json!([{"kind": "ClusterRole", "name": name}])).unwrap();
         let mut access = request(101, "team", "dev", &signature);
-        bound("reader").attach(&mut access.metadata);
+        access.spec.role_refs = bound("reader");
         assert!(!was_admitted(&key, &access));
 
-        let text = role_refs_message("team", &access.spec, &bound("reader")).unwrap();
+        let text = role_refs_message("team", &access.spec).unwrap();
         access.annotations_mut().insert(ROLE_REFS_SIGNATURE.to_owned(), key.mac.sign(&text));
         assert!(was_admitted(&key, &access));
-        bound("cluster-admin").attach(&mut access.metadata);
+        access.spec.role_refs = bound("cluster-admin");
         assert!(!was_admitted(&key, &access));
     }
 

@@ -10,7 +10,7 @@ use allotment_admission::Denial;
 use allotment_admission::snapshots::{SnapshotUse, check_copy, protected_annotations, snapshot_use};
 use allotment_api::hosts;
 use allotment_api::names::GROUP;
-use allotment_api::requests::{Cluster, ClusterRequestGrant, ClusterSnapshot, ExtendedPurpose};
+use allotment_api::requests::{Cluster, ClusterRequestGrant, ClusterSnapshot, Purpose};
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_core::loaded_images::{LOADED_IMAGES, LoadedImages};
@@ -156,8 +156,8 @@ impl SnapshotAdmission {
                     }
                     None => format!("requests for this Purpose are denied until ClusterSnapshot {key} is ready"),
                 };
-                let purpose = serde_json::from_slice::<ExtendedPurpose>(&request.object.to_vec()).ok();
-                let message = purpose.map(|purpose| offer_message(&purpose.fold()));
+                let purpose = serde_json::from_slice::<Purpose>(&request.object.to_vec()).ok();
+                let message = purpose.map(|purpose| offer_message(&purpose));
                 Ok(Approval { message, warning: Some(format!("spec.snapshotRef: {warning}")), ..Approval::default() })
             }
             Some(SnapshotUse::Cluster(key)) => {

@@ -84,7 +84,7 @@ impl TeamRequests {
         }
         self.read(|snapshot| {
             let team = snapshot.team_in(request.namespace)?;
-            let max = team.extensions.quota.as_ref()?.clusters.as_ref()?.quantity()?.units();
+            let max = team.project.spec.quota.as_ref()?.clusters.as_ref()?.quantity()?.units();
             Some((team.project.name_any(), usize::try_from(max).unwrap_or_default()))
         })
     }

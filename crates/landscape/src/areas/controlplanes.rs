@@ -1,7 +1,7 @@
 //! The control plane area: NestedControlPlanes and their components. It shares its API group with Cluster API.
 
+use allotment_api::controlplanes::NestedConfig;
 use allotment_api::controlplanes::names::{CLUSTER_API_GROUP, GROUP, PROVIDER_GROUP};
-use allotment_api::nodes::ExtendedNestedConfig;
 use allotment_api::requests::ClusterProvider;
 
 use super::permissions::{ANY, RequiredRule, SERVICES_AND_CONFIG_MAPS, WATCH_AND_APPLY, WATCH_AND_WRITE};
@@ -87,6 +87,6 @@ pub(crate) const AREA: Area = Area {
 /// Returns the `nested` provider.
 fn default_objects() -> Result<Vec<Manifest>, LandscapeError> {
     let mut objects = Manifest::parse::<ClusterProvider>(PROVIDER, "ClusterProvider")?;
-    objects.extend(Manifest::parse::<ExtendedNestedConfig>(PROVIDER, "ProviderConfig")?);
+    objects.extend(Manifest::parse::<NestedConfig>(PROVIDER, "ProviderConfig")?);
     Ok(objects)
 }

@@ -1,7 +1,7 @@
 //! The nodes area: NodePools and NestedSchedulers. It needs the control plane area.
 
+use allotment_api::controlplanes::NestedConfig;
 use allotment_api::controlplanes::names::{CLUSTER_API_GROUP, GROUP};
-use allotment_api::nodes::ExtendedNestedConfig;
 use allotment_api::nodes::names::{LOCAL_NODES_ROLE, LOCAL_NODES_VERB};
 
 use super::permissions::{RequiredRule, WATCH_AND_WRITE};
@@ -27,7 +27,7 @@ pub(crate) const AREA: Area = Area {
     },
     defaults: Some(Defaults {
         marker: "local-nodes-config-created",
-        objects: || Manifest::parse::<ExtendedNestedConfig>(LOCAL_NODES_CONFIG, "ProviderConfig"),
+        objects: || Manifest::parse::<NestedConfig>(LOCAL_NODES_CONFIG, "ProviderConfig"),
     }),
     permissions: &[
         RequiredRule {

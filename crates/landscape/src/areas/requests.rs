@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use allotment_api::names::{CLUSTERS_NAMESPACE, EXISTING_GROUP, GROUP, KIND_GROUP, LOCAL_GROUP, PROVIDER_USER_PREFIX};
-use allotment_api::requests::{ClusterProvider, ClusterSnapshot, ExtendedPurpose, ProviderConfig};
+use allotment_api::requests::{ClusterProvider, ClusterSnapshot, ProviderConfig, Purpose};
 use allotment_controllers::strict_defaults::INITIALIZED_MARKER;
 use k8s_openapi::api::admissionregistration::v1::{MatchCondition, ValidatingWebhook};
 
@@ -119,7 +119,7 @@ fn roles() -> Roles {
 fn default_objects() -> Result<Vec<Manifest>, LandscapeError> {
     let mut objects = Manifest::parse::<ClusterProvider>(PROVIDER, "ClusterProvider")?;
     objects.extend(Manifest::parse::<ProviderConfig>(PROVIDER, "ProviderConfig")?);
-    objects.extend(Manifest::parse::<ExtendedPurpose>(PURPOSES, "Purpose")?);
+    objects.extend(Manifest::parse::<Purpose>(PURPOSES, "Purpose")?);
     Ok(objects)
 }
 

@@ -29,7 +29,11 @@ pub(super) async fn upgrade(client: &Client, manager: &str, defaults: Vec<Manife
         if default.spec.permission_ceiling.is_none() || !is_unprotected(&stored.spec) {
             continue;
         }
-        let mut unedited = PurposeSpec { permission_ceiling: None, ..default.spec.clone() };
+        let mut unedited = PurposeSpec {
+            permission_ceiling: None,
+            description: stored.spec.description.clone(),
+            ..default.spec.clone()
+        };
         // Those versions did not prefer compute either. The upgrade does not add that, because it would move requests.
         unedited.traits.retain(|entry| entry.key() != Some(COMPUTE));
         if stored.metadata.generation != Some(1) || stored.spec != unedited {

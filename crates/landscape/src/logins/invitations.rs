@@ -8,7 +8,7 @@ use std::time::Duration;
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::tenancy::login::{Accepted, Token};
 use allotment_api::tenancy::names::LOGIN_NAMESPACE;
-use allotment_api::tenancy::{ExtendedProject, Invitation, InvitationState};
+use allotment_api::tenancy::{Invitation, InvitationState, Project};
 use allotment_apiserver::auth::UserInfo;
 use allotment_apiserver::service::RouteRequest;
 use allotment_apiserver::status::ApiError;
@@ -33,7 +33,7 @@ const MAX_TOKEN_RETRIES: usize = 40;
 
 /// An accepted invitation and the Project that holds it.
 struct Login {
-    project: ExtendedProject,
+    project: Project,
     /// The invitation's position in `spec.invitations`.
     index: usize,
 }
@@ -52,8 +52,8 @@ impl Logins {
         // The write is conditional, so only one of two concurrent callers can use the code.
         loop {
             let mut project = self.project(team).await?.ok_or_else(unknown)?;
-            let namespace = project.spec.base.namespace.clone().unwrap_or_default();
-            let mut invitations = project.spec.extensions.invitations.iter_mut();
+            let namespace = project.spec.namespace.clone().unwrap_or_default();
+            let mut invitations = project.spec.invitations.iter_mut();
             let invitation = invitations.find(|it| it.code_digest == digest(code)).ok_or_else(unknown)?;
             audit(request, invitation);
             self.check_block(&namespace, &invitation.user)?;
@@ -81,7 +81,7 @@ impl Logins {
         let (account, binding) = loop {
             let Login { project, index } = self.login(secret).await?;
             let team = project.name_any();
-            let invitation = project.spec.extensions.invitations[index].clone();
+            let invitation = project.spec.invitations[index].clone();
             audit(request, &invitation);
             self.check_block(SYSTEM_NAMESPACE, &invitation.user)?;
             let bindings = Api::<ClusterRoleBinding>::all(self.client()?.clone());
@@ -110,8 +110,8 @@ impl Logins {
     pub(super) async fn revoke(&self, request: &RouteRequest<'_>, secret: &str) -> Result<(), ApiError> {
         loop {
             let Login { mut project, index } = self.login(secret).await?;
-            audit(request, &project.spec.extensions.invitations[index]);
-            project.spec.extensions.invitations[index].end();
+            audit(request, &project.spec.invitations[index]);
+            project.spec.invitations[index].end();
             if self.save(&project).await? {
                 return Ok(());
             }
@@ -120,7 +120,7 @@ impl Logins {
 
     /// Returns the invited user of a login's ServiceAccount.
     pub(super) async fn invited_user(&self, team: &str, account: &str) -> Result<String, ApiError> {
-        let invitations = self.project(team).await?.map(|it| it.spec.extensions.invitations).unwrap_or_default();
+        let invitations = self.project(team).await?.map(|it| it.spec.invitations).unwrap_or_default();
         let is_match = |it: &Invitation| it.state == InvitationState::Accepted && it.account(team) == account;
         invitations.into_iter().find(is_match).map(|it| it.user).ok_or_else(ended)
     }
@@ -130,11 +130,11 @@ impl Logins {
         let team = team_of(secret).ok_or_else(ended)?;
         let project = self.project(team).await?.ok_or_else(ended)?;
         let is_match = |it: &Invitation| it.state == InvitationState::Accepted && it.login_digest == digest(secret);
-        let index = project.spec.extensions.invitations.iter().position(is_match).ok_or_else(ended)?;
+        let index = project.spec.invitations.iter().position(is_match).ok_or_else(ended)?;
         Ok(Login { project, index })
     }
 
-    async fn project(&self, name: &str) -> Result<Option<ExtendedProject>, ApiError> {
+    async fn project(&self, name: &str) -> Result<Option<Project>, ApiError> {
         // In a URL path, an invalid name could resolve to another object.
         if !dns1123_label(name).is_empty() {
             return Ok(None);
@@ -148,13 +148,13 @@ impl Logins {
     }
 
     /// Stores the invitations. Returns `false` if the Project has changed since it was read.
-    async fn save(&self, project: &ExtendedProject) -> Result<bool, ApiError> {
+    async fn save(&self, project: &Project) -> Result<bool, ApiError> {
         let patch = json!({
             "metadata": {"resourceVersion": project.resource_version()},
-            "spec": {"invitations": project.spec.extensions.invitations},
+            "spec": {"invitations": project.spec.invitations},
         });
         let params = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
-        let projects = Api::<ExtendedProject>::all(self.client()?.clone());
+        let projects = Api::<Project>::all(self.client()?.clone());
         match projects.patch(&project.name_any(), &params, &Patch::Merge(patch)).await {
             Err(kube::Error::Api(status)) if status.code == 409 => Ok(false),
             result => result.map(|_| true).map_err(failed),

@@ -1,7 +1,7 @@
 //! Exchanges a token of the platform API for a personal token of one cluster.
 
 use allotment_api::names::{ACCESS_NAMESPACE, GROUP};
-use allotment_api::requests::{self, AccessExtensions, AccessRequest, Extensions as _, SubjectKind};
+use allotment_api::requests::{self, AccessRequest, SubjectKind};
 use allotment_api::tenancy::login::{AccessName, ClusterToken, PersonalAccess, Token};
 use allotment_api::tenancy::names::login_of_user;
 use allotment_apiserver::auth::{GROUP_AUTHENTICATED, Person, TokenSpec, UserInfo, mint_personal_token};
@@ -87,7 +87,7 @@ impl Logins {
         request.audit("allotment.dev/access-request", key.to_string());
         let visitor = Visitor { name: &user.name, groups: &user.groups, wants_token: true };
         let access = self.record_in(&key, visitor).await?.ok_or_else(not_named)?;
-        let subject = AccessExtensions::of(&access).subject.filter(|it| it.includes(&user.name, &user.groups));
+        let subject = access.spec.subject.clone().filter(|it| it.includes(&user.name, &user.groups));
         let subject = subject.ok_or_else(not_named)?;
         if let Some(requester) = &access.spec.requested_by {
             request.audit(ADMITTED_BY, &requester.username);
@@ -143,7 +143,7 @@ fn describe(access: &AccessRequest, prefix: String) -> Option<PersonalAccess> {
     let target = access.spec.request_ref.as_ref()?;
     let mut permissions = access.spec.permissions.clone();
     // The rules of a role that is bound by name are unknown. An entry without rules makes clients show `custom`.
-    for role in AccessExtensions::of(access).role_refs {
+    for role in access.spec.role_refs.clone() {
         permissions.push(requests::Permission { namespace: role.namespace, rules: Vec::new() });
     }
     Some(PersonalAccess {
@@ -160,7 +160,7 @@ fn describe(access: &AccessRequest, prefix: String) -> Option<PersonalAccess> {
 
 #[cfg(test)]
 mod tests {
-    use allotment_api::requests::ExtendedAccessRequest;
+    use allotment_api::requests::AccessRequest;
     use serde_json::json;
 
     use super::*;
@@ -170,8 +170,8 @@ mod tests {
         let spec = json!({"requestRef": {"name": "dev"}, "requestedBy": {"username": "jane"},
             "roleRefs": [{"kind": "Role", "name": "writer", "namespace": "app"}]});
         let object = json!({"metadata": {"name": "guest", "namespace": "shop"}, "spec": spec});
-        let access: ExtendedAccessRequest = serde_json::from_value(object).unwrap();
-        let described = describe(&access.fold(), String::new()).unwrap();
+        let access: AccessRequest = serde_json::from_value(object).unwrap();
+        let described = describe(&access, String::new()).unwrap();
         assert_eq!(described.permissions, [requests::Permission { namespace: Some("app".into()), rules: Vec::new() }]);
     }
 }

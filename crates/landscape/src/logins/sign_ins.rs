@@ -1,6 +1,6 @@
 //! Records in a person's AccessRequests that they have signed in, and with which groups.
 
-use allotment_api::requests::{AccessRequest, ExtendedAccessRequest};
+use allotment_api::requests::AccessRequest;
 use allotment_apiserver::auth::UserInfo;
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::framework::{is_conflict, is_not_found};
@@ -33,24 +33,24 @@ impl Logins {
         Ok(())
     }
 
-    /// Records a sign-in in one AccessRequest if that is due. Returns the folded request, or `None` if it does not exist.
+    /// Records a sign-in in one AccessRequest if that is due. Returns the request, or `None` if it does not exist.
     pub(super) async fn record_in(
         &self,
         key: &ObjectKey,
         visitor: Visitor<'_>,
     ) -> Result<Option<AccessRequest>, ApiError> {
-        let requests = Api::<ExtendedAccessRequest>::namespaced(self.client()?.clone(), &key.namespace);
+        let requests = Api::<AccessRequest>::namespaced(self.client()?.clone(), &key.namespace);
         let params = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
         for _ in 0..MAX_ATTEMPTS {
             let Some(access) = requests.get_opt(&key.name).await.map_err(failed)? else { return Ok(None) };
-            let access = access.fold();
+            let access = access;
             let annotations = self.with_snapshot(|it| decide_sign_in(it, &access, visitor, self.env.now()))?;
             let Some(annotations) = annotations else { return Ok(Some(access)) };
             let patch = json!({"metadata": {"resourceVersion": access.resource_version(), "annotations": annotations}});
             match requests.patch(&key.name, &params, &Patch::Merge(patch)).await {
                 // The next attempt reads the request again, or finds that it was deleted.
                 Err(error) if is_conflict(&error) || is_not_found(&error) => {}
-                result => return Ok(Some(result.map_err(failed)?.fold())),
+                result => return Ok(Some(result.map_err(failed)?)),
             }
         }
         Err(ApiError::unavailable(format!("AccessRequest {key} keeps changing; retry")))

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_api::catalog::Amount;
-use allotment_api::requests::Extensions as _;
-use allotment_api::tenancy::{ExtendedProject, ProjectStatusExtensions, Quota, TeamQuota};
+use allotment_api::tenancy::{Project, Quota, TeamQuota};
 use allotment_core::requests::Snapshot;
 use allotment_store::StoreError;
 use allotment_workloads::Kind;
@@ -34,7 +33,7 @@ struct Team {
 impl VirtualClusters {
     /// Keeps `status.usage` of all Projects current. Never returns.
     pub(crate) async fn report_team_usage(self: Arc<Self>, platform: Client) {
-        let projects = kube::Api::<ExtendedProject>::all(platform);
+        let projects = kube::Api::<Project>::all(platform);
         loop {
             tokio::time::sleep(REPORT_INTERVAL).await;
             for team in self.read(|snapshot| Some(self.observe_teams(snapshot))).unwrap_or_default() {
@@ -61,8 +60,8 @@ impl VirtualClusters {
         for team in snapshot.teams() {
             let namespace = team.project.namespace_name();
             let accounts = by_namespace.remove(namespace.as_str()).unwrap_or_default();
-            let reported = ProjectStatusExtensions::of(&team.project).usage;
-            let has_quota = team.extensions.quota.is_some();
+            let reported = team.project.status.as_ref().and_then(|status| status.usage.clone());
+            let has_quota = team.project.spec.quota.is_some();
             let snapshots = storage(snapshot.snapshot_storage(&namespace));
             if has_quota || reported.is_some() || !accounts.is_empty() || !snapshots.is_zero() {
                 let requests = snapshot.count_requests(&namespace);

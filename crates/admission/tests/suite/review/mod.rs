@@ -5,7 +5,7 @@ mod ownership;
 use std::sync::Arc;
 
 use allotment_admission::{Caller, Config, Denial, Operation, Request, Reviewed, review};
-use allotment_api::requests::ExtendedPurpose;
+use allotment_api::requests::Purpose;
 use allotment_core::requests::{Object, Snapshot};
 use allotment_core::write::ObjectKey;
 use k8s_openapi::jiff::Timestamp;
@@ -441,9 +441,9 @@ fn malformed_and_reserved_api_groups_are_invalid() {
 fn request_is_warned_if_its_purpose_copies_claims_without_their_data() {
     let reference = json!({"namespace": "team", "name": "golden"});
     let purpose = json!({"metadata": {"name": "ci"}, "spec": {"dedicated": true, "snapshotRef": reference}});
-    let purpose: ExtendedPurpose = serde_json::from_value(purpose).expect("a Purpose");
+    let purpose: Purpose = serde_json::from_value(purpose).expect("a Purpose");
     let mut state = Snapshot::new();
-    state.apply(Object::Purpose(Arc::new(purpose.fold())));
+    state.apply(Object::Purpose(Arc::new(purpose)));
     for (claims, expected) in [(1, true), (0, false)] {
         let content = json!({"clusterProviderRef": {"name": "virtual", "profile": "lab"}, "virtual": true,
             "version": "1.35.1", "revision": "1", "objects": 1, "secrets": 0, "bytes": 1, "claims": claims});

@@ -1,7 +1,7 @@
 //! The user's own access to a cluster, which `create cluster`, `connect cluster` and `run` request.
 
 use allotment_api::names::CREATED_BY;
-use allotment_api::requests::ExtendedClusterRequest;
+use allotment_api::requests::ClusterRequest;
 use allotment_client::login::Login;
 use allotment_client::own_access::OwnAccess;
 use allotment_client::role_access::{Granted, RoleAccess};
@@ -24,11 +24,7 @@ pub(super) struct Access {
 }
 
 /// Requests or changes the user's access to a granted request, and waits for it.
-pub(super) async fn ensure(
-    scope: &Scope,
-    request: &ExtendedClusterRequest,
-    flags: &AccessFlags,
-) -> Result<Access, Failure> {
+pub(super) async fn ensure(scope: &Scope, request: &ClusterRequest, flags: &AccessFlags) -> Result<Access, Failure> {
     let own = OwnAccess::of(scope, request, flags.static_token);
     let desired = RoleAccess {
         name: &own.name,
@@ -49,7 +45,7 @@ pub(super) async fn ensure(
 }
 
 /// Returns the creator of a cluster, if that is another user.
-pub(super) async fn other_creator(scope: &Scope, request: &ExtendedClusterRequest) -> Option<String> {
+pub(super) async fn other_creator(scope: &Scope, request: &ClusterRequest) -> Option<String> {
     let creator = request.annotations().get(CREATED_BY)?;
     let user = whoami(&scope.platform).await.ok()?.username?;
     if user == *creator {
@@ -60,7 +56,7 @@ pub(super) async fn other_creator(scope: &Scope, request: &ExtendedClusterReques
 
 impl Access {
     /// Reports who created an existing cluster, and whether the user's earlier access to it had ended.
-    pub(super) async fn report_history(&self, scope: &Scope, request: &ExtendedClusterRequest) {
+    pub(super) async fn report_history(&self, scope: &Scope, request: &ClusterRequest) {
         if let Some(creator) = other_creator(scope, request).await {
             let mut text = format!("It was created by {creator}.");
             // Without a login, all users of a namespace get the AccessRequest with the cluster's name.
@@ -101,7 +97,7 @@ impl Access {
 }
 
 /// Replaces the error of a member who may not write AccessRequests with the way in which they get access.
-fn advise_viewer(scope: &Scope, request: &ExtendedClusterRequest, failure: Failure) -> Failure {
+fn advise_viewer(scope: &Scope, request: &ClusterRequest, failure: Failure) -> Failure {
     let Some(login) = Login::of(&scope.platform) else { return failure };
     if !is_write_denied_by_rbac(&errors::describe(&failure.error)) {
         return failure;

@@ -2,7 +2,7 @@
 //!
 //! It never writes the ClusterRequest, so a mistyped name cannot create a cluster.
 
-use allotment_api::requests::ExtendedClusterRequest;
+use allotment_api::requests::ClusterRequest;
 use allotment_client::connection::{self, Target};
 use allotment_client::creation::wait_with_hint;
 use allotment_client::own_access::Entrance;
@@ -49,8 +49,8 @@ pub(crate) async fn run(target: &Target, arguments: ConnectCluster) -> Outcome {
 }
 
 /// Waits until the cluster is ready. Fails at once if it does not exist or is terminating.
-async fn wait_for_existing(scope: &Scope, name: &str) -> Result<ExtendedClusterRequest, Failure> {
-    let Some(request) = scope.get::<ExtendedClusterRequest>(name).await? else {
+async fn wait_for_existing(scope: &Scope, name: &str) -> Result<ClusterRequest, Failure> {
+    let Some(request) = scope.get::<ClusterRequest>(name).await? else {
         return Err(anyhow!(scope.describe_missing(name).await).into());
     };
     if request.metadata.deletion_timestamp.is_some() {

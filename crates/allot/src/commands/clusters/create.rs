@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use allotment_api::nodes::Mount;
 use allotment_api::reasons::LifecycleCondition;
-use allotment_api::requests::{ExtendedClusterRequest, RequestExtensions, SleepSettings};
+use allotment_api::requests::{ClusterRequest, ClusterRequestSpec, SleepSettings};
 use allotment_client::connection::{self, Target};
 use allotment_client::creation::{check_prefix, ensure_request, is_unfinished, wait_for_volumes, wait_until_ready};
 use allotment_client::local_nodes::registry;
@@ -87,8 +87,7 @@ async fn create(target: &Target, arguments: CreateCluster, announce: oneshot::Se
     // To the user, a cluster is also new if an earlier run stopped before it had requested access.
     let is_new = is_submitted || is_unfinished(&scope, &request).await?;
 
-    let (access, stored) =
-        tokio::join!(ensure_access(&scope, &request, flags), scope.get::<ExtendedClusterRequest>(name));
+    let (access, stored) = tokio::join!(ensure_access(&scope, &request, flags), scope.get::<ClusterRequest>(name));
     let access = access?;
     let granted = &access.granted;
     let entrance = Entrance::of(&scope, name, granted).await?;
@@ -131,8 +130,8 @@ async fn create(target: &Target, arguments: CreateCluster, announce: oneshot::Se
     summary.print(&scope, arguments.output)
 }
 
-fn lifetime_of(request: &ExtendedClusterRequest) -> Option<Duration> {
-    lifetimes::parse(request.spec.extensions.lifetime.as_ref()?)
+fn lifetime_of(request: &ClusterRequest) -> Option<Duration> {
+    lifetimes::parse(request.spec.lifetime.as_ref()?)
 }
 
 /// Waits for a request. If it is denied for lack of a host, offers to set up the local one, and waits again.
@@ -140,8 +139,8 @@ pub(super) async fn wait_or_offer(
     scope: &mut Scope,
     name: &str,
     flags: &ClusterFlags,
-    wait: impl AsyncFn(&Scope) -> Result<ExtendedClusterRequest, Failure>,
-) -> Result<ExtendedClusterRequest, Failure> {
+    wait: impl AsyncFn(&Scope) -> Result<ClusterRequest, Failure>,
+) -> Result<ClusterRequest, Failure> {
     // A cluster with its own nodes needs no host.
     if flags.nodes.is_some() {
         return local_nodes::unless_start_fails(scope, name, local_nodes::Pulls::Optional, wait(scope)).await;
@@ -196,16 +195,19 @@ pub(super) async fn submit(
     check_prefix(&spec)?;
     kind_provider::ensure_provider(scope, &spec).await?;
     simulated_rollouts::ensure_profile(scope, &spec).await?;
-    let mut extensions = RequestExtensions::default();
-    extensions.nodes = flags.nodes;
-    extensions.snapshot_ref.clone_from(&flags.from);
-    extensions.api_groups.clone_from(&flags.api_groups);
-    extensions.lifetime = lifetime.map(lifetimes::format);
-    extensions.sleep = sleep;
+
     let mounts = &flags.mount_flags.mounts;
     check_mounts(scope, mounts)?;
-    extensions.mounts.clone_from(mounts);
-    let is_new = ensure_request(scope, name, spec, &extensions, annotations).await?;
+    let spec = ClusterRequestSpec {
+        nodes: flags.nodes,
+        mounts: mounts.clone(),
+        snapshot_ref: flags.from.clone(),
+        api_groups: flags.api_groups.clone(),
+        lifetime: lifetime.map(lifetimes::format),
+        sleep,
+        ..spec
+    };
+    let is_new = ensure_request(scope, name, &spec, annotations).await?;
     if !is_new && (flags.mount_flags.no_mounts || !mounts.is_empty()) {
         for lost in mounts::replace(scope, name, mounts).await? {
             note(&format!("Removed the mount of {} at {}.", lost.directory, lost.path));
@@ -223,7 +225,7 @@ fn check_mounts(scope: &Scope, mounts: &[Mount]) -> anyhow::Result<()> {
 /// Waits for a granted request's nodes and mounts, and for access.
 pub(super) async fn ensure_access(
     scope: &Scope,
-    request: &ExtendedClusterRequest,
+    request: &ClusterRequest,
     flags: &ClusterFlags,
 ) -> Result<Access, Failure> {
     if flags.nodes.is_some() {
@@ -240,7 +242,7 @@ pub(super) async fn ensure_access(
 /// Turns on the registry if the flags ask for it, and waits until the cluster announces it.
 pub(super) async fn ensure_registry(
     scope: &Scope,
-    request: &ExtendedClusterRequest,
+    request: &ClusterRequest,
     entrance: &Entrance,
     flags: &ClusterFlags,
 ) -> Outcome {
@@ -257,7 +259,7 @@ pub(super) async fn ensure_registry(
 pub(super) async fn install(
     scope: &Scope,
     installation: Option<Installation>,
-    request: &ExtendedClusterRequest,
+    request: &ClusterRequest,
     granted: &Granted,
     entrance: &Entrance,
 ) -> Result<Option<serde_json::Value>, Failure> {

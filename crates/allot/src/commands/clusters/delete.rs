@@ -1,6 +1,6 @@
 //! `allot delete cluster`: deletes a ClusterRequest with its access, its dedicated Cluster and its kubeconfig.
 
-use allotment_api::requests::ExtendedClusterRequest;
+use allotment_api::requests::ClusterRequest;
 use allotment_client::connection::{self, Target};
 use allotment_client::deletion::{delete, force, skip_idle_grace};
 use allotment_client::errors;
@@ -21,7 +21,7 @@ pub(crate) async fn run(target: &Target, arguments: DeleteCluster) -> Outcome {
     let scope = Scope::new(platform, arguments.namespace.as_deref(), arguments.timeout);
     let mut has_deleted_pods = false;
     for name in &arguments.names {
-        match scope.get::<ExtendedClusterRequest>(name).await? {
+        match scope.get::<ClusterRequest>(name).await? {
             Some(mut request) => {
                 if !arguments.yes
                     && merge::can_prompt()

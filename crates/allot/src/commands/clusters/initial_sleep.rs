@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use allotment_api::reasons::{LifecycleCondition, LifecycleReason};
-use allotment_api::requests::ExtendedClusterRequest;
+use allotment_api::requests::ClusterRequest;
 use allotment_client::changes::describe_idle_sleep;
 use allotment_client::scope::Scope;
 use allotment_client::wait::{self, WaitStatus};
@@ -17,8 +17,8 @@ use crate::output::note;
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Says whether a new cluster sleeps, and what wakes it.
-pub(super) async fn report(scope: &Scope, request: &ExtendedClusterRequest) {
-    let Some(settings) = &request.spec.extensions.sleep else { return };
+pub(super) async fn report(scope: &Scope, request: &ClusterRequest) {
+    let Some(settings) = &request.spec.sleep else { return };
     let name = request.name_any();
     if settings.start_asleep {
         note(&observe_sleep(scope, &name).await);
@@ -28,9 +28,9 @@ pub(super) async fn report(scope: &Scope, request: &ExtendedClusterRequest) {
 }
 
 /// Warns about the flags that the request was not created with.
-pub(super) fn warn_of_ignored_flags(scope: &Scope, request: &ExtendedClusterRequest, flags: SleepFlags) {
+pub(super) fn warn_of_ignored_flags(scope: &Scope, request: &ClusterRequest, flags: SleepFlags) {
     let command = format!("allot sleep cluster {}", scope.arguments(&request.name_any()));
-    let settings = request.spec.extensions.sleep.clone().unwrap_or_default();
+    let settings = request.spec.sleep.clone().unwrap_or_default();
     if flags.asleep && !settings.start_asleep {
         note(&format!("warning: --asleep applies only to a new cluster. To stop the Pods, run `{command}`."));
     }
@@ -41,12 +41,12 @@ pub(super) fn warn_of_ignored_flags(scope: &Scope, request: &ExtendedClusterRequ
 
 /// Describes the state that the platform reports, because an object or the host can keep the cluster awake.
 async fn observe_sleep(scope: &Scope, name: &str) -> String {
-    let check = |request: &ExtendedClusterRequest| match lifecycle_condition(request, LifecycleCondition::Sleeping) {
+    let check = |request: &ClusterRequest| match lifecycle_condition(request, LifecycleCondition::Sleeping) {
         None | Some((LifecycleReason::StoppingPods, _)) => WaitStatus::Pending("waiting for the sleep".to_owned()),
         Some(_) => WaitStatus::Done,
     };
     let timeout = scope.remaining().min(REPORT_TIMEOUT);
-    let request = wait::until(scope.api::<ExtendedClusterRequest>(), name, timeout, check).await.ok();
+    let request = wait::until(scope.api::<ClusterRequest>(), name, timeout, check).await.ok();
     match request.as_ref().and_then(|request| lifecycle_condition(request, LifecycleCondition::Sleeping)) {
         Some((LifecycleReason::Idle | LifecycleReason::SleepRequested, message)) => format!("It sleeps: {message}."),
         Some((_, message)) => format!("warning: cluster {name} does not sleep: {message}."),

@@ -1,6 +1,6 @@
 //! `allot get kubeconfig`: prints the kubeconfig that `allot create cluster` wrote, without changing the access.
 
-use allotment_api::requests::{ExtendedAccessRequest, ExtendedClusterRequest};
+use allotment_api::requests::{AccessRequest, ClusterRequest};
 use allotment_client::connection::{self, Target};
 use allotment_client::login::Login;
 use allotment_client::own_access::{self, Entrance, OwnAccess};
@@ -25,7 +25,7 @@ pub(crate) async fn run(target: &Target, arguments: GetKubeconfig) -> Outcome {
                 && (it.cluster.namespace == scope.namespace || arguments.object.namespace.is_none())
         });
         let own = all.iter().find(|it| it.cluster.namespace == scope.namespace);
-        let has_own_cluster = own.is_none() && matches!(scope.get::<ExtendedClusterRequest>(name).await, Ok(Some(_)));
+        let has_own_cluster = own.is_none() && matches!(scope.get::<ClusterRequest>(name).await, Ok(Some(_)));
         if let Some(found) = own.or(all.first().filter(|_| all.len() == 1 && !has_own_cluster)) {
             let namespace = found.permissions.iter().find_map(|permission| permission.namespace.clone());
             let entrance =
@@ -38,12 +38,12 @@ pub(crate) async fn run(target: &Target, arguments: GetKubeconfig) -> Outcome {
             );
         }
     }
-    let Some(request) = scope.get::<ExtendedClusterRequest>(name).await? else {
+    let Some(request) = scope.get::<ClusterRequest>(name).await? else {
         return Err(anyhow!(scope.describe_missing(name).await).into());
     };
     let grant = scope.grant(&request).await?;
     let access = scope
-        .get::<ExtendedAccessRequest>(&OwnAccess::of(&scope, &request, true).name)
+        .get::<AccessRequest>(&OwnAccess::of(&scope, &request, true).name)
         .await?
         .filter(|access| refers_to(access, &request));
     let access = access.with_context(|| {

@@ -1,6 +1,6 @@
 //! `allot move cluster`.
 
-use allotment_api::requests::ExtendedClusterRequest;
+use allotment_api::requests::ClusterRequest;
 use allotment_api::traits::VIRTUAL;
 use allotment_client::connection::{self, Target};
 use allotment_client::moves::{self, Destination};
@@ -36,7 +36,7 @@ pub(crate) async fn run(target: &Target, arguments: MoveCluster) -> Outcome {
     }
 }
 
-async fn list_hosts(scope: &Scope, request: &ExtendedClusterRequest) -> Outcome {
+async fn list_hosts(scope: &Scope, request: &ClusterRequest) -> Outcome {
     let name = request.name_any();
     let options = moves::options(scope, request).await?;
     if options.hosts.is_empty() {
@@ -47,12 +47,7 @@ async fn list_hosts(scope: &Scope, request: &ExtendedClusterRequest) -> Outcome 
     output::data(&options.hosts.join("\n"))
 }
 
-async fn move_cluster(
-    scope: &Scope,
-    request: &ExtendedClusterRequest,
-    destination: Destination<'_>,
-    no_wait: bool,
-) -> Outcome {
+async fn move_cluster(scope: &Scope, request: &ClusterRequest, destination: Destination<'_>, no_wait: bool) -> Outcome {
     let name = request.name_any();
     let host = destination.host;
     let arguments = scope.arguments(&name);
@@ -93,9 +88,9 @@ async fn move_cluster(
     }
 }
 
-async fn cancel_move(scope: &Scope, request: &ExtendedClusterRequest, no_wait: bool) -> Outcome {
+async fn cancel_move(scope: &Scope, request: &ClusterRequest, no_wait: bool) -> Outcome {
     let name = request.name_any();
-    let Some(target) = &request.spec.extensions.move_to else {
+    let Some(target) = &request.spec.move_to else {
         note(&format!("Cluster {name} has no move to cancel. Only an administrator can end the drain of its host."));
         return Ok(());
     };

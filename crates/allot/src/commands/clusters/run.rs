@@ -7,7 +7,7 @@ use std::convert::Infallible;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
-use allotment_api::requests::ExtendedClusterRequest;
+use allotment_api::requests::ClusterRequest;
 use allotment_client::connection::Target;
 use allotment_client::creation::{wait_for_volumes, wait_with_hint};
 use allotment_client::lifetimes::{Extension, extend, limits};
@@ -199,7 +199,7 @@ impl TemporaryCluster {
         }
         let scope = self.scope_for(RENEWAL_TIMEOUT);
         let name = &self.name;
-        let Ok(Some(request)) = scope.get::<ExtendedClusterRequest>(name).await else { return false };
+        let Ok(Some(request)) = scope.get::<ClusterRequest>(name).await else { return false };
 
         // `spec.lifetime` counts from the creation.
         let age = match request.metadata.creation_timestamp {
@@ -212,7 +212,7 @@ impl TemporaryCluster {
         }
 
         // Report the stored deadline, because the extension may have failed.
-        let stored = scope.get::<ExtendedClusterRequest>(name).await.ok().flatten();
+        let stored = scope.get::<ClusterRequest>(name).await.ok().flatten();
         let deadline = stored.and_then(|request| allotment_views::lifetimes::describe(&request, Timestamp::now()));
         note(&format!(
             "Kept cluster {name}, which expires {}. To look at it, run `allot connect cluster {}`.",
@@ -322,7 +322,7 @@ impl TemporaryCluster {
     async fn delete(&self, signals: &mut StopSignals) -> anyhow::Result<()> {
         let scope = self.scope_for(CLEANUP_TIMEOUT);
         let delete = async {
-            if let Some(request) = scope.get::<ExtendedClusterRequest>(&self.name).await? {
+            if let Some(request) = scope.get::<ClusterRequest>(&self.name).await? {
                 note(&deletion::delete(&scope, &request).await?);
             }
             anyhow::Ok(())

@@ -1,7 +1,7 @@
 //! Connects to the cluster that `--cluster` names.
 
 use allotment_api::names::access_secret;
-use allotment_api::requests::ExtendedAccessRequest;
+use allotment_api::requests::AccessRequest;
 use allotment_client::access;
 use allotment_client::connection::{self, ClusterClient, Target};
 use allotment_client::kubeconfig_file;
@@ -22,15 +22,11 @@ pub(crate) async fn connect(target: &Target, selection: &NodeCluster) -> anyhow:
         return ClusterClient::connect(&Target { kubeconfig: Some(path), context: None }).await;
     }
     // The kubeconfig may have been merged, or written elsewhere.
-    let is_for_cluster = |it: &ExtendedAccessRequest| {
+    let is_for_cluster = |it: &AccessRequest| {
         let is_local = |namespace: &String| *namespace == scope.namespace;
-        it.spec
-            .base
-            .request_ref
-            .as_ref()
-            .is_some_and(|to| to.name == *name && to.namespace.as_ref().is_none_or(is_local))
+        it.spec.request_ref.as_ref().is_some_and(|to| to.name == *name && to.namespace.as_ref().is_none_or(is_local))
     };
-    let Some(request) = scope.get::<ExtendedAccessRequest>(name).await?.filter(is_for_cluster) else {
+    let Some(request) = scope.get::<AccessRequest>(name).await?.filter(is_for_cluster) else {
         bail!(
             "cluster {name} has no kubeconfig at {}; check the name with `allot get clusters`, or pass --kubeconfig instead of --cluster",
             path.display()

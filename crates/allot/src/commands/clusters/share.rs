@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 
 use allotment_api::names::access_secret;
-use allotment_api::requests::{ExtendedAccessRequest, ExtendedClusterRequest};
+use allotment_api::requests::{AccessRequest, ClusterRequest};
 use allotment_client::connection::{self, Target};
 use allotment_client::hosts::opening::Opening;
 use allotment_client::kubeconfig_file::{self, is_stdout};
@@ -35,11 +35,11 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
     let cluster = &arguments.object.name;
     let person = arguments.person.as_deref().unwrap_or_default();
     let selector = scope.arguments(cluster);
-    let Some(request) = scope.get::<ExtendedClusterRequest>(cluster).await? else {
+    let Some(request) = scope.get::<ClusterRequest>(cluster).await? else {
         return Err(anyhow!(scope.describe_missing(cluster).await).into());
     };
     if !arguments.revoke
-        && request.spec.extensions.nodes.is_some()
+        && request.spec.nodes.is_some()
         && let Some(mounts) = allotment_client::mounts::list(&request)
     {
         note(&format!(
@@ -53,7 +53,7 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
     let name = format!("{cluster}.{}", person::encode(person));
     let revoke_command = format!("allot share cluster {selector} --with {} --revoke", quote(person));
     if arguments.revoke {
-        let access = scope.get::<ExtendedAccessRequest>(&name).await?.filter(|access| refers_to(access, &request));
+        let access = scope.get::<AccessRequest>(&name).await?.filter(|access| refers_to(access, &request));
         let access = access.with_context(|| {
             format!("cluster {cluster} is not shared with {person}; run `allot get clusters {selector} -o wide` for the names")
         })?;

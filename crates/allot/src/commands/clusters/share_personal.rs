@@ -1,7 +1,7 @@
 //! `allot share cluster` with a user or a group that can log in. It needs no file.
 
 use allotment_api::reasons::Verdict;
-use allotment_api::requests::{AccessSubject, ExtendedAccessRequest, ExtendedClusterRequest, SubjectKind};
+use allotment_api::requests::{AccessRequest, AccessSubject, ClusterRequest, SubjectKind};
 use allotment_client::hosts::opening::Opening;
 use allotment_client::login::Login;
 use allotment_client::members::{find_grantee, is_admin, resolve, resolve_for_grant, roles_of};
@@ -23,7 +23,7 @@ use crate::output::note;
 /// Returns the subject that the flags name. `--with` names one only if it is a teammate, and no file is asked for.
 pub(super) async fn subject(
     scope: &Scope,
-    request: &ExtendedClusterRequest,
+    request: &ClusterRequest,
     arguments: &ShareCluster,
 ) -> Option<AccessSubject> {
     if let Some(subject) = arguments.subject.subject() {
@@ -42,7 +42,7 @@ pub(super) async fn subject(
     }
     // Access that was shared as a file stays that.
     let file_access_name = format!("{}.{}", request.name_any(), person::encode(colleague));
-    let file_access = scope.get::<ExtendedAccessRequest>(&file_access_name).await.ok()?;
+    let file_access = scope.get::<AccessRequest>(&file_access_name).await.ok()?;
     if file_access.is_some() {
         return None;
     }
@@ -53,15 +53,15 @@ pub(super) async fn subject(
 /// Grants, changes or revokes the subject's personal access.
 pub(super) async fn run(
     scope: &Scope,
-    request: &ExtendedClusterRequest,
+    request: &ClusterRequest,
     subject: &AccessSubject,
     arguments: &ShareCluster,
 ) -> Outcome {
     let cluster = request.name_any();
     let name = personal_name(&cluster, subject);
-    let existing = scope.get::<ExtendedAccessRequest>(&name).await?;
+    let existing = scope.get::<AccessRequest>(&name).await?;
     let team = teams::of_namespace(&scope.platform, &scope.namespace).await;
-    let team_roles = team.as_ref().map(|team| roles_of(&team.spec.base, subject)).unwrap_or_default();
+    let team_roles = team.as_ref().map(|team| roles_of(&team.spec, subject)).unwrap_or_default();
     if arguments.revoke {
         let is_team_admin = team_roles.iter().any(|role| is_admin(role));
         return revoke(scope, request, subject, existing, is_team_admin).await;
@@ -111,15 +111,15 @@ pub(super) async fn run(
 /// Deletes the subject's AccessRequests for the cluster, and lists what can outlast them.
 async fn revoke(
     scope: &Scope,
-    request: &ExtendedClusterRequest,
+    request: &ClusterRequest,
     subject: &AccessSubject,
-    personal: Option<ExtendedAccessRequest>,
+    personal: Option<AccessRequest>,
     is_team_admin: bool,
 ) -> Outcome {
     let cluster = request.name_any();
     let mut revoked = Vec::from_iter(personal);
     // A user can also have a token in a Secret, as from `--static`. A group with the same name does not own it.
-    let token = scope.get::<ExtendedAccessRequest>(&token_name(&cluster, &subject.name)).await?;
+    let token = scope.get::<AccessRequest>(&token_name(&cluster, &subject.name)).await?;
     if subject.kind == SubjectKind::User {
         revoked.extend(token);
     }
@@ -140,10 +140,10 @@ async fn revoke(
     Ok(())
 }
 
-fn is_requested_by(access: &ExtendedAccessRequest, subject: &AccessSubject) -> bool {
-    access.spec.base.requested_by.as_ref().is_some_and(|author| author.username == subject.name)
+fn is_requested_by(access: &AccessRequest, subject: &AccessSubject) -> bool {
+    access.spec.requested_by.as_ref().is_some_and(|author| author.username == subject.name)
 }
 
-fn is_granted(access: &ExtendedAccessRequest) -> bool {
+fn is_granted(access: &AccessRequest) -> bool {
     access.status.as_ref().is_some_and(|status| status.status == Some(Verdict::Granted))
 }

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use allotment_api::requests::ExtendedClusterRequest;
+use allotment_api::requests::ClusterRequest;
 use allotment_client::own_access::Entrance;
 use allotment_client::role_access::Granted;
 use allotment_client::scope::Scope;
@@ -26,7 +26,7 @@ pub(super) struct Summary<'a> {
     pub(super) url: Option<String>,
     /// The report of `--payload`.
     pub(super) release: Option<Value>,
-    pub(super) request: Option<&'a ExtendedClusterRequest>,
+    pub(super) request: Option<&'a ClusterRequest>,
 }
 
 impl Summary<'_> {
@@ -59,7 +59,7 @@ impl Summary<'_> {
 }
 
 /// Says when the cluster expires, if it has a lifetime.
-pub(super) fn report_expiry(scope: &Scope, request: &ExtendedClusterRequest) {
+pub(super) fn report_expiry(scope: &Scope, request: &ClusterRequest) {
     let Some(deadline) = describe(request, Timestamp::now()) else { return };
     let extend = format!("allot extend cluster {}", scope.arguments(&request.name_any()));
     note(&format!("It expires {deadline}. To keep it longer, run `{extend}`."));

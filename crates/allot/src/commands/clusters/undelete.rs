@@ -1,6 +1,6 @@
 //! `allot undelete cluster`: gives a deleted cluster back, and writes a new kubeconfig for it.
 
-use allotment_api::requests::{ExtendedAccessRequest, ExtendedClusterRequest};
+use allotment_api::requests::{AccessRequest, ClusterRequest};
 use allotment_client::connection::{self, Target};
 use allotment_client::creation::undelete;
 use allotment_client::kubeconfig_file;
@@ -53,10 +53,10 @@ pub(crate) async fn run(target: &Target, arguments: UndeleteCluster) -> Outcome 
 }
 
 /// Names the AccessRequests that have outlived the deletion, and so apply to the cluster again.
-async fn warn_about_other_access(scope: &Scope, request: &ExtendedClusterRequest, own: &str) {
-    let Ok(all) = scope.api::<ExtendedAccessRequest>().list(&ListParams::default()).await else { return };
-    let cluster = request.clone().fold().status.and_then(|status| status.cluster_ref).map(|cluster| cluster.name);
-    for access in all.into_iter().map(ExtendedAccessRequest::fold).filter(|access| access.name_any() != own) {
+async fn warn_about_other_access(scope: &Scope, request: &ClusterRequest, own: &str) {
+    let Ok(all) = scope.api::<AccessRequest>().list(&ListParams::default()).await else { return };
+    let cluster = request.clone().status.and_then(|status| status.cluster_ref).map(|cluster| cluster.name);
+    for access in all.into_iter().filter(|access| access.name_any() != own) {
         let names_request = access.spec.request_ref.as_ref().is_some_and(|it| it.name == request.name_any());
         let names_cluster = access.spec.cluster_ref.as_ref().is_some_and(|it| Some(&it.name) == cluster.as_ref());
         if names_request || names_cluster {

@@ -24,7 +24,7 @@ pub(crate) async fn upgrade(target: &Target, arguments: UpgradeCluster) -> Outco
     for finding in dry_run.take_warnings().iter().filter_map(|warning| changes::upgrade_finding(warning)) {
         output::data(finding)?;
     }
-    if request.spec.extensions.nodes.is_some() {
+    if request.spec.nodes.is_some() {
         note(
             "warning: the upgrade drains each node. That deletes the Pods that no controller owns, also those of the \
              clusters that it hosts.",

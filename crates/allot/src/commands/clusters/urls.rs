@@ -2,7 +2,7 @@
 
 use std::net::SocketAddrV4;
 
-use allotment_api::requests::ExtendedClusterRequest;
+use allotment_api::requests::ClusterRequest;
 use allotment_client::own_access::is_remote;
 use allotment_client::scope::Scope;
 use allotment_client::{local_nodes, request_status};
@@ -15,7 +15,7 @@ use crate::commands::hosts::local_host;
 use crate::output::note;
 
 /// Prints the URLs, and the failed add-ons of the local host. Returns the URL of the cluster's own host name.
-pub(super) async fn report(scope: &Scope, request: &ExtendedClusterRequest) -> Option<String> {
+pub(super) async fn report(scope: &Scope, request: &ClusterRequest) -> Option<String> {
     let traits = request::granted(request).map_or(&[][..], |granted| &granted.traits);
     let label = host_name::of_request(&scope.namespace, &request.name_any());
     let url = host_features::default_url(&label, traits);
@@ -23,7 +23,7 @@ pub(super) async fn report(scope: &Scope, request: &ExtendedClusterRequest) -> O
         note(&format!("An Ingress without a host name gets {url}"));
     }
     let is_on_local_host = url.as_ref().is_some_and(|url| url.contains(".localhost"));
-    if !is_on_local_host && request.spec.extensions.nodes.is_none() {
+    if !is_on_local_host && request.spec.nodes.is_none() {
         return url;
     }
 
@@ -57,7 +57,7 @@ fn alias_of(url: &str, label: &str) -> Option<SocketAddrV4> {
 }
 
 /// A team's member cannot read the host, but sees its name.
-async fn is_on_host_of_this_machine(scope: &Scope, request: &ExtendedClusterRequest) -> bool {
+async fn is_on_host_of_this_machine(scope: &Scope, request: &ClusterRequest) -> bool {
     let cluster = request_status::cluster(&scope.platform, request).await;
     cluster.is_some_and(|cluster| cluster.spec.cluster_provider_ref.profile == local_host::NAME)
 }

@@ -6,7 +6,7 @@ use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::Path;
 
 use allotment_api::controlplanes::RuntimeKind;
-use allotment_api::requests::ExtendedClusterRequest;
+use allotment_api::requests::ClusterRequest;
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::control_planes::{explain_transfer, get_control_plane};
 use allotment_client::request_status;
@@ -73,7 +73,7 @@ pub(crate) async fn run(target: &Target, arguments: CpBackup) -> Result<()> {
 
 /// Returns the key of the control plane `name`, or else of the control plane of the cluster `name`.
 async fn find_key(platform: &PlatformClient, namespace: &str, name: &str) -> Result<ObjectKey> {
-    let requests = Api::<ExtendedClusterRequest>::namespaced(platform.client.clone(), namespace);
+    let requests = Api::<ClusterRequest>::namespaced(platform.client.clone(), namespace);
     let request = match requests.get(name).await {
         Ok(request) if get_control_plane(&platform.client, namespace, name).await.is_err() => request,
         _ => return Ok(ObjectKey::new(namespace, name)),

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
+use allotment_api::controlplanes::NestedConfig;
 use allotment_api::names::access_secret;
-use allotment_api::nodes::ExtendedNestedConfig;
-use allotment_api::requests::ExtendedClusterRequest;
+use allotment_api::requests::ClusterRequest;
 use allotment_api::traits::COMPUTE;
 use allotment_client::access;
 use allotment_client::connection::{self, PlatformClient, Target};
@@ -47,7 +47,7 @@ pub(super) async fn run(kubeconfig: &Path, steps: &mut Steps) -> Outcome {
     add_host(&scope, steps).await?;
     let spec = json!({"purposes": ["mcp"], "traits": [{"trait": COMPUTE}]});
     request_cluster(&scope.platform.client, steps, serde_json::from_value(spec)?).await?;
-    let request = &scope.api::<ExtendedClusterRequest>().get("build").await?;
+    let request = &scope.api::<ClusterRequest>().get("build").await?;
     let desired =
         RoleAccess { name: "build", request, role: None, default_role: Role::ClusterAdmin, ttl: None, subject: None };
     let kubeconfig = access::text(desired.ensure(&scope).await?.secret()?, access_secret::KUBECONFIG)?;
@@ -81,7 +81,7 @@ async fn add_host(scope: &Scope, steps: &mut Steps) -> Outcome {
 /// The demo needs none of them, and the host would wait for their images.
 async fn omit_optional_add_ons(scope: &Scope) -> anyhow::Result<()> {
     let patch = json!({"spec": {"nodePool": {"addOns": {"disabled": OPTIONAL_ADD_ONS}}}});
-    let configs = Api::<ExtendedNestedConfig>::all(scope.platform.client.clone());
+    let configs = Api::<NestedConfig>::all(scope.platform.client.clone());
     configs.patch(LOCAL_NODES_CONFIG, &PatchParams::default(), &Patch::Merge(patch)).await?;
     Ok(())
 }

@@ -8,7 +8,7 @@ use allotment_api::hosts::HostConfig;
 use allotment_api::names::{CLUSTERS_NAMESPACE, PLANES_NAMESPACE};
 use allotment_api::nodes::NodePool;
 use allotment_api::reasons::HostCondition;
-use allotment_api::requests::{ClusterRequestSpec, ExtendedClusterRequest, ObjectRef, RequestExtensions};
+use allotment_api::requests::{ClusterRequest, ClusterRequestSpec, ObjectRef};
 use allotment_client::connection::Discovered;
 use allotment_client::creation::{ensure_request, wait_until_ready};
 use allotment_client::hosts::{self, Addition, Source, Traffic, opening};
@@ -51,7 +51,7 @@ pub(crate) async fn offer(scope: &Scope, name: &str, yes: bool, timeout: Duratio
     if daemon.url().as_ref() != Some(&scope.platform.server) {
         return Ok(None);
     }
-    let request = scope.get::<ExtendedClusterRequest>(name).await?;
+    let request = scope.get::<ClusterRequest>(name).await?;
     // A user who cannot list the hosts cannot add one.
     let Ok(hosts) = list_hosts(scope).await else { return Ok(None) };
     if !request.as_ref().is_some_and(needs_host) {
@@ -88,8 +88,8 @@ pub(crate) async fn offer(scope: &Scope, name: &str, yes: bool, timeout: Duratio
 }
 
 /// Returns whether a request was denied because no host serves it.
-fn needs_host(request: &ExtendedClusterRequest) -> bool {
-    request.status.as_ref().is_some_and(|status| host::needs_host(&request.spec.base, &status.base.reason))
+fn needs_host(request: &ClusterRequest) -> bool {
+    request.status.as_ref().is_some_and(|status| host::needs_host(&request.spec, &status.reason))
 }
 
 fn is_ready(host: &HostConfig) -> bool {
@@ -210,7 +210,7 @@ fn daemon_of(scope: &Scope) -> anyhow::Result<Daemon> {
 /// Requests the Cluster unless it exists, and waits for its node and its add-ons.
 async fn ensure_cluster(scope: &Scope, pulls: Pulls) -> Result<ObjectRef, Failure> {
     let scope = scope.with_namespace(CLUSTERS_NAMESPACE);
-    let existing = scope.get::<ExtendedClusterRequest>(REQUEST).await?;
+    let existing = scope.get::<ClusterRequest>(REQUEST).await?;
     let hosts = list_hosts(&scope).await?;
     if let Some(host) = hosts.iter().find(|host| host.name_any() == NAME)
         && !existing.as_ref().is_some_and(|request| uses(host, request))
@@ -225,17 +225,16 @@ async fn ensure_cluster(scope: &Scope, pulls: Pulls) -> Result<ObjectRef, Failur
         restart_failed_node(&scope, NAME, request).await?;
     }
     // A Cluster that was scaled keeps its nodes.
-    let nodes = existing.and_then(|request| request.spec.extensions.nodes).unwrap_or(1);
-    let mut extensions = RequestExtensions::default();
-    extensions.nodes = Some(nodes);
-    let is_new = ensure_request(&scope, REQUEST, ClusterRequestSpec::default(), &extensions, &[]).await?;
+    let nodes = existing.and_then(|request| request.spec.nodes).unwrap_or(1);
+    let spec = ClusterRequestSpec { nodes: Some(nodes), ..ClusterRequestSpec::default() };
+    let is_new = ensure_request(&scope, REQUEST, &spec, &[]).await?;
     let start = async {
         let request = wait_until_ready(&scope, REQUEST, is_new).await?;
         wait_until_started(&scope, &request, pulls).await?;
         Ok(request)
     };
     let request = unless_start_fails(&scope, REQUEST, pulls, start).await?;
-    let cluster = request.status.and_then(|status| status.base.cluster_ref);
+    let cluster = request.status.and_then(|status| status.cluster_ref);
     Ok(cluster.context("the granted request names no Cluster")?)
 }
 
@@ -265,7 +264,7 @@ async fn load_busybox(scope: &Scope, plane: &NestedControlPlane, busybox: PathBu
 pub(crate) async fn report_if_idle(scope: &Scope) {
     let hosts = hosts::list(&scope.platform).await.unwrap_or_default();
     if hosts.iter().any(|host| host.name == NAME && host.clusters == Some(0))
-        && let Ok(Some(_)) = scope.with_namespace(CLUSTERS_NAMESPACE).get::<ExtendedClusterRequest>(REQUEST).await
+        && let Ok(Some(_)) = scope.with_namespace(CLUSTERS_NAMESPACE).get::<ClusterRequest>(REQUEST).await
     {
         note(&format!(
             "Host {NAME} has no clusters, but its node keeps running and uses memory. To stop it, run `allot down`. To \
@@ -277,9 +276,9 @@ pub(crate) async fn report_if_idle(scope: &Scope) {
 /// Deletes the Cluster unless a host uses it, and describes the result. Returns `None` if it does not exist.
 pub(super) async fn delete_cluster(scope: &Scope) -> anyhow::Result<Option<String>> {
     let scope = scope.with_namespace(CLUSTERS_NAMESPACE);
-    let Some(request) = scope.get::<ExtendedClusterRequest>(REQUEST).await? else { return Ok(None) };
+    let Some(request) = scope.get::<ClusterRequest>(REQUEST).await? else { return Ok(None) };
     // `ensure_cluster` always asks for nodes, so a request without them is not the host's.
-    if request.spec.extensions.nodes.is_none() {
+    if request.spec.nodes.is_none() {
         return Ok(None);
     }
     let hosts = list_hosts(&scope).await?;
@@ -290,8 +289,8 @@ pub(super) async fn delete_cluster(scope: &Scope) -> anyhow::Result<Option<Strin
     Ok(Some(deletion::delete(&scope, &request).await?))
 }
 
-fn uses(host: &HostConfig, request: &ExtendedClusterRequest) -> bool {
-    let cluster = request.status.as_ref().and_then(|status| status.base.cluster_ref.as_ref());
+fn uses(host: &HostConfig, request: &ClusterRequest) -> bool {
+    let cluster = request.status.as_ref().and_then(|status| status.cluster_ref.as_ref());
     cluster.is_some() && host.spec.host.cluster_ref.as_ref() == cluster
 }
 

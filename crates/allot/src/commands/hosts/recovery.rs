@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use allotment_api::requests::ExtendedClusterRequest;
+use allotment_api::requests::ClusterRequest;
 use allotment_client::local_nodes::control_plane_of;
 use allotment_client::scope::Scope;
 use allotment_client::wait::{WaitStatus, until};
@@ -44,11 +44,7 @@ pub(super) async fn unless_disk_fills<T>(
 /// Restarts the node of the host `name` if it has failed and has no clusters. `request` is that of the host's Cluster.
 ///
 /// A kubelet retries a failed pull only after up to five minutes, and a machine reads some programs only when it starts.
-pub(super) async fn restart_failed_node(
-    scope: &Scope,
-    name: &str,
-    request: &ExtendedClusterRequest,
-) -> Result<(), Failure> {
+pub(super) async fn restart_failed_node(scope: &Scope, name: &str, request: &ClusterRequest) -> Result<(), Failure> {
     let Some(daemon) = Daemon::of_kubeconfig(&scope.platform.kubeconfig) else { return Ok(()) };
     let Some(cluster) = request_status::cluster(&scope.platform, request).await else { return Ok(()) };
     let hosts = hosts::list(&scope.platform).await.map_err(anyhow::Error::from)?;

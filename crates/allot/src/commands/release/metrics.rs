@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use allotment_api::reasons::ConditionType;
 use allotment_api::releases::names::{CLUSTER_VERSION, GROUP};
-use allotment_api::releases::{ClusterVersionStatus, ExtendedClusterVersion, UpdateState};
+use allotment_api::releases::{ClusterVersion, ClusterVersionStatus, UpdateState};
 use allotment_apiserver::ResponseBody;
 use allotment_apiserver::listener::{self, Limits, RequestHandler};
 use allotment_controllers::framework::Tasks;
@@ -99,7 +99,7 @@ impl Metrics {
 
     pub(super) fn count_error(&self) {
         let state = self.state();
-        let status = state.cluster_version().and_then(|object| object.status).unwrap_or_default().base;
+        let status = state.cluster_version().and_then(|object| object.status).unwrap_or_default();
         state.errors.get_or_create(&vec![("version", status.desired.version)]).inc();
     }
 
@@ -161,7 +161,7 @@ impl State {
         }
     }
 
-    fn cluster_version(&self) -> Option<ExtendedClusterVersion> {
+    fn cluster_version(&self) -> Option<ClusterVersion> {
         self.objects.get(&("ClusterVersion", CLUSTER_VERSION.to_owned()))?.clone().try_parse().ok()
     }
 
@@ -173,8 +173,8 @@ impl State {
         if let Some(object) = self.cluster_version()
             && let Some(status) = &object.status
         {
-            add_versions(&mut registry, &object, &status.base);
-            self.add_release(&mut registry, &status.base);
+            add_versions(&mut registry, &object, &status);
+            self.add_release(&mut registry, &status);
         }
         let mut text = String::new();
         prometheus_client::encoding::text::encode(&mut text, &registry).expect("writing to a String succeeds");
@@ -225,7 +225,7 @@ impl Gauges {
     }
 }
 
-fn add_versions(registry: &mut Registry, object: &ExtendedClusterVersion, status: &ClusterVersionStatus) {
+fn add_versions(registry: &mut Registry, object: &ClusterVersion, status: &ClusterVersionStatus) {
     let gauges = Gauges::new(registry, "cluster_version", "Releases of the cluster, with a Unix time");
     let set = |kind: &str, version: &str, image: &str, from: &str, time: Option<&Time>| {
         let labels = [("type", kind), ("version", version), ("image", image), ("from_version", from)];
@@ -248,7 +248,7 @@ fn add_versions(registry: &mut Registry, object: &ExtendedClusterVersion, status
         conditions::find(&status.conditions, kind).filter(|it| it.status == state).map(|it| &it.last_transition_time)
     };
     if let Some((desired, time)) =
-        object.spec.base.desired_update.as_ref().zip(since(ConditionType::ReleaseAccepted, "False"))
+        object.spec.desired_update.as_ref().zip(since(ConditionType::ReleaseAccepted, "False"))
     {
         set("desired", &desired.version, &desired.image, from(0), Some(time));
     }

@@ -1,8 +1,8 @@
 //! Lists the deadlines that a restore brings back.
 
 use allotment_api::names::GROUP;
-use allotment_api::requests::ExtendedClusterRequest;
-use allotment_core::lifetimes::deadline_of;
+use allotment_api::requests::ClusterRequest;
+use allotment_core::lifetimes::deadline;
 use allotment_store::{Entry, Tenant};
 
 use crate::output::table;
@@ -19,8 +19,8 @@ impl ReturningDeadlines {
     pub(super) fn observe(&mut self, tenant: &Tenant, entry: &Entry) {
         if tenant.is_platform()
             && entry.resource.as_str().split_once('.') == Some(("clusterrequests", GROUP))
-            && let Ok(request) = serde_json::from_slice::<ExtendedClusterRequest>(&entry.body())
-            && let Some(deadline) = deadline_of(&request.metadata, &request.spec.extensions)
+            && let Ok(request) = serde_json::from_slice::<ClusterRequest>(&entry.body())
+            && let Some(deadline) = deadline(&request)
         {
             self.0.push(vec![deadline.to_string(), entry.namespace.to_string(), entry.name.to_string()]);
         }

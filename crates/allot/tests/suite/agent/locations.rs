@@ -1,6 +1,6 @@
 //! The SeedBindings of a requester's project, applied to Shoots and to labeled profiles.
 
-use allotment_api::requests::{Cluster, ExtendedClusterRequest};
+use allotment_api::requests::{Cluster, ClusterRequest};
 use k8s_openapi::api::core::v1::Event;
 use kube::api::ListParams;
 use kube::config::Kubeconfig;
@@ -70,7 +70,7 @@ async fn locked_project_gets_and_keeps_only_its_seed() {
     apply(&garden.admin, direct).await;
 
     apply(&garden.admin, lock("annex")).await;
-    let requests = Api::<ExtendedClusterRequest>::namespaced(garden.admin.clone(), "garden-blog");
+    let requests = Api::<ClusterRequest>::namespaced(garden.admin.clone(), "garden-blog");
     let clusters = Api::<Cluster>::namespaced(garden.admin.clone(), "garden-blog");
     wait_for(&requests, "web", |it| condition(it, "OutOfPolicy", "reason") == "LocationNotAllowed").await;
     wait_for(&clusters, "direct", |it| condition(it, "OutOfPolicy", "reason") == "LocationNotAllowed").await;
@@ -99,7 +99,7 @@ async fn only_a_locked_binding_blocks_the_migration_of_a_shared_shoot() {
     let _server = Server::start(&env).await;
     let garden = Garden::create(&env).await;
     tokio::join!(garden.add_second_seed(), garden.add_provider());
-    let requests = |namespace: &str| Api::<ExtendedClusterRequest>::namespaced(garden.admin.clone(), namespace);
+    let requests = |namespace: &str| Api::<ClusterRequest>::namespaced(garden.admin.clone(), namespace);
     for namespace in ["garden-ledger", "garden-blog"] {
         let request = json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "ClusterRequest",
             "metadata": {"namespace": namespace, "name": "web"},

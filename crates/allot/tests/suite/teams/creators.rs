@@ -1,7 +1,7 @@
 //! The role `creator`, and a team's default Purpose.
 
 use allotment_api::names::API_VERSION;
-use allotment_api::requests::{ExtendedClusterRequest, ExtendedPurpose};
+use allotment_api::requests::{ClusterRequest, Purpose};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
 use kube::api::{ApiResource, DynamicObject};
@@ -104,18 +104,18 @@ async fn plain_request_gets_the_snapshot_and_lifetime_of_the_teams_default_purpo
     owner.can("create snapshot add-ons --cluster base", "");
     let spec = json!({"dedicated": true, "defaultLifetime": "2h",
         "snapshotRef": {"namespace": "garden-shop", "name": "add-ons"}});
-    create(&Api::<ExtendedPurpose>::all(operator.clone()), object("Purpose", "preview", spec)).await;
+    create(&Api::<Purpose>::all(operator.clone()), object("Purpose", "preview", spec)).await;
 
     owner.cannot("team set shop --default-purpose preview", "only an operator");
     fixture.operate("team set shop --default-purpose previw", "does not exist, so plain requests are denied");
     fixture.operate("team set shop --default-purpose preview", "Default Purpose:  preview");
     let preview = job.cluster("preview").await;
     maps(preview).get("add-on").await.expect("the snapshot's object");
-    let requests = Api::<ExtendedClusterRequest>::namespaced(client(&job.kubeconfig()).await, "garden-shop");
+    let requests = Api::<ClusterRequest>::namespaced(client(&job.kubeconfig()).await, "garden-shop");
     let stored = requests.get("preview").await.expect("the request");
-    assert_eq!(stored.spec.base.purposes, ["preview"]);
-    assert_eq!(stored.spec.extensions.lifetime.as_deref(), Some("2h"));
-    let resource = ApiResource::erase::<ExtendedClusterRequest>(&());
+    assert_eq!(stored.spec.purposes, ["preview"]);
+    assert_eq!(stored.spec.lifetime.as_deref(), Some("2h"));
+    let resource = ApiResource::erase::<ClusterRequest>(&());
     let untyped = Api::<DynamicObject>::namespaced_with(requests.clone().into_client(), "garden-shop", &resource);
     let applied = create(&untyped, object("ClusterRequest", "applied", json!({}))).await;
     assert_eq!(applied.data["spec"]["purposes"], json!(["preview"]));
@@ -124,5 +124,5 @@ async fn plain_request_gets_the_snapshot_and_lifetime_of_the_teams_default_purpo
     fixture.operate("delete snapshot add-ons -n garden-shop", "Purpose preview uses it");
     fixture.operate("team set shop --default-purpose none", "Default Purpose:  the platform's default");
     job.can("create cluster plain", "Created");
-    assert_eq!(requests.get("plain").await.expect("the request").spec.base.purposes, ["mcp"]);
+    assert_eq!(requests.get("plain").await.expect("the request").spec.purposes, ["mcp"]);
 }

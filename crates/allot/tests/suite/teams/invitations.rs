@@ -1,6 +1,6 @@
 //! Logins without an issuer.
 
-use allotment_api::tenancy::ExtendedProject;
+use allotment_api::tenancy::Project;
 use k8s_openapi::api::authentication::v1::TokenRequest;
 use k8s_openapi::api::core::v1::ServiceAccount;
 use kube::api::{ListParams, Patch, PatchParams, PostParams};
@@ -108,8 +108,7 @@ async fn removed_member_does_not_return_through_an_invitation_or_an_old_manifest
     let manager = fixture.member("manager", "--team shop --role uam");
     let [unused, used] =
         ["unused", "used"].map(|name| manager.can(&format!("invite {name} --team shop --role viewer"), ""));
-    let (projects, stranger) =
-        (Api::<ExtendedProject>::all(client(&fixture.env.kubeconfig()).await), fixture.person("x"));
+    let (projects, stranger) = (Api::<Project>::all(client(&fixture.env.kubeconfig()).await), fixture.person("x"));
     let mut manifest = projects.get("shop").await.expect("the Project exists");
     fixture.person("used").can(arguments_of(&used), "Logged in");
     fixture.operate("invite used --team shop", "as viewer");

@@ -10,8 +10,8 @@ use kube::{Api, Client};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
-use allotment_api::requests::{ExtendedAccessRequest, ExtendedClusterRequest};
-use allotment_api::tenancy::ExtendedProject;
+use allotment_api::requests::{AccessRequest, ClusterRequest};
+use allotment_api::tenancy::Project;
 
 use super::issuers::start_trusting;
 use super::{Fixture, Person, arguments_of, job_access, read};
@@ -86,7 +86,7 @@ const CASES: [(Membership, Leaving, &[Credential]); 8] = {
 
 /// A way to find out whether a credential works.
 enum Probe {
-    Request(Api<ExtendedClusterRequest>),
+    Request(Api<ClusterRequest>),
     Read(Client),
     Stream(JoinHandle<()>),
     /// The webhook cannot be reached, so it fails the operator's writes for as long as it is active.
@@ -159,7 +159,7 @@ impl<'a> Case<'a> {
         let (created, from_secret) = create_tokens(&personal).await;
         let created = client_with_token(&kubeconfig, &created).await;
         install_webhook(&personal).await;
-        create(&Api::<ExtendedAccessRequest>::namespaced(platform.clone(), namespace), job_access("job", "own")).await;
+        create(&Api::<AccessRequest>::namespaced(platform.clone(), namespace), job_access("job", "own")).await;
         let of_job = person.can("access job --wait --static", "");
         let of_colleague = person.can("share cluster own --with bob --static --write-kubeconfig -", "");
         let of_operator = fixture.operate(&format!("create cluster own -n {namespace} --write-kubeconfig -"), "");
@@ -209,7 +209,7 @@ impl<'a> Case<'a> {
             }
             Leaving::Expiry => return fixture.operate(&format!("team set {team} --sign-in-timeout 1s"), "1s"),
             Leaving::TeamDeletion => {
-                let projects = Api::<ExtendedProject>::all(client(&fixture.env.kubeconfig()).await);
+                let projects = Api::<Project>::all(client(&fixture.env.kubeconfig()).await);
                 let confirmed = json!({"metadata": {"annotations": {"confirmation.gardener.cloud/deletion": "true"}}});
                 projects.patch(team, &PatchParams::default(), &Patch::Merge(confirmed)).await.expect("a write");
                 projects.delete(team, &DeleteParams::default()).await.expect("a deletion");

@@ -1,6 +1,6 @@
 //! What a removed member has set up for others, and the commands that replace it.
 
-use allotment_api::requests::{AccessPolicy, ExtendedAccessRequest};
+use allotment_api::requests::{AccessPolicy, AccessRequest};
 use k8s_openapi::api::rbac::v1::RoleBinding;
 use kube::Api;
 use serde_json::json;
@@ -17,7 +17,7 @@ async fn printed_commands_replace_what_a_removed_owner_has_set_up() {
     fixture.member("viewer", "--team shop --role viewer");
     boss.can("create cluster dev", "Created");
     let platform = client(&boss.kubeconfig()).await;
-    create(&Api::<ExtendedAccessRequest>::namespaced(platform.clone(), "garden-shop"), job_access("job", "dev")).await;
+    create(&Api::<AccessRequest>::namespaced(platform.clone(), "garden-shop"), job_access("job", "dev")).await;
     let of_job = client_from(&boss.can("access job --wait --static", "")).await;
     boss.can("share cluster dev --user viewer --role edit", "Shared");
     boss.can("share cluster dev --with bob@example.com --static", "Shared");
@@ -114,7 +114,7 @@ async fn second_removal_cascades_also_to_a_deleted_cluster_and_a_dry_run_refuses
     let fay = fixture.member("fay", "--team shop");
     fay.can("create cluster dev", "Created");
     let of_job = client_from(&fay.can("share cluster dev --with job --static --write-kubeconfig -", "")).await;
-    let requests = Api::<ExtendedAccessRequest>::namespaced(client(&fay.kubeconfig()).await, "garden-shop");
+    let requests = Api::<AccessRequest>::namespaced(client(&fay.kubeconfig()).await, "garden-shop");
     create(&requests, job_access("waiting", "deleted")).await;
 
     fay.cannot("team remove shop --user hr --dry-run", "does not allow this change");

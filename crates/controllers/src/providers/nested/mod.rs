@@ -7,9 +7,10 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use allotment_api::controlplanes::{NestedConfig, NestedConfigSpec};
 use allotment_api::controlplanes::{NestedControlPlane, RuntimeKind};
 use allotment_api::names::PLANES_NAMESPACE;
-use allotment_api::nodes::{ExtendedNestedConfig, ExtendedNestedConfigSpec, NodePool};
+use allotment_api::nodes::NodePool;
 use allotment_api::reasons::ClusterConditionReason;
 use allotment_api::requests::{Cluster, Profile};
 use allotment_core::controlplanes::SecretKind;
@@ -48,7 +49,7 @@ pub(super) struct Nested {
 struct Decision {
     plan: Plan,
     cluster: Arc<Cluster>,
-    config: Option<Arc<ExtendedNestedConfig>>,
+    config: Option<Arc<NestedConfig>>,
 }
 
 impl fmt::Debug for Nested {
@@ -60,7 +61,7 @@ impl fmt::Debug for Nested {
 impl Nested {
     /// Creates the provider and registers its watches.
     pub(super) fn register(registry: &mut Registry, cache: &Arc<RequestsCache>, options: ControlPlaneOptions) -> Self {
-        registry.watch::<ExtendedNestedConfig, _>(cache);
+        registry.watch::<NestedConfig, _>(cache);
         registry
             .watch_with(cache, WatchOptions::default().namespace(PLANES_NAMESPACE), |plane: NestedControlPlane| plane);
         if options.nodes.is_some() {
@@ -91,10 +92,10 @@ impl Nested {
         let config = state.nested_configs.get(&ObjectKey::cluster_wide(&context.profile)).cloned();
         drop(state);
         let cluster = cluster.ok_or_else(|| absent(context))?;
-        let config = config.filter(|config| config.spec.base.provider_ref == context.provider);
+        let config = config.filter(|config| config.spec.provider_ref == context.provider);
         let spec = config.as_ref().map(|config| &config.spec);
         let inventory = |runtime: Option<RuntimeKind>| self.inventory(runtime.or_else(|| selected_runtime(spec?)));
-        let plan = decide(&cluster, &key.name, plane.as_deref(), spec.map(|spec| &spec.base), inventory);
+        let plan = decide(&cluster, &key.name, plane.as_deref(), spec, inventory);
         Ok(Decision { plan, cluster, config })
     }
 
@@ -126,8 +127,8 @@ impl Provider for Nested {
     }
 
     fn own_profiles(&self, provider: &str) -> Vec<Profile> {
-        let is_active = |config: &ExtendedNestedConfig| {
-            config.spec.base.provider_ref == provider && config.metadata.deletion_timestamp.is_none()
+        let is_active = |config: &NestedConfig| {
+            config.spec.provider_ref == provider && config.metadata.deletion_timestamp.is_none()
         };
         let state = self.cache.read();
         let active = state.nested_configs.iter().filter(|(_, config)| is_active(config));
@@ -212,8 +213,8 @@ impl Provider for Nested {
 }
 
 /// Returns the runtime that a ProviderConfig names, or that its nodes need.
-fn selected_runtime(config: &ExtendedNestedConfigSpec) -> Option<RuntimeKind> {
-    config.base.runtime.or(config.node_pool.as_ref().is_some_and(is_local).then_some(RuntimeKind::Process))
+fn selected_runtime(config: &NestedConfigSpec) -> Option<RuntimeKind> {
+    config.runtime.or(config.node_pool.as_ref().is_some_and(is_local).then_some(RuntimeKind::Process))
 }
 
 /// Returns the key of a Cluster's objects.

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use allotment_api::controlplanes::NestedConfigSpec;
+use allotment_api::nodes::NodePool;
 use allotment_api::nodes::names::MAY_USE_LOCAL_NODES;
-use allotment_api::nodes::{ExtendedNestedConfigSpec, NodePool};
 use allotment_api::requests::{Cluster, Profile};
 use allotment_core::nodes::NodeNetwork;
 use allotment_core::nodes::mounts::{self, MountReport, REPORT_KEY};
@@ -17,8 +18,8 @@ use crate::providers::ClusterContext;
 
 impl Nested {
     /// Returns the profile of a ProviderConfig, unless the platform cannot have its nodes.
-    pub(super) fn profile(&self, name: &str, config: &ExtendedNestedConfigSpec) -> Option<Profile> {
-        let profile = self.inventory(selected_runtime(config)).profile(name, &config.base);
+    pub(super) fn profile(&self, name: &str, config: &NestedConfigSpec) -> Option<Profile> {
+        let profile = self.inventory(selected_runtime(config)).profile(name, &config);
         let Some(template) = &config.node_pool else { return Some(profile) };
         let nodes = self.options.nodes.as_ref()?;
         profile_with_pool(profile, template, |version| nodes.local().and_then(|local| local.check(version)).err())

@@ -1,7 +1,7 @@
 //! Lists the cached objects from which an AccessRequest is authorized.
 
 use allotment_api::names::{FOR_MEMBER, SYSTEM_NAMESPACE};
-use allotment_api::requests::{AccessExtensions, AccessRequest, Extensions as _, ObjectRef};
+use allotment_api::requests::{AccessRequest, ObjectRef};
 use allotment_api::tenancy::names::team_of_invited;
 use allotment_core::access::people::{holder_of, namespaces_of};
 use allotment_core::metadata::annotation;
@@ -21,7 +21,7 @@ impl State {
             inputs.add_all(&self.policies, other);
             inputs.add_object(&self.namespaces, &ObjectKey::cluster_wide(&key.namespace));
         }
-        if let Some(holder) = holder_of(request, AccessExtensions::of(request).subject.as_ref()) {
+        if let Some(holder) = holder_of(request) {
             for namespace in namespaces_of(request).chain([SYSTEM_NAMESPACE]) {
                 inputs.add_all(&self.blocks, namespace);
             }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use allotment_api::controlplanes::NestedConfig;
 use allotment_api::gardener::{self, GardenerConfig};
-use allotment_api::nodes::ExtendedNestedConfig;
 use allotment_api::requests::{Cluster, ExistingConfig, FleetRelease, KindConfig, ProviderConfig};
 use allotment_core::fleet::is_member;
 
@@ -32,13 +32,13 @@ macro_rules! impl_fleet_config {
 
 impl_fleet_config!(ProviderConfig, ExistingConfig, KindConfig, GardenerConfig);
 
-impl FleetConfig for ExtendedNestedConfig {
+impl FleetConfig for NestedConfig {
     fn provider_ref(&self) -> &str {
-        &self.spec.base.provider_ref
+        &self.spec.provider_ref
     }
 
     fn release(&self) -> Option<&FleetRelease> {
-        self.spec.base.release.as_ref()
+        self.spec.release.as_ref()
     }
 }
 

@@ -6,10 +6,9 @@ use std::sync::Arc;
 
 use allotment_api::names;
 use allotment_api::names::PLANES_NAMESPACE;
-use allotment_api::requests::PurposeExtensions;
 use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ExistingConfig,
-    Extensions as _, KindConfig, ProviderConfig, Purpose, RequestExtensions, TraitEquivalence, UserBlock,
+    KindConfig, ProviderConfig, Purpose, TraitEquivalence, UserBlock,
 };
 use allotment_core::decisions::{access_decision, request_decision};
 use allotment_core::dependents::Item;
@@ -49,13 +48,13 @@ impl Cached<State> for ClusterRequest {
             queues.expiry.add(change.key.clone());
         }
         let settings = |side: &Option<Arc<Self>>| {
-            let RequestExtensions { quota, sleep, mounts, move_to, .. } = RequestExtensions::of(side.as_deref()?);
-            Some((quota, sleep, mounts, move_to))
+            let spec = &side.as_deref()?.spec;
+            Some((spec.quota.clone(), spec.sleep.clone(), spec.mounts.clone(), spec.move_to.clone()))
         };
         let is_for_provider = |it: &&Arc<Self>| {
             let [before, after] = [&change.before, &change.after].map(|side| settings(side).unwrap_or_default());
             // Mounts also depend on the request's permission for local nodes.
-            let has_mounts = !RequestExtensions::of(it).mounts.is_empty();
+            let has_mounts = !it.spec.mounts.is_empty();
             state.snapshot.nodes_of(it).is_some() || has_mounts || before != after
         };
         if let Some(cluster) = change
@@ -144,14 +143,13 @@ impl Cached<State> for Purpose {
 
     fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
         let sleep = |side: &Option<Arc<Self>>| {
-            let extensions = side.as_deref().map(PurposeExtensions::of).unwrap_or_default();
-            (extensions.sleep_after_idle, extensions.wake_on_visit)
+            side.as_deref().map(|it| (it.spec.sleep_after_idle.clone(), it.spec.wake_on_visit)).unwrap_or_default()
         };
         if sleep(&change.before) != sleep(&change.after) {
             state.snapshot.virtual_clusters().for_each(|(key, ..)| queues.provisioning.add(key.clone()));
         }
         // The webhooks of the groups' owners can end, although their Clusters do not change.
-        let groups = |side: &Option<Arc<Self>>| Some(PurposeExtensions::of(side.as_deref()?).tenant_api_groups);
+        let groups = |side: &Option<Arc<Self>>| Some(side.as_deref()?.spec.tenant_api_groups.clone());
         if groups(&change.before) != groups(&change.after) {
             state.snapshot.clusters_with_claims(&change.key.name).for_each(|key| queues.cleanup.add(key.clone()));
         }

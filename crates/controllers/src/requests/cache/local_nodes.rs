@@ -4,8 +4,7 @@
 use std::sync::Arc;
 
 use allotment_api::nodes::names::{HAS_LOCAL_NODES, MAY_USE_LOCAL_NODES};
-use allotment_api::requests::{Cluster, ExtendedClusterRequest};
-use allotment_api::requests::{ClusterRequest, Extensions as _, RequestExtensions};
+use allotment_api::requests::{Cluster, ClusterRequest};
 use allotment_core::requests::Object;
 use kube::ResourceExt;
 
@@ -24,14 +23,11 @@ impl State {
         match &mut object {
             _ if trust.0.is_none() => {}
             Object::Request(request) => {
-                let is_signed = |it: &ClusterRequest| {
-                    trust.admits("clusterrequests", Some(&ExtendedClusterRequest::unfold(it.clone())))
-                };
-                let mut extensions = RequestExtensions::of(request);
-                let drops_quota = extensions.quota.take().is_some() && !is_signed(request);
+                let is_signed = |it: &ClusterRequest| trust.admits("clusterrequests", Some(it));
+                let drops_quota = request.spec.quota.is_some() && !is_signed(request);
                 unmark_unless(request, is_signed);
                 if drops_quota {
-                    extensions.attach(&mut Arc::make_mut(request).metadata);
+                    Arc::make_mut(request).spec.quota = None;
                 }
             }
             Object::Purpose(purpose) => unmark_unless(purpose, |purpose| trust.admits("purposes", Some(purpose))),

@@ -18,11 +18,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, RwLockWriteGuard, Weak};
 use std::time::Duration;
 
+use allotment_api::controlplanes::NestedConfig;
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::gardener::{ClusterConfig, GardenerConfig};
 use allotment_api::hosts::HostConfig;
 use allotment_api::names::{SYSTEM_NAMESPACE, provider_object};
-use allotment_api::nodes::{ExtendedNestedConfig, NodePool};
+use allotment_api::nodes::NodePool;
 use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ClusterSnapshot,
     ExistingConfig, KindConfig, ObjectRef, ProviderConfig, Purpose, TraitEquivalence, UserBlock,
@@ -72,8 +73,7 @@ pub struct Queues {
     pub(crate) snapshots: Arc<Queue<ObjectKey>>,
 }
 
-/// All objects that the controllers read. ClusterRequests, Purposes and AccessRequests are folded, so
-/// [`Extensions::of`](allotment_api::requests::Extensions::of) returns their later fields.
+/// All objects that the controllers read.
 #[derive(Debug, Default)]
 pub struct State {
     /// The indexed view that decision functions read.
@@ -91,7 +91,7 @@ pub struct State {
     /// ProviderConfigs of provider `kind`.
     pub kind_configs: ObjectCache<KindConfig>,
     /// ProviderConfigs of provider `nested`.
-    pub(crate) nested_configs: ObjectCache<ExtendedNestedConfig>,
+    pub(crate) nested_configs: ObjectCache<NestedConfig>,
     /// The control planes and pools of provider `nested`.
     pub(crate) control_planes: ObjectCache<NestedControlPlane>,
     pub(crate) node_pools: ObjectCache<NodePool>,
@@ -135,10 +135,7 @@ impl State {
         let seconds = i64::try_from(provisioning_deadline.as_secs()).unwrap_or(i64::MAX);
         // Enqueue more equivalent requests than there are workers, so that no worker idles when capacity frees up.
         let snapshot = Snapshot::with_provisioning_deadline(seconds).with_representatives(2 * MAX_CONCURRENCY);
-        State {
-            snapshot: snapshot.with_shoot_names(shoot_name_of).with_uid_hash(uid_hash).with_folded_objects(),
-            ..State::default()
-        }
+        State { snapshot: snapshot.with_shoot_names(shoot_name_of).with_uid_hash(uid_hash), ..State::default() }
     }
 
     /// Returns the heartbeat Lease of an external provider.

@@ -1,7 +1,8 @@
 //! The kinds that the provider `nested` reads. They are watched only if that provider is enabled.
 
+use allotment_api::controlplanes::NestedConfig;
 use allotment_api::controlplanes::NestedControlPlane;
-use allotment_api::nodes::{ExtendedNestedConfig, NodePool};
+use allotment_api::nodes::NodePool;
 use kube::ResourceExt;
 
 use super::kinds::provisioned_in;
@@ -9,7 +10,7 @@ use super::{NESTED, Queues, RequestsCache, State};
 use crate::contract::records::CLUSTER;
 use crate::framework::{Cached, Change, ObjectCache, ObjectKey};
 
-impl Cached<State> for ExtendedNestedConfig {
+impl Cached<State> for NestedConfig {
     fn objects(state: &mut State) -> &mut ObjectCache<Self> {
         &mut state.nested_configs
     }
@@ -21,7 +22,7 @@ impl Cached<State> for ExtendedNestedConfig {
     fn enqueue(_state: &State, queues: &Queues, change: &Change<Self>) {
         super::fleets::enqueue_config(queues, change);
         for config in [&change.before, &change.after].into_iter().flatten() {
-            queues.providers.add(ObjectKey::cluster_wide(config.spec.base.provider_ref.clone()));
+            queues.providers.add(ObjectKey::cluster_wide(config.spec.provider_ref.clone()));
         }
     }
 }

@@ -8,7 +8,7 @@ use allotment_api::gardener::PACKAGE;
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::placement::Seed;
 use allotment_api::tenancy::names::COPIED_FROM;
-use allotment_api::tenancy::{ExtendedProject, Project, ProjectGroup, SeedBinding};
+use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_core::placement::{Policy, ShootEntry};
 use allotment_core::requests::Step;
 use allotment_core::tenancy::{Team, TeamKey, TeamKind};
@@ -65,7 +65,7 @@ pub(crate) fn watch_placement(
     cache.write().has_placement = true;
     cache.write().placement.trust = trust;
     registry.watch::<Seed, _>(&cache);
-    registry.watch_with(&cache, WatchOptions::default(), ExtendedProject::fold);
+    registry.watch::<Project, _>(&cache);
     registry.watch::<ProjectGroup, _>(&cache);
     registry.watch_with(&cache, bindings, identity);
     registry.watch_with(&cache, shoots, ShootSeeds::new);

@@ -1,8 +1,6 @@
 //! Maps the planned writes of the requests area to their cached kinds.
 
-use allotment_api::requests::{
-    Cluster, ClusterProvider, ClusterRequestGrant, ExtendedAccessRequest, ExtendedClusterRequest, ExtendedPurpose,
-};
+use allotment_api::requests::{AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, Purpose};
 use allotment_core::write::{Kind, Write};
 
 use super::State;
@@ -14,11 +12,11 @@ impl Executor<State> {
         let (kind, key, operation) = Operation::from_write(write);
         match kind {
             Kind::ClusterProvider => self.write::<ClusterProvider>(key, &operation).await,
-            Kind::Purpose => self.write_with(key, &operation, ExtendedPurpose::fold).await,
+            Kind::Purpose => self.write::<Purpose>(key, &operation).await,
             Kind::Cluster => self.write::<Cluster>(key, &operation).await,
-            Kind::ClusterRequest => self.write_with(key, &operation, ExtendedClusterRequest::fold).await,
+            Kind::ClusterRequest => self.write::<ClusterRequest>(key, &operation).await,
             Kind::ClusterRequestGrant => self.write::<ClusterRequestGrant>(key, &operation).await,
-            Kind::AccessRequest => self.write_with(key, &operation, ExtendedAccessRequest::fold).await,
+            Kind::AccessRequest => self.write::<AccessRequest>(key, &operation).await,
         }
     }
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use allotment_api::names;
 use allotment_api::requests::{
-    AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, Extensions as _,
-    ObjectRef, Profile, Purpose, PurposeExtensions,
+    AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ObjectRef, Profile,
+    Purpose,
 };
 use allotment_api::traits::{COMPUTE, VIRTUAL};
 
@@ -81,11 +81,9 @@ impl Snapshot {
         self.dirty_purposes.insert(name.clone());
         // The status and the spare's name change whenever a spare is used, and affect no other object.
         let unchanged = self.purpose(&name) == purpose.as_ref().map(|purpose| &purpose.spec)
-            && self.purposes.get(&name).map(PurposeExtensions::encoded)
-                == purpose.as_ref().map(PurposeExtensions::encoded)
             && self.purposes.get(&name).map(is_operator_created) == purpose.as_ref().map(is_operator_created);
         let groups = |purpose: Option<&Purpose>| {
-            purpose.map(|purpose| self.extensions.purpose.of(purpose).tenant_api_groups.clone()).unwrap_or_default()
+            purpose.map(|purpose| purpose.spec.tenant_api_groups.clone()).unwrap_or_default()
         };
         if !unchanged && groups(self.purposes.get(&name)) != groups(purpose.as_ref()) {
             // The owners of API groups gain or lose permissions, although their Clusters do not change.
@@ -99,8 +97,6 @@ impl Snapshot {
             let active = clusters.filter_map(|cluster| self.live_access.get(cluster.metadata.uid.as_ref()?));
             self.dirty_access.extend(active.flatten().cloned());
         }
-        self.extensions.purpose.update(self.purposes.get(&name), purpose.as_ref());
-        self.extensions.purpose_status.update(self.purposes.get(&name), purpose.as_ref());
         put(&mut self.purposes, name.clone(), purpose);
         if unchanged {
             return;
@@ -184,8 +180,6 @@ impl Snapshot {
         }
         let exists = request.is_some();
         let old = self.requests.put(key.clone(), request.clone());
-        self.extensions.request.update(old.as_deref(), request.as_deref());
-        self.extensions.request_status.update(old.as_deref(), request.as_deref());
         match (old.is_some(), exists) {
             (false, true) => _ = self.request_keys.insert(key.clone()),
             (true, false) => _ = self.request_keys.remove(&key),
@@ -217,8 +211,6 @@ impl Snapshot {
 
     pub(super) fn set_access(&mut self, key: ObjectKey, access: Option<Arc<AccessRequest>>) {
         let old = self.access.remove(&key);
-        self.extensions.access.update(old.as_deref(), access.as_deref());
-        let holder_of = |access| holder_of(access, self.extensions.access.of(access).subject.as_ref());
         let holder = access.as_deref().and_then(holder_of);
         put(&mut self.teams.holders, key.clone(), holder);
         if let Some(provider) = old.as_ref().and_then(|old| released_by(old, access.as_deref())) {
@@ -280,7 +272,7 @@ impl Snapshot {
                     || self.grants.contains_key(key)
                     || self.rejected.contains(key)
                     || self.has_unsigned_reference(key);
-                self.waiting.insert(key, request, &self.extensions.request.of(request), alone)
+                self.waiting.insert(key, request, alone)
             }
             None => self.waiting.remove(key),
         };
@@ -311,9 +303,7 @@ impl Snapshot {
     /// Enqueues all waiting requests, and the Purposes that publish offers, or want or still have spares.
     pub(super) fn enqueue_waiting(&mut self) {
         self.all_waiting_dirty = true;
-        if self.is_folded {
-            self.dirty_purposes.extend(self.purposes.keys().cloned());
-        }
+        self.dirty_purposes.extend(self.purposes.keys().cloned());
         self.enqueue_displaceable_spares();
         self.dirty_purposes.extend(self.warm.iter().chain(self.unused_spares.keys()).cloned());
     }
@@ -335,9 +325,7 @@ impl Snapshot {
 
     /// Enqueues the requests that wait for any of these Purposes, and the Purposes that want spares.
     pub(super) fn enqueue_waiting_for(&mut self, purposes: Vec<String>) {
-        if self.is_folded {
-            self.dirty_purposes.extend(purposes.iter().cloned());
-        }
+        self.dirty_purposes.extend(purposes.iter().cloned());
         self.dirty_waiting_for.extend(purposes);
         self.enqueue_displaceable_spares();
         self.dirty_purposes.extend(self.warm.iter().cloned());

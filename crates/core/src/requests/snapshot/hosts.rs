@@ -91,10 +91,8 @@ impl Snapshot {
         }
         let Some(request) = self.request_of(cluster) else { return Policy::default() };
         let purposes = cluster.spec.purposes.iter().filter_map(|name| self.purposes.get(name));
-        let purposes: Vec<_> = purposes.map(|purpose| self.extensions.purpose.of(purpose)).collect();
-        let purposes: Vec<_> = purposes.iter().map(|it| &**it).collect();
-        let extensions = self.extensions.request.of(request);
-        Policy::of_request(request.metadata.namespace.as_deref(), extensions.sleep.as_ref(), &purposes)
+        let purposes: Vec<_> = purposes.map(|purpose| &purpose.spec).collect();
+        Policy::of_request(request.metadata.namespace.as_deref(), request.spec.sleep.as_ref(), &purposes)
     }
 
     /// Returns the Cluster that has published a host name on a host. An exact name wins over a wildcard.

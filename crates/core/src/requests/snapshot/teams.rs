@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use allotment_api::hosts::FINALIZER as VIRTUAL_FINALIZER;
 use allotment_api::names::SYSTEM_NAMESPACE;
-use allotment_api::requests::{AccessRequest, AccessSubject, Cluster, Extensions as _, UserBlockSpec};
+use allotment_api::requests::{AccessRequest, AccessSubject, Cluster, UserBlockSpec};
 use allotment_api::tenancy::names::team_of_invited;
-use allotment_api::tenancy::{Project, ProjectExtensions, Quota};
+use allotment_api::tenancy::{Project, Quota};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::Snapshot;
@@ -17,12 +17,11 @@ use crate::access::people::{DEFAULT_SIGN_IN_TIMEOUT, namespaces_of};
 use crate::metadata::has_finalizer;
 use crate::write::ObjectKey;
 
-/// A folded Project and its later fields.
+/// A Project, and whether it can be trusted.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct TeamEntry {
     pub project: Arc<Project>,
-    pub extensions: ProjectExtensions,
     /// Whether admission has checked the Project.
     pub is_admitted: bool,
 }
@@ -43,10 +42,9 @@ pub(super) struct Teams {
 }
 
 impl Snapshot {
-    /// Stores a folded Project, or removes it.
+    /// Stores a Project, or removes it.
     pub fn set_team(&mut self, name: &str, project: Option<Arc<Project>>, is_admitted: bool) {
-        let new =
-            project.map(|project| TeamEntry { extensions: ProjectExtensions::of(&project), project, is_admitted });
+        let new = project.map(|project| TeamEntry { project, is_admitted });
         let old = self.teams.by_name.remove(name);
         let claim = |it: &TeamEntry| {
             (it.project.namespace_name(), it.project.metadata.creation_timestamp.clone(), name.to_owned())
@@ -137,7 +135,7 @@ impl Snapshot {
 
     /// Returns those that name their holder in `spec.subject`.
     pub fn personal_access(&self) -> impl Iterator<Item = (&Arc<AccessRequest>, &AccessSubject)> {
-        self.held_access().filter(|(access, _)| self.extensions.access.of(access).subject.is_some())
+        self.held_access().filter(|(access, _)| access.spec.subject.is_some())
     }
 
     /// Returns the virtual Clusters, each with the namespace whose request has it, or had it last.
@@ -150,7 +148,7 @@ impl Snapshot {
 
     /// Returns the quota that the request of a dedicated Cluster sets.
     pub fn cluster_quota(&self, cluster: &ObjectKey) -> Option<Quota> {
-        self.extensions.request.of(self.request_of(self.cluster(cluster)?)?).quota.clone()
+        self.request_of(self.cluster(cluster)?)?.spec.quota.clone()
     }
 
     /// Returns the number of a namespace's ClusterRequests that are not being deleted.
@@ -161,6 +159,6 @@ impl Snapshot {
 }
 
 fn people(team: &TeamEntry) -> impl PartialEq {
-    let ProjectExtensions { invitations, sign_in_timeout, .. } = &team.extensions;
-    (&team.project.spec.members, &team.project.spec.owner, invitations, sign_in_timeout, team.is_admitted)
+    let spec = &team.project.spec;
+    (&spec.members, &spec.owner, &spec.invitations, &spec.sign_in_timeout, team.is_admitted)
 }

@@ -11,12 +11,12 @@ use std::sync::Arc;
 
 use allotment_api::names;
 use allotment_api::reasons::{ApiGroupReason, RequestReason};
-use allotment_api::requests::{ClusterRequest, KubernetesVersion, RequestExtensions};
+use allotment_api::requests::{ClusterRequest, KubernetesVersion};
 use allotment_api::traits::TraitEntry;
 use serde::Serialize;
 
 use crate::metadata::annotation;
-use crate::requests::copies::snapshot_key;
+use crate::requests::copies::named_snapshot;
 use crate::requests::limits::{is_from_operator, is_from_tenant};
 use crate::requests::local_nodes::{may_use_local_nodes, node_count};
 use crate::requests::queue::QueueOrder;
@@ -64,15 +64,8 @@ impl Waiting {
     }
 
     /// Adds or updates a request. Returns the request that was promoted in its previous group, if any.
-    pub(super) fn insert(
-        &mut self,
-        key: &ObjectKey,
-        request: &ClusterRequest,
-        extensions: &RequestExtensions,
-        alone: bool,
-    ) -> Option<ObjectKey> {
-        let mut position =
-            Position { group: group_of(key, request, extensions, alone), order: QueueOrder::of(request) };
+    pub(super) fn insert(&mut self, key: &ObjectKey, request: &ClusterRequest, alone: bool) -> Option<ObjectKey> {
+        let mut position = Position { group: group_of(key, request, alone), order: QueueOrder::of(request) };
         if let Some(before) = self.positions.get(key)
             && before.group == position.group
             && before.order == position.order
@@ -203,7 +196,7 @@ impl Group {
 /// Returns an opaque key of all request fields that the next decision depends on.
 ///
 /// Findings are excluded, because they are refreshed on a timer and differ in age within a group.
-fn group_of(key: &ObjectKey, request: &ClusterRequest, extensions: &RequestExtensions, alone: bool) -> Arc<str> {
+fn group_of(key: &ObjectKey, request: &ClusterRequest, alone: bool) -> Arc<str> {
     #[derive(Serialize)]
     struct GroupKey<'a> {
         namespace: &'a str,
@@ -240,11 +233,11 @@ fn group_of(key: &ObjectKey, request: &ClusterRequest, extensions: &RequestExten
         from_tenant: is_from_tenant(request),
         from_operator: is_from_operator(request),
         may_use_local_nodes: may_use_local_nodes(&request.metadata),
-        has_nodes: node_count(request, extensions).is_some(),
-        has_mounts: !extensions.mounts.is_empty(),
-        snapshot: snapshot_key(request, extensions).map(|key| key.to_string()),
-        api_groups: &extensions.api_groups,
-        undelete: extensions.undelete.as_ref().map(|deleted| deleted.name.as_str()),
+        has_nodes: node_count(request).is_some(),
+        has_mounts: !spec.mounts.is_empty(),
+        snapshot: named_snapshot(request).map(|key| key.to_string()),
+        api_groups: &spec.api_groups,
+        undelete: spec.undelete.as_ref().map(|deleted| deleted.name.as_str()),
         observed: status.observed_generation == request.metadata.generation,
         reason: &status.reason,
         message: &status.message,

@@ -1,7 +1,6 @@
 //! Tests for the roles that an AccessRequest binds by name.
 
 use allotment_api::names::ACCESS_EPOCH;
-use allotment_api::requests::{AccessExtensions, Extensions as _};
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, access, fixture, pods};
@@ -10,14 +9,9 @@ fn roles() -> Value {
     json!([{"kind": "ClusterRole", "name": "reader"}, {"kind": "Role", "name": "writer", "namespace": "app"}])
 }
 
-/// Returns `spec.roleRefs` as the annotations of a folded object.
-fn folded(roles: &Value) -> Value {
-    json!({AccessExtensions::KEY: json!({"roleRefs": roles}).to_string()})
-}
-
 fn request_roles(fixture: &mut Fixture, namespace: &str, target: &str) {
     let mut request = access(namespace, "a", json!({"requestRef": {"name": target, "namespace": "team"}}));
-    request["metadata"]["annotations"] = folded(&roles());
+    request["spec"]["roleRefs"] = roles();
     fixture.store.put(request);
 }
 
@@ -38,7 +32,7 @@ fn removing_a_role_keeps_the_other_binding_and_ends_the_epoch() {
     assert!(objects(fixture).any(|object| object["kind"] == "Namespace" && object["metadata"]["name"] == "app"));
 
     fixture.actions.clear();
-    let patch = json!({"metadata": {"generation": 2, "annotations": folded(&json!([roles()[1]]))}});
+    let patch = json!({"metadata": {"generation": 2}, "spec": {"roleRefs": [roles()[1]]}});
     fixture.store.edit("AccessRequest", "team", "a", &patch);
     fixture.expect("team", "a", ("Granted", "Success"));
     assert_eq!(bound_roles(fixture), ["writer"]);
