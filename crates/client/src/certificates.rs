@@ -2,8 +2,8 @@
 
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_controllers::client::Kubeconfig;
+use allotment_core::controlplanes::SecretKind;
 use allotment_core::controlplanes::ownership::owning_control_plane;
-use allotment_core::controlplanes::{SecretId, SecretKind};
 use allotment_pki::{Certificate, PublicKey};
 use futures::future::{LocalBoxFuture, try_join_all};
 use jiff::Timestamp;
@@ -17,7 +17,7 @@ use crate::control_planes::{entry, get_secret};
 #[serde(rename_all = "camelCase")]
 pub struct SecretSummary {
     #[serde(skip)]
-    pub kind: SecretId,
+    pub kind: SecretKind,
     pub namespace: String,
     pub name: String,
     control_plane: String,
@@ -42,8 +42,8 @@ pub fn read_certificates<'a>(
     ncp: &'a NestedControlPlane,
 ) -> LocalBoxFuture<'a, anyhow::Result<Vec<SecretSummary>>> {
     Box::pin(async move {
-        let secrets = try_join_all(SecretId::all().map(|kind| get_secret(client, ncp, kind))).await?;
-        let by_kind = SecretId::all().zip(secrets);
+        let secrets = try_join_all(SecretKind::all().map(|kind| get_secret(client, ncp, kind))).await?;
+        let by_kind = SecretKind::all().zip(secrets);
         Ok(by_kind.filter_map(|(kind, secret)| Some(SecretSummary::new(ncp, kind, &secret?))).collect())
     })
 }
@@ -54,14 +54,14 @@ impl SecretSummary {
         if self.supplied { "supplied" } else { "managed" }
     }
 
-    fn new(ncp: &NestedControlPlane, kind: SecretId, secret: &Secret) -> Self {
+    fn new(ncp: &NestedControlPlane, kind: SecretKind, secret: &Secret) -> Self {
         let pem = match kind {
-            SecretId::Base(SecretKind::Kubeconfig) => client_certificate(secret).unwrap_or_default(),
+            SecretKind::Kubeconfig => client_certificate(secret).unwrap_or_default(),
             _ => entry(secret, "tls.crt").unwrap_or_default().to_owned(),
         };
         let certificates = Certificate::all_from_pem(&pem).unwrap_or_default();
         let keys = match kind {
-            SecretId::Base(SecretKind::ServiceAccount) => PublicKey::all_from_pem(&pem).unwrap_or_default(),
+            SecretKind::ServiceAccount => PublicKey::all_from_pem(&pem).unwrap_or_default(),
             _ => certificates.iter().map(|certificate| certificate.public_key().clone()).collect(),
         };
         SecretSummary {

@@ -5,8 +5,9 @@ use allotment_api::nodes::NodePool;
 use allotment_api::reasons::NodeCondition;
 use allotment_controllers::controlplanes::RuntimeError;
 use allotment_controllers::controlplanes::transfer::component_api;
+use allotment_api::nodes::NestedScheduler;
 use allotment_core::controlplanes::ownership::owning_control_plane;
-use allotment_core::controlplanes::{Role, SecretId, cluster_name, from_scheduler};
+use allotment_core::controlplanes::{SecretKind, cluster_name};
 use anyhow::{Context as _, Result, anyhow};
 use futures::future::LocalBoxFuture;
 use k8s_openapi::api::core::v1::Secret;
@@ -34,9 +35,8 @@ pub fn get_control_plane<'a>(
 pub fn get_secret<'a>(
     client: &'a kube::Client,
     ncp: &'a NestedControlPlane,
-    kind: impl Into<SecretId>,
+    kind: SecretKind,
 ) -> LocalBoxFuture<'a, Result<Option<Secret>>> {
-    let kind = kind.into();
     Box::pin(async move {
         let api = Api::<Secret>::namespaced(client.clone(), &ncp.namespace().unwrap_or_default());
         let secret = api.get_opt(&kind.name(cluster_name(ncp))).await.map_err(explain)?;
@@ -77,7 +77,7 @@ pub async fn read_pools(reader: &impl Reader, ncp: &NestedControlPlane) -> Vec<N
 pub async fn read_components(reader: &impl Reader, ncp: &NestedControlPlane) -> anyhow::Result<Vec<Component>> {
     let client = &reader.platform().client;
     let mut components = Vec::<Component>::new();
-    for kind in ComponentKind::ALL {
+    for kind in ComponentKind::REFERENCED {
         let Some(name) = ncp.spec.component_name(kind) else { continue };
         match component_api(client, &ncp.namespace().unwrap_or_default(), kind).get_opt(name).await {
             Ok(Some(object)) => components.push(serde_json::from_value(serde_json::to_value(object)?)?),
@@ -89,9 +89,12 @@ pub async fn read_components(reader: &impl Reader, ncp: &NestedControlPlane) -> 
         }
     }
     let mut summaries = ncp.status.iter().flat_map(|status| &status.components);
-    if let Some(summary) = summaries.find(|summary| summary.kind == Role::Scheduler.kind()) {
-        match Api::namespaced(client.clone(), &ncp.namespace().unwrap_or_default()).get_opt(&summary.name).await {
-            Ok(scheduler) => components.extend(scheduler.map(from_scheduler)),
+    if let Some(summary) = summaries.find(|summary| summary.kind == ComponentKind::Scheduler.kind()) {
+        match Api::<NestedScheduler>::namespaced(client.clone(), &ncp.namespace().unwrap_or_default())
+            .get_opt(&summary.name)
+            .await
+        {
+            Ok(scheduler) => components.extend(scheduler.map(Component::from)),
             Err(error) => reader.note(&format!("not shown: {}", explain(error))),
         }
     }

@@ -1,10 +1,11 @@
 //! The state of a control plane and its components.
 
-use allotment_api::controlplanes::{CommonStatus, Component, Member, NestedControlPlane, RuntimeKind, names};
+use allotment_api::controlplanes::{
+    CommonStatus, Component, ComponentKind, Member, NestedControlPlane, RuntimeKind, names,
+};
 use allotment_api::nodes::NodePool;
 use allotment_api::reasons::ConditionType;
 use allotment_core::conditions;
-use allotment_core::controlplanes::Role;
 use allotment_core::controlplanes::cluster_name;
 use allotment_core::controlplanes::update::follows_apiserver;
 use allotment_machinery::printable;
@@ -27,7 +28,7 @@ impl Settings {
         let runtime = ncp.annotations().get(names::RUNTIME).filter(|_| manager(component).is_none());
         let runs_on = |kind: RuntimeKind| runtime.is_some_and(|runtime| runtime == kind.as_str());
         let is_built_in = runs_on(RuntimeKind::Logical);
-        let is_etcd = Role::of(component) == Role::Etcd;
+        let is_etcd = component.kind == ComponentKind::Etcd;
         let is_single = is_built_in || (runs_on(RuntimeKind::Process) && !is_etcd);
         Settings {
             requested_version: (!is_built_in || !is_etcd).then(|| requested_version(component)),
@@ -57,7 +58,7 @@ pub fn not_ready(ncp: &NestedControlPlane) -> Option<String> {
 pub fn as_value(ncp: &NestedControlPlane, components: &[Component], pools: &[NodePool]) -> Value {
     let component = |component: &Component| {
         json!({
-            "kind": Role::of(component).kind(),
+            "kind": component.kind.kind(),
             "name": component.name(),
             "generation": component.metadata.generation,
             "managedBy": manager(component),
@@ -111,7 +112,7 @@ fn condition_line(Condition { type_, status, reason, message, .. }: &Condition) 
 fn component_lines(ncp: &NestedControlPlane, component: &Component) -> Vec<String> {
     let settings = Settings::new(ncp, component);
     let status = component.status.clone().unwrap_or_default().common;
-    let mut lines = vec![String::new(), format!("{} {}", Role::of(component), component.name())];
+    let mut lines = vec![String::new(), format!("{} {}", component.kind, component.name())];
     lines.extend(manager(component).map(|manager| field("manager", manager)));
     let requested = settings.requested_version.map(|version| format!(" (requested: {version})")).unwrap_or_default();
     lines.push(field("version", &format!("{}{requested}", status.version.as_deref().unwrap_or("none"))));

@@ -3,8 +3,8 @@
 use allotment_api::controlplanes::{Component, ComponentKind, ComponentSpec, Resources, RuntimeKind, names};
 use allotment_api::nodes::NestedScheduler;
 use allotment_core::controlplanes::{
-    Channels, ControlPlane, PatchError, RenderInput, Role, is_valid_channel_name, is_valid_template_version,
-    validate_patch_targets, validate_patches_as,
+    Channels, ControlPlane, PatchError, RenderInput, is_valid_channel_name, is_valid_template_version,
+    validate_patch_targets, validate_patches,
 };
 use allotment_core::metadata::controller_of;
 use allotment_machinery::field::{FieldError, Path};
@@ -26,7 +26,7 @@ pub(super) fn validate(change: &Change<Component>, channels: &Channels, results:
         // The same patches are valid on every runtime.
         let plane = ControlPlane::of(ncp, RuntimeKind::Kubernetes);
         let version = spec.version().or_else(|| annotation(&change.new, names::RESOLVED_VERSION));
-        errors.extend(dry_run(channels, &plane, Role::of(&change.new), version, spec, &at));
+        errors.extend(dry_run(channels, &plane, change.new.kind, version, spec, &at));
     }
     errors
 }
@@ -84,17 +84,16 @@ pub(super) fn validate_spec(kind: ComponentKind, spec: &ComponentSpec, at: &Path
 pub(super) fn dry_run(
     channels: &Channels,
     plane: &ControlPlane,
-    role: impl Into<Role>,
+    role: impl Into<ComponentKind>,
     version: Option<&str>,
     spec: &ComponentSpec,
     at: &Path,
 ) -> Option<FieldError> {
     let role = role.into();
-    let packaged = || channels.versions_for(role).map(|(packaged, _)| packaged.to_string());
+    let packaged = || channels.versions(role).map(|(packaged, _)| packaged.to_string());
     let version = packaged().find(|packaged| Some(packaged.as_str()) == version).or_else(|| packaged().next_back())?;
-    let input =
-        RenderInput { plane, kind: role.rules(), version: &version, spec, etcd_servers: &[], image_registry: None };
-    validate_patches_as(role, channels, &input).err().map(|error| patch_error(error, at))
+    let input = RenderInput { plane, kind: role, version: &version, spec, etcd_servers: &[], image_registry: None };
+    validate_patches(channels, &input).err().map(|error| patch_error(error, at))
 }
 
 fn validate_resources(resources: &Resources, at: &Path, errors: &mut Vec<FieldError>) {

@@ -20,7 +20,7 @@ pub(super) fn validate(change: &Change<NestedControlPlane>) -> Vec<FieldError> {
     }
     let annotations = [names::RUNTIME, names::CLUSTER_NAME, names::INITIALIZED, names::ROTATE];
     errors.extend(annotations.into_iter().filter_map(|key| annotation_error(change, key)));
-    for kind in ComponentKind::ALL.into_iter().filter(|kind| change.alters(|ncp| ncp.spec.reference(*kind))) {
+    for kind in ComponentKind::REFERENCED.into_iter().filter(|kind| change.alters(|ncp| ncp.spec.reference(*kind))) {
         validate_reference(change, kind, &mut errors);
     }
     if let Some(endpoint) = &change.new.spec.control_plane_endpoint

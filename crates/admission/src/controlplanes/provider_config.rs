@@ -20,7 +20,7 @@ pub(super) fn validate(config: &NestedConfigSpec, channels: &Channels) -> Vec<Fi
     let mut example = NestedControlPlane::new("example", Default::default());
     example.metadata.namespace = Some(allotment_api::names::PLANES_NAMESPACE.to_owned());
     let plane = ControlPlane::of(&example, RuntimeKind::Kubernetes);
-    for kind in ComponentKind::ALL {
+    for kind in ComponentKind::REFERENCED {
         let component = nested::component_spec(config, kind, &plane.name);
         let at = spec.child(kind.field());
         match validate_spec(kind, &component, &at) {

@@ -1,7 +1,7 @@
 //! Decodes a write and passes it to the rules of its kind.
 
 use allotment_api::controlplanes::{Component, ComponentKind, NestedConfig, NestedConfigSpec, NestedControlPlane};
-use allotment_core::controlplanes::{Channels, from_scheduler};
+use allotment_core::controlplanes::Channels;
 use serde::de::DeserializeOwned;
 
 use super::lookups::LookupResults;
@@ -45,9 +45,9 @@ impl ParsedRequest {
                     return Err(Denial::Invalid(vec![error]));
                 }
                 let Change { new, old } = *change;
-                Subject::Component(Box::new(Change { new: from_scheduler(new), old: old.map(from_scheduler) }))
+                Subject::Component(Box::new(Change { new: Component::from(new), old: old.map(Component::from) }))
             }
-            kind if ComponentKind::ALL.map(ComponentKind::kind).contains(&kind) => {
+            kind if ComponentKind::REFERENCED.map(ComponentKind::kind).contains(&kind) => {
                 Subject::Component(decode_change(write)?)
             }
             _ => return Ok(None),
@@ -65,7 +65,7 @@ impl ParsedRequest {
     pub fn changed_settings(&self) -> Option<ChangedSettings<'_>> {
         match &self.0 {
             Subject::ControlPlane(change) => change
-                .alters(|ncp| ComponentKind::ALL.map(|kind| ncp.spec.component_name(kind)))
+                .alters(|ncp| ComponentKind::REFERENCED.map(|kind| ncp.spec.component_name(kind)))
                 .then_some(ChangedSettings::ControlPlane(&change.new)),
             Subject::Component(change) => {
                 change.alters(|component| &component.spec).then_some(ChangedSettings::Component(&change.new))

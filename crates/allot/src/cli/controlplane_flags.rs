@@ -74,7 +74,7 @@ fn host(text: &str) -> Result<String, &'static str> {
 /// Parses a list like that of kube-controller-manager's `--controllers`, and returns the kinds that it leaves out.
 fn disabled_kinds(list: &str) -> Result<BTreeSet<ComponentKind>, String> {
     let kind = |name: &str| {
-        ComponentKind::ALL.into_iter().find(|kind| kind.kind().eq_ignore_ascii_case(name)).ok_or_else(|| {
+        ComponentKind::REFERENCED.into_iter().find(|kind| kind.kind().eq_ignore_ascii_case(name)).ok_or_else(|| {
             format!("unknown controller {name:?}; use nestedetcd, nestedapiserver, nestedcontrollermanager or *")
         })
     };
@@ -83,14 +83,14 @@ fn disabled_kinds(list: &str) -> Result<BTreeSet<ComponentKind>, String> {
     for item in list.split(',').map(str::trim) {
         match item.strip_prefix('-') {
             Some(name) => off.push(kind(name)?),
-            None if item == "*" => on.extend(ComponentKind::ALL),
+            None if item == "*" => on.extend(ComponentKind::REFERENCED),
             None => on.push(kind(item)?),
         }
     }
     if on.is_empty() {
         return Err(format!("the list enables no controller; use '*,{list}' to keep the others"));
     }
-    Ok(ComponentKind::ALL.into_iter().filter(|kind| off.contains(kind) || !on.contains(kind)).collect())
+    Ok(ComponentKind::REFERENCED.into_iter().filter(|kind| off.contains(kind) || !on.contains(kind)).collect())
 }
 
 #[cfg(test)]

@@ -53,7 +53,7 @@ pub(super) async fn wait_until_offered(target: &Target, version: &str) {
 pub(crate) fn list(arguments: AssetsList) -> Outcome {
     let assets = Assets::new(arguments.assets);
     let mut rows = Vec::new();
-    for program in ComponentKind::ALL.map(ComponentKind::program) {
+    for program in ComponentKind::REFERENCED.map(ComponentKind::program) {
         let before = rows.len();
         for (version, path) in assets.installed(program) {
             rows.push(vec![program.to_owned(), version.to_string(), path.display().to_string()]);

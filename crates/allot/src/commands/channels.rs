@@ -3,7 +3,8 @@
 use std::fs;
 use std::sync::Arc;
 
-use allotment_core::controlplanes::{Channels, Role};
+use allotment_api::controlplanes::ComponentKind;
+use allotment_core::controlplanes::Channels;
 use allotment_processes::assets::load_channels;
 use allotment_system::exit::Outcome;
 use anyhow::{Context, anyhow};
@@ -37,8 +38,8 @@ pub(crate) fn templates(arguments: &CpTemplates) -> Outcome {
     let mut items = Vec::new();
     let mut names = Vec::new();
     let mut rows = Vec::new();
-    for kind in Role::all() {
-        for (version, listed) in channels.versions_for(kind) {
+    for kind in ComponentKind::ALL {
+        for (version, listed) in channels.versions(kind) {
             let component = kind.program();
             let listed = listed.iter().map(String::as_str).collect::<Vec<_>>();
             items.push(json!({"component": component, "version": version.to_string(), "channels": listed}));

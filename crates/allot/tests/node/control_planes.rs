@@ -20,7 +20,7 @@ pub(crate) fn import_images() {
     static IMPORTED: Once = Once::new();
     IMPORTED.call_once(|| {
         let programs = PathBuf::from(std::env::var_os("ALLOTMENT_KUBERNETES").expect("ALLOTMENT_KUBERNETES is set"));
-        for kind in ComponentKind::ALL {
+        for kind in ComponentKind::REFERENCED {
             let version = Channels::embedded().head(kind, "stable").expect("a version");
             let tag = if kind == ComponentKind::Etcd { format!("{version}-0") } else { format!("v{version}") };
             let extra = (kind == ComponentKind::Etcd).then(|| programs.join("etcdutl"));

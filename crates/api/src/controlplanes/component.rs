@@ -21,6 +21,9 @@ pub enum ComponentKind {
     /// A NestedControllerManager.
     #[serde(rename = "NestedControllerManager")]
     ControllerManager,
+    /// A NestedScheduler.
+    #[serde(rename = "NestedScheduler")]
+    Scheduler,
 }
 
 /// A component of any kind.
@@ -37,6 +40,9 @@ pub struct Component {
     /// The observed state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<ComponentStatus>,
+    /// The `spec.controlPlane` of a scheduler.
+    #[serde(skip)]
+    pub control_plane: Option<String>,
 }
 
 macro_rules! component_kind {
@@ -68,7 +74,7 @@ macro_rules! component_kind {
 
         impl From<$root> for Component {
             fn from($root { metadata, spec, status }: $root) -> Self {
-                Component { kind: ComponentKind::$variant, metadata, spec: spec.component, status }
+                Component { kind: ComponentKind::$variant, metadata, spec: spec.component, status, control_plane: None }
             }
         }
     };
@@ -104,7 +110,14 @@ component_kind!(
 
 impl ComponentKind {
     /// All kinds, in start order.
-    pub const ALL: [ComponentKind; 3] = [Self::Etcd, Self::ApiServer, Self::ControllerManager];
+    pub const ALL: [ComponentKind; 4] = [Self::Etcd, Self::ApiServer, Self::ControllerManager, Self::Scheduler];
+    /// The kinds that a NestedControlPlane refers to, in start order. A scheduler names its control plane instead.
+    pub const REFERENCED: [ComponentKind; 3] = [Self::Etcd, Self::ApiServer, Self::ControllerManager];
+
+    /// Returns whether the component is a client of the API server, whose start and version it must follow.
+    pub const fn is_client(self) -> bool {
+        matches!(self, Self::ControllerManager | Self::Scheduler)
+    }
 
     /// Returns the name of the API kind.
     pub const fn kind(self) -> &'static str {
@@ -112,6 +125,7 @@ impl ComponentKind {
             Self::Etcd => "NestedEtcd",
             Self::ApiServer => "NestedAPIServer",
             Self::ControllerManager => "NestedControllerManager",
+            Self::Scheduler => "NestedScheduler",
         }
     }
 
@@ -121,6 +135,7 @@ impl ComponentKind {
             Self::Etcd => "nestedetcds",
             Self::ApiServer => "nestedapiservers",
             Self::ControllerManager => "nestedcontrollermanagers",
+            Self::Scheduler => "nestedschedulers",
         }
     }
 
@@ -130,6 +145,7 @@ impl ComponentKind {
             Self::Etcd => "etcd",
             Self::ApiServer => "apiserver",
             Self::ControllerManager => "controllerManager",
+            Self::Scheduler => "scheduler",
         }
     }
 
@@ -139,6 +155,7 @@ impl ComponentKind {
             Self::Etcd => "etcd",
             Self::ApiServer => "apiserver",
             Self::ControllerManager => "controller-manager",
+            Self::Scheduler => "scheduler",
         }
     }
 
@@ -148,6 +165,7 @@ impl ComponentKind {
             Self::Etcd => "etcd",
             Self::ApiServer => "kube-apiserver",
             Self::ControllerManager => "kube-controller-manager",
+            Self::Scheduler => "kube-scheduler",
         }
     }
 }

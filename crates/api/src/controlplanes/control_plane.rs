@@ -138,6 +138,7 @@ impl NestedControlPlaneSpec {
             ComponentKind::Etcd => self.etcd.as_ref(),
             ComponentKind::ApiServer => self.apiserver.as_ref(),
             ComponentKind::ControllerManager => self.controller_manager.as_ref(),
+            ComponentKind::Scheduler => None,
         }
     }
 

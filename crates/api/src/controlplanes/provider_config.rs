@@ -86,6 +86,7 @@ impl NestedConfigSpec {
             ComponentKind::Etcd => self.etcd.as_ref(),
             ComponentKind::ApiServer => self.apiserver.as_ref(),
             ComponentKind::ControllerManager => self.controller_manager.as_ref(),
+            ComponentKind::Scheduler => None,
         }
     }
 }

@@ -4,7 +4,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::controlplanes::{CommonStatus, ComponentSpec};
+use crate::controlplanes::{CommonStatus, Component, ComponentKind, ComponentSpec, ComponentStatus};
 
 /// The desired state of a scheduler.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -26,4 +26,23 @@ pub struct NestedSchedulerSpec {
     /// The desired state of a scheduler.
     #[serde(flatten)]
     pub component: ComponentSpec,
+}
+
+impl From<NestedScheduler> for Component {
+    fn from(NestedScheduler { metadata, spec, status }: NestedScheduler) -> Self {
+        Component {
+            kind: ComponentKind::Scheduler,
+            metadata,
+            spec: spec.component,
+            status: status.map(|common| ComponentStatus { common, ..ComponentStatus::default() }),
+            control_plane: Some(spec.control_plane),
+        }
+    }
+}
+
+impl From<Component> for NestedScheduler {
+    fn from(Component { metadata, spec, status, control_plane, .. }: Component) -> Self {
+        let spec = NestedSchedulerSpec { control_plane: control_plane.unwrap_or_default(), component: spec };
+        NestedScheduler { metadata, spec, status: status.map(|status| status.common) }
+    }
 }

@@ -4,7 +4,6 @@ use allotment_api::controlplanes::{Component, NestedAPIServer, NestedControllerM
 use allotment_client::certificates::{SecretSummary, read_certificates};
 use allotment_client::control_planes::read_components;
 use allotment_client::errors;
-use allotment_core::controlplanes::Role;
 use allotment_core::controlplanes::cluster_name;
 use allotment_machinery::printable::counted;
 use allotment_views::control_plane::{Settings, is_outdated, manager, member_state, not_ready, phase};
@@ -91,7 +90,7 @@ fn component_card(component: &Component, settings: Settings) -> Markup {
             @for member in &status.members { li { strong { "Member" } " " (member_state(member)) } }
         }
     };
-    ui::card_with(Role::of(component).kind(), phase_badge(phase(&status)), body)
+    ui::card_with(component.kind.kind(), phase_badge(phase(&status)), body)
 }
 
 /// Renders one row for each certificate, earliest expiry first, and one for each Secret without any.

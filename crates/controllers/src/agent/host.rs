@@ -115,7 +115,7 @@ impl Host {
     pub(super) async fn create(&self, shoot: &ObjectKey, record: &Record, version: &str) -> kube::Result<()> {
         self.ensure_namespace(record).await?;
         let etcd = self.installed_etcd(record.site.runtime).await;
-        let components = BTreeMap::from(ComponentKind::ALL.map(|kind| {
+        let components = BTreeMap::from(ComponentKind::REFERENCED.map(|kind| {
             let version = if kind == ComponentKind::Etcd { etcd.clone() } else { Some(version.to_owned()) };
             (kind, ComponentSpec { version, ..ComponentSpec::default() })
         }));

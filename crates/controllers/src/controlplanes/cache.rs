@@ -10,7 +10,7 @@ use allotment_api::controlplanes::{
 use allotment_api::nodes::{NestedScheduler, NodePool};
 use allotment_core::controlplanes::orphaning::{Orphaning, decide_orphaning};
 use allotment_core::controlplanes::ownership::owning_control_plane;
-use allotment_core::controlplanes::{ControlPlane, Role, SecretId, cluster_name, from_scheduler};
+use allotment_core::controlplanes::{ControlPlane, SecretKind, cluster_name};
 use k8s_openapi::api::core::v1::{Secret, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::Resource;
@@ -41,7 +41,7 @@ pub(crate) struct State {
     /// Control planes by the components that they refer to.
     by_reference: Index<(ComponentKind, ObjectKey), ObjectKey>,
     /// Components by the UID of their control plane.
-    by_owner: Index<String, (Role, ObjectKey)>,
+    by_owner: Index<String, (ComponentKind, ObjectKey)>,
     /// Schedulers and pools by the control plane that they name.
     schedulers_by_plane: Index<ObjectKey, ObjectKey>,
     pools_by_plane: Index<ObjectKey, ObjectKey>,
@@ -64,12 +64,12 @@ impl CacheState for State {
 }
 
 impl State {
-    pub(crate) fn component(&self, role: Role, key: &ObjectKey) -> Option<Component> {
-        Some(match role.rules() {
-            _ if role == Role::Scheduler => from_scheduler(self.schedulers.get(key)?.as_ref().clone()),
+    pub(crate) fn component(&self, role: ComponentKind, key: &ObjectKey) -> Option<Component> {
+        Some(match role {
             ComponentKind::Etcd => self.etcds.get(key)?.as_ref().clone().into(),
             ComponentKind::ApiServer => self.apiservers.get(key)?.as_ref().clone().into(),
             ComponentKind::ControllerManager => self.controller_managers.get(key)?.as_ref().clone().into(),
+            ComponentKind::Scheduler => self.schedulers.get(key)?.as_ref().clone().into(),
         })
     }
 
@@ -141,7 +141,7 @@ impl Cached<State> for NestedControlPlane {
     fn index(state: &mut State, change: &Change<Self>) {
         let local = |name: &str| ObjectKey::new(&change.key.namespace, name);
         state.by_cluster_name.update(change, change.key.clone(), |ncp| Some(local(cluster_name(ncp))));
-        for kind in ComponentKind::ALL {
+        for kind in ComponentKind::REFERENCED {
             let reference = |ncp: &Self| Some((kind, local(ncp.spec.component_name(kind)?)));
             state.by_reference.update(change, change.key.clone(), reference);
         }
@@ -197,7 +197,7 @@ impl Cached<State> for NestedScheduler {
 
     fn index(state: &mut State, change: &Change<Self>) {
         let owner = |scheduler: &Self| Some(owning_control_plane(&scheduler.metadata)?.uid.clone());
-        state.by_owner.update(change, (Role::Scheduler, change.key.clone()), owner);
+        state.by_owner.update(change, (ComponentKind::Scheduler, change.key.clone()), owner);
         let plane = |scheduler: &Self| Some(ObjectKey::new(&change.key.namespace, &scheduler.spec.control_plane));
         state.schedulers_by_plane.update(change, change.key.clone(), plane);
     }
@@ -244,8 +244,8 @@ impl Cached<State> for Secret {
         if let Some(plane) = change.after.as_deref().and_then(nested_orphans::owner) {
             queues.control_planes.add(plane);
         }
-        let cluster_name = |kind: SecretId| change.key.name.strip_suffix(kind.suffix())?.strip_suffix('-');
-        for name in SecretId::all().filter_map(cluster_name) {
+        let cluster_name = |kind: SecretKind| change.key.name.strip_suffix(kind.suffix())?.strip_suffix('-');
+        for name in SecretKind::all().filter_map(cluster_name) {
             state.enqueue_cluster(queues, &change.key.namespace, name);
         }
     }

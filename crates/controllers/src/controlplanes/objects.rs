@@ -8,6 +8,7 @@ use allotment_api::controlplanes::{
     ComponentKind, ComponentSpec, NestedAPIServer, NestedControlPlane, NestedControllerManager, NestedEtcd,
     RuntimeKind, names,
 };
+use allotment_api::nodes::NestedScheduler;
 use allotment_core::nodes::templates::GENERATED_LABEL;
 use futures::future::try_join_all;
 use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ObjectMeta};
@@ -46,7 +47,7 @@ impl PlaneObjects<'_> {
 
         let reference =
             |kind: ComponentKind| json!({"apiVersion": names::API_VERSION, "kind": kind.kind(), "name": key.name});
-        let references = ComponentKind::ALL.into_iter().map(|kind| (kind.field(), reference(kind)));
+        let references = ComponentKind::REFERENCED.into_iter().map(|kind| (kind.field(), reference(kind)));
         let mut plane = manifest("NestedControlPlane", references.collect());
         plane["metadata"]["annotations"][names::RUNTIME] = json!(runtime);
         plane["metadata"]["annotations"][names::REQUESTED_VERSION] = json!(requested);
@@ -116,6 +117,7 @@ impl PlaneObjects<'_> {
             ComponentKind::ControllerManager => {
                 write.send::<NestedControllerManager>(client, manager, key).await.map(drop)
             }
+            ComponentKind::Scheduler => write.send::<NestedScheduler>(client, manager, key).await.map(drop),
         }
     }
 }

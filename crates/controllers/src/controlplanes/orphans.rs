@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use allotment_api::controlplanes::ComponentKind;
 use allotment_api::reasons::ControlPlaneReason;
+use allotment_core::controlplanes::Problem;
 use allotment_core::controlplanes::ownership::{is_external, remove_finalizer};
 use allotment_core::controlplanes::status::ComponentReport;
-use allotment_core::controlplanes::{Problem, Role};
 use allotment_macros::async_impl;
 
 use super::cache::State;
@@ -28,7 +28,7 @@ impl Reconcile for OrphanController {
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
-        for role in Role::all() {
+        for role in ComponentKind::ALL {
             let orphan = {
                 let state = self.cache.read();
                 state.component(role, key).filter(|component| !state.has_owner(&component.metadata))
@@ -38,8 +38,10 @@ impl Reconcile for OrphanController {
             let mut report = ComponentReport::new(component.clone(), is_external(&component, &self.disabled));
             if report.is_managed() {
                 let fix = match role {
-                    Role::Scheduler => "create the one in spec.controlPlane, or delete its other scheduler".to_owned(),
-                    _ => format!("name it in spec.{} of one", role.rules().field()),
+                    ComponentKind::Scheduler => {
+                        "create the one in spec.controlPlane, or delete its other scheduler".to_owned()
+                    }
+                    _ => format!("name it in spec.{} of one", role.field()),
                 };
                 let message = format!("no NestedControlPlane owns this {role}; {fix}");
                 report.problem = Some(Problem::new(ControlPlaneReason::WaitingForControlPlane, message));

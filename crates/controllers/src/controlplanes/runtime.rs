@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use allotment_api::controlplanes::{Component, ComponentKind, ComponentSpec, ComponentSummary, RuntimeKind};
 use allotment_core::controlplanes::joinable::{Addresses, NetworkPlan};
-use allotment_core::controlplanes::{ControlPlane, Network, Problem, Role, Secrets, Workload, WorkloadState};
+use allotment_core::controlplanes::{ControlPlane, Network, Problem, Secrets, Workload, WorkloadState};
 use allotment_core::nodes::{NodeNetwork, NodeProblem};
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::{Secret, Service};
@@ -36,7 +36,12 @@ pub trait Runtime: Debug + Send + Sync + 'static {
 
     /// Predicts for admission which settings the runtime will ignore, each as `field: reason`. `running` lists the
     /// components of the control plane, if it has a status.
-    async fn ignored_settings(&self, _role: Role, _spec: &ComponentSpec, _running: &[ComponentSummary]) -> Vec<String> {
+    async fn ignored_settings(
+        &self,
+        _role: ComponentKind,
+        _spec: &ComponentSpec,
+        _running: &[ComponentSummary],
+    ) -> Vec<String> {
         Vec::new()
     }
 
@@ -135,12 +140,6 @@ pub trait NodeRuntime: Send + Sync {
     ) -> Result<(), NodeProblem> {
         Ok(())
     }
-
-    /// Works like [`Runtime::observe`].
-    async fn observe_scheduler(&self, plane: &ControlPlane) -> Result<WorkloadState, RuntimeError>;
-
-    /// Works like [`Runtime::remove`].
-    async fn remove_scheduler(&self, plane: &ControlPlane) -> Result<Progress, RuntimeError>;
 }
 
 /// Everything that a runtime needs to run one component. It holds keys, so it does not implement `Debug`.

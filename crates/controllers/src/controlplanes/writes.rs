@@ -1,7 +1,7 @@
 //! Conditional writes that keep a reconcile's own copies of objects current, and skip writes that change nothing.
 
 use allotment_api::controlplanes::{Component, ComponentKind, NestedAPIServer, NestedControllerManager, NestedEtcd};
-use allotment_core::controlplanes::{Role, from_scheduler, to_scheduler};
+use allotment_api::nodes::NestedScheduler;
 use kube::Resource;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -58,15 +58,15 @@ impl Writes {
         if after != *component {
             let before = component.clone();
             *component = match component.kind {
-                _ if Role::of(&before) == Role::Scheduler => {
-                    from_scheduler(self.replace(&to_scheduler(before), &to_scheduler(after)).await?)
-                }
                 ComponentKind::Etcd => self.replace::<NestedEtcd>(&before.into(), &after.into()).await?.into(),
                 ComponentKind::ApiServer => {
                     self.replace::<NestedAPIServer>(&before.into(), &after.into()).await?.into()
                 }
                 ComponentKind::ControllerManager => {
                     self.replace::<NestedControllerManager>(&before.into(), &after.into()).await?.into()
+                }
+                ComponentKind::Scheduler => {
+                    self.replace::<NestedScheduler>(&before.into(), &after.into()).await?.into()
                 }
             };
         }
@@ -87,10 +87,10 @@ impl Writes {
 
     pub(super) async fn delete_component(&self, component: Component) -> Result<(), kube::Error> {
         match component.kind {
-            _ if Role::of(&component) == Role::Scheduler => self.delete(&to_scheduler(component)).await,
             ComponentKind::Etcd => self.delete::<NestedEtcd>(&component.into()).await,
             ComponentKind::ApiServer => self.delete::<NestedAPIServer>(&component.into()).await,
             ComponentKind::ControllerManager => self.delete::<NestedControllerManager>(&component.into()).await,
+            ComponentKind::Scheduler => self.delete::<NestedScheduler>(&component.into()).await,
         }
     }
 

@@ -2,7 +2,7 @@
 
 use allotment_api::controlplanes::ComponentKind;
 use allotment_api::nodes::NodePool;
-use allotment_core::controlplanes::{Role, SecretKind};
+use allotment_core::controlplanes::SecretKind;
 use allotment_core::nodes::early_start::{EarlyStart, starting_version};
 use allotment_core::nodes::{Machine, NodeNetwork, NodeProblem, check_pools};
 use allotment_machinery::version::Version;
@@ -46,7 +46,7 @@ impl Pass<'_> {
         let network = NodeNetwork::recorded(self.ncp).filter(|network| network.is_local)?;
         let name = self.ncp.spec.component_name(ComponentKind::ApiServer)?;
         let key = ObjectKey::new(&self.plane.namespace, name);
-        let apiserver = self.controller.cache.read().component(Role::ApiServer, &key)?;
+        let apiserver = self.controller.cache.read().component(ComponentKind::ApiServer, &key)?;
         let version = starting_version(self.ncp, &apiserver, problem)?;
         // The runtime starts another patch version if this one is not installed, and kube-proxy's image must match it.
         let installed = self.controller.nodes.local().ok()?.apiserver_version(&version.to_string())?;

@@ -8,7 +8,6 @@ use allotment_machinery::names::dns1035_label;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 
-use super::{Role, SecretId};
 use crate::metadata::{annotation, controller_of};
 use crate::write::ObjectKey;
 
@@ -62,6 +61,10 @@ pub enum SecretKind {
     EtcdServer,
     /// Etcd's peer certificate.
     EtcdPeer,
+    /// The scheduler's client certificate and kubeconfig.
+    Scheduler,
+    /// The konnectivity server's certificate and kubeconfig.
+    Tunnel,
 }
 
 impl ControlPlane {
@@ -85,22 +88,12 @@ impl ControlPlane {
     }
 
     /// Returns the name of a component's StatefulSet and Service.
-    pub fn workload_name(&self, kind: ComponentKind) -> String {
-        self.workload_name_for(kind.into())
-    }
-
-    /// Works like [`Self::workload_name`] for any role.
-    pub fn workload_name_for(&self, role: Role) -> String {
+    pub fn workload_name(&self, role: ComponentKind) -> String {
         format!("{}-{}", self.cluster_name, role.suffix())
     }
 
     /// Returns the name of a Secret.
-    pub fn secret_name(&self, kind: SecretKind) -> String {
-        self.secret_name_for(kind.into())
-    }
-
-    /// Works like [`Self::secret_name`] for any Secret.
-    pub fn secret_name_for(&self, secret: SecretId) -> String {
+    pub fn secret_name(&self, secret: SecretKind) -> String {
         secret.name(&self.cluster_name)
     }
 
@@ -116,12 +109,7 @@ impl ControlPlane {
     }
 
     /// Returns the labels of a component's objects, which also select its Pods.
-    pub fn labels(&self, kind: ComponentKind) -> BTreeMap<String, String> {
-        self.labels_for(kind.into())
-    }
-
-    /// Works like [`Self::labels`] for any role.
-    pub fn labels_for(&self, role: Role) -> BTreeMap<String, String> {
+    pub fn labels(&self, role: ComponentKind) -> BTreeMap<String, String> {
         let labels = [
             (names::CLUSTER_NAME_LABEL, self.cluster_name.as_str()),
             (names::CONTROL_PLANE_NAME_LABEL, &self.name),
@@ -150,8 +138,13 @@ impl ControlPlane {
 }
 
 impl SecretKind {
-    /// All kinds. Each CA precedes the certificates that it signs.
-    pub const ALL: [SecretKind; 12] = [
+    /// Returns all Secrets. Each CA precedes the certificates that it signs.
+    pub fn all() -> impl Iterator<Item = SecretKind> {
+        Self::WITHOUT_NODES.into_iter().chain([Self::Scheduler, Self::Tunnel])
+    }
+
+    /// The Secrets that a control plane has even if it has no nodes.
+    pub const WITHOUT_NODES: [SecretKind; 12] = [
         Self::Ca,
         Self::ProxyCa,
         Self::EtcdCa,
@@ -181,12 +174,14 @@ impl SecretKind {
             Self::EtcdClient => "apiserver-etcd-client",
             Self::EtcdServer => "etcd-server",
             Self::EtcdPeer => "etcd-peer",
+            Self::Scheduler => "scheduler",
+            Self::Tunnel => "konnectivity",
         }
     }
 
     /// Returns the Secret's name for a cluster name.
     pub fn name(self, cluster_name: &str) -> String {
-        SecretId::Base(self).name(cluster_name)
+        format!("{cluster_name}-{}", self.suffix())
     }
 
     /// Returns the component with which the Secret is created.
@@ -194,6 +189,7 @@ impl SecretKind {
         match self {
             Self::EtcdCa | Self::EtcdServer | Self::EtcdPeer => ComponentKind::Etcd,
             Self::ControllerManager => ComponentKind::ControllerManager,
+            Self::Scheduler => ComponentKind::Scheduler,
             _ => ComponentKind::ApiServer,
         }
     }

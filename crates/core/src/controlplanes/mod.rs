@@ -10,7 +10,6 @@ pub mod membership;
 pub mod order;
 pub mod orphaning;
 pub mod ownership;
-mod role;
 pub mod status;
 mod templates;
 pub mod transfer;
@@ -21,10 +20,9 @@ pub use identity::{
     ControlPlane, MAX_CLUSTER_NAME_LENGTH, SecretKind, Secrets, cluster_name, is_valid_cluster_name, owning_cluster,
 };
 pub use logical::{BUILT_IN_VERSION, LogicalSettings};
-pub use role::{Role, SecretId, from_scheduler, to_scheduler};
 pub use templates::{
     Channels, ChannelsError, PatchError, RenderInput, is_valid_channel_name, is_valid_template_version, render,
-    render_as, validate_patch_targets, validate_patches, validate_patches_as,
+    validate_patch_targets, validate_patches,
 };
 pub use transfer::can_migrate;
 pub use workload::{

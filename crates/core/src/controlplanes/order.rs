@@ -37,7 +37,9 @@ pub fn decide_gate<'a>(
     let (kind, reason) = match component.kind {
         ComponentKind::Etcd => return Gate::Open,
         ComponentKind::ApiServer => (ComponentKind::Etcd, Reason::WaitingForEtcd),
-        ComponentKind::ControllerManager => (ComponentKind::ApiServer, Reason::WaitingForAPIServer),
+        ComponentKind::ControllerManager | ComponentKind::Scheduler => {
+            (ComponentKind::ApiServer, Reason::WaitingForAPIServer)
+        }
     };
     let Some(Dependency { component: other, is_external, is_serving }) = find(kind) else {
         return Gate::Closed(Problem::new(reason, format!("the control plane has no {kind}; create it")));

@@ -28,7 +28,7 @@ pub fn decide_orphaning(
         return Some(Orphaning::Pending);
     }
     let is_recorded = annotation(&ncp.metadata, names::ORPHANED) == Some(uid);
-    let kept = Vec::from_iter(ComponentKind::ALL.into_iter().filter_map(|kind| {
+    let kept = Vec::from_iter(ComponentKind::REFERENCED.into_iter().filter_map(|kind| {
         let component = find(kind, ncp.spec.component_name(kind)?)?;
         let is_owned = controller_of(&component.metadata).is_some_and(|owner| owner.uid == uid);
         (is_orphan(&component) || is_recorded && is_owned).then(|| format!("{kind} {}", component.name()))

@@ -6,7 +6,7 @@ use allotment_api::controlplanes::{Component, ComponentKind, NestedControlPlane,
 use allotment_api::reasons::ControlPlaneReason as Reason;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 
-use super::{ControlPlane, MAX_CLUSTER_NAME_LENGTH, Problem, Role, Secrets, is_valid_cluster_name};
+use super::{ControlPlane, MAX_CLUSTER_NAME_LENGTH, Problem, Secrets, is_valid_cluster_name};
 use crate::metadata::{annotation, controller_of, has_finalizer};
 
 /// Returns the reference to the NestedControlPlane that controls an object.
@@ -16,7 +16,7 @@ pub fn owning_control_plane(metadata: &ObjectMeta) -> Option<&OwnerReference> {
 
 /// Returns whether an external controller runs the component, because of its annotation or a `disabled` kind.
 pub fn is_external(component: &Component, disabled: &BTreeSet<ComponentKind>) -> bool {
-    disabled.iter().any(|kind| Role::from(*kind) == Role::of(component))
+    disabled.iter().any(|kind| ComponentKind::from(*kind) == component.kind)
         || annotation(&component.metadata, names::MANAGED_BY).is_some_and(|manager| !manager.is_empty())
 }
 

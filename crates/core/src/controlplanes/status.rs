@@ -13,7 +13,7 @@ use super::ignored::not_applied_message;
 use super::order::Dependency;
 use super::ownership::is_paused;
 use super::update::{UpdatePlan, applied_spec, has_started, parse, reached_version};
-use super::{BUILT_IN_VERSION, ControlPlane, Problem, Readiness, Role, Workload, WorkloadState};
+use super::{BUILT_IN_VERSION, ControlPlane, Problem, Readiness, Workload, WorkloadState};
 use crate::conditions::{self, DesiredCondition};
 
 /// The conditions that a control plane repeats from its components.
@@ -60,9 +60,9 @@ impl ComponentReport {
         ComponentReport { component, is_external, update, state, problem: None, waiting: None }
     }
 
-    /// Returns the component's role.
-    pub fn role(&self) -> Role {
-        Role::of(&self.component)
+    /// Returns the component's kind.
+    pub fn kind(&self) -> ComponentKind {
+        self.component.kind
     }
 
     /// Returns whether Allotment should run the component.
@@ -166,19 +166,14 @@ impl ComponentReport {
     }
 
     fn describe(&self, message: &str) -> String {
-        format!("{} {}: {message}", self.role(), self.component.name())
+        format!("{} {}: {message}", self.kind(), self.component.name())
     }
 }
 
 impl Report {
     /// Returns the report of one component.
-    pub fn get(&self, kind: ComponentKind) -> Option<&ComponentReport> {
-        self.get_for(kind.into())
-    }
-
-    /// Works like [`Self::get`] for any role.
-    pub fn get_for(&self, role: Role) -> Option<&ComponentReport> {
-        self.components.iter().find(|report| report.role() == role)
+    pub fn get(&self, role: ComponentKind) -> Option<&ComponentReport> {
+        self.components.iter().find(|report| report.kind() == role)
     }
 
     /// Returns the version of the component that limits the version of `kind`.
@@ -187,35 +182,36 @@ impl Report {
     }
 
     /// Returns the component that limits the version of `kind` most, with its version.
-    pub fn peer(&self, kind: ComponentKind) -> Option<(Role, &str)> {
-        let peers = self.components.iter().filter(|peer| match (kind, peer.component.kind) {
+    pub fn peer(&self, kind: ComponentKind) -> Option<(ComponentKind, &str)> {
+        let peers = self.components.iter().filter(|peer| match kind {
+            ComponentKind::Etcd => false,
             // A sleeping client cannot reach a new version, so it must not hold back the API server.
-            (ComponentKind::ApiServer, ComponentKind::ControllerManager) => peer.component.spec.replicas() > 0,
-            (ComponentKind::ControllerManager, ComponentKind::ApiServer) => true,
-            _ => false,
+            ComponentKind::ApiServer => peer.kind().is_client() && peer.component.spec.replicas() > 0,
+            ComponentKind::ControllerManager | ComponentKind::Scheduler => peer.kind() == ComponentKind::ApiServer,
         });
         let versions = peers.filter_map(|peer| {
             let version = reached_version(&peer.component).or_else(|| peer.update.target.as_ref()?.0.version())?;
-            Some((peer.role(), version))
+            Some((peer.kind(), version))
         });
         versions.min_by_key(|(_, version)| parse(version))
     }
 
     /// Returns the planned workload of a component.
-    pub fn workload(&self, role: Role) -> Option<&Workload> {
-        self.get_for(role)?.update.target.as_ref().map(|(_, workload)| workload)
+    pub fn workload(&self, role: ComponentKind) -> Option<&Workload> {
+        self.get(role)?.update.target.as_ref().map(|(_, workload)| workload)
     }
 
     /// Returns the version of the API server's planned template, or the one that an external API server reports.
     pub fn apiserver_version(&self) -> Option<&str> {
-        let planned = self.workload(Role::ApiServer).map(|workload| workload.version.as_str());
-        planned.or_else(|| Some(reached_version(&self.get_for(Role::ApiServer)?.component)?.trim_start_matches('v')))
+        let planned = self.workload(ComponentKind::ApiServer).map(|workload| workload.version.as_str());
+        planned
+            .or_else(|| Some(reached_version(&self.get(ComponentKind::ApiServer)?.component)?.trim_start_matches('v')))
     }
 
     /// Returns whether the first start is complete. A sleeping controller manager does not delay this, because the
     /// control plane stores data without it.
     pub fn is_initialized(&self) -> bool {
-        ComponentKind::ALL.into_iter().all(|kind| {
+        ComponentKind::REFERENCED.into_iter().all(|kind| {
             let may_sleep = kind == ComponentKind::ControllerManager;
             self.get(kind).is_some_and(|report| report.is_serving() || (may_sleep && report.is_sleeping()))
         })
@@ -245,7 +241,7 @@ impl Report {
             common.errors.extend(error.map(|problem| report.describe(&problem.message)));
             common.members.extend(report.state.members.iter().cloned());
             components.push(ComponentSummary {
-                kind: report.role().to_string(),
+                kind: report.kind().to_string(),
                 name: report.component.name().to_owned(),
                 version: report.version(),
                 program: report.state.program.clone(),

@@ -7,7 +7,7 @@ use allotment_api::reasons::ControlPlaneReason as Reason;
 use allotment_machinery::version::Version;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{BUILT_IN_VERSION, Problem, Readiness, Role, Workload, WorkloadState};
+use super::{BUILT_IN_VERSION, Problem, Readiness, Workload, WorkloadState};
 use crate::metadata::annotation;
 
 /// The oldest etcd that can update to 3.6. Older ones can keep stale members in their data, which stop 3.6 from starting.
@@ -28,22 +28,11 @@ pub struct UpdatePlan {
 
 /// Decides what a component runs.
 ///
-/// `head` is the head of its channel. `peer` is the API server's version for a controller manager, and the reverse.
+/// `head` is the head of its channel. `peer` is the component that limits its version most, with that version.
 pub fn decide_update(
     component: &Component,
     head: Result<String, Problem>,
-    peer: Option<&str>,
-    render: impl Fn(&ComponentSpec) -> Result<Workload, Problem>,
-) -> UpdatePlan {
-    let role = if component.kind == ComponentKind::ApiServer { Role::ControllerManager } else { Role::ApiServer };
-    decide_update_beside(component, head, peer.map(|version| (role, version)), render)
-}
-
-/// Works like [`decide_update`] for a peer of any role.
-pub fn decide_update_beside(
-    component: &Component,
-    head: Result<String, Problem>,
-    peer: Option<(Role, &str)>,
+    peer: Option<(ComponentKind, &str)>,
     render: impl Fn(&ComponentSpec) -> Result<Workload, Problem>,
 ) -> UpdatePlan {
     let applied = applied_spec(component);
@@ -53,7 +42,7 @@ pub fn decide_update_beside(
         let spec = ComponentSpec { version: Some(version.clone()), ..component.spec.clone() };
         let workload = render(&spec)?;
         if applied.as_ref().is_none_or(|applied| applied.version != spec.version) {
-            plan.blocked = check_skew(Role::of(component), reached_version(component), &version, peer);
+            plan.blocked = check_skew(component.kind, reached_version(component), &version, peer);
         }
         let Some(blocked) = &plan.blocked else { return Ok((spec, workload)) };
         // Only the version waits. Other changes, such as waking the component, still apply.
@@ -78,7 +67,7 @@ pub fn last_good(
 
 /// Returns whether the API server's version takes the place of the component's channel head.
 pub fn follows_apiserver(component: &Component) -> bool {
-    Role::of(component) == Role::Scheduler && component.spec.channel.as_ref().is_none_or(String::is_empty)
+    component.kind == ComponentKind::Scheduler && component.spec.channel.as_ref().is_none_or(String::is_empty)
 }
 
 /// Returns whether the component's workload has ever been passed to the runtime.
@@ -111,17 +100,14 @@ pub fn record_reached(metadata: &mut ObjectMeta, state: &WorkloadState) {
 /// Copies the version of a deleted component to its control plane, because the data outlives the component.
 pub fn remember_version(control_plane: &mut ObjectMeta, component: &Component) {
     if let Some(version) = annotation(&component.metadata, names::REACHED_VERSION) {
-        control_plane
-            .annotations
-            .get_or_insert_default()
-            .insert(remembered_key(Role::of(component)), version.to_owned());
+        control_plane.annotations.get_or_insert_default().insert(remembered_key(component.kind), version.to_owned());
     }
 }
 
 /// Gives a component that has never been ready the version of its predecessor, so that the skew limits apply to it.
 pub fn inherit_version(component: &mut Component, control_plane: &ObjectMeta) {
     if let (None, Some(version)) =
-        (reached_version(component), annotation(control_plane, &remembered_key(Role::of(component))))
+        (reached_version(component), annotation(control_plane, &remembered_key(component.kind)))
     {
         component
             .metadata
@@ -131,7 +117,7 @@ pub fn inherit_version(component: &mut Component, control_plane: &ObjectMeta) {
     }
 }
 
-fn remembered_key(role: Role) -> String {
+fn remembered_key(role: ComponentKind) -> String {
     format!("{}-{}", names::REACHED_VERSION, role.suffix())
 }
 
@@ -169,13 +155,17 @@ fn requested_version(
 }
 
 /// Returns the limit that a move from `reached` to `target` would exceed.
-fn check_skew(role: Role, reached: Option<&str>, target: &str, peer: Option<(Role, &str)>) -> Option<Problem> {
-    let kind = role.rules();
+fn check_skew(
+    kind: ComponentKind,
+    reached: Option<&str>,
+    target: &str,
+    peer: Option<(ComponentKind, &str)>,
+) -> Option<Problem> {
     let reached = reached.and_then(parse);
     let target = parse(target)?;
     let peer = peer.and_then(|(role, version)| Some((role, parse(version)?)));
-    let blocked = |reason, why: String| Some(Problem::new(reason, format!("{} {target} {why}", role.program())));
-    if kind == ComponentKind::ControllerManager {
+    let blocked = |reason, why: String| Some(Problem::new(reason, format!("{} {target} {why}", kind.program())));
+    if kind.is_client() {
         let (_, apiserver) = peer?;
         let fix = format!("set spec.version to {apiserver}");
         if minor(&target) > minor(&apiserver) {
@@ -248,7 +238,7 @@ mod tests {
             (Etcd, Some("3.5.26"), "3.6.16", None, None),
             (Etcd, Some("3.5.21"), "3.7.0", None, Some(Reason::SkippedMinor)),
         ] {
-            let reason = check_skew(kind.into(), reached, target, peer.map(|peer| (Role::Scheduler, peer)))
+            let reason = check_skew(kind.into(), reached, target, peer.map(|peer| (ComponentKind::Scheduler, peer)))
                 .map(|problem| problem.reason);
             assert_eq!(reason, expected, "{kind} from {reached:?} to {target} with {peer:?}");
         }
@@ -259,7 +249,7 @@ mod tests {
         let (mut metadata, version) = (ObjectMeta::default(), Some("1.35.4".to_owned()));
         record_applied(&mut metadata, &ComponentSpec { version: version.clone(), ..ComponentSpec::default() });
         record_reached(&mut metadata, &WorkloadState { readiness: Readiness::Ready, version, ..Default::default() });
-        Component { kind: ApiServer, metadata, spec: ComponentSpec::default(), status: None }
+        Component { kind: ApiServer, metadata, spec: ComponentSpec::default(), status: None, control_plane: None }
     }
 
     /// Decides with the head 1.36.3, records the result and returns the effective spec. Every patch is invalid.

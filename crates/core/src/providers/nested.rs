@@ -134,7 +134,7 @@ pub fn decide(
         (None, Some(config)) => {
             let inventory = inventory(config.runtime);
             inventory.resolve(requested).map_or_else(Plan::Report, |kubernetes| {
-                let components = ComponentKind::ALL.map(|kind| {
+                let components = ComponentKind::REFERENCED.map(|kind| {
                     let version =
                         if kind == ComponentKind::Etcd { inventory.etcd.clone() } else { Some(kubernetes.clone()) };
                     (kind, ComponentSpec { version, ..component_spec(config, kind, name) })

@@ -11,9 +11,9 @@ use allotment_api::controlplanes::{
     NestedControllerManager, NestedEtcd, RuntimeKind,
 };
 use allotment_controllers::controlplanes::ControlPlaneOptions;
+use allotment_core::controlplanes::ControlPlane;
 use allotment_core::controlplanes::ignored::{ignored_settings, not_applied_message};
 use allotment_core::controlplanes::ownership::{is_external, owning_control_plane};
-use allotment_core::controlplanes::{ControlPlane, Role, to_scheduler};
 use allotment_core::providers::nested::component_spec;
 use allotment_machinery::names::dns1123_subdomain;
 use k8s_openapi::NamespaceResourceScope;
@@ -55,7 +55,7 @@ struct Review<'a> {
 impl Review<'_> {
     async fn control_plane(&self, ncp: &NestedControlPlane) -> Vec<String> {
         let mut warnings = Vec::new();
-        for kind in ComponentKind::ALL {
+        for kind in ComponentKind::REFERENCED {
             let Some(component) = self.find_component(ncp, kind).await else { continue };
             let found = self.component(ncp, &component).await;
             warnings.extend(found.iter().map(|warning| format!("{kind} {}: {warning}", component.name())));
@@ -66,7 +66,7 @@ impl Review<'_> {
     async fn provider_config(&self, config: &NestedConfigSpec) -> Vec<String> {
         let runtime = config.runtime.unwrap_or_else(|| self.options.provider_runtime());
         let mut warnings = Vec::new();
-        for kind in ComponentKind::ALL {
+        for kind in ComponentKind::REFERENCED {
             if config.component(kind).is_none() || self.options.disabled.contains(&kind) {
                 continue;
             }
@@ -82,13 +82,13 @@ impl Review<'_> {
         }
         let runtime = ControlPlane::of(ncp, self.options.default_runtime).runtime;
         let running = ncp.status.as_ref().map_or(&[][..], |status| &status.components);
-        self.spec(runtime, Role::of(component), &component.spec, running).await
+        self.spec(runtime, component.kind, &component.spec, running).await
     }
 
     async fn spec(
         &self,
         kind: RuntimeKind,
-        role: Role,
+        role: ComponentKind,
         spec: &ComponentSpec,
         running: &[ComponentSummary],
     ) -> Vec<String> {
@@ -100,8 +100,8 @@ impl Review<'_> {
     }
 
     async fn find_control_plane(&self, component: &Component) -> Option<NestedControlPlane> {
-        if Role::of(component) == Role::Scheduler {
-            return self.get(&to_scheduler(component.clone()).spec.control_plane).await;
+        if let Some(name) = &component.control_plane {
+            return self.get(name).await;
         }
         // Most components set nothing that a runtime could ignore.
         let replicas = component.spec.replicas.filter(|replicas| *replicas <= 1);
@@ -122,6 +122,7 @@ impl Review<'_> {
             ComponentKind::Etcd => self.get::<NestedEtcd>(name).await?.into(),
             ComponentKind::ApiServer => self.get::<NestedAPIServer>(name).await?.into(),
             ComponentKind::ControllerManager => self.get::<NestedControllerManager>(name).await?.into(),
+            ComponentKind::Scheduler => return None,
         })
     }
 

@@ -14,7 +14,7 @@
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
-use allotment_core::controlplanes::Role;
+use allotment_api::controlplanes::ComponentKind;
 use allotment_core::controlplanes::membership::MAX_MEMBERS;
 use anyhow::{Context as _, Result, ensure};
 
@@ -28,7 +28,7 @@ pub(super) const VOTERS: &str = "etcd-voters";
 /// The identity of one process within its control plane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MemberId {
-    pub kind: Role,
+    pub kind: ComponentKind,
     pub(super) ordinal: u32,
     pub(super) sidecar: Option<Sidecar>,
 }
@@ -41,25 +41,26 @@ pub(super) enum Sidecar {
 }
 
 impl MemberId {
-    pub(super) const RELAY: Self = MemberId { sidecar: Some(Sidecar::Relay), ..Self::first(Role::ApiServer) };
-    pub(super) const TUNNEL: Self = MemberId { sidecar: Some(Sidecar::Tunnel), ..Self::first(Role::ApiServer) };
+    pub(super) const RELAY: Self = MemberId { sidecar: Some(Sidecar::Relay), ..Self::first(ComponentKind::ApiServer) };
+    pub(super) const TUNNEL: Self =
+        MemberId { sidecar: Some(Sidecar::Tunnel), ..Self::first(ComponentKind::ApiServer) };
 
-    pub(super) const fn first(kind: Role) -> Self {
+    pub(super) const fn first(kind: ComponentKind) -> Self {
         MemberId { kind, ordinal: 0, sidecar: None }
     }
 
     pub fn etcd(ordinal: u32) -> Self {
-        MemberId { kind: Role::Etcd, ordinal, sidecar: None }
+        MemberId { kind: ComponentKind::Etcd, ordinal, sidecar: None }
     }
 
     /// Returns every member that a component can have.
-    pub fn all(kind: Role) -> impl Iterator<Item = Self> {
-        let count = if kind == Role::Etcd { MAX_MEMBERS } else { 1 };
+    pub fn all(kind: ComponentKind) -> impl Iterator<Item = Self> {
+        let count = if kind == ComponentKind::Etcd { MAX_MEMBERS } else { 1 };
         (0..count).map(move |ordinal| MemberId { kind, ordinal, sidecar: None })
     }
 
     /// Returns every process that a component can have.
-    pub(super) fn with_sidecars(kind: Role) -> impl Iterator<Item = Self> {
+    pub(super) fn with_sidecars(kind: ComponentKind) -> impl Iterator<Item = Self> {
         Self::all(kind).chain([Self::RELAY, Self::TUNNEL].into_iter().filter(move |id| id.kind == kind))
     }
 

@@ -5,9 +5,9 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use allotment_api::controlplanes::ComponentKind::{ApiServer, Etcd};
 use allotment_api::reasons::ControlPlaneReason as Reason;
 use allotment_controllers::runtimes::etcd::{EtcdClient, ListedMember};
-use allotment_core::controlplanes::Role::{ApiServer, Etcd};
 use allotment_core::controlplanes::membership::{Health, Member, MembershipStep, Role, decide_membership};
 use allotment_core::controlplanes::{ControlPlane, Problem, Readiness, WorkloadState};
 use allotment_machinery::printable;

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
 
-use allotment_core::controlplanes::{ControlPlane, ETCD_CLIENT_PORT, ETCD_PEER_PORT, Role};
+use allotment_api::controlplanes::ComponentKind;
+use allotment_core::controlplanes::{ControlPlane, ETCD_CLIENT_PORT, ETCD_PEER_PORT};
 use k8s_openapi::api::core::v1::{self, Container};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::{Deserialize, Serialize};
@@ -137,8 +138,8 @@ impl Template<'_> {
         });
         let local = self.ports.of(member);
         let port = match (member.kind, number) {
-            (Role::Etcd, Some(ETCD_CLIENT_PORT)) => local.start,
-            (Role::Etcd, Some(ETCD_PEER_PORT)) => local.start + 1,
+            (ComponentKind::Etcd, Some(ETCD_CLIENT_PORT)) => local.start,
+            (ComponentKind::Etcd, Some(ETCD_PEER_PORT)) => local.start + 1,
             _ => local.end - 1,
         };
         Probe { host: None, port, spec: probe.clone() }
@@ -148,7 +149,7 @@ impl Template<'_> {
 /// Returns the flags that the runtime controls. Those without a value are dropped, or set by [`Launch::peer_args`].
 fn overrides(member: MemberId, ports: Ports, uid: &str, external_etcd: bool) -> Vec<(&'static str, Option<String>)> {
     let ordinal = member.ordinal;
-    if member.kind == Role::Etcd {
+    if member.kind == ComponentKind::Etcd {
         return vec![
             ("--name", Some(member.to_string())),
             ("--data-dir", Some(member.data_dir())),
@@ -165,7 +166,7 @@ fn overrides(member: MemberId, ports: Ports, uid: &str, external_etcd: bool) -> 
     }
     let port = ports.of(member).start.to_string();
     let mut flags = vec![("--bind-address", Some(LOOPBACK.to_owned())), ("--secure-port", Some(port))];
-    if member.kind == Role::ApiServer {
+    if member.kind == ComponentKind::ApiServer {
         flags.push(("--advertise-address", Some(LOOPBACK.to_owned())));
         // Endpoints cannot hold a loopback address.
         flags.push(("--endpoint-reconciler-type", Some("none".to_owned())));
@@ -175,12 +176,12 @@ fn overrides(member: MemberId, ports: Ports, uid: &str, external_etcd: bool) -> 
 }
 
 /// Returns the names of the flags that a patch cannot set.
-pub(super) fn reserved_flags(kind: Role, external_etcd: bool) -> impl Iterator<Item = &'static str> {
+pub(super) fn reserved_flags(kind: ComponentKind, external_etcd: bool) -> impl Iterator<Item = &'static str> {
     overrides(MemberId::first(kind), Ports::FIRST, "", external_etcd).into_iter().map(|(name, _)| name)
 }
 
 /// Returns the version in an image's tag, if the image is named after the component's program.
-pub(super) fn image_version(kind: Role, image: &str) -> Option<&str> {
+pub(super) fn image_version(kind: ComponentKind, image: &str) -> Option<&str> {
     let (name, tag) = image.split('@').next()?.rsplit('/').next()?.split_once(':')?;
     let tag = tag.trim_start_matches('v');
     // Etcd's tags end with the revision of the image.
@@ -215,9 +216,9 @@ mod tests {
     #[test]
     fn maps_images_to_versions() {
         let check = |kind, image, expected| assert_eq!(image_version(kind, image), expected, "{image}");
-        check(Role::Etcd, "registry.example:5000/etcd:3.6.16-0", Some("3.6.16"));
-        check(Role::ApiServer, "kube-apiserver:v1.37.0-rc.1@sha256:00", Some("1.37.0-rc.1"));
-        check(Role::Etcd, "registry.example/etcd:latest", None);
-        check(Role::Etcd, "registry.example/other:3.6.16", None);
+        check(ComponentKind::Etcd, "registry.example:5000/etcd:3.6.16-0", Some("3.6.16"));
+        check(ComponentKind::ApiServer, "kube-apiserver:v1.37.0-rc.1@sha256:00", Some("1.37.0-rc.1"));
+        check(ComponentKind::Etcd, "registry.example/etcd:latest", None);
+        check(ComponentKind::Etcd, "registry.example/other:3.6.16", None);
     }
 }

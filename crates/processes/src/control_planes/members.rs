@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use allotment_api::controlplanes::{EtcdAddress, Member};
+use allotment_api::controlplanes::{ComponentKind, EtcdAddress, Member};
 use allotment_api::reasons::ControlPlaneReason as Reason;
-use allotment_core::controlplanes::{ControlPlane, Problem, Readiness, Role, WorkloadState};
+use allotment_core::controlplanes::{ControlPlane, Problem, Readiness, WorkloadState};
 use anyhow::Result;
 
 use super::directory::MemberId;
@@ -27,7 +27,7 @@ impl Members {
 
     /// Starts the missing supervisors, which adopt the processes that are running.
     pub(super) fn adopt(&mut self) -> Result<()> {
-        for id in Role::all().flat_map(MemberId::with_sidecars) {
+        for id in ComponentKind::ALL.into_iter().flat_map(MemberId::with_sidecars) {
             if self.supervisors.get(&id).is_none_or(Supervisor::has_panicked) {
                 self.supervisors.insert(id, Supervisor::start(self.dir.clone(), id, self.on_change.clone())?);
             }
@@ -40,7 +40,7 @@ impl Members {
     }
 
     /// Returns the members of a component that run or should run.
-    pub(super) fn active(&self, kind: Role) -> Vec<(MemberId, MemberState)> {
+    pub(super) fn active(&self, kind: ComponentKind) -> Vec<(MemberId, MemberState)> {
         MemberId::all(kind).map(|id| (id, self.state(id))).filter(|(_, state)| !state.is_stopped()).collect()
     }
 
@@ -49,14 +49,14 @@ impl Members {
     }
 
     /// Begins to stop a component. Returns whether it has stopped.
-    pub(super) fn stop(&self, kind: Role) -> Result<bool> {
+    pub(super) fn stop(&self, kind: ComponentKind) -> Result<bool> {
         MemberId::with_sidecars(kind).try_for_each(|id| self.set_desired(id, None))?;
         Ok(MemberId::with_sidecars(kind).all(|id| self.state(id).is_stopped()))
     }
 
     /// Stops the next component in reverse start order. Returns whether all have stopped.
     pub(super) fn stop_in_order(&self) -> Result<bool> {
-        for kind in Role::all().rev() {
+        for kind in ComponentKind::ALL.into_iter().rev() {
             if !self.stop(kind)? {
                 return Ok(false);
             }
@@ -64,7 +64,7 @@ impl Members {
         Ok(true)
     }
 
-    pub(super) fn observe(&self, plane: &ControlPlane, kind: Role) -> WorkloadState {
+    pub(super) fn observe(&self, plane: &ControlPlane, kind: ComponentKind) -> WorkloadState {
         let members = self.active(kind);
         let states = || members.iter().map(|(_, state)| state);
         let readiness = match members.iter().filter(|(_, it)| !it.is_ready()).min_by_key(|(_, it)| it.problem.is_none())
@@ -86,7 +86,7 @@ impl Members {
             last_exit: state.last_exit.clone(),
         };
         let address = |state: &MemberState| {
-            let port = state.desired_spec().filter(|_| kind == Role::Etcd)?.ports.start.into();
+            let port = state.desired_spec().filter(|_| kind == ComponentKind::Etcd)?.ports.start.into();
             Some(EtcdAddress { ip: Some(LOOPBACK.to_owned()), hostname: None, port })
         };
         let is_substitute =

@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use allotment_core::controlplanes::Role;
+use allotment_api::controlplanes::ComponentKind;
 use allotment_system::files::write_private;
 use anyhow::{Context as _, Result};
 
@@ -80,9 +80,9 @@ impl Ports {
             _ if member == MemberId::TUNNEL => (18, 2),
             // The relay has no loopback port.
             _ if member == MemberId::RELAY => (0, 0),
-            Role::ApiServer => (0, 1),
-            Role::ControllerManager => (1, 1),
-            Role::Etcd => (2 + 3 * member.ordinal as u16, 3),
+            ComponentKind::ApiServer => (0, 1),
+            ComponentKind::ControllerManager => (1, 1),
+            ComponentKind::Etcd => (2 + 3 * member.ordinal as u16, 3),
             _ => (17, 1),
         };
         self.0 + offset..self.0 + offset + count
@@ -114,7 +114,7 @@ mod tests {
     #[test]
     fn members_have_distinct_ports_within_the_block() {
         let block = Ports(RANGE.start);
-        let members = Role::all().flat_map(MemberId::with_sidecars);
+        let members = ComponentKind::ALL.into_iter().flat_map(MemberId::with_sidecars);
         let ports: BTreeSet<u16> = members.flat_map(|member| block.of(member)).collect();
         assert_eq!(ports.len(), 20);
         assert!(ports.into_iter().all(|port| Ports::containing(port) == Some(block)));

@@ -12,7 +12,7 @@ use allotment_api::reasons::ControlPlaneReason as Reason;
 use allotment_controllers::controlplanes::{DesiredWorkload, NodeRuntime, Notifier, Progress, Runtime, RuntimeError};
 use allotment_controllers::runtimes::etcd::Snapshot;
 use allotment_core::controlplanes::update::has_untried_patches;
-use allotment_core::controlplanes::{ControlPlane, Network, Problem, Role, WorkloadState};
+use allotment_core::controlplanes::{ControlPlane, Network, Problem, WorkloadState};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_macros::async_impl;
 use allotment_system::files::create_private_dir;
@@ -58,8 +58,8 @@ pub(super) struct Plane {
 
 impl Plane {
     /// Begins to stop a component. Returns whether it has stopped.
-    fn stop(&self, kind: Role) -> Result<bool> {
-        if kind == Role::Etcd {
+    fn stop(&self, kind: ComponentKind) -> Result<bool> {
+        if kind == ComponentKind::Etcd {
             self.etcd.pause();
         }
         self.members.stop(kind)
@@ -115,7 +115,7 @@ impl ProcessRuntime {
 
     async fn ensure_workload(&self, desired: &DesiredWorkload<'_>) -> Result<WorkloadState> {
         let DesiredWorkload { plane, component, workload, secrets_revision, external_etcd, .. } = *desired;
-        let kind = workload.role();
+        let kind = workload.kind;
         let replicas = component.spec.replicas().unsigned_abs();
         let mut supervised = self.supervised(plane).await?;
         let ports = self.ensure_directory(&mut supervised)?;
@@ -149,10 +149,10 @@ impl ProcessRuntime {
         if members.state(first).desired_spec().map_or(!component.spec.patches.is_empty(), is_changed) {
             check_flags(&members.dir, kind, &spec, self.flag_check).await?;
         }
-        let mut state = if kind == Role::Etcd {
+        let mut state = if kind == ComponentKind::Etcd {
             etcd.ensure(members, &template, replicas).await?
         } else {
-            let uses_etcd = kind == Role::ApiServer && !external_etcd;
+            let uses_etcd = kind == ComponentKind::ApiServer && !external_etcd;
             let peer_args = if uses_etcd { vec![etcd::servers_flag(&members.dir, ports)?] } else { Vec::new() };
             let current = members.state(first);
             let revision = current.desired_spec().map_or(0, |spec| spec.peer_revision);
@@ -166,7 +166,7 @@ impl ProcessRuntime {
         Ok(state)
     }
 
-    pub(super) async fn stop(&self, plane: &ControlPlane, kind: Role) -> Result<Progress, RuntimeError> {
+    pub(super) async fn stop(&self, plane: &ControlPlane, kind: ComponentKind) -> Result<Progress, RuntimeError> {
         let stopped = self.supervised(plane).await.and_then(|it| it.stop(kind)).map_err(runtime_error)?;
         Ok(if stopped { Progress::Done } else { Progress::Pending })
     }
@@ -174,7 +174,7 @@ impl ProcessRuntime {
     /// Submits the data. The runtime switches to it before it starts any member again.
     async fn submit_snapshot(&self, plane: &ControlPlane, version: &str, snapshot: Snapshot) -> Result<()> {
         let ports = self.ensure_directory(&mut *self.supervised(plane).await?)?;
-        let etcdutl = self.find_program(Role::Etcd, version).await??.path.with_file_name("etcdutl");
+        let etcdutl = self.find_program(ComponentKind::Etcd, version).await??.path.with_file_name("etcdutl");
         let data_dir = self.root.parent().unwrap_or(&self.root);
         restore::Restore::unpack(data_dir, &etcdutl, snapshot, ports).await?.submit(&plane.uid).map(drop)
     }
@@ -187,14 +187,16 @@ impl ProcessRuntime {
         ports: Ports,
         version: &str,
     ) -> Result<(Program, bool)> {
-        let kind = desired.workload.role();
+        let kind = desired.workload.kind;
         let installed = self.find_program(kind, version).await?;
-        if kind == Role::Etcd {
+        if kind == ComponentKind::Etcd {
             return Ok((installed?, false));
         }
         match programs::ensure(members, desired, ports, installed.is_ok()).await? {
             Programs::Upstream => Ok((installed.map_err(|missing| substitute::cannot_replace(kind, missing))?, false)),
-            Programs::Substitutes if kind == Role::Scheduler => Err(substitute::has_no_nodes(&self.assets).into()),
+            Programs::Substitutes if kind == ComponentKind::Scheduler => {
+                Err(substitute::has_no_nodes(&self.assets).into())
+            }
             Programs::Substitutes => {
                 let path = self.executable.clone().context("cannot find the path of this executable")?;
                 Ok((Program { path, version: version.to_owned() }, true))
@@ -202,7 +204,7 @@ impl ProcessRuntime {
         }
     }
 
-    pub(super) async fn find_program(&self, kind: Role, version: &str) -> Result<Result<Program, Problem>> {
+    pub(super) async fn find_program(&self, kind: ComponentKind, version: &str) -> Result<Result<Program, Problem>> {
         let assets = self.assets.clone();
         let version = version.to_owned();
         // The lookup may run programs to learn their versions.
@@ -223,7 +225,12 @@ impl Runtime for ProcessRuntime {
             || (kind != ComponentKind::Etcd && version == KUBERNETES_VERSION && offers_substitutes())
     }
 
-    async fn ignored_settings(&self, role: Role, spec: &ComponentSpec, running: &[ComponentSummary]) -> Vec<String> {
+    async fn ignored_settings(
+        &self,
+        role: ComponentKind,
+        spec: &ComponentSpec,
+        running: &[ComponentSummary],
+    ) -> Vec<String> {
         let assets = self.assets.clone();
         let spec = spec.clone();
         let running = running.to_vec();
@@ -332,7 +339,7 @@ pub fn stop_all(data_dir: &Path) -> LocalBoxFuture<'_, Result<usize>> {
 
 async fn stop_plane(dir: &Path) -> Result<bool> {
     let mut was_running = false;
-    for id in Role::all().rev().flat_map(MemberId::with_sidecars) {
+    for id in ComponentKind::ALL.into_iter().rev().flat_map(MemberId::with_sidecars) {
         if let Some(mut child) = Child::adopt(dir, id).with_context(|| format!("cannot read {}", dir.display()))? {
             child.stop().await;
             cgroup::remove(dir, id);
@@ -343,7 +350,7 @@ async fn stop_plane(dir: &Path) -> Result<bool> {
 }
 
 /// Rejects patches that would run another program on this machine, or bypass the version skew rules.
-fn check_container(kind: Role, container: &Container, image: &str, template: &str) -> Result<(), Problem> {
+fn check_container(kind: ComponentKind, container: &Container, image: &str, template: &str) -> Result<(), Problem> {
     let program = kind.program();
     let cause = if container.command.iter().flatten().next().is_some_and(|it| !Path::new(it).ends_with(program)) {
         format!("the process runtime runs only {program}; remove the command, and use --assets for another build")
@@ -358,7 +365,7 @@ fn check_container(kind: Role, container: &Container, image: &str, template: &st
 /// Rejects changed patches with which a member has failed to start, so that the controller restores the previous ones.
 ///
 /// A failure after a version change is not blamed on them, because the new program may have changed the data.
-fn check_startup(members: &Members, kind: Role, template: &Template<'_>) -> Result<(), Problem> {
+fn check_startup(members: &Members, kind: ComponentKind, template: &Template<'_>) -> Result<(), Problem> {
     for (id, state) in members.active(kind) {
         let peer_revision = state.desired_spec().map_or(0, |spec| spec.peer_revision);
         let spec = ProcessSpec { peer_revision, ..template.spec(id) };
@@ -375,7 +382,7 @@ fn check_startup(members: &Members, kind: Role, template: &Template<'_>) -> Resu
 }
 
 /// Lets the program parse its new flags, so that a mistyped one does not take down the running process.
-async fn check_flags(dir: &Path, kind: Role, spec: &ProcessSpec, check: FlagCheck) -> Result<()> {
+async fn check_flags(dir: &Path, kind: ComponentKind, spec: &ProcessSpec, check: FlagCheck) -> Result<()> {
     if spec.is_substitute {
         return Ok(substitute::check_flags(kind, &spec.args, check)?);
     }

@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddrV4, UdpSocket};
 use std::path::PathBuf;
 
+use allotment_api::controlplanes::ComponentKind;
 use allotment_api::reasons::NodeReason;
-use allotment_controllers::controlplanes::{NodeRuntime, Progress, RuntimeError};
+use allotment_controllers::controlplanes::NodeRuntime;
+use allotment_core::controlplanes::ControlPlane;
 use allotment_core::controlplanes::joinable::{Addresses, NetworkPlan, tunnel};
-use allotment_core::controlplanes::{ControlPlane, Role, WorkloadState};
 use allotment_core::nodes::{NodeNetwork, NodeProblem};
 use allotment_macros::async_impl;
 use allotment_pki::Certificate;
@@ -22,7 +23,7 @@ use super::members::Members;
 use super::ports::Ports;
 use super::probe::{Probe, Probes};
 use super::programs::{Programs, Record};
-use super::runtime::{ProcessRuntime, runtime_error};
+use super::runtime::ProcessRuntime;
 use super::{substitute, volumes};
 
 /// The path is relative to the working directory, because an absolute one can exceed the limit of about 100 bytes.
@@ -40,7 +41,7 @@ impl NodeRuntime for ProcessRuntime {
             Record::Decided(Programs::Substitutes) => return Err(substitute::has_no_nodes(&self.assets).into()),
             // Restored data may turn out to be a substitute's, which would reject the flags for nodes.
             _ if plane.initialized => return Err(waiting("the API server has not started yet".to_owned())),
-            _ => drop(self.find_program(Role::ApiServer, version).await.map_err(node_problem)??),
+            _ => drop(self.find_program(ComponentKind::ApiServer, version).await.map_err(node_problem)??),
         }
         if has_tunnel { self.tunnel_program().map(drop) } else { Ok(()) }
     }
@@ -85,14 +86,6 @@ impl NodeRuntime for ProcessRuntime {
             }
         }
         Ok(())
-    }
-
-    async fn observe_scheduler(&self, plane: &ControlPlane) -> Result<WorkloadState, RuntimeError> {
-        Ok(self.supervised(plane).await.map_err(runtime_error)?.members.observe(plane, Role::Scheduler))
-    }
-
-    async fn remove_scheduler(&self, plane: &ControlPlane) -> Result<Progress, RuntimeError> {
-        self.stop(plane, Role::Scheduler).await
     }
 }
 

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use allotment_api::controlplanes::ComponentKind::Etcd;
 use allotment_controllers::runtimes::etcd::{EtcdClient, EtcdCredentials};
-use allotment_core::controlplanes::Role::Etcd;
 use allotment_machinery::sync::IgnorePoison as _;
 use anyhow::{Context as _, Result};
 use tokio::task::JoinSet;

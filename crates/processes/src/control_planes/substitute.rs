@@ -1,7 +1,8 @@
 //! Runs `allot apiserver` and `allot controller-manager` in place of the upstream programs, and describes them.
 
+use allotment_api::controlplanes::ComponentKind;
 use allotment_api::reasons::ControlPlaneReason as Reason;
-use allotment_core::controlplanes::{Problem, Role};
+use allotment_core::controlplanes::Problem;
 use allotment_store::EtcdOptions;
 
 use super::launch::ProcessSpec;
@@ -15,15 +16,15 @@ pub type FlagCheck = fn(&[&str]) -> Result<(), String>;
 const ALSO_IGNORED_BY_APISERVER: [&str; 4] = ["feature-gates", "runtime-config", "kubernetes-version", "root-ca-file"];
 
 /// Returns the substitute's name, as the status shows it.
-pub(super) fn name(kind: Role) -> String {
+pub(super) fn name(kind: ComponentKind) -> String {
     format!("allot {}", kind.suffix())
 }
 
 /// Returns the arguments of `allot` that correspond to the upstream program's command line in `spec`.
-pub(super) fn args(kind: Role, spec: &ProcessSpec) -> Vec<String> {
+pub(super) fn args(kind: ComponentKind, spec: &ProcessSpec) -> Vec<String> {
     let mut args = vec![kind.suffix().to_owned()];
     args.extend_from_slice(&spec.args);
-    if kind == Role::ApiServer {
+    if kind == ComponentKind::ApiServer {
         args.extend([
             "--built-in-controllers".to_owned(),
             // A control plane has one CA for its clients and its serving certificate.
@@ -37,9 +38,9 @@ pub(super) fn args(kind: Role, spec: &ProcessSpec) -> Vec<String> {
 }
 
 /// Parses the result of [`args`], so that an unsupported flag does not take down the running process.
-pub(super) fn check_flags(kind: Role, args: &[String], check: FlagCheck) -> Result<(), Problem> {
+pub(super) fn check_flags(kind: ComponentKind, args: &[String], check: FlagCheck) -> Result<(), Problem> {
     // The runtime adds etcd's addresses only when the process starts.
-    let servers = (kind == Role::ApiServer).then_some("--etcd-servers=unknown");
+    let servers = (kind == ComponentKind::ApiServer).then_some("--etcd-servers=unknown");
     let words: Vec<&str> = args.iter().map(String::as_str).chain(servers).collect();
     check(&words).map_err(|cause| {
         let name = name(kind);
@@ -49,18 +50,18 @@ pub(super) fn check_flags(kind: Role, args: &[String], check: FlagCheck) -> Resu
 }
 
 /// Returns the flags that the substitute accepts without effect.
-pub(super) fn ignored_flags(kind: Role) -> Vec<String> {
+pub(super) fn ignored_flags(kind: ComponentKind) -> Vec<String> {
     let names = match kind {
-        Role::ApiServer => [IGNORED_BY_APISERVER, &ALSO_IGNORED_BY_APISERVER[..]].concat(),
+        ComponentKind::ApiServer => [IGNORED_BY_APISERVER, &ALSO_IGNORED_BY_APISERVER[..]].concat(),
         _ => IGNORED_BY_CONTROLLER_MANAGER.to_vec(),
     };
     names.into_iter().map(|name| format!("--{name}")).collect()
 }
 
 /// Returns the entry of the `NotApplied` condition that reports the substitute.
-pub(super) fn note(kind: Role, version: &str) -> String {
+pub(super) fn note(kind: ComponentKind, version: &str) -> String {
     let difference = match kind {
-        Role::ApiServer => format!("validates objects like Kubernetes {KUBERNETES_VERSION}"),
+        ComponentKind::ApiServer => format!("validates objects like Kubernetes {KUBERNETES_VERSION}"),
         _ => "has no workload controllers".to_owned(),
     };
     format!(
@@ -72,10 +73,10 @@ pub(super) fn note(kind: Role, version: &str) -> String {
 }
 
 /// Adds to the problem of a missing upstream program why its substitute does not run.
-pub(super) fn cannot_replace(kind: Role, missing: Problem) -> Problem {
+pub(super) fn cannot_replace(kind: ComponentKind, missing: Problem) -> Problem {
     let cause = match kind {
-        Role::ApiServer => "cannot take over a control plane of kube-apiserver",
-        Role::Scheduler => return missing,
+        ComponentKind::ApiServer => "cannot take over a control plane of kube-apiserver",
+        ComponentKind::Scheduler => return missing,
         _ => "does not work with kube-apiserver",
     };
     Problem { message: format!("{}; the substitute `{}` {cause}", missing.message, name(kind)), ..missing }
@@ -96,7 +97,7 @@ mod tests {
 
     #[test]
     fn reports_why_a_substitute_rejects_its_flags() {
-        let kind = Role::ControllerManager;
+        let kind = ComponentKind::ControllerManager;
         let spec = ProcessSpec { args: vec!["--controllers=namespace".to_owned()], ..ProcessSpec::default() };
         assert!(check_flags(kind, &args(kind, &spec), |_| Ok(())).is_ok());
         let problem = check_flags(kind, &args(kind, &spec), |words| Err(words.join(" "))).unwrap_err();

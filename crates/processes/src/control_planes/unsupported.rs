@@ -1,7 +1,6 @@
 //! Lists the settings of a component that a local process cannot honor, for admission and the `NotApplied` condition.
 
-use allotment_api::controlplanes::{ComponentSpec, ComponentSummary};
-use allotment_core::controlplanes::Role;
+use allotment_api::controlplanes::{ComponentKind, ComponentSpec, ComponentSummary};
 use allotment_fields::Fields as _;
 use serde_json::Value;
 
@@ -13,20 +12,26 @@ const CONTAINERS: &str = "spec.template.spec.containers";
 const IDENTITY: [&str; 4] = ["apiVersion", "kind", "metadata.name", "metadata.namespace"];
 
 /// Returns each ignored setting as `field: reason`.
-pub(super) fn not_applied(kind: Role, spec: &ComponentSpec, template: &Template<'_>) -> Vec<String> {
+pub(super) fn not_applied(kind: ComponentKind, spec: &ComponentSpec, template: &Template<'_>) -> Vec<String> {
     let substitute = template.is_substitute.then(|| substitute::note(kind, &template.program.version));
     substitute.into_iter().chain(ignored(kind, spec, template.is_substitute, template.external_etcd)).collect()
 }
 
 /// Predicts the ignored settings of a spec that has not been rendered. It may run programs to learn their versions.
-pub(super) fn predict(assets: &Assets, kind: Role, spec: &ComponentSpec, running: &[ComponentSummary]) -> Vec<String> {
-    let summary = |role: Role| running.iter().find(|summary| summary.kind == role.kind());
+pub(super) fn predict(
+    assets: &Assets,
+    kind: ComponentKind,
+    spec: &ComponentSpec,
+    running: &[ComponentSummary],
+) -> Vec<String> {
+    let summary = |role: ComponentKind| running.iter().find(|summary| summary.kind == role.kind());
     // Only an external etcd reports a version without a program.
-    let external_etcd = summary(Role::Etcd).is_some_and(|etcd| etcd.version.is_some() && etcd.program.is_none());
-    let is_substitute = match summary(Role::ApiServer).and_then(|apiserver| apiserver.program.as_ref()) {
-        _ if matches!(kind, Role::Etcd | Role::Scheduler) => false,
-        Some(program) => *program == substitute::name(Role::ApiServer),
-        None => !external_etcd && assets.installed(Role::ApiServer.program()).next().is_none(),
+    let external_etcd =
+        summary(ComponentKind::Etcd).is_some_and(|etcd| etcd.version.is_some() && etcd.program.is_none());
+    let is_substitute = match summary(ComponentKind::ApiServer).and_then(|apiserver| apiserver.program.as_ref()) {
+        _ if matches!(kind, ComponentKind::Etcd | ComponentKind::Scheduler) => false,
+        Some(program) => *program == substitute::name(ComponentKind::ApiServer),
+        None => !external_etcd && assets.installed(ComponentKind::ApiServer.program()).next().is_none(),
     };
     let containers = spec.patches.iter().flat_map(|patch| patch.list(CONTAINERS));
     let patched = containers.filter_map(|container| image_version(kind, container["image"].as_str()?)).next_back();
@@ -40,9 +45,9 @@ pub(super) fn fallback(requested: &str, found: &str) -> Option<String> {
     (found != requested).then(|| format!("spec.version: {requested} is not installed, so {found} runs instead"))
 }
 
-fn ignored(kind: Role, spec: &ComponentSpec, is_substitute: bool, external_etcd: bool) -> Vec<String> {
+fn ignored(kind: ComponentKind, spec: &ComponentSpec, is_substitute: bool, external_etcd: bool) -> Vec<String> {
     let mut notes = Vec::new();
-    if kind != Role::Etcd && spec.replicas() > 1 {
+    if kind != ComponentKind::Etcd && spec.replicas() > 1 {
         notes.push(format!("spec.replicas: one machine runs one {}", kind.program()));
     }
     if let Some(resources) = &spec.resources {
@@ -64,7 +69,7 @@ fn ignored(kind: Role, spec: &ComponentSpec, is_substitute: bool, external_etcd:
 }
 
 struct PatchFilter<'a> {
-    kind: Role,
+    kind: ComponentKind,
     reserved_flags: Vec<&'a str>,
 }
 
@@ -139,7 +144,7 @@ mod tests {
             (None, "--secure-port, --profiling"),
         ] {
             let running = serde_json::from_value(json!({"kind": "NestedAPIServer", "name": "a", "program": program}));
-            let notes = predict(&Assets::within(empty.path()), Role::ApiServer, &spec, &[running.unwrap()]);
+            let notes = predict(&Assets::within(empty.path()), ComponentKind::ApiServer, &spec, &[running.unwrap()]);
             assert_eq!(notes, [format!("spec.patches[0]: a process ignores {expected}")]);
         }
     }
@@ -152,7 +157,7 @@ mod tests {
         });
         let pod = json!({"containers": [etcd, {"name": "sidecar"}], "nodeSelector": {"a": "b"}});
         let patch = json!({"kind": "StatefulSet", "metadata": {"name": "a-etcd"}, "spec": {"template": {"spec": pod}}});
-        let filter = PatchFilter { kind: Role::Etcd, reserved_flags: vec!["--name"] };
+        let filter = PatchFilter { kind: ComponentKind::Etcd, reserved_flags: vec!["--name"] };
         assert_eq!(
             filter.ignored("", &patch).join(", "),
             r#"--name, env[B].valueFrom, livenessProbe.exec, the container "sidecar", spec.template.spec.nodeSelector"#

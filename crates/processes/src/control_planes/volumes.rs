@@ -21,7 +21,7 @@ pub(super) fn ensure(
     container: &Container,
     volumes: &[Volume],
 ) -> Result<BTreeMap<String, String>> {
-    let parent = format!("volumes/{}", desired.workload.role().suffix());
+    let parent = format!("volumes/{}", desired.workload.kind.suffix());
     let mut mounts = BTreeMap::new();
     for mount in container.volume_mounts.iter().flatten() {
         let path = directory::join(&dir.join(&parent), &mount.name)?;

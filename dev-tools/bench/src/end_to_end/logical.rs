@@ -28,9 +28,9 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
     let mut events = watcher(planes, watcher::Config::default()).applied_objects().boxed();
     let mut create_ready = async |name: &str| -> Result<Duration> {
         let started = Instant::now();
-        let components = ComponentKind::ALL.map(|kind| create(&client, kind.kind(), name, json!({})));
+        let components = ComponentKind::REFERENCED.map(|kind| create(&client, kind.kind(), name, json!({})));
         futures::future::try_join_all(components).await?;
-        let references = ComponentKind::ALL.iter().map(|kind| (kind.field(), json!({"name": name})));
+        let references = ComponentKind::REFERENCED.iter().map(|kind| (kind.field(), json!({"name": name})));
         create(&client, "NestedControlPlane", name, references.collect()).await?;
         loop {
             let plane = events.try_next().await?.context("the watch ended")?;

@@ -56,7 +56,7 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
         runtime.push(started.elapsed());
         if round == 0 {
             tokio::time::sleep(QUIET_PERIOD / 2).await;
-            let containers = ComponentKind::ALL.map(ComponentKind::program);
+            let containers = ComponentKind::REFERENCED.map(ComponentKind::program);
             report_usage("an upstream control plane in Pods", &host, &containers, shortened(QUIET_PERIOD)).await?;
         }
         let objects = export()?;
@@ -72,7 +72,7 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
 
 fn import_images() -> Result<()> {
     let programs = PathBuf::from(std::env::var("ALLOTMENT_KUBERNETES")?);
-    for kind in ComponentKind::ALL {
+    for kind in ComponentKind::REFERENCED {
         let version = Channels::embedded().head(kind, "stable")?;
         let tag = if kind == ComponentKind::Etcd { format!("{version}-0") } else { format!("v{version}") };
         import_image(&format!("registry.k8s.io/{}:{tag}", kind.program()), &programs.join(kind.program()))?;
@@ -88,7 +88,7 @@ pub(super) fn import_image(name: &str, program: &Path) -> Result<()> {
 /// Requests a control plane, and returns the time of the request.
 fn request() -> Result<Instant> {
     let object = |kind: &str, spec: Value| json!({"apiVersion": API_VERSION, "kind": kind, "metadata": {"name": "c"}, "spec": spec});
-    let mut objects = ComponentKind::ALL.map(|kind| object(kind.kind(), json!({}))).to_vec();
+    let mut objects = ComponentKind::REFERENCED.map(|kind| object(kind.kind(), json!({}))).to_vec();
     let references = json!({"etcd": {"name": "c"}, "apiserver": {"name": "c"}, "controllerManager": {"name": "c"}});
     objects.push(object("NestedControlPlane", references));
     let started = Instant::now();
@@ -124,7 +124,7 @@ fn replay(objects: &[Value]) -> Result<Duration> {
     let (sets, others): (Vec<_>, Vec<_>) = objects.iter().partition(|object| object["kind"] == "StatefulSet");
     let started = Instant::now();
     create(others.into_iter())?;
-    for name in ComponentKind::ALL.map(|kind| format!("c-{}", kind.suffix())) {
+    for name in ComponentKind::REFERENCED.map(|kind| format!("c-{}", kind.suffix())) {
         create(sets.iter().copied().filter(|set| set["metadata"]["name"] == name))?;
         kubectl(&format!("wait statefulset/{name} --for=jsonpath={{.status.readyReplicas}}=1 --timeout=5m"))?;
     }

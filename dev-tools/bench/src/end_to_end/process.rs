@@ -53,7 +53,7 @@ pub(crate) async fn request(client: Client, name: &str, runtime: RuntimeKind) ->
     let params = PostParams::default();
     let metadata = json!({"name": name});
     let mut spec = json!({});
-    for kind in ComponentKind::ALL {
+    for kind in ComponentKind::REFERENCED {
         let gvk = GroupVersionKind::gvk(names::GROUP, "v1alpha4", kind.kind());
         let resource = ApiResource::from_gvk_with_plural(&gvk, kind.plural());
         let component = DynamicObject::new(name, &resource).data(json!({"spec": {}}));
@@ -72,7 +72,7 @@ async fn start_directly(dir: &Path) -> Result<Duration> {
     std::fs::remove_dir_all(dir.join("data"))?;
     let started = Instant::now();
     let mut children = Vec::new();
-    for kind in ComponentKind::ALL {
+    for kind in ComponentKind::REFERENCED {
         let record: Value = serde_json::from_slice(&std::fs::read(dir.join(format!("{}-0.json", kind.suffix())))?)?;
         let spec = &record["desired"]["spec"];
         let peer_args = &record["desired"]["peer_args"];

@@ -7,7 +7,7 @@ use allotment_api::reasons::ConditionType;
 use allotment_client::certificates::{self, SecretSummary};
 use allotment_client::control_planes::explain;
 use allotment_client::wait::{self, WaitStatus};
-use allotment_core::controlplanes::{SecretId, SecretKind};
+use allotment_core::controlplanes::SecretKind;
 use allotment_core::nodes::NodeNetwork;
 use allotment_views::control_plane::{condition, not_ready};
 use anyhow::{Context as _, Result, bail, ensure};
@@ -90,10 +90,10 @@ fn report_skipped(before: &[SecretSummary], after: &[SecretSummary]) -> usize {
 }
 
 impl Rotation {
-    fn of(kind: SecretId) -> Self {
+    fn of(kind: SecretKind) -> Self {
         match kind {
-            SecretId::Base(SecretKind::Ca | SecretKind::ProxyCa | SecretKind::EtcdCa) => Rotation::Ca,
-            SecretId::Base(SecretKind::ServiceAccount) => Rotation::Sa,
+            SecretKind::Ca | SecretKind::ProxyCa | SecretKind::EtcdCa => Rotation::Ca,
+            SecretKind::ServiceAccount => Rotation::Sa,
             _ => Rotation::Leaves,
         }
     }

@@ -5,8 +5,9 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 
+use allotment_api::controlplanes::ComponentKind;
 use allotment_api::controlplanes::names::API_VERSION;
-use allotment_core::controlplanes::{Channels, Role};
+use allotment_core::controlplanes::Channels;
 use allotment_core::nodes::NodeNetwork;
 use serde_json::{Value, json};
 
@@ -135,9 +136,9 @@ fn scheduler_and_listeners_follow_the_control_plane() {
 #[ignore = "soak(node): runs a second control plane on the full test node"]
 fn kubeadm_joins_a_control_plane_in_pods() {
     let Some(host) = Kubectl::host() else { return };
-    let etcd = Channels::embedded().head_for(Role::Etcd, "stable").expect("a version");
+    let etcd = Channels::embedded().head(ComponentKind::Etcd, "stable").expect("a version");
     import_image(&format!("registry.k8s.io/etcd:{etcd}-0"), &go_program("etcd"));
-    for program in Role::all().skip(1).map(Role::program) {
+    for program in ComponentKind::ALL.into_iter().skip(1).map(ComponentKind::program) {
         let path = Path::new(&variable("NODE_PROGRAMS")).join(VERSION).join(program);
         import_image(&format!("registry.k8s.io/{program}:v{VERSION}"), &path);
     }

@@ -40,7 +40,7 @@ impl Plane {
         let plane =
             Plane { admin: admin.clone(), api: Api::namespaced(admin.clone(), "default"), name: name.to_owned() };
         let mut spec = json!({});
-        for kind in ComponentKind::ALL {
+        for kind in ComponentKind::REFERENCED {
             let object =
                 json!({"apiVersion": names::API_VERSION, "kind": kind.kind(), "metadata": {"name": name}, "spec": {}});
             create(&plane.components(kind), object).await;
@@ -406,7 +406,7 @@ async fn control_plane_is_served_after_an_orphan_deletion_and_a_restart() {
 
     let _server = Server::start(&env).await;
     until("the data is served", async || inside.get(&kept).await.is_ok()).await;
-    for kind in ComponentKind::ALL {
+    for kind in ComponentKind::REFERENCED {
         plane.components(kind).delete("a", &DeleteParams::default()).await.expect("the component exists");
     }
     wait_for_deletion(&plane.api, "a").await;

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::error::Error;
 
 use allotment_api::controlplanes::RuntimeKind;
-use allotment_core::controlplanes::SecretId::{self, Base};
 use allotment_core::controlplanes::SecretKind;
 use allotment_core::nodes::{NodeNetwork, TUNNEL_AUDIENCE};
 use allotment_pki::{
@@ -24,35 +23,35 @@ const MAX_ETCD_MEMBERS: usize = 5;
 /// The desired state of one leaf Secret.
 pub(super) struct DesiredLeaf<'a> {
     input: &'a CertificateInput<'a>,
-    pub(super) kind: SecretId,
+    pub(super) kind: SecretKind,
     pub(super) issuer: SecretKind,
     pub(super) parameters: Leaf,
 }
 
 impl<'a> DesiredLeaf<'a> {
     /// Returns `None` if `kind` is not a leaf, or the control plane's runtime does not use it.
-    pub(super) fn new(input: &'a CertificateInput<'a>, kind: SecretId) -> Option<Self> {
+    pub(super) fn new(input: &'a CertificateInput<'a>, kind: SecretKind) -> Option<Self> {
         use LeafUsage::{Client, Peer, Server};
         use SecretKind as K;
         let (issuer, common_name, usage) = match kind {
-            Base(K::Ca | K::ProxyCa | K::EtcdCa | K::ServiceAccount) => return None,
-            Base(K::Kubeconfig) => (K::Ca, "kubernetes-admin", Client),
-            Base(K::ApiServer) => (K::Ca, "kube-apiserver", Server),
-            Base(K::KubeletClient) => (K::Ca, "kube-apiserver-kubelet-client", Client),
-            Base(K::ProxyClient) => (K::ProxyCa, "front-proxy-client", Client),
-            Base(K::ControllerManager) => (K::Ca, "system:kube-controller-manager", Client),
+            K::Ca | K::ProxyCa | K::EtcdCa | K::ServiceAccount => return None,
+            K::Kubeconfig => (K::Ca, "kubernetes-admin", Client),
+            K::ApiServer => (K::Ca, "kube-apiserver", Server),
+            K::KubeletClient => (K::Ca, "kube-apiserver-kubelet-client", Client),
+            K::ProxyClient => (K::ProxyCa, "front-proxy-client", Client),
+            K::ControllerManager => (K::Ca, "system:kube-controller-manager", Client),
             _ if input.plane.runtime == RuntimeKind::Logical => return None,
-            Base(K::EtcdClient) => (K::EtcdCa, "kube-apiserver-etcd-client", Client),
+            K::EtcdClient => (K::EtcdCa, "kube-apiserver-etcd-client", Client),
             // Etcd's JSON gateway connects to etcd with the serving certificate.
-            Base(K::EtcdServer) => (K::EtcdCa, "etcd-server", Peer),
-            Base(K::EtcdPeer) => (K::EtcdCa, "etcd-peer", Peer),
-            SecretId::Scheduler => (K::Ca, "system:kube-scheduler", Client),
-            SecretId::Tunnel if input.nodes?.tunnel.is_some() => (K::Ca, TUNNEL_AUDIENCE, Peer),
+            K::EtcdServer => (K::EtcdCa, "etcd-server", Peer),
+            K::EtcdPeer => (K::EtcdCa, "etcd-peer", Peer),
+            SecretKind::Scheduler => (K::Ca, "system:kube-scheduler", Client),
+            SecretKind::Tunnel if input.nodes?.tunnel.is_some() => (K::Ca, TUNNEL_AUDIENCE, Peer),
             _ => return None,
         };
         let parameters = Leaf {
             common_name: common_name.to_owned(),
-            organization: matches!(kind, Base(K::Kubeconfig | K::KubeletClient)).then(|| "system:masters".to_owned()),
+            organization: matches!(kind, K::Kubeconfig | K::KubeletClient).then(|| "system:masters".to_owned()),
             usage,
             names: if usage == Client { Vec::new() } else { server_names(input, kind).into_iter().collect() },
             lifetime_secs: input.leaf_lifetime.as_secs().try_into().unwrap_or(i64::MAX),
@@ -64,7 +63,7 @@ impl<'a> DesiredLeaf<'a> {
     pub(super) fn render(&self, pair: &CertificatePair, bundle: &CaBundle, rotation: Option<&str>) -> Secret {
         let network = self.input.network;
         let server = match self.kind {
-            Base(SecretKind::Kubeconfig) => Some(network.endpoint.url()),
+            SecretKind::Kubeconfig => Some(network.endpoint.url()),
             _ => self.has_internal_kubeconfig().then(|| network.internal_url.clone()),
         };
         let kubeconfig = server.map(|server| Kubeconfig {
@@ -79,7 +78,7 @@ impl<'a> DesiredLeaf<'a> {
         let certificate = pair.certificate_pem();
         let key = pair.key_pem();
         let mut data: Vec<_> = text.iter().map(|text| (KUBECONFIG, text.as_str())).collect();
-        if self.kind != Base(SecretKind::Kubeconfig) {
+        if self.kind != SecretKind::Kubeconfig {
             data.extend([(CERTIFICATE, certificate.as_str()), (KEY, key.as_str())]);
         }
         render_secret(self.input, self.kind, &data, rotation)
@@ -114,7 +113,7 @@ impl<'a> DesiredLeaf<'a> {
         bundle: Option<&CaBundle>,
         now: i64,
     ) -> Result<Option<i64>, Box<dyn Error>> {
-        if self.kind == Base(SecretKind::Kubeconfig) || self.has_internal_kubeconfig() {
+        if self.kind == SecretKind::Kubeconfig || self.has_internal_kubeconfig() {
             let kubeconfig = entry(secret, KUBECONFIG).ok_or("it has no kubeconfig in the key value")?;
             // The program would run a credential plugin, on the process runtime as the server's user.
             if self.has_internal_kubeconfig() {
@@ -122,7 +121,7 @@ impl<'a> DesiredLeaf<'a> {
             }
         }
         // A supplied admin kubeconfig may use any kind of credentials, from any issuer.
-        let is_kubeconfig = self.kind == Base(SecretKind::Kubeconfig);
+        let is_kubeconfig = self.kind == SecretKind::Kubeconfig;
         let pair = match self.parse(secret) {
             Err(_) if is_kubeconfig => return Ok(None),
             pair => pair?,
@@ -133,7 +132,7 @@ impl<'a> DesiredLeaf<'a> {
             None => return Err(ChainError::OutsideValidity.into()),
         }
         let node_host = self.input.nodes.map(NodeNetwork::host);
-        if self.kind == Base(SecretKind::ApiServer)
+        if self.kind == SecretKind::ApiServer
             && !self.input.plane.owns(&secret.metadata)
             && let Some(host) =
                 self.kubeconfig_hosts().chain(node_host).find(|host| !pair.certificate().is_valid_for_host(host))
@@ -145,7 +144,7 @@ impl<'a> DesiredLeaf<'a> {
 
     /// Returns whether a program of the control plane reaches the API server with this Secret.
     fn has_internal_kubeconfig(&self) -> bool {
-        matches!(self.kind, Base(SecretKind::ControllerManager) | SecretId::Scheduler | SecretId::Tunnel)
+        matches!(self.kind, SecretKind::ControllerManager | SecretKind::Scheduler | SecretKind::Tunnel)
     }
 
     /// Returns the server names that the managed kubeconfigs verify.
@@ -155,8 +154,7 @@ impl<'a> DesiredLeaf<'a> {
             (SecretKind::Kubeconfig, network.endpoint.url()),
             (SecretKind::ControllerManager, network.internal_url.clone()),
         ];
-        let is_managed =
-            move |kind: &SecretKind| secrets.get(&Base(*kind)).is_none_or(|secret| plane.owns(&secret.metadata));
+        let is_managed = move |kind: &SecretKind| secrets.get(kind).is_none_or(|secret| plane.owns(&secret.metadata));
         servers.into_iter().filter(move |(kind, _)| is_managed(kind)).filter_map(move |(_, url)| {
             let host = || Some(url.parse::<http::Uri>().ok()?.host()?.trim_matches(['[', ']']).to_owned());
             network.tls_server_name.clone().or_else(host)
@@ -174,7 +172,7 @@ impl<'a> DesiredLeaf<'a> {
 
     fn parse(&self, secret: &Secret) -> Result<CertificatePair, Box<dyn Error>> {
         let text = |key| entry(secret, key).unwrap_or_default();
-        if self.kind != Base(SecretKind::Kubeconfig) {
+        if self.kind != SecretKind::Kubeconfig {
             return Ok(CertificatePair::from_pem(text(CERTIFICATE), text(KEY))?);
         }
         let kubeconfig = crate::client::Kubeconfig::parse(text(KUBECONFIG).as_bytes())?;
@@ -188,9 +186,9 @@ impl<'a> DesiredLeaf<'a> {
 
 fn server_names(
     &CertificateInput { plane, network, nodes, .. }: &CertificateInput<'_>,
-    kind: SecretId,
+    kind: SecretKind,
 ) -> BTreeSet<SubjectName> {
-    if kind == SecretId::Tunnel {
+    if kind == SecretKind::Tunnel {
         return nodes.iter().map(|nodes| nodes.host().as_str().into()).collect();
     }
     let service = |name: &str, namespace: &str| {
@@ -198,8 +196,8 @@ fn server_names(
         qualified.into_iter().chain([name.to_owned()])
     };
     let mut names = Vec::from(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
-    names.extend(service(&plane.workload_name_for(kind.role()), &plane.namespace));
-    if kind == Base(SecretKind::ApiServer) {
+    names.extend(service(&plane.workload_name(kind.component()), &plane.namespace));
+    if kind == SecretKind::ApiServer {
         names.extend(service("kubernetes", "default").chain(network.extra_sans.iter().cloned()));
         names.extend([plane.server_name(), network.endpoint.host.clone()]);
     } else {

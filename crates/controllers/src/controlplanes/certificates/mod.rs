@@ -12,9 +12,9 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-use allotment_api::controlplanes::{NestedControlPlane, RuntimeKind, names};
+use allotment_api::controlplanes::{ComponentKind, NestedControlPlane, RuntimeKind, names};
 use allotment_api::reasons::ControlPlaneReason as Reason;
-use allotment_core::controlplanes::{ControlPlane, Network, Problem, Role, SecretId, SecretKind};
+use allotment_core::controlplanes::{ControlPlane, Network, Problem, SecretKind};
 use allotment_core::nodes::NodeNetwork;
 use allotment_pki::{KeySource, PkiError, sha256};
 use base64::Engine as _;
@@ -29,18 +29,18 @@ use authority::{AUTHORITIES, Authority, create_authority};
 use leaf::DesiredLeaf;
 
 /// The existing Secrets of a control plane, including those for nodes.
-pub(crate) type AllSecrets = BTreeMap<SecretId, Arc<Secret>>;
+pub(crate) type AllSecrets = BTreeMap<SecretKind, Arc<Secret>>;
 
 pub(crate) struct CertificateInput<'a> {
     pub(crate) plane: &'a ControlPlane,
     pub(crate) ncp: &'a NestedControlPlane,
     /// The components that Allotment runs.
-    pub(crate) managed: &'a BTreeSet<Role>,
+    pub(crate) managed: &'a BTreeSet<ComponentKind>,
     pub(crate) secrets: &'a AllSecrets,
     pub(crate) network: &'a Network,
     pub(crate) nodes: Option<&'a NodeNetwork>,
     /// The revision that each running component has loaded, if it is known.
-    pub(crate) loaded: &'a BTreeMap<Role, Option<String>>,
+    pub(crate) loaded: &'a BTreeMap<ComponentKind, Option<String>>,
     pub(crate) leaf_lifetime: Duration,
 }
 
@@ -52,7 +52,7 @@ pub(crate) struct CertificatePlan {
     /// Changes to the control plane's annotations, to apply if there are no `writes`.
     pub(crate) annotations: BTreeMap<String, Option<String>>,
     /// For each managed component, a hash of what it reads only at startup.
-    pub(crate) revisions: BTreeMap<Role, Result<String, Problem>>,
+    pub(crate) revisions: BTreeMap<ComponentKind, Result<String, Problem>>,
     pub(crate) problem: Option<Problem>,
     pub(crate) ca_missing: Option<String>,
     /// Whether a rotation waits for components to load their revisions.
@@ -67,7 +67,7 @@ struct Planner<'a> {
     /// The authorities that exist and are valid.
     authorities: BTreeMap<SecretKind, Authority<'a>>,
     /// The problems that make Secrets unusable.
-    faults: BTreeMap<SecretId, Problem>,
+    faults: BTreeMap<SecretKind, Problem>,
     plan: CertificatePlan,
 }
 
@@ -184,7 +184,7 @@ impl<'a> Planner<'a> {
     }
 
     fn plan_leaves(&mut self) -> Result<(), PkiError> {
-        let mut unissued = BTreeMap::<SecretKind, Vec<SecretId>>::new();
+        let mut unissued = BTreeMap::<SecretKind, Vec<SecretKind>>::new();
         for leaf in self.leaves() {
             if !self.is_needed(leaf.kind) || self.faults.contains_key(&leaf.issuer.into()) {
                 continue;
@@ -195,7 +195,7 @@ impl<'a> Planner<'a> {
             }
         }
         for (issuer, leaves) in unissued {
-            let name = |kind: &SecretId| self.input.plane.secret_name_for(*kind);
+            let name = |kind: &SecretKind| self.input.plane.secret_name(*kind);
             let (reason, cause) = match self.authorities.get(&issuer) {
                 None => (Reason::CAMissing, "was deleted; restore it"),
                 Some(_) if issuer == SecretKind::EtcdCa && !self.is_needed(issuer) => {
@@ -252,33 +252,33 @@ impl<'a> Planner<'a> {
     }
 
     /// Hashes the recorded keys instead of the Secrets, so that deleting a CA restarts nothing.
-    fn revision(&self, component: Role) -> Result<String, Problem> {
+    fn revision(&self, component: ComponentKind) -> Result<String, Problem> {
         let trusted: &[SecretKind] = match component {
-            Role::Etcd => &[SecretKind::EtcdCa],
-            Role::ApiServer => &AUTHORITIES,
-            Role::ControllerManager => &[SecretKind::Ca, SecretKind::ServiceAccount],
+            ComponentKind::Etcd => &[SecretKind::EtcdCa],
+            ComponentKind::ApiServer => &AUTHORITIES,
+            ComponentKind::ControllerManager => &[SecretKind::Ca, SecretKind::ServiceAccount],
             _ => &[SecretKind::Ca],
         };
         // No component reads the admin kubeconfig, so its faults must not hold back renewed certificates.
-        let is_read = |id: SecretId| id.role() == component && id != SecretKind::Kubeconfig.into();
-        let is_trusted = |id: SecretId| matches!(id, SecretId::Base(kind) if trusted.contains(&kind));
+        let is_read = |id: SecretKind| id.component() == component && id != SecretKind::Kubeconfig.into();
+        let is_trusted = |id: SecretKind| trusted.contains(&id);
         if let Some((_, fault)) = self.faults.iter().find(|(kind, _)| is_trusted(**kind) || is_read(**kind)) {
             return Err(fault.clone());
         }
         let mut parts: Vec<_> =
             trusted.iter().filter_map(|kind| self.annotation(&trusted_keys_annotation(*kind))).collect();
         let credentials = match component {
-            Role::ControllerManager => Some(SecretKind::ControllerManager.into()),
-            Role::Scheduler => Some(SecretId::Scheduler),
+            ComponentKind::ControllerManager => Some(SecretKind::ControllerManager.into()),
+            ComponentKind::Scheduler => Some(SecretKind::Scheduler),
             // The konnectivity server does not reload its certificate, and shares the API server's Pod.
-            Role::ApiServer if self.input.plane.runtime == RuntimeKind::Kubernetes => Some(SecretId::Tunnel),
+            ComponentKind::ApiServer if self.input.plane.runtime == RuntimeKind::Kubernetes => Some(SecretKind::Tunnel),
             _ => None,
         };
         parts.extend(credentials.and_then(|id| entry(self.input.secrets.get(&id)?, secret::KUBECONFIG)));
         // With these, the loaded revision also tells whether a component runs with the settings for nodes.
         let settings = self.input.nodes.and_then(|nodes| match component {
-            Role::ApiServer => Some(format!("{} {}", nodes.host(), nodes.tunnel.is_some())),
-            Role::ControllerManager => Some(nodes.pod_cidr.clone()),
+            ComponentKind::ApiServer => Some(format!("{} {}", nodes.host(), nodes.tunnel.is_some())),
+            ComponentKind::ControllerManager => Some(nodes.pod_cidr.clone()),
             _ => None,
         });
         parts.extend(settings.as_deref());
@@ -331,10 +331,10 @@ impl<'a> Planner<'a> {
     }
 
     /// Returns the ID of the requested rotation, if it covers the Secret and has not reached it yet.
-    fn pending_request(&self, kind: SecretId) -> Option<&'a str> {
+    fn pending_request(&self, kind: SecretKind) -> Option<&'a str> {
         let target = match kind {
-            SecretId::Base(SecretKind::Ca | SecretKind::ProxyCa | SecretKind::EtcdCa) => "ca",
-            SecretId::Base(SecretKind::ServiceAccount) => "sa",
+            SecretKind::Ca | SecretKind::ProxyCa | SecretKind::EtcdCa => "ca",
+            SecretKind::ServiceAccount => "sa",
             _ => "leaves",
         };
         if self.annotation(names::ROTATE) != Some(target) {
@@ -348,24 +348,23 @@ impl<'a> Planner<'a> {
         Some(id)
     }
 
-    fn reject(&mut self, kind: impl Into<SecretId>, fault: impl Display) {
+    fn reject(&mut self, kind: SecretKind, fault: impl Display) {
         let kind = kind.into();
-        let message =
-            format!("Secret {} is invalid: {fault}; correct the Secret", self.input.plane.secret_name_for(kind));
+        let message = format!("Secret {} is invalid: {fault}; correct the Secret", self.input.plane.secret_name(kind));
         self.faults.insert(kind, Problem::new(Reason::CAInvalid, message));
     }
 
     fn leaves(&self) -> impl Iterator<Item = DesiredLeaf<'a>> + use<'a> {
         let input = self.input;
-        SecretId::all().filter_map(move |kind| DesiredLeaf::new(input, kind))
+        SecretKind::all().filter_map(move |kind| DesiredLeaf::new(input, kind))
     }
 
     /// Returns whether the Secret belongs to a component that Allotment runs.
-    fn is_needed(&self, kind: impl Into<SecretId>) -> bool {
-        self.input.managed.contains(&kind.into().role())
+    fn is_needed(&self, kind: SecretKind) -> bool {
+        self.input.managed.contains(&kind.component())
     }
 
-    fn is_supplied(&self, kind: impl Into<SecretId>) -> bool {
+    fn is_supplied(&self, kind: SecretKind) -> bool {
         self.input.secrets.get(&kind.into()).is_some_and(|secret| !self.input.plane.owns(&secret.metadata))
     }
 

@@ -1,7 +1,7 @@
 //! Builds the Secrets of a control plane.
 
 use allotment_api::controlplanes::names;
-use allotment_core::controlplanes::SecretId;
+use allotment_core::controlplanes::SecretKind;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
@@ -18,14 +18,14 @@ pub(super) const KUBECONFIG: &str = "value";
 /// Returns a Secret with exactly this data. It keeps the metadata of an existing one, and records a requested rotation.
 pub(super) fn render_secret(
     input: &CertificateInput<'_>,
-    kind: SecretId,
+    kind: SecretKind,
     data: &[(&str, &str)],
     rotation: Option<&str>,
 ) -> Secret {
     let plane = input.plane;
     let new = || {
         let metadata = ObjectMeta {
-            name: Some(plane.secret_name_for(kind)),
+            name: Some(plane.secret_name(kind)),
             namespace: Some(plane.namespace.clone()),
             labels: Some([(names::CONTROL_PLANE_UID_LABEL.to_owned(), plane.uid.clone())].into()),
             owner_references: Some(vec![plane.owner_reference()]),

@@ -2,6 +2,7 @@
 
 use allotment_api::controlplanes::{Component, ComponentKind, NestedControlPlane};
 use allotment_api::reasons::ControlPlaneReason as Reason;
+use allotment_core::controlplanes::Problem;
 use allotment_core::controlplanes::joinable::select_scheduler;
 use allotment_core::controlplanes::orphaning::is_orphan;
 use allotment_core::controlplanes::ownership::{
@@ -9,7 +10,6 @@ use allotment_core::controlplanes::ownership::{
     resolve_reference,
 };
 use allotment_core::controlplanes::update::inherit_version;
-use allotment_core::controlplanes::{Problem, Role, from_scheduler};
 use futures::future::try_join_all;
 use kube::Api;
 
@@ -58,7 +58,7 @@ impl Pass<'_> {
         let state = self.controller.cache.read();
         let mut components = Vec::new();
         let mut problems = Vec::new();
-        for kind in ComponentKind::ALL {
+        for kind in ComponentKind::REFERENCED {
             let find = |name: &str| state.component(kind.into(), &ObjectKey::new(&self.plane.namespace, name));
             match resolve_reference(&self.ncp, kind, find) {
                 Ok(component) => components.push(component),
@@ -66,7 +66,7 @@ impl Pass<'_> {
             }
         }
         components
-            .extend(select_scheduler(&self.plane, &state.schedulers_of(&self.plane)).cloned().map(from_scheduler));
+            .extend(select_scheduler(&self.plane, &state.schedulers_of(&self.plane)).cloned().map(Component::from));
         // A component that does not exist may be about to be created, so other problems come first.
         self.report.problem = problems.into_iter().min_by_key(|problem| problem.reason == Reason::RefNotFound);
         components
@@ -86,15 +86,14 @@ impl Pass<'_> {
     /// Stops and disowns components whose reference was changed before the control plane was initialized.
     async fn release_unreferenced(&mut self, referenced: &[Component]) -> Result<(), RuntimeError> {
         let name_of = |role| match role {
-            Role::Scheduler => referenced.iter().find(|other| Role::of(other) == role).map(Component::name),
-            _ => self.ncp.spec.component_name(role.rules()),
+            ComponentKind::Scheduler => referenced.iter().find(|other| other.kind == role).map(Component::name),
+            _ => self.ncp.spec.component_name(role),
         };
         let owned = self.report.components.iter().map(|report| &report.component);
-        let unreferenced: Vec<_> =
-            owned.filter(|owned| name_of(Role::of(owned)) != Some(owned.name())).cloned().collect();
+        let unreferenced: Vec<_> = owned.filter(|owned| name_of(owned.kind) != Some(owned.name())).cloned().collect();
         for mut component in unreferenced {
             if self.remove_workload(&component).await? == Progress::Pending {
-                let message = format!("waiting for the replaced {} {} to stop", Role::of(&component), component.name());
+                let message = format!("waiting for the replaced {} {} to stop", component.kind, component.name());
                 return Err(Problem::new(Reason::ComponentsNotReady, message).into());
             }
             let release = |component: &mut Component| {

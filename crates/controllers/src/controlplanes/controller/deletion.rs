@@ -8,7 +8,7 @@ use allotment_core::controlplanes::orphaning::Orphaning;
 use allotment_core::controlplanes::ownership::{has_claimed_name, is_paused, remove_finalizer};
 use allotment_core::controlplanes::status::ComponentReport;
 use allotment_core::controlplanes::update::remember_version;
-use allotment_core::controlplanes::{Problem, Readiness, Role};
+use allotment_core::controlplanes::{Problem, Readiness};
 use allotment_core::metadata::has_finalizer;
 use kube::ResourceExt as _;
 
@@ -26,7 +26,7 @@ impl Pass<'_> {
         let writes = &self.controller.writes;
         if let Some(mut last) = self.report.components.pop() {
             let component = &mut last.component;
-            let message = format!("waiting for {} {} to be deleted", Role::of(component), component.name());
+            let message = format!("waiting for {} {} to be deleted", component.kind, component.name());
             if component.metadata.deletion_timestamp.is_none() {
                 writes.delete_component(component.clone()).await?;
             } else {
@@ -108,7 +108,7 @@ impl Pass<'_> {
                 continue;
             }
             let mut component = component.clone();
-            if self.observe_role(Role::of(&component)).await?.readiness == Readiness::Ready {
+            if self.observe_role(component.kind).await?.readiness == Readiness::Ready {
                 // The status describes the workload that is about to stop.
                 let reset = |component: &mut Component| component.status = Some(ComponentStatus::default());
                 self.controller.writes.edit_component(&mut component, reset).await?;
@@ -124,11 +124,7 @@ impl Pass<'_> {
             return Ok(Progress::Done);
         }
         let runtime = self.runtime()?;
-        let progress = match (Role::of(component), runtime.nodes()) {
-            (Role::Scheduler, Some(nodes)) => bounded(nodes.remove_scheduler(&self.plane)).await?,
-            (Role::Scheduler, None) => Progress::Done,
-            _ => bounded(runtime.remove(&self.plane, component.kind)).await?,
-        };
+        let progress = bounded(runtime.remove(&self.plane, component.kind)).await?;
         if progress == Progress::Pending {
             self.requeue_after(REMOVAL_POLL_INTERVAL);
         }

@@ -11,7 +11,7 @@ use allotment_core::controlplanes::joinable::{first_service_ips, tunnel};
 use allotment_core::controlplanes::orphaning::reclaim;
 use allotment_core::controlplanes::ownership::has_claimed_name;
 use allotment_core::controlplanes::update::{has_untried_patches, last_good};
-use allotment_core::controlplanes::{FIRST_SERVICE_IP, Network, Problem, Role};
+use allotment_core::controlplanes::{FIRST_SERVICE_IP, Network, Problem};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -29,7 +29,7 @@ impl Pass<'_> {
             return Ok(Network::default());
         }
         let apiserver = self.report.get(ComponentKind::ApiServer);
-        let mut service = self.report.workload(Role::ApiServer).and_then(|workload| workload.service.clone());
+        let mut service = self.report.workload(ComponentKind::ApiServer).and_then(|workload| workload.service.clone());
         if let Some(service) = service.as_mut().filter(|_| self.nodes.has_tunnel()) {
             tunnel::add_port(service);
         }
@@ -56,13 +56,13 @@ impl Pass<'_> {
 
     /// Returns the addresses that the Service `kubernetes` can have.
     fn service_ips(&self) -> Vec<String> {
-        let role = Role::ApiServer;
+        let role = ComponentKind::ApiServer;
         // The logical runtime applies no flags.
         let Some(planned) = self.report.workload(role).filter(|_| self.plane.runtime != RuntimeKind::Logical) else {
             return vec![FIRST_SERVICE_IP.to_owned()];
         };
         // The last good spec keeps running if the program rejects new patches.
-        let changed = self.report.get_for(role).filter(|report| has_untried_patches(&report.component));
+        let changed = self.report.get(role).filter(|report| has_untried_patches(&report.component));
         let previous = changed.and_then(|report| last_good(&report.component, |spec| self.render(role, spec)));
         previous.iter().map(|(_, workload)| workload).chain([planned]).flat_map(first_service_ips).collect()
     }

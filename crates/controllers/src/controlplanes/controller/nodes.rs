@@ -7,6 +7,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use allotment_api::controlplanes::ComponentKind;
 use allotment_api::controlplanes::names::RUNTIME;
 use allotment_api::controlplanes::{NestedControlPlane, RuntimeKind};
 use allotment_api::nodes::{NodePool, names};
@@ -14,7 +15,7 @@ use allotment_api::reasons::{ControlPlaneReason, NodeCondition, NodeReason};
 use allotment_core::controlplanes::joinable::{
     NetworkPlan, SchedulerStep, check_components, decide_scheduler, joinable_condition,
 };
-use allotment_core::controlplanes::{Problem, Role, SecretId, SecretKind};
+use allotment_core::controlplanes::{Problem, SecretKind};
 use allotment_core::nodes::{NodeNetwork, NodeProblem};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -135,10 +136,10 @@ impl<'a> Pass<'a> {
     /// Serves the recorded addresses, and finds out whether nodes can join.
     pub(super) async fn expose_to_nodes(&mut self, revisions: &Revisions) {
         let Some(network) = &self.nodes.network else { return };
-        let revision = revisions.get(&Role::ApiServer);
+        let revision = revisions.get(&ComponentKind::ApiServer);
         let is_served = revision.is_some() && !self.is_apiserver_asleep();
         let network = is_served.then_some(network);
-        let tunnel = self.secrets.get(&SecretId::Tunnel).map(Arc::as_ref);
+        let tunnel = self.secrets.get(&SecretKind::Tunnel).map(Arc::as_ref);
         let exposed = bounded(async { self.node_runtime()?.expose(&self.plane, network, tunnel).await }).await;
         // A change of a component causes a reconcile, so this problem needs no retry.
         if let Err(problem) = check_components(&self.report, revision.and_then(|it| it.as_deref().ok())) {
@@ -163,14 +164,15 @@ impl<'a> Pass<'a> {
     async fn decide_plan(&self) -> Result<NetworkPlan, NodeProblem> {
         let runtime = self.node_runtime()?;
         let unsupported = |message: &str| Err(NodeProblem::new(NodeReason::RuntimeUnsupported, message));
-        if self.report.get_for(Role::ApiServer).is_some_and(|report| report.is_external) {
+        if self.report.get(ComponentKind::ApiServer).is_some_and(|report| report.is_external) {
             return unsupported("an external controller runs the API server; add nodes through that controller");
         }
         let ca = self.secrets.get(&SecretKind::Ca.into());
         if let Some(ca) = ca.filter(|ca| entry(ca, "tls.key").is_none_or(str::is_empty)) {
             return unsupported(&format!("Secret {} has no tls.key to sign for nodes; add it", ca.name_any()));
         }
-        let [Some(apiserver), manager] = [Role::ApiServer, Role::ControllerManager].map(|it| self.report.workload(it))
+        let [Some(apiserver), manager] =
+            [ComponentKind::ApiServer, ComponentKind::ControllerManager].map(|it| self.report.workload(it))
         else {
             return Err(waiting("the control plane has no usable NestedAPIServer; see `allot explain controlplane`"));
         };

@@ -54,7 +54,7 @@ impl Pass<'_> {
         // Backups and migrations wait for the reason `Sleeping`.
         let problem = rejection.filter(|_| spec.replicas() > 0).map(|it| Problem::new(Reason::PatchInvalid, it));
         self.report.components[index].problem = problem;
-        let workload = self.render(self.report.components[index].role(), &fallback)?;
+        let workload = self.render(self.report.components[index].kind(), &fallback)?;
         self.run_workload(index, fallback, workload, revision).await
     }
 

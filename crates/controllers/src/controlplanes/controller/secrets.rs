@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use allotment_api::controlplanes::{NestedControlPlane, RuntimeKind, names};
+use allotment_api::controlplanes::{ComponentKind, NestedControlPlane, RuntimeKind, names};
 use allotment_core::controlplanes::orphaning::reclaim;
-use allotment_core::controlplanes::{Network, Problem, Role, SecretId, SecretKind, Secrets, is_valid_cluster_name};
+use allotment_core::controlplanes::{Network, Problem, SecretKind, Secrets, is_valid_cluster_name};
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt};
@@ -19,9 +19,9 @@ use crate::framework::{ObjectKey, with_timeout};
 const MAX_CERTIFICATE_STEPS: usize = 16;
 
 /// The revision of the Secrets that each component should load, or the reason why they are unusable.
-pub(super) type Revisions = BTreeMap<Role, Result<String, Problem>>;
+pub(super) type Revisions = BTreeMap<ComponentKind, Result<String, Problem>>;
 /// The revision that each component has loaded, if it is known. Stopped components have no entry.
-pub(super) type LoadedRevisions = BTreeMap<Role, Option<String>>;
+pub(super) type LoadedRevisions = BTreeMap<ComponentKind, Option<String>>;
 
 impl Pass<'_> {
     /// Reads the Secrets. A cache miss is confirmed with the server, because a supplied Secret needs no label, and
@@ -33,15 +33,15 @@ impl Pass<'_> {
             return Ok(());
         }
         let api = &Api::<Secret>::namespaced(controller.client.clone(), &plane.namespace);
-        let reads = SecretId::all().map(|kind| async move {
-            let key = ObjectKey::new(&plane.namespace, plane.secret_name_for(kind));
+        let reads = SecretKind::all().map(|kind| async move {
+            let key = ObjectKey::new(&plane.namespace, plane.secret_name(kind));
             let mut secret = controller.cache.read().secrets.get(&key).cloned();
             let is_expected = match kind {
-                SecretId::Base(SecretKind::EtcdClient | SecretKind::EtcdServer | SecretKind::EtcdPeer) => {
+                SecretKind::EtcdClient | SecretKind::EtcdServer | SecretKind::EtcdPeer => {
                     plane.runtime != RuntimeKind::Logical
                 }
-                SecretId::Base(_) => true,
-                _ => false,
+                SecretKind::Scheduler | SecretKind::Tunnel => false,
+                _ => true,
             };
             if secret.is_none() && is_expected {
                 secret = with_timeout(api.get_opt(&key.name)).await?.map(Arc::new);
@@ -74,12 +74,12 @@ impl Pass<'_> {
 
     /// Completes [`Self::read_secrets`] once it is known which Secrets the nodes need, and deletes the others.
     pub(super) async fn sync_node_secrets(&mut self) -> Result<(), kube::Error> {
-        let has_scheduler = self.report.get_for(Role::Scheduler).is_some();
+        let has_scheduler = self.report.get(ComponentKind::Scheduler).is_some();
         let has_tunnel = self.nodes.network.as_ref().is_some_and(|network| network.tunnel.is_some());
-        for (id, is_needed) in [(SecretId::Scheduler, has_scheduler), (SecretId::Tunnel, has_tunnel)] {
+        for (id, is_needed) in [(SecretKind::Scheduler, has_scheduler), (SecretKind::Tunnel, has_tunnel)] {
             if is_needed && !self.secrets.contains_key(&id) {
                 let api = Api::<Secret>::namespaced(self.controller.client.clone(), &self.plane.namespace);
-                if let Some(secret) = with_timeout(api.get_opt(&self.plane.secret_name_for(id))).await? {
+                if let Some(secret) = with_timeout(api.get_opt(&self.plane.secret_name(id))).await? {
                     self.secrets.insert(id, Arc::new(secret));
                     self.requeue_after(POLL_INTERVAL);
                 }
@@ -96,7 +96,10 @@ impl Pass<'_> {
 
     /// Returns the Secrets that do not depend on nodes.
     pub(super) fn base_secrets(&self) -> Secrets {
-        SecretKind::ALL.into_iter().filter_map(|kind| Some((kind, self.secrets.get(&kind.into())?.clone()))).collect()
+        SecretKind::WITHOUT_NODES
+            .into_iter()
+            .filter_map(|kind| Some((kind, self.secrets.get(&kind.into())?.clone())))
+            .collect()
     }
 
     pub(super) async fn ensure_certificates(
@@ -106,7 +109,7 @@ impl Pass<'_> {
     ) -> Result<CertificatePlan, RuntimeError> {
         let controller = self.controller;
         let managed: BTreeSet<_> =
-            self.report.components.iter().filter(|report| report.is_managed()).map(|report| report.role()).collect();
+            self.report.components.iter().filter(|report| report.is_managed()).map(|report| report.kind()).collect();
         for _ in 0..MAX_CERTIFICATE_STEPS {
             let input = CertificateInput {
                 plane: &self.plane,
@@ -144,8 +147,8 @@ impl Pass<'_> {
     async fn write_secrets(&mut self, desired: Vec<Secret>) -> Result<(), kube::Error> {
         let writes = &self.controller.writes;
         let mut pending = Vec::new();
-        for kind in SecretId::all() {
-            let name = Some(self.plane.secret_name_for(kind));
+        for kind in SecretKind::all() {
+            let name = Some(self.plane.secret_name(kind));
             let existing = self.secrets.get(&kind);
             let Some(secret) = desired.iter().find(|secret| secret.metadata.name == name) else { continue };
             pending.push(async move {

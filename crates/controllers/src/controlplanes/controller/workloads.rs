@@ -8,11 +8,9 @@ use allotment_core::controlplanes::order::{Gate, decide_gate, etcd_servers, is_r
 use allotment_core::controlplanes::ownership::is_paused;
 use allotment_core::controlplanes::status::ComponentReport;
 use allotment_core::controlplanes::update::{
-    UpdatePlan, applied_spec, decide_update_beside, follows_apiserver, has_started, last_good,
+    UpdatePlan, applied_spec, decide_update, follows_apiserver, has_started, last_good,
 };
-use allotment_core::controlplanes::{
-    Problem, Readiness, RenderInput, Role, SecretId, SecretKind, Workload, WorkloadState, render_as,
-};
+use allotment_core::controlplanes::{Problem, Readiness, RenderInput, SecretKind, Workload, WorkloadState, render};
 use allotment_core::metadata::annotation;
 
 use super::secrets::{LoadedRevisions, Revisions};
@@ -23,11 +21,11 @@ impl Pass<'_> {
     pub(super) fn plan_updates(&mut self) {
         for index in self.managed() {
             let component = &self.report.components[index].component;
-            let render = |spec: &ComponentSpec| self.render(Role::of(component), spec);
+            let render = |spec: &ComponentSpec| self.render(component.kind, spec);
             let update = if is_paused(&component.metadata) {
                 UpdatePlan { target: last_good(component, render), ..UpdatePlan::default() }
             } else {
-                decide_update_beside(component, self.head(component), self.report.peer(component.kind), render)
+                decide_update(component, self.head(component), self.report.peer(component.kind), render)
             };
             self.report.components[index].update = update;
         }
@@ -36,7 +34,7 @@ impl Pass<'_> {
     /// Returns the version for a component that names none.
     fn head(&self, component: &Component) -> Result<String, Problem> {
         if !follows_apiserver(component) {
-            return self.controller.options.channels.head_for(Role::of(component), component.spec.channel());
+            return self.controller.options.channels.head(component.kind, component.spec.channel());
         }
         let version = self.report.apiserver_version().map(str::to_owned);
         version.ok_or_else(|| Problem::new(Reason::WaitingForAPIServer, "waiting for the API server's version"))
@@ -85,8 +83,8 @@ impl Pass<'_> {
         self.read_secrets().await?;
         for index in self.managed() {
             let component = &self.report.components[index].component;
-            if Role::of(component) != Role::Scheduler
-                && let Some((spec, workload)) = last_good(component, |spec| self.render(Role::of(component), spec))
+            if component.kind != ComponentKind::Scheduler
+                && let Some((spec, workload)) = last_good(component, |spec| self.render(component.kind, spec))
             {
                 self.apply(&Component { spec, ..component.clone() }, workload, "").await?;
             }
@@ -98,12 +96,12 @@ impl Pass<'_> {
     pub(super) fn unknown_revisions(&self) -> LoadedRevisions {
         let managed = self.report.components.iter().filter(|report| report.is_managed());
         let started = managed.filter(|report| self.plane.initialized || has_started(&report.component));
-        started.map(|report| (report.role(), None)).collect()
+        started.map(|report| (report.kind(), None)).collect()
     }
 
     pub(super) fn loaded_revisions(&self) -> LoadedRevisions {
         let running = self.report.components.iter().filter(|report| report.state.readiness != Readiness::Stopped);
-        running.map(|report| (report.role(), report.state.secrets_revision.clone())).collect()
+        running.map(|report| (report.kind(), report.state.secrets_revision.clone())).collect()
     }
 
     /// Returns `None` if the workload must stay as it is.
@@ -113,7 +111,7 @@ impl Pass<'_> {
         revisions: &Revisions,
     ) -> Result<Option<WorkloadState>, RuntimeError> {
         let component = &self.report.components[index].component;
-        if Role::of(component) == Role::Scheduler {
+        if component.kind == ComponentKind::Scheduler {
             self.node_runtime()?;
         }
         let gate = decide_gate(self.plane.runtime, component, |kind| {
@@ -128,11 +126,11 @@ impl Pass<'_> {
                 return Ok(None);
             }
         }
-        let revision = revisions.get(&report.role()).cloned().transpose()?;
+        let revision = revisions.get(&report.kind()).cloned().transpose()?;
         let Some((revision, (spec, workload))) = revision.zip(report.update.target.take()) else { return Ok(None) };
         if self.plane.runtime == RuntimeKind::Process
             && let Some(applied) = applied_spec(&report.component).filter(|applied| applied.patches != spec.patches)
-            && self.render(workload.role(), &applied).is_ok()
+            && self.render(workload.kind, &applied).is_ok()
         {
             return self.try_patches(index, (spec, workload), applied, &revision).await.map(Some);
         }
@@ -149,10 +147,10 @@ impl Pass<'_> {
     ) -> Result<WorkloadState, RuntimeError> {
         let mut component = Component { spec, ..self.report.components[index].component.clone() };
         // Whatever puts a control plane to sleep knows only the components that it refers to.
-        let sleeps = workload.role() == Role::Scheduler && self.is_apiserver_asleep();
+        let sleeps = workload.kind == ComponentKind::Scheduler && self.is_apiserver_asleep();
         // A client that has to restart anyway stays stopped until the API server is back. So does any during a rotation,
         // whose next step can begin while the controller manager is ready but still connecting.
-        let waits = component.kind == ComponentKind::ControllerManager
+        let waits = component.kind.is_client()
             && self.report.get(ComponentKind::ApiServer).is_some_and(|apiserver| is_restarting(&apiserver.state))
             && (annotation(&self.ncp.metadata, names::ROTATE).is_some()
                 || self.observe(index).await?.secrets_revision.as_deref() != Some(revision));
@@ -170,7 +168,7 @@ impl Pass<'_> {
         secrets_revision: &str,
     ) -> Result<WorkloadState, RuntimeError> {
         let mut secrets = self.base_secrets();
-        if let (Role::Scheduler, Some(own)) = (workload.role(), self.secrets.get(&SecretId::Scheduler)) {
+        if let (ComponentKind::Scheduler, Some(own)) = (workload.kind, self.secrets.get(&SecretKind::Scheduler)) {
             // Runtimes find a volume's Secret by name, so the key does not matter.
             secrets.insert(SecretKind::ControllerManager, own.clone());
         }
@@ -191,37 +189,32 @@ impl Pass<'_> {
         if !self.plane.initialized && !has_started(component) {
             return Ok(WorkloadState::default());
         }
-        let state = self.observe_role(Role::of(component)).await;
+        let state = self.observe_role(component.kind).await;
         state.or_else(|error| {
             Ok(WorkloadState { readiness: Readiness::NotReady(self.problem_from(error)?), ..WorkloadState::default() })
         })
     }
 
-    pub(super) async fn observe_role(&self, role: Role) -> Result<WorkloadState, RuntimeError> {
-        let runtime = self.runtime()?;
-        match (role, runtime.nodes()) {
-            (Role::Scheduler, Some(nodes)) => bounded(nodes.observe_scheduler(&self.plane)).await,
-            (Role::Scheduler, None) => Ok(WorkloadState::default()),
-            _ => bounded(runtime.observe(&self.plane, role.rules())).await,
-        }
+    pub(super) async fn observe_role(&self, role: ComponentKind) -> Result<WorkloadState, RuntimeError> {
+        bounded(self.runtime()?.observe(&self.plane, role)).await
     }
 
     pub(super) fn is_apiserver_asleep(&self) -> bool {
-        let apiserver = self.report.get_for(Role::ApiServer).map(|report| &report.component);
+        let apiserver = self.report.get(ComponentKind::ApiServer).map(|report| &report.component);
         apiserver.is_some_and(|component| component.spec.replicas() == 0 && !is_paused(&component.metadata))
     }
 
-    pub(super) fn render(&self, role: Role, spec: &ComponentSpec) -> Result<Workload, Problem> {
+    pub(super) fn render(&self, role: ComponentKind, spec: &ComponentSpec) -> Result<Workload, Problem> {
         let options = &self.controller.options;
         let input = RenderInput {
             plane: &self.plane,
-            kind: role.rules(),
+            kind: role,
             version: spec.version().unwrap_or_default(),
             spec,
             etcd_servers: &self.external_etcd().map(etcd_servers).unwrap_or_default(),
             image_registry: options.image_registry.as_deref(),
         };
-        render_as(role, &options.channels, &input)
+        render(&options.channels, &input)
     }
 
     fn external_etcd(&self) -> Option<&Component> {

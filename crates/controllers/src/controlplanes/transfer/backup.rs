@@ -7,7 +7,7 @@ use allotment_api::controlplanes::{Component, ComponentKind, EtcdAddress, Nested
 use allotment_api::nodes::{NestedScheduler, NodePool};
 use allotment_core::controlplanes::transfer::put_to_sleep;
 use allotment_core::controlplanes::update::has_started;
-use allotment_core::controlplanes::{ControlPlane, Role, SecretId, SecretKind, Secrets};
+use allotment_core::controlplanes::{ControlPlane, SecretKind, Secrets};
 use allotment_core::metadata::annotation;
 use allotment_core::nodes::NodeNetwork;
 use k8s_openapi::api::core::v1::Secret;
@@ -50,12 +50,12 @@ impl Backup {
         let mut backup = Backup { control_plane, components, secrets: Vec::new(), scheduler: None, pools: Vec::new() };
         let plane = backup.plane();
         let api = location.api::<Secret>();
-        for kind in SecretId::all() {
-            backup.secrets.extend(with_timeout(api.get_opt(&plane.secret_name_for(kind))).await?);
+        for kind in SecretKind::all() {
+            backup.secrets.extend(with_timeout(api.get_opt(&plane.secret_name(kind))).await?);
         }
         // These kinds may not be installed, so they are read only if the control plane has them.
         let mut summaries = backup.control_plane.status.iter().flat_map(|status| &status.components);
-        let scheduler = summaries.find(|it| it.kind == Role::Scheduler.kind()).map(|it| it.name.clone());
+        let scheduler = summaries.find(|it| it.kind == ComponentKind::Scheduler.kind()).map(|it| it.name.clone());
         if let Some(name) = scheduler {
             backup.scheduler = with_timeout(location.api().get_opt(&name)).await?;
         }
@@ -84,7 +84,7 @@ impl Backup {
 
     /// Returns the kind of a component that was missing or that Allotment did not run.
     pub fn unmanaged_component(&self) -> Option<ComponentKind> {
-        ComponentKind::ALL.into_iter().find(|kind| !self.component(*kind).is_some_and(has_started))
+        ComponentKind::REFERENCED.into_iter().find(|kind| !self.component(*kind).is_some_and(has_started))
     }
 
     /// Returns the addresses of etcd's members.
@@ -200,7 +200,7 @@ impl Backup {
     fn secrets(&self) -> Secrets {
         let plane = self.plane();
         let find = |kind| self.secrets.iter().find(|secret| secret.name_any() == plane.secret_name(kind));
-        SecretKind::ALL.into_iter().filter_map(|kind| Some((kind, Arc::new(find(kind)?.clone())))).collect()
+        SecretKind::WITHOUT_NODES.into_iter().filter_map(|kind| Some((kind, Arc::new(find(kind)?.clone())))).collect()
     }
 }
 

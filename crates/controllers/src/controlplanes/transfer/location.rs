@@ -59,7 +59,7 @@ impl Location {
     /// Returns the components of `ncp` that exist, in start order.
     pub async fn components(&self, ncp: &NestedControlPlane) -> Result<Vec<Component>, RuntimeError> {
         let mut components = Vec::new();
-        for kind in ComponentKind::ALL {
+        for kind in ComponentKind::REFERENCED {
             let Some(name) = ncp.spec.component_name(kind) else { continue };
             let found = with_timeout(self.component_api(kind).get_opt(name)).await?;
             components.extend(found.as_ref().map(decode).transpose()?);

@@ -5,10 +5,11 @@ use std::fmt::Debug;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
+use allotment_api::controlplanes::ComponentKind;
 use allotment_api::controlplanes::names::CONTROL_PLANE_UID_LABEL;
 use allotment_api::reasons::ControlPlaneReason;
 use allotment_core::controlplanes::kubernetes::Observed;
-use allotment_core::controlplanes::{ControlPlane, Problem, Role};
+use allotment_core::controlplanes::{ControlPlane, Problem};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::{Api, Client, Resource, ResourceExt as _};
@@ -55,8 +56,8 @@ impl Objects<'_> {
         K::objects(&mut self.cache.write()).get(&key).filter(|object| self.is_ours(object.as_ref())).cloned()
     }
 
-    pub(super) fn observe(&self, kind: Role) -> Observed {
-        let name = self.plane.workload_name_for(kind);
+    pub(super) fn observe(&self, kind: ComponentKind) -> Observed {
+        let name = self.plane.workload_name(kind);
         Observed {
             stateful_set: self.get(&name),
             pods: self.by_ordinal(&format!("{name}-")),
@@ -65,7 +66,7 @@ impl Objects<'_> {
     }
 
     /// Fails if the StatefulSet would mount a volume that an earlier control plane of the same name left behind.
-    pub(super) fn check_claims(&self, kind: Role) -> Result<(), Problem> {
+    pub(super) fn check_claims(&self, kind: ComponentKind) -> Result<(), Problem> {
         let claims = self.numbered::<PersistentVolumeClaim>(&self.claim_prefix(kind));
         claims
             .values()
@@ -130,8 +131,8 @@ impl Objects<'_> {
         }
     }
 
-    fn claim_prefix(&self, kind: Role) -> String {
-        format!("data-{}-", self.plane.workload_name_for(kind))
+    fn claim_prefix(&self, kind: ComponentKind) -> String {
+        format!("data-{}-", self.plane.workload_name(kind))
     }
 
     fn by_ordinal<K: Managed>(&self, prefix: &str) -> BTreeMap<u32, Arc<K>> {

@@ -9,7 +9,7 @@ use allotment_core::controlplanes::joinable::{Addresses, NetworkPlan, service_ho
 use allotment_core::controlplanes::kubernetes::{
     Exposure, MemberConfig, owned_metadata, render_disruption_budget, render_stateful_set,
 };
-use allotment_core::controlplanes::{ControlPlane, Network, Role, WorkloadState};
+use allotment_core::controlplanes::{ControlPlane, Network, WorkloadState};
 use allotment_core::nodes::NodeProblem;
 use allotment_macros::async_impl;
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -48,12 +48,12 @@ impl KubernetesRuntime {
         })
     }
 
-    async fn remove_role(&self, plane: &ControlPlane, kind: Role) -> Result<Progress, RuntimeError> {
+    async fn remove_role(&self, plane: &ControlPlane, kind: ComponentKind) -> Result<Progress, RuntimeError> {
         let objects = self.objects(plane).await;
-        let name = plane.workload_name_for(kind);
+        let name = plane.workload_name(kind);
         let mut gone = objects.delete_named::<StatefulSet>(&name).await?;
         gone &= objects.delete_named::<PodDisruptionBudget>(&name).await?;
-        if kind == Role::Etcd {
+        if kind == ComponentKind::Etcd {
             self.etcd.forget(plane);
             gone &= objects.delete_named::<Service>(&name).await?;
         }
@@ -77,25 +77,24 @@ impl Runtime for KubernetesRuntime {
         if let Some(service) = service {
             objects.apply(&self.exposure.render_service(plane, service)).await?;
         }
-        let service = objects.get::<Service>(&plane.workload_name_for(Role::ApiServer));
+        let service = objects.get::<Service>(&plane.workload_name(ComponentKind::ApiServer));
         Ok(self.exposure.network(plane, service.as_deref())?)
     }
 
     async fn ensure(&self, desired: &DesiredWorkload<'_>) -> Result<WorkloadState, RuntimeError> {
         let DesiredWorkload { plane, component, workload, secrets_revision, .. } = *desired;
         let objects = self.objects(plane).await;
-        let kind = workload.role();
+        let kind = workload.kind;
         let mut observed = objects.observe(kind);
-        let mut set =
-            render_stateful_set(plane, workload, kind.owner_reference(component), secrets_revision, &observed);
-        if kind != Role::Etcd {
+        let mut set = render_stateful_set(plane, workload, component.owner_reference(), secrets_revision, &observed);
+        if kind != ComponentKind::Etcd {
             apply_stateful_set(&objects, &set).await?;
-            return Ok(objects.observe(kind).state_for(plane, kind));
+            return Ok(objects.observe(kind).state(plane, kind));
         }
 
         objects.check_claims(kind)?;
         if let Some(service) = &workload.service {
-            let metadata = owned_metadata(plane, workload.kind, kind.owner_reference(component), &service.metadata);
+            let metadata = owned_metadata(plane, workload.kind, component.owner_reference(), &service.metadata);
             objects.apply(&Service { metadata, ..service.clone() }).await?;
         }
         let stored = objects.get::<ConfigMap>(&MemberConfig::name(plane));
@@ -110,7 +109,7 @@ impl Runtime for KubernetesRuntime {
         if config.bootstrapped || observed.stateful_set.is_none() {
             observed = objects.observe(kind);
         }
-        let mut state = observed.state_for(plane, kind);
+        let mut state = observed.state(plane, kind);
         state.not_applied.extend(overridden);
         report.add_to(&mut state);
         Ok(state)
@@ -129,15 +128,15 @@ impl Runtime for KubernetesRuntime {
     }
 
     async fn purge(&self, plane: &ControlPlane) -> Result<Progress, RuntimeError> {
-        for kind in Role::all().rev() {
+        for kind in ComponentKind::ALL.into_iter().rev() {
             if self.remove_role(plane, kind).await? == Progress::Pending {
                 return Ok(Progress::Pending);
             }
         }
         let objects = self.objects(plane).await;
-        let mut gone = objects.delete_named::<Service>(&plane.workload_name_for(Role::ApiServer)).await?;
+        let mut gone = objects.delete_named::<Service>(&plane.workload_name(ComponentKind::ApiServer)).await?;
         gone &= objects.delete_named::<ConfigMap>(&MemberConfig::name(plane)).await?;
-        for claim in objects.observe(Role::Etcd).claims.values() {
+        for claim in objects.observe(ComponentKind::Etcd).claims.values() {
             gone &= objects.delete(Some(claim)).await?;
         }
         Ok(if gone { Progress::Done } else { Progress::Pending })
@@ -147,12 +146,12 @@ impl Runtime for KubernetesRuntime {
 #[async_impl]
 impl NodeRuntime for KubernetesRuntime {
     async fn host_name(&self, plane: &ControlPlane) -> Option<String> {
-        let service = self.objects(plane).await.get::<Service>(&plane.workload_name_for(Role::ApiServer))?;
+        let service = self.objects(plane).await.get::<Service>(&plane.workload_name(ComponentKind::ApiServer))?;
         service_host_name(&service, self.exposure.node_address.as_deref())
     }
 
     async fn addresses(&self, plane: &ControlPlane, plan: &NetworkPlan) -> Result<Addresses, NodeProblem> {
-        let name = plane.workload_name_for(Role::ApiServer);
+        let name = plane.workload_name(ComponentKind::ApiServer);
         let service = self.objects(plane).await.get::<Service>(&name);
         service.and_then(|service| plan.addresses_of(&service, self.exposure.node_address.as_deref())).ok_or_else(
             || {
@@ -162,14 +161,6 @@ impl NodeRuntime for KubernetesRuntime {
                 NodeProblem::new(NodeReason::NoAddress, message)
             },
         )
-    }
-
-    async fn observe_scheduler(&self, plane: &ControlPlane) -> Result<WorkloadState, RuntimeError> {
-        Ok(self.objects(plane).await.observe(Role::Scheduler).state_for(plane, Role::Scheduler))
-    }
-
-    async fn remove_scheduler(&self, plane: &ControlPlane) -> Result<Progress, RuntimeError> {
-        self.remove_role(plane, Role::Scheduler).await
     }
 }
 

@@ -209,6 +209,7 @@ impl NestedLogicalRuntime {
         match kind {
             ComponentKind::Etcd | ComponentKind::ApiServer => self.tenants.suspend(&plane.uid).await,
             ComponentKind::ControllerManager => self.tenants.set_controllers_running(&plane.uid, false),
+            ComponentKind::Scheduler => {}
         }
         self.with_plane(plane, |applied| applied.running.remove(&kind));
     }
@@ -302,6 +303,7 @@ impl Runtime for NestedLogicalRuntime {
             ComponentKind::Etcd => return Ok(data_loss()),
             ComponentKind::ApiServer => self.ensure_server(desired, settings.seats).await?,
             ComponentKind::ControllerManager => self.tenants.set_controllers_running(&plane.uid, has_replicas),
+            ComponentKind::Scheduler => return Ok(WorkloadState::default()),
         }
         if has_replicas {
             let version = desired.workload.version.clone();
@@ -341,7 +343,7 @@ impl Runtime for NestedLogicalRuntime {
             ComponentKind::ApiServer => {
                 state.readiness = not_ready(ControlPlaneReason::WaitingForEtcd, "etcd is not running");
             }
-            ComponentKind::ControllerManager => {
+            ComponentKind::ControllerManager | ComponentKind::Scheduler => {
                 state.readiness = not_ready(ControlPlaneReason::WaitingForAPIServer, "the API server is not running");
             }
         }

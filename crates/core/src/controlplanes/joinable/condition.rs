@@ -1,12 +1,13 @@
 //! Computes a control plane's condition `Joinable`.
 
+use allotment_api::controlplanes::ComponentKind;
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::reasons::{ControlPlaneReason, NodeCondition, NodeReason};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 
+use crate::controlplanes::Problem;
 use crate::controlplanes::status::Report;
-use crate::controlplanes::{Problem, Role};
 use crate::nodes::{NodeProblem, condition};
 
 /// Checks that the API server serves with `revision`, which covers the settings for nodes, and that no program is
@@ -17,7 +18,7 @@ pub fn check_components(report: &Report, revision: Option<&str>) -> Result<(), N
     if let Some(problem) = stopped.find_map(|it| it.not_ready().filter(is_missing)) {
         return Err(problem.into());
     }
-    let apiserver = report.get_for(Role::ApiServer);
+    let apiserver = report.get(ComponentKind::ApiServer);
     let serving = apiserver.filter(|it| it.as_dependency().is_serving);
     // Without a revision, a rollout is in progress or a Secret is invalid.
     if revision.is_some() && serving.and_then(|it| it.state.secrets_revision.as_deref()) == revision {

@@ -9,10 +9,9 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::controlplanes::update::decide_update;
-use crate::controlplanes::{
-    Channels, ControlPlane, RenderInput, Role, Workload, from_scheduler, render_as, to_scheduler,
-};
+use crate::controlplanes::{Channels, ControlPlane, RenderInput, Workload, render};
 use crate::nodes::{NodeNetwork, NodeProblem};
+use allotment_api::controlplanes::{Component, ComponentKind};
 
 fn object<T: DeserializeOwned>(name: &str, spec: Value) -> T {
     serde_json::from_value(json!({"metadata": {"name": name, "namespace": "n", "uid": "u"}, "spec": spec})).unwrap()
@@ -22,16 +21,15 @@ fn plane() -> ControlPlane {
     ControlPlane::of(&object("c", json!({})), RuntimeKind::Kubernetes)
 }
 
-fn workload(role: Role, args: &[&str]) -> Workload {
+fn workload(role: ComponentKind, args: &[&str]) -> Workload {
     let (plane, pod) = (&plane(), json!({"containers": [{"name": role.program(), "args": args}]}));
     let patch = json!({
-        "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": plane.workload_name_for(role)},
+        "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": plane.workload_name(role)},
         "spec": {"template": {"spec": pod}},
     });
     let spec = &ComponentSpec { patches: vec![patch], replicas: Some(3), ..ComponentSpec::default() };
-    let input =
-        RenderInput { plane, kind: role.rules(), version: "1.36.3", spec, etcd_servers: &[], image_registry: None };
-    render_as(role, &Channels::embedded(), &input).unwrap()
+    let input = RenderInput { plane, kind: role, version: "1.36.3", spec, etcd_servers: &[], image_registry: None };
+    render(&Channels::embedded(), &input).unwrap()
 }
 
 /// Decides for pools given as source and network, oldest first. Both components get `args`.
@@ -43,8 +41,8 @@ fn plan(pools: &[(&str, Value)], recorded: Option<&NodeNetwork>, args: &[&str]) 
     NetworkPlan::decide(
         &pools,
         recorded,
-        &workload(Role::ApiServer, args),
-        Some(&workload(Role::ControllerManager, args)),
+        &workload(ComponentKind::ApiServer, args),
+        Some(&workload(ComponentKind::ControllerManager, args)),
     )
 }
 
@@ -90,7 +88,7 @@ fn unusable_networks_name_the_cause() {
 #[test]
 fn addresses_follow_the_patched_service_range() {
     let args = ["--service_cluster_ip_range", "10.200.0.7/24,fd00::/108"];
-    assert_eq!(first_service_ips(&workload(Role::ApiServer, &args)), ["10.200.0.1", "fd00::1"]);
+    assert_eq!(first_service_ips(&workload(ComponentKind::ApiServer, &args)), ["10.200.0.1", "fd00::1"]);
     assert_eq!(network(json!({}), &args).unwrap().dns.to_string(), "10.200.0.10");
 }
 
@@ -170,7 +168,7 @@ fn the_cluster_network_is_a_default_and_its_conflicts_name_the_field() {
 #[test]
 fn api_server_gets_a_tunnel_or_direct_routing() {
     let adapted = |tunnel: bool, args: &[&str]| {
-        let mut workload = workload(Role::ApiServer, args);
+        let mut workload = workload(ComponentKind::ApiServer, args);
         adapt_to_nodes(&mut workload, &plane(), &network(json!({"tunnel": tunnel}), &[]).unwrap(), None);
         workload
     };
@@ -188,7 +186,7 @@ fn api_server_gets_a_tunnel_or_direct_routing() {
 fn only_local_nodes_raise_the_burst_of_the_controller_manager() {
     let burst = |is_local: bool, args: &[&str]| {
         let network = NodeNetwork { is_local, ..network(json!({}), &[]).unwrap() };
-        let mut workload = workload(Role::ControllerManager, args);
+        let mut workload = workload(ComponentKind::ControllerManager, args);
         adapt_to_nodes(&mut workload, &plane(), &network, None);
         workload.flag("kube-api-burst").map(str::to_owned)
     };
@@ -212,7 +210,7 @@ fn default_scheduler_exists_only_while_it_is_needed_or_edited() {
     assert_eq!(decide(&[], false), None);
     for (scheduler, has_nodes) in [(&default, true), (&own, true), (&own, false), (&edited, false)] {
         assert_eq!(decide(&[scheduler], has_nodes), None);
-        assert_eq!(to_scheduler(from_scheduler(scheduler.clone())), *scheduler);
+        assert_eq!(NestedScheduler::from(Component::from(scheduler.clone())), *scheduler);
     }
 }
 
@@ -223,10 +221,11 @@ fn scheduler_follows_the_api_server_unless_it_has_a_version_or_channel() {
         (json!({"controlPlane": "c", "channel": "stable"}), "1.35.4"),
         (json!({"controlPlane": "c", "version": "1.37.0"}), "kube-scheduler 1.37.0 is newer than the API server"),
     ] {
-        let mut component = from_scheduler(object("c", spec));
+        let mut component = Component::from(object::<NestedScheduler>("c", spec));
         component.metadata.annotations.as_mut().unwrap().insert(names::RESOLVED_VERSION.into(), "1.35.4".into());
-        let plan =
-            decide_update(&component, Ok("1.36.3".into()), Some("1.36.3"), |_| Ok(workload(Role::Scheduler, &[])));
+        let plan = decide_update(&component, Ok("1.36.3".into()), Some((ComponentKind::ApiServer, "1.36.3")), |_| {
+            Ok(workload(ComponentKind::Scheduler, &[]))
+        });
         let outcome = plan.blocked.map(|it| it.message).or_else(|| plan.target?.0.version).unwrap();
         assert!(outcome.starts_with(expected), "{outcome}");
     }
@@ -238,6 +237,6 @@ fn channels_without_a_scheduler_offer_the_versions_of_the_api_server() {
     files.retain(|path, _| !path.contains("kube-scheduler"));
     files.get_mut("edge").unwrap().push_str("- {name: kube-scheduler, version: 1.35.1}\n");
     let channels = Channels::from_files(files).unwrap();
-    assert_eq!(channels.head_for(Role::Scheduler, "stable"), channels.head_for(Role::ApiServer, "stable"));
-    assert_eq!(channels.head_for(Role::Scheduler, "edge").unwrap(), "1.35.1");
+    assert_eq!(channels.head(ComponentKind::Scheduler, "stable"), channels.head(ComponentKind::ApiServer, "stable"));
+    assert_eq!(channels.head(ComponentKind::Scheduler, "edge").unwrap(), "1.35.1");
 }

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use k8s_openapi::api::core::v1::{PodSpec, Service, ServicePort, Volume, VolumeMount};
 use serde_json::json;
 
-use crate::controlplanes::{ControlPlane, SecretId, Workload};
+use crate::controlplanes::{ControlPlane, SecretKind, Workload};
 use crate::nodes::{TUNNEL_AUDIENCE, TUNNEL_SERVICE_ACCOUNT, images};
 
 pub const PROGRAM: &str = "proxy-server";
@@ -28,7 +28,7 @@ const HEALTH_PORT: u16 = 8134;
 pub struct Server<'a> {
     /// The Unix socket for the API server.
     pub socket: &'a str,
-    /// The directory with the files of [`SecretId::Tunnel`].
+    /// The directory with the files of [`SecretKind::Tunnel`].
     pub credentials: &'a str,
     pub agents: SocketAddrV4,
     pub health: SocketAddrV4,
@@ -137,7 +137,7 @@ pub(super) fn add_sidecar(apiserver: &mut Workload, plane: &ControlPlane, regist
             {"name": egress.name, "downwardAPI": {"items": [{"path": EGRESS_FILE, "fieldRef": annotation}]}},
             {
                 "name": credentials.name,
-                "secret": {"secretName": plane.secret_name_for(SecretId::Tunnel), "defaultMode": 0o440},
+                "secret": {"secretName": plane.secret_name(SecretKind::Tunnel), "defaultMode": 0o440},
             },
         ],
     });

@@ -1,8 +1,9 @@
 //! Adds the settings for nodes to rendered workloads. They are not in the templates, so custom templates get them too.
 
 use super::tunnel;
-use crate::controlplanes::{ControlPlane, Role, Workload};
+use crate::controlplanes::{ControlPlane, Workload};
 use crate::nodes::NodeNetwork;
+use allotment_api::controlplanes::ComponentKind;
 
 const JWKS_URI: &str = "https://kubernetes.default.svc/openid/v1/jwks";
 /// The controller manager sets up a ServiceAccount and a token for each controller before it runs any of them. With the
@@ -11,8 +12,8 @@ const STARTUP_BURST: &str = "300";
 
 /// Adds flags and the tunnel. A flag that the template or a patch sets stays as it is.
 pub fn adapt_to_nodes(workload: &mut Workload, plane: &ControlPlane, network: &NodeNetwork, registry: Option<&str>) {
-    match workload.role() {
-        Role::ApiServer => {
+    match workload.kind {
+        ComponentKind::ApiServer => {
             if let Some(ca) = workload.flag("client-ca-file").map(str::to_owned) {
                 default_flag(workload, "kubelet-certificate-authority", &ca);
             }
@@ -30,7 +31,7 @@ pub fn adapt_to_nodes(workload: &mut Workload, plane: &ControlPlane, network: &N
                 tunnel::add_sidecar(workload, plane, registry);
             }
         }
-        Role::ControllerManager => {
+        ComponentKind::ControllerManager => {
             default_flag(workload, "allocate-node-cidrs", "true");
             default_flag(workload, "cluster-cidr", &network.pod_cidr);
             // Other nodes take far longer to join, so their control planes need not restart for this flag.
@@ -38,7 +39,7 @@ pub fn adapt_to_nodes(workload: &mut Workload, plane: &ControlPlane, network: &N
                 default_flag(workload, "kube-api-burst", STARTUP_BURST);
             }
         }
-        Role::Etcd | Role::Scheduler => {}
+        ComponentKind::Etcd | ComponentKind::Scheduler => {}
     }
 }
 

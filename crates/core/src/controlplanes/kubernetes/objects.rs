@@ -7,22 +7,18 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference}
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::{Observed, SECRETS_REVISION, VERSION};
-use crate::controlplanes::{ControlPlane, Role, Workload};
+use crate::controlplanes::{ControlPlane, Workload};
 
 /// Adds the owner, and the labels that the runtime's watches select, to rendered metadata.
 pub fn owned_metadata(
     plane: &ControlPlane,
-    kind: ComponentKind,
+    role: ComponentKind,
     owner: OwnerReference,
     rendered: &ObjectMeta,
 ) -> ObjectMeta {
-    owned_metadata_for(plane, kind.into(), owner, rendered)
-}
-
-fn owned_metadata_for(plane: &ControlPlane, role: Role, owner: OwnerReference, rendered: &ObjectMeta) -> ObjectMeta {
     let mut metadata = rendered.clone();
     metadata.namespace = Some(plane.namespace.clone());
-    metadata.labels.get_or_insert_default().extend(plane.labels_for(role));
+    metadata.labels.get_or_insert_default().extend(plane.labels(role));
     metadata.owner_references = Some(vec![owner]);
     metadata
 }
@@ -35,7 +31,7 @@ pub fn render_stateful_set(
     secrets_revision: &str,
     observed: &Observed,
 ) -> StatefulSet {
-    let mut metadata = owned_metadata_for(plane, workload.role(), owner, &workload.stateful_set.metadata);
+    let mut metadata = owned_metadata(plane, workload.kind, owner, &workload.stateful_set.metadata);
     if let Some(version) = observed.running_version() {
         metadata.annotations.get_or_insert_default().insert(VERSION.to_owned(), version.to_owned());
     }

@@ -9,7 +9,7 @@ use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetStatus};
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, PersistentVolumeClaim, Pod};
 
 use super::{SECRETS_REVISION, VERSION, has_empty_volume};
-use crate::controlplanes::{ControlPlane, ETCD_CLIENT_PORT, Problem, Readiness, Role, WorkloadState};
+use crate::controlplanes::{ControlPlane, ETCD_CLIENT_PORT, Problem, Readiness, WorkloadState};
 use crate::metadata::annotation;
 
 /// The existing objects of one component.
@@ -32,11 +32,6 @@ impl Observed {
 
     /// Returns the state to report.
     pub fn state(&self, plane: &ControlPlane, kind: ComponentKind) -> WorkloadState {
-        self.state_for(plane, kind.into())
-    }
-
-    /// Works like [`Self::state`] for any role.
-    pub fn state_for(&self, plane: &ControlPlane, kind: Role) -> WorkloadState {
         let version = self.running_version();
         let mut state = WorkloadState {
             readiness: self.readiness(plane, kind),
@@ -46,7 +41,7 @@ impl Observed {
             secrets_revision: self.rolled_out(SECRETS_REVISION).map(str::to_owned),
             ..WorkloadState::default()
         };
-        if kind != Role::Etcd {
+        if kind != ComponentKind::Etcd {
             return state;
         }
         let mut ordinals = 0..self.replicas().unsigned_abs();
@@ -58,7 +53,7 @@ impl Observed {
         {
             let message = format!(
                 "all volumes of StatefulSet {} are empty, so etcd does not start; restore the volumes, or run `allot controlplane restore BACKUP`",
-                plane.workload_name_for(kind)
+                plane.workload_name(kind)
             );
             state.readiness = Readiness::NotReady(Problem::new(DataLoss, &message));
             state.data_loss = Some(message);
@@ -90,7 +85,7 @@ impl Observed {
         annotation(self.stateful_set.as_ref()?.spec.as_ref()?.template.metadata.as_ref()?, key)
     }
 
-    fn readiness(&self, plane: &ControlPlane, kind: Role) -> Readiness {
+    fn readiness(&self, plane: &ControlPlane, kind: ComponentKind) -> Readiness {
         if self.is_ready() {
             return Readiness::Ready;
         }
@@ -98,7 +93,7 @@ impl Observed {
             return Readiness::Stopped;
         }
         let namespace = &plane.namespace;
-        let name = plane.workload_name_for(kind);
+        let name = plane.workload_name(kind);
         let problem = self.pods.values().find_map(|pod| pod_problem(pod, kind, namespace));
         Readiness::NotReady(problem.unwrap_or_else(|| {
             Problem::new(Starting, format!("waiting for StatefulSet {name}; run `kubectl describe -n {namespace} statefulset/{name}` for details"))
@@ -106,7 +101,7 @@ impl Observed {
     }
 }
 
-pub(super) fn container(pod: &Pod, role: impl Into<Role>) -> Option<&ContainerStatus> {
+pub(super) fn container(pod: &Pod, role: impl Into<ComponentKind>) -> Option<&ContainerStatus> {
     let program = role.into().program();
     pod.status.as_ref()?.container_statuses.as_ref()?.iter().find(|container| container.name == program)
 }
@@ -115,7 +110,7 @@ pub(super) fn last_exit(container: &ContainerStatus) -> Option<&ContainerStateTe
     container.state.iter().chain(&container.last_state).find_map(|state| state.terminated.as_ref())
 }
 
-fn member(pod: &Pod, kind: Role) -> Member {
+fn member(pod: &Pod, kind: ComponentKind) -> Member {
     let container = container(pod, kind);
     let exit = container.and_then(last_exit);
     Member {
@@ -126,7 +121,7 @@ fn member(pod: &Pod, kind: Role) -> Member {
 }
 
 /// Explains why a Pod is stuck. The kubelet's messages are left out, because they change with every retry.
-fn pod_problem(pod: &Pod, kind: Role, namespace: &str) -> Option<Problem> {
+fn pod_problem(pod: &Pod, kind: ComponentKind, namespace: &str) -> Option<Problem> {
     let name = pod.metadata.name.as_deref().filter(|_| pod.metadata.deletion_timestamp.is_none())?;
     let problem = |reason, cause: &str, verb: &str| {
         Problem::new(reason, format!("Pod {name} {cause}; run `kubectl {verb} -n {namespace} pod/{name}` for details"))

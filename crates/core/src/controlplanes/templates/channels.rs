@@ -18,7 +18,7 @@ use allotment_machinery::yaml;
 use serde::Deserialize;
 
 use super::template::Template;
-use crate::controlplanes::{Problem, Role};
+use crate::controlplanes::Problem;
 
 macro_rules! embed {
     ($($path:literal),* $(,)?) => { &[$(($path, include_str!(concat!("../../../embedded/channels/", $path)))),*] };
@@ -52,7 +52,7 @@ pub struct ChannelsError {
 struct Index {
     /// The text of each channel's file.
     channels: BTreeMap<String, String>,
-    packages: BTreeMap<(Role, Version), Package>,
+    packages: BTreeMap<(ComponentKind, Version), Package>,
 }
 
 #[derive(Debug)]
@@ -100,11 +100,6 @@ impl Channels {
 
     /// Returns the versions of a component, oldest first, each with the channels that list it.
     pub fn versions(&self, kind: ComponentKind) -> impl DoubleEndedIterator<Item = (&Version, &BTreeSet<String>)> {
-        self.versions_for(kind.into())
-    }
-
-    /// Works like [`Self::versions`] for any role.
-    pub fn versions_for(&self, kind: Role) -> impl DoubleEndedIterator<Item = (&Version, &BTreeSet<String>)> {
         let packages = self.index().packages.iter().filter(move |((of, _), _)| *of == kind);
         packages.map(|((_, version), package)| (version, &package.channels))
     }
@@ -114,30 +109,22 @@ impl Channels {
     /// # Errors
     /// Returns `TemplateNotFound` if the channel does not exist or does not list the component.
     pub fn head(&self, kind: ComponentKind, channel: &str) -> Result<String, Problem> {
-        self.head_for(kind.into(), channel)
-    }
-
-    /// Works like [`Self::head`] for any role.
-    ///
-    /// # Errors
-    /// Returns `TemplateNotFound`.
-    pub fn head_for(&self, kind: Role, channel: &str) -> Result<String, Problem> {
-        let head = self.versions_for(kind).rfind(|(_, channels)| channels.contains(channel));
+        let head = self.versions(kind).rfind(|(_, channels)| channels.contains(channel));
         head.map(|(version, _)| version.to_string()).ok_or_else(|| self.not_found(kind, "channel", channel))
     }
 
-    pub(super) fn template(&self, kind: Role, version: &str) -> Result<&Template, Problem> {
+    pub(super) fn template(&self, kind: ComponentKind, version: &str) -> Result<&Template, Problem> {
         let package = parse_version(version).ok().and_then(|version| self.index().packages.get(&(kind, version)));
         package.map(|package| &*package.template).ok_or_else(|| self.not_found(kind, "version", version))
     }
 
-    fn not_found(&self, kind: Role, field: &str, value: &str) -> Problem {
+    fn not_found(&self, kind: ComponentKind, field: &str, value: &str) -> Problem {
         let list = |items: Vec<String>| if items.is_empty() { "none".to_owned() } else { items.join(", ") };
-        let channels: BTreeSet<_> = self.versions_for(kind).flat_map(|(_, channels)| channels).collect();
+        let channels: BTreeSet<_> = self.versions(kind).flat_map(|(_, channels)| channels).collect();
         let message = format!(
             "spec.{field}: there is no {} template for {field} {value:?}; use an available version ({}) or channel ({})",
             kind.program(),
-            list(self.versions_for(kind).map(|(version, _)| version.to_string()).collect()),
+            list(self.versions(kind).map(|(version, _)| version.to_string()).collect()),
             list(channels.into_iter().cloned().collect()),
         );
         Problem::new(ControlPlaneReason::TemplateNotFound, message)
@@ -195,9 +182,9 @@ impl Index {
                 index.packages.insert((kind, version), Package { template, channels: BTreeSet::new() });
             }
         }
-        let scheduler = Arc::clone(shared.entry(Role::Scheduler).or_insert_with(|| {
+        let scheduler = Arc::clone(shared.entry(ComponentKind::Scheduler).or_insert_with(|| {
             let files = [("manifest.yaml".to_owned(), DEFAULT_SCHEDULER.to_owned())].into();
-            Arc::new(Template::parse(Role::Scheduler, files).expect("the embedded template is valid"))
+            Arc::new(Template::parse(ComponentKind::Scheduler, files).expect("the embedded template is valid"))
         }));
         for (name, text) in &channels {
             index.add_channel(name, text, &shared).map_err(|problem| ChannelsError { path: name.clone(), problem })?;
@@ -209,17 +196,23 @@ impl Index {
     /// Gives each API server version a scheduler, in those of its channels that list no scheduler themselves.
     fn add_schedulers(&mut self, template: &Arc<Template>) {
         let of = |role| self.packages.iter().filter(move |((of, _), _)| *of == role);
-        let explicit: BTreeSet<_> = of(Role::Scheduler).flat_map(|(_, package)| package.channels.clone()).collect();
-        let implied: Vec<_> = of(Role::ApiServer)
+        let explicit: BTreeSet<_> =
+            of(ComponentKind::Scheduler).flat_map(|(_, package)| package.channels.clone()).collect();
+        let implied: Vec<_> = of(ComponentKind::ApiServer)
             .map(|((_, version), package)| (version.clone(), &package.channels - &explicit))
             .collect();
         for (version, channels) in implied {
             let new = || Package { template: template.clone(), channels: BTreeSet::new() };
-            self.packages.entry((Role::Scheduler, version)).or_insert_with(new).channels.extend(channels);
+            self.packages.entry((ComponentKind::Scheduler, version)).or_insert_with(new).channels.extend(channels);
         }
     }
 
-    fn add_channel(&mut self, channel: &str, text: &str, shared: &BTreeMap<Role, Arc<Template>>) -> Result<(), String> {
+    fn add_channel(
+        &mut self,
+        channel: &str,
+        text: &str,
+        shared: &BTreeMap<ComponentKind, Arc<Template>>,
+    ) -> Result<(), String> {
         let document = yaml::parse(text).map_err(|error| error.to_string())?;
         let file: ChannelFile = super::template::decode(&document)?;
         for ChannelEntry { name, version } in file.manifests {
@@ -237,8 +230,8 @@ impl Index {
     }
 }
 
-fn parse_kind(name: &str) -> Result<Role, String> {
-    let kind = Role::all().find(|kind| kind.program() == name);
+fn parse_kind(name: &str) -> Result<ComponentKind, String> {
+    let kind = ComponentKind::ALL.into_iter().find(|kind| kind.program() == name);
     kind.ok_or_else(|| {
         format!("unknown package {name:?}; use etcd, kube-apiserver, kube-controller-manager or kube-scheduler")
     })

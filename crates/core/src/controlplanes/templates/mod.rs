@@ -11,4 +11,4 @@ mod tests;
 
 pub use channels::{Channels, ChannelsError, is_valid_channel_name, is_valid_template_version};
 pub use patch::{PatchError, validate_patch_targets};
-pub use render::{RenderInput, render, render_as, validate_patches, validate_patches_as};
+pub use render::{RenderInput, render, validate_patches};

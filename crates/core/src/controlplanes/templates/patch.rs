@@ -61,7 +61,7 @@ fn apply(workload: &mut Workload, patch: &serde_json::Value) -> Result<(), Strin
     }
     match (api_version, kind, &mut workload.service) {
         ("apps/v1", "StatefulSet", _) if is_own => {
-            let program = workload.role().program();
+            let program = workload.kind.program();
             let command = container_patch(&mut patch, program).map(CommandPatch::take).transpose()?;
             workload.stateful_set = merge(&workload.stateful_set, patch, &STATEFUL_SET)?;
             let containers = containers_mut(&mut workload.stateful_set);

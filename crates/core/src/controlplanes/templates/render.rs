@@ -8,7 +8,7 @@ use super::channels::Channels;
 use super::flags::flag_name;
 use super::patch::{self, PatchError};
 use super::template::{Variables, containers_mut};
-use crate::controlplanes::{ControlPlane, ETCD_CLIENT_PORT, Problem, Role, SecretKind, Secrets, Workload};
+use crate::controlplanes::{ControlPlane, ETCD_CLIENT_PORT, Problem, SecretKind, Secrets, Workload};
 use crate::nodes::images::DEFAULT_REGISTRY;
 
 const CSR_SIGNING_FLAGS: [&str; 2] = ["--cluster-signing-cert-file=", "--cluster-signing-key-file="];
@@ -35,15 +35,7 @@ pub struct RenderInput<'a> {
 /// # Errors
 /// Returns `TemplateNotFound` or `PatchInvalid`.
 pub fn render(channels: &Channels, input: &RenderInput<'_>) -> Result<Workload, Problem> {
-    render_as(input.kind.into(), channels, input)
-}
-
-/// Works like [`render`] for any role.
-///
-/// # Errors
-/// Returns `TemplateNotFound` or `PatchInvalid`.
-pub fn render_as(role: Role, channels: &Channels, input: &RenderInput<'_>) -> Result<Workload, Problem> {
-    let mut workload = render_unpatched(role, channels, input)?;
+    let mut workload = render_unpatched(channels, input)?;
     patch::apply_all(&mut workload, &input.spec.patches)
         .map_err(|error| Problem::new(ControlPlaneReason::PatchInvalid, error.to_string()))?;
     Ok(workload)
@@ -54,21 +46,13 @@ pub fn render_as(role: Role, channels: &Channels, input: &RenderInput<'_>) -> Re
 /// # Errors
 /// Returns the first patch that cannot be applied.
 pub fn validate_patches(channels: &Channels, input: &RenderInput<'_>) -> Result<(), PatchError> {
-    validate_patches_as(input.kind.into(), channels, input)
-}
-
-/// Works like [`validate_patches`] for any role.
-///
-/// # Errors
-/// Returns the first patch that cannot be applied.
-pub fn validate_patches_as(role: Role, channels: &Channels, input: &RenderInput<'_>) -> Result<(), PatchError> {
-    match render_unpatched(role, channels, input) {
+    match render_unpatched(channels, input) {
         Ok(mut workload) => patch::apply_all(&mut workload, &input.spec.patches),
         Err(_) => Ok(()),
     }
 }
 
-fn render_unpatched(role: Role, channels: &Channels, input: &RenderInput<'_>) -> Result<Workload, Problem> {
+fn render_unpatched(channels: &Channels, input: &RenderInput<'_>) -> Result<Workload, Problem> {
     let RenderInput { plane, kind, version, spec, .. } = *input;
     let etcd_servers = match input.etcd_servers {
         [] => {
@@ -85,12 +69,12 @@ fn render_unpatched(role: Role, channels: &Channels, input: &RenderInput<'_>) ->
         // A single replica would only wait for its predecessor's Lease to expire.
         leader_elect: spec.replicas() > 1 && plane.runtime == RuntimeKind::Kubernetes,
     };
-    let expanded = channels.template(role, version)?.expand(&variables);
+    let expanded = channels.template(kind, version)?.expand(&variables);
     let (mut stateful_set, mut service) =
         expanded.map_err(|problem| Problem::new(ControlPlaneReason::TemplateNotFound, problem))?;
 
-    let name = plane.workload_name_for(role);
-    let labels = plane.labels_for(role);
+    let name = plane.workload_name(kind);
+    let labels = plane.labels(kind);
     let identify = |metadata: &mut ObjectMeta| {
         metadata.name = Some(name.clone());
         metadata.namespace = Some(plane.namespace.clone());

@@ -4,14 +4,13 @@
 
 use std::collections::BTreeMap;
 
+use allotment_api::controlplanes::ComponentKind;
 use allotment_machinery::json::{self, Value};
 use allotment_machinery::yaml;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Container, Service};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-
-use crate::controlplanes::Role;
 
 /// The manifests of one package.
 #[derive(Debug)]
@@ -34,7 +33,7 @@ pub(super) struct Variables<'a> {
 
 impl Template {
     /// Parses and validates a package's files, given by name.
-    pub(super) fn parse(role: Role, files: BTreeMap<String, String>) -> Result<Template, String> {
+    pub(super) fn parse(role: ComponentKind, files: BTreeMap<String, String>) -> Result<Template, String> {
         let mut stateful_set = None;
         let mut service = None;
         for (name, text) in &files {
@@ -53,7 +52,7 @@ impl Template {
                 }
             }
         }
-        if service.is_none() && matches!(role, Role::Etcd | Role::ApiServer) {
+        if service.is_none() && matches!(role, ComponentKind::Etcd | ComponentKind::ApiServer) {
             return Err("the package needs a Service".to_owned());
         }
         let template =

@@ -48,8 +48,8 @@ fn container_patch(kind: ComponentKind, mut container: Value) -> Value {
 
 #[test]
 fn every_version_renders_with_known_secrets() {
-    let secrets = SecretKind::ALL.map(|secret| json!(plane().secret_name(secret)));
-    for kind in ComponentKind::ALL {
+    let secrets = SecretKind::WITHOUT_NODES.map(|secret| json!(plane().secret_name(secret)));
+    for kind in ComponentKind::REFERENCED {
         for (version, _) in Channels::embedded().versions(kind) {
             let workload = render_spec(kind, json!({"version": version.to_string()})).unwrap();
             let pod = pod(&workload);
@@ -67,7 +67,7 @@ fn every_version_renders_with_known_secrets() {
 #[test]
 fn stable_lists_the_newest_release_of_each_minor() {
     let channels = Channels::embedded();
-    for kind in ComponentKind::ALL {
+    for kind in ComponentKind::REFERENCED {
         for (version, listed) in channels.versions(kind) {
             let newest = channels.versions(kind).rfind(|(other, _)| other.minor == version.minor).unwrap().0;
             let was_released = version.to_string() == "3.5.21";

@@ -13,6 +13,7 @@ use crate::nodes::{Machine, NodeProblem, Start};
 
 fn apiserver(applied_version: Option<&str>) -> Component {
     let mut component = Component {
+        control_plane: None,
         kind: ComponentKind::ApiServer,
         metadata: Default::default(),
         spec: ComponentSpec::default(),

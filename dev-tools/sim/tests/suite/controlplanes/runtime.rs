@@ -51,7 +51,8 @@ impl SimulatedRuntime {
         {
             return;
         }
-        for earlier in ComponentKind::ALL.into_iter().filter(|kind| *kind < workload.kind && !plane.initialized) {
+        for earlier in ComponentKind::REFERENCED.into_iter().filter(|kind| *kind < workload.kind && !plane.initialized)
+        {
             let earlier = machine.running.get(&plane.workload_name(earlier));
             assert!(earlier.is_none_or(|earlier| earlier.ready_at <= Instant::now()), "{name} started too early");
         }

@@ -79,7 +79,7 @@ impl Plane {
         let platform = harness::client(&env.kubeconfig()).await;
         let mut plane = Plane { platform, name: name.to_owned(), dir: env.data().join("control-planes") };
         let (metadata, mut references) = (json!({"name": name}), json!({}));
-        for kind in ComponentKind::ALL {
+        for kind in ComponentKind::REFERENCED {
             let object = json!({"apiVersion": names::API_VERSION, "kind": kind.kind(), "metadata": metadata, "spec": spec(kind)});
             create(&plane.components(kind), object).await;
             references[kind.field()] = metadata.clone();

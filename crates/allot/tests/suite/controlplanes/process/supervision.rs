@@ -27,7 +27,7 @@ async fn kills_and_shutdown_lose_no_write() {
     let plane = Plane::create(&env, "a", |_| json!({})).await;
     let writer = Writer::start(plane.ready().await).await;
 
-    let (mut victims, random) = (ComponentKind::ALL, RandomState::new());
+    let (mut victims, random) = (ComponentKind::REFERENCED, RandomState::new());
     victims.sort_by_key(|kind| random.hash_one(kind.suffix()));
     for kind in victims {
         let version = plane.api().get("a").await.unwrap().resource_version().unwrap();
