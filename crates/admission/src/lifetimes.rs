@@ -13,7 +13,6 @@ use k8s_openapi::jiff::Timestamp;
 
 /// A write of a ClusterRequest's spec.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct LifetimeChange {
     /// The request as it would be stored.
     pub new: ClusterRequest,

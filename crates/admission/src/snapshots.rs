@@ -11,7 +11,6 @@ use allotment_machinery::names::{dns1123_label, dns1123_subdomain};
 
 /// A write whose author needs a permission. The names are valid.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum SnapshotUse {
     /// A new ClusterSnapshot of this ClusterRequest.
     Take(ObjectKey),

@@ -60,7 +60,6 @@ pub const SOURCE_HOST_NAMES: &str = "virtual.allotment.dev/source-host-names";
     root = "HostConfig",
     status = "HostStatus",
     derive = "PartialEq",
-    attr = "non_exhaustive",
     doc = "A ProviderConfig describes a host: a cluster that runs the Pods of virtual clusters. A ClusterProvider with \
      the package builtin:virtual publishes it as a profile with the same name.",
     printcolumn(name = "Provider", type_ = "string", json_path = ".spec.providerRef"),
@@ -69,7 +68,6 @@ pub const SOURCE_HOST_NAMES: &str = "virtual.allotment.dev/source-host-names";
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct HostConfigSpec {
     /// Name of the ClusterProvider that uses this ProviderConfig.
     #[schemars(length(min = 1, max = 253))]
@@ -178,7 +176,6 @@ pub struct HostConfigSpec {
 /// The move of a host's clusters. They keep their names, objects and kubeconfigs, but their Services get new addresses.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct HostDrain {
     /// The host that takes the clusters. By default, the scheduler selects one for each.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -224,7 +221,6 @@ impl HostConfigSpec {
 /// The source of a host's address and credentials.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct HostSource {
     /// A Secret in the `allot-planes` namespace with a kubeconfig. `allot create host` creates it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -240,7 +236,6 @@ pub struct HostSource {
 /// The Pod Security level that the host enforces. Defaults to `baseline`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum PodSecurityLevel {
     /// Prevents known privilege escalations.
     #[default]
@@ -251,7 +246,6 @@ pub enum PodSecurityLevel {
 
 /// The treatment of containers that set no limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub enum ResourcePolicy {
     /// A container gets small default limits, or its requests if those are higher.
     #[default]
@@ -263,7 +257,6 @@ pub enum ResourcePolicy {
 /// A Service of the host that appears in virtual clusters.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct SharedService {
     /// The Service's namespace.
     #[schemars(length(min = 1, max = 63))]
@@ -280,7 +273,6 @@ pub struct SharedService {
 /// The publication of Ingresses, HTTPRoutes and GRPCRoutes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct IngressSettings {
     /// The offered IngressClasses. The first is the default. The list can be empty if the host offers Gateways.
     #[schemars(length(max = 64), inner(length(min = 1, max = 253)))]
@@ -329,7 +321,6 @@ pub struct IngressSettings {
 
 /// A Gateway of the host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct OfferedGateway {
     /// The Gateway's namespace.
     #[schemars(length(min = 1, max = 63))]
@@ -341,7 +332,6 @@ pub struct OfferedGateway {
 
 /// A domain whose host names the clusters of one team can use. One cluster holds a name at a time.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct TeamDomain {
     /// The namespace of the team's ClusterRequests.
     #[schemars(length(min = 1, max = 63))]
@@ -354,7 +344,6 @@ pub struct TeamDomain {
 /// The results of the host's checks.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct HostStatus {
     /// The conditions `Ready`, `Connected`, `PlatformReachable`, `NetworkIsolated`, `Schedulable` and `Dns`, and one for
     /// each optional feature.

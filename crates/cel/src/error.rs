@@ -40,7 +40,6 @@ impl CompileError {
 
 /// A failed evaluation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum EvalError {
     /// The expression exceeded its own limit or the [`Budget`](crate::Budget). No operator ignores this error.
     #[error("operation cancelled: actual cost limit exceeded")]

@@ -156,7 +156,6 @@ impl Program {
 
 /// The static type of a program's result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ResultType {
     /// `bool`
     Bool,

@@ -18,7 +18,6 @@ pub const LATEST_DEFAULTS: [(&str, &str); 2] = [(STRICT_DEFAULTS, "true"), (DEFA
 
 /// The release whose defaults a platform has. Each is stricter than the one before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Defaults {
     /// Version 0.2 or earlier.
     V0_2,

@@ -20,7 +20,6 @@ pub trait TokenLifetimes: Debug + Send + Sync {
 
 /// The claims of a ServiceAccount token that decisions need.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct TokenFacts {
     /// The UID of the token's ServiceAccount.
     pub service_account_uid: String,

@@ -12,7 +12,6 @@ use crate::requests::RETENTION;
 
 /// One running copy of a platform. Its replicas share it, a migration keeps it, and a restore replaces it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Instance {
     /// A random ID. It is empty until the platform first needs it.
     pub id: String,
@@ -33,7 +32,6 @@ pub struct HolderRecord {
 
 /// The reason why an instance must not change a target. Tenants can read the messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum NotHolder {
     /// The target comes from a backup, and no takeover was requested.
     #[error(

@@ -24,7 +24,6 @@ pub struct KindSchema {
 
 /// The typing mistakes in an object. Each list has at most [`MAX_ERRORS`] entries.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct Mistakes {
     /// Unknown fields that strict field validation rejects.
     pub unknown: Vec<String>,

@@ -28,7 +28,6 @@ pub const ROUTE_DELAY: Duration = Duration::from_secs(5);
 
 /// The settings of a cluster's request and Purposes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Policy {
     pub has_request: bool,
     pub is_requested: bool,
@@ -43,7 +42,6 @@ pub struct Policy {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Phase {
     #[default]
     Awake,
@@ -55,7 +53,6 @@ pub enum Phase {
 /// The content of the Cluster's annotation. A cluster that is simply awake has none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Record {
     pub phase: Phase,
     /// Whether activity leaves the cluster asleep.
@@ -83,7 +80,6 @@ pub struct Record {
 /// One uninterrupted stop of a cluster's Pods for a transfer of its volumes (docs/adr/volumes.md#the-hold).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Hold {
     pub holder: Holder,
     /// A random ID. Pods may have changed the volumes between two holds, so their data must not be mixed.
@@ -96,7 +92,6 @@ pub struct Hold {
 /// The operation that reads the volumes of a held cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub enum Holder {
     /// One version of a ClusterSnapshot in the namespace of the cluster's request.
     Snapshot {
@@ -108,7 +103,6 @@ pub enum Holder {
 
 /// A request for a hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct HoldRequest {
     pub holder: Holder,
     /// Whether the hold starts even while a Job runs.
@@ -117,7 +111,6 @@ pub struct HoldRequest {
 
 /// The desired state of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Verdict {
     /// The cluster is awake, and must be checked again at this time.
     Awake(Option<Timestamp>),

@@ -18,7 +18,6 @@ use crate::metadata::annotation;
     "annotation {annotation} of Cluster {cluster} is damaged: {cause}; an administrator must restore its value from a \
      backup, or remove it. You can still delete the cluster"
 )]
-#[non_exhaustive]
 pub struct DamagedState {
     pub annotation: &'static str,
     cluster: String,

@@ -24,7 +24,6 @@ pub fn client_builder(verifier: Arc<dyn ServerCertVerifier>) -> ConfigBuilder<Cl
 
 /// An unusable client certificate or key. The message completes a sentence such as "the file has".
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum IdentityError {
     /// There is no certificate.
     #[error("a client certificate that is not PEM")]

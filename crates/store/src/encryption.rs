@@ -38,7 +38,6 @@ pub struct KeyId([u8; KEY_ID_LEN]);
 
 /// An error in the text of a key file. It never quotes the text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum KeyFileError {
     /// The file has only comments and blank lines.
     #[error("the file contains no key")]
@@ -53,7 +52,6 @@ pub enum KeyFileError {
 
 /// An error decrypting a value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum DecryptError {
     /// The data is encrypted, and the caller has no keyring.
     #[error("the data is encrypted with key {id}; pass the file that contains this key as --encryption-key-file")]

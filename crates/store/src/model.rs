@@ -187,7 +187,6 @@ impl Template {
 
 /// The source of a tenant's initial objects.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Origin {
     /// A template of this size.
     Template(Usage),

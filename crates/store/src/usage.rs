@@ -18,7 +18,6 @@ pub struct Usage {
 
 /// The disk space of a store, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct DiskSpace {
     /// The space that the store can still write to.
     pub available: u64,

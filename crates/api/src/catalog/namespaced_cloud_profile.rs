@@ -37,7 +37,6 @@ use super::{
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct NamespacedCloudProfileSpec {
     /// The CloudProfile to extend. Immutable.
     #[serde(default)]
@@ -83,7 +82,6 @@ pub struct NamespacedCloudProfileSpec {
 
 /// A reference to the parent CloudProfile.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct NamespacedParent {
     /// Must be `CloudProfile`, which is the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -98,7 +96,6 @@ pub struct NamespacedParent {
 /// Observed state of the NamespacedCloudProfile.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct NamespacedCloudProfileStatus {
     /// The `metadata.generation` that this status is based on.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -80,7 +80,6 @@ pub struct NestedControlPlaneStatus {
 
 /// The fields of a control plane's status that [`NestedControlPlaneStatus`] lacks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct StatusVersions {
     /// The form of `version` in Cluster API's v1beta2 contract.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -89,7 +88,6 @@ pub struct StatusVersions {
 
 /// A running version.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct StatusVersion {
     /// The version, with a leading `v`.
     pub version: String,

@@ -6,7 +6,6 @@ use crate::traits::{DOMAIN_PREFIX, FEATURE_PREFIX, HTTP_PORT_PREFIX};
 
 /// An optional feature of a host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Feature {
     /// Claims get volumes.
     Volumes,

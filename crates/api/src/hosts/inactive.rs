@@ -8,7 +8,6 @@ use crate::requests::Cluster;
 
 /// An object of a virtual cluster that admits outside clients once the host offers what it needs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct InactiveObject {
     /// `KIND NAMESPACE/NAME`.
     pub object: String,
@@ -19,7 +18,6 @@ pub struct InactiveObject {
 /// A setting of the host that an object waits for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub enum Need {
     /// An IngressClass with this name, or any if the name is empty.
     IngressClass(String),

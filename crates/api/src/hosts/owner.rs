@@ -8,7 +8,6 @@ use super::HostConfigSpec;
 /// The settings of an owner's host. Its clusters need no protection from each other, so they have every freedom.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct OwnerSettings {
     /// If true, the host also serves other people, and its clusters have only the freedoms in `keep`. The platform sets
     /// it when another person gets access.
@@ -29,7 +28,6 @@ pub struct OwnerSettings {
 /// `no-quota` or `published-names`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Freedom {
     /// Ingresses and routes can have any host name that no other cluster holds.
     HostNames,

@@ -25,7 +25,6 @@ use crate::requests::conditions_schema;
 #[kube(printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason"))]
 #[kube(printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"))]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct NodePoolSpec {
     /// Name of the NestedControlPlane in the same namespace. It is immutable.
     #[schemars(length(min = 1, max = 253))]
@@ -42,7 +41,6 @@ pub struct NodePoolSpec {
 /// The desired state of a pool.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct PoolTemplate {
     /// Where the machines come from. Set exactly one field. The choice is immutable.
     pub source: MachineSource,
@@ -71,7 +69,6 @@ pub struct PoolTemplate {
 /// The machine type, image and root volume of a pool.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct MachineSettings {
     /// The machine type, for `${MACHINE_TYPE}`.
     #[serde(default, rename = "type", skip_serializing_if = "Option::is_none")]
@@ -92,7 +89,6 @@ pub struct MachineSettings {
 
 /// A taint of a Node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct NodeTaint {
     /// The taint's key.
     pub key: String,
@@ -105,7 +101,6 @@ pub struct NodeTaint {
 
 /// The network of a cluster with nodes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct PoolNetwork {
     /// The IPv4 range of Pods, from which each node gets a /24. It is immutable. Defaults to the range of the Cluster
     /// API Cluster, or else `10.244.0.0/16`, and for local nodes to a range that the machine does not route.
@@ -138,7 +133,6 @@ pub struct PoolNetwork {
 
 /// The add-ons of a cluster with nodes. Every cluster has `kube-proxy`, `coredns` and `konnectivity-agent`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct PoolAddOns {
     /// The optional add-ons of local nodes: `volumes`, `network-policies`, `metrics`, `ingress`, `load-balancers` and
     /// `registry`. Unless a ProviderConfig lists some, its new pools get all except `registry`.
@@ -157,7 +151,6 @@ pub struct PoolAddOns {
 /// The observed state of a pool.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct NodePoolStatus {
     /// Number of nodes that have joined.
     #[serde(default)]

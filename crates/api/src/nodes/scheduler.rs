@@ -18,7 +18,6 @@ use crate::controlplanes::{CommonStatus, Component, ComponentKind, ComponentSpec
 #[kube(printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason"))]
 #[kube(printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"))]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct NestedSchedulerSpec {
     /// Name of the NestedControlPlane in the same namespace. It is immutable.
     #[schemars(length(min = 1, max = 253))]

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 /// Where the machines come from. Set exactly one field. The choice is immutable.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct MachineSource {
     /// Machines that you join with the command from `allot node join-command`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -22,13 +21,11 @@ pub struct MachineSource {
 
 /// The settings of manual nodes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct ManualSource {}
 
 /// The settings of local nodes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct LocalSource {
     /// If true, the nodes get no Pod network, so that you can install your own. It is immutable.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -53,7 +50,6 @@ pub struct LocalSource {
 /// The connections that Pods can still open to the platform's machine, in addition to those to their API server.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct MachineFirewall {
     /// TCP ports that stay open at every address.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -68,7 +64,6 @@ pub struct MachineFirewall {
 /// A directory of the platform's machine that `hostPath` volumes can use.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Mount {
     /// The absolute path of the directory on the machine.
     #[schemars(length(min = 1, max = 4096))]
@@ -91,7 +86,6 @@ impl Mount {
 /// The settings of nodes from Cluster API.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ClusterApiSource {
     /// The infrastructure provider's machine template.
     pub infrastructure_ref: InfrastructureRef,
@@ -122,7 +116,6 @@ pub struct ClusterApiSource {
 /// The ID that an infrastructure provider has for a machine image.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ProviderImage {
     /// Name of the image.
     #[schemars(length(min = 1, max = 253))]
@@ -146,7 +139,6 @@ pub struct ProviderImage {
 /// A reference to a template of an infrastructure provider.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct InfrastructureRef {
     /// API group without a version, such as `infrastructure.cluster.x-k8s.io`.
     pub api_group: String,
@@ -159,7 +151,6 @@ pub struct InfrastructureRef {
 /// The field of a [`MachineSource`] that is set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum SourceKind {
     /// [`MachineSource::manual`]
     Manual,

@@ -9,7 +9,6 @@ use crate::nodes::{MachineSource, PoolAddOns, PoolNetwork, PoolTemplate, SourceK
 /// The machines of a Seed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct SeedMachines {
     /// Where the machines come from. Set exactly one field. While the Seed hosts Shoots, only the machine and
     /// bootstrap templates, `machineFields` and `images` can change.

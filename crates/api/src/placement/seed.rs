@@ -121,7 +121,6 @@ pub struct SeedScheduling {
 
 /// The treatment of a Shoot whose workers are in none of a Seed's zones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[non_exhaustive]
 pub enum ZoneSelection {
     /// The Seed ranks last.
     Prefer,

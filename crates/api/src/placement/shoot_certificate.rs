@@ -18,7 +18,6 @@ use crate::requests::conditions_schema;
     namespaced,
     status = "ShootCertificateStatus",
     derive = "PartialEq",
-    attr = "non_exhaustive",
     doc = "A ShootCertificate requests an admin client certificate for a Shoot. Its author needs permission to create \
      shoots/adminkubeconfig. The platform deletes the object after five minutes.",
     printcolumn(name = "Shoot", type_ = "string", json_path = ".spec.shootName"),
@@ -26,7 +25,6 @@ use crate::requests::conditions_schema;
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ShootCertificateSpec {
     /// Name of the Shoot in the same namespace.
     #[schemars(length(max = 253), regex(pattern = "^[a-z0-9][-.a-z0-9]*$"))]
@@ -49,7 +47,6 @@ pub struct ShootCertificateSpec {
 /// The result of the request. It contains nothing secret.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ShootCertificateStatus {
     /// Conditions: `Ready`, which is true if the certificate was issued. It does not change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

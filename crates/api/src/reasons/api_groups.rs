@@ -2,13 +2,13 @@
 
 string_enums! {
     /// The condition of a ClusterRequest with `spec.apiGroups`.
-    ApiGroupCondition [non_exhaustive] {
+    ApiGroupCondition {
         /// The tenant owns all API groups that it asks for, and can install their CRDs.
         APIGroupsOwned,
     }
 
     /// Reasons for the `APIGroupsOwned` condition. A request that is not granted can have one in `status.reason`.
-    ApiGroupReason [non_exhaustive] {
+    ApiGroupReason {
         /// The tenant owns the groups. The message says in which namespaces it can reach their objects.
         Owned,
         /// The Cluster is dedicated, so its tenant needs to own no groups.

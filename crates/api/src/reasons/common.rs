@@ -118,7 +118,7 @@ string_enums! {
     }
 
     /// Reasons for writes that an external API server stored although admission could not vouch for them.
-    AdmissionReason [non_exhaustive] {
+    AdmissionReason {
         /// A field that needs a special permission was written without the webhooks. Revert the change, or accept it.
         AdmissionBypassed,
     }

@@ -2,7 +2,7 @@
 
 string_enums! {
     /// Reasons for the Events about the Secret of an AccessRequest.
-    DeliveryReason [non_exhaustive] {
+    DeliveryReason {
         /// Another Secret has the usual name, so the credential is in the Secret that the status names.
         SecretNameTaken,
         /// A token that OpenMCP may have copied expires soon. Reconcile the ControlPlane, or restart the reader.

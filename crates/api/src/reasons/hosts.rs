@@ -2,7 +2,7 @@
 
 string_enums! {
     /// Condition types in a ProviderConfig of the provider `virtual`.
-    HostCondition [non_exhaustive] {
+    HostCondition {
         /// New clusters can use the host.
         Ready,
         /// The platform can use the host's API server, and listens for its Pods.
@@ -46,7 +46,7 @@ string_enums! {
     }
 
     /// Values of the label `virtual.allotment.dev/network-policies` on the namespace `kube-system` of a virtual cluster.
-    NetworkPolicyMode [non_exhaustive] {
+    NetworkPolicyMode {
         /// The host enforces the cluster's NetworkPolicies. A new cluster gets this value.
         Enforced,
         /// The cluster's NetworkPolicies have no effect, as in a cluster without the label.
@@ -54,7 +54,7 @@ string_enums! {
     }
 
     /// Reasons for the conditions in a ProviderConfig of the provider `virtual`.
-    HostReason [non_exhaustive] {
+    HostReason {
         /// The check passed.
         Passed,
         /// The check has not finished.

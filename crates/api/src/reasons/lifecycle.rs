@@ -2,7 +2,7 @@
 
 string_enums! {
     /// Values of `status.conditions[].type` for upgrades, sleep and moves. Each change also causes an Event.
-    LifecycleCondition [non_exhaustive] {
+    LifecycleCondition {
         /// ClusterRequest: the cluster runs the requested version. Present only when false.
         VersionApplied,
         /// ClusterRequest: the cluster has no Pod on its host. Absent while it is simply awake.
@@ -16,7 +16,7 @@ string_enums! {
     }
 
     /// Reasons for those conditions.
-    LifecycleReason [non_exhaustive] {
+    LifecycleReason {
         /// The upgrade is in progress.
         Upgrading,
         /// An earlier release accepted the version without effect. To upgrade, run `allot upgrade cluster`.
@@ -64,7 +64,7 @@ string_enums! {
     }
 
     /// Values of `status.conditions[].type` for the maintenance of a Shoot. Each change also causes an Event.
-    MaintenanceCondition [non_exhaustive] {
+    MaintenanceCondition {
         /// The machine image version of a worker pool has expired. Present from 14 days before that.
         MachineImageExpired,
         /// The maintenance settings and the operation `maintain` are valid. Present only when false.
@@ -72,7 +72,7 @@ string_enums! {
     }
 
     /// Reasons for those conditions, and for the Events of a Shoot's maintenance.
-    MaintenanceReason [non_exhaustive] {
+    MaintenanceReason {
         /// A pool's image version expires soon. Raise it, or extend it in a private profile.
         MachineImageExpiresSoon,
         /// A pool's image version has expired. Raise it.

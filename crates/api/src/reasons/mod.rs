@@ -12,12 +12,11 @@ pub(crate) struct EnumDoc {
 
 /// Declares enums whose variant names are their API strings, and collects their doc comments in `ENUM_DOCS`.
 macro_rules! string_enums {
-    ($($(#[doc = $doc:literal])+ $name:ident $([$attribute:meta])? { $($(#[doc = $variant_doc:literal])+ $variant:ident,)+ })+) => {
+    ($($(#[doc = $doc:literal])+ $name:ident { $($(#[doc = $variant_doc:literal])+ $variant:ident,)+ })+) => {
         $(
             $(#[doc = $doc])+
             #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
             #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
-            $(#[$attribute])?
             pub enum $name { $($(#[doc = $variant_doc])+ $variant,)+ }
 
             impl $name {

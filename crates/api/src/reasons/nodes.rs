@@ -2,7 +2,7 @@
 
 string_enums! {
     /// Condition types of a NodePool, and of the objects that have pools.
-    NodeCondition [non_exhaustive] {
+    NodeCondition {
         /// The pool has at least the requested number of ready nodes.
         Ready,
         /// All nodes have the pool's version, and none is being removed.
@@ -38,7 +38,7 @@ string_enums! {
     }
 
     /// Reasons for the conditions and Events of worker nodes.
-    NodeReason [non_exhaustive] {
+    NodeReason {
         /// The condition holds.
         AsExpected,
         /// The control plane is missing, starting, paused or asleep.

@@ -80,7 +80,7 @@ string_enums! {
     }
 
     /// Reasons for the `OutOfPolicy` condition of a ClusterRequest or Cluster. The cluster keeps running.
-    LocationReason [non_exhaustive] {
+    LocationReason {
         /// The cluster runs on a Seed that is reserved for other projects.
         SeedReserved,
         /// The SeedBindings of the project do not select the cluster's location.
@@ -90,7 +90,7 @@ string_enums! {
     }
 
     /// Reasons for the `Ready` condition of a ShootCertificate.
-    ShootCertificateReason [non_exhaustive] {
+    ShootCertificateReason {
         /// The status has the certificate.
         Issued,
         /// The platform issued no certificate, and does not retry. Remove the cause in the message, then request another.

@@ -28,7 +28,7 @@ string_enums! {
     }
 
     /// Conditions of a ClusterVersion that exist only while they are true. They stop nothing.
-    UpdaterCondition [non_exhaustive] {
+    UpdaterCondition {
         /// The last update was applied although OpenShift would have rejected it.
         UpdateUnsupported,
         /// The spec has fields that have no effect.
@@ -36,7 +36,7 @@ string_enums! {
     }
 
     /// Reasons for the updater's warnings.
-    UpdaterWarning [non_exhaustive] {
+    UpdaterWarning {
         /// The payload's `previous` does not list the cluster's version. Update through a version that it lists.
         NotInPrevious,
         /// A ClusterOperator reports `Upgradeable=False`. Resolve that before an update to another minor version.

@@ -2,7 +2,7 @@
 
 string_enums! {
     /// Reasons for the `Ready` condition and the Events of a ClusterSnapshot.
-    SnapshotReason [non_exhaustive] {
+    SnapshotReason {
         /// The snapshot is stored, and new clusters can be copied from it.
         Taken,
         /// The source is not being served, or the store is unavailable. The platform retries.
@@ -20,7 +20,7 @@ string_enums! {
     }
 
     /// Further reasons in a ClusterRequest for a copy of a ClusterSnapshot.
-    CopyReason [non_exhaustive] {
+    CopyReason {
         /// Denied: the ClusterSnapshot does not exist. List the snapshots with `allot get snapshots`.
         SnapshotNotFound,
         /// Denied: the ClusterSnapshot is unfinished, failed, lost or being deleted. The message says which.

@@ -2,7 +2,7 @@
 
 string_enums! {
     /// Codes that start a warning of a dry run, in the form `CODE: message`.
-    WarningReason [non_exhaustive] {
+    WarningReason {
         /// ClusterRequest or Cluster: the requested Kubernetes version would not accept an object in the cluster.
         ObjectNotAccepted,
         /// ClusterRequest or Cluster: the cluster's objects could not be checked against the version. Retry later.

@@ -74,7 +74,6 @@ pub struct AccessRequestSpec {
 
 /// The GitOps tool that reads a Secret: `ArgoCD` or `Flux`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub enum SecretFormat {
     /// A cluster Secret of Argo CD.
     #[serde(rename = "ArgoCD")]
@@ -98,7 +97,6 @@ pub struct Permission {
 
 /// A role in the target cluster that an AccessRequest binds by name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct AccessRoleRef {
     /// `Role` or `ClusterRole`.
     pub kind: RoleKind,
@@ -113,7 +111,6 @@ pub struct AccessRoleRef {
 
 /// The kind of a role: `Role` or `ClusterRole`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub enum RoleKind {
     /// A role of one namespace.
     Role,

@@ -129,7 +129,6 @@ impl ClusterRequestSpec {
 /// The move of one virtual cluster. Its Pods stop meanwhile, and its Services get new addresses.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct MoveTarget {
     /// The host that takes the cluster. It must be one on which the request could get a new cluster.
     #[schemars(length(min = 1, max = 63))]
@@ -145,7 +144,6 @@ pub struct MoveTarget {
 /// The sleep of a virtual cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct SleepSettings {
     /// If true, the cluster sleeps until this field is unset.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -23,7 +23,6 @@ use crate::reasons::{ConditionType, SnapshotReason};
     namespaced,
     status = "ClusterSnapshotStatus",
     derive = "PartialEq",
-    attr = "non_exhaustive",
     doc = "A ClusterSnapshot holds the objects of a dedicated logical or virtual cluster at one revision, including \
      its Secrets, and on request the content of its claims. It outlives its source. Copying it requires the verb \
      `use`.",
@@ -36,7 +35,6 @@ use crate::reasons::{ConditionType, SnapshotReason};
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ClusterSnapshotSpec {
     /// The granted ClusterRequest in the same namespace whose cluster is the source. With `fromFile`, it only records
     /// the name that the source had.
@@ -59,7 +57,6 @@ pub struct ClusterSnapshotSpec {
 
 /// Observed state of the ClusterSnapshot.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct ClusterSnapshotStatus {
     /// Conditions: `Ready`, which is true while new clusters can be copied from the snapshot, `Progressing`
     /// while its content is replaced, and `OutOfPolicy` if a location policy forbids the host that keeps its data.
@@ -74,7 +71,6 @@ pub struct ClusterSnapshotStatus {
 /// The description of a snapshot's data.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct SnapshotContent {
     /// The source's provider and profile. Copies prefer the same profile.
     pub cluster_provider_ref: ClusterProviderRef,
@@ -111,7 +107,6 @@ pub struct SnapshotContent {
 /// The content of a snapshot's claims, which stays on a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct SnapshotVolumes {
     /// The host that keeps the data.
     pub host: String,

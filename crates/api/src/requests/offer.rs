@@ -10,7 +10,6 @@ pub const OFFERS_ANNOTATION: &str = "allotment.dev/offers";
 /// A type of cluster that a request can get.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Offer {
     /// Kubernetes versions, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -28,7 +27,6 @@ pub struct Offer {
 
 /// The offers of a Purpose for one user in one namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct OfferReview {
     /// The offers, starting with the preferred one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -41,7 +39,6 @@ pub struct OfferReview {
 /// Properties of the granted Cluster, which the requester may not be able to read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct GrantedCluster {
     /// Kubernetes version of the cluster.
     #[serde(default, skip_serializing_if = "String::is_empty")]

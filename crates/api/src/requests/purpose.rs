@@ -125,7 +125,6 @@ pub struct PurposeSpec {
 /// API groups that tenants may own.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct TenantApiGroup {
     /// A group, `*.DOMAIN` for all groups below a domain, or `*`. The groups of Kubernetes and the platform never match.
     #[schemars(length(min = 1, max = 253))]

@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 
 /// A user or a group of the platform API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct AccessSubject {
     /// `User` or `Group`.
     pub kind: SubjectKind,
@@ -16,7 +15,6 @@ pub struct AccessSubject {
 
 /// The kind of a subject: `User` or `Group`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub enum SubjectKind {
     /// One person.
     User,

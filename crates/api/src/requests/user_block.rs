@@ -11,14 +11,12 @@ use serde::{Deserialize, Serialize};
     version = "v1alpha1",
     kind = "UserBlock",
     namespaced,
-    attr = "non_exhaustive",
     derive = "PartialEq",
     doc = "A UserBlock ends a person's access to the team that has its namespace, whatever their groups. In the \
            namespace `allot-system`, it ends their access to the whole platform. Delete it to lift the block.",
     printcolumn(name = "User", type_ = "string", json_path = ".spec.user"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
-#[non_exhaustive]
 pub struct UserBlockSpec {
     /// The user's name, as `allot whoami` shows it. The object's name is derived from it: `user-`, and the first 20
     /// hexadecimal digits of its SHA-256 digest.

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 /// An invitation, and the login that it has led to.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Invitation {
     /// The member, whose name has the form `invited:PROJECT:NAME`.
     #[schemars(length(max = 256))]
@@ -33,7 +32,6 @@ pub struct Invitation {
 
 /// Whether the code is unused (`Pending`), has led to a login (`Accepted`), or that login is over (`Ended`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub enum InvitationState {
     /// Nobody has used the code.
     #[default]

@@ -7,7 +7,6 @@ use crate::catalog::Amount;
 
 /// Amounts of what virtual clusters use. An unset amount has no limit.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct Quota {
     /// Pods that have not finished, except for CoreDNS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -25,7 +24,6 @@ pub struct Quota {
 
 /// Amounts of what a team uses.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct TeamQuota {
     /// ClusterRequests in the team's namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -18,7 +18,6 @@ const TIME_FORMAT: &str = "%Y-%m-%dT%H-%M-%S%.3f";
 
 /// The limits of an [`AuditFile`]. Zero disables a limit.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct Rotation {
     /// The size at which the file is rotated.
     pub max_bytes: u64,

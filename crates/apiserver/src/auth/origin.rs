@@ -53,7 +53,6 @@ const CRDS: &str = "customresourcedefinitions";
 
 /// The parts of an origin, whose text is `ACCOUNT[/EPOCH][~PERSON]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Origin<'a> {
     /// The name of the managed account.
     pub account: &'a str,

@@ -14,7 +14,6 @@ const EXTRA_ACCOUNT: &str = "allotment.dev/service-account";
 
 /// The user of a personal token.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Person {
     pub(super) name: String,
     pub(super) groups: Vec<String>,

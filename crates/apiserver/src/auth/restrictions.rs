@@ -23,7 +23,6 @@ pub trait Restrictions: Send + Sync + 'static {
 
 /// The object of a request. All fields are empty for a non-resource URL.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct RestrictedTarget<'a> {
     pub group: &'a str,
     pub resource: &'a str,
@@ -33,7 +32,6 @@ pub struct RestrictedTarget<'a> {
 
 /// A restriction, with the reason that the user gets.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum Restriction {
     /// Only a permission on all objects of the resource counts.
     ClusterWideOnly(String),

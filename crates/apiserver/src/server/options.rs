@@ -11,7 +11,6 @@ const NODE_PORTS: RangeInclusive<u16> = 30_000..=32_767;
 
 /// Options that apply to all tenants of a server. By default, every component that is not optional is enabled.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct ServerOptions {
     /// The components that do not run.
     pub disabled: BTreeSet<Component>,
@@ -37,7 +36,6 @@ impl std::panic::RefUnwindSafe for ServerOptions {}
 
 /// An admission plugin or a controller that can be disabled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Component {
     /// The admission plugin that rejects objects in missing or terminating namespaces.
     NamespaceLifecycle,

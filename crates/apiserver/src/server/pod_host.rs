@@ -80,7 +80,6 @@ pub trait PodHost: Debug + Send + Sync + 'static {
 
 /// The Pods without which a request cannot be served.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub enum NeededPods<'a> {
     Webhooks,
     /// The Pod with this namespace and name.

@@ -37,7 +37,6 @@ pub struct RelayRequest {
 
 /// The names of a Pod on its host. As an extension of a relayed response, they are replaced in the stream's errors.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct HostNames {
     namespace: String,
     name: String,

@@ -34,7 +34,6 @@ pub trait Routes: Send + Sync + 'static {
 }
 
 /// A request for one of the [`Routes`].
-#[non_exhaustive]
 pub struct RouteRequest<'a> {
     pub server: &'a ApiServer,
     pub method: &'a http::Method,

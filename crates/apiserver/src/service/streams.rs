@@ -39,7 +39,6 @@ pub trait StreamRoutes: Send + Sync + 'static {
 }
 
 /// A request for one of the [`StreamRoutes`].
-#[non_exhaustive]
 pub struct StreamRequest<'a> {
     pub server: &'a ApiServer,
     pub parts: &'a Parts,

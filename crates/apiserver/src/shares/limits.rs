@@ -13,7 +13,6 @@ const MEMORY_PER_CONNECTION: u64 = 512 << 10;
 
 /// The settings of a server's shares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ShareLimits {
     /// The memory that the server may use, in bytes. Without it, memory and storage have no total.
     pub memory: Option<u64>,

@@ -14,7 +14,6 @@ use crate::value::{List, Map, Value};
 
 /// The behavior of an evaluation where kube-apiserver departs from the CEL language.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Dialect {
     /// Follows the language. Expressions that Allotment 0.2 and earlier stored can depend on this.
     #[default]

@@ -25,7 +25,6 @@ pub(super) const SIGNATURES: &str = "
 
 /// An action that an expression asks to authorize. Unset fields are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub struct AccessCheck {
     /// The namespace and name of the service account to check instead of the requesting user.
     pub service_account: Option<(String, String)>,

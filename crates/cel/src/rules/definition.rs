@@ -39,7 +39,6 @@ pub fn check_rules(
 
 /// The checks that a stored CRD already fails, and that therefore do not block its updates.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct Exemptions {
     /// The expressions of the rules that would be rejected if they were new.
     rules: BTreeSet<[Box<str>; 2]>,

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 /// The reason why a kubeconfig is unusable.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum ConfigError {
     /// A file cannot be read or parsed.
     #[error("cannot read the kubeconfig {}: {cause}", path.display())]
@@ -39,7 +38,6 @@ pub enum ConfigError {
 
 /// A failure of a request for which the HTTP library has no error. [`kube::Error::Service`] carries it.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum RequestError {
     /// The server accepted no connection, or sent no complete response, in time.
     #[error("no response within {}s", .0.as_secs())]

@@ -16,7 +16,6 @@ const DEFAULT_LEAF_LIFETIME: Duration = Duration::from_secs(90 * 24 * 60 * 60);
 
 /// The settings of the control plane controller.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct ControlPlaneOptions {
     /// The runtime of control planes that do not select one.
     pub default_runtime: RuntimeKind,

@@ -15,7 +15,6 @@ pub(crate) use controller::FleetController;
 
 /// The inputs of fleets that come from the platform's host.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct FleetOptions {
     /// The loader of payloads. Without one, every fleet reports `PayloadNotUsable`.
     pub source: Option<Arc<dyn PayloadSource>>,

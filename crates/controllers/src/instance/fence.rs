@@ -31,7 +31,6 @@ const VALIDITY: Duration = Duration::from_secs(1);
 
 /// The kind of the empty object whose annotations name the holder. Each platform has its own.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub enum RecordKind {
     /// For a host, where the platform can write no other cluster-scoped kind.
     Namespace,

@@ -25,7 +25,6 @@ pub struct Binder<'a> {
 
 /// The reason why no capacity was reserved.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum BindError {
     /// The placement rule does not allow the Seed.
     #[error(transparent)]

@@ -29,7 +29,6 @@ const MAX_TOKEN_POLLS: usize = 300;
 
 /// A failure to install the role.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum RoleError {
     /// A request to the host failed.
     #[error("the host rejected the request for {object}")]

@@ -19,7 +19,6 @@ use crate::framework::Env;
 
 /// The result of a dry run.
 #[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
 pub struct Preview {
     /// The version of the release. Empty for a plain directory.
     pub version: String,
@@ -37,7 +36,6 @@ pub struct Preview {
 
 /// The effect of a pass on one object.
 #[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
 pub struct PlannedChange {
     /// The type of change. An orphan is `Removed` from the release, or `Deleted` if it is pruned.
     pub change: ChangeType,

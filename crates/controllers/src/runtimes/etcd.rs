@@ -42,7 +42,6 @@ const SUBSTITUTE_KEY: &str = "/allotment/meta";
 
 /// A failed call to etcd.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum EtcdError {
     /// The URL or the credentials are malformed.
     #[error("cannot create an etcd client: the {0} is missing or invalid")]
@@ -74,7 +73,6 @@ pub struct EtcdCredentials<'a> {
 
 /// An entry of the member list.
 #[derive(Debug, Default, Deserialize)]
-#[non_exhaustive]
 #[serde(default)]
 pub struct ListedMember {
     #[serde(rename = "ID", deserialize_with = "number")]
@@ -107,7 +105,6 @@ impl ListedMember {
 
 /// A member's view of itself. Sizes are in bytes.
 #[derive(Debug, Default, Deserialize)]
-#[non_exhaustive]
 #[serde(default, rename_all = "camelCase")]
 pub struct MemberStatus {
     /// The leader's ID, or 0 if there is none.

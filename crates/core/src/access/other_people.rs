@@ -21,7 +21,6 @@ const SERVICE_ACCOUNT_PREFIX: &str = "system:serviceaccount:";
 
 /// A way in which another person than the owner has access.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum OtherAccess {
     /// People can sign in at an OIDC issuer.
     Issuer,

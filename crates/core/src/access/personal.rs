@@ -19,7 +19,6 @@ use crate::requests::Snapshot;
 
 /// The contents of a personal token.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct PersonalGrant {
     pub cluster: TargetCluster,
     /// The tenant's prefix, or empty.

@@ -24,7 +24,6 @@ const BROAD_GROUPS: [&str; 2] = ["system:authenticated", "system:serviceaccounts
 
 /// The changes that revoke former tenants' ServiceAccounts.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct Revocation<'a> {
     /// The ServiceAccounts to delete.
     pub accounts: Vec<&'a Value>,

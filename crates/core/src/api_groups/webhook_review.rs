@@ -38,7 +38,6 @@ enum Standing {
 
 /// The writes that end a webhook configuration.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct WebhookRemoval {
     /// A merge patch that removes all webhooks, unless the object has changed. A finalizer would outlast a deletion.
     pub patch: Value,

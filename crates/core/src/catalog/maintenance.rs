@@ -54,7 +54,6 @@ enum Operation {
 
 /// The updates that an administrator has turned on for a CloudProfile and its private profiles.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Automation {
     pub kubernetes: bool,
     pub images: bool,

@@ -17,7 +17,6 @@ use super::versions::{VersionKey, versions_with_dates};
 
 /// The image versions that Shoots need because their machines cannot run every match of a partial version.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct ResolvedImages {
     /// Shoot names by image and version.
     users: BTreeMap<(String, String), BTreeSet<String>>,

@@ -12,7 +12,6 @@ const NAMESPACED_SUFFIX: &str = "/namespaced";
 
 /// A kind that extends a CloudProfile for one namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum PrivateKind {
     /// PrivateCloudProfile, which can only add to its parent.
     Private,

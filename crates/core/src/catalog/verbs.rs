@@ -36,7 +36,6 @@ impl Verb {
 
 /// A custom verb and the field that it protects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub struct FieldVerb {
     /// The verb as it appears in RBAC rules.
     pub name: &'static str,

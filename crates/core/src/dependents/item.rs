@@ -12,7 +12,6 @@ const MAX_NAMES: usize = 10;
 
 /// An object that can have dependents, or be one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Item {
     /// The platform's own objects, after `allot bootstrap`.
     Landscape,

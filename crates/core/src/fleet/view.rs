@@ -30,7 +30,6 @@ pub struct FleetView {
 
 /// The state of a rollout, in order of increasing urgency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[non_exhaustive]
 pub enum RolloutState {
     /// Every Cluster runs the desired release.
     Complete,

@@ -52,7 +52,6 @@ impl Countdown {
 
 /// The next step towards a request's expiry.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub enum ExpiryPlan {
     /// Decide again after this time, or else when the request changes.
     Wait(Option<Duration>),

@@ -90,7 +90,6 @@ pub fn is_tracked(request: &ClusterRequest) -> bool {
 
 /// The lifetime settings of several Purposes together.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Limits {
     /// The lifetime of a request that sets none.
     pub default: Option<Duration>,

@@ -28,7 +28,6 @@ const GIB: i64 = 1 << 30;
 /// How far the claims of a copy are.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub enum Filling {
     /// The text is like `120 MiB of 500 MiB`, or says what the transfer waits for.
     Progress(String),

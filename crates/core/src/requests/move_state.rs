@@ -11,7 +11,6 @@ use crate::state::{self, DamagedState};
 /// The content of the Cluster's annotation. A Cluster that neither moves nor should move has none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Move {
     /// The previous host, once the Cluster names the new one.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -33,7 +32,6 @@ pub struct Move {
 /// The copy of a moving cluster's volumes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct MoveTransfer {
     /// The new host.
     pub to: String,
@@ -51,7 +49,6 @@ pub struct MoveTransfer {
 ///
 /// It has its own annotation, because earlier releases replace that of a [`Move`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct HandledMove {
     pub target: MoveTarget,
     pub outcome: MoveOutcome,

@@ -16,7 +16,6 @@ const MAX_NAMED: usize = 10;
 
 /// The hosts of a virtual cluster: the one that it has, and those that it can move to.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct MoveOptions {
     pub current: String,
     /// The best one comes first.

@@ -29,7 +29,6 @@ const CONFIRMED: &str = "cluster.openmcp.cloud/confirmed-after";
 
 /// The state of a restored platform's takeover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Takeover {
     /// The original may still be in use.
     Pending,

@@ -14,7 +14,6 @@ use crate::write::{Body, Kind, ObjectKey, Write, preconditions};
 
 /// The reason why a Cluster cannot get a version.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum UpgradeError {
     #[error("the cluster has version {0}, and cannot be downgraded; set {0} or later")]
     Downgrade(String),

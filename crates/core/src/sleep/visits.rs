@@ -23,7 +23,6 @@ pub const START_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// The reason why no route of a waking cluster can return to its Pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum WakeFailure {
     /// A quota is full.
     NoRoom,

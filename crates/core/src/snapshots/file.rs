@@ -45,7 +45,6 @@ const MAX_TEXT_BYTES: usize = 512;
 /// The description of a file. An importer uses its sizes only for progress and for an early refusal.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Manifest {
     /// The name of the source's ClusterRequest.
     pub source: String,
@@ -68,7 +67,6 @@ pub struct Manifest {
 
 /// A PersistentVolumeClaim among the objects, whose content the file has.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Volume {
     pub namespace: String,
     pub name: String,
@@ -78,7 +76,6 @@ pub struct Volume {
 
 /// The query of an import.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ImportOptions {
     /// Whether invalid objects are left out, instead of failing the import.
     pub skips_invalid: bool,
@@ -89,7 +86,6 @@ pub struct ImportOptions {
 /// The response to an import.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct ImportReport {
     /// The ways in which the snapshot differs from the file.
     pub warnings: Vec<String>,
@@ -97,7 +93,6 @@ pub struct ImportReport {
 
 /// A decoded record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Record {
     Manifest(Manifest),
     Object { resource: String, body: Vec<u8> },
@@ -107,7 +102,6 @@ pub enum Record {
 
 /// A flaw in the records of a file. Only [`RecordError::Stopped`] quotes the file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum RecordError {
     #[error("the file is damaged: its manifest has no valid {0}")]
     Manifest(&'static str),

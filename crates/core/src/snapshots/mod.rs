@@ -26,7 +26,6 @@ use volumes::DataIndex;
 
 /// The store's latest response in the current reconcile.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 #[expect(clippy::large_enum_variant, reason = "a reconcile has one or two, and most are `Present`")]
 pub enum Stored {
     /// The store does not hold the snapshot.
@@ -45,7 +44,6 @@ pub enum Stored {
 
 /// The next step for a ClusterSnapshot that is not terminating.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub enum SnapshotPlan {
     /// Write this metadata.
     Update(ClusterSnapshot),

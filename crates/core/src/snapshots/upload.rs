@@ -26,7 +26,6 @@ const INTERRUPTED: &str =
 /// An upload that has started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Upload {
     /// The bytes so far, such as `120 MiB of 500 MiB`.
     pub progress: String,

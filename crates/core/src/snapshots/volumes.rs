@@ -23,7 +23,6 @@ pub const DATA_INDEX: &str = "allotment.dev/snapshot-volumes";
 
 /// The versions of one snapshot that have data on a host, by their ID.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 #[serde(transparent)]
 pub struct DataIndex {
     pub versions: BTreeMap<String, DataEntry>,
@@ -32,7 +31,6 @@ pub struct DataIndex {
 /// The place of one version's data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct DataEntry {
     /// The host from which copies read the data, once it is complete.
     pub host: String,
@@ -49,12 +47,10 @@ pub struct DataEntry {
 /// An index that does not parse.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("annotation {DATA_INDEX} of ClusterSnapshot {0} is damaged; delete the snapshot and create it again")]
-#[non_exhaustive]
 pub struct DamagedIndex(ObjectKey);
 
 /// The state of a snapshot version's volume data on the hosts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Presence {
     /// This host has all of the data.
     OnHost(String),

@@ -36,7 +36,6 @@ pub struct Pattern {
 
 /// The cost of compiling a pattern.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct PatternCost {
     /// The steps in addition to [`Pattern::parse_steps`].
     pub build_steps: usize,
@@ -46,7 +45,6 @@ pub struct PatternCost {
 
 /// The error of a search that ran out of steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct TooExpensive;
 
 /// The position of a search for successive matches.

@@ -19,7 +19,6 @@ const MAX_KEY_BYTES: usize = 512;
 
 /// An invalid last frame of the log. It is displayed as a sentence for operators.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct DamagedTail {
     /// The name of the segment.
     pub segment: String,

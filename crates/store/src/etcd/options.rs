@@ -7,7 +7,6 @@ use crate::{DecryptError, HistoryLimits, Keyring, Revision, Tenant};
 
 /// Options for [`crate::Etcd::open`].
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct EtcdOptions {
     /// Client URLs of the members. The store uses one at a time, starting with the first.
     pub endpoints: Vec<String>,
@@ -80,7 +79,6 @@ impl EtcdOptions {
 
 /// An error connecting to etcd or loading its data.
 #[derive(Clone, Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum EtcdError {
     /// An option, or a file that it names, is invalid.
     #[error("{0}")]

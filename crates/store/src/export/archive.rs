@@ -39,7 +39,6 @@ const END: u8 = 35;
 
 /// An error reading a backup file.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum ArchiveError {
     /// The file does not start like a backup.
     #[error("the file was not written by `allot backup`")]

@@ -34,7 +34,6 @@ pub struct Records {
 
 /// The totals of [`Records`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Summary {
     /// The revision at which the objects were read.
     pub revision: Revision,
@@ -44,7 +43,6 @@ pub struct Summary {
 
 /// An error reading or writing [`Records`].
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum TransferError {
     #[error(transparent)]
     Archive(#[from] ArchiveError),

@@ -10,7 +10,6 @@ use super::claims::is_reserved;
 /// The settings of an [`OidcAuthenticator`](super::OidcAuthenticator). Each field has the meaning of the
 /// kube-apiserver flag of the same name.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct OidcConfig {
     /// The HTTPS URL that must equal the `iss` claim.
     pub issuer_url: String,

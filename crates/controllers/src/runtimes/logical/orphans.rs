@@ -26,7 +26,6 @@ use crate::moved::{MOVED_FROM, cluster_id};
 /// A logical cluster without its Cluster or NestedControlPlane.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Orphan {
     /// The name of its record in `allot-planes`.
     pub id: String,

@@ -44,7 +44,6 @@ pub trait Snapshots: Debug + Send + Sync + 'static {
 
 /// The parameters of [`Snapshots::take`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct SnapshotRequest {
     /// The UID of the ClusterSnapshot.
     pub id: String,
@@ -79,7 +78,6 @@ impl SnapshotRequest {
 
 /// The description of a finished snapshot.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct SnapshotInfo {
     /// See [`SnapshotRequest::id`].
     pub id: String,
@@ -109,7 +107,6 @@ pub struct SnapshotInfo {
 
 /// A failure of a [`Snapshots`] method.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum SnapshotError {
     /// The source tenant is not served. Retry later.
     #[error("the source cluster is not being served")]

@@ -18,7 +18,6 @@ pub const CONDITION_TYPES: [&str; 3] = [
 
 /// The changes that a Shoot needs now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct MaintenancePlan {
     /// The conditions that the Shoot must have.
     pub notices: Vec<Notice>,
@@ -35,7 +34,6 @@ pub struct MaintenancePlan {
 
 /// A condition of the maintenance.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Notice {
     pub type_: &'static str,
     pub status: bool,
@@ -45,7 +43,6 @@ pub struct Notice {
 
 /// A new image version for a worker pool.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ImageUpdate {
     /// The position in `spec.provider.workers`.
     pub index: usize,
@@ -54,7 +51,6 @@ pub struct ImageUpdate {
 
 /// The content of the Event that reports one change of the spec.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Update {
     pub reason: &'static str,
     pub message: String,

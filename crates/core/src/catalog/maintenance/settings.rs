@@ -30,7 +30,6 @@ const OPERATION_SEPARATOR: &str = ";";
 
 /// The value of `spec.maintenance`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Settings {
     pub window: Option<Window>,
     /// The value of `autoUpdate.kubernetesVersion`.

@@ -10,7 +10,6 @@ pub const ALL_CAPABILITIES: &str = "all";
 
 /// A part of a [`Selector`] that a cluster records beside its profile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Setting {
     /// `--feature-set`
     FeatureSet,

@@ -30,7 +30,6 @@ pub struct Importer<'a> {
 
 /// The place of an imported snapshot.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct ImportTarget {
     /// The Kubernetes version of the copies.
     pub version: String,

@@ -19,7 +19,6 @@ use crate::write::ObjectKey;
 
 /// A Project, and whether it can be trusted.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct TeamEntry {
     pub project: Arc<Project>,
     /// Whether admission has checked the Project.
