@@ -1,11 +1,11 @@
 //! Reads a control plane and the objects that belong to it.
 
 use allotment_api::controlplanes::{Component, ComponentKind, NestedControlPlane};
+use allotment_api::nodes::NestedScheduler;
 use allotment_api::nodes::NodePool;
 use allotment_api::reasons::NodeCondition;
 use allotment_controllers::controlplanes::RuntimeError;
 use allotment_controllers::controlplanes::transfer::component_api;
-use allotment_api::nodes::NestedScheduler;
 use allotment_core::controlplanes::ownership::owning_control_plane;
 use allotment_core::controlplanes::{SecretKind, cluster_name};
 use anyhow::{Context as _, Result, anyhow};

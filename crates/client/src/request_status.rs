@@ -1,7 +1,7 @@
 //! Waits for a ClusterRequest and describes its outcome. Details that the user may not read are omitted.
 
 use allotment_api::hosts::FINALIZER as VIRTUAL_FINALIZER;
-use allotment_api::reasons::{ConditionType, CopyReason, Verdict};
+use allotment_api::reasons::{ConditionType, RequestReadyReason, Verdict};
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestGrant, ClusterRequestSpec, ClusterRequestStatus};
 use allotment_api::traits::COMPUTE;
 use allotment_core::conditions;
@@ -55,7 +55,7 @@ pub fn denial(request: &ClusterRequest) -> Option<&ClusterRequestStatus> {
 
 fn is_failed_copy(status: &ClusterRequestStatus) -> bool {
     let ready = conditions::find(&status.conditions, ConditionType::Ready);
-    ready.is_some_and(|ready| ready.reason == CopyReason::CopyFailed.as_str())
+    ready.is_some_and(|ready| ready.reason == RequestReadyReason::CopyFailed.as_str())
 }
 
 /// Fails with [`Code::Denied`] and the reason if the request is denied or blocked.

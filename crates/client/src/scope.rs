@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use allotment_api::reasons::{ClusterConditionReason, ConditionType, LifetimeReason, SnapshotReason};
+use allotment_api::reasons::{ClusterConditionReason, ConditionType, EventReason, SnapshotReason};
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestGrant};
 use allotment_controllers::framework::is_conflict;
 use allotment_core::lifetimes::expiry::DATA_KEPT;
@@ -95,7 +95,7 @@ impl Scope {
 
     /// Says when a cluster with this name last expired, and whether its data is kept, while the Event exists.
     pub(crate) async fn describe_expiry(&self, name: &str) -> Option<String> {
-        let selector = format!("involvedObject.name={name},reason={}", LifetimeReason::LifetimeEnded.as_str());
+        let selector = format!("involvedObject.name={name},reason={}", EventReason::LifetimeEnded.as_str());
         let expiries = self.api::<Event>().list(&ListParams::default().fields(&selector)).await.ok()?;
         let (time, message) =
             expiries.into_iter().filter_map(|it| Some((it.creation_timestamp()?.0, it.message))).max()?;

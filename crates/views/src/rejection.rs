@@ -112,12 +112,19 @@ fn nearest<'a>(reason: &str, findings: &'a [Finding]) -> &'a [Finding] {
 
 /// Returns the change that removes the reason of a request or a finding, unless no user can make one.
 fn remedy(reason: &str) -> Option<&'static str> {
-    if matches!(
-        RequestReason::from_text(reason),
-        Some(RequestReason::ConflictingTraits | RequestReason::ImpossibleTraits)
-    ) {
-        return Some("Remove the traits that contradict each other or the traits of the Purposes.");
+    match RequestReason::from_text(reason) {
+        Some(RequestReason::ConflictingTraits | RequestReason::ImpossibleTraits) => {
+            return Some("Remove the traits that contradict each other or the traits of the Purposes.");
+        }
+        Some(RequestReason::SnapshotNotFound | RequestReason::SnapshotNotReady) => {
+            return Some("Choose a snapshot that `allot get snapshots` lists as ready.");
+        }
+        Some(RequestReason::SnapshotNotAllowed) => return Some("Delete the request, and create it again."),
+        Some(RequestReason::SnapshotVersionMismatch) => return Some("Omit the version."),
+        Some(RequestReason::ConflictingSnapshots) => return Some("Name only one snapshot."),
+        _ => {}
     }
+
     Some(match FindingReason::from_text(reason)? {
         FindingReason::UnknownPurpose => "Request a Purpose that exists, or ask an operator to create this one.",
         FindingReason::NamespaceNotAllowed => "Use an allowed namespace, or ask an operator to allow this one.",

@@ -1,12 +1,6 @@
-//! The condition and the reasons of ClusterRequests that ask for API groups.
+//! The reasons of ClusterRequests that ask for API groups.
 
 string_enums! {
-    /// The condition of a ClusterRequest with `spec.apiGroups`.
-    ApiGroupCondition {
-        /// The tenant owns all API groups that it asks for, and can install their CRDs.
-        APIGroupsOwned,
-    }
-
     /// Reasons for the `APIGroupsOwned` condition. A request that is not granted can have one in `status.reason`.
     ApiGroupReason {
         /// The tenant owns the groups. The message says in which namespaces it can reach their objects.

@@ -87,6 +87,16 @@ string_enums! {
         NameConflict,
         /// ProjectGroup: another group lists one of its projects too. Present only when true.
         MembershipConflict,
+        /// ClusterRequest with `spec.apiGroups`: the tenant owns all API groups that it asks for, and can install their CRDs.
+        APIGroupsOwned,
+        /// Shoot: the machine image version of a worker pool has expired. Present from 14 days before that.
+        MachineImageExpired,
+        /// Shoot: the maintenance settings and the operation `maintain` are valid. Present only when false.
+        MaintenanceValid,
+        /// ClusterVersion: the last update was applied although OpenShift would have rejected it. Present only when true.
+        UpdateUnsupported,
+        /// ClusterVersion: the spec has fields that have no effect. Present only when true.
+        FieldsIgnored,
     }
 
     /// Reasons for the Events that the platform emits.
@@ -115,6 +125,18 @@ string_enums! {
         Denied,
         /// A granted ClusterRequest or AccessRequest was deleted, expired or is no longer allowed.
         Revoked,
+        /// The lifetime of a ClusterRequest ends soon. To keep the cluster, run `allot extend cluster`.
+        ExpiringSoon,
+        /// The lifetime of a ClusterRequest has ended, and the platform deletes the request and its access.
+        LifetimeEnded,
+        /// Another Secret has the usual name for an AccessRequest, so the credential is in the Secret that the status names.
+        SecretNameTaken,
+        /// A token that OpenMCP may have copied expires soon. Reconcile the ControlPlane, or restart the reader.
+        SupersededTokenExpiring,
+        /// The cluster's address, CA, signing key or identity changed, so the copies in OpenMCP can fail early.
+        TokenReplacedEarly,
+        /// The cluster or its provider issued a token that is shorter than `--openmcp-token-lifetime`.
+        TokenShortened,
     }
 
     /// Reasons for writes that an external API server stored although admission could not vouch for them.

@@ -63,15 +63,7 @@ string_enums! {
         AwaitingVisit,
     }
 
-    /// Values of `status.conditions[].type` for the maintenance of a Shoot. Each change also causes an Event.
-    MaintenanceCondition {
-        /// The machine image version of a worker pool has expired. Present from 14 days before that.
-        MachineImageExpired,
-        /// The maintenance settings and the operation `maintain` are valid. Present only when false.
-        MaintenanceValid,
-    }
-
-    /// Reasons for those conditions, and for the Events of a Shoot's maintenance.
+    /// Reasons for the conditions and Events of a Shoot's maintenance.
     MaintenanceReason {
         /// A pool's image version expires soon. Raise it, or extend it in a private profile.
         MachineImageExpiresSoon,

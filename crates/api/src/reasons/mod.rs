@@ -53,10 +53,8 @@ mod api_groups;
 mod catalog;
 mod common;
 mod controlplanes;
-mod delivery;
 mod hosts;
 mod lifecycle;
-mod lifetimes;
 mod nodes;
 mod placement;
 mod releases;
@@ -65,24 +63,22 @@ mod snapshots;
 mod tenancy;
 mod warnings;
 
-pub use api_groups::{ApiGroupCondition, ApiGroupReason};
+pub use api_groups::ApiGroupReason;
 pub use catalog::CatalogReason;
 pub use common::{AdmissionReason, ConditionType, EventReason};
 pub use controlplanes::{ControlPlanePhase, ControlPlaneReason};
-pub use delivery::DeliveryReason;
 pub use hosts::{HostCondition, HostReason, NetworkPolicyMode};
-pub use lifecycle::{LifecycleCondition, LifecycleReason, MaintenanceCondition, MaintenanceReason};
-pub use lifetimes::LifetimeReason;
+pub use lifecycle::{LifecycleCondition, LifecycleReason, MaintenanceReason};
 pub use nodes::{NodeCondition, NodeReason};
 pub use placement::{
     AgentReason, LocationReason, OperationState, OperationType, PlacementReason, ShootCertificateReason,
 };
-pub use releases::{FleetReason, UpdaterCondition, UpdaterReason, UpdaterWarning};
+pub use releases::{FleetReason, UpdaterReason};
 pub use requests::{
     AccessReason, ClusterConditionReason, FindingReason, PrefixReason, ProviderReason, RequestReadyReason,
     RequestReason, SparesReason, Verdict,
 };
-pub use snapshots::{CopyReason, SnapshotReason};
+pub use snapshots::SnapshotReason;
 pub use tenancy::{MembershipState, ProjectPhase, TenancyReason};
 pub use warnings::WarningReason;
 
@@ -91,8 +87,6 @@ pub(crate) const ENUM_DOCS: &[&[EnumDoc]] = &[
     common::ENUM_DOCS,
     requests::ENUM_DOCS,
     api_groups::ENUM_DOCS,
-    delivery::ENUM_DOCS,
-    lifetimes::ENUM_DOCS,
     lifecycle::ENUM_DOCS,
     snapshots::ENUM_DOCS,
     catalog::ENUM_DOCS,

@@ -25,18 +25,6 @@ string_enums! {
         ClusterVersionOverridesSet,
         /// Deleted objects still exist. Check their finalizers.
         ResourceDeletesInProgress,
-    }
-
-    /// Conditions of a ClusterVersion that exist only while they are true. They stop nothing.
-    UpdaterCondition {
-        /// The last update was applied although OpenShift would have rejected it.
-        UpdateUnsupported,
-        /// The spec has fields that have no effect.
-        FieldsIgnored,
-    }
-
-    /// Reasons for the updater's warnings.
-    UpdaterWarning {
         /// The payload's `previous` does not list the cluster's version. Update through a version that it lists.
         NotInPrevious,
         /// A ClusterOperator reports `Upgradeable=False`. Resolve that before an update to another minor version.

@@ -34,6 +34,16 @@ string_enums! {
         VersionNotOffered,
         /// Denied: all matching versions are deprecated. Request another version, or specify the full version.
         OnlyDeprecatedVersions,
+        /// Denied: the ClusterSnapshot does not exist. List the snapshots with `allot get snapshots`.
+        SnapshotNotFound,
+        /// Denied: the ClusterSnapshot is unfinished, failed, lost or being deleted. The message says which.
+        SnapshotNotReady,
+        /// Denied: admission has not checked that the request's author may use the ClusterSnapshot. Recreate the request.
+        SnapshotNotAllowed,
+        /// Denied: the request asks for another Kubernetes version than the snapshot's. Omit the version.
+        SnapshotVersionMismatch,
+        /// Denied: the request and its Purposes name different snapshots. Remove one of them.
+        ConflictingSnapshots,
         /// Pending: the scheduler has not processed the request yet, or the message says what blocks it.
         Scheduling,
         /// Pending: no Cluster has capacity, and a Purpose or every matching profile has reached its `maxClusters`. The
@@ -138,6 +148,8 @@ string_enums! {
         ClusterLost,
         /// The Cluster is getting its release. The message says what it waits for.
         WaitingForRelease,
+        /// The provider could not copy the snapshot. Remove the cause, then recreate the request.
+        CopyFailed,
     }
 
     /// Reasons for the `PrefixHonored` condition of a ClusterRequest.
@@ -251,7 +263,12 @@ impl RequestReason {
             | RequestReason::NoReadyProvider
             | RequestReason::NoProfileWithTrait
             | RequestReason::VersionNotOffered
-            | RequestReason::OnlyDeprecatedVersions => Verdict::Denied,
+            | RequestReason::OnlyDeprecatedVersions
+            | RequestReason::SnapshotNotFound
+            | RequestReason::SnapshotNotReady
+            | RequestReason::SnapshotNotAllowed
+            | RequestReason::SnapshotVersionMismatch
+            | RequestReason::ConflictingSnapshots => Verdict::Denied,
             RequestReason::Scheduling | RequestReason::MaxClustersReached => Verdict::Pending,
         }
     }

@@ -1,4 +1,4 @@
-//! Reasons of ClusterSnapshots and of the requests for their copies.
+//! Reasons of ClusterSnapshots.
 
 string_enums! {
     /// Reasons for the `Ready` condition and the Events of a ClusterSnapshot.
@@ -17,21 +17,5 @@ string_enums! {
         TakingVolumes,
         /// The snapshot waits for its file. Run `allot create snapshot --from-file`.
         AwaitingFile,
-    }
-
-    /// Further reasons in a ClusterRequest for a copy of a ClusterSnapshot.
-    CopyReason {
-        /// Denied: the ClusterSnapshot does not exist. List the snapshots with `allot get snapshots`.
-        SnapshotNotFound,
-        /// Denied: the ClusterSnapshot is unfinished, failed, lost or being deleted. The message says which.
-        SnapshotNotReady,
-        /// Denied: admission has not checked that the request's author may use the ClusterSnapshot. Recreate the request.
-        SnapshotNotAllowed,
-        /// Denied: the request asks for another Kubernetes version than the snapshot's. Omit the version.
-        SnapshotVersionMismatch,
-        /// Denied: the request and its Purposes name different snapshots. Remove one of them.
-        ConflictingSnapshots,
-        /// In the `Ready` condition: the provider could not copy the snapshot. Remove the cause, then recreate the request.
-        CopyFailed,
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use allotment_api::reasons::LifetimeReason;
+use allotment_api::reasons::EventReason;
 use allotment_api::requests::ClusterRequest;
 use allotment_core::lifetimes::expiry::{Countdown, DATA_KEPT, ExpiryPlan, decide_expiry};
 use allotment_machinery::sync::IgnorePoison as _;
@@ -67,7 +67,7 @@ impl ExpiryController {
             ExpiryPlan::Warn(deadline) => {
                 let extend = format!("allot extend cluster {} -n {} --by 1h", key.name, key.namespace);
                 let message = format!("the cluster expires at {deadline}; to keep it longer, run `{extend}`");
-                self.report(&request, "Warning", LifetimeReason::ExpiringSoon, &message).await?;
+                self.report(&request, "Warning", EventReason::ExpiringSoon, &message).await?;
                 if let Some(watched) = self.watched.lock().ignore_poison().get_mut(key) {
                     watched.countdown.mark_warned();
                 }
@@ -79,7 +79,7 @@ impl ExpiryController {
                 if self.cache.read().snapshot.is_unconfirmed(&request.metadata) {
                     message = format!("{message}; {DATA_KEPT}");
                 }
-                self.report(&request, "Normal", LifetimeReason::LifetimeEnded, &message).await?;
+                self.report(&request, "Normal", EventReason::LifetimeEnded, &message).await?;
                 for write in &writes {
                     self.executor.apply(write).await?;
                 }
@@ -93,7 +93,7 @@ impl ExpiryController {
         &self,
         request: &ClusterRequest,
         type_: &str,
-        reason: LifetimeReason,
+        reason: EventReason,
         message: &str,
     ) -> Result<(), kube::Error> {
         let event = new_event(self.env.now(), request.object_ref(&()), type_, reason, message);

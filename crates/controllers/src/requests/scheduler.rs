@@ -11,7 +11,7 @@ mod batch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use allotment_api::reasons::{ApiGroupCondition, ApiGroupReason, ConditionType, LifecycleCondition, LifecycleReason};
+use allotment_api::reasons::{ApiGroupReason, ConditionType, LifecycleCondition, LifecycleReason};
 use allotment_core::requests::{Plan, decide_request, is_schedulable, proposals};
 use allotment_macros::async_impl;
 use futures::{StreamExt, stream};
@@ -119,7 +119,7 @@ impl Scheduler {
                     Some(LifecycleReason::StateDamaged | LifecycleReason::TransferFailed) => "Warning",
                     _ => "Normal",
                 },
-                None if ApiGroupCondition::from_text(&found.type_).is_some() => (found.status == "False"
+                None if found.type_ == ConditionType::APIGroupsOwned.as_str() => (found.status == "False"
                     && found.reason != ApiGroupReason::Verifying.as_str())
                 .then_some("Warning")?,
                 None => (found.type_ == ConditionType::OutOfPolicy.as_str()).then_some("Warning")?,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use allotment_api::names::TENANT;
-use allotment_api::reasons::{AccessReason, ApiGroupCondition, ApiGroupReason as Reason};
+use allotment_api::reasons::{AccessReason, ApiGroupReason as Reason, ConditionType};
 use allotment_api::requests::{CeilingRule, CeilingScope, Cluster, ClusterRequest, Tenant};
 use allotment_machinery::rbac::PolicyRule;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -190,7 +190,7 @@ pub(crate) fn condition(
     let tenant = tenant_of(cluster, request.metadata.uid.as_deref()?)?;
     let old = request.status.as_ref().map_or(&[][..], |status| &status.conditions);
     let report = |is_owned, reason: Reason, message: &str| {
-        let type_ = ApiGroupCondition::APIGroupsOwned.as_str();
+        let type_ = ConditionType::APIGroupsOwned.as_str();
         Some(build(type_, Some(is_owned), reason.as_str(), message, old, request.metadata.generation, now))
     };
     // A tenant keeps a group that it no longer lists, so the damage can concern any tenant.

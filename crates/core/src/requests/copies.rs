@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use allotment_api::hosts;
 use allotment_api::names::LOCAL_PACKAGE;
-use allotment_api::reasons::{ClusterConditionReason, ConditionType, CopyReason, RequestReason};
+use allotment_api::reasons::{ClusterConditionReason, ConditionType, RequestReason};
 use allotment_api::requests::{
     Cluster, ClusterRequest, ClusterSnapshot, ObjectRef, Purpose, ResolvedTrait, SnapshotContent,
 };
@@ -20,7 +20,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use super::aggregate::{Aggregated, TraitRequirement};
 use super::expressions::Expression;
 use super::filling::{FILLING, Filling};
-use super::findings::Findings;
 use super::select::Refusal;
 use super::snapshot::Snapshot;
 use super::spares::is_spare;
@@ -139,7 +138,7 @@ impl Snapshot {
         if own.is_some() && self.has_unsigned_reference(&ObjectKey::of(&request.metadata)) {
             let message = "spec.snapshotRef may have been written without the platform's admission webhooks; delete \
                            and re-create the request";
-            return Err(refusal(CopyReason::SnapshotNotAllowed, message.to_owned()));
+            return Err(Refusal::plain(RequestReason::SnapshotNotAllowed, message.to_owned()));
         }
         self.copy_source(own, &request.spec.purposes)
     }
@@ -176,14 +175,14 @@ impl Snapshot {
                 "Purpose {name:?} names a snapshot, and may have been written without the platform's admission \
                  webhooks; ask an operator to review it, and then to edit its spec or to re-create it"
             );
-            return Err(refusal(CopyReason::SnapshotNotAllowed, message));
+            return Err(Refusal::plain(RequestReason::SnapshotNotAllowed, message));
         }
         if let Some(other) = named.find(|other| *other != key) {
             let message = format!(
                 "the request and its Purposes name both ClusterSnapshot {key} and {other}; remove spec.snapshotRef, or \
                  request other Purposes"
             );
-            return Err(refusal(CopyReason::ConflictingSnapshots, message));
+            return Err(Refusal::plain(RequestReason::ConflictingSnapshots, message));
         }
         let Some(snapshot) = self.copies.snapshots.get(&key) else {
             let list = format!("`allot get snapshots -n {}`", key.namespace);
@@ -191,11 +190,11 @@ impl Snapshot {
                 "ClusterSnapshot {key} does not exist; run {list} for the names, or take one with \
                  `allot create snapshot`"
             );
-            return Err(refusal(CopyReason::SnapshotNotFound, message));
+            return Err(Refusal::plain(RequestReason::SnapshotNotFound, message));
         };
         let Some(content) = snapshot.usable_content() else {
             let message = format!("ClusterSnapshot {key} is not ready: {}", snapshot.state().1);
-            return Err(refusal(CopyReason::SnapshotNotReady, message));
+            return Err(Refusal::plain(RequestReason::SnapshotNotReady, message));
         };
         let uid = snapshot.data_id();
         Ok(Some(CopySource { key, uid, content, signing_key: self.copies.signing_key.as_deref() }))
@@ -211,7 +210,7 @@ impl Snapshot {
                  snapshot of a cluster with that version",
                 content.version, requirements.version_text
             );
-            return Err(refusal(CopyReason::SnapshotVersionMismatch, message));
+            return Err(Refusal::plain(RequestReason::SnapshotVersionMismatch, message));
         }
         requirements.dedicated = true;
         requirements.version = version;
@@ -260,9 +259,4 @@ impl CopySource<'_> {
             (ClusterSnapshot::COPY_OF_UID.to_owned(), self.uid.to_owned()),
         ]);
     }
-}
-
-/// Returns a denial. The released reason only decides the verdict; see [`Refusal::reason_code`].
-fn refusal(reason: CopyReason, message: String) -> Refusal {
-    Refusal { reason: RequestReason::NoProfileWithTrait, message, findings: Findings::of_copy(reason) }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use allotment_api::reasons::{ApiGroupReason, CopyReason, FindingReason, LifecycleReason};
+use allotment_api::reasons::{ApiGroupReason, FindingReason, LifecycleReason};
 use allotment_api::requests::Finding;
 use allotment_machinery::json::write_string;
 
@@ -254,8 +254,6 @@ pub struct Findings {
     /// Per candidate: an index into `mismatches` and the Cluster name, which is `None` for a profile.
     listed: Vec<(usize, Option<Arc<str>>)>,
     omitted: usize,
-    /// Set if the request's snapshot rules out all candidates.
-    pub(super) copy_reason: Option<CopyReason>,
     /// Set if one of the request's API groups is the obstacle.
     pub(super) group_reason: Option<ApiGroupReason>,
     /// Set if the deleted cluster that the request names is the obstacle.
@@ -277,10 +275,6 @@ impl Findings {
         let mut candidates = Candidates::with_capacity(1);
         candidates.add_profile("", "", unmet.len(), unmet);
         candidates.bounded(Audience::Administrator, Clone::clone)
-    }
-
-    pub(super) fn of_copy(reason: CopyReason) -> Self {
-        Findings { copy_reason: Some(reason), ..Findings::default() }
     }
 
     /// Returns the findings as API types.

@@ -1,8 +1,6 @@
 //! Computes the status of a ClusterRequest.
 
-use allotment_api::reasons::{
-    ConditionType, ControlPlaneReason, CopyReason, PrefixReason, RequestReadyReason, RequestReason,
-};
+use allotment_api::reasons::{ConditionType, ControlPlaneReason, PrefixReason, RequestReadyReason, RequestReason};
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestGrant, ClusterRequestStatus, ObjectRef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -176,7 +174,7 @@ fn desired_status(request: &ClusterRequest, outcome: &Outcome<'_>, now: Timestam
             status.message = message.clone();
             status.cluster_ref = Some(reference(bound));
             let reason = match reason {
-                _ if copy_failure(cluster).is_some() => CopyReason::CopyFailed.as_str(),
+                _ if copy_failure(cluster).is_some() => RequestReadyReason::CopyFailed.as_str(),
                 RequestReadyReason::ClusterUnhealthy if is_starting(cluster) => ControlPlaneReason::Starting.as_str(),
                 reason => reason.as_str(),
             };

@@ -4,7 +4,7 @@
 //! warning (docs/adr/access.md#tokens-for-openmcp).
 
 use allotment_api::names::access_secret::{CA_CRT, EXPIRATION, HOST, KUBECONFIG, TOKEN};
-use allotment_api::reasons::DeliveryReason;
+use allotment_api::reasons::EventReason;
 use allotment_controllers::framework::new_event;
 use allotment_controllers::tokens::{TokenFacts, signing_key_id};
 use allotment_core::write::ObjectKey;
@@ -157,7 +157,7 @@ pub(crate) fn warnings(settings: &Settings, state: &State, key: &ObjectKey, now:
     let fix = format!(
         "annotate the ControlPlane with {OPERATION_ANNOTATION}=reconcile, or restart the program that read the Secret"
     );
-    let mut warn = |reason: DeliveryReason, message: String| {
+    let mut warn = |reason: EventReason, message: String| {
         let object = access.object_ref(&Kind::Access.resource());
         warnings.events.push(new_event(now, object, "Warning", reason, &message));
     };
@@ -178,7 +178,7 @@ pub(crate) fn warnings(settings: &Settings, state: &State, key: &ObjectKey, now:
                 "the token that Secret {name} held until {replaced_at} expires at {expires_at}, and OpenMCP does not \
                  watch the Secret; unless you have done so since, {fix}"
             );
-            warn(DeliveryReason::SupersededTokenExpiring, message);
+            warn(EventReason::SupersededTokenExpiring, message);
             warnings.again = Some(expires_at);
         }
     }
@@ -189,7 +189,7 @@ pub(crate) fn warnings(settings: &Settings, state: &State, key: &ObjectKey, now:
             "the cluster's address, CA, signing key or identity changed, so the kubeconfig that Secret {name} held \
              until {replaced_at} can stop working at any time; unless you have done so since, {fix}"
         );
-        warn(DeliveryReason::TokenReplacedEarly, message);
+        warn(EventReason::TokenReplacedEarly, message);
     }
     if let Some(seconds) = record.shortened_to_seconds
         && is_short(settings, seconds)
@@ -200,7 +200,7 @@ pub(crate) fn warnings(settings: &Settings, state: &State, key: &ObjectKey, now:
              --service-account-max-token-expiration, or after each renewal {fix}",
             SignedDuration::from_secs(seconds)
         );
-        warn(DeliveryReason::TokenShortened, message);
+        warn(EventReason::TokenShortened, message);
     }
 
     if !warnings.events.is_empty() {

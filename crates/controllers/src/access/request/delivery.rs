@@ -1,7 +1,7 @@
 //! Writes and deletes the Secret that delivers an AccessRequest's credentials.
 
 use allotment_api::names::{ACCESS_BY, READABLE_SECRET, access_secret};
-use allotment_api::reasons::DeliveryReason;
+use allotment_api::reasons::EventReason;
 use allotment_api::requests::{AccessRequest, OidcIssuer};
 use allotment_core::access::people::secret_reader_rbac;
 use allotment_core::access::{TargetCluster, fallback_secret_name, secret_rbac};
@@ -130,7 +130,7 @@ impl AccessController {
              to that name, or create the AccessRequest under another name"
         );
         let event =
-            new_event(self.env.now(), request.object_ref(&()), "Warning", DeliveryReason::SecretNameTaken, &message);
+            new_event(self.env.now(), request.object_ref(&()), "Warning", EventReason::SecretNameTaken, &message);
         emit(&self.client, &event).await
     }
 

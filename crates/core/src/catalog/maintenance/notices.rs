@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use allotment_api::catalog::OPERATION_ANNOTATION;
-use allotment_api::reasons::{LifecycleCondition, LifecycleReason, MaintenanceCondition, MaintenanceReason};
+use allotment_api::reasons::{ConditionType, LifecycleCondition, LifecycleReason, MaintenanceReason};
 use allotment_machinery::text::join_truncated;
 
 use super::expiration::Expiration;
@@ -78,7 +78,7 @@ pub(super) fn images(pools: &[(&Pool, Outlook<'_>)]) -> Option<Notice> {
     }
     let reason =
         if has_expired { MaintenanceReason::MachineImageExpired } else { MaintenanceReason::MachineImageExpiresSoon };
-    let type_ = MaintenanceCondition::MachineImageExpired.as_str();
+    let type_ = ConditionType::MachineImageExpired.as_str();
     Some(Notice { type_, status: has_expired, reason: reason.as_str(), message: parts.join(". ") })
 }
 
@@ -105,7 +105,7 @@ fn describe_image(pool: &Pool, outlook: Outlook<'_>) -> String {
 /// Describes the most serious problem of the settings and the operation, if they have one.
 pub(super) fn problem(settings: &Settings, has_unconfirmed_operation: bool) -> Option<Notice> {
     let notice = |reason: MaintenanceReason, message| {
-        let type_ = MaintenanceCondition::MaintenanceValid.as_str();
+        let type_ = ConditionType::MaintenanceValid.as_str();
         Some(Notice { type_, status: false, reason: reason.as_str(), message })
     };
     if let Some(mistake) = settings.mistakes.first() {

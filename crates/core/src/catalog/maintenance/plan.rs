@@ -1,7 +1,7 @@
 //! The result of planning a Shoot's maintenance, and how it changes the Shoot.
 
 use allotment_api::catalog::{Lifecycle, MAINTENANCE_REQUESTED, OPERATION_ANNOTATION, Shoot};
-use allotment_api::reasons::{LifecycleCondition, LifecycleReason, MaintenanceCondition, MaintenanceReason};
+use allotment_api::reasons::{ConditionType, LifecycleCondition, LifecycleReason, MaintenanceReason};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use k8s_openapi::jiff::Timestamp;
 
@@ -12,8 +12,8 @@ use crate::conditions;
 /// The types of the conditions that the maintenance writes. It keeps all others.
 pub const CONDITION_TYPES: [&str; 3] = [
     LifecycleCondition::VersionExpired.as_str(),
-    MaintenanceCondition::MachineImageExpired.as_str(),
-    MaintenanceCondition::MaintenanceValid.as_str(),
+    ConditionType::MachineImageExpired.as_str(),
+    ConditionType::MaintenanceValid.as_str(),
 ];
 
 /// The changes that a Shoot needs now.

@@ -1,6 +1,6 @@
 //! Finds what OpenShift would reject or implement, and the updater only reports.
 
-use allotment_api::reasons::{ConditionType, UpdaterCondition, UpdaterWarning};
+use allotment_api::reasons::{ConditionType, UpdaterReason};
 use allotment_api::releases::ClusterVersionStatus;
 use allotment_machinery::text::truncate;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -18,7 +18,7 @@ use crate::releases::ReleaseInfo;
 pub struct Warnings {
     downgrade: Option<String>,
     /// The objections to the update. `None` if the pass keeps the version.
-    update: Option<Vec<(UpdaterWarning, String)>>,
+    update: Option<Vec<(UpdaterReason, String)>>,
     /// The ClusterOperators that forbid a minor update, with their messages.
     operators: Vec<String>,
     fields: Option<String>,
@@ -51,29 +51,29 @@ impl Warnings {
 
     /// Adds the warnings to `status`, which replaces a status with the conditions `old`.
     pub fn report(&self, status: &mut ClusterVersionStatus, old: &[Condition], now: Timestamp) {
-        let build = |kind: &str, is_true: bool, reason: UpdaterWarning, message: &str| {
+        let build = |kind: &str, is_true: bool, reason: UpdaterReason, message: &str| {
             let message = truncate(message, MAX_MESSAGE_BYTES);
             conditions::build(kind, Some(is_true), reason.as_str(), message, old, None, now)
         };
         let all = &mut status.conditions;
         let upgradeable = ConditionType::Upgradeable;
         if !self.operators.is_empty() && upgradeable.is_true(all) {
-            let reason = UpdaterWarning::OperatorNotUpgradeable;
+            let reason = UpdaterReason::OperatorNotUpgradeable;
             conditions::set(all, build(upgradeable.as_str(), false, reason, &self.operators.join("\n")));
         }
-        let mut set = |kind: UpdaterCondition, warning: Option<(UpdaterWarning, String)>| match warning {
+        let mut set = |kind: ConditionType, warning: Option<(UpdaterReason, String)>| match warning {
             Some((reason, message)) => conditions::set(all, build(kind.as_str(), true, reason, &message)),
             None => all.retain(|condition| condition.type_ != kind.as_str()),
         };
-        set(UpdaterCondition::FieldsIgnored, self.fields.clone().map(|it| (UpdaterWarning::FieldNotImplemented, it)));
+        set(ConditionType::FieldsIgnored, self.fields.clone().map(|it| (UpdaterReason::FieldNotImplemented, it)));
         if let Some(objections) = &self.update {
             let message = Vec::from_iter(objections.iter().map(|(_, message)| message.as_str())).join("\n");
-            set(UpdaterCondition::UpdateUnsupported, objections.first().map(|(reason, _)| (*reason, message)));
+            set(ConditionType::UpdateUnsupported, objections.first().map(|(reason, _)| (*reason, message)));
         }
     }
 }
 
-fn check_update(old: &str, new: &ReleaseInfo, operators: &[String]) -> Vec<(UpdaterWarning, String)> {
+fn check_update(old: &str, new: &ReleaseInfo, operators: &[String]) -> Vec<(UpdaterReason, String)> {
     let (Ok(from), Ok(to)) = (Version::parse(old), Version::parse(&new.version)) else { return Vec::new() };
     let mut objections = Vec::new();
     if to.cmp_precedence(&from).is_le() {
@@ -84,10 +84,10 @@ fn check_update(old: &str, new: &ReleaseInfo, operators: &[String]) -> Vec<(Upda
         let newest = new.previous.iter().max_by_key(|it| Version::parse(it).ok()).map_or("", String::as_str);
         let message =
             format!("{to} does not list {from} in `previous`; update through a listed version, such as {newest}");
-        objections.push((UpdaterWarning::NotInPrevious, message));
+        objections.push((UpdaterReason::NotInPrevious, message));
     }
     if (to.major, to.minor) != (from.major, from.minor) {
-        objections.extend(operators.iter().map(|it| (UpdaterWarning::OperatorNotUpgradeable, it.clone())));
+        objections.extend(operators.iter().map(|it| (UpdaterReason::OperatorNotUpgradeable, it.clone())));
     }
     objections
 }
@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn only_an_update_that_openshift_rejects_gets_a_warning() {
-        use UpdaterWarning::{NotInPrevious, OperatorNotUpgradeable};
+        use UpdaterReason::{NotInPrevious, OperatorNotUpgradeable};
         for (to, previous, expected) in [
             ("1.0.1", &[][..], &[][..]),
             ("1.0.2", &["1.0.1"], &[NotInPrevious]),

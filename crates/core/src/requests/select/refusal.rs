@@ -1,6 +1,6 @@
 //! The reason, message and findings of a request that gets no Cluster.
 
-use allotment_api::reasons::{ApiGroupReason, CopyReason, FindingReason, LifecycleReason, RequestReason};
+use allotment_api::reasons::{ApiGroupReason, FindingReason, LifecycleReason, RequestReason};
 
 use super::Search;
 use crate::api_groups::placement_obstacle;
@@ -21,8 +21,8 @@ pub struct Refusal {
 impl Refusal {
     /// Returns the value of `status.reason`. It can be more specific than [`Self::reason`].
     pub fn reason_code(&self) -> &'static str {
-        let Findings { copy_reason, group_reason, lifecycle_reason, .. } = &self.findings;
-        let specific = copy_reason.map(CopyReason::as_str).or(group_reason.map(ApiGroupReason::as_str));
+        let Findings { group_reason, lifecycle_reason, .. } = &self.findings;
+        let specific = group_reason.map(ApiGroupReason::as_str);
         specific.or(lifecycle_reason.map(LifecycleReason::as_str)).unwrap_or(self.reason.as_str())
     }
 
@@ -31,7 +31,7 @@ impl Refusal {
         self
     }
 
-    pub(super) fn plain(reason: RequestReason, message: String) -> Self {
+    pub(in crate::requests) fn plain(reason: RequestReason, message: String) -> Self {
         Refusal { reason, message, findings: Findings::default() }
     }
 
