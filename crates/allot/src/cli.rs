@@ -44,10 +44,10 @@ mod serve;
 mod settings;
 mod sleep;
 mod snapshots;
+#[cfg(test)]
+mod spellings;
 mod store;
 mod substitute;
-#[cfg(test)]
-mod synonyms;
 mod teams;
 #[cfg(test)]
 mod tests;
@@ -173,9 +173,6 @@ pub(crate) enum Command {
     /// List clusters, Purposes and other objects, or print a kubeconfig
     #[command(subcommand, mut_subcommands = with_watch)]
     Get(Get),
-    /// Synonym of `allot get clusters`
-    #[command(hide = true, arg = watch_flag())]
-    List(GetClusters),
     /// Delete a cluster or another object
     #[command(subcommand)]
     Delete(Delete),
@@ -235,14 +232,14 @@ pub(crate) enum Command {
     /// Print the host name of a virtual cluster, also before it exists
     HostName(HostName),
     /// Run the platform on this machine
-    #[command(alias = "start")]
+    #[command(visible_alias = "start")]
     Up(Up),
     /// Show which platform is in use and whether it is ready
     Status(Status),
     /// Print the log of the platform that runs in the background
     Logs(Logs),
     /// Stop the platform on this machine
-    #[command(alias = "stop")]
+    #[command(visible_alias = "stop")]
     Down(Down),
     /// Delete the platform on this machine, with all its data
     Uninstall(Uninstall),
@@ -262,7 +259,7 @@ pub(crate) enum Command {
     #[command(hide = true)]
     Credential(Credential),
     /// Show why a cluster or another object is in its state
-    #[command(subcommand, alias = "describe")]
+    #[command(subcommand, visible_alias = "describe")]
     Explain(Explain),
     /// Show clusters, requests, access and control planes as a tree
     Tree(Tree),
@@ -302,7 +299,7 @@ Do not run it in a restore drill: the platform deletes the Pods and access that 
     #[command(subcommand, after_help = "See also `allot get orphans` and `allot delete orphan`.")]
     Orphan(Orphan),
     /// Manage nested control planes
-    #[command(subcommand, name = "controlplane", alias = "cp")]
+    #[command(subcommand, name = "controlplane", visible_alias = "cp")]
     Cp(CpCommand),
     /// Show or rotate the certificates of nested control planes
     Certs(Certs),
@@ -339,9 +336,6 @@ Do not run it in a restore drill: the platform deletes the Pods and access that 
     },
     /// Print the CustomResourceDefinitions
     Crds(Crds),
-    /// Synonym of `allot get traits`
-    #[command(hide = true)]
-    Traits(Traits),
     /// Print the version
     Version(Version),
     /// Generate a shell completion script

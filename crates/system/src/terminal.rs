@@ -12,7 +12,7 @@ use crate::color;
 use crate::exit::Outcome;
 
 /// The suggested commands that do harm on another platform with the same names, such as the original of a restored one.
-const HARMFUL_COMMANDS: [&str; 4] = ["delete ", "extend ", "host remove ", "take-over"];
+const HARMFUL_COMMANDS: [&str; 3] = ["delete ", "extend ", "take-over"];
 
 static COLORS_STATES: AtomicBool = AtomicBool::new(false);
 static TARGET_FLAGS: OnceLock<String> = OnceLock::new();

@@ -40,7 +40,7 @@ pub(crate) enum Create {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Get {
     /// List the requested clusters
-    #[command(aliases = ["cluster", "request", "requests"])]
+    #[command(aliases = ["cluster", "request"], visible_alias = "requests")]
     Clusters(GetClusters),
     /// List the snapshots of clusters
     #[command(alias = "snapshot")]
@@ -51,7 +51,7 @@ pub(crate) enum Get {
     #[command(alias = "purpose")]
     Purposes(super::GetPurposes),
     /// List your teams, which are Projects
-    #[command(name = "teams", aliases = ["team", "project", "projects"])]
+    #[command(name = "teams", aliases = ["team", "project"], visible_alias = "projects")]
     Projects(super::GetTeams),
     /// List your ProjectGroups
     #[command(name = "projectgroups", alias = "projectgroup")]
@@ -79,7 +79,7 @@ pub(crate) enum Get {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Delete {
     /// Revoke access to a cluster, release it and remove its kubeconfig
-    #[command(aliases = ["clusters", "request", "requests"])]
+    #[command(aliases = ["clusters", "requests"], visible_alias = "request")]
     Cluster(DeleteCluster),
     /// Delete a snapshot, and keep its copies
     #[command(alias = "snapshots")]
@@ -143,9 +143,6 @@ pub(crate) struct CreateCluster {
     pub(crate) sleep: super::SleepFlags,
     #[command(flatten)]
     pub(crate) destination: KubeconfigFlags,
-    /// Accepted as in `allot request`. This command always waits
-    #[arg(long = "wait", hide = true)]
-    _wait: bool,
     /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum)]
     pub(crate) output: Option<Format>,

@@ -75,11 +75,11 @@ pub(crate) fn query(text: &str) -> Option<Query> {
 fn source(path: &[&str], id: &str) -> Option<Source> {
     let noun = match (path, id) {
         (_, "context") => return Some(Source::Contexts),
-        (["assets", ..], _) | (["host", "add"] | ["create", "host"], "cluster") | (["create", ..], "name") => None,
+        (["assets", ..], _) | (["create", "host"], "cluster") | (["create", ..], "name") => None,
         (["host", "drain"] | ["move", "cluster"], "to") => Noun::find("host"),
         (_, "version") => return Some(Source::Versions),
         (_, "traits") => return Some(Source::Traits),
-        (["get", "kubeconfig"] | ["list"], "name") => Noun::find("cluster"),
+        (["get", "kubeconfig"], "name") => Noun::find("cluster"),
         (["create", "cluster"] | ["run"], "from") => Noun::find("snapshot"),
         (["certs"], "name") => Noun::find("controlplane"),
         (_, "name" | "names") => path.iter().find_map(|word| Noun::find(word)),

@@ -12,12 +12,6 @@ use super::{Format, namespace, object_name};
 /// `allot host`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Host {
-    /// Synonym of `allot create host`
-    #[command(hide = true)]
-    Add(Box<HostAdd>),
-    /// Synonym of `allot get hosts`
-    #[command(hide = true)]
-    List(HostList),
     /// Place no new clusters on a host
     #[command(after_help = "Examples:\n  allot host cordon old")]
     Cordon(HostCordon),
@@ -26,9 +20,6 @@ pub(crate) enum Host {
     Uncordon(HostCordon),
     /// Cordon a host, and move its clusters to other hosts
     Drain(HostDrain),
-    /// Synonym of `allot delete host`
-    #[command(hide = true)]
-    Remove(HostRemove),
 }
 
 /// `allot host cordon` and `allot host uncordon`

@@ -93,8 +93,7 @@ impl Line {
     pub(crate) fn is_report(&self) -> bool {
         let shows_states = match self.path()[..] {
             [_, "kubeconfig"] => false,
-            ["get" | "list" | "explain" | "tree" | "top" | "status" | "doctor" | "simulate", ..]
-            | ["host" | "node", "list"] => true,
+            ["get" | "explain" | "tree" | "top" | "status" | "doctor" | "simulate", ..] => true,
             _ => false,
         };
         shows_states && matches!(self.value("output"), None | Some("text" | "wide"))

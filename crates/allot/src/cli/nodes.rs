@@ -15,12 +15,6 @@ const MAX_TOKEN_TTL: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 pub(crate) enum NodeCommand {
     /// Print a kubeadm command that joins a machine to a manual pool
     JoinCommand(NodeJoin),
-    /// Synonym of `allot get nodes`
-    #[command(hide = true)]
-    List(NodeList),
-    /// Synonym of `allot delete node`
-    #[command(hide = true)]
-    Remove(NodeRemove),
 }
 
 #[derive(Clone, Debug, Args)]

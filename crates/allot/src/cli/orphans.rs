@@ -10,9 +10,6 @@ use super::{Format, object_name};
 /// `allot orphan`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Orphan {
-    /// Synonym of `allot get orphans`
-    #[command(hide = true)]
-    List(OrphanList),
     /// Serve an orphan again, through a new Cluster with the former name
     #[command(after_help = "\
 Examples:
@@ -21,9 +18,6 @@ Examples:
 
 Ends all tokens that the cluster issued earlier. To get access, create an AccessRequest with spec.clusterRef.")]
     Reattach(OrphanArgs),
-    /// Synonym of `allot delete orphan`
-    #[command(hide = true)]
-    Delete(OrphanArgs),
 }
 
 /// `allot get orphans`

@@ -84,7 +84,8 @@ fn complete_template(root: &Command) -> String {
         lines.push(format!("{header}{heading}:{header:#}"));
         for command in commands.split(' ').filter_map(|name| root.find_subcommand(name)) {
             let about = command.get_about().cloned().unwrap_or_default();
-            lines.push(format!("  {literal}{:20}{literal:#}{about}", command.get_name()));
+            let names = command.get_name_and_visible_aliases().join(", ");
+            lines.push(format!("  {literal}{names:20}{literal:#}{about}"));
         }
         lines.push(String::new());
     }

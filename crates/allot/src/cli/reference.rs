@@ -7,7 +7,7 @@ use allotment_system::exit;
 use clap::{Arg, Command, CommandFactory};
 
 use super::Cli;
-use super::synonyms::{SYNONYMS, Synonym};
+use super::spellings::aliases;
 
 const REFERENCE: &str = "docs/reference/cli.md";
 const UPDATE_COMMAND: &str = "ALLOTMENT_UPDATE_GENERATED=1 cargo test -p allot --bin allot cli_reference";
@@ -44,7 +44,7 @@ fn render() -> String {
         table("Option", root.get_arguments().filter(|arg| arg.is_global_set()).map(argument_row)),
     ];
     blocks.extend(commands.iter().flat_map(|(name, command)| command_section(name, command)));
-    blocks.extend(synonym_section());
+    blocks.extend(alias_section(&root));
     blocks.push("## Exit codes".to_owned());
     blocks.push(format!("```text\n{}```", exit::TABLE.trim_start_matches("Exit codes:\n\n")));
     blocks.join("\n\n") + "\n"
@@ -77,14 +77,14 @@ fn command_section(name: &str, command: &Command) -> Vec<String> {
     blocks
 }
 
-fn synonym_section() -> [String; 3] {
-    let introduction = "These spellings also work, but the help does not show them. So do the singular and the plural \
-                        of most nouns, and the short names `ncp`, `pcp` and `nsprofile`.";
-    let mut table = "| Synonym | Command |\n|---|---|".to_owned();
-    for Synonym { hidden, taught } in SYNONYMS {
-        table += &format!("\n| `allot {hidden}` | `allot {taught}` |");
+fn alias_section(root: &Command) -> [String; 3] {
+    let introduction = "These spellings also work. So do the singular and the plural of most nouns, and the short names \
+                        `ncp`, `pcp` and `nsprofile`.";
+    let mut table = "| Alias | Command |\n|---|---|".to_owned();
+    for alias in aliases(root, "allot") {
+        table += &format!("\n| `{}` | `{}` |", alias.spelling, alias.command);
     }
-    ["## Synonyms".to_owned(), introduction.to_owned(), table]
+    ["## Aliases".to_owned(), introduction.to_owned(), table]
 }
 
 fn about(command: &Command) -> String {

@@ -138,7 +138,7 @@ pub(crate) struct Credential {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Explain {
     /// Explain the scheduling decision for a cluster, or preview one with --dry-run
-    #[command(name = "cluster", aliases = ["clusters", "request"])]
+    #[command(name = "cluster", alias = "clusters", visible_alias = "request")]
     Request(ExplainRequest),
     /// Show what a snapshot holds, or why it is not ready
     #[command(alias = "snapshots")]

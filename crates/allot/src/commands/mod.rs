@@ -71,7 +71,7 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// Runs the selected command, or repeats it if it is a list with `--watch`.
 pub(crate) async fn run(cli: Cli, line: &Line) -> Outcome {
     let target = &Target::from(cli.target);
-    if !matches!(cli.command, Command::Get(_) | Command::List(_)) || line.value("watch") != Some("true") {
+    if !matches!(cli.command, Command::Get(_)) || line.value("watch") != Some("true") {
         return dispatch(target, cli.command).await;
     }
     let output = match line.value("output") {
@@ -118,9 +118,7 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
             Box::pin(with_timeout(arguments.timeout, Box::pin(snapshots::delete(target, arguments))))
         }
         Command::Release(command) => Box::pin(release::run(target, command)),
-        Command::Get(Get::Clusters(arguments)) | Command::List(arguments) => {
-            Box::pin(clusters::get::run(target, arguments))
-        }
+        Command::Get(Get::Clusters(arguments)) => Box::pin(clusters::get::run(target, arguments)),
         Command::Delete(Delete::Cluster(arguments)) => {
             Box::pin(with_timeout(arguments.timeout, Box::pin(clusters::delete::run(target, arguments))))
         }
@@ -134,11 +132,11 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         Command::Wake(Wake::Cluster(arguments)) => Box::pin(clusters::sleep::wake(target, arguments)),
         Command::Move(crate::cli::Move::Cluster(arguments)) => Box::pin(clusters::moves::run(target, arguments)),
         Command::Run(arguments) => Box::pin(clusters::run::run(target, *arguments)),
-        Command::Node(command) => Box::pin(clusters::nodes::run(target, command)),
-        Command::Get(Get::Nodes(arguments)) => Box::pin(clusters::nodes::run(target, NodeCommand::List(arguments))),
-        Command::Delete(Delete::Node(arguments)) => {
-            Box::pin(clusters::nodes::run(target, NodeCommand::Remove(arguments)))
+        Command::Node(NodeCommand::JoinCommand(arguments)) => {
+            Box::pin(clusters::nodes::join_command(target, arguments))
         }
+        Command::Get(Get::Nodes(arguments)) => Box::pin(clusters::nodes::list(target, arguments)),
+        Command::Delete(Delete::Node(arguments)) => Box::pin(clusters::nodes::remove(target, arguments)),
         Command::Get(Get::Kubeconfig(arguments)) => Box::pin(clusters::kubeconfig::run(target, arguments)),
         Command::Get(Get::Purposes(arguments)) => Box::pin(purposes::get(target, arguments)),
         Command::Explain(Explain::Purpose(arguments)) => Box::pin(purposes::explain(target, arguments)),
@@ -147,7 +145,7 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         Command::Get(Get::Objects(command)) => Box::pin(objects::get(target, command)),
         Command::Explain(Explain::Object(command)) => Box::pin(objects::explain(target, command)),
         Command::Delete(Delete::Objects(command)) => Box::pin(objects::delete(target, command)),
-        Command::Host(Host::Add(arguments)) | Command::Create(Create::Host(arguments)) => {
+        Command::Create(Create::Host(arguments)) => {
             Box::pin(with_timeout(arguments.timeout, Box::pin(hosts::add(target, *arguments))))
         }
         Command::Host(Host::Cordon(arguments)) => Box::pin(hosts::cordon(target, arguments, true)),
@@ -156,19 +154,15 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
             Box::pin(with_timeout(arguments.timeout, Box::pin(hosts::drain(target, arguments))))
         }
         Command::HostName(arguments) => Box::pin(purposes::host_name(target, arguments)),
-        Command::Host(Host::List(arguments)) | Command::Get(Get::Hosts(arguments)) => {
-            Box::pin(hosts::list(target, arguments))
-        }
-        Command::Host(Host::Remove(arguments)) | Command::Delete(Delete::Host(arguments)) => {
+        Command::Get(Get::Hosts(arguments)) => Box::pin(hosts::list(target, arguments)),
+        Command::Delete(Delete::Host(arguments)) => {
             Box::pin(with_timeout(arguments.timeout, Box::pin(hosts::remove(target, arguments))))
         }
-        Command::Orphan(Orphan::List(arguments)) | Command::Get(Get::Orphans(arguments)) => {
-            Box::pin(orphans::list(target, arguments))
-        }
+        Command::Get(Get::Orphans(arguments)) => Box::pin(orphans::list(target, arguments)),
         Command::Orphan(Orphan::Reattach(arguments)) => {
             Box::pin(with_timeout(arguments.timeout, Box::pin(orphans::reattach(target, arguments))))
         }
-        Command::Orphan(Orphan::Delete(arguments)) | Command::Delete(Delete::Orphan(arguments)) => {
+        Command::Delete(Delete::Orphan(arguments)) => {
             Box::pin(with_timeout(arguments.timeout, Box::pin(orphans::delete(target, arguments))))
         }
         Command::Get(Get::Images(arguments)) => Box::pin(images::get(target, arguments)),
@@ -252,9 +246,7 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
             Box::pin(async move { etcd::run(&arguments.listen_client_urls, arguments.data_dir).await })
         }
         Command::Crds(arguments) => Box::pin(async move { crds::run(arguments) }),
-        Command::Traits(arguments) | Command::Get(Get::Traits(arguments)) => {
-            Box::pin(async move { traits::run(arguments) })
-        }
+        Command::Get(Get::Traits(arguments)) => Box::pin(async move { traits::run(arguments) }),
         Command::Version(arguments) => Box::pin(async move { version::run(arguments) }),
         Command::Completion(arguments) => Box::pin(async move { help::completion(arguments) }),
         Command::Complete { line } => Box::pin(help::complete(line)),

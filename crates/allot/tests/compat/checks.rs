@@ -5,7 +5,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
 
-use crate::corrections::{correct_cluster_health, correct_etcd_versions, ignore_host_object_count};
+use crate::corrections::{correct_cluster_health, correct_etcd_versions, ignore_host_object_count, respell};
 use crate::etcd::Etcd;
 use crate::fixture::Fixture;
 pub(crate) use crate::life_cycle::{
@@ -55,7 +55,7 @@ pub(crate) async fn commands_keep_their_exit_codes_and_json_output(fixture: Fixt
         if case["command"] == "version -o json" {
             case["stdout"]["version"] = env!("CARGO_PKG_VERSION").into();
         }
-        let command = case["command"].as_str().expect("a command");
+        let command = &respell(case["command"].as_str().expect("a command"));
         let output = fixture.run(command);
         assert_eq!(output.status.code().map(i64::from), case["exitCode"].as_i64(), "allot {command}: {output:?}");
         if let Some(recorded) = case.get("stdout") {
@@ -68,6 +68,7 @@ pub(crate) async fn commands_keep_their_exit_codes_and_json_output(fixture: Fixt
 pub(crate) async fn commands_keep_their_flags(fixture: Fixture) {
     for line in fixture.read("flags.txt").lines() {
         let (command, flags) = line.split_once(':').expect("a command and its flags");
+        let command = respell(command);
         let help = String::from_utf8(fixture.run(&format!("{command} -h")).stdout).expect("UTF-8");
         let options = help.lines().filter(|line| line.trim_start().starts_with('-'));
         let declared: Vec<&str> = options.flat_map(|line| line.trim_start().split([' ', ',', '[']).take(3)).collect();

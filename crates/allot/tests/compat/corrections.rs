@@ -109,3 +109,28 @@ pub(crate) fn ignore_instance(route: &mut Value) {
         entries.for_each(|(_, value)| *value = "$STRING".into());
     }
 }
+
+/// Returns today's spelling of a recorded command line. The changelog of 0.6 lists these changes.
+pub(crate) fn respell(command: &str) -> String {
+    const SPELLINGS: [[&str; 2]; 9] = [
+        ["host add", "create host"],
+        ["host list", "get hosts"],
+        ["host remove", "delete host"],
+        ["node list", "get nodes"],
+        ["node remove", "delete node"],
+        ["orphan list", "get orphans"],
+        ["orphan delete", "delete orphan"],
+        ["traits", "get traits"],
+        ["list", "get clusters"],
+    ];
+
+    if command.starts_with("create cluster ") {
+        return command.replace(" --wait", "");
+    }
+    for [removed, current] in SPELLINGS {
+        if let Some(arguments) = command.strip_prefix(removed) {
+            return format!("{current}{arguments}");
+        }
+    }
+    command.to_owned()
+}

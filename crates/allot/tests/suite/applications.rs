@@ -43,7 +43,7 @@ async fn only_node_exporter_is_rejected() {
     let spec =
         json!({"providerRef": "virtual", "host": {"kubeconfigRef": {"name": "none"}}, "platformAddress": address});
     create(&hosts, json!({"metadata": {"name": "lab"}, "spec": spec})).await;
-    run("host add lab --host-kubeconfig host", "is ready");
+    run("create host lab --host-kubeconfig host", "is ready");
     let cluster = client_from(&run("create cluster dev --pods --static --write-kubeconfig -", "Created")).await;
 
     let mut applications = Vec::new();

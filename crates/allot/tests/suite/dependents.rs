@@ -83,7 +83,7 @@ impl Fixture {
         let node = SimulatedNode::start(client_from(&check(env, &line, 0, "Created")).await).await;
         let cluster = admin.can(List, &object(API_VERSION, "Cluster", "ops/")).await[0].take();
         let line =
-            format!("host add pool --cluster ops/{} --allow-unisolated --timeout 1m", metadata(&cluster, "name"));
+            format!("create host pool --cluster ops/{} --allow-unisolated --timeout 1m", metadata(&cluster, "name"));
         check(env, &line, 0, "warning: cluster real expires at");
         // With a Service, the cluster has a namespace on its host.
         let mut service = object("v1", "Service", "default/web");
@@ -135,13 +135,13 @@ async fn only_an_administrator_can_force_a_deletion_beneath_a_host() {
 
     check(&env, "delete cluster real -n ops --force --timeout 1m", 0, "Deleted cluster real");
     admin.wait_for(&backing, Value::is_null).await;
-    check(&env, "host remove pool", 1, "allot delete host pool --force");
-    check(&env, "host remove pool --force --timeout 1m", 0, "Removed host pool");
+    check(&env, "delete host pool", 1, "allot delete host pool --force");
+    check(&env, "delete host pool --force --timeout 1m", 0, "Removed host pool");
     let kubeconfig = check(&env, "create cluster next --static --write-kubeconfig -", 0, "Created");
     let host = client_from(&kubeconfig).await;
     let _node = SimulatedNode::start(host.clone()).await;
     let next = admin.can(List, &object(API_VERSION, "Cluster", "default/")).await[0].take();
-    check(&env, &format!("host add pool --cluster {} --timeout 1m", metadata(&next, "name")), 0, "is ready");
+    check(&env, &format!("create host pool --cluster {} --timeout 1m", metadata(&next, "name")), 0, "is ready");
     let is_synced = async || {
         let namespaces = User(host.clone()).can(List, &object("v1", "Namespace", "")).await.to_string();
         namespaces.contains("team/").then_some(()).ok_or("the new host has no namespace for the cluster")

@@ -47,7 +47,7 @@ impl Fixture {
         let spec = json!({"providerRef": "virtual", "host": {"kubeconfigRef": {"name": "none"}}, "ingress": ingress,
             "quota": quota, "platformAddress": address});
         create(&hosts, json!({"metadata": {"name": "lab"}, "spec": spec})).await;
-        run(&env, "host add lab --host-kubeconfig host", "is ready");
+        run(&env, "create host lab --host-kubeconfig host", "is ready");
         let dev = client_from(&run(&env, "create cluster dev --pods --static --write-kubeconfig -", "Created")).await;
         Fixture { server, hosts, host, dev, env }
     }
@@ -101,7 +101,7 @@ async fn full_tainted_or_empty_host_keeps_serving_its_clusters() {
     let full = json!({"conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable",
         "message": "0/1 nodes are available: 1 Insufficient cpu."}]});
     let copy = fixture.report(TENANT_PODS, &full).await;
-    fixture.wait_for_output("host list", "PodsPending").await;
+    fixture.wait_for_output("get hosts", "PodsPending").await;
     let copies = Api::<Pod>::namespaced(fixture.host.clone(), &copy.namespace().expect("a namespace"));
     let binding = json!({"apiVersion": "v1", "kind": "Binding", "metadata": {"name": copy.name_any()},
         "target": {"name": "simulated"}});
@@ -114,7 +114,7 @@ async fn full_tainted_or_empty_host_keeps_serving_its_clusters() {
     // The Pod of an earlier probe may still exist.
     eventually(async || {
         fixture.report("probe", &full).await;
-        run(&fixture.env, "host list", "").contains("Unschedulable").then_some(()).ok_or("the host is schedulable")
+        run(&fixture.env, "get hosts", "").contains("Unschedulable").then_some(()).ok_or("the host is schedulable")
     })
     .await;
     run(&fixture.env, "doctor", "cannot schedule Pods (Unschedulable)");
@@ -131,8 +131,8 @@ async fn full_tainted_or_empty_host_keeps_serving_its_clusters() {
     let wipe = Patch::Merge(json!({"status": null}));
     let hosts = Api::<HostConfig>::all(client(&fixture.env.kubeconfig()).await);
     hosts.patch_status("lab", &PatchParams::default(), &wipe).await.expect("the write succeeds");
-    fixture.wait_for_output("host list", "NoNodes").await;
-    let listed: Value = serde_json::from_str(&run(&fixture.env, "host list -o json", "")).expect("JSON");
+    fixture.wait_for_output("get hosts", "NoNodes").await;
+    let listed: Value = serde_json::from_str(&run(&fixture.env, "get hosts -o json", "")).expect("JSON");
     assert_eq!([&listed[0]["ready"]["passed"], &listed[0]["checks"][2]["passed"]], [true; 2]);
     run(&fixture.env, "share cluster dev --with bob", "bob");
 }
@@ -155,10 +155,10 @@ async fn probe_fails_only_after_a_second_failed_pull() {
 
     // The probe reads the Events every two seconds.
     tokio::time::sleep(Duration::from_secs(3)).await;
-    let listed = run(&fixture.env, "host list -o json", "");
+    let listed = run(&fixture.env, "get hosts -o json", "");
     assert!(!listed.contains("cannot pull"), "{listed}");
     patch(&events, "pull", json!({"message": "not found", "lastTimestamp": Timestamp::now()})).await;
-    fixture.wait_for_output("host list -o json", "cannot pull the probe's image: not found").await;
+    fixture.wait_for_output("get hosts -o json", "cannot pull the probe's image: not found").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -42,7 +42,7 @@ async fn check_with_host(load: Load, size: Size) {
     let host = run("create cluster host --static --write-kubeconfig -");
     std::fs::write(env.path().join("host"), &host).expect("a file");
     let _node = SimulatedNode::start(client_from(&host).await).await;
-    run("host add lab --host-kubeconfig host");
+    run("create host lab --host-kubeconfig host");
     scenario.run(&[load], 1, size).await.unwrap_or_else(|error| panic!("{load:?}: {error:#}\n{}", server.log()));
     server.kill();
     let _server = Server::start_limited(&env, &SERVER_LIMITS).await;

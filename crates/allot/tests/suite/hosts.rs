@@ -111,17 +111,17 @@ fn add_never_picks_a_context_and_a_dry_run_needs_no_platform() {
         {"name": "a", "cluster": {"server": server, "certificate-authority": authority}},
         {"name": "insecure", "cluster": {"server": server, "insecure-skip-tls-verify": true}}]});
     std::fs::write(env.path().join("file"), file.to_string()).expect("a file");
-    let check = |flags: &str, code, expect: &str| {
+    let check = |line: &str, code, expect: &str| {
         let mut command = allot(&env);
-        check_command(command.current_dir(env.path()).env("KUBECONFIG", "file"), &format!("host {flags}"), code, expect)
+        check_command(command.current_dir(env.path()).env("KUBECONFIG", "file"), line, code, expect)
     };
-    check("add lab", 64, "--host-kubeconfig");
-    check("add lab --host-kubeconfig file", 1, "--host-context; the kubeconfig file has a, insecure");
-    check("add lab --host-kubeconfig file --host-context typo", 1, "has a, insecure");
-    check("add lab --host-kubeconfig missing", 1, "cannot read the host's kubeconfig");
-    check("add lab --host-kubeconfig file --host-context insecure", 1, "has no CA");
-    let manifests = check("add lab --host-kubeconfig file --host-context a --dry-run", 0, "Nothing was changed");
-    assert_eq!(manifests, check("remove --print-role", 0, "kind: ClusterRoleBinding"));
+    check("create host lab", 64, "--host-kubeconfig");
+    check("create host lab --host-kubeconfig file", 1, "--host-context; the kubeconfig file has a, insecure");
+    check("create host lab --host-kubeconfig file --host-context typo", 1, "has a, insecure");
+    check("create host lab --host-kubeconfig missing", 1, "cannot read the host's kubeconfig");
+    check("create host lab --host-kubeconfig file --host-context insecure", 1, "has no CA");
+    let manifests = check("create host lab --host-kubeconfig file --host-context a --dry-run", 0, "Nothing was changed");
+    assert_eq!(manifests, check("delete host --print-role", 0, "kind: ClusterRoleBinding"));
 }
 
 #[tokio::test]
@@ -131,7 +131,7 @@ async fn add_stores_only_the_narrow_credential_and_remove_deletes_it() {
     // This kubeconfig has an exec plugin.
     fixture.check("create cluster one --write-kubeconfig one", 0, "NAME --pods`");
     fixture.check(
-        "host add lab --host-kubeconfig one --storage-class a --timeout 2s",
+        "create host lab --host-kubeconfig one --storage-class a --timeout 2s",
         1,
         "allot-syncer\nwarning: the host has no StorageClass a",
     );
@@ -148,15 +148,15 @@ async fn add_stores_only_the_narrow_credential_and_remove_deletes_it() {
     retry_forbidden(|| nodes.list(&all)).await;
     assert_eq!(code(Api::<Secret>::all(syncer).list(&all).await), 403);
 
-    fixture.check("host add other --cluster missing", 1, "Cluster default/missing does not exist");
+    fixture.check("create host other --cluster missing", 1, "Cluster default/missing does not exist");
     // The provider installs its role on one of the platform's Clusters, and then finds that it has no nodes.
     fixture.check("create cluster two", 0, "Created");
-    fixture.check(&format!("host add own --cluster {}", fixture.cluster_of("two").await), 1, "NoNodes");
-    fixture.check("host remove own", 0, "");
-    fixture.check("host remove lab", 0, "--print-role | kubectl");
+    fixture.check(&format!("create host own --cluster {}", fixture.cluster_of("two").await), 1, "NoNodes");
+    fixture.check("delete host own", 0, "");
+    fixture.check("delete host lab", 0, "--print-role | kubectl");
     assert_eq!(fixture.stored_kubeconfig().await, None);
-    fixture.check("host remove lab", 0, "does not exist");
-    fixture.check("host list", 0, "No hosts found");
+    fixture.check("delete host lab", 0, "does not exist");
+    fixture.check("get hosts", 0, "No hosts found");
 }
 
 #[tokio::test]
@@ -169,19 +169,19 @@ async fn host_with_clusters_can_be_changed_but_not_replaced_or_removed() {
     fixture.create_host(&[COMPUTE, VIRTUAL]).await;
     fixture.report(2, &["Ready", "PlatformReachable"]).await;
     let failed = "Check PlatformReachable failed: repair PlatformReachable";
-    fixture.check("host add lab --host-kubeconfig one --dns-image dns:1 --timeout 6s", 1, failed);
+    fixture.check("create host lab --host-kubeconfig one --dns-image dns:1 --timeout 6s", 1, failed);
     fixture.report(3, &["NetworkIsolated"]).await;
-    fixture.check("host add lab --allow-unisolated", 0, "Host lab is ready");
+    fixture.check("create host lab --allow-unisolated", 0, "Host lab is ready");
 
     fixture.check("create cluster plain", 0, "runs no Pods");
     fixture.check("create cluster dev -p workload", 0, "role cluster-admin");
-    let hosts: Value = serde_json::from_str(&fixture.check("host list -o json", 0, "")).expect("JSON");
+    let hosts: Value = serde_json::from_str(&fixture.check("get hosts -o json", 0, "")).expect("JSON");
     assert_eq!((&hosts[0]["clusters"], &hosts[0]["checks"][2]["passed"]), (&json!(1), &json!(false)));
 
     let stored = fixture.stored_kubeconfig().await;
     let mut again = allot(&fixture.env);
     again.current_dir(fixture.env.path()).env("KUBECONFIG", fixture.env.kubeconfig());
-    let line = "host add lab --host-kubeconfig one --timeout 1m";
+    let line = "create host lab --host-kubeconfig one --timeout 1m";
     let again = tokio::task::spawn_blocking(move || check_command(&mut again, line, 0, "Host lab is ready"));
     let is_reset = |host: &HostConfig| host.status.as_ref().is_some_and(|status| status.conditions.len() == 3);
     assert!(
@@ -189,9 +189,9 @@ async fn host_with_clusters_can_be_changed_but_not_replaced_or_removed() {
     );
     fixture.report(3, &["NetworkIsolated"]).await;
     again.await.expect("the command waits for the new result");
-    fixture.check("host add lab --host-kubeconfig two", 1, "is not known to be the same cluster");
-    fixture.check("host remove lab", 1, "allot delete cluster dev -n default");
-    fixture.check("host remove lab --kubeconfig kubeconfig", 1, "allot --kubeconfig=kubeconfig delete cluster dev");
+    fixture.check("create host lab --host-kubeconfig two", 1, "is not known to be the same cluster");
+    fixture.check("delete host lab", 1, "allot delete cluster dev -n default");
+    fixture.check("delete host lab --kubeconfig kubeconfig", 1, "allot --kubeconfig=kubeconfig delete cluster dev");
     let spec = fixture.hosts.get("lab").await.expect("the host exists").spec;
     assert_eq!((spec.dns_image.as_deref(), spec.max_clusters, spec.allow_unisolated), (Some("dns:1"), Some(9), true));
     assert!(fixture.stored_kubeconfig().await == stored);
@@ -200,8 +200,12 @@ async fn host_with_clusters_can_be_changed_but_not_replaced_or_removed() {
     let force = Patch::Merge(json!({"metadata": {"annotations": {FORCE_DELETE: "true"}}}));
     secrets.patch("virtual-host-lab", &PatchParams::default(), &force).await.expect("the Secret exists");
     secrets.delete("virtual-host-lab", &DeleteParams::default()).await.expect("the Secret exists");
-    fixture.check("host add lab --host-kubeconfig two", 1, "is not known to be the same cluster");
-    fixture.check("host add lab --host-kubeconfig one --timeout 6s", 1, "timed out after 6.0 s: waiting for the check");
+    fixture.check("create host lab --host-kubeconfig two", 1, "is not known to be the same cluster");
+    fixture.check(
+        "create host lab --host-kubeconfig one --timeout 6s",
+        1,
+        "timed out after 6.0 s: waiting for the check",
+    );
     assert!(fixture.stored_kubeconfig().await == stored);
     fixture.report(3, &["NetworkIsolated"]).await;
 
@@ -219,7 +223,7 @@ async fn host_with_clusters_can_be_changed_but_not_replaced_or_removed() {
         fixture.check(line, 0, expect);
     }
 
-    let to_cluster = format!("host add lab --cluster {}", fixture.cluster_of("two").await);
+    let to_cluster = format!("create host lab --cluster {}", fixture.cluster_of("two").await);
     fixture.check(&to_cluster, 1, "is not known to be the same cluster");
     fixture.check("delete cluster dev", 0, "Deleted");
     fixture.report(4, &[]).await;
@@ -238,7 +242,7 @@ async fn unisolated_host_denies_tenants_on_every_path() {
     let (clusters, all) = (Api::<Cluster>::namespaced(tenant.clone(), "team"), ListParams::default());
     retry_forbidden(|| clusters.list(&all)).await;
     fixture.check_as(&kubeconfig, "create cluster dev -n team --pods", 2, "Ask an administrator of the platform");
-    fixture.check_as(&kubeconfig, "host add lab --cluster any", 1, "ask an administrator");
+    fixture.check_as(&kubeconfig, "create host lab --cluster any", 1, "ask an administrator");
 
     fixture.create_host(&[COMPUTE, VIRTUAL, ADMINISTRATORS_ONLY]).await;
     fixture.report(1, &["NetworkIsolated"]).await;

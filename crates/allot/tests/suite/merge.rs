@@ -97,7 +97,7 @@ async fn merges_context_and_preserves_other_entries() {
     let before = fs::read_to_string(&platform).expect("text");
     check(&merge(&env, platform.to_str(), &["--yes"]), 1, &["`allot up` overwrites"]);
     assert_eq!(fs::read_to_string(&platform).expect("text"), before);
-    let flags = merge(&env, None, &["--yes", "--wait", "--timeout", "1ms", "--context", "none"]);
+    let flags = merge(&env, None, &["--yes", "--timeout", "1ms", "--context", "none"]);
     check(&flags, 1, &["it has no context \"none\""]);
     assert!(!output_text(&flags).contains("secret"));
 }

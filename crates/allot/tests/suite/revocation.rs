@@ -129,7 +129,7 @@ async fn logical_cluster_without_a_cluster_stops_serving_and_can_be_reattached_o
     let env = TestEnv::new();
     let (server, admin) = start(&env).await;
     let check = |line: &str, code, expect: &str| {
-        check_command(allot(&env).env("KUBECONFIG", env.kubeconfig()), &format!("orphan {line}"), code, expect)
+        check_command(allot(&env).env("KUBECONFIG", env.kubeconfig()), line, code, expect)
     };
     request_cluster(&admin, "r", json!({"purposes": ["mcp"]})).await;
     let kubeconfig = Kubeconfig::from_yaml(&grant_access(&admin, "a", "r", everything(None)).await).expect("YAML");
@@ -138,17 +138,17 @@ async fn logical_cluster_without_a_cluster_stops_serving_and_can_be_reattached_o
     let secrets = Api::<Secret>::namespaced(Client::try_from(config).expect("a client"), "default");
     create(&secrets, json!({"metadata": {"name": "kept"}})).await;
     let watch = secrets.watch(&WatchParams::default(), "0").await.expect("a watch");
-    check("list", 0, "No orphans found");
+    check("get orphans", 0, "No orphans found");
 
     let name = strip_finalizers(&env).await;
     tokio::time::timeout(TIMEOUT, watch.count()).await.expect("the watch ends");
     assert_eq!(code(secrets.list(&ListParams::default()).await), 401);
 
-    check("list", 0, &format!("team/{name}"));
-    let id = check("list -o name", 0, "c-").trim().to_owned();
-    check(&format!("reattach {id} --profile local/typo"), 1, "one of local/local");
-    check(&format!("reattach {id}"), 0, "Reattached Cluster");
-    check(&format!("delete {id}"), 1, "does not exist");
+    check("get orphans", 0, &format!("team/{name}"));
+    let id = check("get orphans -o name", 0, "c-").trim().to_owned();
+    check(&format!("orphan reattach {id} --profile local/typo"), 1, "one of local/local");
+    check(&format!("orphan reattach {id}"), 0, "Reattached Cluster");
+    check(&format!("delete orphan {id}"), 1, "does not exist");
     assert_eq!(code(secrets.list(&ListParams::default()).await), 401);
 
     // A copy of the Cluster's manifest neither serves nor deletes the data.
@@ -174,11 +174,11 @@ async fn logical_cluster_without_a_cluster_stops_serving_and_can_be_reattached_o
     until("the former identity is deleted", is_swept).await;
 
     strip_finalizers(&env).await;
-    check(&format!("delete {id}"), 1, "AccessRequest team/direct");
+    check(&format!("delete orphan {id}"), 1, "AccessRequest team/direct");
     requests.delete("direct", &DeleteParams::default()).await.expect("delete succeeds");
     wait_for_deletion(&requests, "direct").await;
-    check(&format!("delete {id}"), 0, "Deleted the data");
-    check("list", 0, "No orphans found");
+    check(&format!("delete orphan {id}"), 0, "Deleted the data");
+    check("get orphans", 0, "No orphans found");
     server.interrupt().await;
     let output = run(&env, &["store", "check", "--data-dir", &env.data().to_string_lossy(), "-o", "json"]);
     let report: Value = serde_json::from_slice(&output.stdout).expect("a report");

@@ -54,7 +54,7 @@ impl Fixture {
     fn add_host(&self, flags: &str, code: i32, expected: &str) {
         let mut command = allot(&self.env);
         command.current_dir(self.env.path()).env("KUBECONFIG", self.env.kubeconfig());
-        check_command(&mut command, format!("host add lab {flags}").trim_end(), code, expected);
+        check_command(&mut command, format!("create host lab {flags}").trim_end(), code, expected);
     }
 
     #[track_caller]

@@ -7,18 +7,10 @@ use allotment_system::exit::Outcome;
 use allotment_views::node::{self, NodeSummary};
 use jiff::Timestamp;
 
-use crate::cli::{NodeCluster, NodeCommand, NodeJoin, NodeList, NodeRemove};
+use crate::cli::{NodeCluster, NodeJoin, NodeList, NodeRemove};
 use crate::output::{self, note, sanitize};
 
-pub(crate) async fn run(target: &Target, command: NodeCommand) -> Outcome {
-    match command {
-        NodeCommand::JoinCommand(arguments) => join_command(target, arguments).await,
-        NodeCommand::List(arguments) => list(target, arguments).await,
-        NodeCommand::Remove(arguments) => remove(target, arguments).await,
-    }
-}
-
-async fn join_command(target: &Target, arguments: NodeJoin) -> Outcome {
+pub(crate) async fn join_command(target: &Target, arguments: NodeJoin) -> Outcome {
     let client = connect(target, &arguments.selection).await?;
     let JoinCommand { command, pool, version, secret, expires } =
         Pools::read(&client).await?.join_command(arguments.pool.as_deref(), arguments.ttl).await?;
@@ -32,7 +24,7 @@ async fn join_command(target: &Target, arguments: NodeJoin) -> Outcome {
     output::credential(&command)
 }
 
-async fn list(target: &Target, arguments: NodeList) -> Outcome {
+pub(crate) async fn list(target: &Target, arguments: NodeList) -> Outcome {
     let client = connect(target, &arguments.selection).await?;
     let nodes = nodes::list(&client).await?;
     let nodes: Vec<NodeSummary> = nodes.iter().map(NodeSummary::of).collect();
@@ -52,7 +44,7 @@ async fn list(target: &Target, arguments: NodeList) -> Outcome {
     Ok(())
 }
 
-async fn remove(target: &Target, arguments: NodeRemove) -> Outcome {
+pub(crate) async fn remove(target: &Target, arguments: NodeRemove) -> Outcome {
     let client = connect(target, &arguments.selection).await?;
     let name = arguments.name;
     let next = match Pools::read(&client).await?.remove(&name, arguments.timeout).await? {

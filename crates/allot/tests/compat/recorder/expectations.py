@@ -24,21 +24,13 @@ ROUTES = [
     "/.well-known/openid-configuration",
     "/openid/v1/jwks",
 ]
-HIDDEN_COMMANDS = ["list", "credential", "etcd-stand-in", "provider-guard", "complete", "relay"]
+HIDDEN_COMMANDS = ["credential", "etcd-stand-in", "provider-guard", "complete", "relay"]
 ALIASES = [
     "create manifest",
     "get cluster",
     "delete clusters",
     "explain nestedcontrolplane",
     "explain pcp",
-    "host add",
-    "host list",
-    "host remove",
-    "node list",
-    "node remove",
-    "orphan list",
-    "orphan delete",
-    "traits",
     "get projects",
     "delete project",
 ]

@@ -105,7 +105,7 @@ def add_host(name: str, cluster: str, port: int) -> None:
     run(f"{kubectl} patch node first -p {compact({'spec': {'taints': None}})}")
     # The syncer needs an address outside of loopback, although no Pod connects to it.
     addresses = f"--platform-address 192.0.2.1:{port} --listen-address 127.0.0.1:{port}"
-    attempt(f"allot host add {name} --host-kubeconfig {cluster}.kubeconfig {addresses} --timeout 5s")
+    attempt(f"allot create host {name} --host-kubeconfig {cluster}.kubeconfig {addresses} --timeout 5s")
     # Reports the results of the two probe Pods, as a kubelet would.
     namespace = run(f"{kubectl} get pods -A -l probe=target -o jsonpath={{.items[0].metadata.namespace}}")
     ended = {"terminated": {"exitCode": 0, "message": "open\nplatform\ningress\negress\n"}}

@@ -9,7 +9,7 @@ readonly ALLOT=$1 ARCHIVE=$2 DATA=$HOME/.local/share/allot
 # The sandbox has no registry.
 kubectl --kubeconfig "$DATA/kubeconfig" patch providerconfigs.nested.cluster.openmcp.cloud local-nodes --type merge \
     --patch '{"spec": {"nodePool": {"addOns": {"disabled": ["volumes", "network-policies", "metrics", "ingress"]}}}}'
-"$ALLOT" host add local
+"$ALLOT" create host local
 "$ALLOT" create cluster shop --pods --static --ttl 87600h
 export KUBECONFIG=$HOME/.kube/allot/shop.kubeconfig
 kubectl run web --image localhost/busybox:allot -- busybox httpd -f -p 8080 -h /etc

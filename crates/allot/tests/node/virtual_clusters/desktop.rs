@@ -80,6 +80,6 @@ fn existing_cluster_becomes_the_host_only_after_a_typed_yes() {
 
     let deleted = desktop.allot("delete cluster dev --now", "");
     assert!(deleted.ends_with("exit 0"), "{deleted}");
-    let removed = desktop.allot("host remove desktop", "");
+    let removed = desktop.allot("delete host desktop", "");
     assert!(removed.ends_with("exit 0"), "{removed}");
 }

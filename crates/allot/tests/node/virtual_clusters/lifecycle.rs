@@ -45,7 +45,7 @@ impl SpareHost {
         std::fs::write(&file, &kubeconfig).expect("a file");
         // An EndpointSlice cannot have a loopback address. Nothing connects to this one.
         let flags = "--platform-address 192.0.2.1:7000 --storage-class=";
-        platform.allot(&format!("host add spare --host-kubeconfig {} {flags}", file.display()));
+        platform.allot(&format!("create host spare --host-kubeconfig {} {flags}", file.display()));
         SpareHost { kubectl: Kubectl::connect(&kubeconfig), _node: node, _runtime: runtime }
     }
 

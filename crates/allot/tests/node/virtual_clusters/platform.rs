@@ -49,7 +49,7 @@ impl PlatformWithHost {
         import_images();
         // The node's static volumes have no StorageClass.
         let storage = if has_add_on("volumes") { "" } else { " --storage-class=" };
-        self.allot(&format!("host add lab {flags}{storage}"));
+        self.allot(&format!("create host lab {flags}{storage}"));
     }
 
     fn wait_until_ready(&self) {

@@ -61,7 +61,7 @@ fn the_tunnel_follows_addresses_and_a_conflict_spares_the_first_machine() {
     ));
     recover("changing an address", || {
         wait_for_exec(&cluster, "two");
-        assert!(allot(&cluster, "node list").expect("a list").contains(new));
+        assert!(allot(&cluster, "get nodes").expect("a list").contains(new));
     });
 
     let ncp = serde_json::from_str(&admin.run("get ncp c -o json")).expect("a control plane");
@@ -199,7 +199,7 @@ fn wait_for_exec(cluster: &Kubectl, node: &str) {
 /// Waits until both `allot explain` and `allot get nodes` print `expected`.
 fn wait_for_report(platform: &PlatformWithNodes, cluster: &Kubectl, expected: &str) {
     eventually_blocking(|| {
-        let list = cluster.configure(Command::new(ALLOT)).args(["node", "list"]).output().expect("allot runs");
+        let list = cluster.configure(Command::new(ALLOT)).args(["get", "nodes"]).output().expect("allot runs");
         let reports =
             [platform.try_allot("explain controlplane c -n default")?, String::from_utf8_lossy(&list.stderr).into()];
         reports.into_iter().find(|report| !report.contains(expected)).map_or(Ok(()), Err)

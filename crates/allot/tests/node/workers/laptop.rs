@@ -1,4 +1,4 @@
-//! The commands that go from nothing to a Pod on one machine: `create cluster --nodes`, `host add local` and `demo --pods`.
+//! The commands that go from nothing to a Pod on one machine: `create cluster --nodes`, `create host local` and `demo --pods`.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -102,8 +102,8 @@ fn a_cluster_gets_a_deleted_pool_back() {
 fn local_host_runs_pods_and_is_removed_with_its_cluster() {
     let Some(platform) = PlatformWithNodes::start() else { return };
     let (admin, before) = (platform.admin(), machine_state());
-    platform.allot("host add local");
-    platform.allot("host add local");
+    platform.allot("create host local");
+    platform.allot("create host local");
     let address =
         admin.run("get providerconfigs.virtual.cluster.openmcp.cloud local -o jsonpath={.status.platformAddress}");
     let network = admin.run("get ncp -n allot-planes -o jsonpath={.items[0].metadata.annotations}");
@@ -114,9 +114,9 @@ fn local_host_runs_pods_and_is_removed_with_its_cluster() {
     cluster.wait_for("logs job/hello", "hello");
     // CoreDNS becomes ready once it has reached its cluster through the listener.
     cluster.wait_for("get deployment coredns -n kube-system -o jsonpath={.status.readyReplicas}", "1");
-    assert!(platform.try_allot("host remove local").unwrap_err().contains("allot delete cluster dev"));
+    assert!(platform.try_allot("delete host local").unwrap_err().contains("allot delete cluster dev"));
     platform.allot("delete cluster dev --now");
-    platform.allot("host remove local");
+    platform.allot("delete host local");
     assert_eq!(machine_state(), before);
 }
 

@@ -44,9 +44,9 @@ fn kubeadm_joins_from_behind_nat() {
     machine.run("kubectl --kubeconfig=/etc/kubernetes/kubelet.conf get node one");
     platform.restart();
 
-    assert!(allot(&cluster, "node list").expect("the list succeeds").contains("one"));
+    assert!(allot(&cluster, "get nodes").expect("the list succeeds").contains("one"));
     cluster.run("delete pod web --wait=false");
-    allot(&cluster, "node remove one").expect("the removal succeeds");
+    allot(&cluster, "delete node one").expect("the removal succeeds");
     cluster.wait_for("get nodes -o name", "");
     assert_eq!(pids(&platform), before, "the new server restarted a process");
 }

@@ -61,8 +61,8 @@ fn a_pool_admits_labels_and_drains_only_its_own_nodes() {
     cluster.run(r#"run web --image=web:1 --overrides={"spec":{"nodeName":"one"}}"#);
     cluster.run(r#"patch pod web --subresource=status -p {"status":{"phase":"Running"}}"#);
     cluster.run("create pdb web --selector=run=web --min-available=1");
-    assert!(allot("node remove stray").expect_err("no pool").contains("belongs to no NodePool"));
-    assert!(allot("node remove one --timeout 1s").expect_err("the budget holds").contains(REMOVE));
+    assert!(allot("delete node stray").expect_err("no pool").contains("belongs to no NodePool"));
+    assert!(allot("delete node one --timeout 1s").expect_err("the budget holds").contains(REMOVE));
     admin.wait_until("get npool a -o jsonpath={..message}", "", |it| it.contains("protects Pod default/web"));
 
     admin.run(r#"patch npool a --subresource=status --type=merge -p {"status":null}"#);
@@ -71,8 +71,8 @@ fn a_pool_admits_labels_and_drains_only_its_own_nodes() {
     cluster.run(&format!("annotate node one {REMOVE}-"));
     cluster.wait_for("get node one -o jsonpath={.spec.unschedulable}", "");
     cluster.run("delete pdb web");
-    allot("node remove one").expect("nothing blocks the drain");
-    assert_eq!(allot("node list -o name").expect("a list"), "stray");
+    allot("delete node one").expect("nothing blocks the drain");
+    assert_eq!(allot("get nodes -o name").expect("a list"), "stray");
 
     admin.run("delete ncp demo");
     admin.wait_for("get capn -o name", "");

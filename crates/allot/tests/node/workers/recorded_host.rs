@@ -38,7 +38,7 @@ fn run_pod_again(release: &str) -> String {
     let listed = allot("get clusters");
     assert!(listed.contains(" Starting "), "{listed}");
     // The recording has no images. This loads the Pod's again.
-    allot("host add local");
+    allot("create host local");
     // The recorded token has expired, so this writes the kubeconfig again.
     allot("create cluster shop --pods --static --ttl 87600h");
     let shop = Kubectl::with_file(home.path().join(".kube/allot/shop.kubeconfig"));

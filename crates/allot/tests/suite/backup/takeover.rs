@@ -53,7 +53,7 @@ impl Target {
         let [port] = ports::unused().expect("a port");
         check(
             env,
-            &format!("host add pool --host-kubeconfig target --platform-address 192.0.2.1:{port}"),
+            &format!("create host pool --host-kubeconfig target --platform-address 192.0.2.1:{port}"),
             0,
             "is ready",
         );
@@ -161,7 +161,7 @@ async fn drill_changes_nothing_until_it_takes_over() {
     let kubeconfig = check(&copy, "share cluster dev --with alice --static --write-kubeconfig -", 0, "");
     assert!(client_from(&kubeconfig).await.apiserver_version().await.is_ok());
     check(&copy, "delete cluster live --timeout 4s", 1, "allot take-over");
-    check(&copy, "host list", 0, "allot take-over");
+    check(&copy, "get hosts", 0, "allot take-over");
     check(&copy, "doctor", 1, "the platform was restored");
     assert_eq!(target.revisions().await, before);
     workload.verify().await;

@@ -39,7 +39,7 @@ async fn restored_deadline_ends_all_access_and_keeps_the_volume() {
     create(&Api::<StorageClass>::all(host.clone()), class).await;
     // An EndpointSlice cannot hold a loopback address. The host runs no Pod, so nothing connects to this one.
     let [port] = ports::unused().expect("a port");
-    check(&env, &format!("host add lab --host-kubeconfig host --platform-address 192.0.2.1:{port}"), 0, "is ready");
+    check(&env, &format!("create host lab --host-kubeconfig host --platform-address 192.0.2.1:{port}"), 0, "is ready");
 
     let garden = Garden::new(&env).await;
     let (admin, tenant) = (&garden.admin, garden.user("tenant").await);

@@ -202,7 +202,7 @@ async fn control_plane_deleted_while_the_server_is_stopped_becomes_an_orphan() {
     embedded_only!("the test deletes the control plane in the embedded store");
     let env = TestEnv::new();
     let check = |line: &str, expect: &str| {
-        check_command(allot(&env).env("KUBECONFIG", env.kubeconfig()), &format!("orphan {line}"), 0, expect)
+        check_command(allot(&env).env("KUBECONFIG", env.kubeconfig()), line, 0, expect)
     };
     let server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -220,14 +220,14 @@ async fn control_plane_deleted_while_the_server_is_stopped_becomes_an_orphan() {
     store.close().await;
 
     let server = Server::start(&env).await;
-    until("the orphan is listed", async || check("list", "").contains("default/deleted")).await;
+    until("the orphan is listed", async || check("get orphans", "").contains("default/deleted")).await;
     // The orphan's serving certificate is lost, so use its path and the platform's certificate.
     let by_path = client_without_retries(&std::fs::read_to_string(env.kubeconfig()).expect("a kubeconfig")).await;
     assert_eq!(code(get(&by_path, &format!("/clusters/{uid}/api")).await), 401);
-    assert!(!check("list", "").contains("default/asleep"));
-    let id = check("list -o name", "n-").trim().to_owned();
-    check(&format!("delete {id}"), "Deleted the data of NestedControlPlane default/deleted");
-    check("list", "No orphans found");
+    assert!(!check("get orphans", "").contains("default/asleep"));
+    let id = check("get orphans -o name", "n-").trim().to_owned();
+    check(&format!("delete orphan {id}"), "Deleted the data of NestedControlPlane default/deleted");
+    check("get orphans", "No orphans found");
     server.kill();
     let report = allotment_store::check(&dir).await.expect("an intact store");
     assert_eq!(report.tenants, 2, "the platform and the sleeping control plane keep their data");
@@ -255,24 +255,24 @@ async fn orphan_on_a_seed_is_listed_and_rejects_clients_after_a_restart() {
 /// Orphans a control plane on `host`, restarts the server and deletes the orphan.
 async fn check_orphan_lifecycle(env: &TestEnv, server: Server, host: &Client, other_tenants: u64) {
     let check = |line: &str, code, expect: &str| {
-        check_command(allot(env).env("KUBECONFIG", env.kubeconfig()), &format!("orphan {line}"), code, expect)
+        check_command(allot(env).env("KUBECONFIG", env.kubeconfig()), line, code, expect)
     };
     let tenants = async || allotment_store::check(&env.data().join("store")).await.expect("an intact store").tenants;
     let plane = Plane::create(host, "cp").await;
     let inside = plane.connect().await;
-    check("list", 0, "No orphans found");
+    check("get orphans", 0, "No orphans found");
     plane.delete_without_finalizer().await;
-    until("the orphan is listed", async || check("list", 0, "").contains("default/cp")).await;
+    until("the orphan is listed", async || check("get orphans", 0, "").contains("default/cp")).await;
     server.kill();
     assert_eq!(tenants().await, other_tenants + 1);
 
     let server = Server::start(env).await;
     let rejects = async || matches!(get(&inside, "/api").await, Err(kube::Error::Api(status)) if status.code == 401);
     until("the restarted server responds with 401", rejects).await;
-    let id = check("list -o name", 0, "n-").trim().to_owned();
-    check(&format!("reattach {id}"), 1, "cannot take over the data");
-    check(&format!("delete {id}"), 0, "Deleted the data of NestedControlPlane default/cp");
-    check("list", 0, "No orphans found");
+    let id = check("get orphans -o name", 0, "n-").trim().to_owned();
+    check(&format!("orphan reattach {id}"), 1, "cannot take over the data");
+    check(&format!("delete orphan {id}"), 0, "Deleted the data of NestedControlPlane default/cp");
+    check("get orphans", 0, "No orphans found");
     server.kill();
     assert_eq!(tenants().await, other_tenants);
 }

@@ -163,15 +163,15 @@ async fn retained_cluster_blocks_the_command_and_survives_the_deletion_of_its_te
     assert_eq!(host.volumes().await, volumes);
     admin.cannot(Verb::Create, &undelete_request("db"), &["no deleted cluster db"]).await;
     let name = cluster["metadata"]["name"].as_str().expect("a name");
-    fixture.operate_until("orphan list", 0, name).await;
+    fixture.operate_until("get orphans", 0, name).await;
     let gone = json!({"apiVersion": API_VERSION, "kind": "Cluster", "metadata": cluster["metadata"]});
     admin.wait_for(&gone, Value::is_null).await;
 
-    let listed = fixture.operate("orphan list", name);
+    let listed = fixture.operate("get orphans", name);
     let id = listed.split_whitespace().find(|word| word.starts_with("c-")).expect("an ID");
     fixture.operate(&format!("orphan reattach {id}"), "Reattached");
     assert_eq!(admin.can(Verb::Get, &gone).await["metadata"]["annotations"][LOADED_IMAGES], images);
     replace_team(&fixture, &admin).await;
-    fixture.operate_until("orphan list", 0, name).await;
+    fixture.operate_until("get orphans", 0, name).await;
     assert_eq!(host.volumes().await, volumes);
 }

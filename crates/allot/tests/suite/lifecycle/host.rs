@@ -44,7 +44,7 @@ impl Host {
         let metadata = json!({"name": name, "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}});
         let class = json!({"metadata": metadata, "provisioner": "example.com/disk"});
         create(&Api::<StorageClass>::all(client.clone()), class).await;
-        fixture.operate(&format!("host add {name} --storage-class {name}"), "is ready");
+        fixture.operate(&format!("create host {name} --storage-class {name}"), "is ready");
         let started = Arc::<Mutex<Vec<String>>>::default();
         let kubelet = tokio::spawn(run_kubelet(client.clone(), started.clone()));
         Host { client, started, kubelet, node }

@@ -20,7 +20,7 @@ async fn virtual_cluster_needs_its_host_and_the_platform_in_the_region() {
     let locate_platform = async |region: &str| {
         admin.can(Verb::Merge(json!({"metadata": {"labels": {LOCATION: region}}})), &platform).await;
     };
-    fixture.operate(&format!("host add lab --label {LOCATION}=eu"), "is ready");
+    fixture.operate(&format!("create host lab --label {LOCATION}=eu"), "is ready");
     admin.can(Verb::Create, &binding("garden-shop/eu", false, json!({LOCATION: "eu"}))).await;
     let jane = fixture.member("jane", "--team shop");
     jane.sees("create cluster dev --pods", "the platform, which has no known location").await;

@@ -63,7 +63,7 @@ async fn drained_cluster_starts_on_the_new_host_only_after_it_has_stopped() {
     until("the claim has the new default class", async || class().await == ["new"]).await;
     assert_eq!((old.volumes().await, new.volumes().await.len()), (volumes.clone(), 1));
     admin.wait_for(&config("old"), |it| it["status"].to_string().contains("the host keeps volumes")).await;
-    fixture.operate_until("host remove old", 1, "volumes").await;
+    fixture.operate_until("delete host old", 1, "volumes").await;
 
     wait_for_event(&dev, "the claim has had a new, empty volume since").await;
 
@@ -107,7 +107,7 @@ async fn lost_host_loses_its_pods_and_keeps_its_volumes_when_it_returns() {
     until("the database runs on the new host", async || new.count_starts("db").await == 1).await;
     assert!(old.pods().await.contains(&json!("db")) && new.count_starts("web").await == 0);
 
-    fixture.operate("host add old --host-kubeconfig old", "");
+    fixture.operate("create host old --host-kubeconfig old", "");
     until("the old host has no Pods", async || old.pods().await.is_empty()).await;
     assert_eq!(old.volumes().await, volumes);
     wait_for_phase(&dev, "db-0", "Running").await;

@@ -73,7 +73,7 @@ async fn idle_cluster_waits_for_jobs_and_wakes_only_for_a_write() {
     external_in_soak!();
     let fixture = Fixture::new().await;
     let (host, admin) = (Host::add(&fixture, "lab").await, admin(&fixture).await);
-    fixture.operate("host add lab --node-ports 1", "is ready");
+    fixture.operate("create host lab --node-ports 1", "is ready");
     let purpose = json!({"apiVersion": allotment_api::names::API_VERSION, "kind": "Purpose", "metadata": {"name": "preview"},
         "spec": {"dedicated": true}});
     admin.can(Verb::Create, &purpose).await;

@@ -102,7 +102,7 @@ impl VolumeHosts {
         let [port] = allotment_testkit::ports::unused().expect("a port");
         // An EndpointSlice cannot have a loopback address. Nothing connects to this one.
         let flags = format!("--host-kubeconfig {name} --platform-address 192.0.2.1:{port} --storage-class disk");
-        platform.check(&format!("host add {name} {flags}"), "is ready");
+        platform.check(&format!("create host {name} {flags}"), "is ready");
         self.hosts.push(Host { name, client, node });
     }
 

@@ -116,7 +116,7 @@ impl Fixture {
     fn register_host(&self, name: &str) {
         let [port] = allotment_testkit::ports::unused().expect("a port");
         // An EndpointSlice cannot have a loopback address. Nothing connects to this one.
-        let line = format!("host add {name} --host-kubeconfig {name} --platform-address 192.0.2.1:{port}");
+        let line = format!("create host {name} --host-kubeconfig {name} --platform-address 192.0.2.1:{port}");
         self.operate(&line, "is ready");
     }
 }

@@ -129,7 +129,7 @@ async fn workflow_of_the_guide_creates_updates_and_deletes_a_preview() {
     let _node = fixture.add_host("lab").await;
     create_namespace(&client(&fixture.env.path().join("lab")).await, "ingress").await;
     let ingress = "--domain apps.example.test --ingress-class public --ingress-namespace ingress";
-    fixture.operate(&format!("host add lab {ingress} --yes"), "");
+    fixture.operate(&format!("create host lab {ingress} --yes"), "");
     fixture.operate("create cluster base --pods -n garden-shop", "Created");
     fixture.operate("create snapshot golden --cluster base -n garden-shop", "");
     let printed = fixture.operate("team add shop --user oidc:shop-main", "Added");

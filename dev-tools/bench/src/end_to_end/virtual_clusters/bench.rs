@@ -42,7 +42,7 @@ impl<'a> Bench<'a> {
         let (server, platform) = start_platform(binary, dir.path()).await?;
         let host = client(Kubeconfig::read_from(&host_kubeconfig)?).await?;
         let bench = Bench { binary, server, platform, host, host_kubeconfig, dir };
-        bench.allot(&format!("host add {HOST} --host-kubeconfig {}", bench.host_kubeconfig))?;
+        bench.allot(&format!("create host {HOST} --host-kubeconfig {}", bench.host_kubeconfig))?;
         bench.wait_until_host_is_empty().await?;
         Ok(bench)
     }

@@ -60,7 +60,7 @@ async fn measure(binary: &Path, pods: usize) -> Result<Vec<Figure>> {
     let node = SimulatedNode::start(host.clone()).await;
     // An EndpointSlice cannot have a loopback address. Nothing connects to this one.
     let [port] = ports::unused()?;
-    allot(&format!("host add {HOST} --host-kubeconfig {HOST} --platform-address 192.0.2.1:{port}"))?;
+    allot(&format!("create host {HOST} --host-kubeconfig {HOST} --platform-address 192.0.2.1:{port}"))?;
     raise_quota(&platform).await?;
     drop(node);
     allot("create team shop --pods 2000 --cpu 100")?;

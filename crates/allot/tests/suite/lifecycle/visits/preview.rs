@@ -48,7 +48,7 @@ pub(super) async fn add_host(fixture: &Fixture, name: &str) -> Host {
     let [port] = allotment_testkit::ports::unused().expect("a port");
     // Pods may reach every port of a public address, so the platform needs another. Nothing connects to this one.
     let address = format!("198.18.0.1:{port}");
-    fixture.operate(&format!("host add {name} --domain apps.test --platform-address {address} {flags}"), "is ready");
+    fixture.operate(&format!("create host {name} --domain apps.test --platform-address {address} {flags}"), "is ready");
     host
 }
 
