@@ -81,7 +81,7 @@ impl<'a> Pools<'a> {
         let mut command = Zeroizing::new(format!("kubeadm join {} --token {id}.{}", pool.api_server, *token));
         for ca in Certificate::all_from_pem(&pool.ca).context("the cluster's CA is invalid")? {
             command.push_str(" --discovery-token-ca-cert-hash sha256:");
-            command.extend(sha256(ca.public_key().der()).map(|byte| format!("{byte:02x}")));
+            command.push_str(&allotment_pki::hex(&sha256(ca.public_key().der())));
         }
         let secret = format!("bootstrap-token-{id}");
         let expires = whole_seconds(now().checked_add(ttl)?);

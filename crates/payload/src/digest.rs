@@ -25,7 +25,7 @@ pub(super) struct Verifier<'a, R> {
 
 impl Digest {
     pub(super) fn sha256(bytes: &[u8]) -> Self {
-        Digest { text: format!("sha256:{}", hex(&allotment_pki::sha256(bytes))), algorithm: &SHA256 }
+        Digest { text: format!("sha256:{}", allotment_pki::hex(&allotment_pki::sha256(bytes))), algorithm: &SHA256 }
     }
 }
 
@@ -60,7 +60,7 @@ impl<'a, R: Read> Verifier<'a, R> {
         io::copy(&mut self, &mut io::sink())?;
         let Verifier { source, hash, digest, size } = self;
         ensure!(
-            digest.text.ends_with(&hex(hash.finish().as_ref())) && source.limit() == 1,
+            digest.text.ends_with(&allotment_pki::hex(hash.finish().as_ref())) && source.limit() == 1,
             "a blob does not match its digest {digest} and size {size}; the image is damaged, so copy or push it again"
         );
         Ok(())
@@ -73,8 +73,4 @@ impl<R: Read> Read for Verifier<'_, R> {
         self.hash.update(&buffer[..length]);
         Ok(length)
     }
-}
-
-pub(super) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -11,7 +11,7 @@ use allotment_machinery::yaml;
 use allotment_pki::sha256;
 use anyhow::{Context as _, Result, ensure};
 
-use super::digest::{Digest, hex};
+use super::digest::Digest;
 
 const MAX_FILE_BYTES: u64 = yaml::MAX_LENGTH as u64;
 const MAX_PAYLOAD_BYTES: u64 = 512 << 20;
@@ -62,5 +62,5 @@ pub(super) fn parse(image: &str, files: Files) -> Result<Payload, PayloadError> 
 }
 
 fn checksum_line(path: &str, bytes: &[u8]) -> String {
-    format!("{} {path}\0", hex(&sha256(bytes)))
+    format!("{} {path}\0", allotment_pki::hex(&sha256(bytes)))
 }

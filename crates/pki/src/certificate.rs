@@ -185,7 +185,7 @@ impl Certificate {
 
     /// Returns the SHA-256 digest of the DER encoding, in lowercase hex.
     pub fn fingerprint(&self) -> String {
-        digest(&SHA256, &self.der).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+        crate::hex(digest(&SHA256, &self.der).as_ref())
     }
 }
 

@@ -25,7 +25,7 @@ pub use certificate::{Certificate, CertificatePair};
 pub use chain::{CaBundle, ChainError};
 pub use discovery::{ISSUER_DISCOVERY_PATH, JWKS_PATH, issuer_metadata, jwks};
 pub use error::PkiError;
-pub use key::{KeySource, PrivateKey, PublicKey, RandomKeys, sha256};
+pub use key::{KeySource, PrivateKey, PublicKey, RandomKeys, hex, sha256};
 pub use kubeconfig::{Kubeconfig, KubeconfigUser};
 pub use request::{CertificateRequest, check_certificate_pem};
 pub use token::{

@@ -3,6 +3,7 @@
 use aws_lc_rs::rand;
 use zeroize::Zeroizing;
 
+use crate::hex;
 use crate::{PkiError, token_digest};
 
 const SECRET_BYTES: usize = 32;
@@ -31,10 +32,6 @@ pub fn digest(text: &str) -> String {
 /// Returns the name of the UserBlock for a user. A request can thus find its user's block with one read.
 pub fn block_name(user: &str) -> String {
     format!("user-{:.20}", digest(user))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat()
 }
 
 /// Returns the certificates of a PEM file, without anything else that it holds.

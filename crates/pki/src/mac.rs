@@ -23,7 +23,7 @@ impl MacKey {
     /// Returns the first 128 bits of the message's code, in lowercase hexadecimal.
     pub fn sign(&self, message: &str) -> String {
         let tag = hmac::sign(&self.0, message.as_bytes());
-        tag.as_ref()[..16].iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat()
+        crate::hex(&tag.as_ref()[..16])
     }
 
     /// Checks the result of [`Self::sign`] in constant time.

@@ -120,7 +120,8 @@ fn add_never_picks_a_context_and_a_dry_run_needs_no_platform() {
     check("create host lab --host-kubeconfig file --host-context typo", 1, "has a, insecure");
     check("create host lab --host-kubeconfig missing", 1, "cannot read the host's kubeconfig");
     check("create host lab --host-kubeconfig file --host-context insecure", 1, "has no CA");
-    let manifests = check("create host lab --host-kubeconfig file --host-context a --dry-run", 0, "Nothing was changed");
+    let manifests =
+        check("create host lab --host-kubeconfig file --host-context a --dry-run", 0, "Nothing was changed");
     assert_eq!(manifests, check("delete host --print-role", 0, "kind: ClusterRoleBinding"));
 }
 

@@ -85,12 +85,9 @@ pub fn new_event(now: Timestamp, object: ObjectReference, type_: &str, reason: i
     let namespace = object.namespace.as_deref().unwrap_or("default");
     let uid = object.uid.as_deref().unwrap_or_default();
     let message = truncate(message, MAX_MESSAGE_BYTES);
-    let mut name = truncate(object.name.as_deref().unwrap_or_default(), MAX_NAME_BYTES).to_owned();
-    name.push('.');
-    for byte in &allotment_pki::sha256(format!("{uid}\n{reason}\n{message}").as_bytes())[..8] {
-        // Writing to a String cannot fail.
-        let _ = write!(name, "{byte:02x}");
-    }
+    let prefix = truncate(object.name.as_deref().unwrap_or_default(), MAX_NAME_BYTES);
+    let digest = allotment_pki::sha256(format!("{uid}\n{reason}\n{message}").as_bytes());
+    let name = format!("{prefix}.{}", allotment_pki::hex(&digest[..8]));
     Event {
         metadata: ObjectMeta { name: Some(name), namespace: Some(namespace.to_owned()), ..ObjectMeta::default() },
         involved_object: object,

@@ -32,7 +32,7 @@ pub fn is_generated(name: &str, domain: &str) -> bool {
 
 /// Returns a short hash in hexadecimal.
 pub fn digest(bytes: &[u8]) -> String {
-    sha256(bytes).iter().take(HASH_DIGITS / 2).map(|byte| format!("{byte:02x}")).collect()
+    allotment_pki::hex(&sha256(bytes)[..HASH_DIGITS / 2])
 }
 
 #[cfg(test)]

@@ -82,7 +82,7 @@ fn render_saved(object: &Value) -> ConfigMap {
     }
     let identity = json!([saved["kind"], saved["metadata"]["namespace"], saved["metadata"]["name"]]);
     let digest = allotment_pki::sha256(identity.to_string().as_bytes());
-    let digest: String = digest[..12].iter().map(|byte| format!("{byte:02x}")).collect();
+    let digest = allotment_pki::hex(&digest[..12]);
     let mut map = ConfigMap { data: Some([(KEY.to_owned(), saved.to_string())].into()), ..ConfigMap::default() };
     map.metadata.name = Some(format!("allot-saved-{digest}"));
     map.labels_mut().insert(LABEL.to_owned(), "true".to_owned());

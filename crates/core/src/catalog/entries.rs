@@ -10,6 +10,7 @@ use allotment_api::catalog::{
 use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
 use allotment_machinery::json;
 use allotment_machinery::names;
+use allotment_machinery::printable::needs_escape;
 use allotment_machinery::selector::validate_object;
 use allotment_machinery::text::truncate;
 use allotment_machinery::version::Version;
@@ -140,7 +141,7 @@ impl ValidationResult {
 
 /// Finds the first field name that is too long or unprintable. The JSON parser limits the recursion depth.
 fn find_invalid_name<'a>(name: &'a str, value: &'a Value) -> Option<&'a str> {
-    if name.len() > MAX_KEY_BYTES || name.contains(is_unprintable) {
+    if name.len() > MAX_KEY_BYTES || name.contains(needs_escape) {
         return Some(name);
     }
     match value {
@@ -184,7 +185,7 @@ impl<'a> KeyValidator<'a> {
             result.error(FieldError::invalid(&path.child(self.field), preview(key).as_str(), detail));
             return path;
         }
-        if key.contains(is_unprintable) {
+        if key.contains(needs_escape) {
             let detail = "must not contain unprintable characters";
             result.error(FieldError::invalid(&path.child(self.field), key.escape_debug().to_string().as_str(), detail));
             return path;
@@ -196,13 +197,6 @@ impl<'a> KeyValidator<'a> {
         }
         self.list.key(key)
     }
-}
-
-/// Returns whether a character affects a terminal instead of being displayed: control, bidirectional, zero-width and
-/// line separator characters.
-fn is_unprintable(character: char) -> bool {
-    character.is_control()
-        || matches!(character, '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
 }
 
 pub(super) fn kubernetes(kubernetes: Option<&Shared<Kubernetes>>, result: &mut ValidationResult) {

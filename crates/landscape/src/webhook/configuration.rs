@@ -373,7 +373,7 @@ fn is_intact(before: &Value, recorded: Option<&str>, desired: &Value) -> bool {
 fn digest(webhooks: &Value) -> String {
     let mut canonical = webhooks.clone();
     canonical.sort_all_objects();
-    allotment_pki::sha256(canonical.to_string().as_bytes()).map(|byte| format!("{byte:02x}")).concat()
+    allotment_pki::hex(&allotment_pki::sha256(canonical.to_string().as_bytes()))
 }
 
 /// Returns whether only the platform could have responded: the stage is the same, and either the server is the same or

@@ -134,7 +134,7 @@ impl Release {
             bail!(self.unavailable(name, &format!("it is larger than {MAX_FILE_BYTES} bytes")));
         }
 
-        let actual: String = hash.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
+        let actual = allotment_pki::hex(hash.finish().as_ref());
         ensure!(
             actual.eq_ignore_ascii_case(expected),
             ChecksumMismatch(format!("{}/{name} has SHA-256 {actual}, but {checksums} lists {expected}", self.url))

@@ -26,7 +26,7 @@ fn write_program(path: &Path, output: &str) {
 }
 
 fn sha256(data: &[u8]) -> String {
-    allotment_pki::sha256(data).map(|byte| format!("{byte:02x}")).concat()
+    allotment_pki::hex(&allotment_pki::sha256(data))
 }
 
 /// Returns an archive in which each file contains its name.

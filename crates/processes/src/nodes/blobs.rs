@@ -58,7 +58,7 @@ impl Staging {
             reader.consume(count);
             size += count as u64;
         }
-        let hash = layout::hex(hash.finish().as_ref());
+        let hash = allotment_pki::hex(hash.finish().as_ref());
         if !self.blobs.join(&hash).exists() {
             copy.persist(self.dir.path().join(&hash))?;
         }

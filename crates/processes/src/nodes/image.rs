@@ -136,7 +136,7 @@ fn digest_of(mut file: &File) -> io::Result<String> {
         hash.update(reader.buffer());
         reader.consume(count);
     }
-    Ok(format!("sha256:{}", layout::hex(hash.finish().as_ref())))
+    Ok(format!("sha256:{}", allotment_pki::hex(hash.finish().as_ref())))
 }
 
 #[cfg(test)]

@@ -97,11 +97,7 @@ pub(super) fn kernel_name(dir: &Path) -> Result<String> {
 
 /// Returns a hash of 16 hexadecimal digits.
 pub(super) fn fingerprint(text: &str) -> String {
-    hex(&sha256(text.as_bytes())[..8])
-}
-
-pub(super) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    allotment_pki::hex(&sha256(text.as_bytes())[..8])
 }
 
 /// Reads a JSON file, if it exists.

@@ -60,7 +60,7 @@ impl NodeImage {
 impl Document {
     fn new(object: Map<String, Value>) -> Self {
         let text = Value::Object(object).to_string();
-        Document { digest: format!("sha256:{}", layout::hex(&sha256(text.as_bytes()))), text }
+        Document { digest: format!("sha256:{}", allotment_pki::hex(&sha256(text.as_bytes()))), text }
     }
 }
 

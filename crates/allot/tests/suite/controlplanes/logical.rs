@@ -201,9 +201,8 @@ async fn orphan_rejects_clients_after_a_restart_and_keeps_its_data_until_it_is_d
 async fn control_plane_deleted_while_the_server_is_stopped_becomes_an_orphan() {
     embedded_only!("the test deletes the control plane in the embedded store");
     let env = TestEnv::new();
-    let check = |line: &str, expect: &str| {
-        check_command(allot(&env).env("KUBECONFIG", env.kubeconfig()), line, 0, expect)
-    };
+    let check =
+        |line: &str, expect: &str| check_command(allot(&env).env("KUBECONFIG", env.kubeconfig()), line, 0, expect);
     let server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
     let (deleted, asleep) = (Plane::create(&admin, "deleted").await, Plane::create(&admin, "asleep").await);

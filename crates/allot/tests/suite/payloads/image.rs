@@ -51,7 +51,7 @@ pub(super) fn zstd(bytes: &[u8]) -> Vec<u8> {
 }
 
 pub(super) fn sha256(bytes: &[u8]) -> String {
-    allotment_pki::sha256(bytes).map(|byte| format!("{byte:02x}")).concat()
+    allotment_pki::hex(&allotment_pki::sha256(bytes))
 }
 
 /// An image with the tag `v1`.

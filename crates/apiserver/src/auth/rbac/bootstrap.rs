@@ -207,6 +207,6 @@ fn stable_uid(plural: &str, namespace: &str, name: &str) -> String {
     let mut bytes = token_digest(format!("{RBAC_GROUP}/{plural}/{namespace}/{name}").as_bytes());
     bytes[6] = (bytes[6] & 0x0f) | 0x80;
     bytes[8] = (bytes[8] & 0x3f) | 0x80;
-    let hex: String = bytes[..16].iter().map(|byte| format!("{byte:02x}")).collect();
+    let hex = allotment_pki::hex(&bytes[..16]);
     [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
 }

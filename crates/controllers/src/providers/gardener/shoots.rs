@@ -316,7 +316,7 @@ fn update_patch(received: &Value, desired: &Value) -> Option<Value> {
 }
 
 fn digest(shoot: &Value) -> String {
-    allotment_pki::sha256(shoot.to_string().as_bytes()).map(|byte| format!("{byte:02x}")).concat()
+    allotment_pki::hex(&allotment_pki::sha256(shoot.to_string().as_bytes()))
 }
 
 impl Garden {

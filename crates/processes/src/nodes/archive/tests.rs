@@ -29,7 +29,7 @@ pub(in crate::nodes) fn docker_archive(layer: &str) -> Vec<u8> {
 }
 
 fn descriptor(document: &Value) -> Value {
-    json!({"digest": format!("sha256:{}", layout::hex(&sha256(document.to_string().as_bytes())))})
+    json!({"digest": format!("sha256:{}", allotment_pki::hex(&sha256(document.to_string().as_bytes())))})
 }
 
 fn blob_path(document: &Value) -> String {

@@ -95,7 +95,7 @@ const DIRECTIONS: [Direction; 2] = [Direction::Ingress, Direction::Egress];
 /// Returns the digest of everything that a policy can see of a tenant's Pod: its namespace, labels and named ports.
 pub(crate) fn pod_class(pod: &Object) -> String {
     let seen = format!("{} {} {:?}", pod.namespace(), pod.field("metadata.labels"), named_ports(pod));
-    sha256(seen.as_bytes()).iter().take(CLASS_BYTES).map(|byte| format!("{byte:02x}")).collect()
+    allotment_pki::hex(&sha256(seen.as_bytes())[..CLASS_BYTES])
 }
 
 fn named_ports(pod: &Object) -> Vec<NamedPort> {
