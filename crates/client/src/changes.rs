@@ -86,9 +86,8 @@ impl Change<'_> {
             Change::Sleep => json!({"requested": true}),
             Change::IdleSleep { after_idle, on_visit } => {
                 // Unset fields are not serialized, so the patch leaves them alone.
-                let mut settings = SleepSettings::default();
-                settings.after_idle = after_idle.map(str::to_owned);
-                settings.on_visit = on_visit;
+                let mut settings =
+                    SleepSettings { after_idle: after_idle.map(str::to_owned), on_visit, ..SleepSettings::default() };
                 json!(settings)
             }
             Change::Wake

@@ -119,7 +119,7 @@ async fn release(
         return Ok(format!("Released cluster {name}. Its deletion policy retains it and its data. {hint}{caveat}"));
     }
     let caveat = if cluster.as_ref().is_none_or(request_status::is_logical) { "" } else { caveat };
-    let is_waived = waives_idle_grace(&request);
+    let is_waived = waives_idle_grace(request);
     if let Some(cluster) = &cluster
         && (is_waived || !needs_grace(scope, cluster).await)
         && delete_now(scope, cluster, request).await?

@@ -28,8 +28,10 @@ pub async fn list(reader: &impl Reader, namespace: &str) -> Result<Vec<PurposeOf
     });
     let describe = |purpose: Purpose| {
         let name = purpose.name_any();
-        let mut public = OfferReview::default();
-        public.offers = purpose.status.map(|status| status.offers).unwrap_or_default();
+        let mut public = OfferReview {
+            offers: purpose.status.map(|status| status.offers).unwrap_or_default(),
+            ..OfferReview::default()
+        };
         let review = reviews.remove(&name).unwrap_or(public);
         let spec = purpose.spec;
         PurposeOffer::new(

@@ -43,7 +43,7 @@ pub async fn get(reader: &impl Reader, namespace: &str, name: &str) -> anyhow::R
 /// Returns whether a request names this snapshot, with or without its namespace.
 pub fn is_named_by(request: &ClusterRequest, snapshot: &ObjectRef) -> bool {
     let namespace = snapshot.namespace.as_ref().or(request.metadata.namespace.as_ref());
-    named_snapshot(&request).is_some_and(|key| key.name == snapshot.name && Some(&key.namespace) == namespace)
+    named_snapshot(request).is_some_and(|key| key.name == snapshot.name && Some(&key.namespace) == namespace)
 }
 
 /// Parses `NAME` or `NAMESPACE/NAME`.

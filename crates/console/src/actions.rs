@@ -87,12 +87,14 @@ async fn dispatch(console: &Console, action: &str, form: &Form) -> Result<Reply,
             Ok(Reply::message(format!("Host {} is {action}ed.", form.name()?)))
         }
         "drain" => {
-            let mut drain = HostDrain::default();
-            drain.to = Some(form.get("to").to_owned()).filter(|to| !to.is_empty());
-            drain.with_volumes = form.get("copy") == "true";
-            drain.accept_empty_volumes = form.get("volumes") == "true";
-            drain.accept_older_volumes = form.get("older") == "true";
-            drain.host_is_lost = form.get("lost") == "true";
+            let mut drain = HostDrain {
+                to: Some(form.get("to").to_owned()).filter(|to| !to.is_empty()),
+                with_volumes: form.get("copy") == "true",
+                accept_empty_volumes: form.get("volumes") == "true",
+                accept_older_volumes: form.get("older") == "true",
+                host_is_lost: form.get("lost") == "true",
+                ..HostDrain::default()
+            };
             hosts::start_drain(&scope, form.name()?, &drain).await?;
             Ok(Reply::message(format!("Started to drain host {}.", form.name()?)))
         }

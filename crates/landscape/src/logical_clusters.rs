@@ -147,8 +147,7 @@ impl LogicalClusters {
         let instance = virtual_clusters.fence_hosts(env.clone());
         let virtual_clusters = Arc::new(virtual_clusters);
         chain.push(virtual_clusters.clone());
-        let mut options = ServerOptions::default();
-        options.pod_host = Some(virtual_clusters.clone());
+        let mut options = ServerOptions { pod_host: Some(virtual_clusters.clone()), ..ServerOptions::default() };
         let is_shared = store.is_shared();
         options.leader_elected = is_shared;
         let config = ServerConfig {

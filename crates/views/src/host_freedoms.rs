@@ -56,7 +56,6 @@ impl Exposure {
             }
             Freedom::NoQuota => "all CPU, memory and disk space of this machine".to_owned(),
             Freedom::PublishedNames => "the Ingresses and routes of all clusters".to_owned(),
-            _ => String::new(),
         }
     }
 

@@ -61,9 +61,11 @@ impl SleepFlags {
         if !self.asleep && !self.wake_on_visit {
             return None;
         }
-        let mut settings = SleepSettings::default();
-        settings.start_asleep = self.asleep;
-        settings.on_visit = self.wake_on_visit.then_some(true);
+        let mut settings = SleepSettings {
+            start_asleep: self.asleep,
+            on_visit: self.wake_on_visit.then_some(true),
+            ..SleepSettings::default()
+        };
         Some(settings)
     }
 }

@@ -196,13 +196,15 @@ pub(crate) async fn drain(target: &Target, arguments: HostDrain) -> Outcome {
     let HostDrain { name, to, with_volumes, interrupt_jobs, accept_empty_volumes, accept_older_volumes, lost, timeout } =
         arguments;
     let scope = Scope::new(connection::discover_strictly(target).await?.connect().await?, None, timeout);
-    let mut drain = allotment_api::hosts::HostDrain::default();
-    drain.to = to;
-    drain.with_volumes = with_volumes;
-    drain.interrupt_jobs = interrupt_jobs;
-    drain.accept_empty_volumes = accept_empty_volumes;
-    drain.accept_older_volumes = accept_older_volumes;
-    drain.host_is_lost = lost;
+    let mut drain = allotment_api::hosts::HostDrain {
+        to,
+        with_volumes,
+        interrupt_jobs,
+        accept_empty_volumes,
+        accept_older_volumes,
+        host_is_lost: lost,
+        ..allotment_api::hosts::HostDrain::default()
+    };
     note(
         "The Pods of a moved cluster restart, and its Services get new addresses. The new host needs its \
           images, and a --domain to publish its routes.",

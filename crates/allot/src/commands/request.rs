@@ -1,6 +1,6 @@
 //! `allot request`: creates a ClusterRequest and optionally waits for the cluster.
 
-use allotment_api::requests::{ClusterRequest, ClusterRequestSpec};
+use allotment_api::requests::ClusterRequest;
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::{errors, request_status};
 use allotment_controllers::framework::is_conflict;

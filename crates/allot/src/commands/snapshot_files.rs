@@ -68,8 +68,7 @@ pub(super) async fn export(target: &Target, arguments: ExportSnapshot) -> Outcom
 /// Fills a snapshot from a file, and waits for it. A failure leaves no snapshot that this command has created.
 pub(super) async fn import(scope: &Scope, arguments: &CreateSnapshot, path: &Path) -> Result<SnapshotContent, Failure> {
     let stop = stop_signal()?;
-    let mut options = ImportOptions::default();
-    options.skips_invalid = arguments.skip_invalid;
+    let mut options = ImportOptions { skips_invalid: arguments.skip_invalid, ..ImportOptions::default() };
     options.storage_class.clone_from(&arguments.storage_class);
     let mut import = Import::new(scope, &arguments.object.name);
     let importing = async { import.run(open(path).await?, &options).await };

@@ -241,7 +241,6 @@ async fn tenant_is_refused_every_freedom() {
             }
             Freedom::NoQuota => assert_eq!(laptop.quota().await["pods"], "50"),
             Freedom::PublishedNames => assert!(!laptop.egress().await.contains(CONTROLLER)),
-            _ => panic!("no row tries the freedom {freedom}"),
         }
     }
 }

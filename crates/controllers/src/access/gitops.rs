@@ -37,7 +37,7 @@ pub(super) fn add_format(
             secret.labels_mut().insert(ARGO_CD_LABEL.0.to_owned(), ARGO_CD_LABEL.1.to_owned());
         }
         Some(SecretFormat::Flux) => entries.push((FLUX_KEY, kubeconfig.to_owned())),
-        Some(_) | None => {}
+        None => {}
     }
     let entries = entries.into_iter().map(|(key, text)| (key.to_owned(), ByteString(text.into_bytes())));
     secret.data.get_or_insert_default().extend(entries);

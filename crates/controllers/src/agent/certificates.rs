@@ -94,11 +94,13 @@ impl CertificateController {
         let issuer = issuer.map_err(|error| error.to_string())?;
         // Counting from the creation means that a cleared status extends nothing.
         let certificate = issuer.certify(&spec.username, &key, created, spec.expiration_seconds);
-        let mut status = ShootCertificateStatus::default();
-        status.certificate = Some(certificate.map_err(|error| error.to_string())?.to_pem());
-        status.server = Some(issuer.stored.server);
-        status.certificate_authority = Some(issuer.stored.certificate_authority);
-        status.tls_server_name = issuer.stored.tls_server_name;
+        let mut status = ShootCertificateStatus {
+            certificate: Some(certificate.map_err(|error| error.to_string())?.to_pem()),
+            server: Some(issuer.stored.server),
+            certificate_authority: Some(issuer.stored.certificate_authority),
+            tls_server_name: issuer.stored.tls_server_name,
+            ..ShootCertificateStatus::default()
+        };
         Ok(status)
     }
 }

@@ -93,7 +93,7 @@ impl State {
     /// Returns the state of a deletion that orphans the components.
     pub(crate) fn orphaning(&self, ncp: &NestedControlPlane) -> Option<Orphaning> {
         let namespace = ncp.metadata.namespace.as_deref().unwrap_or_default();
-        decide_orphaning(ncp, |kind, name| self.component(kind.into(), &ObjectKey::new(namespace, name)))
+        decide_orphaning(ncp, |kind, name| self.component(kind, &ObjectKey::new(namespace, name)))
     }
 
     /// Returns whether a control plane is terminating, and its workloads and nodes must stop.

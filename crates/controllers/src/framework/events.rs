@@ -1,6 +1,6 @@
 //! Kubernetes Events. An Event's name is a hash of its content, so repetitions increment the count of one Event.
 
-use std::fmt::{Display, Write as _};
+use std::fmt::Display;
 
 use allotment_api::reasons::EventReason;
 use allotment_machinery::text::truncate;

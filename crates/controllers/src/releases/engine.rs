@@ -283,7 +283,7 @@ impl<'a> Engine<'a> {
         progress: &Progress,
     ) -> Result<(), ApplyError> {
         let decide = |status: &mut ClusterVersionStatus| {
-            let mut new = decide_status(&status, inputs.status, phase, progress, self.env.now());
+            let mut new = decide_status(status, inputs.status, phase, progress, self.env.now());
             inputs.warnings.report(&mut new, &status.conditions, self.env.now());
             *status = new;
         };

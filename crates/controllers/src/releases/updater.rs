@@ -150,7 +150,7 @@ impl Updater<'_> {
     async fn idle(&self, recorder: &Recorder<'_>) {
         let mut writer = recorder.clone();
         if let Err(error) =
-            writer.save_status(|status| *status = with_idle_updater(&status, &recorder.record, self.env.now())).await
+            writer.save_status(|status| *status = with_idle_updater(status, &recorder.record, self.env.now())).await
         {
             warn!(error = ?error.message, "failed to update the ClusterVersion's status, retrying");
         }
@@ -179,10 +179,7 @@ impl Updater<'_> {
             None => Err(rejection.clone()),
         };
         if reconciled.is_err_and(|error| error.is_rejection()) {
-            recorder
-                .clone()
-                .save_status(|status| *status = with_rejection(&status, &rejection, self.env.now()))
-                .await?;
+            recorder.clone().save_status(|status| *status = with_rejection(status, &rejection, self.env.now())).await?;
         }
         Err(rejection)
     }

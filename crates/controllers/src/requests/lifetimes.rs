@@ -85,7 +85,6 @@ impl ExpiryController {
                 }
                 Step::AWAIT_CHANGE
             }
-            _ => Step::AWAIT_CHANGE,
         })
     }
 

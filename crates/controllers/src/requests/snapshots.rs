@@ -151,7 +151,6 @@ impl SnapshotController {
                 };
                 Step::Done(if is_changing { Next::After(RETRY_INTERVAL) } else { Next::Change })
             }
-            _ => Step::AWAIT_CHANGE,
         })
     }
 

@@ -19,8 +19,7 @@ const CONDITION: &str = NodeCondition::MachineSettingsApplied.as_str();
 /// Returns the values of a worker pool. An empty one counts as unset.
 pub fn settings_of(worker: &Worker) -> MachineSettings {
     let non_empty = |text: Option<&str>| text.filter(|text| !text.is_empty()).map(str::to_owned);
-    let mut settings = MachineSettings::default();
-    settings.type_ = non_empty(Some(&worker.machine.type_));
+    let mut settings = MachineSettings { type_: non_empty(Some(&worker.machine.type_)), ..MachineSettings::default() };
     if let Some(image) = &worker.machine.image {
         settings.image_name = non_empty(Some(&image.name));
         settings.image_version = non_empty(image.version.as_deref());

@@ -97,9 +97,11 @@ pub fn pool_spec(index: usize, worker: &Worker, machines: &SeedMachines) -> Resu
             format!("must be from 0 to {limit}"),
         ));
     }
-    let mut spec = NodePoolSpec::default();
-    spec.version = worker.kubernetes.as_ref().and_then(|kubernetes| kubernetes.version.clone());
-    spec.template = machines.template();
+    let mut spec = NodePoolSpec {
+        version: worker.kubernetes.as_ref().and_then(|kubernetes| kubernetes.version.clone()),
+        template: machines.template(),
+        ..NodePoolSpec::default()
+    };
     spec.template.replicas = Some(minimum);
     spec.template.taints = untyped_field(worker, &path, "taints")?;
     spec.template.labels = untyped_field(worker, &path, "labels")?;

@@ -16,7 +16,7 @@ pub fn owning_control_plane(metadata: &ObjectMeta) -> Option<&OwnerReference> {
 
 /// Returns whether an external controller runs the component, because of its annotation or a `disabled` kind.
 pub fn is_external(component: &Component, disabled: &BTreeSet<ComponentKind>) -> bool {
-    disabled.iter().any(|kind| ComponentKind::from(*kind) == component.kind)
+    disabled.iter().any(|kind| (*kind) == component.kind)
         || annotation(&component.metadata, names::MANAGED_BY).is_some_and(|manager| !manager.is_empty())
 }
 

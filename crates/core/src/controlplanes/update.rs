@@ -238,7 +238,7 @@ mod tests {
             (Etcd, Some("3.5.26"), "3.6.16", None, None),
             (Etcd, Some("3.5.21"), "3.7.0", None, Some(Reason::SkippedMinor)),
         ] {
-            let reason = check_skew(kind.into(), reached, target, peer.map(|peer| (ComponentKind::Scheduler, peer)))
+            let reason = check_skew(kind, reached, target, peer.map(|peer| (ComponentKind::Scheduler, peer)))
                 .map(|problem| problem.reason);
             assert_eq!(reason, expected, "{kind} from {reached:?} to {target} with {peer:?}");
         }

@@ -380,9 +380,9 @@ impl WhatIf {
         let snapshot = &self.snapshot;
         match kind {
             Kind::ClusterProvider => snapshot.providers.get(&key.name).map(to_value),
-            Kind::Purpose => snapshot.purposes.get(&key.name).map(|it| to_value(it)),
+            Kind::Purpose => snapshot.purposes.get(&key.name).map(to_value),
             Kind::Cluster => snapshot.clusters.get(key).map(|it| to_value(it.as_ref())),
-            Kind::ClusterRequest => snapshot.request(key).map(|it| to_value(it)),
+            Kind::ClusterRequest => snapshot.request(key).map(to_value),
             Kind::ClusterRequestGrant => snapshot.grants.get(key).map(|it| to_value(it.as_ref())),
             Kind::AccessRequest => snapshot.access.get(key).map(|it| to_value(it.as_ref())),
         }

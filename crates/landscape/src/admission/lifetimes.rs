@@ -76,7 +76,7 @@ impl Lifetimes {
             return Ok(None);
         }
         let decode = |object: &Value| serde_json::from_str(std::str::from_utf8(&object.to_vec()).ok()?).ok();
-        let [new, old] = objects.map(|object| decode(object));
+        let [new, old] = objects.map(decode);
         Ok(new.map(|new| LifetimeChange::new(new, old, purposes)))
     }
 

@@ -70,7 +70,7 @@ impl Review<'_> {
             if config.component(kind).is_none() || self.options.disabled.contains(&kind) {
                 continue;
             }
-            let found = self.spec(runtime, kind.into(), &component_spec(config, kind, "example"), &[]).await;
+            let found = self.spec(runtime, kind, &component_spec(config, kind, "example"), &[]).await;
             warnings.extend(found.into_iter().map(|warning| with_config_paths(kind, warning)));
         }
         warnings

@@ -173,7 +173,6 @@ impl SnapshotAdmission {
                 let message = mark.as_ref().map(|(_, uid)| copy_message(request.namespace, uid));
                 Ok(Approval { mark, message, warning, images, filling })
             }
-            Some(other) => Err(denial_error(Denial::Forbidden(format!("no rule allows {other:?}")), request)),
         }
     }
 

@@ -43,7 +43,6 @@ impl Logins {
         let params = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
         for _ in 0..MAX_ATTEMPTS {
             let Some(access) = requests.get_opt(&key.name).await.map_err(failed)? else { return Ok(None) };
-            let access = access;
             let annotations = self.with_snapshot(|it| decide_sign_in(it, &access, visitor, self.env.now()))?;
             let Some(annotations) = annotations else { return Ok(Some(access)) };
             let patch = json!({"metadata": {"resourceVersion": access.resource_version(), "annotations": annotations}});

@@ -57,19 +57,21 @@ impl Marker {
     }
 
     pub(super) fn into_info(self) -> SnapshotInfo {
-        let mut info = SnapshotInfo::default();
-        info.id = self.id;
-        info.namespace = self.namespace;
-        info.record = self.record;
-        info.images = self.images;
-        info.version = self.version;
-        info.revision = self.revision;
-        info.objects = self.objects;
-        info.secrets = self.secrets;
-        info.bytes = self.bytes;
-        info.claims = self.claims;
-        info.volumes = self.volumes;
-        info.taken = Timestamp::from_second(self.taken).unwrap_or_default();
+        let mut info = SnapshotInfo {
+            id: self.id,
+            namespace: self.namespace,
+            record: self.record,
+            images: self.images,
+            version: self.version,
+            revision: self.revision,
+            objects: self.objects,
+            secrets: self.secrets,
+            bytes: self.bytes,
+            claims: self.claims,
+            volumes: self.volumes,
+            taken: Timestamp::from_second(self.taken).unwrap_or_default(),
+            ..SnapshotInfo::default()
+        };
         info
     }
 }

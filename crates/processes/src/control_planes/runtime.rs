@@ -293,12 +293,12 @@ impl Runtime for ProcessRuntime {
                 supervised.etcd.pause();
                 supervised.etcd.observe(&supervised.members, plane).map_err(runtime_error)
             }
-            _ => Ok(supervised.members.observe(plane, kind.into())),
+            _ => Ok(supervised.members.observe(plane, kind)),
         }
     }
 
     async fn remove(&self, plane: &ControlPlane, kind: ComponentKind) -> Result<Progress, RuntimeError> {
-        self.stop(plane, kind.into()).await
+        self.stop(plane, kind).await
     }
 
     fn nodes(&self) -> Option<&dyn NodeRuntime> {

@@ -15,8 +15,8 @@ use tempfile::NamedTempFile;
 
 use super::archive::{DOCKER_INDEX, append_json, header};
 use super::blobs::BUFFER_BYTES;
+use super::host;
 use super::platforms::architecture;
-use super::{host, layout};
 
 const BIN_DIR: &str = "usr/local/bin";
 const SCRIPT_DIR: &str = "usr/local/sbin";

@@ -13,7 +13,7 @@ use allotment_pki::sha256;
 use anyhow::{Context as _, Result};
 use serde_json::{Map, Value, json};
 
-use super::layout::{self, BLOBS};
+use super::layout::BLOBS;
 
 /// The field that the configuration gains. The OCI image specification requires a runtime to ignore it.
 const LOADED_FIELD: &str = "dev.allotment.loaded";

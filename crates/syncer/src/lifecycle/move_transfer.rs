@@ -61,8 +61,7 @@ impl Lifecycle<'_> {
             return Ok(Step::Waits(BUSY.to_owned()));
         }
         if self.select_host(order.host()).is_ok_and(|selected| selected.profile == to) {
-            let mut state = Move::default();
-            state.transfer = Some(MoveTransfer::new(&to, order));
+            let mut state = Move { transfer: Some(MoveTransfer::new(&to, order)), ..Move::default() };
             self.record_move(&state).await?;
         }
         self.requeue(Duration::ZERO);
@@ -132,9 +131,7 @@ impl Lifecycle<'_> {
             return Ok(Step::Continues);
         }
         transfer.reported_at = Some(now);
-        let mut next = Move::default();
-        next.transfer = Some(transfer);
-        next.progress = Some(progress);
+        let mut next = Move { transfer: Some(transfer), progress: Some(progress), ..Move::default() };
         self.record_move(&next).await?;
         Ok(Step::Continues)
     }

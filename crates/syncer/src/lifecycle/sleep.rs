@@ -115,7 +115,6 @@ impl Lifecycle<'_> {
                 };
                 self.awake(policy, record, kept_by).await
             }
-            _ => Ok(record.clone()),
         }
     }
 

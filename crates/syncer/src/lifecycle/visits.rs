@@ -116,10 +116,12 @@ impl Lifecycle<'_> {
     /// Returns the next record of a waking cluster, unless its routes can return to the Pods.
     pub(super) async fn wait_for_backends(&self, record: &Record) -> Result<Option<Record>> {
         let now = self.hosts.leader.env.now();
-        let mut next = Record::default();
-        next.phase = Phase::Waking;
-        next.listening_since = record.listening_since;
-        next.active_at = record.active_at;
+        let mut next = Record {
+            phase: Phase::Waking,
+            listening_since: record.listening_since,
+            active_at: record.active_at,
+            ..Record::default()
+        };
         let elapsed = record.active_at.map_or(Duration::MAX, |start| now.duration_since(start).unsigned_abs());
         // No Pod starts before the claims of a copy are filled, so that time must not count against the application.
         if matches!(Filling::of(&self.object), Ok(Some(Filling::Progress(_)))) {

@@ -79,11 +79,13 @@ impl VirtualClusters {
         if !team.has_quota && used.is_zero() {
             return Ok(None);
         }
-        let mut resources = Quota::default();
-        resources.pods = Some(Amount::new(used.pods.to_string()));
-        resources.cpu = Some(Amount::new(used.cpu.to_string()));
-        resources.memory = Some(Amount::new(used.memory.to_string()));
-        resources.storage = Some(Amount::new(used.storage.to_string()));
+        let mut resources = Quota {
+            pods: Some(Amount::new(used.pods.to_string())),
+            cpu: Some(Amount::new(used.cpu.to_string())),
+            memory: Some(Amount::new(used.memory.to_string())),
+            storage: Some(Amount::new(used.storage.to_string())),
+            ..Quota::default()
+        };
         let clusters = Amount::new(team.requests.to_string());
         Ok(Some(TeamQuota::new(Some(clusters), resources)))
     }

@@ -94,18 +94,13 @@ mod tests {
     }
 
     fn policy() -> Policy {
-        let mut policy = Policy::default();
-        policy.has_request = true;
-        policy.on_visit = true;
+        let mut policy = Policy { has_request: true, on_visit: true, ..Policy::default() };
         policy
     }
 
     fn listening(phase: Phase, failure: Option<WakeFailure>) -> Record {
-        let mut record = Record::default();
-        record.phase = phase;
-        record.failure = failure;
-        record.active_at = Some(time(0));
-        record.listening_since = Some(time(0));
+        let mut record =
+            Record { phase, failure, active_at: Some(time(0)), listening_since: Some(time(0)), ..Record::default() };
         record
     }
 

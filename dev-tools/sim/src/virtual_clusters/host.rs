@@ -87,9 +87,11 @@ impl SimulatedHost {
         let memory = Memory::new(Rng::new(seed, stream::STORE).bits(), HistoryLimits::default());
         memory.observe(checker.clone());
         memory.set_faults(NO_FAULTS);
-        let mut options = ServerOptions::default();
-        options.pod_host = Some(Arc::new(RunsPods));
-        options.service_range = "10.96.0.0/16".parse().expect("the range is valid");
+        let mut options = ServerOptions {
+            pod_host: Some(Arc::new(RunsPods)),
+            service_range: "10.96.0.0/16".parse().expect("the range is valid"),
+            ..ServerOptions::default()
+        };
         let config = ServerConfig {
             store: Arc::new(memory.clone()),
             clock: env.clock.clone(),

@@ -173,8 +173,8 @@ impl State {
         if let Some(object) = self.cluster_version()
             && let Some(status) = &object.status
         {
-            add_versions(&mut registry, &object, &status);
-            self.add_release(&mut registry, &status);
+            add_versions(&mut registry, &object, status);
+            self.add_release(&mut registry, status);
         }
         let mut text = String::new();
         prometheus_client::encoding::text::encode(&mut text, &registry).expect("writing to a String succeeds");

@@ -122,7 +122,7 @@ impl<'a> Authority<'a> {
             _ => self.bundle.authorities().iter().map(Certificate::to_pem).collect(),
         };
         let [key, next_key] = [KEY, NEXT_KEY].map(|name| entry(self.secret, name).unwrap_or_default());
-        let render = |data: &[(&str, &str)]| render_secret(planner.input, self.kind.into(), data, request);
+        let render = |data: &[(&str, &str)]| render_secret(planner.input, self.kind, data, request);
         let mut secret = match self.phase() {
             Phase::Trusting => {
                 trusted.reverse();
@@ -155,7 +155,7 @@ impl<'a> Authority<'a> {
 /// Returns the Secret of a new authority.
 pub(super) fn create_authority(planner: &Planner<'_>, kind: SecretKind) -> Result<Secret, PkiError> {
     let (public, key) = generate(planner, kind)?;
-    Ok(render_secret(planner.input, kind.into(), &[(CERTIFICATE, &public), (KEY, key.to_pem().as_str())], None))
+    Ok(render_secret(planner.input, kind, &[(CERTIFICATE, &public), (KEY, key.to_pem().as_str())], None))
 }
 
 /// Returns a new key, and its certificate or public key as PEM.

@@ -123,7 +123,7 @@ impl<'a> Planner<'a> {
         let mut missing = Vec::new();
         for kind in AUTHORITIES {
             let name = input.plane.secret_name(kind);
-            match input.secrets.get(&kind.into()) {
+            match input.secrets.get(&kind) {
                 Some(secret) => self.load_authority(kind, secret),
                 None if !self.is_needed(kind) => self.await_external_authority(kind, &name),
                 // A new CA would invalidate everything that the deleted one has signed.
@@ -152,7 +152,7 @@ impl<'a> Planner<'a> {
             _ => Reason::WaitingForAPIServer,
         };
         let message = format!("waiting for the controller of the {} to supply Secret {name}", kind.component());
-        self.faults.insert(kind.into(), Problem::new(reason, message));
+        self.faults.insert(kind, Problem::new(reason, message));
     }
 
     fn load_authority(&mut self, kind: SecretKind, secret: &'a Secret) {
@@ -186,7 +186,7 @@ impl<'a> Planner<'a> {
     fn plan_leaves(&mut self) -> Result<(), PkiError> {
         let mut unissued = BTreeMap::<SecretKind, Vec<SecretKind>>::new();
         for leaf in self.leaves() {
-            if !self.is_needed(leaf.kind) || self.faults.contains_key(&leaf.issuer.into()) {
+            if !self.is_needed(leaf.kind) || self.faults.contains_key(&leaf.issuer) {
                 continue;
             }
             let is_planned = self.plan_leaf(&leaf)?;
@@ -204,7 +204,7 @@ impl<'a> Planner<'a> {
                 Some(_) => (Reason::CAKeyMissing, "has no tls.key; add it"),
             };
             let list = leaves.iter().map(name).collect::<Vec<_>>().join(", ");
-            let problem = Problem::new(reason, format!("Secret {} {cause}, or supply {list}", name(&issuer.into())));
+            let problem = Problem::new(reason, format!("Secret {} {cause}, or supply {list}", name(&issuer)));
             self.faults.extend(leaves.into_iter().map(|kind| (kind, problem.clone())));
         }
         Ok(())
@@ -260,7 +260,7 @@ impl<'a> Planner<'a> {
             _ => &[SecretKind::Ca],
         };
         // No component reads the admin kubeconfig, so its faults must not hold back renewed certificates.
-        let is_read = |id: SecretKind| id.component() == component && id != SecretKind::Kubeconfig.into();
+        let is_read = |id: SecretKind| id.component() == component && id != SecretKind::Kubeconfig;
         let is_trusted = |id: SecretKind| trusted.contains(&id);
         if let Some((_, fault)) = self.faults.iter().find(|(kind, _)| is_trusted(**kind) || is_read(**kind)) {
             return Err(fault.clone());
@@ -268,7 +268,7 @@ impl<'a> Planner<'a> {
         let mut parts: Vec<_> =
             trusted.iter().filter_map(|kind| self.annotation(&trusted_keys_annotation(*kind))).collect();
         let credentials = match component {
-            ComponentKind::ControllerManager => Some(SecretKind::ControllerManager.into()),
+            ComponentKind::ControllerManager => Some(SecretKind::ControllerManager),
             ComponentKind::Scheduler => Some(SecretKind::Scheduler),
             // The konnectivity server does not reload its certificate, and shares the API server's Pod.
             ComponentKind::ApiServer if self.input.plane.runtime == RuntimeKind::Kubernetes => Some(SecretKind::Tunnel),
@@ -306,7 +306,7 @@ impl<'a> Planner<'a> {
                 continue;
             }
             // A request waits until the rotation in progress has ended.
-            let request = if authority.is_rotating() { None } else { self.pending_request(kind.into()) };
+            let request = if authority.is_rotating() { None } else { self.pending_request(kind) };
             if request.is_some() || authority.is_rotating() {
                 is_done = false;
             }
@@ -349,7 +349,7 @@ impl<'a> Planner<'a> {
     }
 
     fn reject(&mut self, kind: SecretKind, fault: impl Display) {
-        let kind = kind.into();
+        let kind = kind;
         let message = format!("Secret {} is invalid: {fault}; correct the Secret", self.input.plane.secret_name(kind));
         self.faults.insert(kind, Problem::new(Reason::CAInvalid, message));
     }
@@ -365,7 +365,7 @@ impl<'a> Planner<'a> {
     }
 
     fn is_supplied(&self, kind: SecretKind) -> bool {
-        self.input.secrets.get(&kind.into()).is_some_and(|secret| !self.input.plane.owns(&secret.metadata))
+        self.input.secrets.get(&kind).is_some_and(|secret| !self.input.plane.owns(&secret.metadata))
     }
 
     fn annotation(&self, key: &str) -> Option<&'a str> {

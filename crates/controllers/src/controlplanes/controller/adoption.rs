@@ -59,7 +59,7 @@ impl Pass<'_> {
         let mut components = Vec::new();
         let mut problems = Vec::new();
         for kind in ComponentKind::REFERENCED {
-            let find = |name: &str| state.component(kind.into(), &ObjectKey::new(&self.plane.namespace, name));
+            let find = |name: &str| state.component(kind, &ObjectKey::new(&self.plane.namespace, name));
             match resolve_reference(&self.ncp, kind, find) {
                 Ok(component) => components.push(component),
                 Err(problem) => problems.push(problem),

@@ -167,7 +167,7 @@ impl<'a> Pass<'a> {
         if self.report.get(ComponentKind::ApiServer).is_some_and(|report| report.is_external) {
             return unsupported("an external controller runs the API server; add nodes through that controller");
         }
-        let ca = self.secrets.get(&SecretKind::Ca.into());
+        let ca = self.secrets.get(&SecretKind::Ca);
         if let Some(ca) = ca.filter(|ca| entry(ca, "tls.key").is_none_or(str::is_empty)) {
             return unsupported(&format!("Secret {} has no tls.key to sign for nodes; add it", ca.name_any()));
         }

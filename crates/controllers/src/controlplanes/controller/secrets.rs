@@ -98,7 +98,7 @@ impl Pass<'_> {
     pub(super) fn base_secrets(&self) -> Secrets {
         SecretKind::WITHOUT_NODES
             .into_iter()
-            .filter_map(|kind| Some((kind, self.secrets.get(&kind.into())?.clone())))
+            .filter_map(|kind| Some((kind, self.secrets.get(&kind)?.clone())))
             .collect()
     }
 

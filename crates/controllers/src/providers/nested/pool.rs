@@ -19,7 +19,7 @@ use crate::providers::ClusterContext;
 impl Nested {
     /// Returns the profile of a ProviderConfig, unless the platform cannot have its nodes.
     pub(super) fn profile(&self, name: &str, config: &NestedConfigSpec) -> Option<Profile> {
-        let profile = self.inventory(selected_runtime(config)).profile(name, &config);
+        let profile = self.inventory(selected_runtime(config)).profile(name, config);
         let Some(template) = &config.node_pool else { return Some(profile) };
         let nodes = self.options.nodes.as_ref()?;
         profile_with_pool(profile, template, |version| nodes.local().and_then(|local| local.check(version)).err())

@@ -116,11 +116,11 @@ impl Runtime for KubernetesRuntime {
     }
 
     async fn observe(&self, plane: &ControlPlane, kind: ComponentKind) -> Result<WorkloadState, RuntimeError> {
-        Ok(self.objects(plane).await.observe(kind.into()).state(plane, kind))
+        Ok(self.objects(plane).await.observe(kind).state(plane, kind))
     }
 
     async fn remove(&self, plane: &ControlPlane, kind: ComponentKind) -> Result<Progress, RuntimeError> {
-        self.remove_role(plane, kind.into()).await
+        self.remove_role(plane, kind).await
     }
 
     fn nodes(&self) -> Option<&dyn NodeRuntime> {

@@ -93,9 +93,11 @@ impl Snapshot {
 
     /// Describes a Cluster for its tenants. While its profile is withdrawn, it keeps the `reported` traits.
     pub(crate) fn describe_granted(&self, cluster: &Cluster, reported: Option<&GrantedCluster>) -> GrantedCluster {
-        let mut granted = GrantedCluster::default();
-        granted.version = running_version(cluster).to_owned();
-        granted.copy_of = annotation(&cluster.metadata, ClusterSnapshot::COPY_OF).map(str::to_owned);
+        let mut granted = GrantedCluster {
+            version: running_version(cluster).to_owned(),
+            copy_of: annotation(&cluster.metadata, ClusterSnapshot::COPY_OF).map(str::to_owned),
+            ..GrantedCluster::default()
+        };
         (granted.traits, granted.runs_pods) = match self.profile_of(cluster) {
             Some(profile) => (published_traits(profile), self.runs_pods(profile)),
             None => reported.map(|reported| (reported.traits.clone(), reported.runs_pods)).unwrap_or_default(),
@@ -138,9 +140,8 @@ impl Snapshot {
     /// Describes a source, apart from its versions.
     fn offer(&self, source: &Source<'_>, requirements: &Aggregated) -> Offer {
         let profile = source.profile;
-        let mut offer = Offer::default();
-        offer.traits = published_traits(profile);
-        offer.runs_pods = self.runs_pods(profile);
+        let mut offer =
+            Offer { traits: published_traits(profile), runs_pods: self.runs_pods(profile), ..Offer::default() };
         if !opts_in(requirements, source.provider, profile) {
             let own = profile.profile.opt_in_trait.as_deref().filter(|_| !profile.is_virtual);
             offer.opt_in_trait = Some(own.unwrap_or(COMPUTE).to_owned());

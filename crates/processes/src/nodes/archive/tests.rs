@@ -10,7 +10,6 @@ use jiff::Timestamp;
 use tempfile::TempDir;
 
 use super::*;
-use crate::nodes::layout;
 
 const WEB: &str = "docker.io/library/web:1";
 
