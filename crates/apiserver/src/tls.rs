@@ -118,7 +118,7 @@ fn certified(provider: &CryptoProvider, pair: &CertificatePair, owner: &str) -> 
 }
 
 /// Returns the lowercase ID of the tenant that a server name selects, if any.
-pub fn tenant_of_server_name(server_name: &str) -> Option<String> {
+pub(crate) fn tenant_of_server_name(server_name: &str) -> Option<String> {
     let name = server_name.to_ascii_lowercase();
     let id = name.strip_suffix(TENANT_DOMAIN)?;
     (!id.is_empty() && !id.contains('.')).then(|| id.to_owned())
@@ -150,7 +150,7 @@ pub struct Peer {
 
 impl Peer {
     /// Reads the attributes from a connection that has completed its handshake.
-    pub fn from_connection(connection: &rustls::ServerConnection) -> Self {
+    pub(crate) fn from_connection(connection: &rustls::ServerConnection) -> Self {
         let chain = connection.peer_certificates().filter(|chain| !chain.is_empty());
         Peer {
             certificates: chain.map(PeerCertificates::new),

@@ -17,7 +17,8 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 
 use self::select::Selection;
 
-pub use manifest::{Manifest, Origin, decode_error, unquoted_error};
+pub(crate) use manifest::unquoted_error;
+pub use manifest::{Manifest, Origin, decode_error};
 pub use select::{ALL_KINDS, GroupKind};
 
 /// Maximum number of problems to list. A file that is no manifest at all has one in every document.

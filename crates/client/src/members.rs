@@ -278,7 +278,7 @@ pub fn resolve(project: &Project, subject: &AccessSubject) -> AccessSubject {
 }
 
 /// Like [`resolve`], but returns nothing for a stranger.
-pub fn find_member(project: &Project, subject: &AccessSubject) -> Option<AccessSubject> {
+pub(crate) fn find_member(project: &Project, subject: &AccessSubject) -> Option<AccessSubject> {
     complete_name(&member_names(project, subject.kind), subject)
 }
 

@@ -94,7 +94,7 @@ pub fn no_profiles(paths: &[PathBuf]) -> anyhow::Error {
 }
 
 /// Reads like [`read`], but allows an empty result.
-pub fn read_any(paths: &[PathBuf], recursive: bool, kinds: &[Kind]) -> anyhow::Result<Vec<Document>> {
+pub(crate) fn read_any(paths: &[PathBuf], recursive: bool, kinds: &[Kind]) -> anyhow::Result<Vec<Document>> {
     let (documents, skipped) = read_with_skipped(paths, recursive, kinds)?;
     skipped.iter().for_each(|text| manifests::warn(text));
     Ok(documents)
@@ -120,7 +120,7 @@ pub(crate) fn parse_file(file: &str, text: &str, kinds: &[Kind]) -> anyhow::Resu
 }
 
 /// Joins file names for messages.
-pub fn display_names(paths: &[PathBuf]) -> String {
+pub(crate) fn display_names(paths: &[PathBuf]) -> String {
     paths.iter().map(|path| display_name(path)).collect::<Vec<_>>().join(", ")
 }
 
@@ -213,7 +213,7 @@ impl Document {
     }
 
     /// Returns the corrections and the ignored fields.
-    pub fn all_warnings(&self) -> Vec<String> {
+    pub(crate) fn all_warnings(&self) -> Vec<String> {
         self.corrections.iter().chain(&self.warnings).map(|text| self.describe(text)).collect()
     }
 

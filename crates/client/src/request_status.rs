@@ -191,7 +191,7 @@ pub fn is_virtual(cluster: &Cluster) -> bool {
 }
 
 /// Returns whether a granted request's cluster is known to run no Pods.
-pub async fn is_workerless(platform: &PlatformClient, request: &ClusterRequest) -> bool {
+pub(crate) async fn is_workerless(platform: &PlatformClient, request: &ClusterRequest) -> bool {
     match granted(request) {
         Some(granted) => granted.runs_pods == Some(false),
         // A platform of version 0.2 does not report it.

@@ -107,7 +107,7 @@ pub async fn is_member(client: &kube::Client) -> kube::Result<bool> {
 }
 
 /// Adds the namespaces of the user's Projects to an error, unless the command has `selected` one of them.
-pub async fn suggest_namespaces(
+pub(crate) async fn suggest_namespaces(
     platform: &PlatformClient,
     selected: Option<&str>,
     error: anyhow::Error,

@@ -10,9 +10,9 @@ use kube::{Api, Client};
 /// The ConfigMap that records that a landscape was installed.
 pub const INITIALIZED_MARKER: &str = "landscape-made";
 /// The key in the marker's data. Earlier versions did not set it.
-pub const STRICT_DEFAULTS: &str = "strictDefaults";
+pub(crate) const STRICT_DEFAULTS: &str = "strictDefaults";
 /// The key of the release whose defaults apply. It counts only with [`STRICT_DEFAULTS`], and 0.3 did not set it.
-pub const DEFAULTS_VERSION: &str = "defaultsVersion";
+pub(crate) const DEFAULTS_VERSION: &str = "defaultsVersion";
 /// The marker's data on a new platform.
 pub const LATEST_DEFAULTS: [(&str, &str); 2] = [(STRICT_DEFAULTS, "true"), (DEFAULTS_VERSION, "0.5")];
 

@@ -6,7 +6,7 @@
 use crate::json::{Number, Value};
 
 /// Formats a number like Go's `%v`. Floats use their shortest form, with an exponent below 1e-4 and from 1e6 up.
-pub fn go_number(number: &Number) -> String {
+pub(crate) fn go_number(number: &Number) -> String {
     if let Some(value) = number.as_i64() {
         return value.to_string();
     }
@@ -79,7 +79,7 @@ pub fn go_plain(value: &Value) -> String {
 }
 
 /// Formats a value like Go's `%#v`: `map[string]interface {}{"a":1}`.
-pub fn go_syntax(value: &Value) -> String {
+pub(crate) fn go_syntax(value: &Value) -> String {
     match value {
         Value::Null => "interface {}(nil)".to_owned(),
         Value::Bool(value) => value.to_string(),

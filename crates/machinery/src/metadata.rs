@@ -15,9 +15,9 @@ use crate::time;
 /// Maximum total size of an object's annotation keys and values, in bytes.
 pub const TOTAL_ANNOTATION_SIZE_LIMIT: usize = 256 * 1024;
 /// Maximum length of a field manager name, in bytes.
-pub const FIELD_MANAGER_MAX_LENGTH: usize = 128;
+pub(crate) const FIELD_MANAGER_MAX_LENGTH: usize = 128;
 /// Maximum length of a subresource name in `managedFields`, in bytes.
-pub const SUBRESOURCE_MAX_LENGTH: usize = 256;
+pub(crate) const SUBRESOURCE_MAX_LENGTH: usize = 256;
 /// The finalizer that orphans dependents on deletion.
 pub const FINALIZER_ORPHAN: &str = "orphan";
 /// The finalizer that makes deletion wait for dependents.
@@ -169,7 +169,7 @@ pub fn validate_annotations(annotations: &Map, path: &Path) -> Vec<FieldError> {
 }
 
 /// Validates a field manager name from `managedFields` or from request options.
-pub fn validate_field_manager(manager: &str, path: &Path) -> Vec<FieldError> {
+pub(crate) fn validate_field_manager(manager: &str, path: &Path) -> Vec<FieldError> {
     let mut errors = Vec::new();
     check_field_manager(manager, &mut errors, || path.clone());
     errors

@@ -11,7 +11,7 @@ pub const LABEL_MAX_LENGTH: usize = 63;
 /// Maximum length of a DNS subdomain, in bytes.
 pub const SUBDOMAIN_MAX_LENGTH: usize = 253;
 /// Number of random characters appended to a `generateName`.
-pub const GENERATED_SUFFIX_LENGTH: usize = 5;
+pub(crate) const GENERATED_SUFFIX_LENGTH: usize = 5;
 /// Length in bytes to which a `generateName` is truncated, so that the generated name fits in a DNS label.
 pub const MAX_GENERATE_NAME_LENGTH: usize = LABEL_MAX_LENGTH - GENERATED_SUFFIX_LENGTH;
 
@@ -82,7 +82,7 @@ impl NameRule {
     }
 
     /// Validates a `generateName` prefix. As in Kubernetes, it may end with a dash.
-    pub fn check_generate_name(self, generate_name: &str) -> ErrorMessages {
+    pub(crate) fn check_generate_name(self, generate_name: &str) -> ErrorMessages {
         if self == NameRule::PathSegment {
             return path_segment_prefix(generate_name);
         }
@@ -149,7 +149,7 @@ pub fn path_segment(value: &str) -> ErrorMessages {
 }
 
 /// Validates the prefix of a path segment name.
-pub fn path_segment_prefix(value: &str) -> ErrorMessages {
+pub(crate) fn path_segment_prefix(value: &str) -> ErrorMessages {
     let mut errors = ErrorMessages::new();
     if value.contains('/') {
         errors.push("may not contain '/'");
@@ -167,7 +167,7 @@ pub fn qualified_name(value: &str) -> ErrorMessages {
 }
 
 /// Validates an annotation key, which is a case-insensitive qualified name.
-pub fn annotation_key(value: &str) -> ErrorMessages {
+pub(crate) fn annotation_key(value: &str) -> ErrorMessages {
     qualified(value, is_subdomain_in_any_case)
 }
 

@@ -5,7 +5,8 @@ mod field;
 mod label;
 mod parse;
 
-pub use field::{FieldSelector, FieldSelectorError, FieldTerm, escape_value};
+pub(crate) use field::escape_value;
+pub use field::{FieldSelector, FieldSelectorError, FieldTerm};
 pub use label::{LabelSelector, Operator, Requirement, RequirementError, SelectorObjectError, validate_object};
 pub use parse::SelectorParseError;
 

@@ -9,7 +9,7 @@ const MAX_LENGTH: usize = 256;
 
 /// Orders API versions like `CompareKubeAwareVersionStrings`: stable, beta, then alpha, each with higher numbers first.
 /// Other strings sort last, alphabetically.
-pub fn by_priority(left: &str, right: &str) -> Ordering {
+pub(crate) fn by_priority(left: &str, right: &str) -> Ordering {
     match (api_version(left), api_version(right)) {
         (Some(left), Some(right)) => right.cmp(&left),
         (Some(_), None) => Ordering::Less,

@@ -15,7 +15,8 @@ mod resolve;
 mod write;
 
 pub use encoding::{EncodingError, decode, decode_lossy};
-pub use file::{DocumentError, list_items, list_items_with_paths, parse_each};
+pub(crate) use file::list_items;
+pub use file::{DocumentError, list_items_with_paths, parse_each};
 pub use lines::FieldLines;
 pub use write::{to_string, write};
 
@@ -28,7 +29,7 @@ pub const MAX_LENGTH: usize = 32 * 1024 * 1024;
 pub const MAX_NODES: usize = 3_000_000;
 /// Maximum total of nodes and string bytes that the anchors of a document store and its aliases add. Real manifests
 /// alias a few values, but nested aliases grow exponentially.
-pub const MAX_EXPANSION: usize = 4 * 1024 * 1024;
+pub(crate) const MAX_EXPANSION: usize = 4 * 1024 * 1024;
 
 /// One document of a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]

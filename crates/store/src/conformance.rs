@@ -72,7 +72,7 @@ fn assert_compacted<T: std::fmt::Debug>(result: Result<T, StoreError>) {
 }
 
 /// Returns a template with no objects.
-pub fn empty_template() -> Arc<Template> {
+pub(crate) fn empty_template() -> Arc<Template> {
     Arc::new(Template { id: "nothing".into(), entries: Vec::new() })
 }
 

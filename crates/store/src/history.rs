@@ -35,7 +35,7 @@ impl Default for HistoryLimits {
 pub(crate) const MIN_HISTORY_BYTES: usize = 2 << 20;
 
 /// Memory overhead of an event in bytes, excluding its body: the event, its entry and three ring buffer slots.
-pub const EVENT_COST: usize = 256;
+pub(crate) const EVENT_COST: usize = 256;
 
 /// Returns the size accounted to a live object.
 pub(crate) fn cost(entry: &Entry) -> usize {

@@ -32,11 +32,12 @@ mod tests;
 mod usage;
 
 pub use database::{Database, DatabaseSpace, Occupancy};
+pub(crate) use embedded::plan_repair;
 #[cfg(any(test, feature = "conformance"))]
 pub use embedded::simulated::{Disk, DiskFaults};
 pub use embedded::{
     Capacity, DamagedTail, Embedded, FileWriter, Files, Losses, OpenError, Options, Repair, Report, SegmentReport,
-    check, check_with, check_with_tail, plan_repair, plan_repair_with, repair, repair_with,
+    check, check_with, check_with_tail, plan_repair_with, repair, repair_with,
 };
 pub use embedded::{read_directory, write_directory};
 pub use encryption::{DecryptError, KeyFileError, KeyId, Keyring};
@@ -44,7 +45,8 @@ pub use etcd::{Etcd, EtcdError, EtcdOptions, with_one_read_barrier};
 pub use export::{ArchiveError, Export, verify_archive};
 pub use export::{Records, Summary, TransferError, chunks};
 pub use footprint::Part;
-pub use history::{EVENT_COST, HistoryLimits};
+pub(crate) use history::EVENT_COST;
+pub use history::HistoryLimits;
 
 pub use key::{Key, Resource, Revision, Scope, Tenant};
 pub use lock::{LockGuard, LockMode};

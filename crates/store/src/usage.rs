@@ -27,7 +27,7 @@ pub struct DiskSpace {
 
 impl DiskSpace {
     /// Returns whether only the reserved space is left. Callers should then stop adding data.
-    pub fn is_low(&self) -> bool {
+    pub(crate) fn is_low(&self) -> bool {
         self.available < self.reserved
     }
 }

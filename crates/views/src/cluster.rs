@@ -8,7 +8,7 @@ use crate::host::HostUsage;
 use crate::lifetimes::remaining;
 
 /// The user of the kubeconfig that `allot up` writes.
-pub const LOCAL_ADMINISTRATOR: &str = "allotment-admin";
+pub(crate) const LOCAL_ADMINISTRATOR: &str = "allotment-admin";
 
 /// One cluster in the output.
 #[derive(Default, Serialize)]

@@ -139,7 +139,7 @@ pub fn warnings(host: &HostConfig) -> Vec<String> {
 }
 
 /// Returns whether a trait describes what a host offers.
-pub fn is_feature_trait(name: &str) -> bool {
+pub(crate) fn is_feature_trait(name: &str) -> bool {
     [FEATURE_PREFIX, DOMAIN_PREFIX, HTTP_PORT_PREFIX].iter().any(|prefix| name.starts_with(prefix))
 }
 

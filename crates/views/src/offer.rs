@@ -148,7 +148,7 @@ pub fn table(purposes: &[PurposeOffer], wide: bool) -> String {
 }
 
 /// Formats a granted cluster as lines of an explanation.
-pub fn granted_lines(granted: &GrantedCluster) -> Vec<String> {
+pub(crate) fn granted_lines(granted: &GrantedCluster) -> Vec<String> {
     let version = (!granted.version.is_empty()).then(|| format!("  version    {}", granted.version));
     let origin = granted.copy_of.as_ref().map(|snapshot| format!("  copy of    ClusterSnapshot {snapshot}"));
     let lines = version.into_iter().chain(origin).chain(properties(granted.runs_pods, &granted.traits));
@@ -170,7 +170,7 @@ pub fn version_ranges(versions: &[String]) -> String {
 }
 
 /// Returns the last segment of a trait's name.
-pub fn short_trait(name: &str) -> &str {
+pub(crate) fn short_trait(name: &str) -> &str {
     name.rsplit('/').next().unwrap_or(name)
 }
 

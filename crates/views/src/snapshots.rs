@@ -11,7 +11,7 @@ use serde::Serialize;
 use crate::format;
 
 /// The headings of [`SnapshotSummary::cells`].
-pub const COLUMNS: [&str; 8] = ["NAME", "STATUS", "SOURCE", "TYPE", "VERSION", "OBJECTS", "SIZE", "AGE"];
+pub(crate) const COLUMNS: [&str; 8] = ["NAME", "STATUS", "SOURCE", "TYPE", "VERSION", "OBJECTS", "SIZE", "AGE"];
 
 #[derive(Debug, Serialize)]
 pub struct SnapshotSummary {

@@ -78,7 +78,7 @@ impl fmt::Display for Progress {
 }
 
 /// Formats a size, such as `120 MiB` or `1.5 GiB`.
-pub fn format_bytes(bytes: u64) -> String {
+pub(crate) fn format_bytes(bytes: u64) -> String {
     const KIB: u64 = 1 << 10;
     const MIB: u64 = 1 << 20;
     const GIB: u64 = 1 << 30;

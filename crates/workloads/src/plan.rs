@@ -65,7 +65,7 @@ impl Write {
     }
 
     #[must_use]
-    pub fn with_event(self, event: Event) -> Self {
+    pub(crate) fn with_event(self, event: Event) -> Self {
         Write { event: Some(event), ..self }
     }
 }

@@ -129,7 +129,7 @@ impl Access {
     }
 
     /// Replaces the CAs trusted for client certificates.
-    pub fn set_client_authorities(&self, authorities: CaBundle) {
+    pub(crate) fn set_client_authorities(&self, authorities: CaBundle) {
         *self.authorities.write().ignore_poison() = Arc::new(authorities);
         self.verified.clear();
         self.watchers.notify_all();

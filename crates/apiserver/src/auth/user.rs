@@ -7,13 +7,13 @@ use allotment_machinery::json::{Map, Value};
 /// The group of all authenticated users.
 pub const GROUP_AUTHENTICATED: &str = "system:authenticated";
 /// The group of unauthenticated users.
-pub const GROUP_UNAUTHENTICATED: &str = "system:unauthenticated";
+pub(crate) const GROUP_UNAUTHENTICATED: &str = "system:unauthenticated";
 /// The superuser group, which bypasses RBAC.
 pub const GROUP_MASTERS: &str = "system:masters";
 /// The group of all service accounts.
-pub const GROUP_SERVICE_ACCOUNTS: &str = "system:serviceaccounts";
+pub(crate) const GROUP_SERVICE_ACCOUNTS: &str = "system:serviceaccounts";
 /// The user name for requests without credentials, if anonymous access is enabled.
-pub const USER_ANONYMOUS: &str = "system:anonymous";
+pub(crate) const USER_ANONYMOUS: &str = "system:anonymous";
 
 /// The extra key that marks in-process users. Network clients cannot obtain it.
 pub(crate) const EXTRA_IN_PROCESS: &str = "allotment.dev/in-process";
@@ -106,7 +106,7 @@ impl UserInfo {
 }
 
 /// Returns the user name of a service account.
-pub fn service_account_user(namespace: &str, name: &str) -> String {
+pub(crate) fn service_account_user(namespace: &str, name: &str) -> String {
     [SERVICE_ACCOUNT_PREFIX, namespace, ":", name].concat()
 }
 

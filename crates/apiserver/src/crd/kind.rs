@@ -127,7 +127,11 @@ const VERBS: &[&str] = &["delete", "deletecollection", "get", "list", "patch", "
 ///
 /// # Errors
 /// A schema or the storage version is missing. This cannot happen for a CRD that passed validation.
-pub fn kind_from_crd(crd: &Map, stored: Option<&Arc<Entry>>, interner: &Interner) -> Result<Kind, Vec<FieldError>> {
+pub(crate) fn kind_from_crd(
+    crd: &Map,
+    stored: Option<&Arc<Entry>>,
+    interner: &Interner,
+) -> Result<Kind, Vec<FieldError>> {
     let mut versions = Vec::new();
     for (index, version) in spec::versions(crd).enumerate() {
         let path = Path::new("spec").child("versions").index(index).child("schema").child("openAPIV3Schema");

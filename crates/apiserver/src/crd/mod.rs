@@ -16,10 +16,9 @@ mod tests;
 mod validation;
 
 pub use conversion::ConversionWebhook;
-pub use kind::{CustomStrategy, kind_from_crd};
-pub use status::{
-    CLEANUP_FINALIZER, NamesInUse, begin_deletion, establish, finish_deletion, is_established, is_terminating,
-    mark_deletion_in_progress,
-};
+pub use kind::CustomStrategy;
+pub(crate) use kind::kind_from_crd;
+pub(crate) use status::{CLEANUP_FINALIZER, begin_deletion, mark_deletion_in_progress};
+pub use status::{NamesInUse, establish, finish_deletion, is_established, is_terminating};
 pub(crate) use status::{clear_observed_status, has_name_conflict};
 pub use strategy::CrdStrategy;

@@ -15,7 +15,7 @@ use crate::registry::Kind;
 use crate::server::Context;
 
 /// The finalizer that blocks a CRD's deletion until its instances are deleted.
-pub const CLEANUP_FINALIZER: &str = "customresourcecleanup.apiextensions.k8s.io";
+pub(crate) const CLEANUP_FINALIZER: &str = "customresourcecleanup.apiextensions.k8s.io";
 
 /// The annotation that records API approval for a CRD in a protected Kubernetes group.
 pub(super) const APPROVAL_ANNOTATION: &str = "api-approved.kubernetes.io";
@@ -202,7 +202,7 @@ fn has_condition(crd: &Map, kind: &str) -> bool {
 }
 
 /// Adds the cleanup finalizer and the Terminating condition. The caller sets `metadata.deletionTimestamp`.
-pub fn begin_deletion(crd: &mut Map, now: &str) {
+pub(crate) fn begin_deletion(crd: &mut Map, now: &str) {
     if let Some(metadata) = metadata_mut(crd) {
         let finalizers = metadata.get_or_insert_with("finalizers", || Value::Array(Vec::new()));
         if let Value::Array(finalizers) = finalizers
@@ -219,7 +219,7 @@ pub fn begin_deletion(crd: &mut Map, now: &str) {
 }
 
 /// Records in the Terminating condition that the CRD's instances are being deleted.
-pub fn mark_deletion_in_progress(crd: &mut Map, now: &str) {
+pub(crate) fn mark_deletion_in_progress(crd: &mut Map, now: &str) {
     let message = "CustomResource deletion is in progress";
     let condition = Condition::new("Terminating", "True", "InstanceDeletionInProgress", message);
     if let Some(status) = crd.object_mut("status") {

@@ -130,7 +130,7 @@ impl Kind {
     }
 
     /// Returns the group of the storage resource, which validation errors report.
-    pub fn storage_group(&self) -> &str {
+    pub(crate) fn storage_group(&self) -> &str {
         match &self.stored_as {
             Some(resource) => resource.as_str().split_once('.').map_or("", |(_, group)| group),
             None => &self.group,

@@ -84,7 +84,7 @@ impl Registry {
     /// Returns a registry with the same built-in kinds and these custom kinds. A built-in kind takes precedence over a
     /// custom kind of the same name.
     #[must_use]
-    pub fn with_custom(&self, custom: impl IntoIterator<Item = Arc<Kind>>) -> Self {
+    pub(crate) fn with_custom(&self, custom: impl IntoIterator<Item = Arc<Kind>>) -> Self {
         Registry {
             minor: self.minor,
             builtin: Arc::clone(&self.builtin),
@@ -99,7 +99,7 @@ impl Registry {
     }
 
     /// Returns the kinds registered as `plural` in `group`. If there are several, they represent the same objects.
-    pub fn kinds_of(&self, group: &str, plural: &str) -> &[Arc<Kind>] {
+    pub(crate) fn kinds_of(&self, group: &str, plural: &str) -> &[Arc<Kind>] {
         let kinds = [&self.builtin, &self.custom].into_iter().find_map(|index| index.get(group)?.get(plural));
         kinds.map_or(&[], Vec::as_slice)
     }
@@ -136,17 +136,17 @@ impl Registry {
     }
 
     /// Returns whether `group` has built-in kinds.
-    pub fn has_builtin_group(&self, group: &str) -> bool {
+    pub(crate) fn has_builtin_group(&self, group: &str) -> bool {
         self.builtin.contains_key(group)
     }
 
     /// Returns whether any kind of `group` is served.
-    pub fn has_group(&self, group: &str) -> bool {
+    pub(crate) fn has_group(&self, group: &str) -> bool {
         self.kinds().any(|kind| kind.group == group && kind.is_served())
     }
 
     /// Returns whether any kind is served in `group/version`.
-    pub fn has_group_version(&self, group: &str, version: &str) -> bool {
+    pub(crate) fn has_group_version(&self, group: &str, version: &str) -> bool {
         self.kinds().any(|kind| kind.group == group && kind.served(version).is_some())
     }
 }

@@ -200,7 +200,7 @@ impl TenantState {
     }
 
     /// Replaces the registry.
-    pub fn set_registry(&self, registry: Arc<Registry>) {
+    pub(crate) fn set_registry(&self, registry: Arc<Registry>) {
         *self.registry.write().ignore_poison() = registry;
     }
 }

@@ -202,7 +202,7 @@ fn remove_null_fields(value: &mut Value) {
 }
 
 /// Describes a number or boolean in a string field.
-pub fn unquoted_error((path, value): &(Path, Value)) -> String {
+pub(crate) fn unquoted_error((path, value): &(Path, Value)) -> String {
     let detail = match value {
         Value::Number(number) if path.to_string().ends_with(".version") => {
             format!("must be a string, not a number: quote the version as \"{number}\"")

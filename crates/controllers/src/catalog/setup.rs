@@ -57,7 +57,7 @@ impl Controllers {
     /// Refreshes a profile's cached dependents from the API server, for at most `limit`. Failures are only logged.
     ///
     /// The lists can be long on an external API server. `possibly_stale` selects the private profiles to fetch.
-    pub async fn refresh_dependents(
+    pub(crate) async fn refresh_dependents(
         &self,
         client: &Client,
         profile: &ProfileKey,

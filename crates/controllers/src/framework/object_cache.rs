@@ -182,13 +182,13 @@ impl<K: Resource> ObjectCache<K> {
     }
 
     /// Starts a relist.
-    pub fn begin_reset(&mut self) {
+    pub(crate) fn begin_reset(&mut self) {
         self.incoming = Some(KeyMap::default());
     }
 
     /// Buffers an object of the relist. It has no effect until the relist completes, so responses that arrive in the
     /// meantime are still stored.
-    pub fn reset_item(&mut self, object: K) {
+    pub(crate) fn reset_item(&mut self, object: K) {
         let key = ObjectKey::of(object.meta());
         self.incoming.get_or_insert_default().insert(key, without_managed_fields(object));
     }
@@ -199,7 +199,7 @@ impl<K: Resource> ObjectCache<K> {
     }
 
     /// Completes the relist. Removes unlisted objects unless they are newer than the list.
-    pub fn end_reset(&mut self) -> Vec<Change<K>> {
+    pub(crate) fn end_reset(&mut self) -> Vec<Change<K>> {
         let incoming = self.incoming.take().unwrap_or_default();
         let newest = incoming.iter().map(|(_, object)| version(object.as_ref())).max().unwrap_or(0);
         self.advance_watch(newest);

@@ -78,7 +78,7 @@ impl<K, R> Default for Queue<K, R> {
 
 impl<K: Clone + Debug + Ord, R: Clone + Debug + Default + Ord> Queue<K, R> {
     /// Enqueues `key` with `rank`, or changes its rank if it is already queued.
-    pub fn add_ranked(&self, key: K, rank: R) {
+    pub(crate) fn add_ranked(&self, key: K, rank: R) {
         let mut state = self.lock();
         state.set_rank(&key, rank);
         state.add(key);
@@ -87,7 +87,7 @@ impl<K: Clone + Debug + Ord, R: Clone + Debug + Default + Ord> Queue<K, R> {
     }
 
     /// Returns up to `limit` ready keys whose rank is in `ranks`, without dequeuing them.
-    pub fn ready_within(&self, ranks: Range<R>, limit: usize) -> Vec<K> {
+    pub(crate) fn ready_within(&self, ranks: Range<R>, limit: usize) -> Vec<K> {
         let state = self.lock();
         state.ready.range((ranks.start, 0)..(ranks.end, 0)).take(limit).map(|(_, key)| key.clone()).collect()
     }
@@ -154,7 +154,7 @@ impl<K: Clone + Debug + Ord, R: Clone + Debug + Default + Ord> Queue<K, R> {
     }
 
     /// Requeues `key` with a longer backoff after a panic. Returns the delay.
-    pub fn retry_panic(&self, key: K) -> Duration {
+    pub(crate) fn retry_panic(&self, key: K) -> Duration {
         self.lock().panics += 1;
         self.back_off(key, INITIAL_PANIC_BACKOFF, MAX_PANIC_BACKOFF)
     }

@@ -86,7 +86,7 @@ where
 }
 
 /// Watches all objects like [`run_watch`], with a custom list page size for large objects.
-pub async fn run_watch_paged<K>(api: Api<K>, page_size: u32, synced: Synced, sink: impl FnMut(Event<K>) + Send)
+pub(crate) async fn run_watch_paged<K>(api: Api<K>, page_size: u32, synced: Synced, sink: impl FnMut(Event<K>) + Send)
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
 {

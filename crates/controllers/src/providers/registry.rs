@@ -176,7 +176,7 @@ impl ProviderRegistry {
     }
 
     /// Returns the built-in provider for `package`.
-    pub fn by_package(&self, package: &str) -> Option<&Arc<dyn Provider>> {
+    pub(crate) fn by_package(&self, package: &str) -> Option<&Arc<dyn Provider>> {
         self.providers.iter().find(|provider| provider.package() == package)
     }
 

@@ -14,5 +14,5 @@ pub(crate) mod saved_accounts;
 #[cfg(test)]
 pub(crate) use prefix_policy::PolicyError;
 pub(crate) use prefix_policy::PrefixPolicies;
-pub use prefix_policy::remove_prefix_policy;
+pub(crate) use prefix_policy::remove_prefix_policy;
 pub(crate) use prefix_scan::{PrefixConflict, find_prefix_conflict};

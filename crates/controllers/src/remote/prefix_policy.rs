@@ -465,7 +465,7 @@ fn params() -> PostParams {
 ///
 /// # Errors
 /// Fails if a request to the cluster fails.
-pub async fn remove_prefix_policy(admin: &Client) -> Result<(), kube::Error> {
+pub(crate) async fn remove_prefix_policy(admin: &Client) -> Result<(), kube::Error> {
     // Delete the binding first, so that it never refers to a missing policy.
     ignore_not_found(
         Api::<ValidatingAdmissionPolicyBinding>::all(admin.clone()).delete(POLICY_NAME, &DeleteParams::default()).await,

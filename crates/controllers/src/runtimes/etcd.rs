@@ -200,7 +200,7 @@ impl EtcdClient {
     ///
     /// # Errors
     /// Fails if the URL is malformed, or a Secret is missing or malformed.
-    pub fn from_secrets(url: &str, secrets: &Secrets) -> Result<Self, EtcdError> {
+    pub(crate) fn from_secrets(url: &str, secrets: &Secrets) -> Result<Self, EtcdError> {
         let value = |kind, key: &str| {
             let value = secrets.get(&kind).and_then(|secret| secret.data.as_ref()?.get(key));
             value.map(|value| value.0.as_slice()).ok_or(EtcdError::Config("etcd CA or peer Secret"))

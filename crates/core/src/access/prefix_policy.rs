@@ -41,7 +41,7 @@ use crate::api_groups;
 pub const POLICY_NAME: &str = "allotment-prefixes";
 /// Maximum size of a serialized table, about 15,000 typical identities. Identities that do not fit are omitted. This
 /// keeps the policy, with server-added fields, below the 1.5 MiB object limit.
-pub const MAX_TABLE_BYTES: usize = 1024 * 1024;
+pub(crate) const MAX_TABLE_BYTES: usize = 1024 * 1024;
 /// Maximum size of one expression. CEL accepts up to 100,000 code points.
 const MAX_EXPRESSION_BYTES: usize = 48 * 1024;
 const API_VERSION: &str = "admissionregistration.k8s.io/v1";

@@ -22,7 +22,7 @@ use crate::metadata::whole_seconds;
 use crate::requests::Snapshot;
 
 /// The timeout of a team that sets none, on a platform with strict defaults.
-pub const DEFAULT_SIGN_IN_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+pub(crate) const DEFAULT_SIGN_IN_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 /// A sign-in is recorded at most this often within the timeout, because each record is a write.
 const RECORDS_PER_TIMEOUT: u32 = 24;
 /// Maximum number of people in the record of a group's access. It keeps the annotation below about 64 KiB.

@@ -14,7 +14,7 @@ use crate::write::{Kind, Write};
 /// The annotation of a Cluster that holds its [`Claims`] as JSON. Only the platform can write it.
 pub const CLAIMS: &str = "cluster.openmcp.cloud/api-groups";
 /// Maximum number of API groups of one tenant. It equals the limit in the schema of `spec.apiGroups`.
-pub const MAX_GROUPS_PER_TENANT: usize = 8;
+pub(crate) const MAX_GROUPS_PER_TENANT: usize = 8;
 /// Maximum number of claims on one Cluster. With the longest names, they use 200 of the 256 KiB for annotations.
 const MAX_CLAIMS: usize = 512;
 

@@ -20,7 +20,8 @@ mod standing;
 mod webhook_review;
 mod webhook_rule;
 
-pub use claims::{CLAIMS, Claims, MAX_GROUPS_PER_TENANT};
+pub(crate) use claims::MAX_GROUPS_PER_TENANT;
+pub use claims::{CLAIMS, Claims};
 pub use crd_rule::{CRD_GROUP, CRD_RESOURCE, DELETE_CRD, GroupOwners, TenantWrite, group_of_crd};
 pub(crate) use crd_rule::{IS_OWN_NAME, policy_validations, policy_variables};
 pub use flow_control::FLOW_CONTROL_LABEL;
@@ -29,7 +30,8 @@ pub use permission::{is_pattern, name_error};
 pub use review::{ObservedCrd, crds_to_delete, deletion_refusal, review_claims};
 pub(crate) use standing::{Holdings, claim_requested, condition, initial_claims, placement_obstacle};
 pub use webhook_review::{WEBHOOKS_REMOVED, WebhookOwners, WebhookRemoval};
-pub use webhook_rule::{WEBHOOK_GROUP, WEBHOOK_RESOURCES, webhook_configuration_name, webhook_permissions};
+pub(crate) use webhook_rule::{WEBHOOK_GROUP, webhook_configuration_name};
+pub use webhook_rule::{WEBHOOK_RESOURCES, webhook_permissions};
 pub(crate) use webhook_rule::{configures_webhooks, webhook_validations};
 
 use allotment_api::reasons::ApiGroupReason;

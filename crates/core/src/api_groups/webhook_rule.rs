@@ -18,7 +18,7 @@ use serde_json::json;
 use super::crd_rule::{GroupOwners, Reach, TenantWrite};
 
 /// The API group of webhook configurations.
-pub const WEBHOOK_GROUP: &str = "admissionregistration.k8s.io";
+pub(crate) const WEBHOOK_GROUP: &str = "admissionregistration.k8s.io";
 /// The resources of webhook configurations.
 pub const WEBHOOK_RESOURCES: [&str; 2] = ["mutatingwebhookconfigurations", "validatingwebhookconfigurations"];
 /// The name of an owner's webhook configurations, after its prefix.
@@ -85,7 +85,7 @@ impl Violation {
 }
 
 /// Returns the name of the webhook configurations of the owner with this prefix.
-pub fn webhook_configuration_name(prefix: &str) -> String {
+pub(crate) fn webhook_configuration_name(prefix: &str) -> String {
     format!("{prefix}{NAME_SUFFIX}")
 }
 

@@ -102,7 +102,7 @@ impl Catalog {
     }
 
     /// Returns the CloudProfile and the private profile on which a Shoot's maintenance is based.
-    pub fn maintenance_profiles(
+    pub(crate) fn maintenance_profiles(
         &self,
         shoot: &CachedShoot,
     ) -> Option<(&IndexedCloudProfile, Option<&PrivateCloudProfileSpec>)> {

@@ -68,7 +68,8 @@ pub use reference::{
 };
 pub use render::{Rendered, errors_from_parent_change, is_self_contained, render};
 pub use size_limit::size_limit_error;
-pub use status::{ParentView, PrivateView, private_status, recorded_removals};
+pub(crate) use status::recorded_removals;
+pub use status::{ParentView, PrivateView, private_status};
 pub use undecodable::{DecodeFailure, UndecodableProfile};
 pub use usage::{
     check_switch_usage, check_usage, last_matching_versions, offers, used_kubernetes, version_matches, withdraws,

@@ -87,7 +87,7 @@ pub(super) struct CloudView<'a> {
 }
 
 /// Returns the removals in a private profile's annotation, or an empty list if it is missing or malformed.
-pub fn recorded_removals(metadata: &ObjectMeta) -> Vec<RemovedVersion> {
+pub(crate) fn recorded_removals(metadata: &ObjectMeta) -> Vec<RemovedVersion> {
     let text = metadata.annotations.as_ref().and_then(|all| all.get(REMOVED_VERSIONS));
     text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
 }

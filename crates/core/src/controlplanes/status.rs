@@ -177,7 +177,7 @@ impl Report {
     }
 
     /// Returns the version of the component that limits the version of `kind`.
-    pub fn peer_version(&self, kind: ComponentKind) -> Option<&str> {
+    pub(crate) fn peer_version(&self, kind: ComponentKind) -> Option<&str> {
         self.peer(kind).map(|(_, version)| version)
     }
 

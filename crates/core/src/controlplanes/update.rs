@@ -76,7 +76,7 @@ pub fn has_started(component: &Component) -> bool {
 }
 
 /// Returns the version with which the component was last ready. External components report it only in their status.
-pub fn reached_version(component: &Component) -> Option<&str> {
+pub(crate) fn reached_version(component: &Component) -> Option<&str> {
     annotation(&component.metadata, names::REACHED_VERSION).or_else(|| {
         let status = component.status.as_ref().filter(|status| status.common.is_ready())?;
         status.common.version.as_deref().filter(|version| *version != BUILT_IN_VERSION)

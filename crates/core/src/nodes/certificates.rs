@@ -86,7 +86,7 @@ impl SigningRequest {
     }
 
     /// Returns whether a machine asks for its first certificate, with a bootstrap token.
-    pub fn is_join(&self) -> bool {
+    pub(crate) fn is_join(&self) -> bool {
         !self.is_serving && self.user.starts_with("system:bootstrap:")
     }
 

@@ -16,7 +16,7 @@ pub const REGISTRY: &str = "registry";
 /// The add-ons that local nodes get on request.
 pub const OPTIONAL_ADD_ONS: [&str; 6] = [VOLUMES, NETWORK_POLICIES, METRICS, INGRESS, LOAD_BALANCERS, REGISTRY];
 /// The key in `spec.addOns.images` for the Pods that create and delete the directories of volumes.
-pub const VOLUME_HELPER: &str = "volume-helper";
+pub(crate) const VOLUME_HELPER: &str = "volume-helper";
 
 /// Returns the image of kube-proxy. It has `kube-proxy` and `nft` in its `PATH`.
 pub fn kube_proxy(registry: &str, version: &str) -> String {

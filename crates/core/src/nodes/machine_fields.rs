@@ -183,7 +183,7 @@ impl MachineValues {
     ///
     /// # Errors
     /// Fails if a path leads through a scalar, or to an item that a list lacks.
-    pub fn write_to(&self, template: &mut Value) -> Result<(), NodeProblem> {
+    pub(crate) fn write_to(&self, template: &mut Value) -> Result<(), NodeProblem> {
         for (path, value) in &self.0 {
             let Some(field) = ensure_field(template.field_mut("spec.template.spec"), path) else {
                 return Err(wrong_path(template, path));

@@ -36,10 +36,8 @@ pub use ingress_aliases::IngressAliases;
 pub use load_balancers::{Forward, LoadBalancer};
 pub use machine::{MAX_LOCAL_NODES, Machine, NO_CGROUPS};
 pub use machine_access::{MACHINE_ADDRESS, MACHINE_NAME, MachineAccess};
-pub use network::{
-    Advertised, NodeNetwork, ROOTLESS_LABEL, ROOTLESS_RISK, Rootless, SERVICE_DOMAIN, TUNNEL_AUDIENCE,
-    TUNNEL_SERVICE_ACCOUNT,
-};
+pub(crate) use network::TUNNEL_SERVICE_ACCOUNT;
+pub use network::{Advertised, NodeNetwork, ROOTLESS_LABEL, ROOTLESS_RISK, Rootless, SERVICE_DOMAIN, TUNNEL_AUDIENCE};
 pub use node::Node;
 pub use node_ports::NodePort;
 pub use pod_failure::{ImageFault, PodWarning, is_ready as is_pod_ready};

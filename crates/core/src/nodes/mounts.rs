@@ -166,7 +166,7 @@ pub fn refusal(directory: &str, data_dir: &FilePath, mount_points: &[String]) ->
 ///
 /// # Errors
 /// Fails while one of the machines lacks a mount of the spec, or has another.
-pub fn check_machines(pool: &NodePool, machines: &[&Machine]) -> Result<(), NodeProblem> {
+pub(crate) fn check_machines(pool: &NodePool, machines: &[&Machine]) -> Result<(), NodeProblem> {
     let desired = of_pool(pool);
     let pending = || NodeProblem::new(NodeReason::WaitingForNodes, "the nodes are changing their mounts");
     if machines.is_empty() && !desired.is_empty() {

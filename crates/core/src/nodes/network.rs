@@ -15,7 +15,7 @@ pub const SERVICE_DOMAIN: &str = "cluster.local";
 /// The audience of the agents' tokens, and the user name of the konnectivity server.
 pub const TUNNEL_AUDIENCE: &str = "system:konnectivity-server";
 /// The ServiceAccount of the agents, in `kube-system`.
-pub const TUNNEL_SERVICE_ACCOUNT: &str = "konnectivity-agent";
+pub(crate) const TUNNEL_SERVICE_ACCOUNT: &str = "konnectivity-agent";
 /// The label of a node that runs without root.
 pub const ROOTLESS_LABEL: &str = "allotment.dev/rootless";
 /// The reason why such nodes cannot keep tenants apart.

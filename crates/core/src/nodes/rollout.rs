@@ -73,7 +73,7 @@ impl<'a> ObservedPool<'a> {
     }
 
     /// Returns the names of the local machines that should exist.
-    pub fn desired_machines(&self) -> Vec<String> {
+    pub(crate) fn desired_machines(&self) -> Vec<String> {
         if self.pool.spec.template.source.local.is_none() || self.pool.metadata.deletion_timestamp.is_some() {
             return Vec::new();
         }

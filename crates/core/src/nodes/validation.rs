@@ -19,7 +19,7 @@ use super::mounts::{self, Holder};
 use crate::requests::Version;
 
 /// Maximum length of a pool's name. A local Node is named `POOL-N`, which must be a DNS label too.
-pub const MAX_POOL_NAME_CHARS: usize = 56;
+pub(crate) const MAX_POOL_NAME_CHARS: usize = 56;
 /// The prefix length of each node's part of the Pod range.
 const NODE_PREFIX: u8 = 24;
 /// kube-controller-manager divides a range into at most 2^16 parts.
@@ -151,14 +151,14 @@ pub fn immutable_part(source: &MachineSource) -> MachineSource {
 }
 
 /// Returns whether an EndpointSlice can hold the address.
-pub fn is_routable(address: Ipv4Addr) -> bool {
+pub(crate) fn is_routable(address: Ipv4Addr) -> bool {
     let is_special =
         address.is_loopback() || address.is_link_local() || address.is_multicast() || address.is_broadcast();
     !is_special && address.octets()[0] != 0
 }
 
 /// Returns whether other machines could resolve `text`. A mistyped IPv4 address is not a name.
-pub fn is_host_name(text: &str) -> bool {
+pub(crate) fn is_host_name(text: &str) -> bool {
     let last = text.rsplit('.').next().unwrap_or_default();
     dns1123_subdomain(text).is_empty() && last != "localhost" && !last.chars().all(|c| c.is_ascii_digit())
 }

@@ -16,7 +16,7 @@ const EXPIRY_MARGIN: SignedDuration = SignedDuration::from_secs(60);
 /// Time that a provider has to respond to a credential request.
 pub const CREDENTIAL_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 /// Maximum number of pending credential requests per provider. Each response adds a few KiB to one Secret.
-pub const MAX_PENDING_CREDENTIALS: usize = 64;
+pub(crate) const MAX_PENDING_CREDENTIALS: usize = 64;
 const INITIAL_BACKOFF: Duration = Duration::from_secs(5);
 const MAX_BACKOFF: Duration = Duration::from_secs(300);
 

@@ -6,7 +6,7 @@ use k8s_openapi::api::coordination::v1::LeaseSpec;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 /// The Lease duration that the platform sets, and the default for a Lease without one.
-pub const DEFAULT_LEASE_SECS: i32 = 15;
+pub(crate) const DEFAULT_LEASE_SECS: i32 = 15;
 /// Upper limit for the Lease duration, regardless of the Lease's spec.
 const MAX_LEASE_SECS: i32 = 600;
 /// Maximum time that a provider's clock can be ahead. A later heartbeat is ignored, because it might never expire.

@@ -19,15 +19,15 @@ mod provisioning;
 mod text;
 pub mod watchdog;
 
-pub use credentials::{
-    CREDENTIAL_TIMEOUT, CredentialState, CredentialStep, MAX_PENDING_CREDENTIALS, decide_credentials,
-};
+pub(crate) use credentials::MAX_PENDING_CREDENTIALS;
+pub use credentials::{CREDENTIAL_TIMEOUT, CredentialState, CredentialStep, decide_credentials};
 pub use deployment::{ProviderDeployment, deployment_objects};
 pub use existing::{
     Claim, ClusterInfo, ExistingObserved, ExistingPlan, ExistingRemoval, ExistingRemovalObserved, ProbeResult,
     decide_existing, decide_existing_removal, served_version,
 };
-pub use heartbeat::{DEFAULT_LEASE_SECS, Heartbeat};
+pub(crate) use heartbeat::DEFAULT_LEASE_SECS;
+pub use heartbeat::Heartbeat;
 pub use identity::{ExternalIdentity, named_secrets};
 pub use kind::{
     FORCE_DELETE_TIMEOUT, Job, KindObserved, KindPlan, KindRemoval, create_arguments, decide_kind, decide_kind_removal,

@@ -142,7 +142,7 @@ pub fn node_problem(cluster: &Cluster) -> Option<&str> {
 }
 
 /// Returns [`NodesSummary::version`].
-pub fn node_version(cluster: &Cluster) -> Option<&str> {
+pub(crate) fn node_version(cluster: &Cluster) -> Option<&str> {
     cluster.status.as_ref()?.provider_status.as_ref()?.get(SUMMARY_KEY)?["version"].as_str()
 }
 

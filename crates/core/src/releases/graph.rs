@@ -44,7 +44,7 @@ pub fn task_graph<'a>(tasks: impl IntoIterator<Item = (&'a str, bool)>, mode: Mo
 }
 
 /// Parses the run level and the component from a file's name or path.
-pub fn level_and_component(file: &str) -> Option<(&str, &str)> {
+pub(crate) fn level_and_component(file: &str) -> Option<(&str, &str)> {
     let (level, rest) = file.rsplit('/').next()?.strip_prefix("0000_")?.split_once('_')?;
     let (component, _) = rest.split_once('_')?;
     let consists_of = |text: &str, class: fn(&u8) -> bool| !text.is_empty() && text.as_bytes().iter().all(class);

@@ -205,7 +205,7 @@ impl Release {
     }
 
     /// Returns whether the release deploys the updater, or would without an override.
-    pub fn has_updater(&self) -> bool {
+    pub(crate) fn has_updater(&self) -> bool {
         let updater = ObjectId::updater();
         self.unmanaged.contains(&updater)
             || self.manifests.iter().any(|manifest| manifest.id == updater && !manifest.is_delete())

@@ -181,7 +181,7 @@ struct Possible {
 }
 
 /// Formats an entry for messages: `x`, `not x`, `or(x, not y)`.
-pub fn format_entry(entry: &TraitEntry) -> String {
+pub(crate) fn format_entry(entry: &TraitEntry) -> String {
     let list = |operator: &str, entries: &[TraitEntry]| {
         let items: Vec<String> = entries.iter().map(format_entry).collect();
         format!("{operator}({})", items.join(", "))

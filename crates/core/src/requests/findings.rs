@@ -14,7 +14,7 @@ use allotment_machinery::json::write_string;
 use crate::write::ObjectKey;
 
 /// Maximum number of findings in a status. It shows the closest candidates and keeps the object small.
-pub const MAX_FINDINGS: usize = 32;
+pub(crate) const MAX_FINDINGS: usize = 32;
 
 /// Maximum number of candidates that a requester sees. More would repeat the same cause.
 const MAX_NEAREST: usize = 5;

@@ -56,9 +56,11 @@ pub use cluster::{
 };
 pub(crate) use copies::supports_snapshots;
 pub use copies::{copied_snapshot, named_snapshot};
-pub use expressions::{Constancy, Equivalences, Expression, format_entry};
+pub(crate) use expressions::format_entry;
+pub use expressions::{Constancy, Equivalences, Expression};
 pub use filling::{FILLING, Filling};
-pub use findings::{Findings, MAX_FINDINGS};
+pub use findings::Findings;
+pub(crate) use findings::MAX_FINDINGS;
 pub use forecast::{Forecast, forecast, forecast_with_all_findings};
 pub use limits::NamespaceUsage;
 pub(crate) use local_nodes::may_use_local_nodes;
@@ -73,9 +75,10 @@ pub use requested_moves::MoveOptions;
 pub use retention::{RETENTION, Takeover, describe_retention};
 pub use select::{ImportTarget, Importer};
 pub use select::{Placement, Refusal, counts_against};
+pub(crate) use snapshot::{DEFAULT_PROVISIONING_DEADLINE_SECS, live_tenants};
 pub use snapshot::{
-    DEFAULT_PROVISIONING_DEADLINE_SECS, DirtyKeys, MAX_TENANT_RECORDS, Object, ObjectKind, Snapshot, TeamEntry,
-    is_closed_to_others, is_provisioned, live_tenants, same_for_provider,
+    DirtyKeys, MAX_TENANT_RECORDS, Object, ObjectKind, Snapshot, TeamEntry, is_closed_to_others, is_provisioned,
+    same_for_provider,
 };
 pub use spares::decide_purpose;
 pub use spares::is_spare;

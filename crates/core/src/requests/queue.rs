@@ -73,7 +73,7 @@ impl Rank {
     }
 
     /// Returns the ranks of waiting requests that precede `order`.
-    pub fn waiting_before(order: &QueueOrder) -> std::ops::Range<Self> {
+    pub(crate) fn waiting_before(order: &QueueOrder) -> std::ops::Range<Self> {
         Rank::first(Class::Waiting)..Rank { class: Class::Waiting, order: order.clone() }
     }
 

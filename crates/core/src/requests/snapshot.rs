@@ -60,7 +60,7 @@ pub const MAX_TENANT_RECORDS: usize = 1000;
 /// Number of deleted Cluster UIDs to remember. Each is needed for only a minute.
 const MAX_DELETED_CLUSTERS: usize = 1000;
 /// Default time that a new Cluster has to become healthy.
-pub const DEFAULT_PROVISIONING_DEADLINE_SECS: i64 = 30 * 60;
+pub(crate) const DEFAULT_PROVISIONING_DEADLINE_SECS: i64 = 30 * 60;
 
 /// Default number of requests that are reconciled on behalf of a group of equivalent waiting requests. It exceeds the
 /// worker count, so workers stay busy when capacity becomes available.
@@ -474,7 +474,7 @@ impl Snapshot {
 }
 
 /// Counts a Cluster's tenants that are not released.
-pub fn live_tenants(cluster: &Cluster) -> usize {
+pub(crate) fn live_tenants(cluster: &Cluster) -> usize {
     cluster.spec.tenants.iter().filter(|tenant| !tenant.released).count()
 }
 

@@ -34,7 +34,7 @@ impl Version {
     }
 
     /// Returns whether the version has a pre-release or build suffix.
-    pub fn has_suffix(&self) -> bool {
+    pub(crate) fn has_suffix(&self) -> bool {
         !self.suffix.is_empty()
     }
 
@@ -130,7 +130,7 @@ impl SupportedVersions {
     }
 
     /// Returns whether the profile marks this version as deprecated.
-    pub fn is_deprecated(&self, version: &Version) -> bool {
+    pub(crate) fn is_deprecated(&self, version: &Version) -> bool {
         self.versions.iter().any(|entry| entry.2 && entry.0 == *version)
     }
 }

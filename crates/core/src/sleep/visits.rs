@@ -110,7 +110,7 @@ pub fn decide_reception(policy: &Policy, record: &Record) -> Reception {
 }
 
 /// Returns the host names in the URLs of a Cluster. They can be wildcards.
-pub fn published_names(cluster: &Cluster) -> impl Iterator<Item = &str> {
+pub(crate) fn published_names(cluster: &Cluster) -> impl Iterator<Item = &str> {
     let urls = annotation(&cluster.metadata, URLS).unwrap_or_default().split(' ');
     let authorities = urls.filter_map(|url| url.strip_prefix("http://").or_else(|| url.strip_prefix("https://")));
     authorities.filter_map(|authority| authority.split(':').next())

@@ -111,7 +111,7 @@ impl<'a> From<&'a ProjectGroup> for Team<'a> {
 
 impl TeamKey {
     /// Returns the labels of the team's namespace.
-    pub fn namespace_labels(&self) -> [(&'static str, &str); 2] {
+    pub(crate) fn namespace_labels(&self) -> [(&'static str, &str); 2] {
         [(names::ROLE_LABEL, self.kind.singular()), (self.kind.name_label(), &self.name)]
     }
 

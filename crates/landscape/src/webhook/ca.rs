@@ -22,7 +22,7 @@ use kube::{Api, Client};
 use crate::error::{LandscapeError, call_failed};
 
 /// Name of the webhook CA's Secret in namespace `allot-planes`.
-pub const WEBHOOK_AUTHORITY: &str = "webhook-authority";
+pub(crate) const WEBHOOK_AUTHORITY: &str = "webhook-authority";
 
 const CURRENT: &str = "ca";
 const NEXT: &str = "next";

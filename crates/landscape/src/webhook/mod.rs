@@ -9,7 +9,8 @@ mod review;
 
 pub use announcements::{Announcements, HEAD_BYTES};
 pub use authenticator::Authenticator;
-pub use ca::{WEBHOOK_AUTHORITY, WebhookCa, needs_renewal};
+pub(crate) use ca::WEBHOOK_AUTHORITY;
+pub use ca::{WebhookCa, needs_renewal};
 pub use configuration::{ANNOUNCE_PATH, MUTATE_PATH, VALIDATE_PATH, WebhookAddress};
 pub use review::{Route, Stage, Webhook};
 

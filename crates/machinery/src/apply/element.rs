@@ -190,7 +190,7 @@ impl fmt::Display for PathElement {
 }
 
 /// Formats a path for messages.
-pub fn format_path(path: &[&PathElement]) -> String {
+pub(crate) fn format_path(path: &[&PathElement]) -> String {
     path.iter().map(ToString::to_string).collect()
 }
 

@@ -22,12 +22,12 @@ impl FieldSet {
     ///
     /// # Errors
     /// Fails if a path element is malformed or a value is not an object.
-    pub fn from_fields(fields: &Value) -> Result<FieldSet, FieldsError> {
+    pub(crate) fn from_fields(fields: &Value) -> Result<FieldSet, FieldsError> {
         Ok(read(fields)?.1)
     }
 
     /// Encodes the set as `fieldsV1`.
-    pub fn to_fields(&self) -> Value {
+    pub(crate) fn to_fields(&self) -> Value {
         Value::Object(write(self, false))
     }
 

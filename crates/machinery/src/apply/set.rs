@@ -42,7 +42,7 @@ impl FieldSet {
     }
 
     /// Creates a set that contains only `path`. An empty path yields an empty set, because the root cannot be owned.
-    pub fn of_path(path: &[PathElement]) -> Self {
+    pub(crate) fn of_path(path: &[PathElement]) -> Self {
         let mut set = FieldSet::new();
         for (depth, element) in path.iter().enumerate().rev() {
             let member = depth + 1 == path.len();
@@ -154,7 +154,7 @@ impl FieldSet {
 
     /// Returns the fields that are neither in `other` nor descendants of its members.
     #[must_use]
-    pub fn recursive_difference(&self, other: &FieldSet) -> FieldSet {
+    pub(crate) fn recursive_difference(&self, other: &FieldSet) -> FieldSet {
         self.clone().into_recursive_difference(other)
     }
 

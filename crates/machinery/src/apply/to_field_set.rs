@@ -7,7 +7,7 @@ use crate::json::{Map, Value};
 
 /// Returns the fields that `object` specifies: scalars, atomic lists and maps, list items, undeclared fields, and null
 /// or empty fields.
-pub fn fields_of(object: &Map, ty: TypeRef<'_>) -> FieldSet {
+pub(crate) fn fields_of(object: &Map, ty: TypeRef<'_>) -> FieldSet {
     match ty.resolve().map {
         Some(map) if !map.atomic => visit_map(&map, object),
         _ => FieldSet::new(),

@@ -12,7 +12,7 @@ use crate::json::{MAX_DEPTH, Map, Value};
 /// Maximum number of operations in a patch, as in kube-apiserver.
 pub const MAX_OPERATIONS: usize = 10_000;
 /// Maximum total size that `copy` operations may add. As in kube-apiserver, it equals the request body limit.
-pub const MAX_COPIED_BYTES: usize = 3 * 1024 * 1024;
+pub(crate) const MAX_COPIED_BYTES: usize = 3 * 1024 * 1024;
 /// Maximum number of items and fields that a patch may move or visit, about one second of work. Lists and objects are
 /// vectors, so an insertion moves everything after it.
 const MAX_WORK: usize = 200_000_000;

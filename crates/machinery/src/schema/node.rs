@@ -204,14 +204,14 @@ impl Schema {
 
     /// Sets the list type.
     #[must_use]
-    pub fn with_list_type(mut self, list_type: ListType) -> Self {
+    pub(crate) fn with_list_type(mut self, list_type: ListType) -> Self {
         self.list_type = list_type;
         self
     }
 
     /// Sets the strategic merge patch metadata.
     #[must_use]
-    pub fn with_patch(mut self, patch: Patch) -> Self {
+    pub(crate) fn with_patch(mut self, patch: Patch) -> Self {
         self.patch = Some(Box::new(patch));
         self
     }

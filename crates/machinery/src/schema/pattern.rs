@@ -88,7 +88,7 @@ impl Pattern {
     }
 
     /// Returns the byte ranges of the non-overlapping matches in `text`. Each step may scan the rest of `text`.
-    pub fn find_all<'a>(&'a self, text: &'a str) -> impl Iterator<Item = Range<usize>> + 'a {
+    pub(crate) fn find_all<'a>(&'a self, text: &'a str) -> impl Iterator<Item = Range<usize>> + 'a {
         let mut cursor = MatchCursor::default();
         std::iter::from_fn(move || self.try_find(text, &mut cursor, &mut { usize::MAX }).ok().flatten())
     }

@@ -145,7 +145,7 @@ fn unescape_value(value: &str) -> Result<String, FieldSelectorError> {
 }
 
 /// Escapes a value for use in a field selector.
-pub fn escape_value(value: &str) -> String {
+pub(crate) fn escape_value(value: &str) -> String {
     let mut out = String::with_capacity(value.len());
     for character in value.chars() {
         if matches!(character, '\\' | ',' | '=') {

@@ -52,7 +52,7 @@ pub fn parse_each(text: &str) -> impl Iterator<Item = Result<Document, DocumentE
 }
 
 /// Expands a List into its items, which keep the List's number and line. Returns any other document unchanged.
-pub fn list_items(document: Document) -> Vec<Document> {
+pub(crate) fn list_items(document: Document) -> Vec<Document> {
     list_items_with_paths(document).into_iter().map(|(_, item)| item).collect()
 }
 

@@ -270,7 +270,7 @@ pub async fn check_with_tail(dir: &Path, keyring: Option<Keyring>) -> Result<(Re
 ///
 /// # Errors
 /// See [`Embedded::open`]. Corruption is reported in the result, not as an error.
-pub async fn plan_repair(dir: &Path, restored: bool) -> Result<Repair, OpenError> {
+pub(crate) async fn plan_repair(dir: &Path, restored: bool) -> Result<Repair, OpenError> {
     plan_repair_with(dir, restored, None).await
 }
 
@@ -365,7 +365,7 @@ impl Embedded {
     ///
     /// # Errors
     /// See [`Embedded::open_with`].
-    pub async fn open_above(
+    pub(crate) async fn open_above(
         dir: &Path,
         options: Options,
         keyring: Option<Keyring>,

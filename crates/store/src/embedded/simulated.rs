@@ -272,7 +272,7 @@ impl Disk {
     }
 
     /// Returns a fault-free copy that keeps unsynced data, as after a process crash.
-    pub fn after_exit(&self) -> Disk {
+    pub(crate) fn after_exit(&self) -> Disk {
         let inner = self.inner();
         let faults = DiskFaults::default();
         let fresh = Inner { powered_off: false, operations: 0, writes: 0, syncs: 0, faults, ..inner.clone() };
@@ -286,7 +286,7 @@ impl Disk {
     }
 
     /// Durably replaces the contents of the file `name`.
-    pub fn set_bytes(&self, name: &str, bytes: Vec<u8>) {
+    pub(crate) fn set_bytes(&self, name: &str, bytes: Vec<u8>) {
         let mut inner = self.inner();
         let file = match inner.names.get(name) {
             Some(file) => *file,

@@ -47,7 +47,7 @@ impl EtcdOptions {
     pub const DEFAULT_PREFIX: &str = "/allotment";
 
     /// The default of [`EtcdOptions::compaction_interval`], which is also kube-apiserver's.
-    pub const DEFAULT_COMPACTION_INTERVAL: Duration = Duration::from_secs(300);
+    pub(crate) const DEFAULT_COMPACTION_INTERVAL: Duration = Duration::from_secs(300);
 
     /// Returns the default options for `endpoints`.
     pub fn new(endpoints: Vec<String>) -> Self {

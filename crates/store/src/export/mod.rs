@@ -78,7 +78,7 @@ impl Export {
     }
 
     /// Returns the number of objects across all tenants.
-    pub fn object_count(&self) -> usize {
+    pub(crate) fn object_count(&self) -> usize {
         self.tenants.values().flat_map(Collections::values).map(Objects::len).sum()
     }
 

@@ -139,7 +139,7 @@ impl State {
     }
 
     /// Returns the heartbeat Lease of an external provider.
-    pub fn lease_of(&self, provider: &str) -> Option<Arc<Lease>> {
+    pub(crate) fn lease_of(&self, provider: &str) -> Option<Arc<Lease>> {
         self.heartbeats.get(&ObjectKey::new(SYSTEM_NAMESPACE, provider_object(provider))).cloned()
     }
 
@@ -155,7 +155,7 @@ impl State {
     }
 
     /// Returns the ProviderConfigs of a ClusterProvider in name order.
-    pub fn configs_of(&self, package: &str, provider: &str) -> Vec<Config> {
+    pub(crate) fn configs_of(&self, package: &str, provider: &str) -> Vec<Config> {
         fn all<K: AsConfig>(objects: &ObjectCache<K>) -> Vec<Config> {
             objects.iter().filter_map(|(_, config)| config.as_config()).collect()
         }
@@ -176,7 +176,7 @@ impl State {
     }
 
     /// Returns the Cluster in which an AccessRequest is provisioned, or else the Cluster that it refers to.
-    pub fn cluster_of_access(&self, key: &ObjectKey) -> Option<ObjectKey> {
+    pub(crate) fn cluster_of_access(&self, key: &ObjectKey) -> Option<ObjectKey> {
         let access = self.access.get(key)?;
         if let Some((cluster, _)) = kinds::provisioned_in(access) {
             return Some(cluster);
@@ -256,7 +256,7 @@ impl RequestsCache {
     }
 
     /// Schedules a leftover sweep of a Cluster, unless the AccessRequest is still provisioned there.
-    pub fn sweep_if_vacated(&self, access: &ObjectKey, uid: &str, cluster: &ObjectKey, cluster_uid: &str) {
+    pub(crate) fn sweep_if_vacated(&self, access: &ObjectKey, uid: &str, cluster: &ObjectKey, cluster_uid: &str) {
         let mut state = self.write();
         let request = state.access.get(access).filter(|access| access.uid().as_deref() == Some(uid));
         let provisioned =
@@ -269,18 +269,18 @@ impl RequestsCache {
     }
 
     /// Enqueues the ClusterProvider and Clusters of a ProviderConfig whose probe result changed.
-    pub fn config_changed(&self, config: &Config) {
+    pub(crate) fn config_changed(&self, config: &Config) {
         self.queues.providers.add(ObjectKey::cluster_wide(config.provider.clone()));
         kinds::enqueue_clusters(&self.read(), &self.queues, config);
     }
 
     /// Clears and returns a Cluster's sweep mark. If the sweep fails, call [`Self::restore_sweep_mark`].
-    pub fn take_sweep_mark(&self, cluster_uid: &str) -> bool {
+    pub(crate) fn take_sweep_mark(&self, cluster_uid: &str) -> bool {
         self.write().needs_sweep.remove(cluster_uid)
     }
 
     /// Marks a Cluster again after a failed sweep.
-    pub fn restore_sweep_mark(&self, cluster: &ObjectKey, cluster_uid: &str) {
+    pub(crate) fn restore_sweep_mark(&self, cluster: &ObjectKey, cluster_uid: &str) {
         self.write().mark_for_sweep(cluster, cluster_uid);
     }
 }

@@ -11,7 +11,7 @@ use crate::releases::ObjectId;
 
 impl ClusterRecord {
     /// Returns a warning if `version` is older than the cluster's release. It is no error, so that rollbacks work.
-    pub fn downgrade_warning(&self, version: &str) -> Option<String> {
+    pub(crate) fn downgrade_warning(&self, version: &str) -> Option<String> {
         let old = Version::parse(&self.current()?.version).ok()?;
         let new = Version::parse(version).ok()?;
         let risk = "the older release may not understand what the newer one has stored";
