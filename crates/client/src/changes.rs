@@ -86,7 +86,7 @@ impl Change<'_> {
             Change::Sleep => json!({"requested": true}),
             Change::IdleSleep { after_idle, on_visit } => {
                 // Unset fields are not serialized, so the patch leaves them alone.
-                let mut settings =
+                let settings =
                     SleepSettings { after_idle: after_idle.map(str::to_owned), on_visit, ..SleepSettings::default() };
                 json!(settings)
             }

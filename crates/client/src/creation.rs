@@ -251,7 +251,7 @@ pub async fn wait_until_ready(scope: &Scope, name: &str, is_new: bool) -> Result
         wait_with_hint(scope, name, is_new, &format!("run this command again to keep waiting{alternative}")).await;
     if let Err(Failure { code: Code::Denied, error }) = &result
         && let Ok(Some(request)) = scope.get::<ClusterRequest>(name).await
-        && request.status.as_ref().and_then(|status| Denial::of(status)).is_some()
+        && request.status.as_ref().and_then(Denial::of).is_some()
     {
         let message = format!("{error}\nThe request stays, and can be granted later. Run {cancel}.");
         return Err(Failure::new(Code::Denied, message));

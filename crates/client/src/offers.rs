@@ -28,7 +28,7 @@ pub async fn list(reader: &impl Reader, namespace: &str) -> Result<Vec<PurposeOf
     });
     let describe = |purpose: Purpose| {
         let name = purpose.name_any();
-        let mut public = OfferReview {
+        let public = OfferReview {
             offers: purpose.status.map(|status| status.offers).unwrap_or_default(),
             ..OfferReview::default()
         };

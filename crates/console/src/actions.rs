@@ -87,7 +87,7 @@ async fn dispatch(console: &Console, action: &str, form: &Form) -> Result<Reply,
             Ok(Reply::message(format!("Host {} is {action}ed.", form.name()?)))
         }
         "drain" => {
-            let mut drain = HostDrain {
+            let drain = HostDrain {
                 to: Some(form.get("to").to_owned()).filter(|to| !to.is_empty()),
                 with_volumes: form.get("copy") == "true",
                 accept_empty_volumes: form.get("volumes") == "true",

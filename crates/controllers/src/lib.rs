@@ -35,7 +35,6 @@ pub use contract::records::shoot_name_of;
 pub use fleet::FleetOptions;
 pub use framework::Controllers;
 pub use moved::{MOVED_FROM, cluster_id, has_cluster_id};
-pub(crate) use remote::remove_prefix_policy;
 pub use requests::cache::kubeconfig_fault;
 pub use settings::Settings;
 pub use setup::{ControllersBuilder, observe, start};

@@ -168,13 +168,6 @@ pub fn validate_annotations(annotations: &Map, path: &Path) -> Vec<FieldError> {
     errors
 }
 
-/// Validates a field manager name from `managedFields` or from request options.
-pub(crate) fn validate_field_manager(manager: &str, path: &Path) -> Vec<FieldError> {
-    let mut errors = Vec::new();
-    check_field_manager(manager, &mut errors, || path.clone());
-    errors
-}
-
 /// Validates labels, annotations and owner references.
 fn check_common(metadata: &Map, errors: &mut Vec<FieldError>) {
     if let Some(labels) = metadata.get("labels").and_then(Value::as_object) {

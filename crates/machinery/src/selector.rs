@@ -5,7 +5,6 @@ mod field;
 mod label;
 mod parse;
 
-pub(crate) use field::escape_value;
 pub use field::{FieldSelector, FieldSelectorError, FieldTerm};
 pub use label::{LabelSelector, Operator, Requirement, RequirementError, SelectorObjectError, validate_object};
 pub use parse::SelectorParseError;

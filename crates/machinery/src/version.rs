@@ -7,42 +7,9 @@ use std::str::FromStr;
 /// Maximum length of a version string, in bytes.
 const MAX_LENGTH: usize = 256;
 
-/// Orders API versions like `CompareKubeAwareVersionStrings`: stable, beta, then alpha, each with higher numbers first.
-/// Other strings sort last, alphabetically.
-pub(crate) fn by_priority(left: &str, right: &str) -> Ordering {
-    match (api_version(left), api_version(right)) {
-        (Some(left), Some(right)) => right.cmp(&left),
-        (Some(_), None) => Ordering::Less,
-        (None, Some(_)) => Ordering::Greater,
-        (None, None) => left.cmp(right),
-    }
-}
-
 /// Returns whether an API version is stable, like `v1` and unlike `v1beta1`.
 pub fn is_stable(version: &str) -> bool {
-    api_version(version).is_some_and(|(stability, ..)| stability == Stability::Stable)
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Stability {
-    Alpha,
-    Beta,
-    Stable,
-}
-
-fn api_version(text: &str) -> Option<(Stability, u64, u64)> {
-    let text = text.strip_prefix('v')?;
-    let end = text.find(|character: char| !character.is_ascii_digit()).unwrap_or(text.len());
-    let major = component(&text[..end])?;
-    let rest = &text[end..];
-    if rest.is_empty() {
-        return Some((Stability::Stable, major, 0));
-    }
-    let (stability, minor) = match rest.strip_prefix("beta") {
-        Some(minor) => (Stability::Beta, minor),
-        None => (Stability::Alpha, rest.strip_prefix("alpha")?),
-    };
-    Some((stability, major, component(minor)?))
+    version.strip_prefix('v').and_then(component).is_some()
 }
 
 /// Parses a string of digits, allowing leading zeros.
@@ -258,45 +225,17 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn api_versions_are_ordered_by_stability_and_number() {
-        let mut versions = vec![
-            "foo10",
-            "v1",
-            "v10beta2",
-            "v3beta1",
-            "v12alpha1",
-            "foo1",
-            "v11alpha2",
-            "v2",
-            "v10",
-            "v11beta2",
-            "v1betax",
-        ];
-        versions.sort_by(|left, right| by_priority(left, right));
-        let expect = [
-            "v10",
-            "v2",
-            "v1",
-            "v11beta2",
-            "v10beta2",
-            "v3beta1",
-            "v12alpha1",
-            "v11alpha2",
-            "foo1",
-            "foo10",
-            "v1betax",
-        ];
-        assert_eq!(versions, expect);
-        assert!(is_stable("v2") && !is_stable("v2beta1") && !is_stable("v"));
-    }
-
     #[track_caller]
     fn matching(request: &str, expect: &[&str]) {
         let offered = ["1.3.7", "1.30.1", "1.30.2", "1.31.0-rc.1", "2.0.0"];
         let parsed: VersionRequest = request.parse().expect(request);
         let matched = offered.into_iter().filter(|text| parsed.matches(&text.parse().expect(text)));
         assert_eq!(matched.collect::<Vec<_>>(), expect, "{request}");
+    }
+
+    #[test]
+    fn only_api_versions_without_a_suffix_are_stable() {
+        assert!(is_stable("v2") && !is_stable("v2beta1") && !is_stable("v"));
     }
 
     #[test]
@@ -356,14 +295,6 @@ mod tests {
             }
             if let Ok(request) = text.parse::<VersionRequest>() {
                 prop_assert_eq!(request.to_string().parse::<VersionRequest>(), Ok(request));
-            }
-        }
-
-        #[test]
-        fn priority_order_is_consistent(mut versions in proptest::collection::vec("v?[0-2]((alpha|beta)[0-2])?", 0..12)) {
-            versions.sort_by(|left, right| by_priority(left, right));
-            for pair in versions.windows(2) {
-                prop_assert_ne!(by_priority(&pair[1], &pair[0]), Ordering::Less);
             }
         }
     }

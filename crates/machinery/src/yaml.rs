@@ -15,7 +15,6 @@ mod resolve;
 mod write;
 
 pub use encoding::{EncodingError, decode, decode_lossy};
-pub(crate) use file::list_items;
 pub use file::{DocumentError, list_items_with_paths, parse_each};
 pub use lines::FieldLines;
 pub use write::{to_string, write};

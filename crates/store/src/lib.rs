@@ -32,12 +32,11 @@ mod tests;
 mod usage;
 
 pub use database::{Database, DatabaseSpace, Occupancy};
-pub(crate) use embedded::plan_repair;
 #[cfg(any(test, feature = "conformance"))]
 pub use embedded::simulated::{Disk, DiskFaults};
 pub use embedded::{
     Capacity, DamagedTail, Embedded, FileWriter, Files, Losses, OpenError, Options, Repair, Report, SegmentReport,
-    check, check_with, check_with_tail, plan_repair_with, repair, repair_with,
+    check, check_with, check_with_tail, plan_repair, repair, repair_with,
 };
 pub use embedded::{read_directory, write_directory};
 pub use encryption::{DecryptError, KeyFileError, KeyId, Keyring};

@@ -218,8 +218,7 @@ mod tests {
         ];
         assert_eq!(rows[1..8], expected);
 
-        let mut offer =
-            Offer { traits: [Feature::traits(&host), vec![VIRTUAL.to_owned()]].concat(), ..Offer::default() };
+        let offer = Offer { traits: [Feature::traits(&host), vec![VIRTUAL.to_owned()]].concat(), ..Offer::default() };
         let expected = "with volumes, ingress, load-balancers; with host names below apps.test; without routes, \
                         node-ports, network-policies, metrics, disruption-budgets";
         assert_eq!(describe(&offer).as_deref(), Some(expected));

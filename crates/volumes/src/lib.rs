@@ -25,6 +25,5 @@ pub use inventory::Inventory;
 pub use pod::{TRANSFER_LABEL, TransferPod};
 pub use refusals::{Destination, check, claim_size};
 pub use shares::{Share, Shares};
-pub(crate) use transfer::format_bytes;
 pub use transfer::{Place, Progress, Sizes, Status, Transfer};
 pub use turns::{Applicant, Turns};

@@ -58,13 +58,11 @@ impl AuditFlags {
     }
 
     fn rotation(&self) -> Rotation {
-        let mut rotation = Rotation {
+        Rotation {
             max_bytes: u64::from(self.audit_log_maxsize) << 20,
             max_backups: self.audit_log_maxbackup,
             max_age: Duration::from_secs(u64::from(self.audit_log_maxage) * SECONDS_PER_DAY),
-            ..Rotation::default()
-        };
-        rotation
+        }
     }
 }
 

@@ -61,7 +61,7 @@ impl SleepFlags {
         if !self.asleep && !self.wake_on_visit {
             return None;
         }
-        let mut settings = SleepSettings {
+        let settings = SleepSettings {
             start_asleep: self.asleep,
             on_visit: self.wake_on_visit.then_some(true),
             ..SleepSettings::default()

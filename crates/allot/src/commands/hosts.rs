@@ -196,7 +196,7 @@ pub(crate) async fn drain(target: &Target, arguments: HostDrain) -> Outcome {
     let HostDrain { name, to, with_volumes, interrupt_jobs, accept_empty_volumes, accept_older_volumes, lost, timeout } =
         arguments;
     let scope = Scope::new(connection::discover_strictly(target).await?.connect().await?, None, timeout);
-    let mut drain = allotment_api::hosts::HostDrain {
+    let drain = allotment_api::hosts::HostDrain {
         to,
         with_volumes,
         interrupt_jobs,

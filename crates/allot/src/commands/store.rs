@@ -85,7 +85,7 @@ pub(crate) async fn repair(arguments: StoreRepair) -> Outcome {
         return mark_restored(arguments).await;
     }
     let (dir, keyring) = store_dir(arguments.data_dir.clone(), &arguments.encryption)?;
-    let planned = allotment_store::plan_repair_with(&dir, arguments.restored, keyring.clone()).await;
+    let planned = allotment_store::plan_repair(&dir, arguments.restored, keyring.clone()).await;
     let planned = planned.map_err(offline_store_failure)?;
     if planned.jumps_to.is_none() {
         let (_, tail) = allotment_store::check_with_tail(&dir, keyring).await.map_err(offline_store_failure)?;

@@ -43,8 +43,8 @@ pub use reviews::{LocalSubjectAccessReview, SelfSubjectAccessReview, SelfSubject
 pub use reviews::{SubjectAccessReview, TokenReview};
 pub(crate) use token::mint_secret_token;
 pub use token::{MintedToken, TokenRequest, TokenSpec, mint_personal_token, mint_service_account_token};
+pub(crate) use user::USER_ANONYMOUS;
 pub use user::{GROUP_AUTHENTICATED, GROUP_MASTERS, UserInfo};
-pub(crate) use user::{GROUP_SERVICE_ACCOUNTS, GROUP_UNAUTHENTICATED, USER_ANONYMOUS, service_account_user};
 pub(crate) use watch_guard::WatchGuard;
 pub(crate) use watchers::Dependency;
 pub(crate) use write_guard::reauthorize_write;

@@ -267,7 +267,7 @@ async fn a_service_resolves_through_its_endpoint_slices() {
 #[tokio::test]
 async fn a_response_counts_toward_the_callers_share() {
     let (fixture, server) = start().await;
-    let mut limits = ShareLimits { memory: Some(64 << 20), ..ShareLimits::default() };
+    let limits = ShareLimits { memory: Some(64 << 20), ..ShareLimits::default() };
     fixture.server.set_share_limits(limits);
     fixture.tenant("a").await;
     let configurations = format!("/clusters/a{GROUP}/mutatingwebhookconfigurations");

@@ -44,9 +44,8 @@ async fn one_users_connections_keep_out_neither_an_administrator_nor_its_own_del
 #[tokio::test]
 async fn unread_rejections_lose_their_bodies_but_probes_on_other_connections_do_not() {
     let server = TestServer::new(Limits::default()).await;
-    let mut limits = ShareLimits::default();
     // The common share of unsent responses is then 256 KiB.
-    limits.memory = Some(8 << 20);
+    let limits = ShareLimits { memory: Some(8 << 20), ..ShareLimits::default() };
     server.api.set_share_limits(limits);
     // Sends requests without reading their bodies. Returns the number of responses that have one.
     let unread = async |path: &str, count: u32| {

@@ -73,7 +73,7 @@ impl Cluster {
     async fn with_limits(limits: Limits) -> Self {
         let echo = EchoServer::start(None).await;
         let host = Arc::new(TestHost { api: Some(echo.address), ..TestHost::default() });
-        let mut options = ServerOptions { pod_host: Some(host.clone()), ..ServerOptions::default() };
+        let options = ServerOptions { pod_host: Some(host.clone()), ..ServerOptions::default() };
         let store = Memory::new(0, HistoryLimits::default());
         let fixture = Fixture::with_options(store, Arc::new(FixedClock), options).await;
         let key = || RandomKeys.generate().expect("a key");

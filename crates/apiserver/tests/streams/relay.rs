@@ -151,7 +151,7 @@ async fn streams_outlast_the_timeouts_of_the_listener() {
 #[tokio::test]
 async fn open_streams_count_against_the_shares_of_their_user() {
     let cluster = Cluster::start().await;
-    let mut limits = allotment_apiserver::shares::ShareLimits {
+    let limits = allotment_apiserver::shares::ShareLimits {
         user_watches: 2,
         ..allotment_apiserver::shares::ShareLimits::default()
     };

@@ -94,7 +94,7 @@ impl CertificateController {
         let issuer = issuer.map_err(|error| error.to_string())?;
         // Counting from the creation means that a cleared status extends nothing.
         let certificate = issuer.certify(&spec.username, &key, created, spec.expiration_seconds);
-        let mut status = ShootCertificateStatus {
+        let status = ShootCertificateStatus {
             certificate: Some(certificate.map_err(|error| error.to_string())?.to_pem()),
             server: Some(issuer.stored.server),
             certificate_authority: Some(issuer.stored.certificate_authority),

@@ -54,21 +54,11 @@ impl Controllers {
         Some(self.synced_catalog()?.with(read))
     }
 
-    /// Refreshes a profile's cached dependents from the API server, for at most `limit`. Failures are only logged.
+    /// Refreshes a profile's cached dependents from the API server, for at most `limit`. Returns whether they are
+    /// now current.
     ///
     /// The lists can be long on an external API server. `possibly_stale` selects the private profiles to fetch.
-    pub(crate) async fn refresh_dependents(
-        &self,
-        client: &Client,
-        profile: &ProfileKey,
-        possibly_stale: impl Fn(&Catalog) -> BTreeSet<ObjectKey>,
-        limit: Duration,
-    ) {
-        self.try_refresh_dependents(client, profile, possibly_stale, limit).await;
-    }
-
-    /// Works like [`Self::refresh_dependents`], and returns whether the cached dependents are now current.
-    pub async fn try_refresh_dependents(
+    pub async fn refresh_dependents(
         &self,
         client: &Client,
         profile: &ProfileKey,

@@ -64,7 +64,6 @@ pub use tasks::Tasks;
 pub(crate) use versions::CachedVersions;
 pub use watch::error_chain;
 pub(crate) use watch::redacted_error;
-pub(crate) use watch::run_watch_paged;
 pub use watch::{Synced, error_hint, log_failure, run_watch};
 pub(crate) use watch_set::WatchOptions;
 pub(crate) use worker::{MAX_CONCURRENCY, without_worker};

@@ -10,7 +10,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::ops::Bound::{Excluded, Unbounded};
-use std::ops::Range;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -84,12 +83,6 @@ impl<K: Clone + Debug + Ord, R: Clone + Debug + Default + Ord> Queue<K, R> {
         state.add(key);
         drop(state);
         self.changed.notify_one();
-    }
-
-    /// Returns up to `limit` ready keys whose rank is in `ranks`, without dequeuing them.
-    pub(crate) fn ready_within(&self, ranks: Range<R>, limit: usize) -> Vec<K> {
-        let state = self.lock();
-        state.ready.range((ranks.start, 0)..(ranks.end, 0)).take(limit).map(|(_, key)| key.clone()).collect()
     }
 
     /// Returns the lowest rank of a ready key that is above `rank`.

@@ -85,14 +85,6 @@ where
     run_typed(api, watcher::Config::default().page_size(PAGE_SIZE).labels(labels), synced, sink).await;
 }
 
-/// Watches all objects like [`run_watch`], with a custom list page size for large objects.
-pub(crate) async fn run_watch_paged<K>(api: Api<K>, page_size: u32, synced: Synced, sink: impl FnMut(Event<K>) + Send)
-where
-    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
-{
-    run_typed(api, watcher::Config::default().page_size(page_size), synced, sink).await;
-}
-
 async fn run_typed<K>(api: Api<K>, config: watcher::Config, synced: Synced, mut sink: impl FnMut(Event<K>) + Send)
 where
     K: Resource<DynamicType = ()> + DeserializeOwned + Send + 'static,

@@ -43,13 +43,11 @@ pub fn render_instance(instance: &Instance) -> ConfigMap {
 /// Returns the instance in a ConfigMap. An invalid value never permits more than a valid one.
 pub fn parse_instance(map: &ConfigMap) -> Instance {
     let field = |key: &str| map.data.as_ref()?.get(key).filter(|value| !value.is_empty());
-    let mut instance = Instance {
+    Instance {
         id: field(ID).cloned().or_else(|| map.uid()).unwrap_or_default(),
         restored_at: field(RESTORED_AT).map(|time| time.parse().unwrap_or(Timestamp::MAX)),
         taken_over_at: field(TAKE_OVER).and_then(|time| time.parse().ok()),
-        ..Instance::default()
-    };
-    instance
+    }
 }
 
 /// Records `instance` unless the platform has one, and returns the recorded one.

@@ -174,7 +174,7 @@ impl<'a> Recorder<'a> {
             version_crd::ensure(self.client).await?;
             // The inventory's UID is the same for every updater, and outlives a deleted ClusterVersion.
             let cluster_id = self.config_map.as_ref().and_then(|map| map.metadata.uid.clone()).unwrap_or_default();
-            let mut spec = ClusterVersionSpec { cluster_id, ..ClusterVersionSpec::default() };
+            let spec = ClusterVersionSpec { cluster_id, ..ClusterVersionSpec::default() };
             let body = json!(ClusterVersion::new(CLUSTER_VERSION, spec)).to_string();
             // kube-apiserver delays a POST by two seconds if the CRD is new, but not an apply.
             let created =

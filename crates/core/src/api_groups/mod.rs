@@ -20,7 +20,6 @@ mod standing;
 mod webhook_review;
 mod webhook_rule;
 
-pub(crate) use claims::MAX_GROUPS_PER_TENANT;
 pub use claims::{CLAIMS, Claims};
 pub use crd_rule::{CRD_GROUP, CRD_RESOURCE, DELETE_CRD, GroupOwners, TenantWrite, group_of_crd};
 pub(crate) use crd_rule::{IS_OWN_NAME, policy_validations, policy_variables};
@@ -30,7 +29,6 @@ pub use permission::{is_pattern, name_error};
 pub use review::{ObservedCrd, crds_to_delete, deletion_refusal, review_claims};
 pub(crate) use standing::{Holdings, claim_requested, condition, initial_claims, placement_obstacle};
 pub use webhook_review::{WEBHOOKS_REMOVED, WebhookOwners, WebhookRemoval};
-pub(crate) use webhook_rule::{WEBHOOK_GROUP, webhook_configuration_name};
 pub use webhook_rule::{WEBHOOK_RESOURCES, webhook_permissions};
 pub(crate) use webhook_rule::{configures_webhooks, webhook_validations};
 

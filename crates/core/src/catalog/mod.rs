@@ -68,7 +68,6 @@ pub use reference::{
 };
 pub use render::{Rendered, errors_from_parent_change, is_self_contained, render};
 pub use size_limit::size_limit_error;
-pub(crate) use status::recorded_removals;
 pub use status::{ParentView, PrivateView, private_status};
 pub use undecodable::{DecodeFailure, UndecodableProfile};
 pub use usage::{

@@ -25,7 +25,7 @@ pub use templates::{
     validate_patch_targets, validate_patches,
 };
 pub use transfer::can_migrate;
-pub(crate) use workload::{APISERVER_PORT, CONTROLLER_MANAGER_PORT, ETCD_METRICS_PORT};
+pub(crate) use workload::APISERVER_PORT;
 pub use workload::{
     ETCD_CLIENT_PORT, ETCD_PEER_PORT, FIRST_SERVICE_IP, Network, Problem, Readiness, SERVICE_CIDR, Workload,
     WorkloadState,

@@ -176,11 +176,6 @@ impl Report {
         self.components.iter().find(|report| report.kind() == role)
     }
 
-    /// Returns the version of the component that limits the version of `kind`.
-    pub(crate) fn peer_version(&self, kind: ComponentKind) -> Option<&str> {
-        self.peer(kind).map(|(_, version)| version)
-    }
-
     /// Returns the component that limits the version of `kind` most, with its version.
     pub fn peer(&self, kind: ComponentKind) -> Option<(ComponentKind, &str)> {
         let peers = self.components.iter().filter(|peer| match kind {

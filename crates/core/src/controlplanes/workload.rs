@@ -11,12 +11,8 @@ use k8s_openapi::api::core::v1::Service;
 pub const ETCD_CLIENT_PORT: i32 = 2379;
 /// Etcd's peer port in the templates.
 pub const ETCD_PEER_PORT: i32 = 2380;
-/// Etcd's port for metrics and health checks in the templates.
-pub(crate) const ETCD_METRICS_PORT: i32 = 2381;
 /// The API server's port in the templates.
 pub(crate) const APISERVER_PORT: i32 = 6443;
-/// The controller manager's port in the templates.
-pub(crate) const CONTROLLER_MANAGER_PORT: i32 = 10257;
 /// The range of Service IPs inside a control plane.
 pub const SERVICE_CIDR: &str = "10.96.0.0/16";
 /// The IP of the `kubernetes` Service inside a control plane.

@@ -19,14 +19,12 @@ mod provisioning;
 mod text;
 pub mod watchdog;
 
-pub(crate) use credentials::MAX_PENDING_CREDENTIALS;
 pub use credentials::{CREDENTIAL_TIMEOUT, CredentialState, CredentialStep, decide_credentials};
 pub use deployment::{ProviderDeployment, deployment_objects};
 pub use existing::{
     Claim, ClusterInfo, ExistingObserved, ExistingPlan, ExistingRemoval, ExistingRemovalObserved, ProbeResult,
     decide_existing, decide_existing_removal, served_version,
 };
-pub(crate) use heartbeat::DEFAULT_LEASE_SECS;
 pub use heartbeat::Heartbeat;
 pub use identity::{ExternalIdentity, named_secrets};
 pub use kind::{

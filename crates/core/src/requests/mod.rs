@@ -56,11 +56,9 @@ pub use cluster::{
 };
 pub(crate) use copies::supports_snapshots;
 pub use copies::{copied_snapshot, named_snapshot};
-pub(crate) use expressions::format_entry;
 pub use expressions::{Constancy, Equivalences, Expression};
 pub use filling::{FILLING, Filling};
 pub use findings::Findings;
-pub(crate) use findings::MAX_FINDINGS;
 pub use forecast::{Forecast, forecast, forecast_with_all_findings};
 pub use limits::NamespaceUsage;
 pub(crate) use local_nodes::may_use_local_nodes;
@@ -75,7 +73,7 @@ pub use requested_moves::MoveOptions;
 pub use retention::{RETENTION, Takeover, describe_retention};
 pub use select::{ImportTarget, Importer};
 pub use select::{Placement, Refusal, counts_against};
-pub(crate) use snapshot::{DEFAULT_PROVISIONING_DEADLINE_SECS, live_tenants};
+pub(crate) use snapshot::live_tenants;
 pub use snapshot::{
     DirtyKeys, MAX_TENANT_RECORDS, Object, ObjectKind, Snapshot, TeamEntry, is_closed_to_others, is_provisioned,
     same_for_provider,

@@ -72,11 +72,6 @@ impl Rank {
         self.order
     }
 
-    /// Returns the ranks of waiting requests that precede `order`.
-    pub(crate) fn waiting_before(order: &QueueOrder) -> std::ops::Range<Self> {
-        Rank::first(Class::Waiting)..Rank { class: Class::Waiting, order: order.clone() }
-    }
-
     /// Returns the ranks of requests with no decision for their current generation.
     pub fn undecided() -> std::ops::Range<Self> {
         Rank::first(Class::New)..Rank::first(Class::Waiting)

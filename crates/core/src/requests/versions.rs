@@ -33,11 +33,6 @@ impl Version {
         self.components.len()
     }
 
-    /// Returns whether the version has a pre-release or build suffix.
-    pub(crate) fn has_suffix(&self) -> bool {
-        !self.suffix.is_empty()
-    }
-
     /// Returns the partial version of the next minor release.
     pub(crate) fn next_minor(&self) -> Option<Version> {
         let [major, minor, ..] = self.components[..] else { return None };

@@ -220,7 +220,7 @@ mod tests {
     #[test]
     fn outage_neither_loses_data_nor_brings_it_back() {
         let mut snapshot = snapshot(None, json!({ClusterSnapshot::TAKEN: "true"}));
-        let mut content = SnapshotContent { volumes: Some(SnapshotVolumes::default()), ..SnapshotContent::default() };
+        let content = SnapshotContent { volumes: Some(SnapshotVolumes::default()), ..SnapshotContent::default() };
         for (presence, reason) in [
             (Presence::Unknown, "Taken"),
             (Presence::Lost("gone".to_owned()), "DataLost"),

@@ -225,7 +225,7 @@ impl CatalogAdmission {
             ProfileKey::Private(_) => Vec::new(),
         };
         let stale = |catalog: &Catalog| newer_than_cache(&stored, catalog);
-        if !controllers.try_refresh_dependents(client, profile, stale, REFRESH_TIMEOUT).await {
+        if !controllers.refresh_dependents(client, profile, stale, REFRESH_TIMEOUT).await {
             return None;
         }
         controllers.with_catalog(read)

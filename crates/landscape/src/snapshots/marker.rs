@@ -57,7 +57,7 @@ impl Marker {
     }
 
     pub(super) fn into_info(self) -> SnapshotInfo {
-        let mut info = SnapshotInfo {
+        SnapshotInfo {
             id: self.id,
             namespace: self.namespace,
             record: self.record,
@@ -70,9 +70,7 @@ impl Marker {
             claims: self.claims,
             volumes: self.volumes,
             taken: Timestamp::from_second(self.taken).unwrap_or_default(),
-            ..SnapshotInfo::default()
-        };
-        info
+        }
     }
 }
 

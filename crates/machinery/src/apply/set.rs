@@ -154,11 +154,12 @@ impl FieldSet {
 
     /// Returns the fields that are neither in `other` nor descendants of its members.
     #[must_use]
+    #[cfg(test)]
     pub(crate) fn recursive_difference(&self, other: &FieldSet) -> FieldSet {
         self.clone().into_recursive_difference(other)
     }
 
-    /// Computes [`FieldSet::recursive_difference`] in place.
+    /// Keeps the fields that are neither in `other` nor descendants of its members.
     #[must_use]
     pub(super) fn into_recursive_difference(mut self, other: &FieldSet) -> FieldSet {
         self.subtract(other, true);

@@ -211,6 +211,7 @@ impl Schema {
 
     /// Sets the strategic merge patch metadata.
     #[must_use]
+    #[cfg(test)]
     pub(crate) fn with_patch(mut self, patch: Patch) -> Self {
         self.patch = Some(Box::new(patch));
         self

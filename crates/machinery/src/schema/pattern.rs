@@ -88,6 +88,7 @@ impl Pattern {
     }
 
     /// Returns the byte ranges of the non-overlapping matches in `text`. Each step may scan the rest of `text`.
+    #[cfg(test)]
     pub(crate) fn find_all<'a>(&'a self, text: &'a str) -> impl Iterator<Item = Range<usize>> + 'a {
         let mut cursor = MatchCursor::default();
         std::iter::from_fn(move || self.try_find(text, &mut cursor, &mut { usize::MAX }).ok().flatten())
@@ -98,7 +99,7 @@ impl Pattern {
         self.search(text, 0, Goal::Any, steps).map(|found| found.is_some())
     }
 
-    /// Returns the next match of [`Pattern::find_all`], and subtracts the work from `steps`.
+    /// Returns the next match that overlaps no earlier one, and subtracts the work from `steps`.
     pub fn try_find(
         &self,
         text: &str,

@@ -197,7 +197,7 @@ proptest! {
     #[test]
     fn escaped_values_round_trip(value in any::<String>(), negated: bool) {
         let operator = if negated { "!=" } else { "=" };
-        let selector: FieldSelector = format!("f{operator}{}", escape_value(&value)).parse().expect("parses");
+        let selector: FieldSelector = format!("f{operator}{}", super::field::escape_value(&value)).parse().expect("parses");
         prop_assert_eq!(selector.terms(), [FieldTerm { field: "f".into(), negated, value }]);
     }
 

@@ -52,11 +52,7 @@ pub fn parse_each(text: &str) -> impl Iterator<Item = Result<Document, DocumentE
 }
 
 /// Expands a List into its items, which keep the List's number and line. Returns any other document unchanged.
-pub(crate) fn list_items(document: Document) -> Vec<Document> {
-    list_items_with_paths(document).into_iter().map(|(_, item)| item).collect()
-}
-
-/// Expands Lists like [`list_items`]. Also returns the path of each item in the document, such as `items[2].`.
+/// Also returns the path of each item in the document, such as `items[2].`.
 pub fn list_items_with_paths(document: Document) -> Vec<(String, Document)> {
     let mut items = Vec::new();
     expand(String::new(), document, &mut items);

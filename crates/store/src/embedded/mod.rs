@@ -270,15 +270,7 @@ pub async fn check_with_tail(dir: &Path, keyring: Option<Keyring>) -> Result<(Re
 ///
 /// # Errors
 /// See [`Embedded::open`]. Corruption is reported in the result, not as an error.
-pub(crate) async fn plan_repair(dir: &Path, restored: bool) -> Result<Repair, OpenError> {
-    plan_repair_with(dir, restored, None).await
-}
-
-/// Like [`plan_repair`], for a store that may be encrypted.
-///
-/// # Errors
-/// See [`plan_repair`]. A missing key is an error, not corruption.
-pub async fn plan_repair_with(dir: &Path, restored: bool, keyring: Option<Keyring>) -> Result<Repair, OpenError> {
+pub async fn plan_repair(dir: &Path, restored: bool, keyring: Option<Keyring>) -> Result<Repair, OpenError> {
     let files = open_existing(dir, keyring)?;
     let planned = files.clone();
     run_io(&files, async move {
@@ -305,7 +297,7 @@ pub async fn repair(dir: &Path, restored: bool) -> Result<Repair, OpenError> {
 /// Like [`repair()`], for a store that may be encrypted.
 ///
 /// # Errors
-/// See [`plan_repair_with`].
+/// See [`plan_repair`].
 pub async fn repair_with(dir: &Path, restored: bool, keyring: Option<Keyring>) -> Result<Repair, OpenError> {
     let files = open_existing(dir, keyring)?;
     let repaired = files.clone();
@@ -365,6 +357,7 @@ impl Embedded {
     ///
     /// # Errors
     /// See [`Embedded::open_with`].
+    #[cfg(test)]
     pub(crate) async fn open_above(
         dir: &Path,
         options: Options,

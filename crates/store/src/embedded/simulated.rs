@@ -272,6 +272,7 @@ impl Disk {
     }
 
     /// Returns a fault-free copy that keeps unsynced data, as after a process crash.
+    #[cfg(test)]
     pub(crate) fn after_exit(&self) -> Disk {
         let inner = self.inner();
         let faults = DiskFaults::default();
@@ -286,6 +287,7 @@ impl Disk {
     }
 
     /// Durably replaces the contents of the file `name`.
+    #[cfg(test)]
     pub(crate) fn set_bytes(&self, name: &str, bytes: Vec<u8>) {
         let mut inner = self.inner();
         let file = match inner.names.get(name) {

@@ -78,6 +78,7 @@ impl Export {
     }
 
     /// Returns the number of objects across all tenants.
+    #[cfg(test)]
     pub(crate) fn object_count(&self) -> usize {
         self.tenants.values().flat_map(Collections::values).map(Objects::len).sum()
     }

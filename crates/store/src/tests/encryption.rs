@@ -10,7 +10,7 @@ use crate::conformance::{body, key};
 use crate::embedded::simulated::{Disk, DiskFaults};
 use crate::{
     Embedded, Expect, Files, Keyring, OpenError, Options, Resource, Store, Template, TemplateEntry, Tenant, Write,
-    check_with, plan_repair_with, repair_with,
+    check_with, plan_repair, repair_with,
 };
 
 const SECRET: &str = "hunter2";
@@ -101,7 +101,7 @@ async fn wrong_or_missing_key_is_not_damage_and_changes_nothing() {
         let errors = [
             Embedded::open_with(dir, Options::default(), keys(letters)).await.unwrap_err(),
             check_with(dir, keys(letters)).await.unwrap_err(),
-            plan_repair_with(dir, false, keys(letters)).await.unwrap_err(),
+            plan_repair(dir, false, keys(letters)).await.unwrap_err(),
             repair_with(dir, true, keys(letters)).await.unwrap_err(),
         ];
         for error in errors {

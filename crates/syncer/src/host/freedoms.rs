@@ -63,7 +63,7 @@ fn decide(
         return None;
     }
     // A host without `spec.owner` withdraws every freedom that its nodes have had.
-    let mut opened = OwnerSettings { serves_tenants: true, ..OwnerSettings::default() };
+    let opened = OwnerSettings { serves_tenants: true, ..OwnerSettings::default() };
     let settled = describe(config.spec.owner.as_ref().unwrap_or(&opened));
     let is_confirmed = previous.is_some_and(|previous| confirms(previous, &settled, config));
     if config.spec.serves_only_owner() || is_confirmed {

@@ -61,7 +61,7 @@ impl Lifecycle<'_> {
             return Ok(Step::Waits(BUSY.to_owned()));
         }
         if self.select_host(order.host()).is_ok_and(|selected| selected.profile == to) {
-            let mut state = Move { transfer: Some(MoveTransfer::new(&to, order)), ..Move::default() };
+            let state = Move { transfer: Some(MoveTransfer::new(&to, order)), ..Move::default() };
             self.record_move(&state).await?;
         }
         self.requeue(Duration::ZERO);
@@ -131,7 +131,7 @@ impl Lifecycle<'_> {
             return Ok(Step::Continues);
         }
         transfer.reported_at = Some(now);
-        let mut next = Move { transfer: Some(transfer), progress: Some(progress), ..Move::default() };
+        let next = Move { transfer: Some(transfer), progress: Some(progress), ..Move::default() };
         self.record_move(&next).await?;
         Ok(Step::Continues)
     }

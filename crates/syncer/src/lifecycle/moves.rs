@@ -94,7 +94,7 @@ impl Lifecycle<'_> {
                 self.record_obstacle(&state, order, cause).await?;
             }
             Step::Waits(cause) => {
-                let mut next = Move { progress: Some(cause), ..Move::default() };
+                let next = Move { progress: Some(cause), ..Move::default() };
                 self.requeue(WAIT_INTERVAL);
                 self.record_move(&next).await?;
             }
@@ -200,7 +200,7 @@ impl Lifecycle<'_> {
         transfer: Option<MoveTransfer>,
         order: MoveOrder<'_>,
     ) -> Result<Step> {
-        let mut state = Move { from: Some(self.cluster.host.clone()), transfer, ..Move::default() };
+        let state = Move { from: Some(self.cluster.host.clone()), transfer, ..Move::default() };
         let mut annotations = json!({MOVE: state.encode()});
         if let MoveOrder::Request(target) = order {
             annotations[HandledMove::ANNOTATION] = json!(HandledMove::new(target, MoveOutcome::Moved).encode());

@@ -79,12 +79,11 @@ impl VirtualClusters {
         if !team.has_quota && used.is_zero() {
             return Ok(None);
         }
-        let mut resources = Quota {
+        let resources = Quota {
             pods: Some(Amount::new(used.pods.to_string())),
             cpu: Some(Amount::new(used.cpu.to_string())),
             memory: Some(Amount::new(used.memory.to_string())),
             storage: Some(Amount::new(used.storage.to_string())),
-            ..Quota::default()
         };
         let clusters = Amount::new(team.requests.to_string());
         Ok(Some(TeamQuota::new(Some(clusters), resources)))

@@ -194,7 +194,7 @@ impl Fixture {
         let (builtin, (admission, readiness)) = (Registry::new(builtin::kinds()), Default::default());
         let config =
             ServerConfig { store, clock: seams.clone(), entropy: seams.clone(), builtin, admission, readiness };
-        let mut options = ServerOptions { pod_host: Some(replica.clone()), ..ServerOptions::default() };
+        let options = ServerOptions { pod_host: Some(replica.clone()), ..ServerOptions::default() };
         let (server, mut limits) = (ApiServer::start_with(config, options), ShareLimits::default());
         limits.memory = Some(memory);
         server.set_share_limits(limits);

@@ -94,14 +94,11 @@ mod tests {
     }
 
     fn policy() -> Policy {
-        let mut policy = Policy { has_request: true, on_visit: true, ..Policy::default() };
-        policy
+        Policy { has_request: true, on_visit: true, ..Policy::default() }
     }
 
     fn listening(phase: Phase, failure: Option<WakeFailure>) -> Record {
-        let mut record =
-            Record { phase, failure, active_at: Some(time(0)), listening_since: Some(time(0)), ..Record::default() };
-        record
+        Record { phase, failure, active_at: Some(time(0)), listening_since: Some(time(0)), ..Record::default() }
     }
 
     #[test]

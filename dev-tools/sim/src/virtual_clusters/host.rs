@@ -87,7 +87,7 @@ impl SimulatedHost {
         let memory = Memory::new(Rng::new(seed, stream::STORE).bits(), HistoryLimits::default());
         memory.observe(checker.clone());
         memory.set_faults(NO_FAULTS);
-        let mut options = ServerOptions {
+        let options = ServerOptions {
             pod_host: Some(Arc::new(RunsPods)),
             service_range: "10.96.0.0/16".parse().expect("the range is valid"),
             ..ServerOptions::default()

@@ -73,7 +73,7 @@ async fn settled_states_match_kube_controller_manager() -> Result<()> {
     };
     let mut kubernetes = Kubernetes::start(&options).await?;
     kubernetes.start_controllers(&options.programs, CONTROLLERS).await?;
-    let mut server_options = ServerOptions { pod_host: Some(Arc::new(Host)), ..ServerOptions::default() };
+    let server_options = ServerOptions { pod_host: Some(Arc::new(Host)), ..ServerOptions::default() };
     let server = EmbeddedServer::start_with(&dir("allotment"), server_options).await?;
     let mut sides = [Side::new(kubernetes.target()).await?, Side::new(server.target()).await?];
 

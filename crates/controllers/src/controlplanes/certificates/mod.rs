@@ -349,7 +349,6 @@ impl<'a> Planner<'a> {
     }
 
     fn reject(&mut self, kind: SecretKind, fault: impl Display) {
-        let kind = kind;
         let message = format!("Secret {} is invalid: {fault}; correct the Secret", self.input.plane.secret_name(kind));
         self.faults.insert(kind, Problem::new(Reason::CAInvalid, message));
     }

@@ -93,8 +93,8 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::requests::MAX_FINDINGS;
     use crate::requests::findings::Audience;
+    use crate::requests::findings::MAX_FINDINGS;
     use crate::requests::select::Placement;
     use crate::requests::snapshot::{Object, live_tenants};
 

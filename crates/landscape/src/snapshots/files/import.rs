@@ -196,7 +196,7 @@ impl Import<'_> {
         // This write makes the controller look, and fails if the snapshot has given up meanwhile.
         self.renew(self.manifest.total_bytes()).await?;
 
-        let mut report = ImportReport { warnings: objects.warnings(), ..ImportReport::default() };
+        let mut report = ImportReport { warnings: objects.warnings() };
         report.warnings.extend(self.describe_differences());
         Ok(report)
     }

@@ -147,7 +147,7 @@ async fn format_1_is_readable() {
 #[tokio::test(start_paused = true)]
 async fn invalid_object_fails_the_import_or_is_left_out() {
     let fixture = Fixture::new().await;
-    let mut skipping = ImportOptions { skips_invalid: true, ..ImportOptions::default() };
+    let skipping = ImportOptions { skips_invalid: true, ..ImportOptions::default() };
     for (resource, object, expected) in [
         ("configmaps", json!({"data": {"hidden/key": ""}}), "hidden/key"),
         ("configmaps", json!({"metadata": {"name": "../extra"}}), "metadata.name"),
@@ -263,7 +263,7 @@ async fn damage_under_a_correct_checksum_is_refused_or_yields_valid_objects() {
             _ => damage(rng, &mut payloads[index]),
         }
         payloads.retain(|payload| !payload.is_empty());
-        let mut options = ImportOptions { skips_invalid: rng.percent(50), ..ImportOptions::default() };
+        let options = ImportOptions { skips_invalid: rng.percent(50), ..ImportOptions::default() };
         match fixture.import(body(&seal(&payloads), 4096), &options).await {
             Ok(imported) => {
                 let is_named = |object: &Value| object.has("metadata.name") && object.has("metadata.uid");
@@ -284,8 +284,7 @@ async fn crd_that_is_left_out_defines_no_kind() {
     let crd = recorded.replace("widget", "gadget").replace("Widget", "Gadget");
     let gadget = json!({"metadata": {"name": "extra", "namespace": "default", "uid": "extra"}});
     let upload = with_records(vec![crd, format!("Ogadgets.example.com\n{gadget}")]);
-    let mut skipping = ImportOptions::default();
-    skipping.skips_invalid = true;
+    let skipping = ImportOptions { skips_invalid: true, ..ImportOptions::default() };
 
     let Imported { objects, warnings, .. } = Fixture::new().await.import(upload, &skipping).await.unwrap();
     assert_eq!(objects.len(), 6);
@@ -318,7 +317,7 @@ async fn reservations_of_one_namespace_leave_storage_for_its_neighbors() {
     let unlimited = TenantLimits { max_objects: 1 << 40, max_bytes: 1 << 40 };
     fixture.snapshots.quotas.defaults.set(unlimited).unwrap();
     let entries = receive(&fixture, "team", &user, body(RECORDING, 4096)).await.unwrap().kept;
-    let mut limits = ShareLimits { memory: Some(128 << 20), ..ShareLimits::default() };
+    let limits = ShareLimits { memory: Some(128 << 20), ..ShareLimits::default() };
     fixture.snapshots.server.set_share_limits(limits);
     assert_eq!(fixture.snapshots.server.share_limits(), limits);
 
