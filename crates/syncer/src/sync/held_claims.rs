@@ -2,16 +2,20 @@
 //!
 //! # Guarantees
 //! - The host's claim is deleted only after a read of the store has shown no holder, whether or not the Pods run.
-//! - No sleep or hold stops a Pod that is the last protection of a volume on the host.
+//! - No sleep or hold stops a Pod that is the last protection of a volume on the host, or that its Job may
+//!   delete together with the last hold on a claim.
 
 use allotment_controllers::framework::ReconcileError;
-use allotment_store::StoreError;
+use allotment_store::{StoreError, Tenant};
 use allotment_workloads::{Kind, Object};
 
 use super::state::ClusterState;
 use super::{Result, Scope, Syncer, Work};
 use crate::names::{Source, VirtualCluster};
-use crate::translate::claim_deletion::{Stake, describe_loss, is_doomed, is_holder};
+use crate::replica::Sources;
+use crate::translate::claim_deletion::{
+    Stake, describe_loss, describe_release, is_doomed, is_holder, may_vanish_when_stopped,
+};
 use crate::{cache, replica};
 
 const CLAIM: Kind = Kind::PersistentVolumeClaim;
@@ -29,8 +33,8 @@ impl Scope<'_> {
 
         if !holder.is_terminating() {
             let message = format!(
-                "the claim is deleted, but keeps its data until Pod {} is deleted too; to save the data, take a \
-                 snapshot with --with-volumes",
+                "the claim is deleted, but keeps its data until Pod {} is deleted too; to save the data, run `allot \
+                 create snapshot --with-volumes`, or remove the claim's finalizers to undo the deletion",
                 holder.name()
             );
             self.warn(CLAIM, claim, "DeletionPostponed", &message).await;
@@ -52,9 +56,21 @@ impl Scope<'_> {
         Ok(None)
     }
 
-    /// Returns whether the host would erase a volume if a Pod lost its copy.
-    pub(super) fn is_last_protection(&self, pod: &Object, copy: &Object) -> bool {
-        !copy.is_terminating() && describe_loss(pod, &self.syncer.doomed_claims(&self.cluster.namespace)).is_some()
+    /// Returns whether a volume could be erased if a Pod lost its copy.
+    pub(super) async fn is_last_protection(&self, pod: &Object, copy: &Object) -> Result<bool> {
+        if copy.is_terminating() {
+            return Ok(false);
+        }
+        if describe_loss(pod, &self.syncer.doomed_claims(&self.cluster.namespace)).is_some() {
+            return Ok(true);
+        }
+        if !may_vanish_when_stopped(pod) {
+            return Ok(false);
+        }
+
+        let sources = &self.syncer.leader.replica.sources;
+        let deleted = sources.deleted_claims(&self.cluster.tenant).await.map_err(ReconcileError::other)?;
+        Ok(describe_release(pod, &deleted).is_some())
     }
 }
 
@@ -73,15 +89,34 @@ impl Syncer {
     /// Describes the data that a stop of a cluster's Pods would erase, according to the cache.
     pub(crate) async fn find_loss(&self, cluster: &VirtualCluster) -> std::result::Result<Option<String>, StoreError> {
         let doomed = self.doomed_claims(&cluster.namespace);
-        if doomed.is_empty() {
-            return Ok(None);
-        }
-        self.leader.replica.sources.find_map(&cluster.tenant, Kind::Pod, |pod| describe_loss(pod, &doomed)).await
+        self.leader.replica.sources.find_loss(&cluster.tenant, &doomed).await
     }
 
     fn doomed_claims(&self, namespace: &str) -> Vec<Object> {
         let texts = self.cache.texts(CLAIM, namespace, usize::MAX);
         let terminating = texts.iter().filter(|text| text.contains("\"deletionTimestamp\""));
         terminating.filter_map(|text| cache::parse(text)).filter(is_doomed).collect()
+    }
+}
+
+impl Sources {
+    /// Describes the data that a stop of a tenant's Pods could erase. `doomed` are claims on its host.
+    pub(crate) async fn find_loss(
+        &self,
+        tenant: &Tenant,
+        doomed: &[Object],
+    ) -> std::result::Result<Option<String>, StoreError> {
+        let deleted = self.deleted_claims(tenant).await?;
+        if doomed.is_empty() && deleted.is_empty() {
+            return Ok(None);
+        }
+        self.find_map(tenant, Kind::Pod, |pod| describe_loss(pod, doomed).or_else(|| describe_release(pod, &deleted)))
+            .await
+    }
+
+    async fn deleted_claims(&self, tenant: &Tenant) -> std::result::Result<Vec<Object>, StoreError> {
+        let entries = self.entries(tenant, CLAIM, None).await?;
+        let claims = entries.iter().filter_map(|entry| replica::parse(&entry.body()));
+        Ok(claims.filter(Object::is_terminating).collect())
     }
 }

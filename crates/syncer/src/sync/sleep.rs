@@ -61,9 +61,15 @@ impl Scope<'_> {
 
     /// Takes the next step if a Pod must stop for a sleep. Returns whether it has. Each step causes the next reconcile.
     pub(super) async fn stop_if_asleep(&self, source: &Source, pod: &Object, copy: Option<&Object>) -> Result<bool> {
-        if !self.must_stop(pod) || copy.is_some_and(|copy| self.is_last_protection(pod, copy)) {
+        if !self.must_stop(pod) {
             return Ok(false);
         }
+        if let Some(copy) = copy
+            && self.is_last_protection(pod, copy).await?
+        {
+            return Ok(false);
+        }
+
         let mut copy = copy.cloned();
         // The cache can lack a copy that has just been created.
         if copy.is_none() && runs_to_completion(pod) && !is_stopped(pod) {

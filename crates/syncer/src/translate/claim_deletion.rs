@@ -6,11 +6,11 @@
 use allotment_fields::Fields as _;
 use allotment_machinery::json::Value;
 use allotment_volumes::is_unfilled;
-use allotment_workloads::{Kind, Object, names_claim};
+use allotment_workloads::{Kind, Object, is_finished, names_claim};
 
 use super::pod::References;
 use super::remove_annotation;
-use super::stop::is_stopped;
+use super::stop::{is_stopped, runs_to_completion};
 use super::volume_history::{has_left_a_volume, holds_data};
 use crate::views::{Claim, Pod};
 
@@ -119,6 +119,28 @@ pub(crate) fn describe_loss(pod: &Object, doomed: &[Object]) -> Option<String> {
     ))
 }
 
+/// Returns whether a stop would fail a Pod whose controller can then delete it, as a Job with a time to live does.
+pub(crate) fn may_vanish_when_stopped(pod: &Object) -> bool {
+    let is_running = Pod(pod).has_node() && !is_finished(pod) && !is_stopped(pod) && !pod.is_terminating();
+    is_running && runs_to_completion(pod) && pod.controller().is_some()
+}
+
+/// Describes the data that the stop of a Job's Pod would release. `deleted` are terminating claims of the tenant.
+pub(crate) fn describe_release(pod: &Object, deleted: &[Object]) -> Option<String> {
+    if !may_vanish_when_stopped(pod) {
+        return None;
+    }
+
+    let namespace = pod.namespace();
+    let is_held = |claim: &&Object| claim.namespace() == namespace && has_wanted_data(claim) && names_claim(pod, claim);
+    let claim = deleted.iter().find(is_held)?.name();
+    Some(format!(
+        "claim {namespace}/{claim} is deleted, and loses its data if the Job of Pod {namespace}/{} fails and deletes that \
+         Pod; undo the deletion by removing the claim's finalizers, or delete the Job",
+        pod.name()
+    ))
+}
+
 #[cfg(test)]
 mod tests {
     use jiff::Timestamp;
@@ -213,6 +235,21 @@ mod tests {
 
             let copied = edited(&claim, |claim| _ = copy_rule("persistentvolumeclaims").unwrap()(claim));
             assert_eq!(copied.is_terminating(), !is_wanted, "{finalizer}");
+        }
+    }
+
+    #[test]
+    fn only_the_running_pod_of_a_job_can_release_a_claim_by_stopping() {
+        let deleted = [deleted_claim(FINALIZER)];
+        let server = pod(0, PERSISTENT, Some("node"));
+        let bare = edited(&server, |pod| pod.set("spec.restartPolicy", "Never"));
+        let owners = allotment_machinery::json!([{"kind": "Job", "name": "import", "uid": "job", "controller": true}]);
+        let of_job = edited(&bare, |pod| pod.set("metadata.ownerReferences", owners.clone()));
+        let finished = edited(&of_job, |pod| pod.set("status.phase", "Succeeded"));
+
+        assert!(describe_release(&of_job, &deleted).unwrap().starts_with("claim shop/web-data is deleted"));
+        for pod in [server, bare, finished] {
+            assert_eq!(describe_release(&pod, &deleted), None);
         }
     }
 

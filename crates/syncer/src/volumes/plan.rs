@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use allotment_core::requests::Filling;
 use allotment_fields::Fields as _;
 use allotment_machinery::json::Value;
+use allotment_store::StoreError;
 use allotment_volumes::{Claim, ClaimUse, Failure, Group, Place, Placement, PodUse, is_unfilled};
 use allotment_workloads::{Kind, Object};
 use tracing::warn;
@@ -12,7 +13,7 @@ use tracing::warn;
 use super::Volumes;
 use crate::names::{SOURCE_UID, Source, VirtualCluster};
 use crate::replica::parse;
-use crate::translate::claim_deletion::{describe_loss, is_doomed};
+use crate::translate::claim_deletion::is_doomed;
 use crate::translate::pod::References;
 use crate::translate::scheduling;
 use crate::translate::volume_history::{Left, holds_data};
@@ -75,13 +76,11 @@ impl Volumes {
         Ok(Plan { groups: allotment_volumes::group(&uses, &pods), claims, copies })
     }
 
-    /// Fails if the stop of a Pod would let the host erase the volume of one of these claims.
+    /// Fails if the stop of a Pod could erase a volume. `doomed` are claims on the cluster's host.
     async fn check_doomed(&self, cluster: &VirtualCluster, doomed: &[Object]) -> Result<(), Failure> {
-        if doomed.is_empty() {
-            return Ok(());
-        }
-        let losses = self.objects(cluster, Kind::Pod, |pod| describe_loss(&pod, doomed)).await?;
-        losses.into_iter().next().map_or(Ok(()), |loss| Err(Failure::permanent(loss)))
+        let found = self.replica.sources.find_loss(&cluster.tenant, doomed).await;
+        let loss = found.map_err(|error| unreadable(cluster, &error))?;
+        loss.map_or(Ok(()), |loss| Err(Failure::permanent(loss)))
     }
 
     /// Maps the objects of a cluster, with one of them parsed at a time.
@@ -91,12 +90,15 @@ impl Volumes {
         kind: Kind,
         map: impl Fn(Object) -> Option<T>,
     ) -> Result<Vec<T>, Failure> {
-        let entries = self.replica.sources.entries(&cluster.tenant, kind, None).await.map_err(|error| {
-            warn!(cluster = %cluster.key, %error, "failed to read the objects for a transfer");
-            Failure::transient("the cluster's objects cannot be read; the platform's log has details")
-        })?;
+        let listed = self.replica.sources.entries(&cluster.tenant, kind, None).await;
+        let entries = listed.map_err(|error| unreadable(cluster, &error))?;
         Ok(entries.iter().filter_map(|entry| map(parse(&entry.body())?)).collect())
     }
+}
+
+fn unreadable(cluster: &VirtualCluster, error: &StoreError) -> Failure {
+    warn!(cluster = %cluster.key, %error, "failed to read the objects for a transfer");
+    Failure::transient("the cluster's objects cannot be read; the platform's log has details")
 }
 
 /// Groups a tenant's claims by its Pods alone, as for the objects of a file.

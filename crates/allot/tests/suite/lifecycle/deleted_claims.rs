@@ -1,6 +1,7 @@
 //! Claims that are deleted while a Pod uses them. Their data must outlast every stop that the platform makes.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Pod};
 use kube::api::{DeleteParams, ListParams, LogParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt as _};
@@ -152,6 +153,37 @@ async fn snapshot_move_and_drain_copy_a_deleted_claim() {
     until("the volume is gone", async || !old.volumes().await.contains(&volume)).await;
     wait_for(&claims(&dev), CLAIM, |claim| claim.metadata.deletion_timestamp.is_none()).await;
     assert!(old.volume(&dev, CLAIM).await.is_empty());
+}
+
+/// A stop fails the Job, whose time to live then deletes the Pod that holds the claim.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_stop_fails_a_job_that_holds_a_deleted_claim() {
+    external_in_soak!();
+    let fixture = Fixture::new().await;
+    let host = Host::add(&fixture, "lab").await;
+    let jane = fixture.member("jane", "--team shop");
+    let dev = jane.cluster("dev --pods").await;
+
+    let claims = claims(&dev);
+    create(&claims, json!({"metadata": {"name": "rows"}, "spec": claim_spec()})).await;
+    let template = json!({"spec": spec_with_claim("import", "Never", "rows")});
+    let job = json!({"backoffLimit": 0, "ttlSecondsAfterFinished": 0, "template": template});
+    create(&Api::<Job>::default_namespaced(dev.clone()), json!({"metadata": {"name": "import"}, "spec": job})).await;
+    until("the Job runs", async || values::<Pod>(&dev, "/status/phase").await == [json!("Running")]).await;
+    delete_claim(&claims, "rows").await;
+    let volumes = host.volumes().await;
+
+    let loss = "claim default/rows is deleted, and loses its data if the Job of Pod default/import-";
+    jane.is_denied("create snapshot rescue --cluster dev --with-volumes --interrupt-jobs", loss);
+    jane.cannot("sleep cluster dev --timeout 5s", loss);
+    assert_eq!(host.volumes().await, volumes);
+
+    // After the advice, the cluster sleeps. Its Job ends, and its data stays.
+    let patch = Patch::Merge(json!({"metadata": {"finalizers": null}}));
+    claims.patch("rows", &PatchParams::default(), &patch).await.expect("a patch");
+    wait_for_event(&dev, "ClaimRecovered").await;
+    jane.can("sleep cluster dev", "sleeps");
+    assert_eq!(host.volumes().await, volumes);
 }
 
 /// Release 0.5 deletes the host's claim at once, and leaves its data to the protection of the host's Pod.
