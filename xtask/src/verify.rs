@@ -30,7 +30,7 @@ pub(crate) struct Options {
     /// Run only the soak jobs whose name contains this text; repeatable
     #[arg(long, value_name = "FILTER", requires = "soak")]
     only: Vec<String>,
-    /// Also run rustdoc, install from the packages, and compare the public API with the last release
+    /// Also run rustdoc, and install from the packages
     #[arg(long)]
     release: bool,
 }

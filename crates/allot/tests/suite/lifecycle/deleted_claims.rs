@@ -181,7 +181,7 @@ async fn no_stop_fails_a_job_that_holds_a_deleted_claim() {
     // After the advice, the cluster sleeps. Its Job ends, and its data stays.
     let patch = Patch::Merge(json!({"metadata": {"finalizers": null}}));
     claims.patch("rows", &PatchParams::default(), &patch).await.expect("a patch");
-    wait_for_event(&dev, "ClaimRecovered").await;
+    wait_for_event(&dev, "the host has a volume for this claim").await;
     jane.can("sleep cluster dev", "sleeps");
     assert_eq!(host.volumes().await, volumes);
 }
