@@ -385,7 +385,6 @@ async fn upgrade_adds_a_ceiling_only_to_unedited_default_purposes() {
     for (name, has_ceiling) in [("platform", true), ("onboarding", false)] {
         assert_eq!(purposes.get(name).await.expect("a Purpose").spec.permission_ceiling.is_some(), has_ceiling);
     }
-    let purposes = Api::<allotment_api::requests::Purpose>::all(purposes.into_client());
     let upgraded = purposes.get("platform").await.expect("a Purpose");
     assert_eq!(upgraded.spec.tenant_api_groups, [], "an upgrade must not permit API groups");
 }

@@ -29,9 +29,12 @@ pub(super) async fn upgrade(client: &Client, manager: &str, defaults: Vec<Manife
         if default.spec.permission_ceiling.is_none() || !is_unprotected(&stored.spec) {
             continue;
         }
+
+        // Those versions had no description and no API groups.
         let mut unedited = PurposeSpec {
             permission_ceiling: None,
             description: stored.spec.description.clone(),
+            tenant_api_groups: stored.spec.tenant_api_groups.clone(),
             ..default.spec.clone()
         };
         // Those versions did not prefer compute either. The upgrade does not add that, because it would move requests.

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::host::Host;
 use super::{admin, pod_spec, request, run_database, run_pod, values, wait_for_event, wait_for_phase};
 use crate::harness::{
-    client_without_retries, create, create_namespace, external_in_soak, until, wait_for, wait_for_deletion,
+    client_without_retries, create, create_namespace, eventually, external_in_soak, until, wait_for, wait_for_deletion,
 };
 use crate::teams::Fixture;
 
@@ -169,7 +169,11 @@ async fn no_stop_fails_a_job_that_holds_a_deleted_claim() {
     let template = json!({"spec": spec_with_claim("import", "Never", "rows")});
     let job = json!({"backoffLimit": 0, "ttlSecondsAfterFinished": 0, "template": template});
     create(&Api::<Job>::default_namespaced(dev.clone()), json!({"metadata": {"name": "import"}, "spec": job})).await;
-    until("the Job runs", async || values::<Pod>(&dev, "/status/phase").await == [json!("Running")]).await;
+    eventually(async || {
+        let pods = Api::<Pod>::default_namespaced(dev.clone()).list(&ListParams::default()).await.expect("a list");
+        pods.iter().any(|pod| json!(pod.status)["phase"] == "Running").then_some(()).ok_or(json!(pods.items))
+    })
+    .await;
     delete_claim(&claims, "rows").await;
     let volumes = host.volumes().await;
 

@@ -222,7 +222,7 @@ fn scheduler_follows_the_api_server_unless_it_has_a_version_or_channel() {
         (json!({"controlPlane": "c", "version": "1.37.0"}), "kube-scheduler 1.37.0 is newer than the API server"),
     ] {
         let mut component = Component::from(object::<NestedScheduler>("c", spec));
-        component.metadata.annotations.as_mut().unwrap().insert(names::RESOLVED_VERSION.into(), "1.35.4".into());
+        component.metadata.annotations.get_or_insert_default().insert(names::RESOLVED_VERSION.into(), "1.35.4".into());
         let plan = decide_update(&component, Ok("1.36.3".into()), Some((ComponentKind::ApiServer, "1.36.3")), |_| {
             Ok(workload(ComponentKind::Scheduler, &[]))
         });
