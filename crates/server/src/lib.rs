@@ -27,5 +27,6 @@ mod storage;
 pub mod store_errors;
 mod strict_defaults;
 pub mod transfer;
+mod upgrade;
 mod usage;
 mod webhooks;

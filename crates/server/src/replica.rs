@@ -58,7 +58,7 @@ use crate::metrics::Metrics;
 use crate::storage::{self, Claimed};
 use crate::transfer::restored;
 use crate::webhooks::{Endpoints, Webhooks};
-use crate::{etcd, fatal, openmcp, rejections, usage, webhooks};
+use crate::{etcd, fatal, openmcp, rejections, upgrade, usage, webhooks};
 
 /// Time to wait for the Lease before starting as a standby.
 const STANDBY_DELAY: Duration = Duration::from_secs(1);
@@ -229,8 +229,11 @@ impl Replica {
                 None => Arc::new(move || data_dir_id(&dir)),
             };
             let elector = external.leader_elector(LeaseTiming::new(options.lease_duration), store_id);
-            let elector = elector.with_data_dir_record(DATA_DIR_RECORD);
+            let mut elector = elector.with_data_dir_record(DATA_DIR_RECORD);
             let tasks = Tasks::default();
+            if let Some(claimed) = &claimed {
+                elector = elector.only_after(upgrade::finish(&tasks, &claimed.storage));
+            }
             let metrics = Metrics::new(options.rejections);
             let is_strict =
                 webhooks::track_strict_defaults(&tasks, &options.client, &external, is_shared_address).await?;

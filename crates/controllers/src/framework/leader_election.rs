@@ -145,6 +145,8 @@ pub struct LeaderElector {
     data_dir_record: Option<String>,
     /// Earliest time to acquire the Lease. Until then the elector only observes it.
     not_before: Option<Instant>,
+    /// The elector also only observes the Lease until this token is cancelled.
+    permission: Option<CancellationToken>,
 }
 
 impl fmt::Debug for LeaderElector {
@@ -190,6 +192,7 @@ impl LeaderElector {
             data_dir_id: Arc::new(|| None),
             data_dir_record: None,
             not_before: None,
+            permission: None,
         }
     }
 
@@ -233,6 +236,12 @@ impl LeaderElector {
     #[must_use]
     pub fn not_before(&self, when: Instant) -> Self {
         LeaderElector { not_before: Some(when), ..self.clone() }
+    }
+
+    /// Makes the elector leave the Lease to other candidates until `permission` is cancelled.
+    #[must_use]
+    pub fn only_after(self, permission: CancellationToken) -> Self {
+        LeaderElector { permission: Some(permission), ..self }
     }
 
     /// Waits until this process holds the Lease or `stop` is cancelled. Errors are logged and retried. Cancels
@@ -340,7 +349,9 @@ impl LeaderElector {
         if !free {
             return Ok(Attempt::Held);
         }
-        if self.not_before.is_some_and(|when| started.monotonic < when) {
+        let backs_off = self.not_before.is_some_and(|when| started.monotonic < when);
+        let lacks_permission = self.permission.as_ref().is_some_and(|token| !token.is_cancelled());
+        if backs_off || lacks_permission {
             return Ok(Attempt::Deferred);
         }
         let params = params();

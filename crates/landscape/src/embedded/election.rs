@@ -40,13 +40,21 @@ enum TermEnd {
 
 impl Landscape {
     /// Takes part in leader election, and runs the controllers while this replica leads. Returns when it is ready as
-    /// the leader or as a standby. `identity` must be unique and never reused.
+    /// the leader or as a standby. `identity` must be unique and never reused. The replica does not lead before
+    /// `may_lead` is cancelled.
     ///
     /// Stopping `tasks` releases the Lease, so stop them before the API server.
-    pub async fn run_replica(self, tasks: &Tasks, settings: Settings, identity: String, timing: LeaseTiming) {
+    pub async fn run_replica(
+        self,
+        tasks: &Tasks,
+        settings: Settings,
+        identity: String,
+        timing: LeaseTiming,
+        may_lead: CancellationToken,
+    ) {
         let client = self.client.clone();
         let env = self.clusters.env().clone();
-        let elector = LeaderElector::new(client, SYSTEM_NAMESPACE, LEASE, identity, env, timing);
+        let elector = LeaderElector::new(client, SYSTEM_NAMESPACE, LEASE, identity, env, timing).only_after(may_lead);
         self.clusters.serve_pods(tasks, &self.optional);
         let started = CancellationToken::new();
         let candidate = Arc::new(Candidate { landscape: self, settings, started: started.clone() });

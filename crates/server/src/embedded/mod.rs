@@ -38,6 +38,7 @@ use crate::env::system_env;
 use crate::storage::{self, Claimed, Storage};
 use crate::{
     etcd, fatal, fleets, listen, openmcp, outputs, replica, service, shared_identity, strict_defaults, transfer,
+    upgrade,
 };
 
 /// The options for starting a [`PlatformServer`].
@@ -141,9 +142,9 @@ impl PlatformServer {
             let (platform, landscape, credentials) =
                 PlatformServer::serve(Usage::Permanent, options, failure_signal).await?;
             if platform.is_replica() {
-                landscape
-                    .run_replica(&platform.election, settings, replica::lease_identity(&system_env()), timing)
-                    .await;
+                let identity = replica::lease_identity(&system_env());
+                let may_lead = upgrade::finish(&platform.tasks, &platform.store);
+                landscape.run_replica(&platform.election, settings, identity, timing, may_lead).await;
             } else {
                 landscape.supervise_controllers(&platform.tasks, settings).await;
             }

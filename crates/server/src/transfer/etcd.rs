@@ -148,6 +148,8 @@ impl Location for EtcdLocation {
         if self.content().await? == Content::Platform {
             return Err(taken(self));
         }
+        // The prefix can be the source of a migration under an earlier release.
+        self.store.raise_format().await?;
         self.set_marker(marker).await.with_context(|| cannot_write(self))?;
         // Only opening a store can raise its revisions.
         self.close().await;

@@ -52,12 +52,10 @@ use writer::{Command, SpaceGauge, Writer};
 const FORMAT: &str = "FORMAT";
 const FORMAT_TMP: &str = "FORMAT.tmp";
 const FORMAT_PREFIX: &str = "allotment-store ";
-pub(crate) const FORMAT_VERSION: u32 = 2;
-/// Format 2 with encrypted frames. Only a directory that is opened with a keyring gets this version.
-const ENCRYPTED_FORMAT_VERSION: u32 = 3;
-/// Formats 2 and 3 with bases. A directory gets one of them with its first base, and keeps it.
-const BASES_FORMAT_VERSION: u32 = 4;
-const ENCRYPTED_BASES_FORMAT_VERSION: u32 = 5;
+/// The format that this release writes. Opening a directory raises its format, so that earlier releases refuse it.
+pub(crate) const FORMAT_VERSION: u32 = 6;
+/// The same format with encrypted frames. Only a directory that is opened with a keyring gets this version.
+const ENCRYPTED_FORMAT_VERSION: u32 = 7;
 const LOCK: &str = "lock";
 const SNAPSHOT_TMP: &str = "snapshot.tmp";
 const LOG_TMP: &str = "log.tmp";
@@ -66,13 +64,8 @@ const LOG_TMP: &str = "log.tmp";
 const QUEUE_CAPACITY: usize = 1024;
 
 /// Returns the format in which the store writes to `files`.
-fn format_version(files: &dyn Files, allows_bases: bool) -> u32 {
-    match (allows_bases, files.keyring().is_some()) {
-        (false, false) => FORMAT_VERSION,
-        (false, true) => ENCRYPTED_FORMAT_VERSION,
-        (true, false) => BASES_FORMAT_VERSION,
-        (true, true) => ENCRYPTED_BASES_FORMAT_VERSION,
-    }
+fn format_version(files: &dyn Files) -> u32 {
+    if files.keyring().is_some() { ENCRYPTED_FORMAT_VERSION } else { FORMAT_VERSION }
 }
 
 fn log_name(first: u64) -> String {

@@ -14,10 +14,7 @@ use super::frame::{Frames, HEADER_LEN};
 use super::rescue::{MAX_REPORTED_GAPS, rescue};
 use super::snapshot::Loader;
 use super::tail::DamagedTail;
-use super::{
-    BASES_FORMAT_VERSION, ENCRYPTED_BASES_FORMAT_VERSION, ENCRYPTED_FORMAT_VERSION, FORMAT, FORMAT_PREFIX, FORMAT_TMP,
-    FORMAT_VERSION, LOCK,
-};
+use super::{ENCRYPTED_FORMAT_VERSION, FORMAT, FORMAT_PREFIX, FORMAT_TMP, FORMAT_VERSION, LOCK};
 use super::{OpenError, Report, SegmentReport, log_name, log_revision, snapshot_revision};
 use crate::history::{Change, HistoryLimits};
 use crate::objects::name_of;
@@ -67,14 +64,14 @@ pub(super) async fn detect_format(files: &dyn Files) -> Result<Option<u32>, Open
     let text = String::from_utf8_lossy(&text);
     let version = text.strip_prefix(FORMAT_PREFIX).and_then(|version| version.trim_end().parse::<u32>().ok());
     match version {
-        Some(format @ (1..=FORMAT_VERSION | BASES_FORMAT_VERSION)) => Ok(Some(format)),
-        Some(ENCRYPTED_FORMAT_VERSION | ENCRYPTED_BASES_FORMAT_VERSION) if files.keyring().is_some() => Ok(version),
-        Some(ENCRYPTED_FORMAT_VERSION | ENCRYPTED_BASES_FORMAT_VERSION) => {
+        Some(1 | 2 | 4 | FORMAT_VERSION) => Ok(version),
+        Some(3 | 5 | ENCRYPTED_FORMAT_VERSION) if files.keyring().is_some() => Ok(version),
+        Some(3 | 5 | ENCRYPTED_FORMAT_VERSION) => {
             let cause = "the store is encrypted; pass its key file as --encryption-key-file";
             Err(io(files, "read", "")(io::Error::other(cause)))
         }
-        Some(found) if found > ENCRYPTED_BASES_FORMAT_VERSION => {
-            Err(OpenError::Newer { path: files.path(""), found, supported: ENCRYPTED_BASES_FORMAT_VERSION })
+        Some(found) if found > ENCRYPTED_FORMAT_VERSION => {
+            Err(OpenError::Newer { path: files.path(""), found, supported: ENCRYPTED_FORMAT_VERSION })
         }
         _ => Err(OpenError::Format { path: files.path(FORMAT) }),
     }

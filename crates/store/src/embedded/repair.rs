@@ -13,7 +13,7 @@ use super::frame::{self, Header};
 use super::recover::{self, Damage, Losses, Recovered};
 use super::snapshot::StoreSnapshot;
 use super::writer::{empty_frame, write_format};
-use super::{BASES_FORMAT_VERSION, FORMAT, LOG_TMP, OpenError, SNAPSHOT_TMP, lock, log_name, snapshot_name};
+use super::{FORMAT, LOG_TMP, OpenError, SNAPSHOT_TMP, lock, log_name, snapshot_name};
 use crate::history::HistoryLimits;
 use crate::key::REVISION_BUMP;
 use crate::record::{BUMP, put_number};
@@ -56,8 +56,7 @@ pub(super) async fn apply(files: &Arc<dyn Files>, restored: bool) -> Result<Repa
     let Some(target) = repair.jumps_to else { return Ok(repair) };
     let failed = |source| OpenError::Io { action: "repair", path: files.path(""), source };
     // The repair writes in the current format.
-    let allows_bases = recover::detect_format(&**files).await? >= Some(BASES_FORMAT_VERSION);
-    write_format(&**files, allows_bases).await.map_err(failed)?;
+    write_format(&**files).await.map_err(failed)?;
     quarantine_and_bump(&**files, &recovered, damage.as_ref(), target).await.map_err(failed)?;
     Ok(repair)
 }

@@ -23,8 +23,8 @@ use super::frame;
 use super::recover::{self, Recovered};
 use super::snapshot::StoreSnapshot;
 use super::{
-    BASES_FORMAT_VERSION, FORMAT, FORMAT_PREFIX, FORMAT_TMP, OpenError, Options, Report, SNAPSHOT_TMP, format_version,
-    lock, log_name, snapshot_name, spawn,
+    FORMAT, FORMAT_PREFIX, FORMAT_TMP, OpenError, Options, Report, SNAPSHOT_TMP, format_version, lock, log_name,
+    snapshot_name, spawn,
 };
 use crate::history::Change;
 use crate::key::is_base;
@@ -59,7 +59,6 @@ pub(super) struct Opened {
     len: u64,
     snapshot_len: u64,
     templates: BTreeSet<String>,
-    allows_bases: bool,
 }
 
 /// Loads the directory and cleans up after a crash. Initializes the directory if it is new.
@@ -77,14 +76,13 @@ pub(super) async fn open(files: Arc<dyn Files>, options: Options) -> Result<(Ope
     let path = files.path(&recovered.log);
     let prepared = prepare_log(&*files, &recovered, new).await;
     let (log, len) = prepared.map_err(|source| OpenError::Io { action: "recover", path, source })?;
-    let allows_bases = format >= Some(BASES_FORMAT_VERSION);
-    if format.is_some_and(|format| format < format_version(&*files, allows_bases)) {
-        let upgraded = write_format(&*files, allows_bases).await;
+    if format.is_some_and(|format| format < format_version(&*files)) {
+        let upgraded = write_format(&*files).await;
         upgraded.map_err(|source| OpenError::Io { action: "write", path: files.path(FORMAT), source })?;
     }
     let Recovered { state, log: name, snapshot_len, is_stale, report, .. } = recovered;
     let templates = state.templates.keys().cloned().collect();
-    let mut opened = Opened { files, options, log, name, len, snapshot_len, templates, allows_bases };
+    let mut opened = Opened { files, options, log, name, len, snapshot_len, templates };
     if is_stale {
         opened.encrypt(&state).await?;
     }
@@ -93,13 +91,13 @@ pub(super) async fn open(files: Arc<dyn Files>, options: Options) -> Result<(Ope
 
 async fn initialize(files: &dyn Files) -> io::Result<()> {
     create_segment(files, 1).await?;
-    write_format(files, false).await
+    write_format(files).await
 }
 
 /// Atomically sets `FORMAT` to the current version, which is a superset of the older ones.
-pub(super) async fn write_format(files: &dyn Files, allows_bases: bool) -> io::Result<()> {
+pub(super) async fn write_format(files: &dyn Files) -> io::Result<()> {
     let mut format = files.create(FORMAT_TMP).await?;
-    format.write(format!("{FORMAT_PREFIX}{}\n", format_version(files, allows_bases)).as_bytes()).await?;
+    format.write(format!("{FORMAT_PREFIX}{}\n", format_version(files)).as_bytes()).await?;
     format.sync().await?;
     files.rename(FORMAT_TMP, FORMAT).await?;
     files.sync_folder().await
@@ -182,7 +180,6 @@ pub(super) struct Writer {
     /// IDs of the templates that are already on disk.
     templates: BTreeSet<String>,
     /// Whether the format on disk allows bases.
-    allows_bases: bool,
     /// Reusable frame buffer.
     buffer: Vec<u8>,
     /// Log size in bytes that triggers the next snapshot.
@@ -202,7 +199,7 @@ impl Writer {
         read_only_reason: Arc<OnceLock<Arc<str>>>,
         space: Arc<SpaceGauge>,
     ) -> Self {
-        let Opened { files, options, log, name, len, snapshot_len, templates, allows_bases } = opened;
+        let Opened { files, options, log, name, len, snapshot_len, templates } = opened;
         Writer {
             files,
             shared,
@@ -213,7 +210,6 @@ impl Writer {
             reserved: len,
             needs_seal: true,
             templates,
-            allows_bases,
             buffer: Vec::new(),
             snapshot_at: options.snapshot_after_bytes.max(snapshot_len),
             options,
@@ -411,14 +407,6 @@ impl Writer {
     async fn append(&mut self, batch: &mut Batch) -> Result<(), StoreError> {
         if let Some(reason) = self.read_only_reason.get() {
             return Err(StoreError::ReadOnly { reason: reason.clone() });
-        }
-        if !self.allows_bases && matches!(&batch.changes[..], [Change::Instantiated(tenant, _)] if tenant.is_base()) {
-            let upgraded = write_format(&*self.files, true).await;
-            upgraded.map_err(|error| match error.kind() {
-                ErrorKind::StorageFull | ErrorKind::QuotaExceeded => StoreError::disk_full(),
-                _ => StoreError::ReadOnly { reason: self.fail("upgrading the format", &error) },
-            })?;
-            self.allows_bases = true;
         }
         frame::finalize_for(&*self.files, &mut batch.frame, batch.first, batch.changes.len() as u32);
         let end = self.len + batch.frame.len() as u64;

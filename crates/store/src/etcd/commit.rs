@@ -131,10 +131,6 @@ impl Engine {
                 let base = Tenant::logical(&template.id);
                 (Some(Compare::exists(self.layout.tenant(&base))), Some(RequestOp::put(self.layout.copied(&base), "")))
             }
-            Proposal::Instantiate { tenant, .. } if tenant.is_base() && !mirror.allows_bases => {
-                let upgrade = RequestOp::put(self.layout.meta(), mirror.meta.encode_upgraded());
-                (Some(Compare::modified_at(self.layout.meta(), mirror.meta.written_at)), Some(upgrade))
-            }
             _ => (None, None),
         })
     }

@@ -13,10 +13,8 @@ use crate::body::{Body, Content};
 use crate::history::SharedTemplate;
 use crate::{Entry, Key, Keyring, Resource, Revision, Template, Tenant};
 
-/// The version of this layout.
-const FORMAT: u32 = 1;
-/// The version that a store gets with its first base.
-const BASES_FORMAT: u32 = 2;
+/// The format of a new store. A store of an earlier release gets it from [`super::Etcd::raise_format`].
+pub(super) const FORMAT: u32 = 3;
 
 /// The value that hides an object of the tenant's template.
 pub(super) const TOMBSTONE: Bytes = Bytes::from_static(b"deleted");
@@ -65,18 +63,17 @@ impl Meta {
 
     /// Encodes a new mapping for the store whose record is `stored`, and keeps its format.
     pub(super) fn encode_rebased(&self, stored: &KeyValue, base: u64) -> Vec<u8> {
-        let format = if Meta::allows_bases(stored) { BASES_FORMAT } else { FORMAT };
-        MetaValue { format, id: self.id, base, written_at: None }.encode_to_vec()
+        MetaValue { format: Meta::format(stored), id: self.id, base, written_at: None }.encode_to_vec()
     }
 
-    /// Encodes the same mapping in the format that allows bases.
-    pub(super) fn encode_upgraded(&self) -> Vec<u8> {
-        MetaValue { format: BASES_FORMAT, id: self.id, base: self.base, written_at: Some(self.written_at) }
-            .encode_to_vec()
+    /// Encodes the same mapping in the current format.
+    pub(super) fn encode_raised(&self) -> Vec<u8> {
+        MetaValue { format: FORMAT, id: self.id, base: self.base, written_at: Some(self.written_at) }.encode_to_vec()
     }
 
-    pub(super) fn allows_bases(stored: &KeyValue) -> bool {
-        MetaValue::decode(&stored.value[..]).is_ok_and(|value| value.format == BASES_FORMAT)
+    /// Returns the format in a store's record, which [`Layout::decode_meta`] has accepted.
+    pub(super) fn format(stored: &KeyValue) -> u32 {
+        MetaValue::decode(&stored.value[..]).map_or(0, |value| value.format)
     }
 
     /// Converts an etcd revision.
@@ -248,10 +245,10 @@ impl Layout {
     pub(super) fn decode_meta(&self, kv: &KeyValue) -> Result<Meta, EtcdError> {
         let prefix = self.prefix.clone();
         match MetaValue::decode(&kv.value[..]) {
-            Ok(MetaValue { format: FORMAT | BASES_FORMAT, id, base, written_at }) => {
+            Ok(MetaValue { format: 1..=FORMAT, id, base, written_at }) => {
                 Ok(Meta { id, written_at: written_at.unwrap_or(kv.mod_revision), base })
             }
-            Ok(MetaValue { format, .. }) if format > BASES_FORMAT => Err(EtcdError::NewerFormat { prefix, format }),
+            Ok(MetaValue { format, .. }) if format > FORMAT => Err(EtcdError::NewerFormat { prefix, format }),
             _ => Err(EtcdError::Foreign { prefix }),
         }
     }

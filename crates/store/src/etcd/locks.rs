@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::client::CallError;
 use super::engine::{Engine, Link, unavailable};
+use super::layout::FORMAT;
 use super::proto::{KeyValue, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, RequestOp, TxnRequest};
 use crate::lock::LocalLocks;
 use crate::{LockGuard, LockMode, StoreError};
@@ -287,7 +288,8 @@ impl Engine {
         let start = async {
             let ttl = self.options.lock_ttl.as_secs().cast_signed();
             let lease = link.client.call(LeaseGrantRequest { ttl }).await?.id;
-            let put = RequestOp::put_leased(self.layout.session(lease), "", lease);
+            // The value tells the servers of a later release which formats this one can read.
+            let put = RequestOp::put_leased(self.layout.session(lease), FORMAT.to_string(), lease);
             link.client.call(TxnRequest::new(Vec::new(), vec![put])).await.map(|_| lease)
         };
         let lease = start.await.map_err(|error| self.not_written(&error))?;

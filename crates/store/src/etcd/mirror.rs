@@ -22,8 +22,7 @@ use crate::{Entry, Event, EventKind, Expect, Key, Tenant};
 #[derive(Default)]
 pub(super) struct Mirror {
     pub(super) meta: Meta,
-    /// Whether the stored format allows bases.
-    pub(super) allows_bases: bool,
+    pub(super) format: u32,
     /// The etcd revision that the copy reflects.
     pub(super) applied: i64,
     /// Whether watch events can continue the copy. Otherwise it must be loaded.
@@ -115,7 +114,7 @@ impl Mirror {
                 }
             }
             Record::Ticket(name) => self.queues.insert(&name, kv),
-            Record::Meta => self.allows_bases = Meta::allows_bases(kv),
+            Record::Meta => self.format = Meta::format(kv),
             Record::FinalState | Record::Other => (),
         }
         Ok(())
@@ -179,7 +178,7 @@ impl Mirror {
         for WatchEvent { deleted, kv } in events {
             let decoded = match (layout.parse(&kv.key), *deleted) {
                 (Record::Meta, false) if layout.decode_meta(kv).is_ok_and(|meta| meta == self.meta) => {
-                    self.allows_bases = Meta::allows_bases(kv);
+                    self.format = Meta::format(kv);
                     None
                 }
                 (Record::Meta, _) => return Err(ApplyError::MetaChanged),

@@ -11,6 +11,7 @@ mod commit;
 mod compaction;
 mod connection;
 mod engine;
+mod format;
 mod layout;
 mod locks;
 mod mirror;

@@ -17,11 +17,15 @@ use crate::objects::name_of;
 use crate::record::{Input, TEMPLATE, put_bytes, put_entry, put_number, put_template};
 use crate::{DecryptError, Entry, Keyring, Resource, Revision, Tenant};
 
-const HEADER: &[u8] = b"allotment-backup 1\n";
-/// The header of a file that holds bases.
-const BASES_HEADER: &[u8] = b"allotment-backup 2\n";
-const FRAMING: Framing =
-    Framing { magic: b"allotment-backup ", headers: &[HEADER, BASES_HEADER], max_chunk_bytes: MAX_CHUNK_BYTES };
+/// The header of the format that this release writes. Earlier releases refuse it.
+const HEADER: &[u8] = b"allotment-backup 3\n";
+/// The header of the first format. The encrypted chunks of every format are bound to it.
+const FIRST_HEADER: &[u8] = b"allotment-backup 1\n";
+const FRAMING: Framing = Framing {
+    magic: b"allotment-backup ",
+    headers: &[FIRST_HEADER, b"allotment-backup 2\n", HEADER],
+    max_chunk_bytes: MAX_CHUNK_BYTES,
+};
 
 /// Target payload size of a chunk, which limits the memory for writing a file.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -133,7 +137,7 @@ impl Export {
 }
 
 fn encryption_context(index: u64) -> Vec<u8> {
-    [HEADER, index.to_le_bytes().as_slice()].concat()
+    [FIRST_HEADER, index.to_le_bytes().as_slice()].concat()
 }
 
 /// An encoder of a backup file.
@@ -165,10 +169,6 @@ impl ArchiveWriter {
         match record {
             Record::Template(template) => put_template(out, template),
             Record::Tenant(tenant, template) => {
-                // Bases come first, so the header has not been written yet.
-                if tenant.is_base() && self.index == 0 {
-                    self.encoder = ChunkEncoder::new(BASES_HEADER);
-                }
                 out.push(TENANT);
                 put_bytes(out, tenant.as_str().as_bytes());
                 put_bytes(out, template.as_ref().map_or("", |template| &template.id).as_bytes());

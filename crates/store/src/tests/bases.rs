@@ -79,14 +79,14 @@ async fn copies_share_after_a_restart_and_encryption() {
     let open = async |disk: &Disk| Embedded::open_on(Arc::new(disk.clone()), Options::default()).await.unwrap();
     let store = open(&disk).await;
     sample().await.export().await.unwrap().import_into(&store).await.unwrap();
-    assert_eq!(disk.bytes("FORMAT").unwrap(), b"allotment-store 2\n");
+    assert_eq!(disk.bytes("FORMAT").unwrap(), b"allotment-store 6\n");
     fill(&store).await;
     store.close().await;
     let (expected, origin) = (content(&store.export().await.unwrap()), store.origin(&Tenant::logical("changed")));
     assert!(matches!(origin, Some(Origin::Template(usage)) if usage.objects == 3));
     let keyring = Keyring::parse(&Keyring::generate_line()).ok();
     // Encryption replaces the log with a snapshot, which the third round loads.
-    for (keyring, format) in [(None, 4), (keyring.clone(), 5), (keyring, 5)] {
+    for (keyring, format) in [(None, 6), (keyring.clone(), 7), (keyring, 7)] {
         disk = disk.with_keyring(keyring);
         let store = open(&disk).await;
         check(&store).await;
@@ -130,38 +130,17 @@ async fn restores_the_recordings_of_backup_format_2() {
 }
 
 #[tokio::test]
-#[ignore = "generator: run it once to write the recordings"]
-async fn generate_the_recordings_of_format_5_and_backup_format_2() {
-    let dir = recording("format-5");
-    if dir.exists() {
-        return;
-    }
-    let store = Embedded::open(&dir, Options::default()).await.unwrap();
-    fill(&store).await;
-    for (name, keyring) in [("backup-2", None), ("backup-2-encrypted", keys("a"))] {
-        let file: Vec<u8> = store.export().await.unwrap().into_archive(keyring).flatten().collect();
-        std::fs::write(recording(name), file).unwrap();
-    }
-    store.close().await;
-    drop(store);
-    let store = Embedded::open_with(&dir, Options::default(), keys("a")).await.unwrap();
-    store.commit(copy("2")).await.unwrap();
-    store.close().await;
-    std::fs::remove_file(dir.join("lock")).unwrap();
-}
-
-#[tokio::test]
 async fn copies_share_after_a_restore() {
     let source = sample().await;
     fill(&source).await;
     let export = source.export().await.unwrap();
-    assert!(export.clone().into_archive(None).next().unwrap().starts_with(b"allotment-backup 2\n"));
+    assert!(export.clone().into_archive(None).next().unwrap().starts_with(b"allotment-backup 3\n"));
     let (restored, imported, dir) = (collect(export.into()).await, Memory::default(), private_temp_dir());
     restored.import_into(&imported).await.unwrap();
     check(&imported).await;
     write_directory(dir.path(), None, restored.import_revision(), restored.into()).await.unwrap();
     repair(dir.path(), true).await.unwrap();
-    assert_eq!(std::fs::read(dir.path().join("FORMAT")).unwrap(), b"allotment-store 4\n");
+    assert_eq!(std::fs::read(dir.path().join("FORMAT")).unwrap(), b"allotment-store 6\n");
     let written = Embedded::open(dir.path(), Options::default()).await.unwrap();
     check(&written).await;
     written.close().await;
@@ -187,7 +166,7 @@ async fn power_cut_leaves_a_whole_copy_or_none() {
         let store = open(&disk).await.unwrap();
         let objects = store.usage(&Tenant::logical("0"), &[]).objects;
         assert!(objects == 3 || (objects == 0 && !is_acknowledged), "cut at {cut}");
-        assert!(store.bases().is_empty() || disk.bytes("FORMAT").unwrap() == b"allotment-store 4\n", "cut at {cut}");
+        assert!(store.bases().is_empty() || disk.bytes("FORMAT").unwrap() == b"allotment-store 6\n", "cut at {cut}");
         if is_acknowledged {
             break;
         }

@@ -59,7 +59,7 @@ async fn encrypts_the_log_and_snapshots() {
         let options = Options { snapshot_after_bytes, ..Options::default() };
         fill(&Embedded::open_on(Arc::new(disk.clone()), options).await.unwrap()).await;
         assert!(!is_readable(&disk).await);
-        assert_eq!(disk.bytes("FORMAT").unwrap(), b"allotment-store 3\n", "older releases must refuse the directory");
+        assert_eq!(disk.bytes("FORMAT").unwrap(), b"allotment-store 7\n", "older releases must refuse the directory");
         let store = open(&disk, "a").await.unwrap();
         let large = store.get(&key("t", "a", "large")).await.unwrap().unwrap();
         assert!(large.has_body(&body(&SECRET.repeat(5_000)).at_revision(large.revision.0)));

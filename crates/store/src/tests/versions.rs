@@ -13,7 +13,7 @@ use crate::embedded::simulated::{Disk, DiskFaults};
 use crate::{Embedded, EventKind, Expect, Options, Revision, Store, Tenant, WatchScope, Write};
 
 /// The format versions that have a fixture.
-const FORMATS: [u32; 2] = [1, 2];
+const FORMATS: [u32; 3] = [1, 2, 6];
 
 fn data(format: u32) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("src/tests/data/format-{format}"))
@@ -99,7 +99,7 @@ async fn format_upgrade_is_atomic() {
             assert_eq!(store.report().objects, 3 + 9, "cut at {cut}");
         }
     }
-    let expected = ["allotment-store 1\n", "allotment-store 2\n"].map(str::to_owned);
+    let expected = ["allotment-store 1\n", "allotment-store 6\n"].map(str::to_owned);
     assert!(formats.iter().eq(&expected), "expected both formats: {formats:?}");
 }
 

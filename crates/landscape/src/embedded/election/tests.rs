@@ -44,13 +44,21 @@ struct Grant {
     token: String,
 }
 
+/// Returns the permission to lead, which a replica has unless an upgrade is under way.
+fn permission() -> CancellationToken {
+    let permission = CancellationToken::new();
+    permission.cancel();
+    permission
+}
+
 impl Replica {
     async fn start(config: Config, identity: &str) -> Replica {
         let landscape = Landscape::serve(config).await.expect("a landscape");
         landscape.clusters().serve_shared_clusters();
         landscape.ensure().await.expect("installation succeeds");
         let (server, backend, tasks) = (landscape.server().clone(), landscape.clusters().backend(), Tasks::default());
-        landscape.run_replica(&tasks, settings(), identity.to_owned(), LeaseTiming::new(Duration::from_secs(10))).await;
+        let timing = LeaseTiming::new(Duration::from_secs(10));
+        landscape.run_replica(&tasks, settings(), identity.to_owned(), timing, permission()).await;
         Replica { server, backend, tasks }
     }
 

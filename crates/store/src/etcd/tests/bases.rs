@@ -4,13 +4,13 @@ use prost::Message as _;
 
 use super::fixture::{Server, call, create, put, read};
 use crate::conformance::{create_tenant, key};
-use crate::etcd::proto::{RangeRequest, RangeResponse, RequestOp, TxnRequest};
+use crate::etcd::proto::{RangeResponse, RequestOp, TxnRequest};
 use crate::tests::bases::{base, check, copy, fill, recording};
 use crate::{Etcd, Expect, Key, Keyring, Resource, Revision, Store, Tenant, WatchScope, Write};
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn servers_agree_on_copies_through_an_upgrade_races_and_key_rotation() {
+async fn servers_agree_on_copies_through_races_and_key_rotation() {
     let server = Server::start(&[]).await;
     let (old, new) = (Keyring::generate_line(), Keyring::generate_line());
     let open = async |lines: &[&str], start_after| {
@@ -20,11 +20,10 @@ async fn servers_agree_on_copies_through_an_upgrade_races_and_key_rotation() {
     };
     let (left, right) = (open(&[&old, &new], 0).await, open(&[&old, &new], 0).await);
     let mut watch = right.watch(WatchScope::All, create_tenant(&left, "t").await).await.unwrap();
-    assert!(!right.engine.mirror().allows_bases);
     fill(&left).await;
     check(&right).await;
     check(&open(&[&old], 0).await).await;
-    assert_eq!(watch.next().await.unwrap().tenant, base(), "the new format must not end watches");
+    assert_eq!(watch.next().await.unwrap().tenant, base());
 
     let remove = |tenant: &str| Write::DropTenant { tenant: Tenant::logical(tenant) };
     left.commit(remove("1")).await.unwrap();
@@ -46,13 +45,13 @@ async fn servers_agree_on_copies_through_an_upgrade_races_and_key_rotation() {
     }
     put(&right, &secret("0"), Expect::Revision(revision), "changed").await.unwrap();
     let raised = open(&[&new, &old], 9000).await;
-    assert!(raised.engine.mirror().allows_bases, "raising the revisions must keep the format");
+    assert!(raised.has_current_format(), "raising the revisions must keep the format");
 }
 
 /// The recording is etcd's response to a read of all keys after [`fill`].
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn opens_the_recording_of_format_2() {
+async fn opens_the_recording_of_format_2_and_raises_its_format() {
     let server = Server::start(&[]).await;
     let mut options = server.options();
     options.prefix = "/loader".into();
@@ -64,20 +63,24 @@ async fn opens_the_recording_of_format_2() {
         call(&loader, TxnRequest::new(Vec::new(), vec![RequestOp::put(pair.key, pair.value)])).await;
     }
     let store = server.open().await;
-    assert!(store.engine.mirror().allows_bases);
     check(&store).await;
-}
+    assert!(!store.has_current_format(), "opening the store must not stop the servers of an earlier release");
 
-#[tokio::test]
-#[ignore = "generator: run it once to write the recording"]
-async fn generate_the_recording_of_format_2() {
-    if recording("etcd-2").exists() {
-        return;
-    }
-    let server = Server::start(&[]).await;
-    let store = server.open().await;
-    fill(&store).await;
-    let (key, range_end) = store.engine.layout.all();
-    let response = call(&store, RangeRequest { range_end, ..RangeRequest::get(key) }).await;
-    std::fs::write(recording("etcd-2"), response.encode_to_vec()).unwrap();
+    // Only the session without a value belongs to an earlier release.
+    let (other, old_session) = (server.open().await, store.engine.layout.session(1));
+    other.announce().await.unwrap();
+    call(&loader, TxnRequest::new(Vec::new(), vec![RequestOp::put(old_session.clone(), "")])).await;
+    assert_eq!(store.outdated_servers().await.unwrap(), 1);
+    call(&loader, TxnRequest::new(Vec::new(), vec![RequestOp::delete(old_session)])).await;
+    assert_eq!(store.outdated_servers().await.unwrap(), 0);
+
+    let mut watch = other.watch(WatchScope::All, create_tenant(&store, "later").await).await.unwrap();
+    let (first, second) = tokio::join!(store.raise_format(), other.raise_format());
+    assert!(first.is_ok() && second.is_ok() && other.has_current_format(), "{first:?} {second:?}");
+    let revision = create(&store, &key("later", "a", "x"), "x").await;
+    assert_eq!(watch.next().await.unwrap().entry.revision, revision, "the new format must not end watches");
+
+    let reopened = server.open().await;
+    assert!(reopened.has_current_format());
+    check(&reopened).await;
 }

@@ -38,7 +38,7 @@ impl Fixture {
 
     async fn sync_caches(&self, landscape: Landscape) {
         let timing = LeaseTiming::new(Duration::from_secs(10));
-        landscape.run_replica(&self.new.tasks, settings(), "new".to_owned(), timing).await;
+        landscape.run_replica(&self.new.tasks, settings(), "new".to_owned(), timing, permission()).await;
     }
 }
 
