@@ -102,6 +102,9 @@ pub const UNLIMITED: &str = "unlimited";
 pub const OPERATOR_CREATED: &str = "allotment.dev/operator-created-clusters";
 /// ClusterRequest annotation that admission sets when a user other than an operator writes the spec.
 pub const REQUESTED_BY_TENANT: &str = "allotment.dev/requested-by-tenant";
+/// The ConfigMap in [`SYSTEM_NAMESPACE`] that records that a platform was installed.
+pub const INITIALIZED_MARKER: &str = "landscape-made";
+
 /// ClusterRequest annotation that admission sets when an operator writes the spec. Version 0.2 already kept users from
 /// setting it, because of its prefix.
 pub const REQUESTED_BY_OPERATOR: &str = "cluster.openmcp.cloud/requested-by-operator";

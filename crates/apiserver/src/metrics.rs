@@ -37,8 +37,7 @@ pub(crate) struct Metrics {
     rejections: [Counter; REJECTIONS.len()],
     in_flight: Gauge,
     panics: Counter,
-    /// Each source, and whether its series name namespaces or users.
-    sources: Mutex<Vec<(Source, bool)>>,
+    sources: Mutex<Vec<Source>>,
 }
 
 /// The requests of one tenant. Every idle cluster has these counters, so they have no labels and no histogram.
@@ -126,24 +125,14 @@ impl Metrics {
 impl ApiServer {
     /// Adds the output of `render` to the server's metrics. It must be in the Prometheus text format.
     pub fn add_metrics(&self, render: impl Fn() -> String + Send + Sync + 'static) {
-        self.metrics().sources.lock().ignore_poison().push((Box::new(render), false));
-    }
-
-    /// Like [`ApiServer::add_metrics`], for series that name namespaces or users. They need authentication.
-    pub fn add_owner_metrics(&self, render: impl Fn() -> String + Send + Sync + 'static) {
-        self.metrics().sources.lock().ignore_poison().push((Box::new(render), true));
+        self.metrics().sources.lock().ignore_poison().push(Box::new(render));
     }
 
     /// Renders the metrics in the Prometheus text format. They cover all tenants, so no tenant may see them.
     pub async fn render_metrics(&self) -> String {
-        self.render_metrics_with(true).await
-    }
-
-    /// Like [`ApiServer::render_metrics`]. Only `with_owners` includes the series that name namespaces and users.
-    pub async fn render_metrics_with(&self, with_owners: bool) -> String {
         let mut current = Registry::with_prefix("apiserver");
         self.observe_store(&mut current).await;
-        self.observe_shares(&mut current, with_owners);
+        self.observe_shares(&mut current);
         self.observe_cpu(&mut current);
         if let Some(log) = self.audit_log() {
             current.register("audit_event", "Audit events generated", ConstCounter::new(log.generated()));
@@ -155,7 +144,7 @@ impl ApiServer {
         }
         let mut text = [&self.metrics().registry, &current].map(encode).concat();
         let sources = self.metrics().sources.lock().ignore_poison();
-        text.extend(sources.iter().filter(|(_, has_owners)| with_owners || !has_owners).map(|(render, _)| render()));
+        text.extend(sources.iter().map(|render| render()));
         text
     }
 

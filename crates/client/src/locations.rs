@@ -11,7 +11,6 @@ use allotment_api::placement::Seed;
 use allotment_api::requests::{Cluster, ClusterProvider};
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_controllers::shoot_name_of;
-use allotment_controllers::strict_defaults::Defaults;
 use allotment_core::placement::{ShootEntry, Tenants};
 use allotment_core::requests::{Object, Snapshot};
 use allotment_core::write::ObjectKey;
@@ -35,9 +34,7 @@ pub async fn load(platform: &PlatformClient, snapshot: &mut Snapshot) -> Result<
     for group in listing::all::<ProjectGroup>(platform, None).await? {
         snapshot.update_placement(|policy| policy.set_group(&group.name_any(), Some(&group)));
     }
-    load_configs(platform, snapshot).await?;
-    Defaults::read(&platform.client).await.map_err(read_error)?.apply_to(snapshot);
-    Ok(())
+    load_configs(platform, snapshot).await
 }
 
 /// Describes each Seed whose location and reservation a host inherits.

@@ -26,7 +26,6 @@ mod requests;
 pub mod runtimes;
 mod settings;
 mod setup;
-pub mod strict_defaults;
 mod tenancy;
 pub mod tokens;
 

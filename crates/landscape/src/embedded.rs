@@ -32,6 +32,7 @@ use crate::error::LandscapeError;
 use crate::install::definitions::Definitions;
 use crate::install::manifests::Installer;
 use crate::logical_clusters::{LogicalClusters, LogicalClustersConfig, OptionalAreas};
+use crate::migrations;
 use crate::readiness::ControllersSynced;
 use crate::tenants::access;
 
@@ -198,7 +199,13 @@ impl Landscape {
             Err(error) if error.is_disk_full() => None,
             Err(error) => return Err(LandscapeError::Serve(ApiError::unavailable(error.to_string()))),
         };
-        Installer::new(self.client.clone(), FIELD_MANAGER, areas::ALL).ensure(definitions).await
+        Installer::new(self.client.clone(), FIELD_MANAGER, areas::ALL).ensure(definitions).await?;
+
+        // Replicas of an earlier release may still use a shared store, so there only the leader migrates.
+        if self.server().store().is_shared() {
+            return Ok(());
+        }
+        migrations::run(&self.client, FIELD_MANAGER).await
     }
 
     /// Starts all controllers in `tasks`, using `client` for the platform API.

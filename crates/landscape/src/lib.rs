@@ -21,6 +21,7 @@ mod install;
 mod logical_clusters;
 mod logins;
 mod metrics;
+mod migrations;
 mod owners;
 mod prefixes;
 mod quotas;

@@ -170,7 +170,7 @@ impl LogicalClusters {
         let names = index.clone();
         server.add_metrics(move || source.render());
         let teams = directory.clone();
-        server.add_owner_metrics(move || crate::metrics::render_teams(&teams.controllers));
+        server.add_metrics(move || crate::metrics::render_teams(&teams.controllers));
         server.set_tenant_names(move |tenant| names.name(tenant.as_str()));
         let tenants = Arc::new(LogicalTenants::new(
             server.clone(),

@@ -25,7 +25,6 @@ mod shared_identity;
 pub mod standalone;
 mod storage;
 pub mod store_errors;
-mod strict_defaults;
 pub mod transfer;
 mod upgrade;
 mod usage;

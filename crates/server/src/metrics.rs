@@ -76,10 +76,10 @@ impl Metrics {
     }
 
     /// Renders the metrics in the Prometheus text format.
-    pub(crate) async fn render(&self, with_owners: bool) -> String {
+    pub(crate) async fn render(&self) -> String {
         let server = self.0.server.lock().ignore_poison().as_ref().and_then(WeakApiServer::upgrade);
         match server.filter(|server| !server.stopping().is_cancelled()) {
-            Some(server) => server.render_metrics_with(with_owners).await + &self.render_own(),
+            Some(server) => server.render_metrics().await + &self.render_own(),
             None => self.render_own(),
         }
     }

@@ -20,7 +20,6 @@ use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use allotment_api::controlplanes::RuntimeKind;
@@ -58,7 +57,7 @@ use crate::metrics::Metrics;
 use crate::storage::{self, Claimed};
 use crate::transfer::restored;
 use crate::webhooks::{Endpoints, Webhooks};
-use crate::{etcd, fatal, openmcp, rejections, upgrade, usage, webhooks};
+use crate::{etcd, fatal, openmcp, rejections, upgrade, usage};
 
 /// Time to wait for the Lease before starting as a standby.
 const STANDBY_DELAY: Duration = Duration::from_secs(1);
@@ -132,8 +131,6 @@ pub struct Replica {
     share_limits: ShareLimits,
     simulate_rollouts: bool,
     webhook_allowed_addresses: Vec<AddressRange>,
-    /// Whether the platform has strict defaults.
-    is_strict: Arc<AtomicBool>,
     audit_log: Option<AuditLog>,
     login: LoginInfo,
     token_lifetime: Duration,
@@ -235,9 +232,8 @@ impl Replica {
                 elector = elector.only_after(upgrade::finish(&tasks, &claimed.storage));
             }
             let metrics = Metrics::new(options.rejections);
-            let is_strict =
-                webhooks::track_strict_defaults(&tasks, &options.client, &external, is_shared_address).await?;
-            let endpoints = Endpoints::new(options.client, metrics.clone(), is_strict.clone(), stop.clone());
+            external.authenticator().set_address_shared(is_shared_address);
+            let endpoints = Endpoints::new(options.client, metrics.clone(), stop.clone());
             let webhooks = Webhooks::start(&tasks, external.clone(), socket, names.to_vec(), endpoints);
             let mut replica = Replica {
                 external,
@@ -254,7 +250,6 @@ impl Replica {
                 share_limits: crate::memory::with_detected_limit(options.share_limits),
                 simulate_rollouts: options.simulate_rollouts,
                 webhook_allowed_addresses: options.webhook_allowed_addresses,
-                is_strict,
                 audit_log: options.audit_log,
                 openmcp: options.openmcp,
                 login: options.login,
@@ -517,6 +512,7 @@ impl Replica {
             Ok(())
         };
         report_delay("the webhooks and CRDs", futures::future::try_join(install, serve)).await?;
+        self.external.migrate(client).await.map_err(anyhow::Error::from)?;
         let not_running = || Failure::new(Code::Failed, "the logical cluster server is not running");
         let server = served.as_ref().or(self.shared.as_ref()).ok_or_else(not_running)?;
         self.record_safeguards(client, server).await;

@@ -2,7 +2,6 @@
 
 mod reviews;
 
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -14,7 +13,6 @@ use allotment_landscape::webhook::needs_renewal;
 use allotment_pki::{CertificatePair, RandomKeys, SubjectName};
 use allotment_system::exit::{Code, Failure};
 use anyhow::Context as _;
-use kube::Client;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
@@ -22,7 +20,6 @@ use tracing::warn;
 pub(crate) use self::reviews::Endpoints;
 use self::reviews::{Reviews, limits};
 use crate::env::system_env;
-use crate::strict_defaults;
 
 /// The intervals for polling the webhook CA, before and after it first exists.
 const INITIAL_CA_POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -77,24 +74,6 @@ impl Webhooks {
         self.failed.cancelled().await;
         Failure::new(Code::Failed, self.cause.get().cloned().unwrap_or("the webhook server stopped".to_owned()))
     }
-}
-
-/// Returns whether the platform has strict defaults, and makes the webhooks require tokens wherever that is safe.
-///
-/// A Service or load balancer (`is_shared_address`) of an upgraded platform can still reach replicas of an earlier
-/// version, which do not serve paths with tokens.
-pub(crate) async fn track_strict_defaults(
-    tasks: &Tasks,
-    client: &Client,
-    external: &ExternalLandscape,
-    is_shared_address: bool,
-) -> anyhow::Result<Arc<AtomicBool>> {
-    let open = if is_shared_address { "the admission webhooks and /metrics need" } else { "/metrics needs" };
-    let exposure = format!("{open} no authentication, and webhooks in logical clusters can reach private addresses");
-    let authenticator = external.authenticator();
-    authenticator.set_address_shared(is_shared_address);
-    let on_change = move |is_strict| authenticator.require_tokens(is_strict || !is_shared_address);
-    strict_defaults::track(tasks, client.clone(), exposure, on_change).await
 }
 
 /// Serves reviews and renews the certificate. Returns only on failure.

@@ -84,7 +84,6 @@ mod rules;
 mod shares;
 mod snapshots;
 mod steady_state;
-mod strict_defaults;
 mod teams;
 mod tenancy;
 mod tenant_limits;

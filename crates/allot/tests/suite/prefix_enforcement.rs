@@ -105,11 +105,11 @@ async fn modified_or_deleted_policy_is_restored() {
     wait_for(&policies, POLICY_NAME, |found| !is_weakened(found)).await;
     assert!(started.elapsed() < Duration::from_secs(20), "it took {:?}", started.elapsed());
     wait_for_code(&first, "bar", 403, "after the repair").await;
-    let upgraded = Patch::Merge(json!({"data": {"strictDefaults": null}}));
+    let upgraded = Patch::Merge(json!({"data": {"strictDefaults": "false"}}));
     let markers = Api::<ConfigMap>::namespaced(admin.clone(), "allot-system");
     markers.patch("landscape-made", &PatchParams::default(), &upgraded).await.expect("the marker exists");
     let second = tenant(&admin, "two", "two-").await;
-    assert!(!denies_node_ports().await, "an upgraded platform keeps allowing them");
+    assert!(denies_node_ports().await, "the record of an earlier release's defaults has no effect");
     assert_confined(&first, "one-", "after a manual edit").await;
     assert_confined(&second, "two-", "after a manual edit").await;
 

@@ -366,27 +366,39 @@ fn every_shared_example_purpose_has_a_ceiling() {
 }
 
 #[tokio::test]
-async fn upgrade_adds_a_ceiling_only_to_unedited_default_purposes() {
+async fn migration_adds_limits_once_and_a_ceiling_only_to_unedited_default_purposes() {
     external_in_soak!();
     let env = TestEnv::new();
     let (server, admin) = start(&env).await;
+    let markers = Api::<k8s_openapi::api::core::v1::ConfigMap>::namespaced(admin.clone(), "allot-system");
+    let unmigrated = Patch::Merge(json!({"data": {"migration": null}}));
+    markers.patch("landscape-made", &PatchParams::default(), &unmigrated).await.expect("the marker exists");
     let purposes = Api::<Purpose>::all(admin);
     purposes.delete("platform", &DeleteParams::default()).await.expect("delete succeeds");
     wait_for_deletion(&purposes, "platform").await;
     create(&purposes, object("Purpose", "platform", &json!({"dedicated": false, "maxClusters": 1}))).await;
-    let edit = Patch::Merge(json!({"spec": {"permissionCeiling": null}}));
+    let limit = "allotment.dev/max-requests-per-namespace";
+    let edit = Patch::Merge(json!({"metadata": {"annotations": {limit: "7"}}, "spec": {"permissionCeiling": null}}));
     purposes.patch("onboarding", &PatchParams::default(), &edit).await.expect("patch succeeds");
     server.interrupt().await;
 
     let server = Server::start(&env).await;
     server.wait_for_log("tenants of Purpose onboarding can request access").await;
-    server.wait_for_log("Purpose platform lacks a limit for tenants").await;
     let purposes = Api::<Purpose>::all(client(&env.kubeconfig()).await);
-    for (name, has_ceiling) in [("platform", true), ("onboarding", false)] {
-        assert_eq!(purposes.get(name).await.expect("a Purpose").spec.permission_ceiling.is_some(), has_ceiling);
+    for (name, has_ceiling, requests) in [("platform", true, "20"), ("onboarding", false, "7")] {
+        let purpose = purposes.get(name).await.expect("a Purpose");
+        assert_eq!(purpose.spec.permission_ceiling.is_some(), has_ceiling);
+        assert_eq!(purpose.metadata.annotations.expect("the limits")[limit], requests);
     }
     let upgraded = purposes.get("platform").await.expect("a Purpose");
     assert_eq!(upgraded.spec.tenant_api_groups, [], "an upgrade must not permit API groups");
+
+    let removal = Patch::Merge(json!({"metadata": {"annotations": {limit: null}}}));
+    purposes.patch("platform", &PatchParams::default(), &removal).await.expect("patch succeeds");
+    server.interrupt().await;
+    let _server = Server::start(&env).await;
+    let purpose = Api::<Purpose>::all(client(&env.kubeconfig()).await).get("platform").await.expect("a Purpose");
+    assert!(!purpose.metadata.annotations.expect("the other limits").contains_key(limit), "it migrated again");
 }
 
 #[tokio::test]

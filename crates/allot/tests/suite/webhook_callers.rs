@@ -21,7 +21,6 @@ use crate::harness::{
 };
 use crate::monitoring::{listener_client, scrape, token_with_role};
 use crate::requests::is_ready;
-use crate::strict_defaults::{UPGRADE_WARNING, set_strict_defaults};
 
 /// Returns the path of the first validating webhook that starts with `base`.
 async fn webhook_path(admin: &Client, base: &str) -> String {
@@ -38,7 +37,7 @@ async fn review(caller: &Client, path: &str) -> u16 {
 
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
-async fn reviews_and_metrics_need_tokens_unless_the_platform_was_upgraded() {
+async fn reviews_and_metrics_need_tokens_also_on_an_upgraded_platform() {
     external_only!("tests `allot controllers`");
     let (env, [port]) = (TestEnv::new(), ports::unused().expect("a port"));
     let flags = [format!("--webhook-listen=127.0.0.1:{port}"), format!("--webhook-url=https://127.0.0.1:{port}")];
@@ -55,20 +54,23 @@ async fn reviews_and_metrics_need_tokens_unless_the_platform_was_upgraded() {
         let scraper = listener_client(port, Some(&token_with_role(&admin, name, role).await)).await;
         eventually(async || Some(code(scrape(&scraper).await)).filter(|code| *code == expected).ok_or(name)).await;
     }
-    assert!(!server.log().contains(&path) && !server.log().contains(UPGRADE_WARNING), "{}", server.log());
+    assert!(!server.log().contains(&path), "{}", server.log());
 
-    set_strict_defaults(&admin, false).await;
+    // An earlier release can have left the webhooks without tokens, and no key.
     assert!(server.interrupt().await.success());
-    let server = Server::start_with(&env, &flags).await;
-    assert!(server.log().contains(UPGRADE_WARNING), "{}", server.log());
-    assert_eq!(
-        webhook_path(&admin, "/validate").await,
-        "/validate",
-        "replicas of earlier versions serve only this path"
-    );
-    assert_eq!((review(&anonymous, "/validate").await, code(scrape(&anonymous).await)), (200, 200));
-    assert_eq!(webhook_path(&admin, "/announce").await, "");
-    assert!(!server.log().contains("repaired modified webhooks"), "{}", server.log());
+    let configurations = Api::<ValidatingWebhookConfiguration>::all(admin.clone());
+    let mut open = configurations.get("allotment").await.expect("it exists");
+    for webhook in open.webhooks.iter_mut().flatten() {
+        webhook.client_config.url = Some(format!("https://127.0.0.1:{port}/validate"));
+    }
+    configurations.replace("allotment", &PostParams::default(), &open).await.expect("the update succeeds");
+    let keys = Api::<Secret>::namespaced(admin.clone(), "allot-planes");
+    keys.delete("admission-key", &DeleteParams::default()).await.expect("the key exists");
+
+    let _server = Server::start_with(&env, &flags).await;
+    assert_eq!(review(&anonymous, &webhook_path(&admin, "/announce").await).await, 200);
+    assert_eq!(code(scrape(&anonymous).await), 401);
+    eventually(async || (review(&anonymous, "/validate").await == 403).then_some(()).ok_or("it needs no token")).await;
 }
 
 #[tokio::test]

@@ -68,7 +68,7 @@ use crate::openapi::DocumentCache;
 use crate::registry::Registry;
 use crate::shares::{Ledger, Storage};
 use crate::status::ApiError;
-use crate::webhook::{AddressRange, PrivateAddresses};
+use crate::webhook::AddressRange;
 
 /// How long requests in flight may take to finish at shutdown.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -129,7 +129,6 @@ struct Shared {
     /// The size of all client writes in flight.
     pending_writes: quota::PendingGrowth,
     webhook_allowed_addresses: OnceLock<Vec<AddressRange>>,
-    blocks_private_webhooks: OnceLock<Arc<AtomicBool>>,
     tasks: TaskTracker,
     stop: CancellationToken,
     /// Cancelled when a critical task panics.
@@ -182,7 +181,6 @@ impl ApiServer {
                 backup: OnceLock::new(),
                 pending_writes: quota::PendingGrowth::default(),
                 webhook_allowed_addresses: OnceLock::new(),
-                blocks_private_webhooks: OnceLock::new(),
                 tasks: TaskTracker::new(),
                 stop: CancellationToken::new(),
                 fatal_error: CancellationToken::new(),
@@ -227,17 +225,6 @@ impl ApiServer {
 
     pub(crate) fn webhook_allowed_addresses(&self) -> &[AddressRange] {
         self.shared.webhook_allowed_addresses.get().map_or(&[], Vec::as_slice)
-    }
-
-    /// Blocks the webhook calls of logical clusters to private addresses while `switch` is set. Only the first call has
-    /// an effect.
-    pub fn block_private_webhook_addresses(&self, switch: Arc<AtomicBool>) {
-        self.shared.blocks_private_webhooks.get_or_init(|| switch);
-    }
-
-    pub(crate) fn private_webhook_addresses(&self, tenant: &Tenant) -> PrivateAddresses {
-        let is_set = self.shared.blocks_private_webhooks.get().is_some_and(|switch| switch.load(Ordering::Relaxed));
-        PrivateAddresses::of(tenant, is_set)
     }
 
     /// Spawns a task that the server cannot work correctly without.

@@ -87,7 +87,7 @@ impl ApiServer {
     }
 
     /// Registers the totals, and optionally the largest owners. The number of series is bounded.
-    pub(crate) fn observe_shares(&self, registry: &mut Registry, with_owners: bool) {
+    pub(crate) fn observe_shares(&self, registry: &mut Registry) {
         let [used, limit] = [(); 2].map(|()| Family::<[(&str, &str); 1], Gauge>::default());
         let owners = Family::<[(&str, String); 2], Gauge>::default();
         for row in self.share_rows() {
@@ -117,9 +117,7 @@ impl ApiServer {
         }
         registry.register("share_used", "Amount of each shared resource that is in use", used);
         registry.register("share_limit", "Total of each shared resource that has one", limit);
-        if with_owners {
-            registry.register("share_owner_used", "Amount that each of the five largest owners uses", owners);
-        }
+        registry.register("share_owner_used", "Amount that each of the five largest owners uses", owners);
         registry.register("share_rejections", "Requests rejected or delayed for exceeding a share", rejections);
     }
 

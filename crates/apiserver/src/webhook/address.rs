@@ -1,6 +1,6 @@
 //! Decides which addresses a webhook call may reach. Tenants choose the targets, so the server's own host and the
 //! metadata services of cloud providers are blocked unless an operator allows them.
-//! With strict defaults, so are private networks.
+//! For logical clusters, so are private networks.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
@@ -56,8 +56,8 @@ pub(crate) enum PrivateAddresses {
 
 impl PrivateAddresses {
     /// Returns the treatment for a tenant's webhooks. Only operators configure those of the platform API.
-    pub(crate) fn of(tenant: &Tenant, is_strict: bool) -> Self {
-        if is_strict && !tenant.is_platform() { PrivateAddresses::Block } else { PrivateAddresses::Allow }
+    pub(crate) fn of(tenant: &Tenant) -> Self {
+        if tenant.is_platform() { PrivateAddresses::Allow } else { PrivateAddresses::Block }
     }
 }
 
@@ -189,9 +189,8 @@ mod tests {
     }
 
     #[test]
-    fn blocks_private_addresses_only_for_logical_clusters_of_a_strict_platform() {
-        assert_eq!(PrivateAddresses::of(&Tenant::logical("a"), true), PrivateAddresses::Block);
-        assert_eq!(PrivateAddresses::of(&Tenant::logical("a"), false), PrivateAddresses::Allow);
-        assert_eq!(PrivateAddresses::of(&Tenant::platform(), true), PrivateAddresses::Allow);
+    fn blocks_private_addresses_only_for_logical_clusters() {
+        assert_eq!(PrivateAddresses::of(&Tenant::logical("a")), PrivateAddresses::Block);
+        assert_eq!(PrivateAddresses::of(&Tenant::platform()), PrivateAddresses::Allow);
     }
 }

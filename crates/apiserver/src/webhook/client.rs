@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
-use super::address::{self, BlockedAddress};
+use super::address::{self, BlockedAddress, PrivateAddresses};
 use super::limits::{CONNECTION_LIFETIME, CallLimits, Connection};
 use super::target::{Peer, Target, host};
 use crate::registry::Kind;
@@ -120,7 +120,7 @@ impl Call<'_> {
         addresses.truncate(MAX_ADDRESSES);
         let allowed = self.cx.server.webhook_allowed_addresses();
         let mut blocked = None;
-        let private = self.cx.server.private_webhook_addresses(&self.cx.tenant.tenant);
+        let private = PrivateAddresses::of(&self.cx.tenant.tenant);
         addresses.retain(|candidate| {
             let Peer::Address(candidate) = candidate else { return true };
             let verdict = address::check(candidate.ip(), allowed, private, address::is_local);

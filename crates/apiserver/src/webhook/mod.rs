@@ -14,7 +14,6 @@ mod target;
 mod tls;
 mod visits;
 
-pub(crate) use address::PrivateAddresses;
 pub use address::{AddressRange, AddressRangeError};
 pub(crate) use client::{CallError, call};
 pub(crate) use limits::{RequestSlot, TenantCalls};

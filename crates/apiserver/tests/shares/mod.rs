@@ -127,9 +127,7 @@ async fn impersonation_adds_no_watches_and_only_platform_administrators_are_exem
     for line in [r#"share_owner_used{resource="watches",owner="a"} 2"#, r#"rejections_total{resource="watches"} 1"#] {
         assert!(metrics.contains(line), "{metrics}");
     }
-    fixture.server.add_owner_metrics(|| "team_usage 1\n".to_owned());
-    let anonymous = fixture.server.render_metrics_with(false).await;
-    assert!(!anonymous.contains("share_owner_used") && !anonymous.contains("team_usage"));
+    fixture.server.add_metrics(|| "team_usage 1\n".to_owned());
     assert!(fixture.server.render_metrics().await.contains("team_usage"));
 }
 

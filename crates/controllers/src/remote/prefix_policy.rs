@@ -36,7 +36,6 @@ use crate::framework::{
     redacted_error,
 };
 use crate::requests::cache::RequestsCache;
-use crate::strict_defaults::has_strict_defaults;
 
 const MANAGER: &str = "allot-prefixes";
 /// Interval between drift checks of the policy and its binding.
@@ -72,7 +71,7 @@ pub(crate) enum PolicyError {
         limit = ENFORCEMENT_TIMEOUT.as_secs()
     )]
     NotEnforced(&'static str),
-    /// The API server exempts webhook configurations from policies, as that of Allotment 0.4 does.
+    /// The API server exempts webhook configurations from policies.
     #[error(
         "the cluster does not apply admission policies to webhook configurations, so it cannot confine a tenant's \
          webhooks; upgrade its API server, remove those from spec.permissions, or request a dedicated cluster"
@@ -81,9 +80,6 @@ pub(crate) enum PolicyError {
     /// A request to the cluster failed.
     #[error("failed to install the name prefix policy")]
     Api(#[from] kube::Error),
-    /// The platform API did not return the record of its defaults.
-    #[error("failed to read the platform's defaults for the name prefix policy")]
-    Defaults(#[source] kube::Error),
     /// The leadership check failed.
     #[error("this process cannot confirm its leadership; the leader will update the name prefix policy")]
     NotLeader(#[source] kube::Error),
@@ -211,7 +207,7 @@ impl PrefixPolicies {
         let mut enforced = state.lock().await;
         // Read the cache under the lock, so that the table is at least as new as the previous caller's.
         let neighbours = table(&self.cache.read().snapshot, key, uid);
-        let mut desired = match neighbours {
+        let desired = match neighbours {
             Isolation::By(desired) => desired,
             Isolation::None => return Ok(None),
             Isolation::Unknown => return Err(PolicyError::Unknown),
@@ -222,10 +218,6 @@ impl PrefixPolicies {
             .is_some_and(|before| before.table.has_same_entries(&desired) && !self.is_due(before.checked_at))
         {
             return Ok(Some(desired));
-        }
-        if desired.uses_defaults() {
-            desired
-                .set_strict_defaults(has_strict_defaults(&self.writer.platform).await.map_err(PolicyError::Defaults)?);
         }
         let last = enforced.take();
         let (stamp, versions) = self.install(admin, key, &desired, last.as_ref()).await?;

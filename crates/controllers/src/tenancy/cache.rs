@@ -4,6 +4,7 @@ use std::sync::{Arc, RwLockWriteGuard};
 use std::time::Duration;
 
 use allotment_api::catalog::{Shoot, Stored};
+use allotment_api::names::INITIALIZED_MARKER;
 use allotment_api::placement::Seed;
 use allotment_api::requests::UserBlock;
 use allotment_api::tenancy::names::PROJECT_REQUESTS;
@@ -16,7 +17,6 @@ use serde::Serialize;
 
 use crate::admission_check::Trust;
 use crate::framework::{CacheState, Cached, Change, ObjectCache, ObjectKey, Queue};
-use crate::strict_defaults::INITIALIZED_MARKER;
 
 /// Delay before a status that summarizes many objects is updated, so that one write covers a burst of changes.
 const STATUS_DELAY: Duration = Duration::from_millis(200);

@@ -64,6 +64,5 @@ pub mod people {
     pub use super::holders::{OWN_TOKEN_SUFFIX, holder_of, namespaces_of};
     pub use super::other_people::OtherAccess;
     pub use super::secret_reader::secret_reader_rbac;
-    pub(crate) use super::sign_ins::DEFAULT_SIGN_IN_TIMEOUT;
     pub use super::sign_ins::{Visitor, account_users, decide_sign_in, has_signed_in, known_groups};
 }

@@ -16,16 +16,12 @@ pub const DENY_NODE_PORTS: &str = "allotment.dev/deny-node-ports";
 /// A CEL expression that is true for the write of a Service.
 pub(super) const IS_SERVICE: &str = "request.resource.group == '' && request.resource.resource == 'services'";
 
-/// Returns `true` if any of the Cluster's Purposes denies node ports, and `false` if all allow them. Otherwise the
-/// platform's default applies.
-pub(super) fn are_denied(snapshot: &Snapshot, cluster: &Cluster) -> Option<bool> {
+/// Returns whether all of the Cluster's Purposes allow node ports explicitly.
+pub(super) fn are_allowed(snapshot: &Snapshot, cluster: &Cluster) -> bool {
+    let purposes = &cluster.spec.purposes;
     let setting = |name: &String| annotation(&snapshot.purposes.get(name)?.metadata, DENY_NODE_PORTS);
-    let settings: Vec<_> = cluster.spec.purposes.iter().map(setting).collect();
-    if settings.contains(&Some("true")) {
-        return Some(true);
-    }
-    let all_allow = !settings.is_empty() && settings.iter().all(|setting| *setting == Some("false"));
-    if all_allow { Some(false) } else { None }
+
+    !purposes.is_empty() && purposes.iter().all(|name| setting(name) == Some("false"))
 }
 
 /// Returns the rule that matches the writes of Services.
@@ -81,16 +77,16 @@ mod tests {
             snapshot.apply(Object::Purpose(Arc::new(serde_json::from_value(purpose).expect("a Purpose"))));
         }
         for (purposes, expected) in [
-            ("", None),
-            ("unset", None),
-            ("allow", Some(false)),
-            ("allow unset", None),
-            ("allow deleted", None),
-            ("allow deny", Some(true)),
+            ("", false),
+            ("unset", false),
+            ("allow", true),
+            ("allow unset", false),
+            ("allow deleted", false),
+            ("allow deny", false),
         ] {
             let mut cluster = Cluster::new("c", Default::default());
             cluster.spec.purposes = purposes.split_whitespace().map(str::to_owned).collect();
-            assert_eq!(are_denied(&snapshot, &cluster), expected, "{purposes}");
+            assert_eq!(are_allowed(&snapshot, &cluster), expected, "{purposes}");
         }
     }
 }

@@ -79,7 +79,7 @@ impl Policy<'_> {
         let mut condition = format!("({IS_SERVICE_ACCOUNT}) || ({})", is_probe());
         let mut variables = self.variables();
         let mut validations = validations(self.stamp, maps(&self.table.groups).len());
-        if self.table.denies_node_ports() {
+        if !self.table.allows_node_ports {
             let is_service = node_ports::IS_SERVICE;
             rules.push(node_ports::resource_rule());
             condition += &format!(" || ({is_service})");

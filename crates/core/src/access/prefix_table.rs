@@ -59,9 +59,8 @@ pub struct Table {
     pub(super) accounts: BTreeMap<String, String>,
     /// The owners of API groups; see [`GroupOwners::entries`].
     pub(super) groups: BTreeMap<String, String>,
-    /// Whether the Purposes keep tenants from taking node ports, if they say so.
-    denies_node_ports: Option<bool>,
-    has_strict_defaults: bool,
+    /// Whether the Purposes let tenants take node ports.
+    pub(super) allows_node_ports: bool,
     /// The ServiceAccounts that did not fit.
     omitted: BTreeMap<String, CapacityError>,
     /// The ServiceAccounts whose permission to write webhooks relies on the policy.
@@ -101,26 +100,12 @@ impl Table {
         [&self.tenants, &self.accounts, &self.groups].into_iter().flat_map(maps).map(|map| map.len()).sum()
     }
 
-    /// Returns whether the policy depends on [`Table::set_strict_defaults`].
-    pub fn uses_defaults(&self) -> bool {
-        self.denies_node_ports.is_none()
-    }
-
-    /// Sets whether the platform has strict defaults, which deny node ports unless the Purposes allow them.
-    pub fn set_strict_defaults(&mut self, is_strict: bool) {
-        self.has_strict_defaults = is_strict;
-    }
-
-    pub(super) fn denies_node_ports(&self) -> bool {
-        self.denies_node_ports.unwrap_or(self.has_strict_defaults)
-    }
-
-    /// Returns whether both tables produce the same policy with the same defaults. Omitted identities are ignored.
+    /// Returns whether both tables produce the same policy. Omitted identities are ignored.
     pub fn has_same_entries(&self, other: &Table) -> bool {
         self.tenants == other.tenants
             && self.accounts == other.accounts
             && self.groups == other.groups
-            && self.denies_node_ports == other.denies_node_ports
+            && self.allows_node_ports == other.allows_node_ports
     }
 
     /// Checks that the AccessRequest's identity can be granted permissions once the table is enforced.
@@ -187,9 +172,9 @@ pub fn table(snapshot: &Snapshot, key: &ObjectKey, cluster_uid: &str) -> Isolati
 fn shared_table(snapshot: &Snapshot, cluster: &Cluster, cluster_uid: &str) -> Table {
     let tenants = cluster.spec.tenants.iter().filter(|tenant| is_enforced(tenant));
     let tenants = tenants.map(|tenant| (tenant.prefix.clone(), format!("{}/{}", tenant.namespace, tenant.name)));
-    let denies_node_ports = node_ports::are_denied(snapshot, cluster);
+    let allows_node_ports = node_ports::are_allowed(snapshot, cluster);
     let groups = GroupOwners::of(snapshot, cluster).entries();
-    let mut table = Table { tenants: tenants.collect(), groups, denies_node_ports, ..Table::default() };
+    let mut table = Table { tenants: tenants.collect(), groups, allows_node_ports, ..Table::default() };
     let active: BTreeSet<_> = snapshot.live_access.get(cluster_uid).into_iter().flatten().collect();
     let active = active.into_iter().filter_map(|key| snapshot.access.get(key));
     let mut identities = Vec::new();

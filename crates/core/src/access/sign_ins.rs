@@ -22,7 +22,7 @@ use crate::metadata::whole_seconds;
 use crate::requests::Snapshot;
 
 /// The timeout of a team that sets none, on a platform with strict defaults.
-pub(crate) const DEFAULT_SIGN_IN_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+const DEFAULT_SIGN_IN_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 /// A sign-in is recorded at most this often within the timeout, because each record is a write.
 const RECORDS_PER_TIMEOUT: u32 = 24;
 /// Maximum number of people in the record of a group's access. It keeps the annotation below about 64 KiB.
@@ -104,7 +104,7 @@ pub fn decide_sign_in(
         let at = if is_included { whole_seconds(now) } else { Timestamp::UNIX_EPOCH };
         SignIn { at, groups: Vec::new() }
     };
-    let interval = timeout(snapshot, request).unwrap_or(DEFAULT_SIGN_IN_TIMEOUT) / RECORDS_PER_TIMEOUT;
+    let interval = timeout(snapshot, request) / RECORDS_PER_TIMEOUT;
     let is_recorded = previous.is_some_and(|previous| {
         previous.groups == current.groups && current.at.duration_since(previous.at).unsigned_abs() <= interval
     });
@@ -141,12 +141,9 @@ pub fn account_users(snapshot: &Snapshot, request: &AccessRequest) -> Option<Str
         let state = if holders::find_block(snapshot, request, &user).is_some() {
             BLOCKED.to_owned()
         } else if sign_in.at == Timestamp::UNIX_EPOCH {
-            // The person has left the group, so their deadline is in the past even without a timeout.
             LEFT_GROUP.to_owned()
-        } else if let Some(timeout) = timeout {
-            after(sign_in.at, timeout).as_second().to_string()
         } else {
-            "active".to_owned()
+            after(sign_in.at, timeout).as_second().to_string()
         };
         lines.push(format!("{state} {user}"));
     }
@@ -170,7 +167,7 @@ pub(super) fn suspension_time(snapshot: &Snapshot, request: &AccessRequest) -> O
         Some(sign_in) => sign_in.at,
         None => request.metadata.creation_timestamp.as_ref()?.0,
     };
-    Some(after(last, timeout(snapshot, request)?))
+    Some(after(last, timeout(snapshot, request)))
 }
 
 /// The platform itself ends the logins of invited users and ServiceAccounts.
@@ -178,10 +175,10 @@ fn signs_in_at_issuer(user: &str) -> bool {
     team_of_invited(user).is_none() && !user.starts_with("system:")
 }
 
-fn timeout(snapshot: &Snapshot, request: &AccessRequest) -> Option<Duration> {
-    let team = snapshot.team_in(request.metadata.namespace.as_deref()?);
+fn timeout(snapshot: &Snapshot, request: &AccessRequest) -> Duration {
+    let team = snapshot.team_in(request.metadata.namespace.as_deref().unwrap_or_default());
     let configured = team.and_then(|team| lifetimes::parse(team.project.spec.sign_in_timeout.as_ref()?));
-    configured.or(snapshot.default_sign_in_timeout())
+    configured.unwrap_or(DEFAULT_SIGN_IN_TIMEOUT)
 }
 
 fn after(time: Timestamp, length: Duration) -> Timestamp {

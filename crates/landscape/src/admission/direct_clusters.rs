@@ -68,7 +68,7 @@ impl DirectClusters {
             false => snapshot.check_location(provider, profile, request.namespace),
         };
         let error = match self.0.controllers.with_complete_snapshot().map(|it| it.with_snapshot(check)) {
-            Some(Ok(warning)) => return Ok(Vec::from_iter(warning)),
+            Some(Ok(())) => return Ok(Vec::new()),
             Some(Err(cause)) => denial_error(Denial::Forbidden(format!("spec.clusterProviderRef: {cause}")), request),
             None => LookupError::NoClient.into(),
         };

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use allotment_api::names::INITIALIZED_MARKER;
 use allotment_api::names::{CLUSTERS_NAMESPACE, EXISTING_GROUP, GROUP, KIND_GROUP, LOCAL_GROUP, PROVIDER_USER_PREFIX};
 use allotment_api::requests::{ClusterProvider, ClusterSnapshot, ProviderConfig, Purpose};
-use allotment_controllers::strict_defaults::INITIALIZED_MARKER;
 use k8s_openapi::api::admissionregistration::v1::{MatchCondition, ValidatingWebhook};
 
 use super::permissions::{ANY, RequiredRule};
@@ -121,6 +121,12 @@ fn default_objects() -> Result<Vec<Manifest>, LandscapeError> {
     objects.extend(Manifest::parse::<ProviderConfig>(PROVIDER, "ProviderConfig")?);
     objects.extend(Manifest::parse::<Purpose>(PURPOSES, "Purpose")?);
     Ok(objects)
+}
+
+/// Returns the Purposes of a new platform.
+pub(crate) fn default_purposes() -> Result<Vec<Purpose>, LandscapeError> {
+    let manifests = Manifest::parse::<Purpose>(PURPOSES, "Purpose")?;
+    Ok(manifests.into_iter().filter_map(|manifest| manifest.object.try_parse().ok()).collect())
 }
 
 /// Returns the webhook that restricts external providers' writes to CRDs, ProviderConfigs and Events.

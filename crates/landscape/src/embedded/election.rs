@@ -10,18 +10,24 @@ use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use allotment_api::names::{DATA_DIR_ID, SYSTEM_NAMESPACE};
 use allotment_controllers::framework::{Acquired, LeaderElector, LeaseTiming, RestartBackoff, Tasks, Term, supervise};
+use allotment_controllers::framework::{LogThrottle, log_failure};
 use allotment_controllers::{ControllersBuilder, Settings};
 use kube::Client;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
+use super::FIELD_MANAGER;
 use super::repair::repair_crds;
 use super::{Landscape, wait_for_providers};
 use crate::external::LEASE;
+use crate::migrations;
+
+const MIGRATION_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// One replica in the election.
 struct Candidate {
@@ -148,6 +154,12 @@ impl Candidate {
     }
 
     async fn run_controllers(&self, tasks: &Tasks, client: &Client, standby: &Tasks) -> Infallible {
+        let throttle = LogThrottle::default();
+        while let Err(error) = migrations::run(client, FIELD_MANAGER).await {
+            log_failure(&throttle, "failed to migrate the stored objects, retrying", &error);
+            sleep(MIGRATION_RETRY_INTERVAL).await;
+        }
+
         let controllers = self.landscape.spawn_controllers(tasks, client, client, &self.settings);
         // Admission keeps using the standby caches until these have synced.
         controllers.synced().await;

@@ -10,6 +10,7 @@ use super::{ExternalLandscape, FIELD_MANAGER};
 use crate::error::{LandscapeError, call_failed};
 use crate::install::disabled;
 use crate::install::manifests::Installer;
+use crate::migrations;
 use crate::webhook::{CaStore, Configurations, WebhookCa};
 
 impl ExternalLandscape {
@@ -53,6 +54,15 @@ impl ExternalLandscape {
         retry(|| self.probe_webhooks(client)).await?;
         retry(|| installer.roles()).await?;
         retry(|| installer.defaults()).await
+    }
+
+    /// Converts the objects of an earlier release. The leader calls it once it has opened the store, which that release
+    /// then refuses.
+    ///
+    /// # Errors
+    /// Fails if the API server rejects a request.
+    pub async fn migrate(&self, client: &Client) -> Result<(), LandscapeError> {
+        retry(|| migrations::run(client, FIELD_MANAGER)).await
     }
 
     pub(super) async fn ensure_webhooks(&self, client: &Client, is_takeover: bool) -> Result<(), LandscapeError> {

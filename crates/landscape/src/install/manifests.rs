@@ -1,10 +1,9 @@
 //! Installs namespaces, CRDs, roles and default objects.
 
-use allotment_api::names::{PLANES_NAMESPACE, SYSTEM_NAMESPACE};
+use allotment_api::names::{INITIALIZED_MARKER, PLANES_NAMESPACE, SYSTEM_NAMESPACE};
 use allotment_api::reasons::EventReason;
 use allotment_api::tenancy::names::PROJECT_REQUESTS;
 use allotment_controllers::framework::{Env, LogThrottle, emit_warning, is_conflict, log_failure};
-use allotment_controllers::strict_defaults::{INITIALIZED_MARKER, LATEST_DEFAULTS};
 use allotment_machinery::json::Value;
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
@@ -15,7 +14,8 @@ use kube::{Api, Client, ResourceExt};
 use crate::areas::{Area, Defaults, Manifest, Ownership};
 use crate::error::{LandscapeError, call_failed};
 use crate::install::definitions::Definitions;
-use crate::install::{crds, purposes, roles};
+use crate::install::{crds, roles};
+use crate::migrations;
 
 /// A `resourceVersion` that no CRD has. An apply with it creates a missing CRD, and conflicts with an existing one.
 const UNMATCHED_VERSION: &str = "1";
@@ -81,16 +81,13 @@ impl<'a> Installer<'a> {
 
     async fn create_defaults(&self, Defaults { marker, objects }: Defaults) -> Result<(), LandscapeError> {
         if self.has_marker(marker).await? {
-            if marker == INITIALIZED_MARKER {
-                purposes::upgrade(&self.client, self.manager, objects()?).await?;
-            }
             return Ok(());
         }
         try_join_all(objects()?.into_iter().map(|manifest| self.create(manifest))).await?;
         let metadata = ObjectMeta { name: Some(marker.to_owned()), ..ObjectMeta::default() };
-        let settings = LATEST_DEFAULTS.into_iter().chain([(PROJECT_REQUESTS, "true")]);
-        let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned()));
-        let data = (marker == INITIALIZED_MARKER).then(|| settings.collect());
+        let settings = [(migrations::MIGRATION, migrations::LATEST.to_string()), (PROJECT_REQUESTS, "true".to_owned())];
+        let settings = settings.map(|(key, value)| (key.to_owned(), value));
+        let data = (marker == INITIALIZED_MARKER).then(|| settings.into());
         let created =
             self.markers().create(&self.params(), &ConfigMap { metadata, data, ..ConfigMap::default() }).await;
         ignore_conflict(created, || format!("create ConfigMap {marker}"))

@@ -7,6 +7,5 @@ pub(crate) mod destination;
 pub(crate) mod disabled;
 pub(crate) mod manifests;
 pub(crate) mod permissions;
-mod purposes;
 pub(crate) mod roles;
 pub(crate) mod watch;

@@ -48,8 +48,8 @@ pub struct Authenticator {
     announcements: Announcements,
     /// Whether the API server's calls can reach other replicas.
     is_address_shared: AtomicBool,
-    requires_tokens: AtomicBool,
-    /// The Unix time until which the stored configuration needs the paths without a token.
+    /// The Unix time until which the stored configuration needs the paths without a token. Only a leader of an earlier
+    /// release installs such a configuration.
     open_until: AtomicI64,
     /// Whether this replica, as the leader, has installed tokens. Only replicas that sign can then admit objects.
     requires_signatures: AtomicBool,
@@ -68,16 +68,9 @@ impl Authenticator {
             key,
             announcements: Announcements::default(),
             is_address_shared: AtomicBool::new(false),
-            requires_tokens: AtomicBool::new(false),
             open_until: AtomicI64::new(i64::MIN),
             requires_signatures: AtomicBool::new(false),
         }
-    }
-
-    /// Sets whether callers need a token. Replicas of earlier versions respond to a path with a token with 404, so
-    /// require them only if the API server can reach no such replica.
-    pub fn require_tokens(&self, is_required: bool) {
-        self.requires_tokens.store(is_required, Ordering::Relaxed);
     }
 
     /// Sets whether the API server's calls can reach other replicas. Call it before the authenticator is started.
@@ -108,13 +101,11 @@ impl Authenticator {
             let is_valid = |at: i64| key.mac.verify(&message(base, at), token);
             return (is_valid(now - OVERLAP_SECS) || is_valid(now + OVERLAP_SECS)).then_some(route);
         }
-        let is_open = !self.requires_tokens.load(Ordering::Relaxed);
         let is_switching = now < self.open_until.load(Ordering::Relaxed);
         match route {
-            Route::Sign if is_open => Some(Route::Sign),
             // A signature from the switch to tokens would stay valid.
             Route::Sign if is_switching => Some(Route::Rules(Stage::Mutate)),
-            Route::ValidateAnnounced if is_open || is_switching => Some(Route::Rules(Stage::Validate)),
+            Route::ValidateAnnounced if is_switching => Some(Route::Rules(Stage::Validate)),
             _ => None,
         }
     }
@@ -161,8 +152,7 @@ impl Authenticator {
 
     /// Returns the key, if all objects of Gardener's API group need signatures. A standby's admission needs it too.
     fn complete_key(&self) -> Option<Arc<AdmissionKey>> {
-        let has_tokens =
-            self.requires_tokens.load(Ordering::Relaxed) && self.open_until.load(Ordering::Relaxed) != i64::MAX;
+        let has_tokens = self.open_until.load(Ordering::Relaxed) != i64::MAX;
         self.key.get().filter(|key| key.is_complete && has_tokens)
     }
 
@@ -173,17 +163,13 @@ impl Authenticator {
         }
     }
 
-    /// Creates the key if tokens are required, and returns the paths for the leader to install.
+    /// Creates the key if it is missing, and returns the paths for the leader to install.
     pub(crate) async fn ensure_paths(
         &self,
         client: &Client,
         keys: &dyn KeySource,
         manager: &str,
     ) -> Result<Paths, LandscapeError> {
-        if !self.requires_tokens.load(Ordering::Relaxed) {
-            self.requires_signatures.store(false, Ordering::Relaxed);
-            return Ok(Paths::without_tokens());
-        }
         let stored = Api::<ValidatingWebhookConfiguration>::all(client.clone()).get_opt(NAME).await;
         let stored = stored.map_err(|error| call_failed("read the webhook configuration".to_owned(), error))?;
         let key = AdmissionKey::ensure(client, keys, manager, stored.as_ref().is_some_and(is_open)).await?;
@@ -297,7 +283,6 @@ mod tests {
             is_complete: true,
             covers_local_nodes: true,
         });
-        authenticator.require_tokens(true);
         (authenticator, clock)
     }
 
@@ -333,8 +318,6 @@ mod tests {
         assert_eq!(authenticator.authenticate(ANNOUNCE_PATH), None);
         clock.0.store(SWITCH_SECS, Ordering::Relaxed);
         assert_eq!(authenticator.authenticate(MUTATE_PATH), None);
-        authenticator.require_tokens(false);
-        assert_eq!(authenticator.authenticate(MUTATE_PATH), Some(Route::Sign));
     }
 
     #[tokio::test]

@@ -36,10 +36,7 @@ use crate::certificates::{self, Issuer};
 use crate::control_planes::{self, ControlPlaneSettings};
 use crate::env::system_env;
 use crate::storage::{self, Claimed, Storage};
-use crate::{
-    etcd, fatal, fleets, listen, openmcp, outputs, replica, service, shared_identity, strict_defaults, transfer,
-    upgrade,
-};
+use crate::{etcd, fatal, fleets, listen, openmcp, outputs, replica, service, shared_identity, transfer, upgrade};
 
 /// The options for starting a [`PlatformServer`].
 #[derive(Clone, Debug)]
@@ -206,9 +203,6 @@ impl PlatformServer {
         };
         let landscape = Landscape::serve(config).await.map_err(anyhow::Error::from)?;
         usage.check_record(&landscape, &dir).await?;
-        if let Some(oidc) = &options.oidc {
-            strict_defaults::check_authentication(landscape.client(), oidc).await?;
-        }
         let server = landscape.server().clone();
         transfer::restored::publish(server.store().as_ref(), landscape.client()).await?;
         server.start_event_expiry();
@@ -243,9 +237,6 @@ impl PlatformServer {
         server.set_share_limits(crate::memory::with_detected_limit(options.share_limits));
         landscape.clusters().set_simulate_rollouts(options.simulate_rollouts);
         server.set_webhook_allowed_addresses(options.webhook_allowed_addresses.clone());
-        let exposure = "webhooks in logical clusters can reach private addresses".to_owned();
-        let is_strict = strict_defaults::track(&tasks, landscape.client().clone(), exposure, |_| ()).await?;
-        server.block_private_webhook_addresses(is_strict);
         server.set_oidc_authenticator(options.oidc.clone());
         let people = options.oidc.as_ref().and_then(|oidc| oidc.first_issuer()).map(|config| {
             // Everybody can read this, and the file may also hold a key.

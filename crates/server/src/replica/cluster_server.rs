@@ -82,7 +82,6 @@ impl Replica {
         clusters.server().set_share_limits(self.share_limits);
         clusters.set_simulate_rollouts(self.simulate_rollouts);
         clusters.server().set_webhook_allowed_addresses(self.webhook_allowed_addresses.clone());
-        clusters.server().block_private_webhook_addresses(self.is_strict.clone());
         clusters.server().set_audit_log(self.audit_log.clone());
         self.metrics.set_server(clusters.server());
         clusters.set_fleet_options(fleets::options());

@@ -9,7 +9,6 @@
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use allotment_apiserver::ResponseBody;
@@ -64,20 +63,13 @@ pub(super) fn limits() -> Limits {
 pub(crate) struct Endpoints {
     metrics: Metrics,
     scrapes: Arc<ScrapeAuthorizer>,
-    /// Whether the platform has strict defaults, with which `/metrics` needs a token.
-    is_strict: Arc<AtomicBool>,
     /// Cancelled when the process starts shutting down, which makes the readiness probe fail.
     shutdown: CancellationToken,
 }
 
 impl Endpoints {
-    pub(crate) fn new(
-        client: Client,
-        metrics: Metrics,
-        is_strict: Arc<AtomicBool>,
-        shutdown: CancellationToken,
-    ) -> Self {
-        Endpoints { metrics, scrapes: Arc::new(ScrapeAuthorizer::new(client)), is_strict, shutdown }
+    pub(crate) fn new(client: Client, metrics: Metrics, shutdown: CancellationToken) -> Self {
+        Endpoints { metrics, scrapes: Arc::new(ScrapeAuthorizer::new(client)), shutdown }
     }
 
     async fn get(&self, request: Request<Incoming>) -> Response<ResponseBody> {
@@ -94,12 +86,10 @@ impl Endpoints {
             }
             "/livez" | "/readyz" | "/healthz" | "/readyz/clusters" => response(StatusCode::OK, "text/plain", "ok"),
             "/metrics" => {
-                let is_strict = self.is_strict.load(Ordering::Relaxed);
-                if is_strict && let Err(denial) = self.scrapes.authorize(&request.headers).await {
+                if let Err(denial) = self.scrapes.authorize(&request.headers).await {
                     return denial.into_response();
                 }
-                // The owners of shares are namespaces and users, so only an authenticated caller sees them.
-                response(StatusCode::OK, "text/plain; version=0.0.4", self.metrics.render(is_strict).await)
+                response(StatusCode::OK, "text/plain; version=0.0.4", self.metrics.render().await)
             }
             _ => not_found(),
         }
@@ -337,7 +327,7 @@ mod tests {
         let panicked =
             catch_panic::<u8>(&metrics, async { panic!("injected failure") }).await.expect_err("an error response");
         assert_eq!(panicked.status(), StatusCode::INTERNAL_SERVER_ERROR);
-        assert!(metrics.render(false).await.contains("allot_review_panics_total 1"));
+        assert!(metrics.render().await.contains("allot_review_panics_total 1"));
     }
 
     #[tokio::test]

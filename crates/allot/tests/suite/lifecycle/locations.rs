@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::host::Host;
 use super::{admin, request};
-use crate::garden::{Verb, binding, builtin};
+use crate::garden::{Verb, binding};
 use crate::harness::external_in_soak;
 use crate::teams::Fixture;
 
@@ -31,10 +31,4 @@ async fn virtual_cluster_needs_its_host_and_the_platform_in_the_region() {
     admin.wait_for_reason(&request("dev"), "OutOfPolicy", "LocationNotAllowed").await;
     jane.can("create cluster dev --pods", "already exists and is ready");
     jane.sees("create cluster other --pods", "the platform, which is outside the locations").await;
-
-    let upgraded = Verb::Merge(json!({"data": {"defaultsVersion": "0.4"}}));
-    admin.can(upgraded, &builtin("ConfigMap", "allot-system/landscape-made")).await;
-    admin.wait_for_reason(&request("other"), "OutOfPolicy", "LocationNotAllowed").await;
-    let fixture = fixture.crash().await;
-    fixture.server.wait_for_log("lacks the strict defaults of version 0.5").await;
 }

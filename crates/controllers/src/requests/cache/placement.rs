@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use allotment_api::catalog::{Shoot, Stored};
 use allotment_api::gardener::PACKAGE;
-use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::placement::Seed;
 use allotment_api::tenancy::names::COPIED_FROM;
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
@@ -13,14 +12,12 @@ use allotment_core::placement::{Policy, ShootEntry};
 use allotment_core::requests::Step;
 use allotment_core::tenancy::{Team, TeamKey, TeamKind};
 use allotment_core::write::{Kind, Write};
-use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::ObjectMeta;
 use kube::{Client, Resource};
 
 use super::{Queues, RequestsCache, State};
 use crate::admission_check::Trust;
 use crate::framework::{Cached, Change, ObjectCache, ObjectKey, Refresher, Registry, WatchOptions};
-use crate::strict_defaults::{Defaults, INITIALIZED_MARKER};
 
 #[derive(Debug, Default)]
 pub(super) struct Objects {
@@ -29,7 +26,6 @@ pub(super) struct Objects {
     groups: ObjectCache<ProjectGroup>,
     bindings: ObjectCache<SeedBinding>,
     shoots: ObjectCache<ShootSeeds>,
-    markers: ObjectCache<Marker>,
     trust: Trust,
     /// The number of changes that have affected the placement rule.
     revision: u64,
@@ -41,14 +37,6 @@ pub(super) struct Objects {
 struct ShootSeeds {
     metadata: ObjectMeta,
     seeds: Vec<String>,
-}
-
-/// A ConfigMap of the system namespace, read as the record of the platform's defaults.
-#[derive(Debug, Resource)]
-#[resource(inherit = ConfigMap)]
-struct Marker {
-    metadata: ObjectMeta,
-    defaults: Defaults,
 }
 
 /// Adds the watches to the requests area, and returns its cache.
@@ -69,10 +57,6 @@ pub(crate) fn watch_placement(
     registry.watch::<ProjectGroup, _>(&cache);
     registry.watch_with(&cache, bindings, identity);
     registry.watch_with(&cache, shoots, ShootSeeds::new);
-    registry.watch_with(&cache, WatchOptions::default().namespace(SYSTEM_NAMESPACE), |marker: ConfigMap| Marker {
-        defaults: Defaults::of(Some(&marker)),
-        metadata: marker.metadata,
-    });
     Some(cache)
 }
 
@@ -211,18 +195,5 @@ impl Cached<State> for ShootSeeds {
 
     fn index(state: &mut State, change: &Change<Self>) {
         state.snapshot.set_shoot(&change.key, change.after.as_ref().map(|shoot| shoot.seeds.clone()));
-    }
-}
-
-impl Cached<State> for Marker {
-    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
-        &mut state.placement.markers
-    }
-
-    fn index(state: &mut State, change: &Change<Self>) {
-        if change.key.name == INITIALIZED_MARKER {
-            let defaults = change.after.as_ref().map_or(Defaults::of(None), |marker| marker.defaults);
-            defaults.apply_to(&mut state.snapshot);
-        }
     }
 }

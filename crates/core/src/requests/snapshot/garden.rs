@@ -21,10 +21,6 @@ use crate::write::ObjectKey;
 pub(super) struct Garden {
     pub(super) policy: Policy,
     pub(super) configs: Configs,
-    /// Whether an unknown location is only reported.
-    pub(super) allows_unknown: bool,
-    /// Whether the location of the platform itself is only reported.
-    pub(super) allows_any_platform: bool,
     /// The ClusterProvider and the requirements of new Shoots, by ProviderConfig.
     templates: BTreeMap<String, (String, ShootEntry)>,
     /// The Seeds that each Shoot occupies, by name and namespace.

@@ -52,24 +52,17 @@ impl Violation {
 }
 
 impl Snapshot {
-    /// Sets whether restricted namespaces get Clusters of unknown location, as on an upgraded platform.
-    pub fn allow_unknown_locations(&mut self, is_allowed: bool) {
-        self.garden.is_dirty |= std::mem::replace(&mut self.garden.allows_unknown, is_allowed) != is_allowed;
-    }
-
-    /// Sets whether restricted namespaces get virtual clusters wherever the platform runs, as on an upgraded platform.
-    pub fn allow_any_platform_location(&mut self, is_allowed: bool) {
-        self.garden.is_dirty |= std::mem::replace(&mut self.garden.allows_any_platform, is_allowed) != is_allowed;
-    }
-
-    /// Checks a new Cluster of a profile for a namespace, and returns a warning if there is one.
+    /// Checks a new Cluster of a profile for a namespace.
     ///
     /// # Errors
     /// Returns the cause and the fix if the namespace cannot use the profile's location.
-    pub fn check_location(&self, provider: &str, profile: &str, namespace: &str) -> Result<Option<String>, String> {
-        let Some(violation) = self.violation(provider, profile, None, namespace) else { return Ok(None) };
-        let message = self.describe_violation(violation, &format!("profile {provider}/{profile}"), namespace);
-        if self.denies(violation) { Err(message) } else { Ok(Some(message)) }
+    pub fn check_location(&self, provider: &str, profile: &str, namespace: &str) -> Result<(), String> {
+        match self.violation(provider, profile, None, namespace) {
+            Some(violation) => {
+                Err(self.describe_violation(violation, &format!("profile {provider}/{profile}"), namespace))
+            }
+            None => Ok(()),
+        }
     }
 
     /// Returns a warning if the request would be granted, but out of policy.
@@ -79,8 +72,9 @@ impl Snapshot {
             Forecast::Kept { cluster } | Forecast::Granted { cluster, .. } => {
                 Some(self.out_of_policy(self.cluster(cluster)?, namespace)?.message)
             }
-            Forecast::NewCluster { provider, profile, .. } => self.check_location(provider, profile, namespace).ok()?,
-            Forecast::Lost { .. } | Forecast::Refused(_) | Forecast::Waiting { .. } => None,
+            Forecast::NewCluster { .. } | Forecast::Lost { .. } | Forecast::Refused(_) | Forecast::Waiting { .. } => {
+                None
+            }
         }
     }
 
@@ -110,13 +104,13 @@ impl Snapshot {
 
     /// Returns why the namespace cannot use the location of the profile's new Clusters.
     pub(crate) fn profile_denial(&self, profile: &ProfileEntry, namespace: &str) -> Option<Violation> {
-        self.violation(&profile.provider, &profile.profile.name, None, namespace).filter(|it| self.denies(*it))
+        self.violation(&profile.provider, &profile.profile.name, None, namespace)
     }
 
     /// Returns why the namespace cannot start to use the Cluster's location.
     pub(crate) fn cluster_denial(&self, cluster: &Cluster, namespace: &str) -> Option<Violation> {
         let reference = &cluster.spec.cluster_provider_ref;
-        self.violation(&reference.name, &reference.profile, Some(cluster), namespace).filter(|it| self.denies(*it))
+        self.violation(&reference.name, &reference.profile, Some(cluster), namespace)
     }
 
     /// Returns whether the namespace can use the location of any Cluster of a class.
@@ -146,8 +140,7 @@ impl Snapshot {
 
     /// Returns the `OutOfPolicy` condition for a namespace that has the Cluster, if it applies.
     pub(crate) fn out_of_policy(&self, cluster: &Cluster, namespace: &str) -> Option<DesiredCondition> {
-        let reference = &cluster.spec.cluster_provider_ref;
-        let violation = self.violation(&reference.name, &reference.profile, Some(cluster), namespace)?;
+        let violation = self.cluster_denial(cluster, namespace)?;
         let subject = format!("Cluster {}", ObjectKey::of(&cluster.metadata));
         let message = self.describe_violation(violation, &subject, namespace);
         Some(DesiredCondition::new(ConditionType::OutOfPolicy, true, violation.reason().as_str(), message))
@@ -225,7 +218,7 @@ impl Snapshot {
         }
     }
 
-    /// Returns why a Cluster of the profile, or a new one, does not suit the namespace. A denial precedes a warning.
+    /// Returns why a Cluster of the profile, or a new one, does not suit the namespace.
     fn violation(
         &self,
         provider: &str,
@@ -234,13 +227,7 @@ impl Snapshot {
         namespace: &str,
     ) -> Option<Violation> {
         let of_site = self.site_violation(provider, profile, cluster, namespace);
-        if of_site.is_some_and(|violation| self.denies(violation)) {
-            return of_site;
-        }
-        match self.platform_violation(provider, namespace) {
-            Some(violation) if self.denies(violation) => Some(violation),
-            tolerated => of_site.or(tolerated),
-        }
+        of_site.or_else(|| self.platform_violation(provider, namespace))
     }
 
     /// Returns why the platform must not hold the control planes of a provider's virtual clusters for the namespace.
@@ -301,14 +288,6 @@ impl Snapshot {
         match verdicts.contains(&Some(false)) {
             true => Some(Violation::Outside),
             false => verdicts.contains(&None).then_some(Violation::Unknown),
-        }
-    }
-
-    fn denies(&self, violation: Violation) -> bool {
-        match violation {
-            Violation::Unknown => !self.garden.allows_unknown,
-            Violation::PlatformOutside | Violation::PlatformUnknown => !self.garden.allows_any_platform,
-            Violation::Reserved | Violation::Outside | Violation::Unscheduled => true,
         }
     }
 

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use allotment_api::hosts::FINALIZER as VIRTUAL_FINALIZER;
 use allotment_api::names::SYSTEM_NAMESPACE;
@@ -13,7 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::Snapshot;
 use crate::access::blocks::UserBlocks;
-use crate::access::people::{DEFAULT_SIGN_IN_TIMEOUT, namespaces_of};
+use crate::access::people::namespaces_of;
 use crate::metadata::has_finalizer;
 use crate::write::ObjectKey;
 
@@ -33,8 +32,6 @@ pub(super) struct Teams {
     /// The holder of each AccessRequest that has one.
     pub(super) holders: BTreeMap<ObjectKey, AccessSubject>,
     blocks: UserBlocks,
-    /// Whether tokens are also suspended where no team sets a timeout.
-    has_default_sign_in_timeout: bool,
     /// One member beside the creator, for each Project and ProjectGroup that has one.
     other_members: BTreeMap<String, String>,
     trusts_issuer: bool,
@@ -100,17 +97,6 @@ impl Snapshot {
 
     pub(crate) fn blocks(&self) -> &UserBlocks {
         &self.teams.blocks
-    }
-
-    /// Sets whether tokens are also suspended where no team sets a timeout.
-    pub fn use_default_sign_in_timeout(&mut self, is_used: bool) {
-        if std::mem::replace(&mut self.teams.has_default_sign_in_timeout, is_used) != is_used {
-            self.dirty_access.extend(self.teams.holders.keys().cloned());
-        }
-    }
-
-    pub(crate) fn default_sign_in_timeout(&self) -> Option<Duration> {
-        self.teams.has_default_sign_in_timeout.then_some(DEFAULT_SIGN_IN_TIMEOUT)
     }
 
     pub fn team(&self, name: &str) -> Option<&TeamEntry> {

@@ -121,30 +121,26 @@ fn spare_or_shared_shoot_must_already_be_on_an_allowed_seed() {
 }
 
 #[test]
-fn labels_must_prove_the_location_unless_the_platform_was_upgraded() {
+fn labels_must_prove_the_location() {
     let not_in_us = json!({"matchExpressions": [{"key": "area", "operator": "NotIn", "values": ["us"]}]});
-    let unknown = [DENIED, "LocationUnknown"];
     for (selector, labels, expected) in [
-        (in_eu(), json!({"area": "eu"}), ["Success"; 2]),
-        (in_eu(), json!({"area": "us"}), [DENIED; 2]),
-        (in_eu(), json!({"app.kubernetes.io/managed-by": "Helm"}), unknown),
-        (in_eu(), json!({"name.seed.gardener.cloud/annex": "true"}), ["Success"; 2]),
-        (in_eu(), json!({"name.seed.gardener.cloud/vault": "true", "area": "eu"}), [DENIED; 2]),
-        (not_in_us.clone(), json!({"area": "eu"}), ["Success"; 2]),
-        (not_in_us, json!({}), unknown),
-        (json!({"providerTypes": ["x"]}), json!({"seed.gardener.cloud/provider": "y"}), [DENIED; 2]),
-        (json!({"providerTypes": ["x"]}), json!({}), unknown),
-        (json!({}), json!({}), ["Success"; 2]),
+        (in_eu(), json!({"area": "eu"}), "Success"),
+        (in_eu(), json!({"area": "us"}), DENIED),
+        (in_eu(), json!({"app.kubernetes.io/managed-by": "Helm"}), DENIED),
+        (in_eu(), json!({"name.seed.gardener.cloud/annex": "true"}), "Success"),
+        (in_eu(), json!({"name.seed.gardener.cloud/vault": "true", "area": "eu"}), DENIED),
+        (not_in_us.clone(), json!({"area": "eu"}), "Success"),
+        (not_in_us, json!({}), DENIED),
+        (json!({"providerTypes": ["x"]}), json!({"seed.gardener.cloud/provider": "y"}), DENIED),
+        (json!({"providerTypes": ["x"]}), json!({}), DENIED),
+        (json!({}), json!({}), "Success"),
     ] {
         let mut fixture = Fixture::restricted(json!({}));
         fixture.bind_blog(Some(selector.clone()));
         fixture.set_host(&labels, &Value::Null);
         fixture.request_pods();
-        for (is_upgraded, expected) in [false, true].into_iter().zip(expected) {
-            fixture.scheduler.snapshot.allow_unknown_locations(is_upgraded);
-            fixture.converge();
-            assert_eq!(fixture.outcome(), expected, "{selector}, {labels}, upgraded: {is_upgraded}");
-        }
+        fixture.converge();
+        assert_eq!(fixture.outcome(), expected, "{selector}, {labels}");
     }
 }
 
