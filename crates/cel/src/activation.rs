@@ -3,7 +3,6 @@
 use allotment_machinery::json;
 
 use crate::budget::Budget;
-use crate::dialect::Dialect;
 use crate::error::EvalError;
 use crate::evaluate::evaluate;
 use crate::library::{AccessCheck, Authorization, Authorizer};
@@ -13,19 +12,12 @@ use crate::value::{Outcome, Value};
 /// The values of an [`Environment`](crate::Environment)'s variables. Bind them in the order of their declaration.
 #[derive(Debug, Default)]
 pub struct Activation<'a> {
-    dialect: Dialect,
     values: Vec<Outcome<'a>>,
     /// The definition of each computed variable that has not been evaluated yet.
     pending: Vec<Option<(&'a str, &'a Program)>>,
 }
 
 impl<'a> Activation<'a> {
-    /// Selects the dialect of the following evaluations.
-    #[must_use]
-    pub fn with_dialect(self, dialect: Dialect) -> Self {
-        Activation { dialect, ..self }
-    }
-
     /// Binds the next variable to a JSON value, without a schema.
     pub fn bind(&mut self, value: &'a json::Value) {
         self.push(Value::from_json(value, None, &mut Budget::default()));
@@ -51,7 +43,7 @@ impl<'a> Activation<'a> {
     /// The evaluation fails or exceeds the budget, or its result has no JSON form.
     pub fn evaluate(&mut self, program: &Program, budget: &mut Budget) -> Result<json::Value, EvalError> {
         self.compute_variables(program, budget)?;
-        budget.limit_call(|budget| evaluate(&program.root, &self.values, self.dialect, budget)?.to_json(budget))
+        budget.limit_call(|budget| evaluate(&program.root, &self.values, budget)?.to_json(budget))
     }
 
     fn push(&mut self, value: Outcome<'a>) {
@@ -73,7 +65,7 @@ impl<'a> Activation<'a> {
         }
         for index in (0..needed.len()).filter(|index| needed[*index]) {
             let Some((name, definition)) = self.pending[index].take() else { continue };
-            let value = budget.limit_call(|budget| evaluate(&definition.root, &self.values, self.dialect, budget));
+            let value = budget.limit_call(|budget| evaluate(&definition.root, &self.values, budget));
             self.values[index] = value
                 .map_err(|error| EvalError::failed(format!("composited variable {name:?} fails to evaluate: {error}")));
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::budget::{Budget, UNIT};
-use crate::dialect::{self, Dialect};
+use crate::dialect;
 use crate::error::EvalError;
 use crate::library::{self, Function, Overload, Regex};
 use crate::node::{Item, Macro, MacroKind, Node, Select, Selection};
@@ -14,19 +14,12 @@ use crate::value::{MapBuilder, Outcome, Value};
 const MAX_CACHED_REGEXES: usize = 8;
 
 /// Evaluates a program's root. A variable that could not be bound fails only the expressions that read it.
-pub(crate) fn evaluate<'a>(
-    root: &'a Node,
-    globals: &[Outcome<'a>],
-    dialect: Dialect,
-    budget: &mut Budget,
-) -> Outcome<'a> {
-    Interpreter { globals, dialect, budget, locals: Vec::new(), constants: BTreeMap::new(), regexes: Vec::new() }
-        .run(root)
+pub(crate) fn evaluate<'a>(root: &'a Node, globals: &[Outcome<'a>], budget: &mut Budget) -> Outcome<'a> {
+    Interpreter { globals, budget, locals: Vec::new(), constants: BTreeMap::new(), regexes: Vec::new() }.run(root)
 }
 
 struct Interpreter<'e, 'a> {
     globals: &'e [Outcome<'a>],
-    dialect: Dialect,
     budget: &'e mut Budget,
     locals: Vec<Value<'a>>,
     constants: BTreeMap<usize, Value<'a>>,
@@ -53,7 +46,7 @@ impl<'a> Interpreter<'_, 'a> {
             Node::Literal(literal) => Ok(Value::from_literal(literal)),
             Node::Constant(index, literal) => self.constant(*index, literal),
             Node::Global(index) => self.global(*index),
-            Node::Local(index) => Ok(self.dialect.resolve(self.locals[*index].clone())),
+            Node::Local(index) => Ok(dialect::resolve(self.locals[*index].clone())),
             Node::Select(select) => self.select(select),
             Node::Call(function, overload, arguments) => self.call(function, *overload, arguments),
             Node::Regex(source) => self.regex(source),
@@ -72,7 +65,7 @@ impl<'a> Interpreter<'_, 'a> {
 
     fn global(&mut self, index: usize) -> Outcome<'a> {
         match self.globals.get(index) {
-            Some(Ok(value)) => Ok(self.dialect.resolve(value.clone())),
+            Some(Ok(value)) => Ok(dialect::resolve(value.clone())),
             Some(Err(error)) => self.budget.charge_items(10).and(Err(error.clone())),
             None => Err(EvalError::failed("no such attribute")),
         }
@@ -92,7 +85,7 @@ impl<'a> Interpreter<'_, 'a> {
 
     /// Prepares the value of `operand` for a selection. Only the start of a chain of selections changes.
     fn resolve(&self, operand: &Node, value: Value<'a>) -> Value<'a> {
-        if operand.is_selection() { value } else { self.dialect.resolve(value) }
+        if operand.is_selection() { value } else { dialect::resolve(value) }
     }
 
     fn call(&mut self, function: &Function, overload: Option<&Overload>, arguments: &'a [Node]) -> Outcome<'a> {
@@ -101,10 +94,7 @@ impl<'a> Interpreter<'_, 'a> {
             let value = self.run(argument)?;
             values.push(if function.is_index() { self.resolve(argument, value) } else { value });
         }
-        match self.dialect {
-            Dialect::Lenient => function.call(&values, self.budget),
-            Dialect::Kubernetes => dialect::call(function, overload, &values, self.budget),
-        }
+        dialect::call(function, overload, &values, self.budget)
     }
 
     fn regex(&mut self, source: &'a Node) -> Outcome<'a> {
@@ -114,9 +104,7 @@ impl<'a> Interpreter<'_, 'a> {
             return Ok(Value::Regex(Arc::clone(regex)));
         }
         let regex = Arc::new(Regex::new(&source, self.budget)?);
-        if self.dialect == Dialect::Kubernetes {
-            library::check_repetitions(&source)?;
-        }
+        library::check_repetitions(&source)?;
         self.regexes.truncate(MAX_CACHED_REGEXES - 1);
         self.regexes.insert(0, Arc::clone(&regex));
         Ok(Value::Regex(regex))
@@ -194,7 +182,7 @@ impl<'a> Interpreter<'_, 'a> {
         let result = self.run(&call.body)?;
         let result = if call.kind == MacroKind::OptMap { Value::optional(Some(result)) } else { Ok(result) };
         // cel-go expands these macros into a conditional.
-        result.map(|value| self.dialect.resolve(value))
+        result.map(dialect::resolve)
     }
 
     fn iterate(&mut self, call: &'a Macro, range: &Value<'a>, outer: usize) -> Outcome<'a> {

@@ -25,7 +25,6 @@ mod versions;
 
 pub use activation::Activation;
 pub use budget::Budget;
-pub use dialect::Dialect;
 pub use error::{CompileError, EvalError};
 pub use library::{AccessCheck, AccessDecision, Authorizer, check_repetitions};
 pub use program::{Environment, Program, ResultType};

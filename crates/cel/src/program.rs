@@ -8,7 +8,6 @@ use allotment_machinery::schema::Schema;
 use crate::budget::Budget;
 use crate::check::{self, Options, Type};
 use crate::declaration::Declaration;
-use crate::dialect::Dialect;
 use crate::error::{CompileError, EvalError};
 use crate::evaluate::evaluate;
 use crate::node::Node;
@@ -126,7 +125,7 @@ impl<'s> Environment<'s> {
         let bound = values.iter().zip(&self.variables);
         let globals: Vec<_> =
             bound.map(|(value, variable)| Value::from_json(value, variable.declaration, budget)).collect();
-        budget.limit_call(|budget| evaluate(&program.root, &globals, Dialect::Lenient, budget)?.to_json(budget))
+        budget.limit_call(|budget| evaluate(&program.root, &globals, budget)?.to_json(budget))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use allotment_cel::{Dialect, Rules};
+use allotment_cel::Rules;
 use allotment_machinery::apply::TypeRef;
 use allotment_machinery::field::FieldError;
 use allotment_machinery::json::{self, Map, Value};
@@ -117,17 +117,7 @@ impl Schema for CustomSchema {
     }
 
     fn validate_rules(&self, old: Option<&Map>, object: &Map, errors: &mut Vec<FieldError>) -> Vec<String> {
-        self.validate_rules_as(Dialect::Lenient, old, object, errors)
-    }
-
-    fn validate_rules_as(
-        &self,
-        dialect: Dialect,
-        old: Option<&Map>,
-        object: &Map,
-        errors: &mut Vec<FieldError>,
-    ) -> Vec<String> {
-        self.rules.as_ref().map(|rules| rules.validate_as(dialect, object, old, errors)).unwrap_or_default()
+        self.rules.as_ref().map(|rules| rules.validate(object, old, errors)).unwrap_or_default()
     }
 
     fn validate_parts(&self, old: Option<&Map>, object: &Map) -> Vec<FieldError> {

@@ -378,7 +378,7 @@ pub(super) fn validate(cx: &Context, resource: &RegisteredResource, object: &Map
         errors.splice(0..0, rules::validate_create(metadata, resource.kind.namespaced, rule));
     }
     // Only updates have warnings, which are about unchanged values.
-    resource.version().schema.validate_rules_as(cx.tenant.cel_dialect, None, object, &mut errors);
+    resource.version().schema.validate_rules(None, object, &mut errors);
     if errors.is_empty() {
         return Ok(());
     }

@@ -434,7 +434,7 @@ fn validate(
     for text in schema.drop_gated_errors(Some(old), new, &mut errors) {
         cx.warn(text);
     }
-    *warnings = schema.validate_rules_as(cx.tenant.cel_dialect, Some(old), new, &mut errors);
+    *warnings = schema.validate_rules(Some(old), new, &mut errors);
     if errors.is_empty() {
         Ok(())
     } else {

@@ -4,7 +4,6 @@
 use std::fmt::Debug;
 use std::sync::OnceLock;
 
-use allotment_cel::Dialect;
 use allotment_machinery::apply::TypeRef;
 use allotment_machinery::field::FieldError;
 use allotment_machinery::json::{Map, Value};
@@ -113,17 +112,6 @@ pub trait Schema: Debug + Send + Sync + 'static {
     /// and returns warnings.
     fn validate_rules(&self, _old: Option<&Map>, _object: &Map, _errors: &mut Vec<FieldError>) -> Vec<String> {
         Vec::new()
-    }
-
-    /// Like [`Schema::validate_rules`], in the CEL dialect of a tenant.
-    fn validate_rules_as(
-        &self,
-        _dialect: Dialect,
-        old: Option<&Map>,
-        object: &Map,
-        errors: &mut Vec<FieldError>,
-    ) -> Vec<String> {
-        self.validate_rules(old, object, errors)
     }
 
     /// Validates only embedded resources and list uniqueness (422). This subset of [`Schema::validate`] also runs for

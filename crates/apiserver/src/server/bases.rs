@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use allotment_cel::Dialect;
 use allotment_store::{Entry, StoreError, Template, Tenant, Usage, Write};
 
 use super::{ApiServer, Context, TenantConfig, TenantState};
@@ -72,7 +71,7 @@ impl ApiServer {
             template: Arc::new(Template::empty()),
         };
         let registry = Arc::new(self.registry_of(Minor::closest(version)));
-        let state = Arc::new(TenantState::new(config, registry, Dialect::Kubernetes, self));
+        let state = Arc::new(TenantState::new(config, registry, self));
         let holder = self.find_holder(&Tenant::platform(), user.account(), None);
         let share = RequestShare::background(holder, Priority::Ordinary);
         ImportValidator::new(Context::background_with(self.clone(), state, share))

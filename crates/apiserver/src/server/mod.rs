@@ -27,7 +27,6 @@ mod versions;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::panic::AssertUnwindSafe;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, RwLock, Weak};
 use std::time::Duration;
 
@@ -380,8 +379,8 @@ impl ApiServer {
     async fn start_serving(&self, config: TenantConfig) -> Result<Arc<TenantState>, ApiError> {
         let tenant = config.tenant.clone();
         self.storage().set_template(&config.template);
-        let (registry, cel_dialect) = self.initial_api(&config).await?;
-        let state = Arc::new(TenantState::new(config, Arc::new(registry), cel_dialect, self));
+        let registry = self.initial_registry(&config).await?;
+        let state = Arc::new(TenantState::new(config, Arc::new(registry), self));
         let state = {
             let mut tenants = self.shared.tenants.write().ignore_poison();
             Arc::clone(tenants.entry(tenant).or_insert(state))

@@ -5,7 +5,6 @@ use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, RwLock};
 
-use allotment_cel::Dialect;
 use allotment_machinery::schema::{Interner, PatternAccount};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_store::{Template, Tenant};
@@ -68,7 +67,6 @@ pub struct TenantState {
     pub root_ca_pem: Arc<str>,
     /// Authenticators and the RBAC index.
     pub access: Access,
-    pub(crate) cel_dialect: Dialect,
     pub(crate) service_allocator: ServiceAllocator,
     pub(super) pending_growth: PendingGrowth,
     pub(crate) quota_ledgers: Ledgers,
@@ -106,7 +104,7 @@ struct Published {
 }
 
 impl TenantState {
-    pub(super) fn new(config: TenantConfig, registry: Arc<Registry>, cel_dialect: Dialect, server: &ApiServer) -> Self {
+    pub(super) fn new(config: TenantConfig, registry: Arc<Registry>, server: &ApiServer) -> Self {
         let published = Published { version: config.version.as_str().into(), root_ca_pem: config.root_ca_pem.clone() };
         TenantState {
             inherited: server.shared.bases.of_tenant(server.store().as_ref(), &config.tenant),
@@ -115,7 +113,6 @@ impl TenantState {
             server_url: config.server_url,
             root_ca_pem: config.root_ca_pem,
             access: Access::new(config.access),
-            cel_dialect,
             service_allocator: ServiceAllocator::default(),
             pending_growth: PendingGrowth::default(),
             quota_ledgers: Ledgers::default(),

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use allotment_cel::Dialect;
 use allotment_machinery::json;
 use allotment_machinery::object::Encoded;
 use allotment_machinery::sync::IgnorePoison;
@@ -25,8 +24,7 @@ const MARKER_NAME: &str = "versioned-api";
 pub(super) type EarlierRegistries = Mutex<BTreeMap<Minor, Registry>>;
 
 /// Returns the object that marks a tenant whose API depends on its version. The tenants of Allotment 0.2 and earlier
-/// lack it. They keep the newest API, because they may have stored any of its objects. They also keep the lenient
-/// dialect of CEL, because their rules may depend on it (docs/adr/cel-and-webhooks.md#cel-verdicts).
+/// lack it. They keep the newest API, because they may have stored any of its objects.
 pub(crate) fn marker() -> Option<TemplateEntry> {
     let object = json!({"metadata": {"name": MARKER_NAME, "uid": "5c1d6f0e-7b0a-8c55-9d3e-0a0000007100"}});
     let resource = Resource::new(MARKER_RESOURCE, "");
@@ -35,14 +33,14 @@ pub(crate) fn marker() -> Option<TemplateEntry> {
 }
 
 impl ApiServer {
-    /// Returns the built-in kinds and the CEL dialect of a tenant whose key space exists.
-    pub(super) async fn initial_api(&self, config: &TenantConfig) -> Result<(Registry, Dialect), ApiError> {
+    /// Returns the built-in kinds of a tenant whose key space exists.
+    pub(super) async fn initial_registry(&self, config: &TenantConfig) -> Result<Registry, ApiError> {
         let minor = Minor::closest(&config.version);
         let tenant = config.tenant.clone();
         let resource = Resource::new(MARKER_RESOURCE, "");
         let key = Key { tenant, resource, namespace: "".into(), name: MARKER_NAME.into() };
         if self.store().get(&key).await.map_err(|error| api_error(&error))?.is_some() {
-            return Ok((self.registry_of(minor), Dialect::Kubernetes));
+            return Ok(self.registry_of(minor));
         }
         if minor < Minor::NEWEST {
             tracing::warn!(
@@ -52,7 +50,7 @@ impl ApiServer {
                 Minor::NEWEST
             );
         }
-        Ok((self.registry_of(Minor::NEWEST), Dialect::Lenient))
+        Ok(self.registry_of(Minor::NEWEST))
     }
 
     /// Extends a tenant's API to that of `version`. It never removes anything, because objects may depend on it.

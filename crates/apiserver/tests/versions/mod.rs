@@ -163,7 +163,7 @@ async fn only_a_tenant_of_an_earlier_release_keeps_the_newest_api() {
 }
 
 #[tokio::test]
-async fn only_a_tenant_of_an_earlier_release_keeps_the_lenient_dialect_of_cel() {
+async fn tenant_of_an_earlier_release_evaluates_rules_like_a_new_one() {
     let fixture = upgraded().await;
     let rule = json!({"rule": "!oldSelf.hasValue() || oldSelf.value().wait < self.wait", "optionalOldSelf": true});
     let crd = json!({"metadata": {"name": "things.example.com"}, "spec": {
@@ -174,13 +174,13 @@ async fn only_a_tenant_of_an_earlier_release_keeps_the_lenient_dialect_of_cel() 
         }}}]
     }});
     let thing = json!({"apiVersion": "example.com/v1", "kind": "Thing", "metadata": {"name": "t"}, "wait": "1s"});
-    for (id, code) in [("a", 200), ("new", 422)] {
+    for id in ["a", "new"] {
         let things = format!("/clusters/{id}/apis/example.com/v1/things");
         fixture.tenant(id).await;
         fixture.create(&CRDS.replace("/a/", &format!("/{id}/")), crd.clone()).await;
         fixture.wait_for(&things, |response| response.code == 200).await;
         fixture.create(&things, thing.clone()).await;
-        assert_eq!(fixture.patch(&format!("{things}/t"), &json!({"wait": "2s"})).await.code, code);
+        assert_eq!(fixture.patch(&format!("{things}/t"), &json!({"wait": "2s"})).await.code, 422);
     }
 }
 

@@ -5,7 +5,6 @@ use cel::common::ast::{CallExpr, EntryExpr, Expr, LiteralValue};
 
 use super::macros::Written;
 use super::{Checker, Type, Typed};
-use crate::dialect::Dialect;
 use crate::error::{CompileError, EvalError};
 use crate::evaluate::evaluate;
 use crate::library::{self, CONVERSIONS, Function, Regex};
@@ -30,15 +29,14 @@ impl<'s> Checker<'_, 's> {
                 }
                 self.check_pattern(name, pattern)
             }
-            ("_[_]" | "_[?_]", [_, key]) if is_folded(&key.node) => {
-                match evaluate(&key.node, &[], Dialect::Kubernetes, self.budget) {
-                    Ok(Value::Bool(_) | Value::Int(_) | Value::Uint(_) | Value::Double(_) | Value::String(_))
-                    | Err(_) => Ok(()),
-                    Ok(other) => Err(self.error(key.offset, &format!("invalid qualifier type: {}", other.type_name()))),
+            ("_[_]" | "_[?_]", [_, key]) if is_folded(&key.node) => match evaluate(&key.node, &[], self.budget) {
+                Ok(Value::Bool(_) | Value::Int(_) | Value::Uint(_) | Value::Double(_) | Value::String(_)) | Err(_) => {
+                    Ok(())
                 }
-            }
+                Ok(other) => Err(self.error(key.offset, &format!("invalid qualifier type: {}", other.type_name()))),
+            },
             (name, [argument]) if CONVERSIONS.contains(&name) && is_folded(&argument.node) => {
-                let value = evaluate(&argument.node, &[], Dialect::Kubernetes, self.budget);
+                let value = evaluate(&argument.node, &[], self.budget);
                 match value.ok().and_then(|value| function.call(&[value], self.budget).err()) {
                     // The caller reports an exhausted budget.
                     None | Some(EvalError::CostLimit) => Ok(()),
@@ -81,7 +79,7 @@ impl<'s> Checker<'_, 's> {
             Node::Literal(Literal::String(source)) => {
                 Regex::new(source, self.budget).and_then(|_| library::check_repetitions(source))
             }
-            computed if is_folded(computed) => evaluate(computed, &[], Dialect::Kubernetes, self.budget).map(drop),
+            computed if is_folded(computed) => evaluate(computed, &[], self.budget).map(drop),
             _ => Ok(()),
         };
         match checked {

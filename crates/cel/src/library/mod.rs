@@ -82,7 +82,7 @@ pub(crate) fn find(name: &str) -> Option<&'static Function> {
     FUNCTIONS.get(name)
 }
 
-/// The groups of functions that a dialect treats specially.
+/// The groups of functions that [`crate::dialect`] treats specially.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum FunctionKind {
     Index,

@@ -12,7 +12,6 @@ use super::tree::RuleNode;
 use super::validation::validate_default;
 use crate::budget::Budget;
 use crate::declaration::{Declaration, MAX_REQUEST_BYTES};
-use crate::dialect::Dialect;
 
 /// Limits of the estimated cost of one expression and of a whole schema, as in Kubernetes.
 const MAX_EXPRESSION_COST: u64 = 10_000_000;
@@ -43,9 +42,12 @@ pub struct Exemptions {
     /// The expressions of the rules that would be rejected if they were new.
     rules: BTreeSet<[Box<str>; 2]>,
     exceeds_total_cost: bool,
-    /// Whether a default violates a rule in [`Dialect::Kubernetes`].
-    has_invalid_default: bool,
+    /// The defaults that violate a rule.
+    defaults: BTreeSet<RuledDefault>,
 }
+
+/// The JSON of a default, and the expressions of the rules beside it.
+type RuledDefault = (String, Vec<[Box<str>; 2]>);
 
 impl Exemptions {
     /// Adds the exemptions of one stored version. `source` is the `openAPIV3Schema` that `schema` was parsed from.
@@ -61,7 +63,9 @@ impl Exemptions {
                     _ => drop(self.rules.insert(rule.expressions())),
                 }
             }
-            self.has_invalid_default |= !site.default_errors(Dialect::Kubernetes, budget).is_empty();
+            if !site.default_errors(budget).is_empty() {
+                self.defaults.extend(site.ruled_default());
+            }
         });
         self.exceeds_total_cost |= total > MAX_SCHEMA_COST;
     }
@@ -88,8 +92,11 @@ impl Exemptions {
             check_total_cost(costs, path, &mut errors);
         }
         if errors.is_empty() {
-            let dialect = if self.has_invalid_default { Dialect::Lenient } else { Dialect::Kubernetes };
-            root.walk(&mut errors, &mut |site, errors| errors.extend(site.default_errors(dialect, budget)));
+            root.walk(&mut errors, &mut |site, errors| {
+                if site.ruled_default().is_some_and(|default| !self.defaults.contains(&default)) {
+                    errors.extend(site.default_errors(budget));
+                }
+            });
         }
         errors
     }
@@ -148,8 +155,13 @@ impl<'a> Site<'a> {
         [Some(compiled.rule.cost.saturating_mul(occurrences)), message]
     }
 
-    fn default_errors(&self, dialect: Dialect, budget: &mut Budget) -> Vec<FieldError> {
-        validate_default(self.node, self.declaration, &self.path.child("default"), dialect, budget)
+    fn ruled_default(&self) -> Option<RuledDefault> {
+        let default = self.declaration.schema.default.as_deref()?;
+        Some((default.to_string(), self.node.rules.iter().map(|rule| rule.expressions()).collect()))
+    }
+
+    fn default_errors(&self, budget: &mut Budget) -> Vec<FieldError> {
+        validate_default(self.node, self.declaration, &self.path.child("default"), budget)
     }
 
     /// Iterates over the rules and their paths.

@@ -12,7 +12,6 @@ use super::rule::{Compiled, Rule};
 use super::tree::RuleNode;
 use crate::budget::{Budget, UNIT};
 use crate::declaration::Declaration;
-use crate::dialect::Dialect;
 use crate::error::EvalError;
 use crate::evaluate::evaluate;
 use crate::value::{Map, Outcome, Value};
@@ -39,17 +38,6 @@ impl Rules {
     /// `errors` holds the errors of the other validations, and receives those of the rules. Returns warnings for the
     /// violations that are tolerated because the update does not change the value.
     pub fn validate(&self, object: &json::Map, old: Option<&json::Map>, errors: &mut Vec<FieldError>) -> Vec<String> {
-        self.validate_as(Dialect::Lenient, object, old, errors)
-    }
-
-    /// Like [`Rules::validate`], with a choice of dialect.
-    pub fn validate_as(
-        &self,
-        dialect: Dialect,
-        object: &json::Map,
-        old: Option<&json::Map>,
-        errors: &mut Vec<FieldError>,
-    ) -> Vec<String> {
         if errors.iter().any(prevents_evaluation) {
             let detail = "some validation rules were not checked because the object was invalid; correct the existing \
                           errors to complete validation";
@@ -57,8 +45,7 @@ impl Rules {
             return Vec::new();
         }
         let root = Path::root();
-        let mut validator =
-            Validator { dialect, budget: &mut Budget::default(), errors, warnings: Vec::new(), ratchets: true };
+        let mut validator = Validator { budget: &mut Budget::default(), errors, warnings: Vec::new(), ratchets: true };
         let declaration = Declaration::resource(&self.schema);
         let location = Location::Base(&root);
         let place = Place { declaration, location, new: Data::Object(object), old: old.map(Data::Object) };
@@ -78,15 +65,13 @@ pub(super) fn validate_default(
     node: &RuleNode,
     declaration: Declaration<'_>,
     path: &Path,
-    dialect: Dialect,
     budget: &mut Budget,
 ) -> Vec<FieldError> {
     let mut errors = Vec::new();
     let Some(new) = declaration.schema.default.as_deref().and_then(Data::of) else { return errors };
     for old in [Some(new), None] {
         if errors.is_empty() {
-            let mut validator =
-                Validator { dialect, budget, errors: &mut errors, warnings: Vec::new(), ratchets: false };
+            let mut validator = Validator { budget, errors: &mut errors, warnings: Vec::new(), ratchets: false };
             let _ = validator.node(node, &Place { declaration, location: Location::Base(path), new, old }, None);
         }
     }
@@ -150,7 +135,6 @@ impl<'a> Place<'a> {
 }
 
 struct Validator<'v> {
-    dialect: Dialect,
     budget: &'v mut Budget,
     errors: &'v mut Vec<FieldError>,
     warnings: Vec<String>,
@@ -218,7 +202,7 @@ impl Validator<'_> {
                 None => Err(EvalError::NoOverload),
             };
             let globals = [new.clone(), old];
-            match self.budget.limit_call(|budget| evaluate(&compiled.rule.root, &globals, self.dialect, budget)) {
+            match self.budget.limit_call(|budget| evaluate(&compiled.rule.root, &globals, budget)) {
                 Ok(Value::Bool(true)) => {}
                 Ok(_) => self.violated(rule, compiled, place, &globals, pair)?,
                 Err(error) => {
@@ -249,8 +233,7 @@ impl Validator<'_> {
             path = path.child(field);
         }
         let message = compiled.message.as_ref().and_then(|message| message.as_ref().ok());
-        let message = message
-            .map(|message| self.budget.limit_call(|budget| evaluate(&message.root, globals, self.dialect, budget)));
+        let message = message.map(|message| self.budget.limit_call(|budget| evaluate(&message.root, globals, budget)));
         // A message that cannot be computed, even for lack of budget, does not change the verdict.
         let detail = match &message {
             Some(Ok(Value::String(text))) if is_usable_message(text.trim()) => text.trim().to_owned(),

@@ -2,7 +2,7 @@
 //!
 //! `cargo xtask verify --soak` sets `ALLOTMENT_SOAK` for a longer run.
 
-use allotment_cel::{Activation, Budget, Dialect, Environment, EvalError};
+use allotment_cel::{Activation, Budget, Environment, EvalError};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_testutil::rng::Rng;
@@ -24,7 +24,7 @@ fn on_small_stack(body: impl FnOnce() + Send + 'static) {
 fn run(source: &str, value: &Value) -> Result<Value, String> {
     let (environment, mut budget) = (Environment::default().with_dynamic("self"), Budget::default());
     let program = environment.compile(source, &mut budget).map_err(|error| error.to_string())?;
-    let mut activation = Activation::default().with_dialect(Dialect::Kubernetes);
+    let mut activation = Activation::default();
     activation.bind(value);
     activation.evaluate(&program, &mut budget).map_err(|error| error.to_string())
 }

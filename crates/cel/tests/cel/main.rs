@@ -7,7 +7,7 @@ mod rules;
 
 use std::sync::Arc;
 
-use allotment_cel::{Budget, Dialect, Rules, check_rules};
+use allotment_cel::{Budget, Rules, check_rules};
 use allotment_machinery::field::Path;
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::schema::parse_structural;
@@ -37,7 +37,6 @@ fn definition_errors(source: &Value) -> Vec<String> {
 fn object_errors(source: &Value, new: &Map, old: Option<&Map>) -> Vec<String> {
     let schema = parse_structural(source, &Path::root()).expect("a structural schema");
     let mut errors = Vec::new();
-    let warnings =
-        Rules::new(source, Arc::new(schema)).expect("rules").validate_as(Dialect::Kubernetes, new, old, &mut errors);
+    let warnings = Rules::new(source, Arc::new(schema)).expect("rules").validate(new, old, &mut errors);
     errors.iter().map(ToString::to_string).chain(warnings.iter().map(|text| format!("warning: {text}"))).collect()
 }

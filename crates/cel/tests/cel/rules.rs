@@ -93,9 +93,9 @@ fn updates_are_exempt_only_from_checks_that_the_stored_rules_fail() {
     assert!(can_update(list(2000, &[quadratic; 13]), list(2001, &[quadratic; 13])));
     assert!(!can_update(list(2000, &[quadratic; 12]), list(2000, &[quadratic; 13])));
     let sum = "quantity('2') == quantity('1').add(self)";
-    let lenient = |default| schema(&format!("{{type: integer, default: {default}, rules: [{{rule: \"{sum}\"}}]}}"));
-    assert!(can_update(lenient(1), lenient(1)) && !can_update(lenient(1), lenient(2)));
-    assert!(!can_update(list(1, &["true"]), lenient(1)));
+    let defaulted = |default| schema(&format!("{{type: integer, default: {default}, rules: [{{rule: \"{sum}\"}}]}}"));
+    assert!(can_update(defaulted(1), defaulted(1)) && !can_update(defaulted(1), defaulted(2)));
+    assert!(!can_update(list(1, &["true"]), defaulted(1)));
 }
 
 #[test]

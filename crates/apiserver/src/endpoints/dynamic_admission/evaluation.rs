@@ -125,8 +125,7 @@ fn attempt<T>(
     requested.subresource.clone_from(&request.cx.info.subresource);
     requested.namespace = inputs.request.text("namespace").to_owned();
     requested.name = inputs.request.text("name").to_owned();
-    let dialect = request.cx.tenant.cel_dialect;
-    let activation = inputs.bind(&authorizer, requested).map(|activation| activation.with_dialect(dialect));
+    let activation = inputs.bind(&authorizer, requested);
     let result = activation.and_then(|activation| work(&mut Evaluator { activation, budget: Budget::default() }));
     (result, undecided.take())
 }
