@@ -12,10 +12,6 @@ use crate::cli::{Apiserver, ControllerManager};
 
 pub(super) async fn apiserver(flags: Apiserver) -> Outcome {
     let oidc = flags.oidc.authenticator()?;
-    // The real program would refuse the file.
-    if let Some(mistake) = oidc.as_ref().and_then(|oidc| oidc.mistakes().first()) {
-        return Err(Failure::new(Code::Usage, format!("--authentication-config: {mistake}")));
-    }
     let options = ApiserverOptions {
         address: SocketAddr::new(flags.bind_address, flags.secure_port),
         server: server_options(&flags).map_err(|message| Failure::new(Code::Usage, message))?,

@@ -12,7 +12,6 @@ use kube::{Api, Client};
 use serde_json::{Value, json};
 
 use crate::create_cluster::check_command;
-use crate::garden::{User, Verb, builtin};
 use crate::harness::{Server, TestEnv, allot, client, create, embedded_only, eventually};
 
 const SEED: u64 = 1;
@@ -161,7 +160,7 @@ async fn files_and_tokens_mean_the_same_as_to_kube_apiserver() {
     for (old, new, field) in MISTAKES {
         let text = file(&[VALID.replacen(old, new, 1)]);
         assert!(!is_accepted_upstream(&kubernetes, &options, &text), "{text}");
-        let refusal = OidcAuthenticator::from_configuration(&text).map_or_else(|it| it, |it| it.mistakes().concat());
+        let refusal = OidcAuthenticator::from_configuration(&text).expect_err("a refusal");
         assert!(refusal.contains(&format!("{field}: ")), "{text}: {refusal}");
     }
 
@@ -185,7 +184,7 @@ async fn files_and_tokens_mean_the_same_as_to_kube_apiserver() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn new_platform_refuses_a_lax_file_and_an_upgraded_one_rejects_its_tokens() {
+async fn lax_file_stops_the_start_before_the_store_is_opened() {
     embedded_only!("an external API server authenticates its own users");
     let env = TestEnv::new();
     let issuer = Issuer::start("allot").await.expect("an issuer");
@@ -196,17 +195,6 @@ async fn new_platform_refuses_a_lax_file_and_an_upgraded_one_rejects_its_tokens(
     let flag = format!("--authentication-config={}", path.display());
     let line = format!("up --listen 127.0.0.1:0 --data-dir {} {flag}", env.data().display());
     check_command(&mut allot(&env), &line, 64, "nothing checks that the address is verified");
-
-    let server = Server::start(&env).await;
-    let marker = builtin("ConfigMap", "allot-system/landscape-made");
-    let earlier = Verb::Merge(json!({"data": {"defaultsVersion": "0.4"}}));
-    User(client(&env.kubeconfig()).await).can(earlier, &marker).await;
-    assert!(server.interrupt().await.success());
-    let server = Server::start_with(&env, &[&flag]).await;
-    server.wait_for_log("correct --authentication-config").await;
-    let admin = client(&env.kubeconfig()).await;
-    for (is_verified, name) in [(true, json!("jane@example.com")), (false, Value::Null)] {
-        let token = issuer.token_with(json!({"email": "jane@example.com", "email_verified": is_verified}));
-        assert_eq!(review(&admin, &token.expect("a token")).await["username"], name);
-    }
+    // So a refused upgrade leaves the data to the earlier release.
+    assert!(!env.data().join("store").exists());
 }

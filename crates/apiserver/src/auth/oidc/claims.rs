@@ -17,7 +17,7 @@ pub(super) fn user(config: &OidcConfig, extras: &Extras, claims: &Value, now: i6
     validate(config, extras, claims, now)?;
     let name = username(config, extras, claims)?;
     // As in kube-apiserver, a token without `email_verified` is accepted.
-    let checks_email = config.username_claim == "email" || extras.checks_email;
+    let checks_email = config.username_claim == "email";
     if checks_email && claims.get("email_verified").is_some_and(|verified| verified.as_bool() != Some(true)) {
         return Err("email not verified".to_owned());
     }
@@ -96,9 +96,6 @@ fn validate(config: &OidcConfig, extras: &Extras, claims: &Value, now: i64) -> R
     }
     if claims.get("nbf").is_some_and(|nbf| seconds(nbf).is_none_or(|start| start > now + NOT_BEFORE_LEEWAY_SECS)) {
         return Err("the token is not valid yet".to_owned());
-    }
-    if extras.has_lost_rule {
-        return Err("a repeated key hides a rule of this issuer; see the server's log".to_owned());
     }
     for (claim, value) in
         config.required_claims.iter().chain(extras.required_claims.iter().map(|(claim, value)| (claim, value)))

@@ -35,7 +35,6 @@ const MAX_TOKEN_BYTES: usize = 128 * 1024;
 #[derive(Debug)]
 pub struct OidcAuthenticator {
     issuers: Vec<Issuer>,
-    mistakes: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -55,10 +54,7 @@ impl OidcAuthenticator {
         if structured::is_public(&config) && config.required_claims.is_empty() {
             tracing::warn!("anyone can get a token from the OIDC issuer; restrict logins with --oidc-required-claim");
         }
-        Ok(OidcAuthenticator {
-            issuers: vec![Issuer::new(config, structured::Extras::default())?],
-            mistakes: Vec::new(),
-        })
+        Ok(OidcAuthenticator { issuers: vec![Issuer::new(config, structured::Extras::default())?] })
     }
 
     /// Creates an authenticator for the issuers of an AuthenticationConfiguration, given as YAML or JSON.
@@ -66,17 +62,12 @@ impl OidcAuthenticator {
     /// # Errors
     /// Names the field that is invalid or not supported.
     pub fn from_configuration(text: &str) -> Result<Self, String> {
-        let structured::Configuration { issuers, mistakes } = structured::parse(text)?;
+        let issuers = structured::parse(text)?;
         let issuers = issuers.into_iter().enumerate().map(|(index, (config, extras))| {
             Issuer::new(config, extras)
                 .map_err(|it| format!("jwt[{index}]: the {} {}", it.flag.replace('-', " "), it.cause))
         });
-        Ok(OidcAuthenticator { issuers: issuers.collect::<Result<_, _>>()?, mistakes })
-    }
-
-    /// Describes the parts of the AuthenticationConfiguration that only an upgraded platform may tolerate.
-    pub fn mistakes(&self) -> &[String] {
-        &self.mistakes
+        Ok(OidcAuthenticator { issuers: issuers.collect::<Result<_, _>>()? })
     }
 
     /// Returns the settings of the first issuer, at which people sign in.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::expression::{Expression, Rule, Variable};
 use super::node::Node;
-use super::{Extras, RULE_LISTS, is_public};
+use super::{Extras, is_public};
 use crate::auth::oidc::OidcConfig;
 
 /// kube-apiserver accepts all of these for an issuer of this file.
@@ -14,9 +14,8 @@ const MATCH_ANY: &str = "MatchAny";
 const NO_PREFIX: &str = "-";
 const REPEATED: &str = "repeats an earlier one; remove it";
 
-/// Reads entries, and collects the mistakes that an upgraded platform tolerates.
-pub(super) struct Reader<'a> {
-    pub(super) mistakes: &'a mut Vec<String>,
+/// A reader of the entries of one file.
+pub(super) struct Reader {
     /// Whether the names of users and groups must differ from those of another issuer.
     pub(super) has_several: bool,
 }
@@ -30,18 +29,16 @@ struct Mapping {
     expression: Option<Expression>,
 }
 
-impl Reader<'_> {
-    pub(super) fn read(&mut self, entry: &Node<'_>) -> Result<(OidcConfig, Extras), String> {
-        let mut known = vec!["issuer", "claimMappings"];
-        known.extend(RULE_LISTS);
-        known.extend(entry.fields().filter(|name| RULE_LISTS.iter().any(|list| is_repetition(name, list))));
-        let entry = self.object(entry.clone(), &known)?;
-        let (mut config, mut extras) = self.read_issuer(entry.child("issuer"))?;
-        self.read_claim_rules(&entry, &mut extras)?;
+impl Reader {
+    pub(super) fn read(&self, entry: &Node<'_>) -> Result<(OidcConfig, Extras), String> {
+        let known = ["issuer", "claimMappings", "claimValidationRules", "userValidationRules"];
+        let entry = object(entry.clone(), &known)?;
+        let (mut config, mut extras) = read_issuer(entry.child("issuer"))?;
+        read_claim_rules(&entry, &mut extras)?;
         let mut seen = BTreeSet::new();
-        for rule in rules_of(&entry, "userValidationRules")? {
-            let rule = self.object(rule, &["expression", "message"])?;
-            extras.user_rules.push(self.read_rule(&rule, Variable::User, &mut seen)?);
+        for rule in entry.items("userValidationRules")? {
+            let rule = object(rule, &["expression", "message"])?;
+            extras.user_rules.push(read_rule(&rule, Variable::User, &mut seen)?);
         }
         self.read_mappings(entry.child("claimMappings"), &mut config, &mut extras)?;
         if is_public(&config) && extras.required_claims.is_empty() && extras.claim_rules.is_empty() {
@@ -52,89 +49,8 @@ impl Reader<'_> {
         Ok((config, extras))
     }
 
-    fn read_issuer(&mut self, issuer: Node<'_>) -> Result<(OidcConfig, Extras), String> {
-        let issuer =
-            self.object(issuer, &["url", "discoveryURL", "certificateAuthority", "audiences", "audienceMatchPolicy"])?;
-        let mut extras = Extras::default();
-        for item in issuer.items("audiences")? {
-            let Some(audience) = item.value.as_str().map(str::to_owned) else {
-                self.mistakes.push(item.describe("must be a string; quote it"));
-                continue;
-            };
-            if audience.is_empty() || extras.audiences.contains(&audience) {
-                self.mistakes.push(item.describe("is empty or repeats an earlier one; remove it"));
-            }
-            extras.audiences.push(audience);
-        }
-        let policy = issuer.text("audienceMatchPolicy")?;
-        if extras.audiences.is_empty() || (extras.audiences.len() > 1 && policy != MATCH_ANY) {
-            let cause = "needs one entry, or several with audienceMatchPolicy: MatchAny";
-            return Err(issuer.child("audiences").describe(cause));
-        }
-        if !matches!(policy, "" | MATCH_ANY) {
-            self.mistakes.push(issuer.child("audienceMatchPolicy").describe("must be MatchAny, or absent"));
-        }
-        let mut config = OidcConfig::new(issuer.text("url")?, extras.audiences.remove(0));
-        config.signing_algs = ALGORITHMS.map(str::to_owned).into();
-        config.ca_pem = Some(issuer.text("certificateAuthority")?).filter(|pem| !pem.is_empty()).map(Vec::from);
-
-        let discovery = issuer.text("discoveryURL")?;
-        if discovery.is_empty() {
-            return Ok((config, extras));
-        }
-        let field = issuer.child("discoveryURL");
-        if !discovery.starts_with("https://") {
-            return Err(field.describe("must start with https://"));
-        }
-        if discovery.trim_end_matches('/') == config.issuer_url.trim_end_matches('/') {
-            self.mistakes.push(field.describe("must differ from url; remove it"));
-        }
-        if discovery.contains(['?', '#']) {
-            self.mistakes.push(field.describe("must not contain a query or a fragment"));
-        }
-        extras.discovery_url = Some(discovery.to_owned());
-        Ok((config, extras))
-    }
-
-    fn read_claim_rules(&mut self, entry: &Node<'_>, extras: &mut Extras) -> Result<(), String> {
-        let mut seen = BTreeSet::new();
-        for rule in rules_of(entry, "claimValidationRules")? {
-            let rule = self.object(rule, &["claim", "requiredValue", "expression", "message"])?;
-            let claim = rule.text("claim")?;
-            if claim.is_empty() {
-                require_empty(&rule, &["requiredValue"], "an expression")?;
-                extras.claim_rules.push(self.read_rule(&rule, Variable::Claims, &mut seen)?);
-                continue;
-            }
-            require_empty(&rule, &["expression", "message"], "a claim")?;
-            if extras.required_claims.iter().any(|(earlier, _)| earlier == claim) {
-                let cause =
-                    "has an earlier rule, and a token must meet both; to allow several values, use an expression";
-                self.mistakes.push(rule.child("claim").describe(cause));
-            }
-            extras.required_claims.push((claim.to_owned(), rule.text("requiredValue")?.to_owned()));
-        }
-        Ok(())
-    }
-
-    /// `seen` has the expressions of the earlier rules in the list.
-    fn read_rule(&mut self, rule: &Node<'_>, variable: Variable, seen: &mut BTreeSet<String>) -> Result<Rule, String> {
-        let expression = compile(rule, variable)?;
-        let source = rule.text("expression")?;
-        let field = rule.child("expression");
-        self.mistakes.extend(variable.check_rule(source).map(|cause| field.describe(&cause)));
-        if !seen.insert(source.to_owned()) {
-            self.mistakes.push(field.describe(REPEATED));
-        }
-        let message = match rule.text("message")? {
-            "" => format!("the token fails {}", rule.path),
-            message => message.to_owned(),
-        };
-        Ok(Rule { expression, message })
-    }
-
-    fn read_mappings(&mut self, all: Node<'_>, config: &mut OidcConfig, extras: &mut Extras) -> Result<(), String> {
-        let all = self.object(all, &["username", "groups", "uid"])?;
+    fn read_mappings(&self, all: Node<'_>, config: &mut OidcConfig, extras: &mut Extras) -> Result<(), String> {
+        let all = object(all, &["username", "groups", "uid"])?;
         let field = all.child("username");
         let username = self.read_mapping(field.clone())?;
         if username.claim.is_empty() && username.expression.is_none() {
@@ -142,15 +58,14 @@ impl Reader<'_> {
         }
         if username.prefix == NO_PREFIX && !username.claim.is_empty() {
             let cause = r#"would start each name in kube-apiserver; for no prefix, write """#;
-            self.mistakes.push(field.child("prefix").describe(cause));
+            return Err(field.child("prefix").describe(cause));
         }
         if let Some(expression) = &username.expression {
             let mut checks = extras.claim_rules.iter().map(|rule| &rule.expression).chain([expression]);
             if expression.program.selects("email") && !checks.any(|it| it.program.selects("email_verified")) {
                 let cause = "uses claims.email, but nothing checks that the address is verified; add the claim rule \
                              {expression: \"claims.?email_verified.orValue(true) == true\"}";
-                self.mistakes.push(field.child("expression").describe(cause));
-                extras.checks_email = true;
+                return Err(field.child("expression").describe(cause));
             }
         }
         if !username.claim.is_empty() {
@@ -164,7 +79,7 @@ impl Reader<'_> {
         config.groups_prefix = groups.prefix;
         extras.groups = groups.expression;
 
-        let uid = self.object(all.child("uid"), &["claim", "expression"])?;
+        let uid = object(all.child("uid"), &["claim", "expression"])?;
         uid.text("claim")?.clone_into(&mut extras.uid_claim);
         if !uid.text("expression")?.is_empty() {
             require_empty(&uid, &["claim"], "an expression")?;
@@ -173,8 +88,8 @@ impl Reader<'_> {
         Ok(())
     }
 
-    fn read_mapping(&mut self, mapping: Node<'_>) -> Result<Mapping, String> {
-        let mapping = self.object(mapping, &["claim", "prefix", "expression"])?;
+    fn read_mapping(&self, mapping: Node<'_>) -> Result<Mapping, String> {
+        let mapping = object(mapping, &["claim", "prefix", "expression"])?;
         let prefix = mapping.child("prefix");
         let source = mapping.text("expression")?;
         if source.is_empty() {
@@ -189,38 +104,102 @@ impl Reader<'_> {
             return Err(prefix.describe("cannot be set with an expression; put the prefix into the expression"));
         }
         let expression = compile(&mapping, Variable::Claims)?;
-        let mut prefix = if self.has_several { expression.program.constant_prefix() } else { "" };
+        let prefix = if self.has_several { expression.program.constant_prefix() } else { "" };
         if self.has_several && prefix.is_empty() {
             let cause = "has results that can lack a prefix, so this issuer could name another's users; start each with \
                          a constant, as in `'people:' + claims.sub` or `dyn(claims.groups).map(it, 'people:' + it)`";
-            self.mistakes.push(mapping.child("expression").describe(cause));
-            // Release 0.4 takes the first string for the prefix. Results without it stay excluded.
-            prefix = source.split(['\'', '"']).nth(1).unwrap_or_default();
+            return Err(mapping.child("expression").describe(cause));
         }
         Ok(Mapping { claim: String::new(), prefix: prefix.to_owned(), expression: Some(expression) })
     }
+}
 
-    /// Checks that a node is absent, or an object with only `known` fields.
-    fn object<'n>(&mut self, node: Node<'n>, known: &[&str]) -> Result<Node<'n>, String> {
-        if !node.value.is_null() && node.value.as_object().is_none() {
-            self.mistakes.push(node.describe(&format!("must be an object with the fields {}", known.join(", "))));
+fn read_issuer(issuer: Node<'_>) -> Result<(OidcConfig, Extras), String> {
+    let issuer = object(issuer, &["url", "discoveryURL", "certificateAuthority", "audiences", "audienceMatchPolicy"])?;
+    let mut extras = Extras::default();
+    for item in issuer.items("audiences")? {
+        let Some(audience) = item.value.as_str().map(str::to_owned) else {
+            return Err(item.describe("must be a string; quote it"));
+        };
+        if audience.is_empty() || extras.audiences.contains(&audience) {
+            return Err(item.describe("is empty or repeats an earlier one; remove it"));
         }
-        node.with_fields(known)
+        extras.audiences.push(audience);
     }
+    let policy = issuer.text("audienceMatchPolicy")?;
+    if extras.audiences.is_empty() || (extras.audiences.len() > 1 && policy != MATCH_ANY) {
+        let cause = "needs one entry, or several with audienceMatchPolicy: MatchAny";
+        return Err(issuer.child("audiences").describe(cause));
+    }
+    if !matches!(policy, "" | MATCH_ANY) {
+        return Err(issuer.child("audienceMatchPolicy").describe("must be MatchAny, or absent"));
+    }
+    let mut config = OidcConfig::new(issuer.text("url")?, extras.audiences.remove(0));
+    config.signing_algs = ALGORITHMS.map(str::to_owned).into();
+    config.ca_pem = Some(issuer.text("certificateAuthority")?).filter(|pem| !pem.is_empty()).map(Vec::from);
+
+    let discovery = issuer.text("discoveryURL")?;
+    if discovery.is_empty() {
+        return Ok((config, extras));
+    }
+    let field = issuer.child("discoveryURL");
+    if !discovery.starts_with("https://") {
+        return Err(field.describe("must start with https://"));
+    }
+    if discovery.trim_end_matches('/') == config.issuer_url.trim_end_matches('/') {
+        return Err(field.describe("must differ from url; remove it"));
+    }
+    if discovery.contains(['?', '#']) {
+        return Err(field.describe("must not contain a query or a fragment"));
+    }
+    extras.discovery_url = Some(discovery.to_owned());
+    Ok((config, extras))
 }
 
-/// Returns the items of a list of rules, and of its repetitions.
-fn rules_of<'a>(entry: &Node<'a>, list: &str) -> Result<Vec<Node<'a>>, String> {
-    let mut rules = entry.items(list)?;
-    for name in entry.fields().filter(|name| is_repetition(name, list)) {
-        rules.extend(entry.items(name)?);
+fn read_claim_rules(entry: &Node<'_>, extras: &mut Extras) -> Result<(), String> {
+    let mut seen = BTreeSet::new();
+    for rule in entry.items("claimValidationRules")? {
+        let rule = object(rule, &["claim", "requiredValue", "expression", "message"])?;
+        let claim = rule.text("claim")?;
+        if claim.is_empty() {
+            require_empty(&rule, &["requiredValue"], "an expression")?;
+            extras.claim_rules.push(read_rule(&rule, Variable::Claims, &mut seen)?);
+            continue;
+        }
+        require_empty(&rule, &["expression", "message"], "a claim")?;
+        if extras.required_claims.iter().any(|(earlier, _)| earlier == claim) {
+            let cause = "has an earlier rule, and a token must meet both; to allow several values, use an expression";
+            return Err(rule.child("claim").describe(cause));
+        }
+        extras.required_claims.push((claim.to_owned(), rule.text("requiredValue")?.to_owned()));
     }
-    Ok(rules)
+    Ok(())
 }
 
-/// Returns whether a key was renamed by [`super::number_rule_lists`].
-fn is_repetition(key: &str, list: &str) -> bool {
-    key.strip_prefix(list).is_some_and(|suffix| suffix.starts_with('~'))
+/// `seen` has the expressions of the earlier rules in the list.
+fn read_rule(rule: &Node<'_>, variable: Variable, seen: &mut BTreeSet<String>) -> Result<Rule, String> {
+    let expression = compile(rule, variable)?;
+    let source = rule.text("expression")?;
+    let field = rule.child("expression");
+    if let Some(cause) = variable.check_rule(source) {
+        return Err(field.describe(&cause));
+    }
+    if !seen.insert(source.to_owned()) {
+        return Err(field.describe(REPEATED));
+    }
+    let message = match rule.text("message")? {
+        "" => format!("the token fails {}", rule.path),
+        message => message.to_owned(),
+    };
+    Ok(Rule { expression, message })
+}
+
+/// Checks that a node is absent, or an object with only `known` fields.
+fn object<'n>(node: Node<'n>, known: &[&str]) -> Result<Node<'n>, String> {
+    if !node.value.is_null() && node.value.as_object().is_none() {
+        return Err(node.describe(&format!("must be an object with the fields {}", known.join(", "))));
+    }
+    node.with_fields(known)
 }
 
 fn compile(holder: &Node<'_>, variable: Variable) -> Result<Expression, String> {

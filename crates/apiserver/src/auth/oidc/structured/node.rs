@@ -18,7 +18,7 @@ impl<'a> Node<'a> {
         format!("{}: {cause}", self.path)
     }
 
-    pub(super) fn fields(&self) -> impl Iterator<Item = &'a str> + use<'a> {
+    fn fields(&self) -> impl Iterator<Item = &'a str> + use<'a> {
         self.value.as_object().into_iter().flat_map(|map| map.iter()).map(|(name, _)| name)
     }
 
