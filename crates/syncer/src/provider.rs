@@ -4,9 +4,9 @@ use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use allotment_api::hosts::{FINALIZER, Feature, Freedom, HostConfig, ID_PREFIX, NETWORK_POLICIES, PACKAGE};
+use allotment_api::hosts::{FINALIZER, Feature, Freedom, HostConfig, ID_PREFIX, PACKAGE};
 use allotment_api::names::FORCE_DELETE;
-use allotment_api::reasons::{ClusterConditionReason, HostCondition, HostReason, NetworkPolicyMode};
+use allotment_api::reasons::{ClusterConditionReason, HostCondition, HostReason};
 use allotment_api::requests::{Cluster, NameRef, Profile, SupportedTrait, SupportedVersion};
 use allotment_api::traits::{ADMINISTRATORS_ONLY, COMPUTE, VIRTUAL};
 use allotment_controllers::Controllers;
@@ -21,21 +21,17 @@ use allotment_controllers::runtimes::logical::{LogicalRuntime, Tenants};
 use allotment_core::nodes::mounts::MOUNTS_TRAIT;
 use allotment_core::requests::{copied_snapshot, is_provisioned};
 use allotment_core::sleep::Record;
-use allotment_machinery::json;
 use allotment_macros::async_impl;
 use allotment_pki::KeySource;
 use allotment_store::Tenant;
 use allotment_workloads::Kind;
-use http::Method;
 use kube::{Client, ResourceExt as _};
 
-use crate::api::Api;
 use crate::connections::{Problem, has_passed, is_starting, is_taken, within_timeout};
 use crate::host::{Hosts, PodListeners};
 use crate::host_namespace::HostNamespace;
 use crate::lifecycle::{Handover, Lifecycle};
-use crate::names::{Source, VirtualCluster};
-use crate::policy::network_policy::MODE_NAMESPACE;
+use crate::names::VirtualCluster;
 use crate::replica::{VirtualClusters, webhook_pods};
 use crate::snapshot_drains::SnapshotDrains;
 use crate::snapshots::HostedSnapshots;
@@ -169,27 +165,6 @@ impl VirtualProvider {
             .is_some_and(|created| webhook_pods::may_wait(created.0, self.hosts.leader.env.now()))
     }
 
-    /// Makes a new cluster enforce its NetworkPolicies, before anyone has access to it.
-    async fn enforce_network_policies(&self, context: &ClusterContext, tenant: &Tenant) -> Result<(), ProviderError> {
-        if self.is_provisioned(context) {
-            return Ok(());
-        }
-        let leader = &self.hosts.leader;
-        let sources = &leader.replica.sources;
-        let failed = |error| ProviderError::Runtime(Box::new(error));
-        let holder = sources.get(tenant, &Source::new(Kind::Namespace, "", MODE_NAMESPACE)).await.map_err(failed)?;
-        // An old Cluster can have lost its status. Its policies must not start to block traffic.
-        if holder.is_some_and(|it| it.label(NETWORK_POLICIES).is_some())
-            || (!self.is_new_copy(context) && sources.count(tenant, Kind::NetworkPolicy).await.map_err(failed)? > 0)
-        {
-            return Ok(());
-        }
-        let patch = json!({"metadata": {"labels": {NETWORK_POLICIES: (NetworkPolicyMode::Enforced.as_str())}}});
-        let api = Api::new(leader.tenants.admin(tenant.as_str()));
-        let path = Kind::Namespace.path("", MODE_NAMESPACE);
-        Ok(api.send(Method::PATCH, &path, Some(patch)).await.map(drop)?)
-    }
-
     /// Takes the steps of a sleep or a move, and hands the cluster to the syncer of its host. If something blocks that, it
     /// returns the cluster's health.
     async fn hand_over(
@@ -294,7 +269,6 @@ impl Provider for VirtualProvider {
             && let Some(tenant) =
                 replica.directory.tenant(&ObjectKey::new(&context.namespace, &context.name), &context.uid)
         {
-            self.enforce_network_policies(context, &tenant).await?;
             let cluster = VirtualCluster::new(&replica.platform, tenant.clone(), context);
             if let Some(blocked) = self.hand_over(context, cluster).await? {
                 return Ok(blocked);

@@ -47,9 +47,9 @@ string_enums! {
 
     /// Values of the label `virtual.allotment.dev/network-policies` on the namespace `kube-system` of a virtual cluster.
     NetworkPolicyMode {
-        /// The host enforces the cluster's NetworkPolicies. A new cluster gets this value.
+        /// The host enforces the cluster's NetworkPolicies. It also does without the label.
         Enforced,
-        /// The cluster's NetworkPolicies have no effect, as in a cluster without the label.
+        /// The cluster's NetworkPolicies have no effect.
         Ignored,
     }
 

@@ -1,7 +1,7 @@
 //! Decides whether a cluster's NetworkPolicies are enforced.
 //!
-//! The setting is a label in the cluster itself. So it is ordered with the policies, every replica can read it, and it
-//! moves with snapshots and backups. Clusters of release 0.3 lack it, because their policies never had an effect.
+//! They are, unless a label in the cluster itself says otherwise. So the setting is ordered with the policies, every
+//! replica can read it, and it moves with snapshots and backups.
 
 use allotment_api::hosts::{HostConfig, NETWORK_POLICIES};
 use allotment_api::reasons::{HostCondition, HostReason, NetworkPolicyMode};
@@ -18,7 +18,7 @@ pub(crate) const MODE_NAMESPACE: &str = "kube-system";
 
 /// `namespace` is the cluster's [`MODE_NAMESPACE`].
 pub(crate) fn is_enforced(namespace: Option<&Object>) -> bool {
-    namespace.and_then(|it| it.label(NETWORK_POLICIES)) == Some(NetworkPolicyMode::Enforced.as_str())
+    namespace.and_then(|it| it.label(NETWORK_POLICIES)) != Some(NetworkPolicyMode::Ignored.as_str())
 }
 
 /// Whether a host enforces NetworkPolicies.
@@ -68,22 +68,17 @@ pub(crate) fn warning(namespace: Option<&Object>, host: Enforcement) -> Option<S
     })
 }
 
-/// Rejects a write of a Namespace that would end the enforcement by accident, or set the label without effect.
+/// Rejects a write of a Namespace that would set the label without effect.
 pub(crate) fn check_mode(namespace: &Value, old: &Value) -> Option<FieldError> {
-    let mode = namespace.entry("metadata.labels", NETWORK_POLICIES);
-    if mode == old.entry("metadata.labels", NETWORK_POLICIES) {
+    let mode = namespace.entry("metadata.labels", NETWORK_POLICIES)?;
+    if old.entry("metadata.labels", NETWORK_POLICIES) == Some(mode) {
         return None;
     }
+
     let path = Path::new("metadata").child("labels").key(NETWORK_POLICIES);
-    let is_holder = Metadata(namespace).name() == MODE_NAMESPACE;
-    let Some(mode) = mode else {
-        // Without the label, the cluster's policies have no effect.
-        return is_holder.then(|| FieldError::forbidden(&path, "cannot be removed; set it to Enforced or Ignored"));
-    };
-    if !is_holder {
+    if Metadata(namespace).name() != MODE_NAMESPACE {
         return Some(FieldError::forbidden(&path, format!("applies to the whole cluster; set it on {MODE_NAMESPACE}")));
     }
-    // A misspelled value would also end the enforcement.
     if NetworkPolicyMode::from_text(mode).is_none() {
         return Some(FieldError::invalid(&path, mode, "must be Enforced or Ignored"));
     }
@@ -108,10 +103,9 @@ mod tests {
         assert_eq!(warn(Some("Enforced"), Enforcement::Enforced), None);
         assert!(warn(Some("Enforced"), Enforcement::Missing).unwrap().contains("the host does not enforce"));
         assert!(warn(Some("Enforced"), Enforcement::Starting).unwrap().ends_with("add-ons have started"));
-        for mode in [None, Some("Ignored")] {
-            let command = "kubectl label namespace kube-system virtual.allotment.dev/network-policies=Enforced";
-            assert!(warn(mode, Enforcement::Enforced).unwrap().contains(command));
-        }
+        assert_eq!(warn(None, Enforcement::Enforced), None);
+        let command = "kubectl label namespace kube-system virtual.allotment.dev/network-policies=Enforced";
+        assert!(warn(Some("Ignored"), Enforcement::Enforced).unwrap().contains(command));
     }
 
     #[test]
@@ -120,7 +114,7 @@ mod tests {
             (MODE_NAMESPACE, None, None, true),
             (MODE_NAMESPACE, None, Some("Enforced"), true),
             (MODE_NAMESPACE, Some("Enforced"), Some("Ignored"), true),
-            (MODE_NAMESPACE, Some("Enforced"), None, false),
+            (MODE_NAMESPACE, Some("Ignored"), None, true),
             (MODE_NAMESPACE, Some("Enforced"), Some("enforced"), false),
             ("shop", None, Some("Enforced"), false),
             ("shop", Some("Enforced"), None, true),

@@ -13,7 +13,7 @@ impl Fixture {
         self.api("v-busy").send(Method::PATCH, &kind.path(namespace, name), Some(patch)).await.unwrap();
     }
 
-    pub(super) async fn enforce(&self, mode: &str) {
+    async fn enforce(&self, mode: &str) {
         self.label(Kind::Namespace, "", "kube-system", NETWORK_POLICIES, mode).await;
     }
 
@@ -46,15 +46,18 @@ impl Fixture {
 }
 
 #[tokio::test(start_paused = true)]
-async fn policies_apply_only_while_the_cluster_opts_in() {
+async fn policies_apply_unless_the_cluster_opts_out() {
     let fixture = Fixture::new(1 << 30).await;
+    fixture.enforce("Ignored").await;
     let unrestricted = fixture.host_policies()[0].field("spec").clone();
     fixture.label(Kind::Pod, "default", "first", "app", "db").await;
     fixture.create_policy("db").await;
     sleep(Duration::from_secs(1)).await;
     assert_eq!(fixture.host_policy_names(), ["allot"]);
 
-    fixture.enforce("Enforced").await;
+    let unlabeled = json!({"metadata": {"labels": {NETWORK_POLICIES: (Value::Null)}}});
+    let holder = Kind::Namespace.path("", "kube-system");
+    fixture.api("v-busy").send(Method::PATCH, &holder, Some(unlabeled)).await.unwrap();
     sleep(Duration::from_secs(1)).await;
     assert_eq!(fixture.host_policy_names(), ["allot", "allot-deny", "allot-egress"]);
     let copy = Source::new(Kind::Pod, "default", "first").copy_name();
@@ -81,7 +84,6 @@ async fn policies_apply_only_while_the_cluster_opts_in() {
 #[tokio::test(start_paused = true)]
 async fn pods_and_their_labels_wait_for_a_policy_that_the_host_rejects() {
     let fixture = Fixture::new(1 << 30).await;
-    fixture.enforce("Enforced").await;
     fixture.take_writes();
     fixture.traffic.lock().unwrap().rejected = format!("POST {}", KIND.path(&namespace("v-busy"), ""));
     fixture.create_policy("db").await;
@@ -105,7 +107,6 @@ async fn change_of_50_policies_with_50_pods_reaches_the_host_within_a_second() {
         fixture.label(Kind::Pod, "default", &name, "app", &name).await;
         fixture.create_policy(&name).await;
     }
-    fixture.enforce("Enforced").await;
     sleep(Duration::from_secs(30)).await;
     let admitting = |name: &str| {
         let is_admitted = |policy: &&Object| policy.field("spec.ingress").to_string().contains(name);

@@ -103,7 +103,6 @@ async fn cluster_beyond_its_share_loses_its_traffic_and_does_not_hold_the_withdr
     let before = policies().await;
 
     drop(syncer);
-    fixture.enforce("Enforced").await;
     let tenant = fixture.api("v-busy");
     let names: Vec<String> = (0..40).map(|index| format!("p{index}")).collect();
     for name in &names {
