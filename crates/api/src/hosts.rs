@@ -31,8 +31,6 @@ pub const FINALIZER: &str = "virtual.cluster.openmcp.cloud/plane";
 /// The start of a virtual cluster's ID. The ID never changes, so every replica knows without a lookup which tenants run
 /// Pods.
 pub const ID_PREFIX: &str = "v-";
-/// Annotation on a virtual Cluster: the Ingresses and Services that its host publishes without their protection.
-pub const UNPROTECTED: &str = "virtual.allotment.dev/unprotected";
 
 /// Label on the namespace `kube-system` in a virtual cluster: its [`NetworkPolicyMode`](crate::reasons::NetworkPolicyMode).
 pub const NETWORK_POLICIES: &str = "virtual.allotment.dev/network-policies";

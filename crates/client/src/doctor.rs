@@ -1,6 +1,5 @@
 //! Checks a platform, its providers and hosts, and the kubeconfigs that it has issued. No check writes anything.
 
-mod ingresses;
 mod kubeconfigs;
 mod placement;
 mod released_hosts;
@@ -44,7 +43,6 @@ pub async fn check(target: &Target) -> Vec<Finding> {
             findings.extend(check_nodes(&platform).await);
             findings.extend(released_hosts::check(&platform).await);
             findings.extend(placement::check(&platform).await);
-            findings.extend(ingresses::check(&platform).await);
             (Some(platform), findings)
         }
         Err(finding) => (None, vec![finding]),

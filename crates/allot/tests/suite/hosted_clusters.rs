@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use allotment_api::hosts::{HostConfig, UNPROTECTED};
-use allotment_api::requests::Cluster;
+use allotment_api::hosts::HostConfig;
 use allotment_testkit::simulated_node::SimulatedNode;
 use futures::future::join_all;
 use jiff::Timestamp;
@@ -222,13 +221,6 @@ async fn no_write_publishes_a_route_without_its_protection() {
     expose["metadata"] = json!({"annotations": null});
     assert_eq!(patch(&services, "web", expose).await, 200);
     assert_eq!(patch(&services, "web", internal).await, 422);
-
-    // The syncer would correct this annotation on a virtual Cluster.
-    let clusters = Api::<Cluster>::default_namespaced(fixture.hosts.clone().into_client());
-    let all = clusters.list(&ListParams::default()).await.expect("a list");
-    let cluster = all.iter().find(|it| it.spec.cluster_provider_ref.name == "local").expect("a Cluster").name_any();
-    patch(&clusters, &cluster, json!({"metadata": {"annotations": {UNPROTECTED: "Ingress shop/admin"}}})).await;
-    run(&fixture.env, "doctor", "publishes without protection: Ingress shop/admin");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -11,6 +11,7 @@ mod arrivals;
 mod backends;
 mod budgets;
 mod claims;
+mod cluster_annotations;
 mod data;
 mod dispatcher;
 mod dns_priority;
@@ -324,7 +325,6 @@ impl Syncer {
                 Ok(())
             }
             Work::FinishedPods => Box::pin(scope.delete_finished_pods()).await,
-            Work::Unprotected => Box::pin(scope.report_unprotected()).await,
             Work::Certificates => {
                 scope.recheck_certificates();
                 Ok(())

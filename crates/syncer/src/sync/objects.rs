@@ -26,7 +26,6 @@ const MAX_ENDPOINTS: usize = 500;
 
 impl Scope<'_> {
     pub(super) async fn sync_service(&self, source: &Source) -> Result<Next> {
-        self.recheck_unprotected();
         if (source.namespace.as_str(), source.name.as_str()) == ("default", API_SERVICE) {
             return Ok(Next::Change);
         }
@@ -37,6 +36,15 @@ impl Scope<'_> {
         let mut next = Next::Change;
         let mut is_active =
             service.as_ref().is_some_and(|it| services::is_active(self.settings, it) && !self.is_unclaimed());
+        if let Some(service) = &service
+            && let Some(retry) = self.withhold(source, service).await?
+        {
+            if Service(service).lacks_address() {
+                return Ok(retry);
+            }
+            next = retry;
+            is_active = false;
+        }
         // The node ports of a Service that was inactive do not come from the host.
         let is_activated = is_active
             && self.host.cached(Kind::Service, &source.copy_name()).is_some_and(|it| services::is_inactive_copy(&it));
@@ -104,12 +112,9 @@ impl Scope<'_> {
         self.record_needs(source, needs);
     }
 
-    /// Gets a Service's addresses from the host. If it is withheld or rejected, tells the tenant and returns the time of
-    /// the next attempt.
+    /// Gets a Service's addresses from the host. If it is rejected, tells the tenant and returns the time of the next
+    /// attempt.
     async fn allocate(&self, source: &Source, service: &Object) -> Result<Option<Next>> {
-        if let Some(retry) = self.withhold(source, service, service).await? {
-            return Ok(Some(retry));
-        }
         let Err(error) = self.with_backoff(source, service, self.assign_address(service)).await else {
             // Admission has changed the copy, and the next reconcile must not see its previous state.
             return Ok(self.host.fetch(Kind::Service, &source.copy_name()).await.map(|_| None)?);
@@ -191,7 +196,9 @@ impl Scope<'_> {
         desired: Value,
         used: &[Source],
     ) -> Result<std::result::Result<Object, Next>> {
-        if let Some(retry) = self.withhold(source, object, &desired).await? {
+        if source.kind == Kind::Ingress
+            && let Some(retry) = self.withhold(source, object).await?
+        {
             return Ok(Err(retry));
         }
         let attempt = async {

@@ -109,7 +109,6 @@ impl Scope<'_> {
     }
 
     pub(super) async fn sync_route(&self, source: &Source) -> Result<Next> {
-        self.recheck_unprotected();
         self.release_data();
         self.report_visit_change();
         let Some(object) = self.read(source).await? else {

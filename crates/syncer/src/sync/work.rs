@@ -19,8 +19,6 @@ pub(super) enum Work {
     Unused,
     /// The finished Pods of Jobs, if they fill the quota.
     FinishedPods,
-    /// The list of unprotected objects in the Cluster's annotation.
-    Unprotected,
     /// Enqueue the work that depends on the cluster's ClusterRequest, if that has changed.
     Request,
     /// Enqueue all objects that can be public.
@@ -58,7 +56,6 @@ const NAMED: &[(&str, Work)] = &[
     ("usage", Work::Usage),
     ("unused", Work::Unused),
     ("finished-pods", Work::FinishedPods),
-    ("unprotected", Work::Unprotected),
     ("request", Work::Request),
     ("routes", Work::Routes),
     ("certificates", Work::Certificates),

@@ -4,7 +4,7 @@ use super::*;
 use crate::policy::protection::routes;
 
 #[tokio::test(start_paused = true)]
-async fn protected_object_is_not_published_but_a_published_one_stays_as_it_is() {
+async fn protected_object_is_not_published_and_a_published_one_is_withdrawn() {
     let fixture = Fixture::new(1 << 30).await;
     let busy = fixture.api("v-busy");
     let ingress: fn(i64) -> Value = |number| {
@@ -20,24 +20,28 @@ async fn protected_object_is_not_published_but_a_published_one_stays_as_it_is() 
     ] {
         let patch =
             async |name, patch| busy.send(Method::PATCH, &kind.path("default", name), Some(patch)).await.unwrap();
-        let published = async |name| {
+        let copy = async |name| {
             sleep(Duration::from_secs(2)).await;
-            let name = Source::new(kind, "default", name).copy_name();
-            fixture.syncer.cache.get(kind, &namespace("v-busy"), &name).map(|copy| routes(&copy))
+            fixture.syncer.cache.get(kind, &namespace("v-busy"), &Source::new(kind, "default", name).copy_name())
         };
+        let is_published = async |name| copy(name).await.is_some_and(|copy| !routes(&copy).is_empty());
         for (name, annotations) in [("old", json!({})), ("new", json!({key: "x"}))] {
             let metadata = json!({"name": name, "namespace": "default", "annotations": annotations});
             busy.create(kind, json!({"metadata": metadata, "spec": (spec(1))})).await.unwrap();
         }
-        let before = published("old").await.unwrap();
-        patch("old", json!({"metadata": {"annotations": {key: "x"}}, "spec": (spec(2))})).await;
-        assert_eq!((published("old").await, published("new").await), (Some(before), None));
+        assert!(is_published("old").await);
+        let before = copy("old").await.unwrap();
+        patch("old", json!({"metadata": {"annotations": {key: "x"}}})).await;
+        assert!(!is_published("old").await && !is_published("new").await);
+        if kind == Kind::Service {
+            assert_eq!(copy("old").await.unwrap().uid(), before.uid(), "the cluster IP must keep working");
+        }
 
         let events = busy.send(Method::GET, &Kind::Event.path("default", ""), None).await.unwrap();
         let events = events.list("items").iter().filter(|event| event.text("message").contains(key));
         let reasons: Vec<_> = events.map(|event| (event.text("involvedObject.name"), event.text("reason"))).collect();
-        assert_eq!(reasons, [("new", "FailedSync"), ("old", "Unprotected")]);
+        assert_eq!(reasons, [("new", "FailedSync"), ("old", "FailedSync")]);
         patch("new", json!({"metadata": {"annotations": (Value::Null)}})).await;
-        assert!(published("new").await.is_some());
+        assert!(is_published("new").await);
     }
 }
