@@ -19,9 +19,10 @@ pub(crate) struct Release {
 /// Its binary prints the version 0.2.0.
 pub(crate) const V0_3: Release = Release { name: "0.3", commit: "053ccec8c897425c9a976b7e873fa07e2df3d647" };
 pub(crate) const V0_4: Release = Release { name: "0.4", commit: "e86548a1afbb3ddbcf89d899eed46511f6fe356b" };
+pub(crate) const V0_5: Release = Release { name: "0.5", commit: "88f69292194ed869b9bbe593429204c6793142fb" };
 
-/// The release to which users can roll back.
-const LAST_RELEASE: Release = V0_4;
+/// The release from which replicas can be upgraded one at a time.
+const LAST_RELEASE: Release = V0_5;
 
 /// Copies the source of `commit` into a temporary directory.
 fn export(commit: &str) -> Result<TempDir> {

@@ -25,7 +25,11 @@ use crate::runner::{Job, Weight};
 use crate::{artifacts, assets, baseline, markers, node};
 
 /// The releases that benchmarks run, by the variable from which `dev-tools/bench` reads the path of each binary.
-const RELEASES: [(&str, Release); 2] = [("ALLOT_RELEASE_0_3", baseline::V0_3), ("ALLOT_RELEASE_0_4", baseline::V0_4)];
+const RELEASES: [(&str, Release); 3] = [
+    ("ALLOT_RELEASE_0_3", baseline::V0_3),
+    ("ALLOT_RELEASE_0_4", baseline::V0_4),
+    ("ALLOT_RELEASE_0_5", baseline::V0_5),
+];
 
 /// The variable that shrinks the benchmarks.
 const PERCENT: &str = "ALLOT_BENCH_PERCENT";
@@ -38,7 +42,7 @@ pub(crate) struct Bench {
     /// Measure this allot binary instead of the one that is built
     #[arg(long, value_name = "FILE", requires = "names")]
     binary: Option<PathBuf>,
-    /// Also run releases 0.3 and 0.4 in the benchmarks that use them, as a full run does. Each is built once
+    /// Also run releases 0.3 to 0.5 in the benchmarks that use them, as a full run does. Each is built once
     #[arg(long)]
     releases: bool,
 }

@@ -29,7 +29,7 @@ const SCENARIOS: [(&str, usize); 8] = [
     ("visits", 4),
 ];
 /// The names that a test can give in its `#[ignore]` attribute.
-const TEST_PARTS: [&str; 7] = ["slow", "scale", "bootstrap", "bugs", "node", "versions", "downgrade"];
+const TEST_PARTS: [&str; 7] = ["slow", "scale", "bootstrap", "bugs", "node", "versions", "upgrade"];
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 pub(crate) enum Part {
@@ -61,8 +61,8 @@ pub(crate) enum Part {
     Comparison,
     /// Compares the API of each minor version with that of its kube-apiserver, and runs each kubectl
     Versions,
-    /// Builds the last release, and runs it on data that this build wrote
-    Downgrade,
+    /// Builds the last release, and upgrades its platforms to this build
+    Upgrade,
     /// Deeply nested input on small stacks, in a release build
     Stacks,
     /// Lets Cargo verify each package, and installs from a git URL
@@ -113,7 +113,7 @@ pub(crate) fn jobs(part: Part, tests: &[Test]) -> Result<Vec<Job>> {
         Part::Keycloak => vec![task("keycloak", Weight::Core, &["keycloak"])?.needs(&[Browser]).keep_user()],
         Part::Comparison => comparison_jobs()?,
         Part::Versions => version_jobs(jobs_of(Some("versions")))?,
-        Part::Downgrade => downgrade_jobs(jobs_of(Some("downgrade")))?,
+        Part::Upgrade => upgrade_jobs(jobs_of(Some("upgrade")))?,
         Part::Stacks => vec![stack_job()],
         Part::Packages => vec![compiling_task("package", &["package", "--soak"])?],
         Part::Benchmarks => bench::trial_jobs()?,
@@ -174,7 +174,7 @@ fn version_jobs(mut jobs: Vec<Job>) -> Result<Vec<Job>> {
     Ok(jobs)
 }
 
-fn downgrade_jobs(mut jobs: Vec<Job>) -> Result<Vec<Job>> {
+fn upgrade_jobs(mut jobs: Vec<Job>) -> Result<Vec<Job>> {
     let binary = baseline::ensure_debug_binary()?;
     for job in &mut jobs {
         job.command.env("ALLOTMENT_PREVIOUS_RELEASE", &binary);

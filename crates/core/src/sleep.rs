@@ -227,8 +227,7 @@ impl Record {
         }
         // Visitors who wait for a wake continue to do so, because the routes stay at the listener.
         let listening_since = self.listening_since;
-        // Release 0.4 knows no hold. It takes the differing time for activity, and wakes the cluster.
-        Record { phase: Phase::Stopping, active_at: Some(now), hold, listening_since, ..Record::default() }
+        Record { phase: Phase::Stopping, hold, listening_since, ..Record::default() }
     }
 }
 
@@ -339,7 +338,6 @@ mod tests {
         assert!(sleeps(&hold(&hold(&asleep)), 1));
         assert!(!sleeps(&hold(&asleep), 2), "activity during the hold wakes it afterwards");
         assert!(!sleeps(&hold(&hold(&Record::default())), 5));
-        assert!(!sleeps(&Record { hold: None, ..hold(&Record::default()) }, 1), "release 0.4 wakes it too");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Reads the state that the platform keeps in annotations, because it must survive a wiped status and a rollback.
+//! Reads the state that the platform keeps in annotations, because it must survive a wiped status.
 //!
 //! A value that does not parse is an error. If it read as empty, a cluster that is between two hosts would start on both,
 //! and the next write would replace the evidence.

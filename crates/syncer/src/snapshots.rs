@@ -72,7 +72,7 @@ impl SnapshotHosts for HostedSnapshots {
         };
         let expected = entry.as_ref().map_or(&taken.host, |entry| &entry.host);
         let presence = self.locate(expected, id).await;
-        // A rollback can drop the entry, and a restore can bring back one from before a drain.
+        // A restore can drop the entry, or bring back one from before a drain.
         if let Presence::OnHost(host) = &presence
             && entry.as_ref().is_none_or(|entry| entry.host != *host)
             && self.store.set_entry(snapshot, id, Some(DataEntry::new(host, taken.reserved_bytes))).await.is_err()

@@ -6,6 +6,7 @@ use std::process::Command;
 use allotment_testkit::platform::Process;
 use allotment_testkit::ports;
 use allotment_testutil::polling::eventually;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use kube::{Client, Config};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -43,6 +44,19 @@ impl Etcd {
         .await;
     }
 
+    pub(crate) async fn delete(&self, key: &str) {
+        self.call("deleterange", &json!({"key": BASE64_STANDARD.encode(key)})).await.expect("delete from etcd");
+    }
+
+    /// Returns the format of the store under the default prefix.
+    pub(crate) async fn format(&self) -> u8 {
+        let key = BASE64_STANDARD.encode("/allotment/meta");
+        let found = self.call("range", &json!({"key": key})).await.expect("read from etcd");
+        let record = BASE64_STANDARD.decode(found["kvs"][0]["value"].as_str().expect("a record")).expect("base64");
+        // The record is a protobuf message that starts with the format.
+        record[1]
+    }
+
     /// Returns every pair with its revisions.
     pub(crate) async fn dump(&self) -> Vec<Value> {
         let all = self.call("range", &json!({"key": "AA==", "range_end": "AA=="})).await.expect("read from etcd");
@@ -55,6 +69,6 @@ impl Etcd {
     }
 }
 
-pub(crate) fn programs() -> PathBuf {
+fn programs() -> PathBuf {
     std::env::var_os("ALLOTMENT_KUBERNETES").expect("ALLOTMENT_KUBERNETES is set").into()
 }

@@ -131,10 +131,14 @@ impl Fixture {
     }
 
     pub(crate) async fn client(&self, name: &str) -> Client {
+        Client::try_from(self.config(name).await).expect(name)
+    }
+
+    pub(crate) async fn config(&self, name: &str) -> Config {
         let kubeconfig = Kubeconfig::read_from(self.path(&format!("{name}.kubeconfig"))).expect(name);
         let mut config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await.expect(name);
         config.proxy_url = None;
-        Client::try_from(config).expect(name)
+        config
     }
 
     pub(crate) fn command(&self, arguments: &str) -> Command {

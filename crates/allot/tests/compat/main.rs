@@ -4,25 +4,21 @@ mod checks;
 mod conditions;
 mod corrections;
 mod crd_guard;
-mod downgrade;
 mod etcd;
 mod fixture;
 mod kubelet;
 mod life_cycle;
-mod newer_data;
 mod objects;
 mod owners_host;
 mod people;
 mod previews;
 mod responses;
-mod rollback;
 mod superset;
 mod transfers;
+mod upgrade;
 
 /// The recordings of the last release.
 const LAST_RELEASE: &str = "v0.5";
-/// The recordings of the release whose binary the tests of a downgrade run.
-const DOWNGRADE_RELEASE: &str = "v0.4";
 
 /// Declares a module that runs the common `checks`, and the listed ones, on the recordings in one directory.
 macro_rules! release {

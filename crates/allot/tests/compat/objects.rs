@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 pub(crate) const CRDS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 pub(crate) const INSTALLED_BY: &str = "cluster.openmcp.cloud/installed-by";
 /// Stands for a field that a later release adds to a spec. It is a map of strings.
-pub(crate) const LATER_FIELD: &str = "laterField";
-pub(crate) const SPEC_SCHEMA: &str = "/schema/openAPIV3Schema/properties/spec";
+const LATER_FIELD: &str = "laterField";
+const SPEC_SCHEMA: &str = "/schema/openAPIV3Schema/properties/spec";
 
 pub(crate) async fn get(client: &Client, path: &str) -> Value {
     client.request(http::Request::get(path).body(Vec::new()).expect("a valid request")).await.expect(path)

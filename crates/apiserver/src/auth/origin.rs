@@ -170,13 +170,6 @@ pub(super) async fn of_new_token(cx: &Context, is_for_pod: bool) -> Result<Optio
     Ok(Some(BoundObject { name: current_origin(&name, &account), uid: account.uid }))
 }
 
-/// Returns the origin that a long-lived token of the managed account `name` names: the account itself.
-///
-/// This release ignores it. After a rollback, it keeps the token valid until the account's epoch changes.
-pub(super) fn of_long_lived_token(name: &str, account: &StoredObject) -> BoundObject {
-    BoundObject { name: current_origin(name, account), uid: account.uid.clone() }
-}
-
 /// Returns the origin `name` of a token Secret for `account`, if the Secret's token can hold it instead.
 pub(crate) async fn of_token_secret(
     cx: &Context,

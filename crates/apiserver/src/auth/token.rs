@@ -67,18 +67,17 @@ impl Connect for TokenRequest {
         if !reference.is_null() {
             bind(cx, reference, &mut bound).await?;
         }
-        let mut origin = origin::of_new_token(cx, bound.pod.is_some()).await?;
+        let origin = origin::of_new_token(cx, bound.pod.is_some()).await?;
         let mut payload = Payload::new();
         if is_managed && lifetime > MAX_MANAGED_LIFETIME_SECS {
             payload.insert(LONG_LIVED.to_owned(), true.into());
-            origin = Some(origin::of_long_lived_token(name, &account));
         }
         let is_extended = lifetime == DEFAULT_VOLUME_LIFETIME_SECS
             && bound.pod.is_some()
             && !is_managed
             && audiences.iter().all(|audience| issuer.api_audiences().contains(audience));
         let validity = if is_extended { EXTENDED_LIFETIME_SECS } else { lifetime };
-        // Kubeconfigs must keep working after a downgrade, and release 0.3 accepts no other issuer.
+        // Only this server verifies the token of a managed account, so it needs no published issuer.
         let issuer_name = if is_managed { issuer.issuer.clone() } else { published_issuer(cx, &issuer) };
         let claims = new_claims(&cx.server, issuer_name, bound, audiences.clone(), validity);
         let minted = mint(&issuer, &claims, origin, payload)?;
@@ -197,7 +196,7 @@ pub(crate) fn mint_secret_token(
     if origin.is_none() {
         return issuer.keys.sign(&legacy).map(Some).map_err(|error| ApiError::internal(error.to_string()));
     }
-    // Verification, also in release 0.3, accepts an origin only beside the claims of a bound token.
+    // Verification accepts an origin only beside the claims of a bound token.
     let bound = KubernetesClaims {
         namespace: namespace.to_owned(),
         node: None,

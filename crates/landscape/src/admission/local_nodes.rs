@@ -68,7 +68,7 @@ impl InProcessAdmission for LocalNodeMarks {
         if self.applies_to(request) {
             let mark = self.desired_mark(request).await?;
             set_annotation(request.object, MAY_USE_LOCAL_NODES, mark);
-            // The controllers and clients of release 0.3 read only the annotation.
+            // The annotation is part of the request's signed text.
             let nodes = nodes_of(request.object).map(|nodes| nodes.to_string());
             set_annotation(request.object, REQUESTED_NODES, nodes);
         }

@@ -25,7 +25,7 @@ use crate::admission_key::AdmissionKey;
 
 pub(crate) const ACCESS_REQUESTS: &str = "accessrequests";
 /// Annotation with the signature of an AccessRequest's `spec.roleRefs`. It is separate from the request's own
-/// signature, which the last release must be able to verify.
+/// signature, whose text must not change.
 pub(super) const ROLE_REFS_SIGNATURE: &str = "allotment.dev/role-refs-signature";
 /// Annotation with the signature of a ClusterRequest's `spec.mounts`, which is separate for the same reason.
 pub(super) const MOUNTS_SIGNATURE: &str = "allotment.dev/mounts-signature";
@@ -192,7 +192,7 @@ pub(crate) fn was_admitted(key: &AdmissionKey, request: &AccessRequest) -> bool 
 }
 
 /// Returns the text whose signature lets an AccessRequest reach local nodes. It is separate from the request's own
-/// signature, which replicas of an earlier version must be able to verify.
+/// signature, whose text must not change.
 pub(super) fn local_nodes_message(namespace: &str, spec: &AccessRequestSpec) -> Option<String> {
     Some(format!("local-nodes/{}", message(namespace, spec)?))
 }

@@ -124,7 +124,6 @@ impl Upgrades {
                 format!("the cluster's objects could not be checked against Kubernetes {target}; retry later");
             return vec![WarningReason::ObjectsNotChecked.warning(&message)];
         };
-        // Released clients recognize these warnings by their words.
         let warning = |what: &str| {
             WarningReason::ObjectNotAccepted.warning(&format!("Kubernetes {target} does not accept {what}"))
         };

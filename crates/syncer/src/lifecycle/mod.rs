@@ -1,8 +1,6 @@
 //! Takes a virtual Cluster through a sleep, a move or a takeover, as part of the provider's reconcile.
 //!
-//! # Guarantees
-//! - Each step is recorded on the Cluster before it has an effect, and can be repeated.
-//! - Release 0.3 rejects the cluster's record from before the first step until after the last one.
+//! Each step is recorded on the Cluster before it has an effect, and can be repeated.
 
 pub(crate) mod hold;
 pub(crate) mod move_checks;
@@ -22,7 +20,7 @@ use allotment_controllers::Controllers;
 use allotment_controllers::providers::{ClusterContext, ProviderError};
 use allotment_controllers::runtimes::logical::LogicalRuntime;
 use allotment_core::requests::{HandledMove, Move};
-use allotment_core::sleep::{HoldRequest, Phase, Record, active_at};
+use allotment_core::sleep::{HoldRequest, Record, active_at};
 use allotment_core::state::DamagedState;
 use allotment_workloads::Kind;
 use jiff::Timestamp;
@@ -79,10 +77,6 @@ impl State {
             sleep: Record::of(cluster)?,
             active_at: active_at(cluster)?,
         })
-    }
-
-    fn is_running_in_place(&self) -> bool {
-        self.sleep.phase == Phase::Awake && self.moving.from.is_none()
     }
 }
 
@@ -152,9 +146,6 @@ impl Lifecycle<'_> {
         let mut desired = json!(*self.object);
         allotment_core::write::merge_apply(&mut desired, &patch);
         let desired: Cluster = serde_json::from_value(desired).map_err(failed)?;
-        // This also corrects the record after a patch has failed.
-        let is_held = !State::of(&desired).is_ok_and(|state| state.is_running_in_place());
-        self.runtime.set_held(self.context, is_held).await?;
         if (desired.annotations(), &desired.spec) == (self.object.annotations(), &self.object.spec) {
             return Ok(());
         }

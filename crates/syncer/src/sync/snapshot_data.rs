@@ -1,6 +1,6 @@
 //! Watches the data of snapshots on a host, and removes the data that no snapshot knows.
 //!
-//! The controller of a ClusterSnapshot deletes its data. Data without a snapshot comes from a restore, a rollback or a
+//! The controller of a ClusterSnapshot deletes its data. Data without a snapshot comes from a restore or a
 //! forced deletion. No current decision covers it, so it stays for [`RETENTION`], like the volumes of a missing cluster.
 
 use std::time::Duration;
@@ -78,7 +78,7 @@ impl Syncer {
         let Ok(index) = DataIndex::of(snapshot) else { return true };
         match index.versions.get(&record.id) {
             Some(entry) => entry.hosts().any(|host| host == self.name),
-            // A rollback can drop the index, which the snapshot's controller then rebuilds.
+            // A restore can drop the index, which the snapshot's controller then rebuilds.
             None => is_needed(snapshot, &record.id),
         }
     }

@@ -90,7 +90,7 @@ impl Scope<'_> {
         }
         let account = account.ok_or_else(|| ReconcileError::other(format!("{source} was deleted")))?;
         // A restore can give the account a new UID, which also ends its tokens.
-        // The prefix makes an upgrade from release 0.3 or a downgrade renew all tokens, because their issuers differ.
+        // The prefix renews the tokens of release 0.3, which have another issuer.
         Ok(format!("2/{}/{}", account.uid(), account.annotation(ACCESS_EPOCH).unwrap_or_default()))
     }
 

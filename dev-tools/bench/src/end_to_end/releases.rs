@@ -11,6 +11,7 @@ pub(super) struct Release {
 
 pub(super) const V0_3: Release = Release { name: "0.3", variable: "ALLOT_RELEASE_0_3" };
 pub(super) const V0_4: Release = Release { name: "0.4", variable: "ALLOT_RELEASE_0_4" };
+pub(super) const V0_5: Release = Release { name: "0.5", variable: "ALLOT_RELEASE_0_5" };
 
 impl Release {
     pub(super) fn binary(self) -> Option<PathBuf> {

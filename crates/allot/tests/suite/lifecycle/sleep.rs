@@ -13,7 +13,7 @@ use serde_json::json;
 use super::host::Host;
 use super::{add_purpose, admin, cluster_of, pod_spec, request, run_database, run_pod, until, values, wait_for_phase};
 use crate::garden::Verb;
-use crate::harness::{create, embedded_only, external_in_soak};
+use crate::harness::{create, external_in_soak};
 use crate::teams::Fixture;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -235,34 +235,4 @@ async fn upgrade_sleep_and_move_finish_after_a_crash_at_any_moment() {
         assert_eq!(hosts[0].volumes().await, volumes);
         fixture.operate(&format!("host uncordon {from}"), "");
     }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "soak(downgrade): needs the last release's binary"]
-async fn last_release_leaves_a_sleeping_cluster_alone() {
-    embedded_only!("it starts the last release's `allot up` on the same store");
-    let Some(previous) = std::env::var("ALLOTMENT_PREVIOUS_RELEASE").ok() else {
-        return allotment_skip::skip("ALLOTMENT_PREVIOUS_RELEASE is not set");
-    };
-    let fixture = Fixture::new().await;
-    let host = Host::add(&fixture, "lab").await;
-    let jane = fixture.member("jane", "--team shop");
-    let (dev, awake) = (jane.cluster("dev --pods --static").await, jane.cluster("awake --pods --static").await);
-    let (pod, volumes) = (run_database(&dev).await, host.volumes().await);
-    jane.can("sleep cluster dev", "sleeps");
-
-    let Fixture { server, env } = fixture;
-    server.interrupt().await;
-    let mut up = crate::harness::isolated(&env, &previous);
-    up.arg("up").arg("--kubeconfig").arg(env.kubeconfig());
-    let server = crate::harness::Server::launch(&env, up, "previous").await;
-    until("the last release serves", async || Api::<Pod>::all(awake.clone()).list(&Default::default()).await.is_ok())
-        .await;
-    run_pod(&awake, "web", pod_spec("web", "Always"), "Running").await;
-    assert_eq!(json!(wait_for_phase(&dev, "db-0", "Pending").await.status)["reason"], "Sleeping");
-
-    let fixture = Fixture { server, env }.crash().await;
-    fixture.person("jane").can("wake cluster dev", "is awake");
-    assert_eq!(wait_for_phase(&dev, "db-0", "Running").await.uid(), pod.uid());
-    assert_eq!((host.volumes().await, host.count_starts("db").await), (volumes, 2));
 }

@@ -139,7 +139,7 @@ impl LogicalRuntime {
     fn served_version(&self, secret: &Secret, context: &ClusterContext) -> Option<String> {
         record::tenant_id(secret, context).ok()?;
         let id = record::tenant_in(secret, self.tenants.home())?;
-        let version = records::entry(secret, record::version_key(secret))?;
+        let version = record::version(secret)?;
         if !record::is_marked(secret) && !self.tenants.stores_records() {
             return None;
         }
@@ -150,22 +150,8 @@ impl LogicalRuntime {
     /// Records `context.version` for an existing control plane, and serves it.
     pub(crate) async fn upgrade(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
         let secret = self.secrets.get(&record_name(&context.uid)).await?;
-        self.write_version(&secret, record::version_key(&secret), &context.version).await?;
+        self.write_version(&secret, &context.version).await?;
         self.ensure(context).await
-    }
-
-    /// Sets whether release 0.3 rejects the Cluster's record, and therefore leaves the Cluster alone.
-    pub async fn set_held(&self, context: &ClusterContext, is_held: bool) -> Result<(), ProviderError> {
-        let Some(secret) = get_for_reading(&self.secrets, &record_name(&context.uid)).await? else { return Ok(()) };
-        let current = record::version_key(&secret);
-        let desired = if is_held { record::HELD_VERSION } else { record::VERSION };
-        if current == desired {
-            return Ok(());
-        }
-        match records::entry(&secret, current) {
-            Some(version) => self.write_version(&secret, desired, version).await,
-            None => Ok(()),
-        }
     }
 
     /// Copies a Cluster's annotation [`LOADED_IMAGES`] to its record, so that an orphan keeps its images.
@@ -180,9 +166,8 @@ impl LogicalRuntime {
         Ok(self.secrets.patch(&secret.name_any(), &params, &Patch::Merge(patch)).await.map(drop)?)
     }
 
-    async fn write_version(&self, secret: &Secret, key: &str, version: &str) -> Result<(), ProviderError> {
-        let mut data = serde_json::json!({record::VERSION: null, record::HELD_VERSION: null});
-        data[key] = serde_json::json!(k8s_openapi::ByteString(version.into()));
+    async fn write_version(&self, secret: &Secret, version: &str) -> Result<(), ProviderError> {
+        let data = serde_json::json!({record::VERSION: k8s_openapi::ByteString(version.into())});
         let patch = serde_json::json!({"metadata": {"resourceVersion": secret.resource_version()}, "data": data});
         let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
         Ok(self.secrets.patch(&secret.name_any(), &params, &Patch::Merge(patch)).await.map(drop)?)

@@ -87,7 +87,7 @@ impl Orphan {
             nested,
             namespace: owner.namespace,
             name: owner.name,
-            version: entry(secret, record::version_key(secret))?.to_owned(),
+            version: record::version(secret)?.to_owned(),
             created: secret.creation_timestamp().map(|time| time.0),
             tenant: entry(secret, record::TENANT)?.to_owned(),
             cluster_uid: uid.to_owned(),

@@ -29,9 +29,8 @@ pub(super) const PAGE_SIZE: u32 = 500;
 
 pub(super) const TENANT: &str = "tenant";
 pub(super) const VERSION: &str = "version";
-/// Replaces [`VERSION`] while a virtual cluster sleeps or moves. Release 0.3 then rejects the record, and so does not
-/// take the cluster's stopped Pods for lost.
-pub(super) const HELD_VERSION: &str = "held-version";
+/// Releases 0.4 and 0.5 used this key instead of [`VERSION`] while a virtual cluster slept or moved.
+const HELD_VERSION: &str = "held-version";
 const HOME: &str = "home";
 const CA_CERTIFICATE: &str = "ca.crt";
 const CA_KEY: &str = "ca.key";
@@ -163,9 +162,9 @@ pub(super) fn is_marked(secret: &Secret) -> bool {
     secret.metadata.annotations.as_ref().is_some_and(|annotations| annotations.contains_key(HAS_DATA))
 }
 
-/// Returns the key under which a record has its version.
-pub(super) fn version_key(secret: &Secret) -> &'static str {
-    if records::entry(secret, HELD_VERSION).is_some() { HELD_VERSION } else { VERSION }
+/// Returns the Kubernetes version in a record. During a rolling upgrade, the leader can still write either key.
+pub(super) fn version(secret: &Secret) -> Option<&str> {
+    records::entry(secret, VERSION).or_else(|| records::entry(secret, HELD_VERSION))
 }
 
 /// Decodes a record. Fails if it is incomplete or belongs to another Cluster.
@@ -186,7 +185,7 @@ pub(super) fn from_secret(secret: &Secret, context: &ClusterContext) -> Result<T
         id,
         cluster: ObjectKey::new(&context.namespace, &context.name),
         cluster_uid: context.uid.clone(),
-        version: entry(version_key(secret), "missing key version")?.to_owned(),
+        version: version(secret).ok_or_else(|| records::invalid(secret, "missing key version"))?.to_owned(),
         authority,
         service_account_key,
         home: home.unwrap_or_default().into_owned(),

@@ -11,7 +11,7 @@ use super::installation::{Installation, OBJECTS_PER_CLUSTER, connect};
 use super::traffic::Traffic;
 use crate::end_to_end::load::fetch;
 use crate::end_to_end::platform::{request_kubeconfig, watch_secret_of};
-use crate::end_to_end::releases::V0_4;
+use crate::end_to_end::releases::V0_5;
 use crate::end_to_end::rest::wait_for_last_write;
 use crate::end_to_end::server::Server;
 use crate::figure::{Figure, grouped, growth, kibibytes, maximum, megabytes, plain, seconds};
@@ -33,10 +33,10 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
     failover.report("Killing the leader")?;
     revocation.report()?;
 
-    let Some(release) = V0_4.binary() else { return Ok(()) };
+    let Some(release) = V0_5.binary() else { return Ok(()) };
     let (mut installation, _) = grow(&release).await?;
     let upgrade = roll(&mut installation, binary).await?;
-    upgrade.report(&format!("Upgrading each replica from {}", V0_4.title()))
+    upgrade.report(&format!("Upgrading each replica from {}", V0_5.title()))
 }
 
 /// The state of an installation after one step. Times are totals, and sizes are in KiB.
