@@ -12,7 +12,7 @@ use kube::Api;
 
 use crate::connection::PlatformClient;
 use crate::errors;
-use crate::listing::{ListError, NotServed};
+use crate::listing::ListError;
 use crate::nouns::Noun;
 use crate::reader::{Object, Reader};
 
@@ -204,8 +204,6 @@ pub(crate) async fn read_private_profiles(
     let private = allow_forbidden(view, reader.list::<Stored<CachedProfile>>(namespace, PRIVATE_PAGE_SIZE).await)?;
     view.private_listed = private.is_some();
     let namespaced = match reader.list::<Stored<CachedNamespacedProfile>>(namespace, PRIVATE_PAGE_SIZE).await {
-        // Earlier releases do not serve the kind.
-        Err(ListError::Failed(error)) if error.is::<NotServed>() => Some(Vec::new()),
         // One omission is enough for a user who can list neither kind.
         Err(ListError::Forbidden(_)) if !view.private_listed => None,
         listed => allow_forbidden(view, listed)?,

@@ -38,16 +38,10 @@ pub async fn get(scope: &Scope, name: &str) -> anyhow::Result<ClusterRequest> {
 
 /// Returns the message of a dry run's warning if it concerns the upgrade. The other warnings forecast the request's status.
 pub fn upgrade_finding(warning: &str) -> Option<&str> {
-    match WarningReason::parse(warning) {
-        Some((WarningReason::ObjectNotAccepted | WarningReason::ObjectsNotChecked, message)) => Some(message),
-        Some(_) => None,
-        None => is_uncoded_upgrade_finding(warning).then_some(warning),
+    match WarningReason::parse(warning)? {
+        (WarningReason::ObjectNotAccepted | WarningReason::ObjectsNotChecked, message) => Some(message),
+        _ => None,
     }
-}
-
-/// Recognizes the warnings of release 0.4, which have no code.
-fn is_uncoded_upgrade_finding(warning: &str) -> bool {
-    warning.contains("does not accept") || warning.contains("could not be checked")
 }
 
 /// Applies a merge patch to a request, unless another one has taken its name.
@@ -271,12 +265,7 @@ mod tests {
 
     #[test]
     fn findings_of_an_upgrade_are_recognized_with_and_without_a_code() {
-        for released in [
-            "Kubernetes 1.36 does not accept NetworkPolicy default/old",
-            "the cluster's objects could not be checked against Kubernetes 1.36; retry later",
-        ] {
-            assert_eq!(upgrade_finding(released), Some(released));
-        }
+        assert_eq!(upgrade_finding("a webhook does not accept this"), None);
         assert_eq!(upgrade_finding("ObjectNotAccepted: any words"), Some("any words"));
         assert_eq!(upgrade_finding("would stay Granted on Cluster a/b"), None);
     }

@@ -3,10 +3,11 @@
 mod discovery;
 mod forwarding;
 mod inline;
+mod skew;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Once};
 use std::time::Duration;
 
 use allotment_controllers::client::{
@@ -28,9 +29,13 @@ pub use discovery::{
 pub(crate) use discovery::{granting_platform, with_one_platform};
 pub use forwarding::{ForwardedToken, Upstream};
 pub use inline::INLINE_KUBECONFIG;
+use skew::ServerVersion;
 
 /// Timeout for the first request, which costs a working server nothing.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// A command that watches connects again for each update.
+static SKEW_WARNING: Once = Once::new();
 
 /// A connection to the platform's API server.
 #[derive(Clone)]
@@ -70,21 +75,33 @@ impl PlatformClient {
     /// Connects to the platform. Fetches the server version first, so that an unreachable server is reported once, with
     /// its address.
     pub fn connect(target: &Target) -> LocalBoxFuture<'_, anyhow::Result<Self>> {
-        Box::pin(async move { PlatformClient::connect_with_warnings(target, warning_printer()).await })
+        Box::pin(async move {
+            let platform = PlatformClient::open(&discovery::follow(target), warning_printer())?;
+            let server = platform.check_reachable().await?;
+
+            if let Some(warning) = skew::find_warning(&platform.client, &server).await {
+                SKEW_WARNING.call_once(|| terminal::note(&format!("warning: {warning}")));
+            }
+            Ok(platform)
+        })
     }
 
     /// Connects like [`PlatformClient::connect`], but passes API warnings to `on_warning` instead of printing them.
     pub fn connect_with_warnings(target: &Target, on_warning: OnWarning) -> LocalBoxFuture<'_, anyhow::Result<Self>> {
         Box::pin(async move {
             let platform = PlatformClient::open(&discovery::follow(target), on_warning)?;
-            let command = Daemon::of_kubeconfig(&platform.kubeconfig).as_ref().map(start_command);
-            let hint = match crate::login::Login::of(&platform) {
-                Some(_) => "check your network".to_owned(),
-                None => format!("start it with `{}`", command.as_deref().unwrap_or("allot up --detach")),
-            };
-            check_reachable(&platform.client, &platform.server, Some(&platform.kubeconfig), &hint).await?;
+            platform.check_reachable().await?;
             Ok(platform)
         })
+    }
+
+    async fn check_reachable(&self) -> anyhow::Result<ServerVersion> {
+        let command = Daemon::of_kubeconfig(&self.kubeconfig).as_ref().map(start_command);
+        let hint = match crate::login::Login::of(self) {
+            Some(_) => "check your network".to_owned(),
+            None => format!("start it with `{}`", command.as_deref().unwrap_or("allot up --detach")),
+        };
+        check_reachable(&self.client, &self.server, Some(&self.kubeconfig), &hint).await
     }
 
     /// Returns another connection to the same server, which passes API warnings to `on_warning`.
@@ -233,10 +250,16 @@ pub fn connect_loopback(target: &Target) -> Option<kube::Client> {
 }
 
 /// Requests the server's version. Any response will do, because the next request reports rejected credentials.
-async fn check_reachable(client: &kube::Client, server: &str, path: Option<&Path>, hint: &str) -> anyhow::Result<()> {
+async fn check_reachable(
+    client: &kube::Client,
+    server: &str,
+    path: Option<&Path>,
+    hint: &str,
+) -> anyhow::Result<ServerVersion> {
     let request = http::Request::get("/version").extension(RequestTimeout(VERSION_TIMEOUT)).body(Vec::new())?;
     match client.request_text(request).await {
-        Ok(_) | Err(kube::Error::Api(_)) => Ok(()),
+        Ok(text) => Ok(serde_json::from_str(&text).unwrap_or_default()),
+        Err(kube::Error::Api(_)) => Ok(ServerVersion::default()),
         Err(error) => Err(match request_error(&error) {
             Some(cause @ (RequestError::Plugin { .. } | RequestError::Config(_))) => anyhow!("{cause}"),
             Some(cause @ RequestError::Proxy { .. }) => {

@@ -45,7 +45,7 @@ pub async fn options(scope: &Scope, request: &ClusterRequest) -> anyhow::Result<
     let options = reviewed.annotations().get(MoveOptions::ANNOTATION).and_then(|text| serde_json::from_str(text).ok());
     options.ok_or_else(|| {
         let name = request.name_any();
-        anyhow!("the platform names no hosts for cluster {name}; it may be starting, or run an earlier release")
+        anyhow!("the platform names no hosts for cluster {name}; it may be starting, so try again")
     })
 }
 

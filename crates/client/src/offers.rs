@@ -60,6 +60,6 @@ fn review<'a>(
         let admitted = Api::<ClusterRequest>::namespaced(client, namespace).create(&params, &request).await;
         let admitted = admitted.map_err(|error| errors::explain(&error))?;
         let reviews = admitted.annotations().get(OFFERS_ANNOTATION).and_then(|text| serde_json::from_str(text).ok());
-        reviews.ok_or_else(|| "the platform is starting, or runs an earlier version".to_owned())
+        reviews.ok_or_else(|| "the platform is starting".to_owned())
     })
 }

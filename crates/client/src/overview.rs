@@ -24,7 +24,7 @@ pub fn read_storage(client: &Client) -> LocalBoxFuture<'_, anyhow::Result<Option
     Box::pin(async move { Ok(read_usage(client).await?.map(|(storage, _)| storage)) })
 }
 
-/// Reads the quotas and the shares. An older server reports no shares.
+/// Reads the quotas and the shares.
 async fn read_usage(client: &Client) -> anyhow::Result<Option<(UsageReport, Vec<ShareUsage>)>> {
     let decode = |text: String| {
         let mut report: serde_json::Map<_, _> = serde_json::from_str(&text)?;

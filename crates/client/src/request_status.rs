@@ -143,7 +143,7 @@ pub fn notes<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> L
             notes.extend(crate::mounts::list(request).map(|mounts| format!("Mounts: {mounts}.")));
             notes.extend(crate::mounts::problem(request, &cluster).map(|problem| format!("warning: {problem}")));
         }
-        if is_workerless(platform, request).await {
+        if is_workerless(request) {
             notes.push(
                 "This cluster has no nodes and runs no Pods. For workloads, use `allot create cluster NAME --pods`, or `--nodes 1`.".to_owned(),
             );
@@ -191,12 +191,8 @@ pub fn is_virtual(cluster: &Cluster) -> bool {
 }
 
 /// Returns whether a granted request's cluster is known to run no Pods.
-pub(crate) async fn is_workerless(platform: &PlatformClient, request: &ClusterRequest) -> bool {
-    match granted(request) {
-        Some(granted) => granted.runs_pods == Some(false),
-        // A platform of version 0.2 does not report it.
-        None => cluster(platform, request).await.is_some_and(|cluster| is_logical(&cluster) && !is_virtual(&cluster)),
-    }
+pub(crate) fn is_workerless(request: &ClusterRequest) -> bool {
+    granted(request).is_some_and(|granted| granted.runs_pods == Some(false))
 }
 
 fn readiness(request: &ClusterRequest) -> WaitStatus {

@@ -151,10 +151,7 @@ impl RoleAccess<'_> {
         let has_groups = !grant.spec.prefix.is_empty() && !self.request.spec.api_groups.is_empty();
         if has_groups && role == Role::ClusterAdmin {
             permissions.push(roles::crd_permission());
-            // Release 0.4 would deny the whole request.
-            if !predates_webhooks_of_owners(scope).await {
-                permissions.push(roles::webhook_permission(&grant.spec.prefix));
-            }
+            permissions.push(roles::webhook_permission(&grant.spec.prefix));
         }
         let spec = AccessRequestSpec {
             request_ref: Some(ObjectRef { name: self.request.name_any(), namespace: None }),
@@ -271,13 +268,6 @@ impl RoleAccess<'_> {
             .map(drop)
             .map_err(unchanged)
     }
-}
-
-/// Returns whether the platform is release 0.4 or earlier. A platform does not publish its version, but the release that
-/// gave webhooks to the owners of API groups also added UserBlocks.
-async fn predates_webhooks_of_owners(scope: &Scope) -> bool {
-    let Ok(served) = scope.platform.client.list_api_group_resources(API_VERSION).await else { return false };
-    served.resources.iter().all(|resource| resource.kind != UserBlock::kind(&()))
 }
 
 /// Returns whether the Secret predates a move of the local platform that serves the cluster.

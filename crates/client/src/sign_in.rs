@@ -60,7 +60,7 @@ pub async fn login_info(platform: &PlatformClient) -> anyhow::Result<LoginInfo> 
     }
     let published = Api::<ConfigMap>::namespaced(platform.client.clone(), SYSTEM_NAMESPACE).get(INFO_CONFIG_MAP).await;
     let info = published.ok().and_then(|it| serde_json::from_str(it.data?.get(INFO_KEY)?).ok());
-    info.context("this platform has no logins; upgrade it, and check that its controllers run")
+    info.context("this platform has published no logins; check that its controllers run")
 }
 
 /// Asks the platform API who the user is.

@@ -35,8 +35,8 @@ pub async fn ensure_profile(scope: &Scope, request: &ClusterRequestSpec) -> Resu
 }
 
 /// Returns whether the cluster's workloads are known to never become ready.
-pub async fn lacks_rollouts(scope: &Scope, request: &ClusterRequest, client: &Client) -> bool {
-    request_status::is_workerless(&scope.platform, request).await && !is_simulated(client).await
+pub async fn lacks_rollouts(request: &ClusterRequest, client: &Client) -> bool {
+    request_status::is_workerless(request) && !is_simulated(client).await
 }
 
 async fn create_profile(scope: &Scope) -> kube::Result<()> {

@@ -41,13 +41,7 @@ async fn read_body(body: Body) -> Vec<u8> {
 async fn failure_of(action: &str, response: Response<Body>) -> Failure {
     let status = response.status();
     let error: serde_json::Value = serde_json::from_slice(&read_body(response.into_body()).await).unwrap_or_default();
-    // An earlier release does not know the path.
-    let is_unknown = status == StatusCode::NOT_FOUND && !error.has("message");
-    let cause = match error.field("message").as_str() {
-        _ if is_unknown => "this platform has no snapshot files; upgrade it",
-        Some(message) => message,
-        None => status.as_str(),
-    };
+    let cause = error.field("message").as_str().unwrap_or(status.as_str());
     let code = if status == StatusCode::UNPROCESSABLE_ENTITY { Code::Denied } else { Code::Failed };
     Failure::new(code, format!("{action}: {cause}"))
 }

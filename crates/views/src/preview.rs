@@ -33,7 +33,7 @@ pub struct Preview {
     pub warnings: Vec<String>,
 }
 
-/// One warning of a forecast. Released clients and servers have fixed this format, so each line starts with a label.
+/// One warning of a forecast. Each line starts with a label.
 enum Line<'a> {
     Summary,
     Why(&'a str),

@@ -124,8 +124,6 @@ pub(super) async fn ensure_running(daemon: &Daemon, extra_flag: Option<&str>) ->
             Ok(())
         }
         Ok(Start::AlreadyRunning) => Ok(()),
-        // An older server does not report that it is ready.
-        Err(failure) if failure.code == Code::DataDirInUse && daemon.kubeconfig().exists() => Ok(()),
         Err(failure) if failure.code == Code::AddressInUse => {
             let hint = format!("to change the address, run `{} --keep --listen IP:PORT`", start_command(daemon));
             Err(with_hint(&failure, &hint))

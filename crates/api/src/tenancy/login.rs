@@ -27,6 +27,8 @@ pub struct LoginInfo {
     /// The platform API, if another server has it.
     pub platform: Option<Endpoint>,
     pub issuer: Option<LoginIssuer>,
+    /// The platform's release. Release 0.5 and earlier did not publish it.
+    pub version: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -168,7 +168,6 @@ pub async fn owner_only_obstacle(platform: &PlatformClient, name: &str, cluster:
     spec.owner = Some(OwnerSettings::default());
     let params = PostParams { dry_run: true, ..post_params() };
     match Api::all(platform.client.clone()).create(&params, &HostConfig::new(name, spec)).await {
-        Ok(host) if host.spec.owner.is_none() => Some("the running platform is of an earlier release".to_owned()),
         Err(kube::Error::Api(status)) if status.code == 403 => Some(status.message),
         // The real write reports any other failure.
         Ok(_) | Err(_) => None,

@@ -251,6 +251,7 @@ impl PlatformServer {
             server: Endpoint { url: advertised, ca: Some(root_ca_pem.to_string()) },
             platform: None,
             issuer: people,
+            version: Some(env!("CARGO_PKG_VERSION").to_owned()),
         };
         landscape.clusters().serve_logins(info, options.access_token_lifetime);
         server.set_audit_log(options.audit_log.clone());

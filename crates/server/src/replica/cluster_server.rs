@@ -64,7 +64,8 @@ impl Replica {
         let issuer = Issuer::new(&identity.authority, &names, self.leaf_lifetime);
         let certificates = issuer.serving_certificates(env.clone(), since)?;
         let own = Endpoint { url: url.clone(), ca: Some(identity.authority.certificate().to_pem()) };
-        let login = LoginInfo { server: own, ..self.login.clone() };
+        let login =
+            LoginInfo { server: own, version: Some(env!("CARGO_PKG_VERSION").to_owned()), ..self.login.clone() };
         let config = LogicalClustersConfig {
             store: store.store(),
             seams: env,
