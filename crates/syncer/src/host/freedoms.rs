@@ -20,12 +20,45 @@ pub(super) struct Freedoms {
     pub(super) message: String,
 }
 
+/// The freedoms that a host was last found to have, with nothing left to withdraw.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Confirmed {
+    uid: Option<String>,
+    generation: i64,
+    owner: OwnerSettings,
+}
+
+impl Confirmed {
+    fn of(config: &HostConfig) -> Self {
+        // A host without `spec.owner` withdraws every freedom that its nodes have had.
+        let opened = OwnerSettings { serves_tenants: true, ..OwnerSettings::default() };
+        let owner = config.spec.owner.clone().unwrap_or(opened);
+        Confirmed { uid: config.uid(), generation: config.metadata.generation.unwrap_or_default(), owner }
+    }
+
+    /// Returns whether a change of another field needs no new pass. With two changes of the spec, the first may have
+    /// widened the freedoms.
+    fn covers(&self, desired: &Confirmed) -> bool {
+        let is_recent = self.uid == desired.uid && self.generation + 1 >= desired.generation;
+        is_recent && self.owner == desired.owner
+    }
+}
+
 impl Hosts {
     /// Returns the condition of a host, if it needs one.
     pub(super) fn freedoms(&self, config: &HostConfig) -> Option<Freedoms> {
         let has_owners_nodes = self.pools_of(config).iter().any(|pool| has_served_owner(pool));
         let find_outdated = || self.find_outdated_objects(config).or_else(|| self.find_outdated_nodes(config));
-        decide(config, has_owners_nodes, find_outdated)
+        let name = config.name_any();
+        let confirmed = self.state.lock().ignore_poison().hosts.get(&name).and_then(|host| host.confirmed.clone());
+
+        let freedoms = decide(config, has_owners_nodes, confirmed.as_ref(), find_outdated);
+
+        let is_settled = freedoms.as_ref().is_some_and(|it| it.reason != HostReason::Withdrawing);
+        if let Some(host) = self.state.lock().ignore_poison().hosts.get_mut(&name) {
+            host.confirmed = is_settled.then(|| Confirmed::of(config));
+        }
+        freedoms
     }
 
     fn find_outdated_objects(&self, config: &HostConfig) -> Option<String> {
@@ -55,6 +88,7 @@ impl Hosts {
 fn decide(
     config: &HostConfig,
     has_owners_nodes: bool,
+    confirmed: Option<&Confirmed>,
     find_outdated: impl FnOnce() -> Option<String>,
 ) -> Option<Freedoms> {
     let mut conditions = config.status.iter().flat_map(|status| &status.conditions);
@@ -62,10 +96,11 @@ fn decide(
     if config.spec.owner.is_none() && !has_owners_nodes && previous.is_none() {
         return None;
     }
-    // A host without `spec.owner` withdraws every freedom that its nodes have had.
-    let opened = OwnerSettings { serves_tenants: true, ..OwnerSettings::default() };
-    let settled = describe(config.spec.owner.as_ref().unwrap_or(&opened));
-    let is_confirmed = previous.is_some_and(|previous| confirms(previous, &settled, config));
+
+    let desired = Confirmed::of(config);
+    let settled = describe(&desired.owner);
+    let is_reported = previous.is_some_and(|previous| reports(previous, &settled, config));
+    let is_confirmed = is_reported || confirmed.is_some_and(|confirmed| confirmed.covers(&desired));
     if config.spec.serves_only_owner() || is_confirmed {
         return Some(settled);
     }
@@ -89,11 +124,9 @@ fn describe(owner: &OwnerSettings) -> Freedoms {
     Freedoms { reason: HostReason::ServesTenants, message }
 }
 
-/// Returns whether the stored condition already reports these freedoms, so that a restart or a change of another field
-/// needs no new pass. With two changes of the spec since then, the first may have widened them.
-fn confirms(previous: &Condition, settled: &Freedoms, config: &HostConfig) -> bool {
-    let is_recent = previous.observed_generation.map(|observed| observed + 1) >= config.metadata.generation;
-    is_recent && previous.reason == settled.reason.as_str() && previous.message == settled.message
+/// Returns whether the stored condition has settled this generation, so that a restart needs no new pass.
+fn reports(previous: &Condition, settled: &Freedoms, config: &HostConfig) -> bool {
+    previous.observed_generation == config.metadata.generation && previous.reason == settled.reason.as_str()
 }
 
 /// Returns whether the local nodes of a pool have no freedom that the host has withdrawn. `permitted` are the mounts
@@ -138,7 +171,8 @@ mod tests {
         use HostReason::{OwnerOnly, ServesTenants, Withdrawing};
         let opened = json!({"servesTenants": true});
         let with_mounts = json!({"servesTenants": true, "keep": ["mounts"]});
-        let reported = describe(&from_value(with_mounts.clone()).unwrap());
+        let reported = Freedoms { reason: ServesTenants, message: "any words".to_owned() };
+        let confirmed = Confirmed::of(&host(&with_mounts, 5, None));
         for (owner, generation, previous, while_outdated, afterwards) in [
             (&Value::Null, 5, None, None, None),
             (&json!({}), 5, None, Some(OwnerOnly), Some(OwnerOnly)),
@@ -149,12 +183,20 @@ mod tests {
             (&Value::Null, 6, Some(&reported), Some(Withdrawing), Some(ServesTenants)),
         ] {
             let config = host(owner, generation, previous);
-            let reason = |outdated: Option<String>| decide(&config, false, || outdated).map(|it| it.reason);
+            let reason = |outdated: Option<String>| {
+                decide(&config, false, previous.map(|_| &confirmed), || outdated).map(|it| it.reason)
+            };
             assert_eq!(reason(Some("a Pod".to_owned())), while_outdated, "{owner} in generation {generation}");
             assert_eq!(reason(None), afterwards, "{owner} in generation {generation}");
         }
 
-        let on_owners_nodes = decide(&host(&Value::Null, 1, None), true, || Some("a pool".to_owned()));
+        // After a restart, only the stored condition is known.
+        for (generation, expected) in [(5, ServesTenants), (6, Withdrawing)] {
+            let config = host(&with_mounts, generation, Some(&reported));
+            assert_eq!(decide(&config, false, None, || Some("a Pod".to_owned())).map(|it| it.reason), Some(expected));
+        }
+
+        let on_owners_nodes = decide(&host(&Value::Null, 1, None), true, None, || Some("a pool".to_owned()));
         assert_eq!(on_owners_nodes.map(|it| it.reason), Some(Withdrawing));
     }
 

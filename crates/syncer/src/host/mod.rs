@@ -94,6 +94,7 @@ struct Host {
     reported_start: Option<bool>,
     /// The UID of `kube-system` at the last check.
     identity: Option<String>,
+    confirmed: Option<freedoms::Confirmed>,
     other_pods: capacity::OtherPods,
     plugin: Plugin,
     probe: Option<Probe>,
