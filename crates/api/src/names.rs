@@ -102,6 +102,9 @@ pub const UNLIMITED: &str = "unlimited";
 pub const OPERATOR_CREATED: &str = "allotment.dev/operator-created-clusters";
 /// ClusterRequest annotation that admission sets when a user other than an operator writes the spec.
 pub const REQUESTED_BY_TENANT: &str = "allotment.dev/requested-by-tenant";
+/// AccessRequest annotation: its token is in a kubeconfig file for another person than the requester.
+pub const SHARED_FILE: &str = "allotment.dev/shared-file";
+
 /// The ConfigMap in [`SYSTEM_NAMESPACE`] that records that a platform was installed.
 pub const INITIALIZED_MARKER: &str = "landscape-made";
 

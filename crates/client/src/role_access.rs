@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use allotment_api::names::{API_VERSION, GRANTED_AT, LIVE_IN, access_secret};
+use allotment_api::names::SHARED_FILE;
+use allotment_api::names::{GRANTED_AT, LIVE_IN, access_secret};
 use allotment_api::reasons::{AccessReason, Verdict};
+use allotment_api::requests::AccessSubject;
 use allotment_api::requests::{
     AccessRequest, AccessRequestSpec, AccessType, ClusterRequest, ClusterRequestGrant, ObjectRef, Purpose,
 };
-use allotment_api::requests::{AccessSubject, UserBlock};
 use allotment_pki::{Kubeconfig, KubeconfigUser};
 use allotment_system::daemon::Daemon;
 use allotment_system::duration;
@@ -42,6 +43,8 @@ pub struct RoleAccess<'a> {
     pub ttl: Option<Ttl>,
     /// The person or group that gets personal tokens. Without one, a Secret has the token.
     pub subject: Option<&'a AccessSubject>,
+    /// Whether the Secret's token goes to another person, which opens an owner's host.
+    pub is_shared_file: bool,
 }
 
 /// The lifetime of an access.
@@ -165,6 +168,9 @@ impl RoleAccess<'_> {
         };
         let mut access = AccessRequest::new(self.name, spec);
         access.owner_references_mut().extend(self.request.owner_ref(&()));
+        if self.is_shared_file {
+            access.annotations_mut().insert(SHARED_FILE.to_owned(), "true".to_owned());
+        }
         access
     }
 
@@ -246,7 +252,10 @@ impl RoleAccess<'_> {
             patch["metadata"]["annotations"][REQUESTED_TTL] = json!(requested);
             patch["spec"]["ttl"] = json!(total);
         }
-        if patch["spec"].is_null() {
+        if self.is_shared_file && !existing.annotations().contains_key(SHARED_FILE) {
+            patch["metadata"]["annotations"][SHARED_FILE] = json!("true");
+        }
+        if patch == json!({}) {
             return Ok(());
         }
         patch["metadata"]["uid"] = json!(existing.uid());

@@ -69,8 +69,15 @@ pub(super) async fn share(scope: &Scope, request: &ClusterRequest, form: &Form) 
     let cluster = request.name_any();
     let name = personal_name(&cluster, &subject);
     remove_ended_own_access(scope, &name, &subject).await?;
-    let desired =
-        RoleAccess { name: &name, request, role: Some(role), default_role: role, ttl, subject: Some(&subject) };
+    let desired = RoleAccess {
+        name: &name,
+        request,
+        role: Some(role),
+        default_role: role,
+        ttl,
+        subject: Some(&subject),
+        is_shared_file: false,
+    };
     let granted = desired.ensure(scope).await.map_err(|failure| failure.error)?;
 
     let summary = format!("Shared cluster {cluster} with {subject} ({}).", granted.describe());

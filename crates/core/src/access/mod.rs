@@ -61,7 +61,7 @@ pub use renewal::OPENMCP_USER;
 /// The rules for the access of people.
 pub mod people {
     pub use super::blocks::describe_block;
-    pub use super::holders::{OWN_TOKEN_SUFFIX, holder_of, namespaces_of};
+    pub use super::holders::{OWN_TOKEN_SUFFIX, holder_of, is_own_token, namespaces_of};
     pub use super::other_people::OtherAccess;
     pub use super::secret_reader::secret_reader_rbac;
     pub use super::sign_ins::{Visitor, account_users, decide_sign_in, has_signed_in, known_groups};

@@ -11,7 +11,7 @@ use allotment_api::reasons::{AccessReason, Verdict};
 use allotment_api::requests::{AccessRequest, ObjectRef};
 
 use super::authorize::{Refused, annotation, bound_cluster};
-use super::holders::{is_own, is_own_token};
+use super::holders::is_own;
 use crate::metadata;
 use crate::requests::{Snapshot, may_use_local_nodes};
 use crate::write::ObjectKey;
@@ -85,8 +85,7 @@ impl Snapshot {
             return !is_own(access, subject) || !is_from_owner(access);
         }
         if is_from_owner(access) {
-            // A Secret for a GitOps tool is for a program, whatever its name is.
-            return access.spec.secret_format.is_none() && is_shared_file(access);
+            return is_shared_file(access);
         }
         // A ServiceAccount is a program that the owner has set up. It matters only if it would get the host's freedoms.
         let author = access.spec.requested_by.as_ref();
@@ -134,12 +133,8 @@ fn is_from_owner(access: &AccessRequest) -> bool {
     may_use_local_nodes(&access.metadata) || groups.any(|group| group == ADMINISTRATORS)
 }
 
-/// Returns whether the name is `CLUSTER.PERSON`, which is the only mark that `allot share cluster --with` leaves.
 fn is_shared_file(access: &AccessRequest) -> bool {
-    let Some(target) = &access.spec.request_ref else { return false };
-    let name = access.metadata.name.as_deref().unwrap_or_default();
-    let has_person = name.strip_prefix(&target.name).is_some_and(|rest| rest.starts_with('.'));
-    has_person && !is_own_token(access)
+    annotation(access, names::SHARED_FILE).is_some()
 }
 
 /// Returns whether the access does not work, and will not until its inputs change.
@@ -169,6 +164,8 @@ mod tests {
     use crate::requests::Object;
 
     const OWNER: &str = "admin";
+    /// The name of the access that has the mark of a shared file.
+    const SHARE: &str = "dev.bob";
     const PROGRAM: &str = "system:serviceaccount:default:ci";
 
     fn access(name: &str, author: &str, mut spec: Value) -> AccessRequest {
@@ -176,6 +173,9 @@ mod tests {
         let mut metadata = json!({"name": name, "namespace": "default", "generation": 1});
         if author == OWNER {
             metadata["annotations"] = json!({MAY_USE_LOCAL_NODES: "true"});
+        }
+        if name == SHARE {
+            metadata["annotations"][names::SHARED_FILE] = json!("true");
         }
         from_value::<AccessRequest>(json!({"metadata": metadata, "spec": spec})).unwrap()
     }
@@ -203,12 +203,13 @@ mod tests {
         for (name, author, spec, opens) in [
             ("dev", OWNER, dev.clone(), false),
             ("dev-ci", OWNER, dev.clone(), false),
+            ("dev.ci", OWNER, dev.clone(), false),
             ("dev.admin.x0123abcd-token", OWNER, dev.clone(), false),
             ("dev.admin.x0123abcd", OWNER, personal(OWNER), false),
             ("dev.flux", OWNER, json!({"requestRef": {"name": "dev"}, "secretFormat": "Flux"}), false),
             ("job", PROGRAM, json!({"clusterRef": {"name": "elsewhere"}}), false),
             ("job", PROGRAM, json!({"clusterRef": {"name": "on-host"}}), true),
-            ("dev.bob", OWNER, dev.clone(), true),
+            (SHARE, OWNER, dev.clone(), true),
             ("any", OWNER, personal("bob"), true),
             ("any", "bob", personal("bob"), true),
             ("dev", "bob", dev.clone(), true),
@@ -221,7 +222,7 @@ mod tests {
 
     #[test]
     fn expired_share_no_longer_counts() {
-        let mut share = access("dev.bob", OWNER, json!({"requestRef": {"name": "dev"}}));
+        let mut share = access(SHARE, OWNER, json!({"requestRef": {"name": "dev"}}));
         share.metadata.annotations.get_or_insert_default().insert(names::EXPIRED.to_owned(), "1".to_owned());
         let mut snapshot = Snapshot::new();
         snapshot.apply(Object::Access(Arc::new(share)));
@@ -236,7 +237,7 @@ mod tests {
     #[test]
     fn another_person_waits_until_the_current_spec_has_taken_effect() {
         let on_host = ObjectKey::new("default", "on-host");
-        let share = access("dev.bob", OWNER, json!({"requestRef": {"name": "dev"}}));
+        let share = access(SHARE, OWNER, json!({"requestRef": {"name": "dev"}}));
         let own = access("dev", OWNER, json!({"requestRef": {"name": "dev"}}));
         let opened = json!({"servesTenants": true});
         for (owner, reason, observed, waits) in [

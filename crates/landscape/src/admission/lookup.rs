@@ -134,7 +134,7 @@ where
 }
 
 /// Visits all objects, holding one page in memory at a time.
-pub(super) async fn for_each_object<K>(api: &Api<K>, mut visit: impl FnMut(K)) -> Result<(), kube::Error>
+pub(crate) async fn for_each_object<K>(api: &Api<K>, mut visit: impl FnMut(K)) -> Result<(), kube::Error>
 where
     K: Clone + DeserializeOwned + Debug,
 {

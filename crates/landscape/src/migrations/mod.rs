@@ -4,6 +4,7 @@
 //! none of them can write an old form again. A crash repeats the migration, so each step must be safe to repeat.
 
 mod purposes;
+mod shared_files;
 
 use allotment_api::names::{INITIALIZED_MARKER, SYSTEM_NAMESPACE};
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -28,6 +29,7 @@ pub(crate) async fn run(client: &Client, manager: &str) -> Result<(), LandscapeE
     }
 
     purposes::add_limits(client, manager).await?;
+    shared_files::mark(client, manager).await?;
 
     let params = PatchParams { field_manager: Some(manager.to_owned()), ..PatchParams::default() };
     let record = Patch::Merge(json!({"data": {MIGRATION: LATEST.to_string()}}));

@@ -102,9 +102,6 @@ pub async fn write_directory(
     let templates = BTreeMap::new();
     let mut log = LogWriter { files: &*files, file, frame, first, next: first, templates };
     while let Some(record) = records.stream.try_next().await? {
-        if matches!(&record, Record::Tenant(tenant, _) if tenant.is_base()) {
-            writer::write_format(&*files, true).await.map_err(failed)?;
-        }
         log.add(record)?;
         if log.frame.len() >= HEADER_LEN + FRAME_BYTES {
             log.flush().await.map_err(failed)?;

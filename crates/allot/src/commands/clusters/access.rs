@@ -33,6 +33,7 @@ pub(super) async fn ensure(scope: &Scope, request: &ClusterRequest, flags: &Acce
         default_role: Role::ClusterAdmin,
         ttl: flags.ttl,
         subject: own.subject.as_ref(),
+        is_shared_file: false,
     };
     let (granted, mut notes) =
         tokio::join!(desired.ensure_in(scope, &flags.add_namespaces), request_status::notes(&scope.platform, request));

@@ -269,7 +269,7 @@ pub(super) async fn install(
     }
     let client = connection::from_text(&entrance.kubeconfig(true))?;
     // A cluster without rollouts never reports a workload as ready, so the wait could only time out.
-    if installation.waits_for_workloads() && simulated_rollouts::lacks_rollouts(scope, request, &client).await {
+    if installation.waits_for_workloads() && simulated_rollouts::lacks_rollouts(request, &client).await {
         installation.skip_waiting();
     }
     let report = installation.apply(&client, scope.remaining()).await?;

@@ -77,6 +77,7 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
         default_role: Role::View,
         ttl: arguments.ttl,
         subject: None,
+        is_shared_file: true,
     };
     // The platform grants access to a cluster on an owner's host only after the withdrawal, so nothing else waits.
     Opening::announce(&scope.platform, arguments.keep.freedoms().as_deref()).await?;

@@ -85,6 +85,7 @@ pub(super) async fn run(
         default_role: Role::View,
         ttl: arguments.ttl,
         subject: Some(subject),
+        is_shared_file: false,
     };
     Opening::announce(&scope.platform, arguments.keep.freedoms().as_deref()).await?;
     let granted = desired.ensure(scope).await?;

@@ -34,6 +34,7 @@ pub(crate) async fn run(target: &Target, arguments: UndeleteCluster) -> Outcome 
         default_role: Role::ClusterAdmin,
         ttl: None,
         subject: own.subject.as_ref(),
+        is_shared_file: false,
     };
     let granted = access.ensure_in(&scope, &[]).await?;
     let entrance = Entrance::of(&scope, name, &granted).await?;

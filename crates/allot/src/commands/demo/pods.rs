@@ -48,8 +48,15 @@ pub(super) async fn run(kubeconfig: &Path, steps: &mut Steps) -> Outcome {
     let spec = json!({"purposes": ["mcp"], "traits": [{"trait": COMPUTE}]});
     request_cluster(&scope.platform.client, steps, serde_json::from_value(spec)?).await?;
     let request = &scope.api::<ClusterRequest>().get("build").await?;
-    let desired =
-        RoleAccess { name: "build", request, role: None, default_role: Role::ClusterAdmin, ttl: None, subject: None };
+    let desired = RoleAccess {
+        name: "build",
+        request,
+        role: None,
+        default_role: Role::ClusterAdmin,
+        ttl: None,
+        subject: None,
+        is_shared_file: false,
+    };
     let kubeconfig = access::text(desired.ensure(&scope).await?.secret()?, access_secret::KUBECONFIG)?;
     steps.done("granted access to this virtual cluster, whose Pods run on the host");
 
