@@ -1,16 +1,15 @@
-//! The error types that the framework, the controllers and the providers share.
+//! The error types that the controllers and the providers share.
 
 use allotment_core::write::ObjectKey;
+
+use crate::framework::ReconcileError;
 
 /// Maximum kubeconfig size. A Secret holds 1 MiB, but one credential with its CAs needs only a few KiB.
 pub(crate) const MAX_KUBECONFIG_BYTES: usize = 256 * 1024;
 
-/// The reason why a reconcile failed.
+/// A failure of one of this crate's reconciles, other than that of a request.
 #[derive(Debug, thiserror::Error)]
-pub enum ReconcileError {
-    /// A request to the platform's API server or to a target cluster failed.
-    #[error("API request failed")]
-    Api(#[from] kube::Error),
+pub(crate) enum ControllerError {
     /// A TokenRequest response contained no token.
     #[error("the Cluster returned no token for ServiceAccount {account}")]
     NoToken {
@@ -35,41 +34,31 @@ pub enum ReconcileError {
         /// The profile.
         profile: String,
     },
-    /// The cache is too stale to determine a profile's dependents.
-    #[error("cannot determine the dependents of {profile} yet: the cache is stale")]
-    Behind {
-        /// The profile.
-        profile: String,
-    },
     /// An external provider could not be started or stopped.
     #[error("failed to run the provider")]
-    Runner(#[from] RunnerError),
+    Runner(#[source] RunnerError),
     /// A provider operation failed.
     #[error("the provider failed")]
-    Provider(#[from] ProviderError),
+    Provider(#[source] ProviderError),
 }
 
-impl ReconcileError {
-    /// Wraps a controller's own error type. The worker logs it and retries with backoff.
-    ///
-    /// Convert a [`kube::Error`] with `?` instead, so that conflicts are recognized and not logged as warnings.
-    pub fn other(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
-        // A new variant would break exhaustive matches, so the error travels in kube's boxed variant.
-        ReconcileError::Api(kube::Error::Service(Box::new(OtherError(error.into()))))
-    }
-
-    /// Returns the error that [`Self::other`] wrapped, or else `self`.
-    pub(crate) fn unwrapped(&self) -> &(dyn std::error::Error + 'static) {
-        match self {
-            ReconcileError::Api(kube::Error::Service(inner)) if inner.is::<OtherError>() => inner.as_ref(),
-            _ => self,
-        }
+impl From<ControllerError> for ReconcileError {
+    fn from(error: ControllerError) -> Self {
+        ReconcileError::other(error)
     }
 }
 
-#[derive(Debug, thiserror::Error)]
-#[error(transparent)]
-struct OtherError(Box<dyn std::error::Error + Send + Sync>);
+impl From<ProviderError> for ReconcileError {
+    fn from(error: ProviderError) -> Self {
+        ControllerError::Provider(error).into()
+    }
+}
+
+impl From<RunnerError> for ReconcileError {
+    fn from(error: RunnerError) -> Self {
+        ControllerError::Runner(error).into()
+    }
+}
 
 /// The reason why a provider operation failed.
 #[derive(Debug, thiserror::Error)]

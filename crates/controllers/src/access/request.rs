@@ -24,6 +24,7 @@ use tracing::debug;
 
 use self::delivery::TokenDelivery;
 use super::secret;
+use crate::error::ControllerError;
 use crate::framework::{
     ConcurrencyKey, Env, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, emit_warning, error_chain,
     redacted_error,
@@ -133,10 +134,16 @@ impl Observation {
 
 /// Describes an error for the requester. The server's message is omitted: it is untrusted and can echo credentials.
 fn status_message(error: &ReconcileError) -> String {
-    match error {
-        ReconcileError::Api(error) | ReconcileError::Provider(ProviderError::Api(error)) => redacted_error(error),
-        ReconcileError::Provider(error) => error_chain(error),
-        other => error_chain(other),
+    let own = match error {
+        ReconcileError::Api(error) => return redacted_error(error),
+        ReconcileError::Other(error) => error.downcast_ref::<ControllerError>(),
+        ReconcileError::Stale(_) => None,
+    };
+
+    match own {
+        Some(ControllerError::Provider(ProviderError::Api(error))) => redacted_error(error),
+        Some(ControllerError::Provider(error)) => error_chain(error),
+        Some(_) | None => error_chain(error),
     }
 }
 
@@ -568,7 +575,7 @@ mod tests {
             ),
             (status_message(&ReconcileError::Api(api_error(500, "their/name"))), "the API server returned 500"),
             (
-                status_message(&ReconcileError::Provider(ProviderError::Api(api_error(403, "Forbidden")))),
+                status_message(&ProviderError::Api(api_error(403, "Forbidden")).into()),
                 "the API server returned 403 Forbidden",
             ),
             (

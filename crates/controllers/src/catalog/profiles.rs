@@ -18,6 +18,7 @@ use super::cache::{CatalogCache, State, key_of, profile_of};
 use super::cached::{CachedForm, Entry, PrivateForm};
 use super::refresh::refresh_for_removal;
 use super::repeats::{MAX_IMMEDIATE_REPEATS, Repeats};
+use crate::error::ControllerError;
 use crate::framework::{
     Cached, Env, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, emit_warning, with_timeout,
 };
@@ -82,7 +83,7 @@ impl ProfileController {
     async fn refresh(&self, profile: &ProfileKey) -> Result<(), ReconcileError> {
         match with_timeout(refresh_for_removal(&self.client, &self.cache, profile)).await? {
             true => Ok(()),
-            false => Err(ReconcileError::Behind { profile: profile.to_string() }),
+            false => Err(ReconcileError::Stale(format!("the dependents of {profile}"))),
         }
     }
 
@@ -290,7 +291,7 @@ impl Reconcile for ProfileController {
             }
             before = Some(plan);
         }
-        Err(ReconcileError::Restless { profile: profile.to_string() })
+        Err(ControllerError::Restless { profile: profile.to_string() }.into())
     }
 }
 

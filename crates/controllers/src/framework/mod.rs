@@ -8,6 +8,7 @@ mod decision_log;
 mod decode;
 mod drift;
 mod env;
+mod error;
 mod events;
 mod executor;
 mod failure_signal;
@@ -32,7 +33,6 @@ mod watch_set;
 mod worker;
 mod write;
 
-pub use crate::error::ReconcileError;
 pub use allotment_core::write::ObjectKey;
 pub(crate) use cache::{Cache, CacheState, Cached};
 pub use concurrency::ConcurrencyKey;
@@ -42,8 +42,8 @@ pub use drift::{DesiredObject, EnsureOutcome, Repair};
 pub use env::Env;
 #[cfg(test)]
 pub(crate) use env::fixed_env;
-pub use events::emit_warning;
-pub use events::{emit, new_event};
+pub use error::ReconcileError;
+pub use events::{emit, emit_warning, new_event};
 pub(crate) use executor::Executor;
 pub use failure_signal::FailureSignal;
 pub(crate) use failure_signal::{catch_panic, catch_panic_sync};

@@ -258,7 +258,7 @@ mod tests {
     fn formats_api_status_once() {
         let text = error_chain(&ReconcileError::Api(forbidden()));
         assert_eq!(text, "API request failed: namespace team is being terminated (403)");
-        let transparent = crate::controlplanes::RuntimeError::other(forbidden());
+        let transparent = ReconcileError::other(forbidden());
         assert_eq!(error_chain(&transparent), "namespace team is being terminated (403)");
     }
 

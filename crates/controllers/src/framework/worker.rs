@@ -15,9 +15,7 @@ use tracing::{debug, error, warn};
 
 use super::concurrency::{ConcurrencyKey, ConcurrencyLimiter};
 use super::watch::error_chain;
-use super::write::is_namespace_terminating;
-use super::{LogThrottle, ObjectKey, Queue, is_conflict, is_not_found};
-use crate::error::ReconcileError;
+use super::{LogThrottle, ObjectKey, Queue, ReconcileError};
 
 /// The requeue policy after a successful reconcile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,28 +72,6 @@ pub(crate) async fn without_worker<T>(work: impl Future<Output = T>) -> T {
     }
     let _waiting = WAITING.try_with(WaitingGuard::new).ok();
     work.await
-}
-
-impl ReconcileError {
-    /// Returns whether the error is a lost race that the next reconcile will probably resolve.
-    pub(super) fn is_race(&self) -> bool {
-        match self {
-            ReconcileError::Api(error) => is_conflict(error) || is_not_found(error) || is_namespace_terminating(error),
-            ReconcileError::Behind { .. } => true,
-            ReconcileError::NoToken { .. }
-            | ReconcileError::Taken { .. }
-            | ReconcileError::Slow { .. }
-            | ReconcileError::Restless { .. }
-            | ReconcileError::Runner(_)
-            | ReconcileError::Provider(_) => false,
-        }
-    }
-
-    /// Returns whether the API server rejected the write and would reject it again.
-    pub(crate) fn is_permanent_rejection(&self) -> bool {
-        let ReconcileError::Api(kube::Error::Api(status)) = self else { return false };
-        !self.is_race() && matches!(status.code, 400..500) && !matches!(status.code, 408 | 429)
-    }
 }
 
 /// A controller that moves one object at a time towards its desired state.
@@ -226,7 +202,7 @@ async fn process_key<R>(
         }
         Ok(Err(error)) => {
             let name = controller.name();
-            let text = error_chain(error.unwrapped());
+            let text = error_chain(&error);
             let delay = queue.retry(key.clone());
             if error.is_race() {
                 debug!(controller = name, object = %key, ?delay, error = %text, "lost a race with a concurrent write");
@@ -333,7 +309,7 @@ mod tests {
     #[test]
     fn custom_errors_keep_their_message() {
         let error = ReconcileError::other("invalid manifest");
-        assert_eq!(error_chain(error.unwrapped()), "invalid manifest");
+        assert_eq!(error_chain(&error), "invalid manifest");
         assert!(!error.is_race() && !error.is_permanent_rejection());
     }
 

@@ -17,6 +17,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::error::ControllerError;
 use crate::framework::{ReconcileError, is_conflict, is_not_found};
 
 /// The field manager for access, on the platform and in target clusters.
@@ -201,6 +202,6 @@ pub(crate) async fn issue_token(
     let status = response.status.unwrap_or_default();
     match (status.token, status.expiration_timestamp) {
         (Some(token), Some(expires)) => Ok(Token { token, expires: expires.0 }),
-        _ => Err(ReconcileError::NoToken { account: account.clone() }),
+        _ => Err(ControllerError::NoToken { account: account.clone() }.into()),
     }
 }

@@ -13,6 +13,7 @@ use kube::{Api, Resource as _, ResourceExt};
 use super::{AccessController, CLUSTER_TIMEOUT};
 use crate::access::secret::{self, Credential};
 use crate::contract::records;
+use crate::error::ControllerError;
 use crate::framework::{ObjectKey, ReconcileError, Writer, emit, is_conflict, is_not_found, new_event};
 use crate::providers::external::objects;
 use crate::remote::rbac::{self, MANAGER};
@@ -45,7 +46,7 @@ impl AccessController {
             Ok::<_, ReconcileError>(Some((admin, token)))
         };
         let issued = tokio::time::timeout(CLUSTER_TIMEOUT, issued).await;
-        let issued = issued.map_err(|_| ReconcileError::Slow { cluster: target.key.clone() })??;
+        let issued = issued.map_err(|_| ControllerError::Slow { cluster: target.key.clone() })??;
         let Some((admin, token)) = issued else { return Ok(TokenDelivery::ClusterGone) };
         if self.providers.may_be_proxied(&self.cache, &target.key) && admin.endpoint.rejects_token(&token.token).await {
             return Ok(TokenDelivery::Rejected(admin.endpoint.server));
@@ -91,7 +92,7 @@ impl AccessController {
         name: &str,
     ) -> Result<Option<String>, ReconcileError> {
         let admin = tokio::time::timeout(CLUSTER_TIMEOUT, self.admin(target)).await;
-        let admin = admin.map_err(|_| ReconcileError::Slow { cluster: target.key.clone() })??;
+        let admin = admin.map_err(|_| ControllerError::Slow { cluster: target.key.clone() })??;
         let Some(admin) = admin else { return Ok(None) };
         let credential = Credential::Issuer(issuer);
         let digest = self.digest(request, &admin.endpoint);
@@ -117,7 +118,7 @@ impl AccessController {
                 }
                 desired.metadata.name = Some(fallback);
                 let secret = ObjectKey::of(&desired.metadata);
-                self.upsert_secret(request, &desired).await?.ok_or(ReconcileError::Taken { secret })?
+                self.upsert_secret(request, &desired).await?.ok_or(ControllerError::Taken { secret })?
             }
         };
         self.cache.apply_response(AccessSecret::read(&written));
