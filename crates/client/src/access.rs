@@ -62,7 +62,7 @@ pub fn issued_kubeconfig(secret: &Secret) -> anyhow::Result<Zeroizing<String>> {
 pub fn cluster_kubeconfig(name: String, secret: &Secret, user: KubeconfigUser) -> anyhow::Result<Kubeconfig> {
     // The server name and the namespace have no keys of their own.
     let issued = text(secret, access_secret::KUBECONFIG).unwrap_or_default();
-    let issued = allotment_controllers::client::Kubeconfig::parse(issued.as_bytes()).unwrap_or_default();
+    let issued = allotment_framework::client::Kubeconfig::parse(issued.as_bytes()).unwrap_or_default();
     let context = issued.context(None).ok();
     let tls_server_name = context.as_ref().and_then(|context| context.cluster.text("tls-server-name").ok()?);
     Ok(Kubeconfig {

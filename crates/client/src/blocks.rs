@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use allotment_api::reasons::WarningReason;
 use allotment_api::requests::{UserBlock, UserBlockSpec};
-use allotment_controllers::framework::{is_conflict, is_not_found};
+use allotment_framework::{is_conflict, is_not_found};
 use allotment_machinery::printable::sanitize;
 use allotment_pki::login::block_name;
 use jiff::Timestamp;

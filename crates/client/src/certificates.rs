@@ -1,9 +1,9 @@
 //! Summarizes the public parts of a control plane's Secrets.
 
 use allotment_api::controlplanes::NestedControlPlane;
-use allotment_controllers::client::Kubeconfig;
 use allotment_core::controlplanes::SecretKind;
 use allotment_core::controlplanes::ownership::owning_control_plane;
+use allotment_framework::client::Kubeconfig;
 use allotment_pki::{Certificate, PublicKey};
 use futures::future::{LocalBoxFuture, try_join_all};
 use jiff::Timestamp;

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Once};
 use std::time::Duration;
 
-use allotment_controllers::client::{
+use allotment_framework::client::{
     ClientConfig, ConfigError, Kubeconfig, RequestError, RequestTimeout, Retry, Section,
 };
 use allotment_machinery::sync::IgnorePoison as _;

@@ -1,7 +1,7 @@
 //! Turns client errors into readable messages.
 
-use allotment_controllers::client::RequestError;
-use allotment_controllers::framework::error_chain;
+use allotment_framework::client::RequestError;
+use allotment_framework::error_chain;
 
 pub(crate) fn request_error(error: &kube::Error) -> Option<&RequestError> {
     let first: &(dyn std::error::Error + 'static) = error;

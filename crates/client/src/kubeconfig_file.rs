@@ -5,7 +5,7 @@ use std::os::fd::AsFd as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use allotment_controllers::client::{Kubeconfig, Section};
+use allotment_framework::client::{Kubeconfig, Section};
 use allotment_pki::token_digest;
 use allotment_system::daemon::Daemon;
 use allotment_system::exit::Outcome;

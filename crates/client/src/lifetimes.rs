@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use allotment_api::requests::{ClusterRequest, Purpose};
-use allotment_controllers::framework::{is_conflict, is_not_found};
 use allotment_core::lifetimes::{self, Limits};
+use allotment_framework::{is_conflict, is_not_found};
 use allotment_system::duration;
 use anyhow::{bail, ensure};
 use jiff::Timestamp;

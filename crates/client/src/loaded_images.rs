@@ -2,10 +2,10 @@
 
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::requests::{Cluster, ClusterProviderRef, ClusterRequest, ClusterSnapshot};
-use allotment_controllers::framework::is_conflict;
 use allotment_core::controlplanes::SecretKind;
 use allotment_core::loaded_images::{LOADED_IMAGES, LoadedImages, MAX_LOADED_NAMES};
 use allotment_core::nodes::image_users::Observed;
+use allotment_framework::is_conflict;
 use anyhow::{Context as _, Result, bail, ensure};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ListParams, Patch, PatchParams};

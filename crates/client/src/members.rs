@@ -67,7 +67,7 @@ impl Team<'_> {
         let owner = owner.map(|name| subject_of(&AccessSubject::new(SubjectKind::User, name)));
         let spec = ProjectSpec { owner, quota, default_purpose, ..ProjectSpec::default() };
         let created = self.api().create(&post_params(), &Project::new(self.name, spec.clone())).await;
-        let created = created.map_err(|error| match allotment_controllers::framework::is_conflict(&error) {
+        let created = created.map_err(|error| match allotment_framework::is_conflict(&error) {
             true => anyhow!("team {0} already exists; to change its quota, run `allot quota team {0}`", self.name),
             false => self.error(&error),
         })?;

@@ -16,7 +16,7 @@ use std::io::{self, BufRead, IsTerminal, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use allotment_controllers::client::{Kubeconfig, Section};
+use allotment_framework::client::{Kubeconfig, Section};
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::{json as value, yaml};
 use allotment_system::daemon::CLUSTER_NAME;

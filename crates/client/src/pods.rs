@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use allotment_api::names::access_secret;
 use allotment_api::tenancy::login::{AccessName, Endpoint};
-use allotment_controllers::client::RequestTimeout;
+use allotment_framework::client::RequestTimeout;
 use allotment_machinery::names::{dns1123_label, dns1123_subdomain};
 use allotment_pki::{Kubeconfig, KubeconfigUser};
 use anyhow::{anyhow, ensure};

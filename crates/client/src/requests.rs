@@ -3,7 +3,7 @@
 use allotment_api::names::NO_ROOM;
 use allotment_api::nodes::names::{MAY_USE_LOCAL_NODES, REQUESTED_NODES};
 use allotment_api::requests::{ClusterRequest, ClusterRequestSpec};
-use allotment_controllers::framework::is_conflict;
+use allotment_framework::is_conflict;
 use anyhow::{bail, ensure};
 use kube::ResourceExt;
 use kube::api::{ObjectMeta, Patch, PatchParams, ValidationDirective};

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use allotment_api::reasons::{ClusterConditionReason, ConditionType, EventReason, SnapshotReason};
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestGrant};
-use allotment_controllers::framework::is_conflict;
 use allotment_core::lifetimes::expiry::DATA_KEPT;
 use allotment_core::requests::can_be_undeleted;
+use allotment_framework::is_conflict;
 use allotment_system::progress::Progress;
 use anyhow::{Context as _, bail};
 use futures::future::LocalBoxFuture;

@@ -2,10 +2,10 @@
 
 use allotment_api::reasons::SnapshotReason;
 use allotment_api::requests::{ClusterRequest, ClusterSnapshot, ObjectRef, Purpose, SnapshotContent};
-use allotment_controllers::framework::is_conflict;
 use allotment_core::requests::named_snapshot;
 use allotment_core::snapshots::volume_progress;
 use allotment_core::snapshots::volumes::DataIndex;
+use allotment_framework::is_conflict;
 use allotment_machinery::names::{dns1123_label, dns1123_subdomain};
 use allotment_system::exit::{Code, Failure};
 use allotment_system::terminal::note;

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use allotment_controllers::framework::watch_events;
+use allotment_framework::watch_events;
 use allotment_system::duration;
 use allotment_system::exit::Failure;
 use allotment_system::progress::Progress;

@@ -10,11 +10,12 @@ use allotment_api::placement::Seed;
 use allotment_api::requests::{Cluster, ClusterSnapshot};
 use allotment_core::dependents::{Item, blocked_message, describe};
 use allotment_core::metadata::{annotation, is_forced};
+use allotment_framework::ObjectKey;
 use kube::Client;
 use kube::api::ObjectMeta;
 
+use crate::area::{Controllers, Refresher, Registry};
 use crate::contract::records;
-use crate::framework::{Controllers, ObjectKey, Refresher, Registry};
 use crate::requests::cache::{RequestsCache, State};
 
 /// Maximum number of Clusters that are read again before a deletion is refused.

@@ -1,8 +1,7 @@
 //! The error types that the controllers and the providers share.
 
 use allotment_core::write::ObjectKey;
-
-use crate::framework::ReconcileError;
+use allotment_framework::ReconcileError;
 
 /// Maximum kubeconfig size. A Secret holds 1 MiB, but one credential with its CAs needs only a few KiB.
 pub(crate) const MAX_KUBECONFIG_BYTES: usize = 256 * 1024;

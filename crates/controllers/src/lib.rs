@@ -6,15 +6,14 @@
 mod access;
 mod admission_check;
 mod agent;
+mod area;
 mod catalog;
-pub mod client;
 mod clusters;
 mod contract;
 pub mod controlplanes;
 pub mod dependents;
 mod error;
 mod fleet;
-pub mod framework;
 pub mod instance;
 mod moved;
 pub mod nodes;
@@ -30,9 +29,9 @@ mod tenancy;
 pub mod tokens;
 
 pub use agent::{AdminKubeconfig, AdminKubeconfigError, shoot_control_plane_uid};
+pub use area::Controllers;
 pub use contract::records::shoot_name_of;
 pub use fleet::FleetOptions;
-pub use framework::Controllers;
 pub use moved::{MOVED_FROM, cluster_id, has_cluster_id};
 pub use requests::cache::kubeconfig_fault;
 pub use settings::Settings;

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use allotment_core::placement::Strategy;
+use allotment_framework::{Env, Tasks};
 use allotment_pki::KeySource;
 use kube::Client;
 use prometheus_client::encoding::prometheus_text;
 
 use crate::admission_check::{AdmissionCheck, Trust};
+use crate::area::{Controllers, Registry};
 use crate::controlplanes::{self, ControlPlaneOptions};
-use crate::framework::{Controllers, Env, Registry, Tasks};
 use crate::providers::ProviderRegistry;
 use crate::settings::Settings;
 use crate::{catalog, requests};
@@ -22,7 +23,7 @@ use crate::{catalog, requests};
 /// # Examples
 /// ```
 /// use allotment_controllers::ControllersBuilder;
-/// use allotment_controllers::framework::{Env, Tasks};
+/// use allotment_framework::{Env, Tasks};
 ///
 /// async fn run_catalog_only(tasks: &Tasks, client: &kube::Client, env: &Env) {
 ///     let controllers = ControllersBuilder::new(tasks, client, env).catalog().start();

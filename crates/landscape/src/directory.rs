@@ -4,8 +4,8 @@ use std::sync::Weak;
 use std::sync::{Arc, OnceLock};
 
 use allotment_apiserver::server::{ApiServer, WeakApiServer};
-use allotment_controllers::framework::ObjectKey;
 use allotment_controllers::providers::ClusterContext;
+use allotment_framework::ObjectKey;
 use allotment_store::Tenant;
 use allotment_syncer::Directory;
 use kube::Client;
@@ -40,7 +40,7 @@ impl Directory for ClusterDirectory {
         self.platform.get().cloned()
     }
 
-    fn controllers(&self) -> Option<Arc<allotment_controllers::framework::Controllers>> {
+    fn controllers(&self) -> Option<Arc<allotment_controllers::Controllers>> {
         self.controllers.get()
     }
 

@@ -16,9 +16,9 @@ use std::sync::{Arc, OnceLock};
 
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_apiserver::auth::GROUP_MASTERS;
-use allotment_controllers::framework::{DataDirId, Env, LeaderElector, LeaseTiming, LogThrottle, Tasks, Term};
 use allotment_controllers::providers::Deployments;
 use allotment_controllers::{Controllers, ControllersBuilder, Settings};
+use allotment_framework::{DataDirId, Env, LeaderElector, LeaseTiming, LogThrottle, Tasks, Term};
 use allotment_pki::KeySource;
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
 use kube::api::PostParams;

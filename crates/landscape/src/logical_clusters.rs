@@ -13,7 +13,6 @@ use allotment_apiserver::registry::Registry;
 use allotment_apiserver::server::{ApiServer, InProcessAdmission, ServerConfig, ServerOptions, bootstrap_template};
 use allotment_apiserver::tls::ServingCertificates;
 use allotment_controllers::controlplanes::{ControlPlaneOptions, Runtime};
-use allotment_controllers::framework::{Env, Tasks, Term};
 use allotment_controllers::instance::CurrentInstance;
 use allotment_controllers::providers::ProviderRegistry;
 use allotment_controllers::providers::existing::Existing;
@@ -25,6 +24,7 @@ use allotment_controllers::{Controllers, ControllersBuilder, FleetOptions, Setti
 use allotment_core::access::OBJECT_PREFIX;
 use allotment_core::placement::Strategy;
 use allotment_core::quota::TenantLimits;
+use allotment_framework::{Env, Tasks, Term};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_pki::KeySource;
 use allotment_store::{Store, Template};

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use allotment_api::names::ACCESS_REQUEST;
-use allotment_controllers::framework::{
+use allotment_framework::{
     Change, Env, LogThrottle, Next, ObjectKey, Queue, Reconcile, ReconcileError, Tasks, emit, error_chain,
     is_not_found, run_controller, watch_events,
 };

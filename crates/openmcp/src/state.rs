@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use allotment_controllers::framework::{Change, ObjectCache};
 use allotment_core::write::ObjectKey;
+use allotment_framework::{Change, ObjectCache};
 use kube::ResourceExt as _;
 use kube::api::DynamicObject;
 

@@ -4,8 +4,7 @@ use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
 
-use allotment_controllers::releases::{PayloadSource, SourceError};
-use allotment_core::releases::Payload;
+use allotment_core::releases::{Payload, PayloadSource, SourceError};
 use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 

@@ -3,8 +3,8 @@
 
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::requests::Cluster;
-use allotment_controllers::framework::is_not_found;
 use allotment_core::requests::STORES_LANDSCAPE;
+use allotment_framework::is_not_found;
 use allotment_landscape::Landscape;
 use allotment_system::data_dir::DataDir;
 use allotment_system::exit::{Code, Failure};

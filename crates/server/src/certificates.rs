@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use allotment_apiserver::auth::GROUP_MASTERS;
 use allotment_apiserver::tls::ServingCertificates;
-use allotment_controllers::framework::Env;
+use allotment_framework::Env;
 use allotment_landscape::webhook::WebhookAddress;
 use allotment_pki::{CertificateAuthority, CertificatePair, KeySource as _, Leaf, LeafUsage, RandomKeys, SubjectName};
 use jiff::Timestamp;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use allotment_controllers::framework::Env;
+use allotment_framework::Env;
 use allotment_system::env::{RandomBytes, WallClock};
 
 /// Returns the system clock and random source.

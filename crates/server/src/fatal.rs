@@ -4,7 +4,7 @@ use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 use allotment_apiserver::server::ApiServer;
-use allotment_controllers::framework::{FailureSignal, Tasks};
+use allotment_framework::{FailureSignal, Tasks};
 use allotment_system::exit::{Code, Failure, Outcome};
 use futures::FutureExt as _;
 

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use allotment_api::tenancy::names::ROLE_LABEL;
-use allotment_controllers::framework::{
+use allotment_framework::{
     Next, ObjectKey, Queue, Reconcile, ReconcileError, Synced, is_not_found, run_controller, run_watch,
 };
 use async_trait::async_trait;

@@ -2,7 +2,7 @@
 
 use allotment_api::tenancy::login::LoginInfo;
 use allotment_apiserver::auth::{OidcAuthenticator, bootstrap_policy};
-use allotment_controllers::framework::Tasks;
+use allotment_framework::Tasks;
 use allotment_landscape::LogicalClusters;
 use allotment_openmcp::{Claims, Issuer};
 pub use allotment_openmcp::{NamespaceMapping, Settings};

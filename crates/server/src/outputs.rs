@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::{fs, io};
 
-use allotment_controllers::client::{Context, Entry, Kubeconfig, Section};
+use allotment_framework::client::{Context, Entry, Kubeconfig, Section};
 use allotment_pki::Certificate;
 use allotment_system::daemon::CLUSTER_NAME;
 use allotment_system::exit::{Code, Failure};

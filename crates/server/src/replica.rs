@@ -29,10 +29,10 @@ use allotment_apiserver::AddressRange;
 use allotment_apiserver::audit::AuditLog;
 use allotment_apiserver::shares::ShareLimits;
 use allotment_controllers::Settings;
-use allotment_controllers::framework::{
+use allotment_core::quota::TenantLimits;
+use allotment_framework::{
     Acquired, DataDirId, Env, LeaderElector, LeaseTiming, RestartBackoff, Tasks, Term, supervise,
 };
-use allotment_core::quota::TenantLimits;
 use allotment_landscape::webhook::WebhookAddress;
 use allotment_landscape::{ExternalConfig, ExternalLandscape};
 use allotment_pki::{RandomKeys, SubjectName};

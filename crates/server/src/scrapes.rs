@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use allotment_apiserver::ResponseBody;
 use allotment_apiserver::tls::{ServingCertificates, server_config};
-use allotment_controllers::framework::{LogThrottle, log_failure};
+use allotment_framework::{LogThrottle, log_failure};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_pki::{CertificateAuthority, KeySource as _, RandomKeys, sha256};
 use http::header::{AUTHORIZATION, CONTENT_TYPE};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use allotment_apiserver::listener::{self, Limits, RequestHandler};
 use allotment_apiserver::server::ApiServer;
 use allotment_apiserver::service::ApiService;
-use allotment_controllers::framework::Tasks;
+use allotment_framework::Tasks;
 use allotment_system::net::Listener;
 use tracing::{error, warn};
 

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use allotment_controllers::framework::{LogThrottle, Tasks, log_failure};
+use allotment_framework::{LogThrottle, Tasks, log_failure};
 use allotment_store::{Etcd, StoreError};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;

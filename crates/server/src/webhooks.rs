@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use allotment_apiserver::listener;
 use allotment_apiserver::tls::{ServingCertificates, server_config};
-use allotment_controllers::framework::{Tasks, error_chain};
+use allotment_framework::{Tasks, error_chain};
 use allotment_landscape::ExternalLandscape;
 use allotment_landscape::webhook::needs_renewal;
 use allotment_pki::{CertificatePair, RandomKeys, SubjectName};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use allotment_apiserver::shares::{HostShare, HostWork};
-use allotment_controllers::framework::is_not_found;
 use allotment_fields::Fields as _;
+use allotment_framework::is_not_found;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Kind, Object};

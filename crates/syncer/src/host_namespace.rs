@@ -258,7 +258,7 @@ impl HostNamespace<'_> {
 
 #[cfg(test)]
 mod tests {
-    use allotment_controllers::client::{ClientConfig, Kubeconfig};
+    use allotment_framework::client::{ClientConfig, Kubeconfig};
     use allotment_machinery::json;
     use hyper::server::conn::http1;
     use hyper_util::rt::TokioIo;

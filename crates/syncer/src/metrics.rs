@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use allotment_api::reasons::HostCondition;
 use allotment_apiserver::server::PodSamples;
-use allotment_controllers::framework::error_chain;
+use allotment_framework::error_chain;
 use allotment_machinery::json::Value;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_workloads::Object;

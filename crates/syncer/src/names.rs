@@ -1,10 +1,10 @@
 //! The names, labels and marks of objects on a host.
 
-use allotment_controllers::framework::ObjectKey;
 use allotment_controllers::providers::ClusterContext;
 pub(crate) use allotment_controllers::providers::host_name::digest;
 use allotment_controllers::providers::host_name::{MAX_STEM, hashed};
 use allotment_fields::Fields as _;
+use allotment_framework::ObjectKey;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_store::Tenant;

@@ -10,7 +10,6 @@ use allotment_api::reasons::{ClusterConditionReason, HostCondition, HostReason};
 use allotment_api::requests::{Cluster, NameRef, Profile, SupportedTrait, SupportedVersion};
 use allotment_api::traits::{ADMINISTRATORS_ONLY, COMPUTE, VIRTUAL};
 use allotment_controllers::Controllers;
-use allotment_controllers::framework::{Env, ObjectKey, Tasks};
 use allotment_controllers::instance::read_instance;
 use allotment_controllers::providers::local::Local;
 use allotment_controllers::providers::{
@@ -21,6 +20,7 @@ use allotment_controllers::runtimes::logical::{LogicalRuntime, Tenants};
 use allotment_core::nodes::mounts::MOUNTS_TRAIT;
 use allotment_core::requests::{copied_snapshot, is_provisioned};
 use allotment_core::sleep::Record;
+use allotment_framework::{Env, ObjectKey, Tasks};
 use allotment_macros::async_impl;
 use allotment_pki::KeySource;
 use allotment_store::Tenant;

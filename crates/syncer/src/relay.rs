@@ -3,8 +3,8 @@
 mod port_stream;
 
 use allotment_apiserver::server::{HostNames, PodError, PodStream, RelayBody, RelayRequest};
-use allotment_controllers::client::StreamResponse;
 use allotment_fields::Fields as _;
+use allotment_framework::client::StreamResponse;
 use allotment_machinery::json;
 use futures::{SinkExt as _, StreamExt as _, TryStreamExt as _};
 use http::{Request, Response, StatusCode};

@@ -18,11 +18,11 @@ use allotment_apiserver::server::{
     WeakApiServer,
 };
 use allotment_apiserver::shares::HostShare;
-use allotment_controllers::framework::{Env, ObjectKey};
 use allotment_controllers::instance::CurrentInstance;
 use allotment_controllers::nodes::LocalMachines;
 use allotment_controllers::providers::ClusterContext;
 use allotment_core::sleep::{Phase, Record};
+use allotment_framework::{Env, ObjectKey};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_machinery::object::Encoded;
@@ -56,7 +56,7 @@ pub trait Directory: Send + Sync + 'static {
     fn platform(&self) -> Option<Client>;
 
     /// Returns the controllers, whose cache has the teams and the requests.
-    fn controllers(&self) -> Option<Arc<allotment_controllers::framework::Controllers>> {
+    fn controllers(&self) -> Option<Arc<allotment_controllers::Controllers>> {
         None
     }
 

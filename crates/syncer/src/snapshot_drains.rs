@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use allotment_api::hosts::HostDrain;
 use allotment_api::requests::ClusterSnapshot;
-use allotment_controllers::framework::{Next, ObjectKey, Reconcile, ReconcileError};
 use allotment_core::requests::{Move, MoveOrder};
 use allotment_core::snapshots::volumes::{DataEntry, DataIndex, pending_id};
+use allotment_framework::{Next, ObjectKey, Reconcile, ReconcileError};
 use allotment_macros::async_impl;
 use allotment_volumes::{Failure, Status, Transfer};
 use kube::ResourceExt as _;

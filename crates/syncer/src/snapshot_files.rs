@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_api::requests::{ClusterSnapshot, SnapshotVolumes};
-use allotment_controllers::framework::ObjectKey;
 use allotment_fields::Fields as _;
+use allotment_framework::ObjectKey;
 use allotment_machinery::json;
 use allotment_store::Entry;
 use allotment_volumes::{Chunks, Claim, Failure, Group, Sizes, Transfer};

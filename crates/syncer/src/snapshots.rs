@@ -9,13 +9,13 @@ use std::sync::Arc;
 
 use allotment_api::reasons::HostCondition;
 use allotment_api::requests::{Cluster, ClusterSnapshot, SnapshotVolumes};
-use allotment_controllers::framework::ObjectKey;
 use allotment_controllers::instance::read_instance;
 use allotment_controllers::providers::{ClusterContext, SnapshotHosts, VolumeStep};
 use allotment_core::metadata::is_forced;
 use allotment_core::requests::Move;
 use allotment_core::sleep::{HoldRequest, Holder, Record};
 use allotment_core::snapshots::volumes::{DataEntry, DataIndex, Presence};
+use allotment_framework::ObjectKey;
 use allotment_macros::async_impl;
 use allotment_volumes::{Failure, Place, Status, Transfer};
 use jiff::Timestamp;

@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_apiserver::auth::{GROUP_MASTERS, UserInfo};
-use allotment_controllers::framework::{Env, Tasks};
 use allotment_controllers::providers::kind::NoPrograms;
 use allotment_controllers::{Controllers, Settings};
+use allotment_framework::{Env, Tasks};
 use allotment_landscape::{CONTROLLERS, Config, Landscape, client_of};
 use allotment_machinery::env::Clock as _;
 use allotment_pki::{CertificateAuthority, KeySource as _, PrivateKey};

@@ -3,8 +3,8 @@
 use allotment_client::connection::{self, Target};
 use allotment_client::orphans;
 use allotment_client::scope::Scope;
-use allotment_controllers::framework::ObjectKey;
 use allotment_controllers::runtimes::logical::orphans::Orphan;
+use allotment_framework::ObjectKey;
 use allotment_system::exit::Outcome;
 use allotment_views::format;
 use jiff::Timestamp;

@@ -3,7 +3,7 @@
 use allotment_api::requests::ClusterRequest;
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::{errors, request_status};
-use allotment_controllers::framework::is_conflict;
+use allotment_framework::is_conflict;
 use allotment_system::exit::Outcome;
 use anyhow::anyhow;
 use kube::api::PostParams;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use allotment_client::connection::Target;
-use allotment_controllers::framework::FailureSignal;
+use allotment_framework::FailureSignal;
 use allotment_server::embedded::{Options, PlatformServer};
 use allotment_server::fatal::run_supervised;
 use allotment_server::outputs::check_output_path;

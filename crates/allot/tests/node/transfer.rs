@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use allotment_api::controlplanes::RuntimeKind;
 use allotment_controllers::controlplanes::transfer::{Location, Migration, MigrationStep};
-use allotment_controllers::framework::{Env, ObjectKey};
+use allotment_framework::{Env, ObjectKey};
 use allotment_machinery::env::{Clock, Entropy};
 
 use crate::control_planes::{KUBECONFIG, delete, import_images, scale_etcd, wait_for_etcd};

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use allotment_api::names::API_VERSION;
-use allotment_controllers::client::{Kubeconfig, RequestTimeout};
+use allotment_framework::client::{Kubeconfig, RequestTimeout};
 use allotment_system::daemon::{self, Daemon};
 use allotment_system::terminal::note;
 use anyhow::bail;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use allotment_controllers::client::{ClientConfig, ConfigError, Kubeconfig, Retry};
+use allotment_framework::client::{ClientConfig, ConfigError, Kubeconfig, Retry};
 use allotment_machinery::sync::IgnorePoison as _;
 use anyhow::{Context as _, anyhow};
 use http::header::AUTHORIZATION;

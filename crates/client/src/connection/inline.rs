@@ -1,6 +1,6 @@
 //! A platform kubeconfig that travels inside a shared kubeconfig, as an environment variable of its exec plugin.
 
-use allotment_controllers::client::Kubeconfig;
+use allotment_framework::client::Kubeconfig;
 use allotment_pki::KubeconfigUser;
 use anyhow::Context as _;
 use base64::Engine as _;

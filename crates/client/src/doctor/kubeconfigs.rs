@@ -8,7 +8,7 @@ use std::{env, fs, slice};
 use allotment_api::names::access_secret;
 use allotment_api::requests::{AccessRequest, ClusterRequest};
 use allotment_api::tenancy::login::AccessName;
-use allotment_controllers::client::{Context, Kubeconfig, Section};
+use allotment_framework::client::{Context, Kubeconfig, Section};
 use allotment_machinery::names;
 use allotment_machinery::printable::counted;
 use allotment_system::paths;

@@ -7,9 +7,9 @@ use allotment_api::hosts::{Freedom, GROUP, HostConfig, HostConfigSpec, PACKAGE, 
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterProviderSpec, ObjectRef};
 use allotment_api::traits::{ADMINISTRATORS_ONLY, DOMAIN_PREFIX};
-use allotment_controllers::framework::is_conflict;
 use allotment_controllers::providers::{host_role, untrusted_client};
 use allotment_core::requests::{has_local_nodes, has_trait};
+use allotment_framework::is_conflict;
 use allotment_machinery::patch::merge;
 use allotment_system::exit::Failure;
 use allotment_views::host::{Check, HostSummary, describe_source};

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use allotment_api::hosts::HostConfig;
-use allotment_controllers::framework::is_conflict;
+use allotment_framework::is_conflict;
 use allotment_system::terminal::note;
 use kube::{Api, Client};
 

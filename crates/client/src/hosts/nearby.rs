@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use allotment_api::nodes::names::POOL_LABEL;
-use allotment_controllers::client::{Context, Kubeconfig, Section};
+use allotment_framework::client::{Context, Kubeconfig, Section};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Node;
 use kube::api::ListParams;

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use allotment_controllers::client::{ClientConfig, ConfigError, Kubeconfig, Retry, Section};
 use allotment_controllers::providers::host_role::{self, RoleError};
 use allotment_controllers::providers::untrusted_client;
+use allotment_framework::client::{ClientConfig, ConfigError, Kubeconfig, Retry, Section};
 use allotment_pki::KubeconfigUser;
 use anyhow::{Context as _, anyhow, bail, ensure};
 use k8s_openapi::api::core::v1::Namespace;

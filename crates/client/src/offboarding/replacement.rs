@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use allotment_api::names::{GRANTED_AT, OWN_CLUSTERS_ONLY, PLATFORM_PREFIX};
 use allotment_api::requests::AccessRequest;
-use allotment_controllers::framework::is_conflict;
 use allotment_core::lifetimes;
+use allotment_framework::is_conflict;
 use anyhow::{Context as _, ensure};
 use jiff::Timestamp;
 use kube::ResourceExt as _;

@@ -1,7 +1,7 @@
 //! Downloads the file of a snapshot, and verifies it on the way.
 
-use allotment_controllers::client::StreamResponse;
 use allotment_core::snapshots::file::{self, Manifest, RecordError};
+use allotment_framework::client::StreamResponse;
 use allotment_system::exit::Failure;
 use anyhow::{Context as _, anyhow};
 use http_body_util::BodyExt as _;

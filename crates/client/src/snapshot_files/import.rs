@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use allotment_api::reasons::SnapshotReason;
 use allotment_api::requests::{ClusterSnapshot, SnapshotContent};
-use allotment_controllers::client::StreamResponse;
-use allotment_controllers::framework::is_conflict;
 use allotment_core::snapshots::file::{self, ImportOptions, ImportReport, Manifest};
 use allotment_core::snapshots::upload::awaits_file;
+use allotment_framework::client::StreamResponse;
+use allotment_framework::is_conflict;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_system::exit::{Code, Failure};
 use allotment_system::terminal::note;

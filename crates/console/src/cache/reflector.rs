@@ -4,8 +4,8 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
-use allotment_controllers::framework::watch_events;
 use allotment_core::write::ObjectKey;
+use allotment_framework::watch_events;
 use futures::TryStreamExt as _;
 use kube::api::{ApiResource, DynamicObject, ListParams};
 use kube::core::PartialObjectMeta;

@@ -2,7 +2,7 @@
 
 use allotment_api::hosts::{Freedom, HostConfig};
 use allotment_client::hosts::opening;
-use allotment_controllers::framework::ObjectKey;
+use allotment_framework::ObjectKey;
 use allotment_machinery::quantity::Quantity;
 use allotment_views::host::{ADD_HOST, Check, HostSummary};
 use allotment_views::overview::ClusterSummary;

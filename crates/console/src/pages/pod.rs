@@ -2,7 +2,7 @@
 
 use allotment_client::errors;
 use allotment_client::pods::{MAX_LOG_LINES, Pods};
-use allotment_controllers::framework::ObjectKey;
+use allotment_framework::ObjectKey;
 use k8s_openapi::api::core::v1::{ContainerStatus, Event};
 use maud::{Markup, html};
 

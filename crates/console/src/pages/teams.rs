@@ -36,7 +36,7 @@ pub(crate) async fn show(cx: &Context, name: &str) -> View {
     let members = members::cards(cx, &project).await;
     let clusters = ui::or_problem(&cx.list_in::<RequestRow>(&summary.namespace).await, |all| {
         let own: Vec<_> = all.entries().filter(|(key, _)| key.namespace == summary.namespace).collect();
-        let row = |(key, request): &(&allotment_controllers::framework::ObjectKey, &RequestRow)| {
+        let row = |(key, request): &(&allotment_framework::ObjectKey, &RequestRow)| {
             let name = links::request(&key.namespace, &key.name);
             cells![name, request.badges(), lists::optional(request.creator.as_ref()), ui::time(cx, request.created)]
         };

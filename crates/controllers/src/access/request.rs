@@ -15,6 +15,10 @@ use allotment_core::access::{
     AccessObserved, AccessPlan, Change, DriftCheck, LeftBehind, ObservedSecret, PrefixScan, RemoteObservation,
     RemoteState, TargetCluster, decide_access, enforced_prefixes,
 };
+use allotment_framework::{
+    ConcurrencyKey, Env, Next, ObjectKey, Operation, Reconcile, ReconcileError, emit_warning, error_chain,
+    redacted_error,
+};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
 use jiff::{SignedDuration, Timestamp};
@@ -24,11 +28,8 @@ use tracing::debug;
 
 use self::delivery::TokenDelivery;
 use super::secret;
+use crate::area::Executor;
 use crate::error::ControllerError;
-use crate::framework::{
-    ConcurrencyKey, Env, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, emit_warning, error_chain,
-    redacted_error,
-};
 use crate::moved::cluster_id;
 use crate::providers::external::objects;
 use crate::providers::{AdminAccess, ProviderError, ProviderRegistry};

@@ -16,6 +16,9 @@ use std::time::Duration;
 
 use allotment_core::access::standby::{DueRevocation, due_revocation, next_expiry, request_drift_check};
 use allotment_core::access::{Change, RemoteState, TargetCluster};
+use allotment_framework::{
+    Env, MAX_CONCURRENCY, Next, ObjectKey, Queue, Reconcile, ReconcileError, Tasks, run_controller, with_timeout,
+};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_macros::async_impl;
 use jiff::Timestamp;
@@ -23,10 +26,7 @@ use kube::Client;
 use tokio::time::Instant;
 use tracing::info;
 
-use crate::framework::{
-    CachedVersions, Controllers, Env, Executor, MAX_CONCURRENCY, Next, ObjectKey, Queue, Reconcile, ReconcileError,
-    Tasks, run_controller, with_timeout,
-};
+use crate::area::{CachedVersions, Controllers, Executor};
 use crate::moved::cluster_id;
 use crate::remote::rbac::{self, MANAGER};
 use crate::requests::cache::{RequestsCache, State};

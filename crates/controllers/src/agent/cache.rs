@@ -9,12 +9,13 @@ use allotment_api::placement::{Seed, SeedMachines, ShootCertificate};
 use allotment_api::tenancy::Project;
 use allotment_core::agent::{Hosting, Record, Site};
 use allotment_core::metadata::has_finalizer;
+use allotment_framework::{Change, ObjectCache, ObjectKey, Queue};
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::ObjectMeta;
 
 use super::host::Host;
 use super::{FINALIZER, records};
-use crate::framework::{Cache, CacheState, Cached, Change, ObjectCache, ObjectKey, Queue};
+use crate::area::{Cache, CacheState, Cached};
 use crate::providers::RemoteClient;
 
 pub(crate) type AgentCache = Cache<State>;

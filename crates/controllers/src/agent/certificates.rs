@@ -8,6 +8,7 @@ use allotment_api::catalog::Shoot;
 use allotment_api::placement::{ShootCertificate, ShootCertificateStatus};
 use allotment_api::reasons::{ConditionType, ShootCertificateReason};
 use allotment_core::conditions::DesiredCondition;
+use allotment_framework::{ConcurrencyKey, Env, Next, ObjectKey, Operation, Reconcile, ReconcileError, with_timeout};
 use allotment_macros::async_impl;
 use allotment_pki::PublicKey;
 use jiff::Timestamp;
@@ -15,9 +16,7 @@ use kube::{Api, Client};
 
 use super::cache::{AgentCache, State};
 use crate::admission_check::Trust;
-use crate::framework::{
-    ConcurrencyKey, Env, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, with_timeout,
-};
+use crate::area::Executor;
 
 /// The age at which an object is deleted. It is less than the shortest lifetime of a certificate.
 const MAX_AGE: Duration = Duration::from_secs(300);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use allotment_core::agent::Record;
 use allotment_core::controlplanes::SecretKind;
+use allotment_framework::{ObjectKey, redacted_error};
 use allotment_pki::{
     Certificate, CertificateAuthority, CertificatePair, Kubeconfig, KubeconfigUser, Leaf, LeafUsage, PkiError,
     PublicKey,
@@ -15,8 +16,8 @@ use kube::Api;
 
 use super::cache::{AgentCache, State};
 use super::host::Host;
+use crate::area::Controllers;
 use crate::contract::records::entry;
-use crate::framework::{Controllers, ObjectKey, redacted_error};
 use crate::providers::kubeconfig::UntrustedKubeconfig;
 
 /// A kubeconfig with a client certificate in the group `system:masters`.

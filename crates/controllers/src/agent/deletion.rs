@@ -5,12 +5,12 @@ use allotment_api::reasons::AgentReason;
 use allotment_core::agent::{Outcome, Record, Site};
 use allotment_core::dependents::Item;
 use allotment_core::metadata::is_forced;
+use allotment_framework::{ObjectKey, emit, new_event, with_timeout};
 use kube::Resource;
 
 use super::records::StoredRecord;
 use super::shoots::{Applied, ShootController};
 use crate::controlplanes::RuntimeError;
-use crate::framework::{ObjectKey, emit, new_event, with_timeout};
 
 impl ShootController {
     pub(super) async fn delete(&self, key: &ObjectKey, shoot: &Shoot, stored: &StoredRecord) -> Applied {

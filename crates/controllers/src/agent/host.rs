@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use allotment_api::controlplanes::{self, ComponentKind, ComponentSpec, NestedControlPlane, RuntimeKind, names};
 use allotment_api::nodes::{self, NodePool};
 use allotment_core::agent::Record;
+use allotment_framework::{Env, ObjectKey, Operation, Queue, Synced, Tasks, is_conflict, run_watch, with_timeout};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_machinery::version::Version;
 use allotment_pki::KeySource;
@@ -22,7 +23,6 @@ use serde_json::json;
 use super::{FIELD_MANAGER, SHOOT_UID_LABEL, records};
 use crate::ControllersBuilder;
 use crate::controlplanes::{ControlPlaneOptions, PlaneObjects, Runtime};
-use crate::framework::{Env, ObjectKey, Operation, Queue, Synced, Tasks, is_conflict, run_watch, with_timeout};
 
 /// CRD annotation with the UID of the `kube-system` namespace of the platform that runs the controllers.
 const OPERATED_BY: &str = "agent.allotment.dev/operated-by";

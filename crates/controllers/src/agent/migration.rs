@@ -6,12 +6,12 @@ use allotment_api::reasons::ConditionType;
 use allotment_core::agent::workers::NODES_CANNOT_MOVE;
 use allotment_core::agent::{Hosting, Move, MovePhase, Outcome, PlaneState, Record, Site, check_transfer};
 use allotment_core::conditions;
+use allotment_framework::{ObjectKey, redacted_error};
 
 use super::records::StoredRecord;
 use super::shoots::{Applied, ShootController};
 use crate::controlplanes::RuntimeError;
 use crate::controlplanes::transfer::{Location, Migration, MigrationStep};
-use crate::framework::{ObjectKey, redacted_error};
 
 impl ShootController {
     /// Returns the site on `seed`, or the reason why the control plane cannot move there.

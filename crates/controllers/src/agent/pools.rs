@@ -5,6 +5,7 @@ use allotment_api::nodes::NodePool;
 use allotment_api::placement::SeedMachines;
 use allotment_core::agent::Record;
 use allotment_core::agent::workers::{PoolPlan, decide_pools, decide_pools_of_outdated_seed};
+use allotment_framework::{ObjectKey, Operation, is_not_found, with_timeout};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{DeleteParams, ListParams};
 use kube::{Api, CustomResourceExt as _};
@@ -15,7 +16,6 @@ use super::host::Host;
 use super::shoots::ShootController;
 use super::{FIELD_MANAGER, SHOOT_UID_LABEL, records};
 use crate::controlplanes::RuntimeError;
-use crate::framework::{ObjectKey, Operation, is_not_found, with_timeout};
 
 /// The schema of a NodePool's `spec.machine`, which came in the same release as `machineFields`.
 const MACHINE_SCHEMA: &str = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/machine";

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::placement::Seed;
 use allotment_core::agent::Record;
+use allotment_framework::{ObjectKey, Operation, is_not_found, with_timeout};
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{ListParams, ObjectMeta};
 use kube::{Api, Client, ResourceExt};
@@ -13,7 +14,6 @@ use super::SHOOT_UID_LABEL;
 use super::shoots::ShootController;
 pub(super) use crate::contract::records::shoot_of;
 use crate::contract::records::{self, SHOOT_ANNOTATION};
-use crate::framework::{ObjectKey, Operation, is_not_found, with_timeout};
 
 /// Annotation of a record with the UID of a control plane that has NodePools. Clients cannot read it from the Seed.
 const CONTROL_PLANE_UID: &str = "agent.allotment.dev/control-plane-uid";

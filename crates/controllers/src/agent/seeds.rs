@@ -11,6 +11,7 @@ use allotment_core::agent::{Hosting, Record, SeedFault, Site, hosting_cluster, s
 use allotment_core::bypass::bypass_message;
 use allotment_core::instance::NotHolder;
 use allotment_core::providers::ProbeResult;
+use allotment_framework::{ConcurrencyKey, Next, ObjectKey, Operation, Reconcile, ReconcileError, redacted_error};
 use allotment_machinery::backoff::exponential;
 use allotment_macros::async_impl;
 use kube::{Client, ResourceExt};
@@ -18,9 +19,7 @@ use kube::{Client, ResourceExt};
 use super::cache::{AgentCache, State};
 use super::host::{Host, HostContext, Needs};
 use crate::admission_check::Trust;
-use crate::framework::{
-    ConcurrencyKey, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, redacted_error,
-};
+use crate::area::Executor;
 use crate::instance::{Fence, FenceError, RecordKind};
 use crate::providers::{AdminAccess, KubeconfigSecret, ProviderRegistry, probe_cluster};
 use crate::requests::cache::RequestsCache;

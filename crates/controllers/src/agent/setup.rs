@@ -6,6 +6,7 @@ use allotment_api::catalog::{Shoot, Stored};
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::placement::{Seed, ShootCertificate};
 use allotment_api::tenancy::Project;
+use allotment_framework::WatchOptions;
 use allotment_pki::KeySource;
 use k8s_openapi::api::core::v1::Secret;
 
@@ -16,9 +17,9 @@ use super::seeds::SeedController;
 use super::shoots::ShootController;
 use super::{FIELD_MANAGER, SHOOT_UID_LABEL};
 use crate::admission_check::Trust;
+use crate::area::{Executor, Registry};
 use crate::controlplanes::ControlPlaneOptions;
 use crate::dependents::DeletionGuard;
-use crate::framework::{Executor, Registry, WatchOptions};
 use crate::providers::ProviderRegistry;
 
 /// Returns the agent's cache. It stays empty unless the agent is registered.

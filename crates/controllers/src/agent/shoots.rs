@@ -8,6 +8,9 @@ use allotment_core::agent::workers::{PoolPlan, report_pools};
 use allotment_core::agent::{Observed, Outcome, Plan, PlaneState, Record, Site, decide, shoot_status, technical_id};
 use allotment_core::bypass::held_shoot_message;
 use allotment_core::metadata::has_finalizer;
+use allotment_framework::{
+    ConcurrencyKey, Env, Next, ObjectKey, Operation, Reconcile, ReconcileError, error_chain, is_conflict, with_timeout,
+};
 use allotment_macros::async_impl;
 use kube::{Api, Client, ResourceExt};
 
@@ -17,13 +20,10 @@ use super::pools::Pools;
 use super::records::StoredRecord;
 use super::{FIELD_MANAGER, FINALIZER};
 use crate::admission_check::Trust;
+use crate::area::{Executor, Step, run_steps};
 use crate::contract::records::uid_hash;
 use crate::controlplanes::RuntimeError;
 use crate::dependents::DeletionGuard;
-use crate::framework::{
-    ConcurrencyKey, Env, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, Step, error_chain,
-    is_conflict, run_steps, with_timeout,
-};
 
 const MAX_STEPS: usize = 8;
 /// Interval while an operation is in progress. Changes of the NestedControlPlane arrive sooner, through its watch.

@@ -7,13 +7,14 @@ use std::time::Duration;
 use allotment_api::catalog::AUTOMATIC_UPGRADES;
 use allotment_api::catalog::{CachedNamespacedProfile, CachedProfile};
 use allotment_core::catalog::{CachedShoot, Catalog, IndexedCloudProfile, PrivateKind, ProfileKey};
+use allotment_framework::{Change, ObjectCache, ObjectKey, Queue};
 use kube::Resource;
 use tracing::{info, warn};
 
 use super::cached::{CachedForm, Entry};
 use super::expiry_timer::ExpiryDates;
 use crate::admission_check::Trust;
-use crate::framework::{Cache, CacheState, Cached, Change, ObjectCache, ObjectKey, Queue};
+use crate::area::{Cache, CacheState, Cached};
 
 /// Delay that batches changes to a profile's dependents into one status update. A thousand dependents can change at
 /// once, and each status is about 100 KB. Later changes do not extend the delay.

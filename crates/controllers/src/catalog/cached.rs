@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use allotment_api::catalog::{CachedNamespacedProfile, CachedProfile, CloudProfile, Parts, Shoot, Stored, Undecodable};
 use allotment_core::catalog::{CachedShoot, IndexedCloudProfile, PrivateKind, UndecodableProfile};
+use allotment_framework::ObjectCache;
 use k8s_openapi::NamespaceResourceScope;
 use kube::Resource;
 use kube::api::ObjectMeta;
 
 use super::cache::State;
-use crate::framework::ObjectCache;
 
 /// A cached catalog object.
 #[derive(Clone, Debug)]

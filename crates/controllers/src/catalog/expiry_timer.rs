@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use allotment_framework::{Env, ObjectKey};
 use allotment_machinery::sync::IgnorePoison;
 use jiff::Timestamp;
 use tokio::sync::Notify;
 
 use super::cache::CatalogCache;
-use crate::framework::{Env, ObjectKey};
 
 /// The next expiration date of each profile that has one.
 #[derive(Debug, Default)]

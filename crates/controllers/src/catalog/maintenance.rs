@@ -8,12 +8,12 @@ use allotment_api::catalog::Shoot;
 use allotment_api::reasons::MaintenanceReason;
 use allotment_core::catalog::CachedShoot;
 use allotment_core::catalog::maintenance::MaintenancePlan;
+use allotment_framework::{Env, Next, ObjectKey, Operation, Reconcile, ReconcileError, emit, new_event, with_timeout};
 use allotment_macros::async_impl;
 use kube::{Api, Client, Resource as _};
 
 use super::cache::CatalogCache;
 use super::refresh::refresh_profile;
-use crate::framework::{Env, Next, ObjectKey, Operation, Reconcile, ReconcileError, emit, new_event, with_timeout};
 
 const MANAGER: &str = "allot-maintenance";
 /// The longest wait for a date, so that a window is not missed after the clock was set or the machine slept.

@@ -9,6 +9,7 @@ use allotment_core::catalog::{
     IndexedCloudProfile, PendingEvent, PrivateKind, ProfileKey, ProfilePlan, ProfileWrite, StatusBody, StatusWrite,
     UndecodableProfile, decide_profile,
 };
+use allotment_framework::{Env, Next, ObjectKey, Operation, Reconcile, ReconcileError, emit_warning, with_timeout};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
 use kube::Client;
@@ -18,10 +19,8 @@ use super::cache::{CatalogCache, State, key_of, profile_of};
 use super::cached::{CachedForm, Entry, PrivateForm};
 use super::refresh::refresh_for_removal;
 use super::repeats::{MAX_IMMEDIATE_REPEATS, Repeats};
+use crate::area::{Cached, Executor};
 use crate::error::ControllerError;
-use crate::framework::{
-    Cached, Env, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, emit_warning, with_timeout,
-};
 
 const MANAGER: &str = "allot-catalog";
 /// Maximum writes per reconcile. Needing more means that another client is reverting them.
@@ -306,7 +305,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::framework::fixed_env;
+    use allotment_framework::fixed_env;
 
     type Written = Arc<Mutex<Vec<(Method, String)>>>;
 

@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 
 use allotment_api::catalog::{CachedNamespacedProfile, CachedProfile, CloudProfile, Stored};
 use allotment_core::catalog::{CachedShoot, Catalog, IndexedCloudProfile, PrivateKind, ProfileKey};
+use allotment_framework::ObjectKey;
 use allotment_machinery::names::dns1123_subdomain;
 use kube::api::ListParams;
 use kube::{Api, Client, Resource};
 
 use super::cache::{CatalogCache, State};
 use super::cached::{CachedForm, Entry, PrivateForm};
-use crate::framework::{Cached, ObjectKey};
+use crate::area::Cached;
 
 /// Maximum number of stale objects to fetch individually. With more, the caller waits for the watch to catch up.
 const MAX_FETCHES: usize = 100;

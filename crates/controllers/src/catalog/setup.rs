@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use allotment_api::catalog::{CachedNamespacedProfile, CachedProfile};
 use allotment_core::catalog::{CachedShoot, Catalog, IndexedCloudProfile, ProfileKey};
+use allotment_framework::{ObjectKey, WatchOptions};
 use kube::Client;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
@@ -17,7 +18,7 @@ use super::profiles::ProfileController;
 use super::refresh::refresh_for_admission;
 use super::undecodable::UndecodableShootController;
 use crate::admission_check::Trust;
-use crate::framework::{Controllers, ObjectKey, Registry, WatchOptions};
+use crate::area::{Controllers, Registry};
 
 /// List page size for CloudProfiles and Shoots.
 pub(crate) const PAGE_SIZE: u32 = 500;

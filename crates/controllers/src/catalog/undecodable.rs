@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use allotment_api::reasons::EventReason;
 use allotment_core::catalog::CachedShoot;
+use allotment_framework::{Env, Next, ObjectKey, Reconcile, ReconcileError, emit_warning, with_timeout};
 use allotment_macros::async_impl;
 use kube::Client;
 
 use super::cache::CatalogCache;
 use super::cached::Entry;
-use crate::framework::{Env, Next, ObjectKey, Reconcile, ReconcileError, emit_warning, with_timeout};
 
 pub(crate) struct UndecodableShootController {
     client: Client,

@@ -15,6 +15,7 @@ use allotment_core::access::released::{
 use allotment_core::access::{active_uids, is_accessed_by_provider, owner_uids, prune_leftovers, removal_of_leftovers};
 use allotment_core::api_groups::Claims;
 use allotment_core::requests::{can_be_undeleted, end_quarantine, is_provisioned, quarantined};
+use allotment_framework::{ConcurrencyKey, Env, Next, ObjectKey, Reconcile, ReconcileError, error_chain};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
 use jiff::Timestamp;
@@ -22,7 +23,7 @@ use kube::api::ListParams;
 use kube::{Api, Client, Resource, ResourceExt};
 use tracing::{debug, info};
 
-use crate::framework::{ConcurrencyKey, Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, error_chain};
+use crate::area::Executor;
 use crate::moved::{MOVED_FROM, awaiting_reissue, cluster_id};
 use crate::providers::{AdminAccess, ProviderRegistry};
 use crate::remote::prefix_policy::{Due, POLICY_RESYNC_INTERVAL, PrefixPolicies};

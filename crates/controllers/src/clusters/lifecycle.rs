@@ -7,11 +7,12 @@ use std::time::Duration;
 use allotment_api::reasons::EventReason;
 use allotment_api::requests::ClusterRequest;
 use allotment_core::requests::{ClusterPlan, ConfirmAbsent, decide_cluster, is_retained};
+use allotment_framework::{Env, Next, ObjectKey, Reconcile, ReconcileError, emit_warning};
 use allotment_macros::async_impl;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client, ResourceExt};
 
-use crate::framework::{Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Step, emit_warning, run_steps};
+use crate::area::{Executor, Step, run_steps};
 use crate::requests::cache::{RequestsCache, State};
 
 const MANAGER: &str = "allot-clusters";
@@ -129,7 +130,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::framework::{FailureSignal, fixed_env};
+    use allotment_framework::{FailureSignal, fixed_env};
 
     /// Returns a controller whose requests fail, and the key of a Cluster that is queued for provisioning.
     fn fixture(age_secs: i64, status: Value) -> (LifecycleController, ObjectKey) {

@@ -8,10 +8,11 @@ use allotment_core::fleet::mark_new_cluster;
 use allotment_core::instance::NotHolder;
 use allotment_core::providers::{ProviderResponse, ProvisioningObserved, ProvisioningPlan, decide_provisioning};
 use allotment_core::requests::record_local_nodes;
+use allotment_framework::{ConcurrencyKey, Env, Next, ObjectKey, Reconcile, ReconcileError};
 use allotment_macros::async_impl;
 use kube::Client;
 
-use crate::framework::{ConcurrencyKey, Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Step, run_steps};
+use crate::area::{Executor, Step, run_steps};
 use crate::moved::cluster_id;
 use crate::providers::{EXISTING, Health, KIND, ProviderRegistry, Removal};
 use crate::requests::cache::{RequestsCache, State};

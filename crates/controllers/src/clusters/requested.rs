@@ -7,10 +7,10 @@ use std::time::Duration;
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::AccessRequest;
 use allotment_core::access::standby::due_revocation;
+use allotment_framework::{Env, ObjectKey, error_chain};
 use jiff::Timestamp;
 use tokio::time::timeout;
 
-use crate::framework::{Env, ObjectKey, error_chain};
 use crate::requests::cache::RequestsCache;
 use crate::runtimes::logical::LogicalRuntime;
 
@@ -85,7 +85,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::framework::fixed_env;
+    use allotment_framework::fixed_env;
 
     #[tokio::test]
     async fn revoked_access_does_not_wait_in_the_backlog() {

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use allotment_framework::ObjectKey;
 use kube::ResourceExt;
 
-use crate::framework::ObjectKey;
 use crate::providers::ProviderRegistry;
 use crate::requests::cache::RequestsCache;
 

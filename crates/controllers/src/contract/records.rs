@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use allotment_api::names::{CLUSTER_UID, PLANES_NAMESPACE};
+use allotment_framework::{ObjectKey, is_not_found};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{DeleteParams, ObjectMeta, Preconditions};
@@ -12,7 +13,6 @@ use serde::de::DeserializeOwned;
 
 use super::ClusterContext;
 use crate::error::ProviderError;
-use crate::framework::{ObjectKey, is_not_found};
 
 /// Annotation with the `namespace/name` of the Cluster.
 pub(crate) const CLUSTER: &str = "cluster.openmcp.cloud/cluster";

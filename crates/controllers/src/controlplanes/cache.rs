@@ -11,12 +11,13 @@ use allotment_api::nodes::{NestedScheduler, NodePool};
 use allotment_core::controlplanes::orphaning::{Orphaning, decide_orphaning};
 use allotment_core::controlplanes::ownership::owning_control_plane;
 use allotment_core::controlplanes::{ControlPlane, SecretKind, cluster_name};
+use allotment_framework::{Change, ObjectCache, ObjectKey, Queue};
 use k8s_openapi::api::core::v1::{Secret, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::Resource;
 
 use crate::admission_check::Trust;
-use crate::framework::{CacheState, Cached, Change, ObjectCache, ObjectKey, Queue};
+use crate::area::{CacheState, Cached};
 use crate::nodes::Confirmations;
 use crate::runtimes::logical::nested_orphans;
 

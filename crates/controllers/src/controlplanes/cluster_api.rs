@@ -7,11 +7,10 @@ use allotment_core::controlplanes::joinable::ClusterNetwork;
 use allotment_core::controlplanes::ownership::has_claimed_name;
 use allotment_core::controlplanes::owning_cluster;
 use allotment_core::nodes::templates::GENERATED_LABEL;
+use allotment_framework::{is_not_found, with_timeout};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::APIGroup;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams};
 use kube::{Api, Client, ResourceExt};
-
-use crate::framework::{is_not_found, with_timeout};
 
 /// The fields of a Cluster that affect its control plane.
 pub(super) struct Cluster {

@@ -10,12 +10,11 @@ use allotment_api::controlplanes::{
 };
 use allotment_api::nodes::NestedScheduler;
 use allotment_core::nodes::templates::GENERATED_LABEL;
+use allotment_framework::{ObjectKey, Operation, is_conflict, is_not_found, with_timeout};
 use futures::future::try_join_all;
 use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ObjectMeta};
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
-
-use crate::framework::{ObjectKey, Operation, is_conflict, is_not_found, with_timeout};
 
 /// The objects of one control plane.
 pub(crate) struct PlaneObjects<'a> {

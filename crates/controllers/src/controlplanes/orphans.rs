@@ -8,11 +8,12 @@ use allotment_api::reasons::ControlPlaneReason;
 use allotment_core::controlplanes::Problem;
 use allotment_core::controlplanes::ownership::{is_external, remove_finalizer};
 use allotment_core::controlplanes::status::ComponentReport;
+use allotment_framework::{Env, Next, ObjectKey, Reconcile, ReconcileError};
 use allotment_macros::async_impl;
 
 use super::cache::State;
 use super::writes::Writes;
-use crate::framework::{Cache, Env, Next, ObjectKey, Reconcile, ReconcileError};
+use crate::area::Cache;
 
 pub(super) struct OrphanController {
     pub(super) cache: Arc<Cache<State>>,

@@ -8,11 +8,11 @@ use allotment_api::controlplanes::{Component, ComponentKind, ComponentSpec, Comp
 use allotment_core::controlplanes::joinable::{Addresses, NetworkPlan};
 use allotment_core::controlplanes::{ControlPlane, Network, Problem, Secrets, Workload, WorkloadState};
 use allotment_core::nodes::{NodeNetwork, NodeProblem};
+use allotment_framework::{ObjectKey, Queue};
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::{Secret, Service};
 use kube::Client;
 
-use crate::framework::{ObjectKey, Queue};
 use crate::runtimes::etcd::Snapshot;
 
 /// A way to run the workloads of control planes.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use allotment_api::controlplanes::{NestedAPIServer, NestedControlPlane, NestedControllerManager, NestedEtcd, names};
 use allotment_api::nodes::{NestedScheduler, NodePool};
+use allotment_framework::WatchOptions;
 use allotment_pki::KeySource;
 use k8s_openapi::api::core::v1::{Secret, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -14,8 +15,8 @@ use super::orphans::OrphanController;
 use super::writes::Writes;
 use super::{ControlPlaneOptions, Notifier};
 use crate::admission_check::Trust;
+use crate::area::{Controllers, Executor, Registry};
 use crate::dependents::DeletionGuard;
-use crate::framework::{Controllers, Executor, Registry, WatchOptions};
 use crate::runtimes::kubernetes::KubernetesRuntime;
 
 const FIELD_MANAGER: &str = "allot-control-planes";

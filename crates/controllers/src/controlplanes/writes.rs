@@ -2,12 +2,13 @@
 
 use allotment_api::controlplanes::{Component, ComponentKind, NestedAPIServer, NestedControllerManager, NestedEtcd};
 use allotment_api::nodes::NestedScheduler;
+use allotment_framework::{ObjectKey, Operation, is_not_found};
 use kube::Resource;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::cache::State;
-use crate::framework::{Cached, Executor, ObjectKey, Operation, is_not_found};
+use crate::area::{Cached, Executor};
 
 /// A kind that this area writes.
 pub(crate) trait Object:

@@ -6,6 +6,10 @@ use std::time::Duration;
 
 use allotment_api::requests::{Cluster, FleetRelease};
 use allotment_core::fleet::{FleetObserved, Member, Step, decide_fleet, decide_leave};
+use allotment_framework::{
+    Env, MAX_CONCURRENCY, Next, ObjectKey, Reconcile, ReconcileError, emit, is_conflict, is_not_found, new_event,
+    with_timeout,
+};
 use allotment_machinery::backoff::exponential;
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
@@ -16,10 +20,7 @@ use tokio::time::Instant;
 
 use super::job::{Job, JobContext};
 use super::payloads::{LoadedRelease, PayloadCache};
-use crate::framework::{
-    Env, Executor, MAX_CONCURRENCY, Next, ObjectKey, Reconcile, ReconcileError, Registry, emit, is_conflict,
-    is_not_found, new_event, with_timeout,
-};
+use crate::area::{Executor, Registry};
 use crate::providers::ProviderRegistry;
 use crate::requests::cache::{RequestsCache, State};
 

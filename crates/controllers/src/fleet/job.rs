@@ -9,6 +9,7 @@ use allotment_api::releases::names::{INVENTORY, NAMESPACE};
 use allotment_api::requests::Cluster;
 use allotment_core::fleet::{Attempt, Revision, check_prefixes};
 use allotment_core::releases::{ClusterProfile, ProfileOrigin};
+use allotment_framework::{Env, ObjectKey, Tasks, error_chain};
 use allotment_machinery::backoff::exponential;
 use allotment_machinery::sync::IgnorePoison;
 use kube::Client;
@@ -17,7 +18,6 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::payloads::LoadedRelease;
-use crate::framework::{Env, ObjectKey, Tasks, error_chain};
 use crate::providers::ProviderRegistry;
 use crate::releases::{ApplyOptions, Progress, apply, observe_record};
 use crate::requests::cache::RequestsCache;

@@ -9,8 +9,8 @@ mod payloads;
 use std::sync::Arc;
 
 use allotment_core::fleet::Defaults;
+use allotment_core::releases::PayloadSource;
 
-use crate::releases::PayloadSource;
 pub(crate) use controller::FleetController;
 
 /// The inputs of fleets that come from the platform's host.

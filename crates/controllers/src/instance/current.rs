@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use allotment_core::instance::Instance;
+use allotment_framework::Env;
 use jiff::Timestamp;
 use kube::Client;
 use kube::api::ObjectMeta;
@@ -12,7 +13,6 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::record::{create_instance, read_instance};
-use crate::framework::Env;
 
 /// The record is read on demand, because the controllers may lack the permission to watch ConfigMaps.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);

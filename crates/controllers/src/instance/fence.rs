@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_core::instance::{HolderRecord, NotHolder, decide_holder};
+use allotment_framework::{is_conflict, is_not_found, with_timeout};
 use http::{Method, Request, header};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Namespace;
@@ -22,7 +23,6 @@ use tokio::time::{Instant, sleep};
 use tracing::info;
 
 use super::current::{CurrentInstance, Shared, created};
-use crate::framework::{is_conflict, is_not_found, with_timeout};
 
 const HOLDER: &str = "allotment.dev/holder";
 const TAKEN_OVER_AT: &str = "allotment.dev/taken-over-at";
@@ -196,7 +196,7 @@ mod tests {
     use allotment_machinery::sync::IgnorePoison as _;
 
     use super::*;
-    use crate::framework::{error_chain, fixed_env};
+    use allotment_framework::{error_chain, fixed_env};
 
     #[tokio::test(start_paused = true)]
     async fn former_holder_can_only_read() {

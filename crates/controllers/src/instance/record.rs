@@ -2,13 +2,12 @@
 
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_core::instance::Instance;
+use allotment_framework::{is_conflict, with_timeout};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::{Value, json};
-
-use crate::framework::{is_conflict, with_timeout};
 
 const NAME: &str = "allot-instance";
 const ID: &str = "id";

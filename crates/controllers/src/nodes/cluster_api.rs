@@ -14,6 +14,7 @@ use allotment_core::nodes::cluster_api::{
 use allotment_core::nodes::rollout::ObservedPool;
 use allotment_core::nodes::templates::{Templates, check_cluster};
 use allotment_fields::Fields as _;
+use allotment_framework::{Operation, error_chain, is_not_found};
 use kube::ResourceExt as _;
 use kube::api::ListParams;
 use serde_json::Value;
@@ -23,7 +24,6 @@ use super::rest::Rest;
 use super::rollout::observe_kept_nodes;
 use super::templates::PoolObjects;
 use crate::controlplanes::Progress;
-use crate::framework::{Operation, error_chain, is_not_found};
 
 /// The result of maintaining a MachineDeployment.
 #[derive(Default)]

@@ -9,10 +9,11 @@ use std::sync::{Arc, Mutex};
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::nodes::NodePool;
 use allotment_api::requests::Cluster;
+use allotment_framework::ObjectKey;
 use allotment_machinery::sync::IgnorePoison as _;
 
+use crate::area::Controllers;
 use crate::controlplanes::State;
-use crate::framework::{Controllers, ObjectKey};
 use crate::providers::control_plane_key;
 
 /// The control planes whose pools have a status that is true in this term.

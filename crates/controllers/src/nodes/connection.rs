@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_core::nodes::AddOns;
+use allotment_framework::{ObjectKey, Queue, Tasks, watch_json};
 use futures::StreamExt as _;
 use kube::Client;
 use kube::runtime::watcher;
@@ -14,7 +15,6 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::DropGuard;
 
 use super::certificates::REQUESTS;
-use crate::framework::{ObjectKey, Queue, Tasks, watch_json};
 use crate::providers::RemoteClient;
 
 const WATCHED: [&str; 5] = [

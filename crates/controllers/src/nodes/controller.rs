@@ -21,6 +21,9 @@ use allotment_core::nodes::{
     ClusterReport, Machine, NO_CGROUPS, Node, NodeNetwork, NodeProblem, PoolReport, Start, check_pools,
 };
 use allotment_core::providers::node_pool::runs_pods_unaided;
+use allotment_framework::{
+    ConcurrencyKey, Env, Next, ObjectKey, Reconcile, ReconcileError, Tasks, emit, error_chain, new_event, with_timeout,
+};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_machinery::version::Version;
 use allotment_macros::async_impl;
@@ -32,13 +35,10 @@ use tracing::debug;
 use super::NodeOptions;
 use super::connection::Connection;
 use super::rest::{FIELD_MANAGER, Rest};
+use crate::area::{Cache, Executor, Registry};
 use crate::contract::records;
 use crate::controlplanes::{ControlPlaneOptions, State, Writes};
 use crate::dependents::DeletionGuard;
-use crate::framework::{
-    Cache, ConcurrencyKey, Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Registry, Tasks, emit,
-    error_chain, new_event, with_timeout,
-};
 use crate::providers::RemoteClient;
 
 /// Interval while a drain or a removal is in progress. No watch covers those.

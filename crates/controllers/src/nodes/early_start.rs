@@ -5,10 +5,10 @@ use allotment_api::nodes::NodePool;
 use allotment_core::controlplanes::SecretKind;
 use allotment_core::nodes::early_start::{EarlyStart, starting_version};
 use allotment_core::nodes::{Machine, NodeNetwork, NodeProblem, check_pools};
+use allotment_framework::ObjectKey;
 use allotment_machinery::version::Version;
 
 use super::controller::{JoinSettings, Pass};
-use crate::framework::ObjectKey;
 
 /// The settings of the machines that wait for an API server.
 struct EarlySettings {

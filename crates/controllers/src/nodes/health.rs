@@ -5,13 +5,13 @@ use allotment_api::reasons::NodeCondition;
 use allotment_core::nodes::certificates::RequestState;
 use allotment_core::nodes::{AddOnWorkload, ClusterReport, NodeProblem, addresses, health};
 use allotment_fields::Fields as _;
+use allotment_framework::is_not_found;
 use kube::api::ListParams;
 use serde_json::Value;
 
 use super::add_ons::PODS;
 use super::controller::{Cluster, Pass, cannot};
 use super::rest::Rest;
-use crate::framework::is_not_found;
 
 /// The annotation of the add-ons' Pods. An operator's own kube-proxy lacks it.
 const TRUST_ANNOTATION: &str = "controlplane.allotment.dev/ca";

@@ -4,6 +4,7 @@ use allotment_api::reasons::NodeReason;
 use allotment_core::nodes::images::{INGRESS, LOAD_BALANCERS};
 use allotment_core::nodes::{AddOns, Forward, IngressAliases, LoadBalancer, NodePort, NodeProblem};
 use allotment_fields::Fields as _;
+use allotment_framework::{emit, new_event, with_timeout};
 use k8s_openapi::api::core::v1::{ObjectReference, Service};
 use kube::Resource as _;
 use kube::api::ListParams;
@@ -13,7 +14,6 @@ use tracing::debug;
 use super::controller::{Cluster, Pass, cannot};
 use super::rest::Rest;
 use super::{Forwards, Listening};
-use crate::framework::{emit, new_event, with_timeout};
 
 /// The first minor version that can select Services by their type.
 const FIRST_SELECTOR_MINOR: u64 = 31;

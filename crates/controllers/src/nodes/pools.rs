@@ -10,13 +10,13 @@ use allotment_core::controlplanes::ownership::is_paused;
 use allotment_core::metadata::{has_finalizer, is_forced};
 use allotment_core::nodes::validation::is_local;
 use allotment_core::nodes::{ClusterReport, Machine, NodeNetwork, NodeProblem, PoolReport, Start};
+use allotment_framework::{ObjectKey, ReconcileError};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::ResourceExt as _;
 use tracing::debug;
 
 use super::controller::{Outcome, Pass, PoolController, waiting};
 use crate::controlplanes::Progress;
-use crate::framework::{ObjectKey, ReconcileError};
 
 impl PoolController {
     /// Makes the control plane an owner of its pools. Returns false if it had to delete some instead.

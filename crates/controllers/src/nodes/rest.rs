@@ -1,12 +1,11 @@
 //! Requests for objects as plain JSON. The controller needs few fields of many kinds.
 
 use allotment_fields::Fields as _;
+use allotment_framework::{Operation, is_not_found, with_timeout};
 use kube::api::{DynamicObject, GetParams, ListParams};
 use kube::core::Request;
 use kube::{Client, Result};
 use serde_json::Value;
-
-use crate::framework::{Operation, is_not_found, with_timeout};
 
 pub(super) const FIELD_MANAGER: &str = "allot-node-pools";
 /// Maximum length of a list. A cluster's administrator decides how many objects it has.

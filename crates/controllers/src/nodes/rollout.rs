@@ -8,6 +8,7 @@ use allotment_core::nodes::rollout::{Action, ObservedPool, delays_drain};
 use allotment_core::nodes::validation::validate_pool;
 use allotment_core::nodes::{Node, NodeNetwork, NodeProblem, PoolReport, ROOTLESS_LABEL, mounts, target_version};
 use allotment_fields::Fields as _;
+use allotment_framework::{error_chain, is_conflict, is_not_found};
 use allotment_machinery::version::Version;
 use kube::api::ListParams;
 use kube::{Client, ResourceExt as _};
@@ -18,7 +19,6 @@ use super::certificates::forget_node;
 use super::controller::{Cluster, JoinSettings, Outcome, Pass, cannot};
 use super::rest::Rest;
 use crate::controlplanes::Progress;
-use crate::framework::{error_chain, is_conflict, is_not_found};
 use crate::instance::CurrentInstance;
 
 const EVICTING: &str = "evicting its Pods";

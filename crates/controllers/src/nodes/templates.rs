@@ -11,6 +11,7 @@ use allotment_core::nodes::templates::{
     BOOTSTRAP_KIND, Templates, contract_version, instance_kind, is_generated, resource_of,
 };
 use allotment_fields::Fields as _;
+use allotment_framework::with_timeout;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{Api, ResourceExt as _};
 use serde::Deserialize as _;
@@ -20,7 +21,6 @@ use super::cluster_api::failed;
 use super::controller::PoolController;
 use super::rest::Rest;
 use crate::contract::records::uid_hash;
-use crate::framework::with_timeout;
 
 /// A template that a field of `clusterAPI` names.
 pub(super) struct Original<'a> {

@@ -4,6 +4,7 @@
 use allotment_api::reasons::{NodeCondition, NodeReason};
 use allotment_core::nodes::{ClusterReport, NodeProblem};
 use allotment_fields::Fields as _;
+use allotment_framework::is_not_found;
 use allotment_machinery::quantity::Quantity;
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::api::ListParams;
@@ -12,7 +13,6 @@ use serde_json::{Value, json};
 use super::VolumeSizes;
 use super::controller::{Cluster, Pass, cannot};
 use super::rest::Rest;
-use crate::framework::is_not_found;
 
 /// The label of such a claim. A host that serves tenants runs no Pod with it.
 pub const OVERRUN_LABEL: &str = "allotment.dev/volume-overrun";

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use allotment_api::placement::Seed;
 use allotment_core::placement::{Choice, Refusal, ShootEntry, Usage, seed_metadata};
+use allotment_framework::{ObjectKey, Operation, is_conflict, is_not_found};
 use allotment_machinery::env::Clock;
 use kube::Client;
 
 use super::FIELD_MANAGER;
 use super::cache::State;
 use super::refresh::bound_shoots;
-use crate::framework::{Cache, ObjectKey, Operation, is_conflict, is_not_found};
+use crate::area::Cache;
 
 /// Maximum attempts at a compare-and-swap that other writers keep winning.
 const MAX_ATTEMPTS: usize = 16;

@@ -9,6 +9,7 @@ use allotment_api::placement::Seed;
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_core::catalog::PrivateKind;
 use allotment_core::placement::{SchedulerConfig, ShootEntry, Snapshot, Strategy};
+use allotment_framework::{Change, ObjectCache, ObjectKey, Queue};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -16,7 +17,7 @@ use kube::Resource;
 use tracing::warn;
 
 use crate::admission_check::Trust;
-use crate::framework::{CacheState, Cached, Change, ObjectCache, ObjectKey, Queue};
+use crate::area::{CacheState, Cached};
 
 /// Delay that lets one check of all bound Shoots cover a burst of policy changes.
 const AUDIT_DELAY: Duration = Duration::from_millis(250);

@@ -10,13 +10,14 @@ use allotment_api::tenancy::names::{COPIED_FROM, PROJECT_NAMESPACE_PREFIX};
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_core::catalog::{PrivateKind, ProfileKey};
 use allotment_core::placement::ShootEntry;
+use allotment_framework::{ObjectKey, with_timeout};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 
 use super::Binder;
 use super::cache::{ReducedNamespacedProfile, ReducedPrivateProfile, ReducedProfile, State};
 use crate::admission_check::Trust;
-use crate::framework::{ObjectKey, Refresher, with_timeout};
+use crate::area::Refresher;
 
 /// Returns the label selector for SeedBindings that are not copies.
 pub(super) fn originals() -> String {

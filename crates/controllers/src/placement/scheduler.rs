@@ -5,6 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_core::placement::{Choice, Scheduler, ShootEntry};
+use allotment_framework::{
+    Env, LogThrottle, MAX_CONCURRENCY, Next, ObjectKey, Operation, Reconcile, ReconcileError, is_conflict,
+    is_not_found, log_failure,
+};
 use allotment_macros::async_impl;
 use futures::future::join_all;
 use futures::{StreamExt, stream};
@@ -14,10 +18,7 @@ use serde_json::json;
 use super::cache::{ReducedShoot, State, all_shoots};
 use super::shoots::preconditions;
 use super::{BindError, Binder};
-use crate::framework::{
-    Cache, Env, Executor, LogThrottle, MAX_CONCURRENCY, Next, ObjectKey, Operation, Reconcile, ReconcileError,
-    is_conflict, is_not_found, log_failure,
-};
+use crate::area::{Cache, Executor};
 use crate::requests::cache::RequestsCache;
 
 /// Maximum number of Shoots per batch.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use allotment_api::placement::{SEED_FINALIZER, Seed};
 use allotment_api::reasons::EventReason;
 use allotment_core::placement::{SeedPlan, decide_seed};
+use allotment_framework::{Env, Next, ObjectKey, Reconcile, ReconcileError, emit_warning, with_timeout};
 use allotment_macros::async_impl;
 use kube::{Client, ResourceExt};
 
@@ -13,7 +14,7 @@ use super::Binder;
 use super::cache::State;
 use super::refresh::{bound_shoots, hosts_shoots};
 use crate::agent::is_seed_held;
-use crate::framework::{Cache, Env, Next, ObjectKey, Reconcile, ReconcileError, emit_warning, with_timeout};
+use crate::area::Cache;
 
 /// Interval at which a Seed is checked while binds are in progress.
 const SETTLE_INTERVAL: Duration = Duration::from_millis(200);

@@ -6,6 +6,7 @@ use allotment_api::catalog::{Shoot, Stored};
 use allotment_api::placement::{GARDEN_NAMESPACE, Seed};
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_core::placement::{Snapshot, Strategy};
+use allotment_framework::{LogThrottle, WatchOptions};
 use allotment_machinery::env::Clock;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Client;
@@ -17,8 +18,8 @@ use super::seeds::SeedController;
 use super::shoots::{PolicyAudit, ShootStatusController};
 use super::{Binder, FIELD_MANAGER};
 use crate::admission_check::Trust;
+use crate::area::{Cache, Controllers, Executor, Registry};
 use crate::catalog::{PAGE_SIZE, PRIVATE_PAGE_SIZE};
-use crate::framework::{Cache, Controllers, Executor, LogThrottle, Registry, WatchOptions};
 use crate::requests::cache::watch_placement;
 
 pub(crate) fn register(registry: &mut Registry, strategy: Strategy, trust: Trust) {

@@ -5,14 +5,13 @@ use std::sync::Arc;
 use allotment_api::catalog::{Shoot, ShootSpec};
 use allotment_api::placement::ShootStatus;
 use allotment_core::placement::{Scheduler, ShootEntry, bound_status, held_status, pending_status, status_events};
+use allotment_framework::{Env, Next, ObjectKey, Operation, Reconcile, ReconcileError, emit, new_event, with_timeout};
 use allotment_macros::async_impl;
 use kube::core::ObjectMeta;
 use kube::{Client, Resource};
 
 use super::cache::{ReducedShoot, State, all_shoots};
-use crate::framework::{
-    Cache, Env, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, emit, new_event, with_timeout,
-};
+use crate::area::{Cache, Executor};
 
 pub(super) struct ShootStatusController {
     pub(super) cache: Arc<Cache<State>>,

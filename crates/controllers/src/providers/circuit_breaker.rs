@@ -10,6 +10,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use allotment_framework::client::is_watch;
 use allotment_machinery::sync::IgnorePoison;
 use http::{Request, Response};
 use http_body_util::BodyExt as _;
@@ -17,8 +18,6 @@ use kube::client::Body;
 use kube::{Client, Error};
 use tokio::time::{Instant, timeout};
 use tower::BoxError;
-
-use crate::client::is_watch;
 
 /// Timeout for one request. Listing a few thousand objects takes about a second.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -142,7 +141,7 @@ mod tests {
 
     async fn get_readyz(client: &Client) -> Result<String, String> {
         let request = Request::get("/readyz").body(Vec::new()).expect("a request");
-        client.request_text(request).await.map_err(|error| crate::framework::error_chain(&error))
+        client.request_text(request).await.map_err(|error| allotment_framework::error_chain(&error))
     }
 
     #[tokio::test(start_paused = true)]

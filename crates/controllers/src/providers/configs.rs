@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use allotment_framework::{ConcurrencyKey, Next, ObjectKey, Reconcile, ReconcileError};
 use allotment_macros::async_impl;
 
 use super::ProviderRegistry;
-use crate::framework::{ConcurrencyKey, Next, ObjectKey, Reconcile, ReconcileError};
 use crate::requests::cache::RequestsCache;
 
 /// The controller for ProviderConfigs. A key's namespace holds the provider package.

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use allotment_core::access::redact;
 use allotment_core::providers::{ClusterInfo, ProbeResult, one_line, served_version};
+use allotment_framework::error_chain;
 use allotment_machinery::sync::IgnorePoison;
 use http::Request;
 use k8s_openapi::api::authorization::v1::{ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec};
@@ -16,7 +17,6 @@ use super::circuit_breaker::{CircuitBreaker, REQUEST_TIMEOUT, with_circuit_break
 use super::kubeconfig::UntrustedKubeconfig;
 use super::secret_ref::SecretKeyRef;
 use super::{Endpoint, ProbeOutcome};
-use crate::framework::error_chain;
 
 /// Interval between checks for a new kubeconfig while the cluster is unhealthy.
 const KUBECONFIG_POLL_INTERVAL: std::time::Duration = std::time::Duration::from_secs(1);

@@ -11,10 +11,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use allotment_framework::client::{ClientConfig, ConfigError, Entry, Kubeconfig};
 use tokio::time::timeout;
 
 use super::Endpoint;
-use crate::client::{ClientConfig, ConfigError, Entry, Kubeconfig};
 use crate::error::{KubeconfigFault, MAX_KUBECONFIG_BYTES};
 
 /// Maximum response size, far above one page of RBAC objects.

@@ -22,13 +22,13 @@ use std::time::Duration;
 
 use allotment_api::requests::{OidcIssuer, Profile};
 pub use allotment_core::providers::{Health, Readiness, Removal};
+use allotment_framework::ObjectKey;
 use async_trait::async_trait;
 pub(crate) use nested::control_plane_key;
 
 pub use crate::admission_check::AdmissionCheck;
 pub use crate::contract::{AdminAccess, ClusterContext, Endpoint, IsManaged};
 pub use crate::error::{KubeconfigFault, ProviderError, RunnerError};
-use crate::framework::ObjectKey;
 pub use crate::requests::cache::{AsConfig, Config, ConfigSettings, EXISTING, KIND, LOCAL};
 pub use crate::requests::snapshot_volumes::{SnapshotHosts, VolumeStep};
 pub(crate) use configs::ConfigController;

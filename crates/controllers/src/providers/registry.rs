@@ -7,15 +7,16 @@ use allotment_api::controlplanes::NestedConfig;
 use allotment_api::names::is_platform_finalizer;
 use allotment_api::requests::{AccessRequest, Cluster};
 use allotment_core::instance::NotHolder;
+use allotment_framework::{ConcurrencyKey, ObjectKey};
 use kube::ResourceExt;
 
 use super::gardener::Gardener;
 use super::nested::Nested;
 use super::{AdminAccess, ClusterContext, ExternalProviders, NoopRunner, Provider, ProviderError, Runner};
 use crate::admission_check::AdmissionCheck;
+use crate::area::Registry;
 use crate::controlplanes::ControlPlaneOptions;
 use crate::fleet::FleetOptions;
-use crate::framework::{ConcurrencyKey, ObjectKey, Registry};
 use crate::instance::CurrentInstance;
 use crate::requests::cache::{KIND, NESTED, RequestsCache};
 use crate::requests::snapshot_volumes::SnapshotHosts;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use allotment_api::names::SYSTEM_NAMESPACE;
+use allotment_framework::with_timeout;
 use allotment_machinery::names::dns1123_subdomain;
 use allotment_machinery::yaml;
 use k8s_openapi::api::core::v1::Secret;
@@ -11,7 +12,6 @@ use kube::{Api, Client};
 use super::circuit_breaker::with_circuit_breaker;
 use super::kubeconfig::UntrustedKubeconfig;
 use super::{Endpoint, KubeconfigFault};
-use crate::framework::with_timeout;
 
 /// A client with timeouts and a circuit breaker. Reusing it saves a TLS handshake per call.
 #[derive(Clone)]

@@ -14,12 +14,13 @@ use allotment_core::providers::{
     Package, PackageRef, ProviderObserved, ProviderPlan, Readiness, Refusal, Removal, decide_provider, external_group,
     is_served,
 };
+use allotment_framework::{ConcurrencyKey, Env, Next, ObjectKey, Reconcile, ReconcileError, emit_warning};
 use allotment_macros::async_impl;
 use kube::{Client, ResourceExt};
 
 use super::external::RECHECK_INTERVAL;
 use super::{Config, OfferedProfile, ProviderRegistry};
-use crate::framework::{ConcurrencyKey, Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, emit_warning};
+use crate::area::Executor;
 use crate::requests::cache::{LOCAL, RequestsCache, State};
 
 const MANAGER: &str = "allot-providers";

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use allotment_core::releases::apply::{ApplyError, Kinds};
+use allotment_framework::with_timeout;
 use futures::{StreamExt, stream};
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::APIResourceList;
@@ -11,7 +12,6 @@ use kube::core::PartialObjectMeta;
 use kube::{Api, Client, ResourceExt};
 
 use super::objects::{cannot, has_code, optional};
-use crate::framework::with_timeout;
 
 const MAX_CONCURRENCY: usize = 8;
 

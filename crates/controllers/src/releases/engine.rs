@@ -11,6 +11,7 @@ use allotment_core::releases::apply::{
     Warnings, decide_status,
 };
 use allotment_core::releases::{ObjectId, Payload, ProfileChoice, ProfileOrigin, Selector};
+use allotment_framework::Env;
 use kube::Client;
 use serde::Serialize;
 use tokio::time::sleep;
@@ -19,7 +20,6 @@ use tracing::{debug, warn};
 use super::pass::Pass;
 use super::record::Recorder;
 use super::{discovery, fingerprint};
-use crate::framework::Env;
 
 /// The interval between calls of the progress callback.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);

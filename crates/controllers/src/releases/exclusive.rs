@@ -6,13 +6,13 @@ use allotment_api::reasons::UpdaterReason;
 use allotment_api::releases::names::{CLUSTER_VERSION, NAMESPACE};
 use allotment_core::releases::Payload;
 use allotment_core::releases::apply::{ApplyError, Progress};
+use allotment_framework::{Env, LeaderElector, LeaseTiming};
 use kube::Client;
 use tokio::time::{Instant, timeout};
 
 use super::engine::{ApplyOptions, Engine, Report, apply};
 use super::objects::{cannot, has_code};
 use super::record::{ensure_namespace, observe_record};
-use crate::framework::{Env, LeaderElector, LeaseTiming};
 
 /// The start of the identity of a single pass. Unlike an updater, such a holder releases the Lease soon.
 const IDENTITY_PREFIX: &str = "allot-release-apply_";

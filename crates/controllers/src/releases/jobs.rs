@@ -5,6 +5,7 @@
 //! would block the deletion of its Namespace while no pass runs.
 
 use allotment_core::releases::apply::{ApplyError, Readiness, ReadinessCheck, Task, merge_manifest};
+use allotment_framework::Operation;
 use kube::api::DynamicObject;
 use kube::core::Status;
 use serde_json::{Map, Value, json};
@@ -12,7 +13,6 @@ use serde_json::{Map, Value, json};
 use super::fingerprint;
 use super::objects::{Object, optional};
 use super::pass::Pass;
-use crate::framework::Operation;
 
 const TTL: &str = "ttlSecondsAfterFinished";
 

@@ -5,13 +5,14 @@ use std::time::Duration;
 use allotment_api::releases::names::FIELD_MANAGER;
 use allotment_core::releases::ObjectId;
 use allotment_core::releases::apply::{ApplyError, Readiness, ReadinessCheck};
+use allotment_framework::{
+    Operation, error_chain, is_conflict, is_not_found, redacted_error, watch_object, with_timeout,
+};
 use allotment_machinery::backoff::exponential;
 use futures::StreamExt;
 use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ObjectMeta, Preconditions};
 use kube::core::PartialObjectMeta;
 use kube::{Api, Client, Resource};
-
-use crate::framework::{Operation, error_chain, is_conflict, is_not_found, redacted_error, watch_object, with_timeout};
 
 const MAX_RETRIES: u32 = 5;
 const INITIAL_BACKOFF: Duration = Duration::from_millis(50);

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use allotment_core::releases::apply::{ApplyError, ObjectState, Task, merge_manifest};
 use allotment_core::releases::{ChangeType, FieldChange, ObjectId, Payload, ProfileChoice, compare_objects};
+use allotment_framework::Env;
 use futures::{StreamExt, stream};
 use kube::Client;
 use serde::Serialize;
@@ -15,7 +16,6 @@ use super::objects::has_code;
 use super::pass::{MAX_CONCURRENCY, Pass, check_not_terminating};
 use super::record::Recorder;
 use super::{fingerprint, write};
-use crate::framework::Env;
 
 /// The result of a dry run.
 #[derive(Clone, Debug, Serialize)]

@@ -7,6 +7,7 @@ use allotment_api::releases::names::{CLUSTER_VERSION, FIELD_MANAGER, GROUP, INVE
 use allotment_api::releases::{ClusterVersion, ClusterVersionSpec, ClusterVersionStatus};
 use allotment_core::releases::apply::{AcceptedRelease, ApplyError, ClusterRecord, Entry, Inventory, Warnings};
 use allotment_core::releases::{ObjectId, ReleaseInfo};
+use allotment_framework::{Operation, Writer, is_conflict, with_timeout};
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, ObjectMeta};
 use kube::{Api, Client, Resource};
@@ -14,7 +15,6 @@ use serde_json::{Value, json};
 
 use super::objects::{cannot, has_code, optional, retry};
 use super::{unknown_fields, version_crd};
-use crate::framework::{Operation, Writer, is_conflict, with_timeout};
 
 const WRITER: Writer = Writer::new(FIELD_MANAGER);
 /// The owner of `spec.clusterID`. Under the updater's manager, a payload's ClusterVersion would remove the field.

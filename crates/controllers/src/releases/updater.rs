@@ -7,10 +7,11 @@ use std::time::Duration;
 use allotment_api::reasons::UpdaterReason;
 use allotment_api::releases::names::{CLUSTER_VERSION, NAMESPACE};
 use allotment_api::releases::{ClusterVersion, ReleaseRef};
-use allotment_core::releases::Payload;
 use allotment_core::releases::apply::{
     ApplyError, ClusterRecord, Progress, Setting, UpdaterRule, with_idle_updater, with_rejection,
 };
+use allotment_core::releases::{Payload, PayloadSource};
+use allotment_framework::{Acquired, Env, LeaderElector, LeaseTiming, LogThrottle, watch_object};
 use allotment_machinery::backoff::exponential;
 use futures::StreamExt;
 use kube::{Api, Client};
@@ -18,11 +19,9 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::PayloadSource;
 use super::engine::{ApplyOptions, Engine, Report};
 use super::objects::backoff;
 use super::record::{Recorder, ensure_namespace, observe_record};
-use crate::framework::{Acquired, Env, LeaderElector, LeaseTiming, LogThrottle, watch_object};
 
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 

@@ -6,13 +6,13 @@ use allotment_api::releases::cluster_version_crd;
 use allotment_api::releases::names::CLUSTER_VERSION_CRD;
 use allotment_core::releases::ObjectId;
 use allotment_core::releases::apply::{ApplyError, ReadinessCheck};
+use allotment_framework::{Operation, with_timeout};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::DynamicObject;
 use kube::{Api, Client};
 use serde_json::{Map, Value, json};
 
 use super::objects::{Object, has_code};
-use crate::framework::{Operation, with_timeout};
 
 const ESTABLISHED_TIMEOUT: Duration = Duration::from_secs(60);
 /// The rule is on `status`, because a rule on the field would allow removing it.

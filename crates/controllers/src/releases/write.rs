@@ -1,6 +1,7 @@
 //! Writes one manifest, and repairs the object if server-side apply alone would make it invalid.
 
 use allotment_core::releases::apply::{RejectedFields, Task};
+use allotment_framework::{Operation, is_conflict};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use kube::ResourceExt;
 use kube::api::DynamicObject;
@@ -9,7 +10,6 @@ use serde_json::{Value, json};
 use super::body::render_body;
 use super::objects::{Object, backoff, has_code};
 use super::{jobs, version_crd};
-use crate::framework::{Operation, is_conflict};
 
 /// The field manager of a repair. It owns fields only until the manifest is applied.
 const REPAIR_MANAGER: &str = "allot-release-repair";

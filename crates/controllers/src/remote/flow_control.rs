@@ -2,6 +2,7 @@
 
 use allotment_core::api_groups::FLOW_CONTROL_LABEL;
 use allotment_fields::Fields as _;
+use allotment_framework::{DesiredObject, is_not_found};
 use k8s_openapi::api::flowcontrol::v1::{FlowSchema, PriorityLevelConfiguration};
 use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams};
 use kube::{Api, Client, ResourceExt as _};
@@ -9,7 +10,6 @@ use serde_json::Value;
 
 use super::rbac::MANAGER;
 use super::released::skip_stale;
-use crate::framework::{DesiredObject, is_not_found};
 
 /// Makes `desired` the platform's only flow control objects in the cluster.
 pub(crate) async fn replace(cluster: &Client, desired: &[Value]) -> kube::Result<()> {

@@ -4,6 +4,7 @@ use std::pin::pin;
 
 use allotment_api::names::TENANT;
 use allotment_core::api_groups::{CRD_GROUP, CRD_RESOURCE, DELETE_CRD, ObservedCrd, deletion_refusal};
+use allotment_framework::redacted_error;
 use futures::TryStreamExt as _;
 use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, Preconditions};
 use kube::core::GroupVersionKind;
@@ -12,7 +13,6 @@ use serde_json::{Value, json};
 
 use super::prefix_scan::pages;
 use super::released::skip_stale;
-use crate::framework::redacted_error;
 
 /// The annotation that says why the platform has not deleted a CRD.
 const DELETION_BLOCKED: &str = "allotment.dev/deletion-blocked";

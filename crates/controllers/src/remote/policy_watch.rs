@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
+use allotment_framework::error_chain;
 use futures::{Stream, StreamExt};
 use k8s_openapi::api::admissionregistration::v1::{ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding};
 use kube::api::{ApiResource, DynamicObject, PartialObjectMeta, WatchEvent, WatchParams};
 use kube::{Api, Client, Resource, ResourceExt};
 use tracing::debug;
-
-use crate::framework::error_chain;
 
 /// Server-side watch timeout, below the limits of typical servers and proxies.
 const WATCH_SECS: u32 = 240;

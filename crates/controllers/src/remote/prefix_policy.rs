@@ -16,6 +16,10 @@ use allotment_api::reasons::AccessReason;
 use allotment_core::access::prefix_policy::{
     CapacityError, Isolation, POLICY_NAME, Policy, Table, enforced_stamp, probe, stamp_of, table, webhook_probe,
 };
+use allotment_framework::{
+    DesiredObject, EnsureOutcome, Env, ObjectKey, Tasks, catch_panic, error_chain, is_conflict, is_not_found,
+    redacted_error,
+};
 use allotment_machinery::sync::IgnorePoison;
 use futures::StreamExt;
 use jiff::Timestamp;
@@ -31,10 +35,6 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use super::policy_watch::{self, Versions};
-use crate::framework::{
-    DesiredObject, EnsureOutcome, Env, ObjectKey, Tasks, catch_panic, error_chain, is_conflict, is_not_found,
-    redacted_error,
-};
 use crate::requests::cache::RequestsCache;
 
 const MANAGER: &str = "allot-prefixes";

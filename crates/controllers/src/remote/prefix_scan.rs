@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use allotment_api::names::TENANT;
 use allotment_core::access::released::account_namespace;
 use allotment_core::requests::owns;
+use allotment_framework::{is_not_found, redacted_error};
 use futures::{StreamExt, TryStreamExt, stream};
 use k8s_openapi::api::rbac::v1::{ClusterRoleBinding, RoleBinding};
 use kube::api::{ApiResource, ListParams, PartialObjectMeta};
@@ -19,8 +20,6 @@ use kube::{Api, Client, ResourceExt};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tracing::debug;
-
-use crate::framework::{is_not_found, redacted_error};
 
 const PAGE_SIZE: u32 = 500;
 /// Maximum number of concurrent lists of bindings, so that hundreds of namespaces fit in the scan's timeout.

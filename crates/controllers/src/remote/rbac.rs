@@ -6,6 +6,7 @@ use allotment_api::names::{ACCESS_REQUEST, CLUSTER_UID};
 use allotment_api::requests::Cluster;
 use allotment_core::access::{Change, RemoteState};
 use allotment_core::write::ObjectKey;
+use allotment_framework::{ReconcileError, is_conflict, is_not_found};
 use futures::future::try_join_all;
 use jiff::Timestamp;
 use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
@@ -18,7 +19,6 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::error::ControllerError;
-use crate::framework::{ReconcileError, is_conflict, is_not_found};
 
 /// The field manager for access, on the platform and in target clusters.
 pub(crate) const MANAGER: &str = "allot-access";

@@ -1,6 +1,7 @@
 //! Revokes the ServiceAccounts of former tenants in a target cluster.
 
 use allotment_core::access::released::Revocation;
+use allotment_framework::{is_conflict, is_not_found};
 use k8s_openapi::api::core::v1::ServiceAccount;
 use k8s_openapi::api::rbac::v1::{ClusterRoleBinding, RoleBinding};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, Preconditions};
@@ -8,7 +9,6 @@ use kube::{Client, ResourceExt};
 use serde_json::{Value, json};
 
 use super::rbac::{MANAGER, list, parse};
-use crate::framework::{is_conflict, is_not_found};
 
 /// Lists all ServiceAccounts.
 pub(crate) async fn read_accounts(cluster: &Client) -> Result<Vec<Value>, kube::Error> {

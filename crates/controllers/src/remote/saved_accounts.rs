@@ -4,6 +4,7 @@
 //! without its tokens, before the first deletion.
 
 use allotment_api::names::ACCESS_NAMESPACE;
+use allotment_framework::is_conflict;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt as _};
@@ -12,7 +13,6 @@ use tracing::warn;
 
 use super::rbac::{list, parse};
 use super::released::skip_stale;
-use crate::framework::is_conflict;
 
 const NAMESPACE: &str = "kube-system";
 const LABEL: &str = "allotment.dev/saved-account";

@@ -7,14 +7,12 @@ use allotment_api::hosts::HostConfig;
 use allotment_api::reasons::{EventReason, HostReason};
 use allotment_core::dependents::blocked_message;
 use allotment_core::metadata::{has_finalizer, is_forced};
+use allotment_framework::{Env, Next, ObjectKey, Operation, Reconcile, ReconcileError, emit, emit_warning, new_event};
 use allotment_macros::async_impl;
 use kube::{Client, Resource as _, ResourceExt as _};
 
 use super::cache::{RequestsCache, State};
-use crate::framework::{
-    Controllers, Env, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, Registry, emit, emit_warning,
-    new_event,
-};
+use crate::area::{Controllers, Executor, Registry};
 
 /// Only a host with Clusters has it, so an empty host can be deleted while no controller runs.
 const FINALIZER: &str = "allotment.dev/host-in-use";

@@ -6,15 +6,14 @@ use std::sync::{Arc, Mutex};
 use allotment_api::reasons::EventReason;
 use allotment_api::requests::ClusterRequest;
 use allotment_core::lifetimes::expiry::{Countdown, DATA_KEPT, ExpiryPlan, decide_expiry};
+use allotment_framework::{Env, Next, ObjectKey, Reconcile, ReconcileError, emit, new_event, with_timeout};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_macros::async_impl;
 use kube::{Client, Resource as _};
 use tokio::time::Instant;
 
 use super::cache::{RequestsCache, State};
-use crate::framework::{
-    Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Step, emit, new_event, run_steps, with_timeout,
-};
+use crate::area::{Executor, Step, run_steps};
 
 const MANAGER: &str = "allot-expiry";
 /// Maximum steps per reconcile: the confirmation, the status, the warning, the commit and the deletion.

@@ -6,7 +6,7 @@ use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
 
 use super::cache::State;
-use crate::framework::{Controllers, Labels};
+use crate::area::{Controllers, Labels};
 
 /// The reason of a request that has no status yet, or whose reason this version does not know.
 const UNKNOWN: &str = "Unknown";

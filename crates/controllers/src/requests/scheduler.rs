@@ -13,16 +13,16 @@ use std::sync::Arc;
 
 use allotment_api::reasons::{ApiGroupReason, ConditionType, LifecycleCondition, LifecycleReason};
 use allotment_core::requests::{Plan, decide_request, is_schedulable, proposals};
+use allotment_framework::{
+    Env, Next, ObjectKey, Reconcile, ReconcileError, emit, is_conflict, new_event, with_timeout,
+};
 use allotment_macros::async_impl;
 use futures::{StreamExt, stream};
 use k8s_openapi::api::core::v1::Event;
 use kube::{Client, Resource};
 
 use super::cache::{RequestsCache, State};
-use crate::framework::{
-    Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Step, emit, is_conflict, new_event, run_steps,
-    with_timeout,
-};
+use crate::area::{Executor, Step, run_steps};
 use batch::Batch;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 

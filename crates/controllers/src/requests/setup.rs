@@ -11,6 +11,7 @@ use allotment_api::requests::{
 use allotment_core::instance::Instance;
 use allotment_core::nodes::validation::is_local;
 use allotment_core::requests::{Snapshot, Takeover};
+use allotment_framework::{Env, ObjectKey, WatchOptions};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Namespace, Secret};
@@ -22,12 +23,12 @@ use super::snapshots;
 use super::spares::SparesController;
 use crate::access::AccessController;
 use crate::admission_check::{SchedulerKey, Trust};
+use crate::area::{Controllers, DecisionLog, Registry};
 use crate::clusters::{
     CleanupController, LifecycleController, ProvisioningController, defer_granted_access, remove_stray_records,
     serve_requested_first,
 };
 use crate::fleet::FleetController;
-use crate::framework::{Controllers, DecisionLog, Env, ObjectKey, Registry, WatchOptions};
 use crate::instance::read_instance;
 use crate::providers::{
     AdminAccess, ConfigController, ExternalProviders, ProviderController, ProviderError, ProviderRegistry,

@@ -4,10 +4,11 @@ use std::fmt::Debug;
 
 use allotment_api::requests::{Cluster, ClusterSnapshot, SnapshotVolumes};
 use allotment_core::snapshots::volumes::Presence;
+use allotment_framework::ObjectKey;
 use async_trait::async_trait;
 
 use super::cache::State;
-use crate::framework::{Controllers, ObjectKey};
+use crate::area::Controllers;
 
 /// The hosts that keep the content of snapshots' claims. All methods are idempotent, and can change the snapshot's index.
 #[async_trait]

@@ -20,6 +20,10 @@ use allotment_core::snapshots::{
     SnapshotPlan, Stored, decide_replacement, decide_snapshot, desired_while_deleting, needs_replacement, taken_id,
     volume_progress, with_details,
 };
+use allotment_framework::{
+    Env, Next, ObjectKey, Operation, Reconcile, ReconcileError, emit, error_chain, new_event, with_timeout,
+    without_worker,
+};
 use allotment_macros::async_impl;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::ListParams;
@@ -29,11 +33,8 @@ use serde_json::json;
 use super::cache::{RequestsCache, State};
 use super::scheduler::SchedulingLock;
 use super::snapshot_volumes::SnapshotHosts;
+use crate::area::{Executor, Registry, Step, run_steps};
 use crate::contract::ClusterContext;
-use crate::framework::{
-    Env, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, Registry, Step, emit, error_chain, new_event,
-    run_steps, with_timeout, without_worker,
-};
 use crate::runtimes::logical::{LogicalRuntime, SnapshotError, SnapshotInfo, SnapshotRequest, Snapshots};
 
 const MANAGER: &str = "allot-snapshots";

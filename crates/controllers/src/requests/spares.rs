@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use allotment_core::requests::{PurposePlan, decide_purpose, proposals};
+use allotment_framework::{Env, Next, ObjectKey, Reconcile, ReconcileError};
 use allotment_macros::async_impl;
 use kube::Client;
 
 use super::cache::{RequestsCache, State};
 use super::scheduler::SchedulingLock;
-use crate::framework::{Env, Executor, Next, ObjectKey, Reconcile, ReconcileError, Step, run_steps};
+use crate::area::{Executor, Step, run_steps};
 
 const MANAGER: &str = "allot-spares";
 /// Maximum steps per reconcile. Each spare needs two.

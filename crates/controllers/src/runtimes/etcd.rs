@@ -13,6 +13,7 @@ use allotment_etcd::admin::{
 };
 use allotment_etcd::proto::{RangeRequest, StatusRequest, Unary};
 use allotment_etcd::{ConnectError, Connection, Leader, Status, Target};
+use allotment_framework::error_chain;
 use allotment_pki::tls::{ServerVerifier, client_builder, client_identity};
 use futures::stream::{BoxStream, iter, try_unfold};
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -20,8 +21,6 @@ use jiff::Timestamp;
 use serde::{Deserialize, Deserializer};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
-
-use crate::framework::error_chain;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Defragmentation rewrites the whole database.

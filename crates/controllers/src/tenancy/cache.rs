@@ -10,13 +10,14 @@ use allotment_api::requests::UserBlock;
 use allotment_api::tenancy::names::PROJECT_REQUESTS;
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_core::tenancy::{RbacObject, Resource, Snapshot, TeamKind};
+use allotment_framework::{Change, ObjectCache, ObjectKey, Queue};
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, RoleBinding};
 use kube::api::ObjectMeta;
 use serde::Serialize;
 
 use crate::admission_check::Trust;
-use crate::framework::{CacheState, Cached, Change, ObjectCache, ObjectKey, Queue};
+use crate::area::{CacheState, Cached};
 
 /// Delay before a status that summarizes many objects is updated, so that one write covers a burst of changes.
 const STATUS_DELAY: Duration = Duration::from_millis(200);

@@ -8,6 +8,7 @@ use allotment_api::placement::Seed;
 use allotment_api::reasons::TenancyReason;
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_core::tenancy::{Action, Plan, Precondition, Resource, Snapshot, asks_to_be_kept, without_new_members};
+use allotment_framework::{Env, Next, ObjectKey, Operation, Reconcile, ReconcileError, emit, new_event, with_timeout};
 use allotment_macros::async_impl;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Namespace;
@@ -16,10 +17,7 @@ use kube::api::ListParams;
 use kube::{Api, Client};
 
 use super::cache::State;
-use crate::framework::{
-    Cache, Env, Executor, Next, ObjectKey, Operation, Reconcile, ReconcileError, Step, emit, new_event, run_steps,
-    with_timeout,
-};
+use crate::area::{Cache, Executor, Step, run_steps};
 use crate::requests::cache::RequestsCache;
 
 /// Maximum writes per reconcile. A new project with every role needs twenty.

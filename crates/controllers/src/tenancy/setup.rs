@@ -9,13 +9,14 @@ use allotment_api::requests::UserBlock;
 use allotment_api::tenancy::names::MEMBER_RBAC;
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_core::tenancy::{decide_binding, decide_group, decide_project, decide_taints};
+use allotment_framework::WatchOptions;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, RoleBinding};
 
 use super::cache::{ShootLocation, State};
 use super::controller::{Controller, Decide};
 use crate::admission_check::Trust;
-use crate::framework::{Executor, Registry, WatchOptions};
+use crate::area::{Executor, Registry};
 
 /// The catalog's page size, so that both areas share one watch.
 const SHOOT_PAGE_SIZE: u32 = 500;

@@ -15,6 +15,7 @@ mod metadata;
 mod payload;
 mod profile;
 mod selector;
+mod source;
 mod template;
 
 pub use capabilities::{
@@ -30,3 +31,4 @@ pub use metadata::{ProfileDeclaration, ReleaseInfo};
 pub use payload::{Decision, Payload, Release};
 pub use profile::{ClusterProfile, DEFAULT_PROFILE, ProfileChoice, ProfileOrigin};
 pub use selector::{FeatureSet, Override, Selector, SelectorError};
+pub use source::{PayloadSource, SourceError};

@@ -5,8 +5,8 @@
 use allotment_api::catalog::{API_VERSION, GROUP};
 use allotment_api::names::{ADMISSION_SIGNATURE, PLANES_NAMESPACE};
 use allotment_api::reasons::AdmissionReason;
-use allotment_controllers::framework::{Env, emit, new_event};
 use allotment_core::bypass::bypass_message;
+use allotment_framework::{Env, emit, new_event};
 use k8s_openapi::api::core::v1::{ObjectReference, Secret};
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch, PatchParams};
 use kube::{Api, Client, Resource, ResourceExt};

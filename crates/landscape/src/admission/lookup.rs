@@ -9,7 +9,7 @@ use std::time::Duration;
 use allotment_admission::lookup::Results;
 use allotment_apiserver::auth::UserInfo;
 use allotment_apiserver::status::ApiError;
-use allotment_controllers::framework::{error_chain, get_metadata};
+use allotment_framework::{error_chain, get_metadata};
 use allotment_machinery::names::dns1123_subdomain;
 use async_trait::async_trait;
 use futures::FutureExt as _;

@@ -20,12 +20,12 @@ use allotment_api::tenancy::names::{GROUP_NAMESPACE_PREFIX, PROJECT_NAMESPACE_PR
 use allotment_apiserver::registry::Subresource;
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
-use allotment_controllers::framework::get_for_reading;
 use allotment_controllers::placement::{BindError, hosts_shoots};
 use allotment_core::bypass::bypass_message;
 use allotment_core::placement::{Policy, ShootEntry, Snapshot, bound_status};
 use allotment_core::write::ObjectKey;
 use allotment_fields::Fields as _;
+use allotment_framework::get_for_reading;
 use allotment_machinery::json::Value;
 use allotment_machinery::names::dns1123_subdomain;
 use allotment_macros::async_impl;

@@ -13,9 +13,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use allotment_api::names::{DATA_DIR_ID, SYSTEM_NAMESPACE};
-use allotment_controllers::framework::{Acquired, LeaderElector, LeaseTiming, RestartBackoff, Tasks, Term, supervise};
-use allotment_controllers::framework::{LogThrottle, log_failure};
 use allotment_controllers::{ControllersBuilder, Settings};
+use allotment_framework::{
+    Acquired, LeaderElector, LeaseTiming, LogThrottle, RestartBackoff, Tasks, Term, log_failure, supervise,
+};
 use kube::Client;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use allotment_controllers::framework::{Env, LogThrottle, log_failure};
+use allotment_framework::{Env, LogThrottle, log_failure};
 use futures::StreamExt;
 use kube::Client;
 use tokio::time::sleep;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use allotment_controllers::framework::log_failure;
+use allotment_framework::log_failure;
 use allotment_machinery::backoff::exponential;
 use futures::future::join;
 use kube::Client;

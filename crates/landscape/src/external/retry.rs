@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use allotment_controllers::framework::{LogThrottle, error_chain, error_hint};
+use allotment_framework::{LogThrottle, error_chain, error_hint};
 use allotment_machinery::backoff::exponential;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};

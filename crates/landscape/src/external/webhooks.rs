@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use allotment_controllers::framework::Tasks;
+use allotment_framework::Tasks;
 use futures::future::join;
 use tokio_util::sync::CancellationToken;
 

@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use allotment_controllers::framework::{is_not_found, watch_json};
 use allotment_fields::Fields as _;
+use allotment_framework::{is_not_found, watch_json};
 use allotment_machinery::json::{self, Value};
 use allotment_machinery::object::metadata_mut;
 use allotment_machinery::version::Version;

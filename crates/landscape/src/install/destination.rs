@@ -1,7 +1,7 @@
 //! Prepares an external API server for a landscape's objects, before any controller runs there.
 
 use allotment_api::names::SYSTEM_NAMESPACE;
-use allotment_controllers::framework::{Env, LogThrottle};
+use allotment_framework::{Env, LogThrottle};
 use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
 use kube::{Api, Client, ResourceExt};
 

@@ -3,7 +3,7 @@
 use allotment_api::names::{INITIALIZED_MARKER, PLANES_NAMESPACE, SYSTEM_NAMESPACE};
 use allotment_api::reasons::EventReason;
 use allotment_api::tenancy::names::PROJECT_REQUESTS;
-use allotment_controllers::framework::{Env, LogThrottle, emit_warning, is_conflict, log_failure};
+use allotment_framework::{Env, LogThrottle, emit_warning, is_conflict, log_failure};
 use allotment_machinery::json::Value;
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};

@@ -4,8 +4,8 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use allotment_api::names::PLANES_NAMESPACE;
-use allotment_controllers::framework::{LogThrottle, log_failure, watch_events};
 use allotment_core::crds::EmbeddedCrd;
+use allotment_framework::{LogThrottle, log_failure, watch_events};
 use futures::stream::{self, BoxStream, SelectAll};
 use futures::{StreamExt, TryStreamExt};
 use k8s_openapi::api::admissionregistration::v1::{MutatingWebhookConfiguration, ValidatingWebhookConfiguration};

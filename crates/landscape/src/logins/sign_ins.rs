@@ -3,9 +3,9 @@
 use allotment_api::requests::AccessRequest;
 use allotment_apiserver::auth::UserInfo;
 use allotment_apiserver::status::ApiError;
-use allotment_controllers::framework::{is_conflict, is_not_found};
 use allotment_core::access::people::{Visitor, decide_sign_in};
 use allotment_core::write::ObjectKey;
+use allotment_framework::{is_conflict, is_not_found};
 use kube::api::{Patch, PatchParams};
 use kube::{Api, ResourceExt as _};
 use serde_json::json;

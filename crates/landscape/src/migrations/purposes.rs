@@ -2,7 +2,7 @@
 
 use allotment_api::requests::{Purpose, PurposeSpec};
 use allotment_api::traits::COMPUTE;
-use allotment_controllers::framework::is_not_found;
+use allotment_framework::is_not_found;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};

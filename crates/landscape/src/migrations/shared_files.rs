@@ -2,9 +2,9 @@
 
 use allotment_api::names::SHARED_FILE;
 use allotment_api::requests::AccessRequest;
-use allotment_controllers::framework::is_not_found;
 use allotment_core::access::people::is_own_token;
 use allotment_core::write::ObjectKey;
+use allotment_framework::is_not_found;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use allotment_apiserver::server::{TenantConfig, TenantSource};
 use allotment_apiserver::status::ApiError;
-use allotment_controllers::framework::{LogThrottle, ObjectKey};
 use allotment_controllers::runtimes::logical::{NestedTenants as _, TenantError};
+use allotment_framework::{LogThrottle, ObjectKey};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
 use allotment_pki::CertificatePair;

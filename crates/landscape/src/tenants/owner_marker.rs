@@ -3,8 +3,8 @@
 //! The key spaces of Clusters, of the platform's control planes and of those on Seeds are otherwise indistinguishable.
 //! The marker is in the key space itself, so it is backed up, restored and deleted with the data. No API serves it.
 
-use allotment_controllers::framework::ObjectKey;
 use allotment_controllers::runtimes::logical::TenantError;
+use allotment_framework::ObjectKey;
 use allotment_machinery::json;
 use allotment_machinery::object::Encoded;
 use allotment_store::{Entry, Expect, Key, Resource, Store, Tenant, Write};

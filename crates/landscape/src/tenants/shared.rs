@@ -12,9 +12,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use allotment_apiserver::auth::{GROUP_MASTERS, UserInfo};
-use allotment_controllers::framework::{ObjectKey, Term};
 use allotment_controllers::providers::Endpoint;
 use allotment_controllers::runtimes::logical::{NestedServer, NestedTenants, Snapshots, Tenant, TenantError, Tenants};
+use allotment_framework::{ObjectKey, Term};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
 use allotment_pki::{CertificatePair, PublicKey};

@@ -10,7 +10,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use allotment_api::names::SYSTEM_NAMESPACE;
-use allotment_controllers::framework::{Env, LogThrottle, log_failure, watch_object};
+use allotment_framework::{Env, LogThrottle, log_failure, watch_object};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_pki::sha256;
 use base64::Engine as _;

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::requests::AccessRequest;
-use allotment_controllers::framework::{Env, LogThrottle, log_failure, watch_object};
 use allotment_controllers::providers::AdmissionCheck;
+use allotment_framework::{Env, LogThrottle, log_failure, watch_object};
 use allotment_pki::KeySource;
 use allotment_pki::mac::MacKey;
 use futures::{StreamExt, TryStreamExt, stream};

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use allotment_api::names::PLANES_NAMESPACE;
-use allotment_controllers::framework::{Env, is_conflict};
+use allotment_framework::{Env, is_conflict};
 use allotment_pki::{
     BACKDATE_SECS, Certificate, CertificateAuthority, CertificatePair, KeySource, Leaf, LeafUsage, PkiError,
     SubjectName,

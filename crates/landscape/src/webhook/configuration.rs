@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use allotment_api::names::{GROUP, SYSTEM_NAMESPACE};
 use allotment_api::nodes::names::{HAS_LOCAL_NODES, MAY_USE_LOCAL_NODES};
 use allotment_api::reasons::EventReason;
-use allotment_controllers::framework::{DesiredObject, EnsureOutcome, Env, emit_warning};
 use allotment_fields::Fields as _;
+use allotment_framework::{DesiredObject, EnsureOutcome, Env, emit_warning};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::admissionregistration::v1::{
     MatchCondition, MutatingWebhook, MutatingWebhookConfiguration, RuleWithOperations, ServiceReference,

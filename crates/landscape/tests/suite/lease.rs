@@ -9,7 +9,7 @@ use allotment_apiserver::auth::{AccessConfig, GROUP_MASTERS, UserInfo};
 use allotment_apiserver::builtin;
 use allotment_apiserver::registry::Registry;
 use allotment_apiserver::server::{ApiServer, ServerConfig, TenantConfig, bootstrap_template};
-use allotment_controllers::framework::{Acquired, Env, LeaderElector, LeaseTiming, Term};
+use allotment_framework::{Acquired, Env, LeaderElector, LeaseTiming, Term};
 use allotment_landscape::client_of;
 use allotment_machinery::env::{Clock, Entropy};
 use allotment_store::{HistoryLimits, Memory, Tenant};

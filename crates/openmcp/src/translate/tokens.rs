@@ -5,10 +5,10 @@
 
 use allotment_api::names::access_secret::{CA_CRT, EXPIRATION, HOST, KUBECONFIG, TOKEN};
 use allotment_api::reasons::EventReason;
-use allotment_controllers::framework::new_event;
 use allotment_controllers::tokens::{TokenFacts, signing_key_id};
 use allotment_core::write::ObjectKey;
 use allotment_fields::Fields as _;
+use allotment_framework::new_event;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use jiff::{SignedDuration, Timestamp};

@@ -10,9 +10,9 @@ use std::process::{ExitStatus, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use allotment_controllers::framework::error_chain;
 use allotment_controllers::providers::{RunSpec, StateCallback};
 use allotment_core::providers::Run;
+use allotment_framework::error_chain;
 use allotment_machinery::backoff;
 use allotment_machinery::env::Clock as _;
 use allotment_machinery::sync::IgnorePoison as _;

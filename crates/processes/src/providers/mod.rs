@@ -15,9 +15,9 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use allotment_controllers::framework::Tasks;
 use allotment_controllers::providers::{Removal, RunSpec, Runner, RunnerError, StateCallback};
 use allotment_core::providers::{PackageRef, Refusal, Run};
+use allotment_framework::Tasks;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_macros::async_impl;
 use allotment_system::exit::{Code, Failure};

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use allotment_controllers::framework::{FailureSignal, Tasks};
 use allotment_controllers::{Controllers, Settings};
+use allotment_framework::{FailureSignal, Tasks};
 use allotment_landscape::Landscape;
 use allotment_system::data_dir::DataDir;
 use allotment_system::exit::Failure;

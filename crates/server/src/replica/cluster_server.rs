@@ -7,7 +7,7 @@ use std::time::Duration;
 use allotment_api::names::{DATA_DIR_ID, SYSTEM_NAMESPACE};
 use allotment_api::tenancy::login::{Endpoint, LoginInfo};
 use allotment_apiserver::tls::{ServingCertificates, server_config};
-use allotment_controllers::framework::{LogThrottle, Tasks, error_chain};
+use allotment_framework::{LogThrottle, Tasks, error_chain};
 use allotment_landscape::{LEASE, LogicalClusters, LogicalClustersConfig};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_pki::RandomKeys;

@@ -10,7 +10,7 @@ use allotment_apiserver::builtin;
 use allotment_apiserver::registry::Registry;
 use allotment_apiserver::server::{ApiServer, ServerConfig, ServerOptions, TenantConfig};
 use allotment_apiserver::tls::{ServingCertificates, server_config};
-use allotment_controllers::framework::Tasks;
+use allotment_framework::Tasks;
 use allotment_store::{Etcd, EtcdOptions, Memory, Store, Tenant};
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::net;

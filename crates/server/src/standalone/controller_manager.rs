@@ -15,7 +15,7 @@ use std::time::Duration;
 use allotment_apiserver::ResponseBody;
 use allotment_apiserver::listener::RequestHandler;
 use allotment_apiserver::tls::{ServingCertificates, server_config};
-use allotment_controllers::framework::{Tasks, error_chain};
+use allotment_framework::{Tasks, error_chain};
 use allotment_pki::{CertificateAuthority, KeySource as _, RandomKeys};
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::net::bind_flag;

@@ -3,7 +3,7 @@
 use allotment_api::hosts::Freedom;
 use allotment_apiserver::server::AdmissionRequest;
 use allotment_apiserver::status::ApiError;
-use allotment_controllers::framework::ObjectKey;
+use allotment_framework::ObjectKey;
 use allotment_machinery::field::{FieldError, Path};
 use allotment_workloads::{Kind, Object};
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use allotment_api::requests::Cluster;
 use allotment_apiserver::server::AdmissionRequest;
 use allotment_apiserver::status::ApiError;
-use allotment_controllers::framework::ObjectKey;
+use allotment_framework::ObjectKey;
 use allotment_machinery::field::FieldError;
 use allotment_workloads::{Kind, Object};
 

@@ -3,9 +3,9 @@
 use allotment_api::hosts::HostConfig;
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::reasons::HostReason;
-use allotment_controllers::framework::{ObjectKey, error_chain};
 use allotment_controllers::providers::host_role;
 use allotment_fields::Fields as _;
+use allotment_framework::{ObjectKey, error_chain};
 use allotment_machinery::json;
 use allotment_pki::Kubeconfig;
 use allotment_workloads::Kind;

@@ -2,7 +2,7 @@
 
 use allotment_api::hosts::{Freedom, HostConfig, IngressSettings};
 use allotment_api::reasons::HostReason;
-use allotment_controllers::framework::{emit, new_event};
+use allotment_framework::{emit, new_event};
 use allotment_machinery::json::Value;
 use allotment_workloads::{Kind, Object};
 use kube::{Resource as _, ResourceExt as _};

@@ -25,10 +25,10 @@ use std::time::Duration;
 use allotment_api::hosts::{HostConfig, HostConfigSpec, HostStatus, PACKAGE};
 use allotment_api::reasons::HostReason;
 use allotment_api::requests::ClusterProvider;
-use allotment_controllers::framework::{
+use allotment_core::providers::node_pool::NodesSummary;
+use allotment_framework::{
     Next, ObjectKey, Queue, Reconcile, ReconcileError, Synced, Tasks, run_controller, run_watch,
 };
-use allotment_core::providers::node_pool::NodesSummary;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_macros::async_impl;
 use allotment_workloads::Kind;

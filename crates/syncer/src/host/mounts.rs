@@ -2,10 +2,10 @@
 
 use allotment_api::hosts::{Freedom, HostConfig};
 use allotment_api::nodes::Mount;
-use allotment_controllers::framework::ObjectKey;
 use allotment_controllers::providers::ClusterContext;
 use allotment_core::nodes::mounts::{REPORT, is_hosted};
 use allotment_core::requests::Snapshot;
+use allotment_framework::ObjectKey;
 use kube::ResourceExt as _;
 
 use super::{Hosts, RETRY_INTERVAL};

@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_api::reasons::{HostCondition, HostReason};
-use allotment_controllers::framework::{ObjectKey, error_chain};
 use allotment_fields::Fields as _;
+use allotment_framework::{ObjectKey, error_chain};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_store::Tenant;

@@ -4,8 +4,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_api::hosts::HostConfig;
-use allotment_controllers::framework::ObjectKey;
 use allotment_core::providers::node_pool::NodesSummary;
+use allotment_framework::ObjectKey;
 use allotment_machinery::sync::IgnorePoison as _;
 use kube::ResourceExt as _;
 use tokio::time::Instant;

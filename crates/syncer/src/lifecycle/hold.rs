@@ -10,11 +10,11 @@
 use std::time::Duration;
 
 use allotment_api::names::SLEEP;
-use allotment_controllers::framework::ObjectKey;
 use allotment_controllers::instance::read_instance;
 use allotment_controllers::providers::ProviderError;
 use allotment_core::instance::Instance;
 use allotment_core::sleep::{HoldRequest, Holder, Phase, Record};
+use allotment_framework::ObjectKey;
 use allotment_store::StoreError;
 use allotment_volumes::{Applicant, Failure};
 use allotment_workloads::{Kind, Object, is_finished};

@@ -1,6 +1,6 @@
 //! Tests against a mock of the host's API server on loopback, through the platform's own client.
 
-use allotment_controllers::client::{ClientConfig, Kubeconfig};
+use allotment_framework::client::{ClientConfig, Kubeconfig};
 use http::{HeaderMap, Method};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;

@@ -17,9 +17,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use allotment_api::requests::{ClusterSnapshot, SnapshotVolumes};
-use allotment_controllers::framework::{ObjectKey, error_chain};
 use allotment_core::snapshots::volumes::{DATA_INDEX, DataEntry, DataIndex};
 use allotment_fields::Fields as _;
+use allotment_framework::{ObjectKey, error_chain};
 use allotment_machinery::json::Value;
 use allotment_store::Tenant;
 use allotment_volumes::{Failure, Place, Sizes};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use allotment_controllers::framework::ObjectKey;
 use allotment_fields::Fields as _;
+use allotment_framework::ObjectKey;
 use allotment_machinery::json::Value;
 use allotment_volumes::{Claim, Failure, Group, Sizes};
 use serde::{Deserialize, Serialize};

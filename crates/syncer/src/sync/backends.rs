@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use allotment_controllers::framework::Next;
 use allotment_fields::Fields as _;
+use allotment_framework::Next;
 use allotment_machinery::json::Value;
 use allotment_workloads::Kind;
 

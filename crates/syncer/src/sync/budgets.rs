@@ -1,7 +1,7 @@
 //! Copies disruption budgets to the host, and ends their protection of a Pod that has delayed a drain for too long.
 
 use allotment_api::reasons::HostCondition;
-use allotment_controllers::framework::Next;
+use allotment_framework::Next;
 use allotment_workloads::{Kind, Object, is_finished};
 
 use super::{Result, Scope, Work};

@@ -6,10 +6,10 @@
 //! state may have caused a deletion, the copy stays for [`RETENTION`], and a new claim with the same name adopts it
 //! (docs/adr/backups-and-snapshots.md#restored-decisions).
 
-use allotment_controllers::framework::Next;
 use allotment_controllers::instance::read_instance;
 use allotment_core::requests::RETENTION;
 use allotment_fields::Fields as _;
+use allotment_framework::Next;
 use allotment_machinery::json::Value;
 use allotment_machinery::{json, time};
 use allotment_volumes::is_unfilled;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_apiserver::shares::Priority;
-use allotment_controllers::framework::{Next, ObjectKey, Reconcile, ReconcileError};
+use allotment_framework::{Next, ObjectKey, Reconcile, ReconcileError};
 use allotment_macros::async_impl;
 use allotment_workloads::Kind;
 use tokio::sync::Semaphore;

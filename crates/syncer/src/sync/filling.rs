@@ -8,9 +8,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use allotment_controllers::framework::{Next, ReconcileError};
 use allotment_core::requests::{FILLING, Filling, copied_snapshot};
 use allotment_fields::Fields as _;
+use allotment_framework::{Next, ReconcileError};
 use allotment_machinery::backoff::exponential;
 use allotment_machinery::json::Value;
 use allotment_volumes::{FILL, Failure, Fill, Place, Status, Transfer, is_unfilled};

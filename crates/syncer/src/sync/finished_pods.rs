@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use allotment_controllers::framework::ReconcileError;
 use allotment_fields::Fields as _;
+use allotment_framework::ReconcileError;
 use allotment_workloads::{Kind, Object, is_finished};
 use jiff::Timestamp;
 

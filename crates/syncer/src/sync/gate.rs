@@ -8,9 +8,9 @@
 
 use std::time::Duration;
 
-use allotment_controllers::framework::{Next, ReconcileError};
 use allotment_controllers::instance::read_instance;
 use allotment_fields::Fields as _;
+use allotment_framework::{Next, ReconcileError};
 use allotment_workloads::{Kind, Object, is_finished};
 
 use super::rejections::RAISE_QUOTA;

@@ -5,7 +5,7 @@
 //! - No sleep or hold stops a Pod that is the last protection of a volume on the host, or that its Job may
 //!   delete together with the last hold on a claim.
 
-use allotment_controllers::framework::ReconcileError;
+use allotment_framework::ReconcileError;
 use allotment_store::{StoreError, Tenant};
 use allotment_workloads::{Kind, Object};
 

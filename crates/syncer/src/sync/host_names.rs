@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::hosts::is_within;
-use allotment_controllers::framework::ObjectKey;
+use allotment_framework::ObjectKey;
 use allotment_machinery::sync::IgnorePoison as _;
 
 use super::Scope;

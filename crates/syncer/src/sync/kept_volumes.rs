@@ -4,10 +4,10 @@
 //! A volume does not expire while its claim uses an older one, or has none.
 
 use allotment_api::requests::Cluster;
-use allotment_controllers::framework::{ObjectKey, ReconcileError};
 use allotment_controllers::instance::read_instance;
 use allotment_core::requests::RETENTION;
 use allotment_fields::Fields as _;
+use allotment_framework::{ObjectKey, ReconcileError};
 use allotment_machinery::json::Value;
 use allotment_machinery::time;
 use allotment_store::Tenant;

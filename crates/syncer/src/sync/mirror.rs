@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use allotment_controllers::framework::{Next, ReconcileError};
 use allotment_fields::Fields as _;
+use allotment_framework::{Next, ReconcileError};
 use allotment_machinery::json::Value;
 use allotment_machinery::{json, time};
 use allotment_workloads::{Kind, Object};

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use allotment_api::hosts::Freedom;
 use allotment_api::nodes::Mount;
-use allotment_controllers::framework::{Next, ReconcileError};
 use allotment_core::nodes::mounts::{MountReport, REPORT, VOLUME_LABEL};
 use allotment_fields::Fields as _;
+use allotment_framework::{Next, ReconcileError};
 use allotment_machinery::json::Value;
 use allotment_workloads::{Kind, Object, is_finished};
 use kube::ResourceExt as _;

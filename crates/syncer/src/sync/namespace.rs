@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use allotment_api::names::HOST_USAGE;
 use allotment_apiserver::server::{ApiServiceAddresses, PodHost as _};
-use allotment_controllers::framework::{Next, ReconcileError};
 use allotment_fields::Fields as _;
+use allotment_framework::{Next, ReconcileError};
 use allotment_machinery::json::Value;
 use allotment_workloads::{Kind, Object};
 use futures::future::try_join_all;

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use allotment_controllers::framework::ReconcileError;
 use allotment_core::requests::is_closed_to_others;
 use allotment_fields::Fields as _;
+use allotment_framework::ReconcileError;
 use allotment_machinery::json::Value;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_store::{Entry, Resource, Revision};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use allotment_api::hosts::{Freedom, Need};
-use allotment_controllers::framework::{Next, ReconcileError, is_conflict};
 use allotment_fields::Fields as _;
+use allotment_framework::{Next, ReconcileError, is_conflict};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Kind, Object, heap_size};

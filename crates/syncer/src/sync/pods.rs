@@ -1,7 +1,7 @@
 //! Runs a tenant's Pod on the host. Towards the tenant, the syncer acts as the Pod's scheduler and kubelet.
 
-use allotment_controllers::framework::{Next, ReconcileError};
 use allotment_fields::Fields as _;
+use allotment_framework::{Next, ReconcileError};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_volumes::is_unfilled;

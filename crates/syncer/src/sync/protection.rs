@@ -1,6 +1,6 @@
 //! Keeps an Ingress or a load balancer off the host if it would lose its protection.
 
-use allotment_controllers::framework::Next;
+use allotment_framework::Next;
 use allotment_machinery::field::FieldError;
 use allotment_machinery::json;
 use allotment_workloads::{Kind, Object};

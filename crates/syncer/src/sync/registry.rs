@@ -1,6 +1,6 @@
 //! Announces the owner's registry in a cluster.
 
-use allotment_controllers::framework::{Next, ReconcileError};
+use allotment_framework::{Next, ReconcileError};
 use allotment_workloads::Kind;
 
 use super::{REJECTION_RETRY_INTERVAL, Result, Scope};

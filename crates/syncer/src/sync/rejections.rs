@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use allotment_controllers::framework::{Next, ReconcileError};
 use allotment_fields::Fields as _;
+use allotment_framework::{Next, ReconcileError};
 use allotment_machinery::backoff::exponential;
 use allotment_machinery::json::Value;
 use allotment_workloads::Object;

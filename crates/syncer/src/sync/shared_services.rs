@@ -5,8 +5,8 @@
 //! the host's Service alone.
 
 use allotment_api::hosts::SHARED_SERVICE;
-use allotment_controllers::framework::{Next, ReconcileError};
 use allotment_fields::Fields as _;
+use allotment_framework::{Next, ReconcileError};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Kind, Object};

@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
-use allotment_controllers::framework::{Next, ReconcileError};
 use allotment_core::sleep::{Phase, Record};
 use allotment_fields::Fields as _;
+use allotment_framework::{Next, ReconcileError};
 use allotment_workloads::{Kind, Object, is_finished};
 
 use super::{Result, Scope, Work};

@@ -6,10 +6,10 @@
 use std::time::Duration;
 
 use allotment_api::requests::ClusterSnapshot;
-use allotment_controllers::framework::{Next, ObjectKey};
 use allotment_core::requests::RETENTION;
 use allotment_core::snapshots::volumes::{DataIndex, is_needed};
 use allotment_fields::Fields as _;
+use allotment_framework::{Next, ObjectKey};
 use allotment_machinery::time;
 use allotment_workloads::{Kind, Object};
 use tracing::{info, warn};

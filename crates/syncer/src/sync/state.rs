@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard};
 
 use allotment_api::hosts::Need;
 use allotment_apiserver::shares::HostMemory;
-use allotment_controllers::framework::ObjectKey;
+use allotment_framework::ObjectKey;
 use allotment_machinery::sync::IgnorePoison as _;
 use jiff::Timestamp;
 use kube::core::Status;

@@ -4,9 +4,9 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use allotment_api::requests::Cluster;
-use allotment_controllers::framework::{Next, ObjectKey, ReconcileError, is_conflict};
 use allotment_controllers::providers::ClusterContext;
 use allotment_core::requests::{Move, RETENTION};
+use allotment_framework::{Next, ObjectKey, ReconcileError, is_conflict};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_workloads::{Kind, Object, is_finished};
 use jiff::{SignedDuration, Timestamp};

@@ -20,10 +20,10 @@ use allotment_apiserver::server::{ApiServer, ServerConfig, ServerOptions, Tenant
 use allotment_apiserver::service::{ApiService, ConnectionTenant};
 use allotment_apiserver::shares::{Priority, ShareLimits};
 use allotment_apiserver::{ResponseBody, builtin};
-use allotment_controllers::framework::Tasks;
 use allotment_controllers::providers::{ClusterContext, Endpoint};
 use allotment_controllers::runtimes::logical::{self, TenantError};
 use allotment_fields::Fields as _;
+use allotment_framework::Tasks;
 use allotment_machinery::env::{Clock, Entropy};
 use allotment_machinery::json;
 use allotment_machinery::object::Encoded;

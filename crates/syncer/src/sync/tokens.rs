@@ -3,8 +3,8 @@
 //! It also renews them when a revocation has changed their epoch (docs/adr/access.md#tokens-of-pods).
 
 use allotment_api::names::{ACCESS_EPOCH, ACCESS_NAMESPACE, POD_TOKENS_ACCOUNT};
-use allotment_controllers::framework::ReconcileError;
 use allotment_fields::Fields as _;
+use allotment_framework::ReconcileError;
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::{json, time};
 use allotment_workloads::{Kind, Object};

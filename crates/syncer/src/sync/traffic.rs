@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use allotment_api::hosts::{Freedom, INACTIVE, InactiveObject, Need, URLS, is_within};
 use allotment_api::requests::DeletionPolicy;
-use allotment_controllers::framework::{Next, ObjectKey, ReconcileError};
 use allotment_fields::Fields as _;
+use allotment_framework::{Next, ObjectKey, ReconcileError};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_machinery::sync::IgnorePoison as _;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use allotment_controllers::framework::{Next, ReconcileError};
 use allotment_core::sleep::Record;
 use allotment_fields::Fields as _;
+use allotment_framework::{Next, ReconcileError};
 use allotment_workloads::Kind;
 use jiff::Timestamp;
 use tracing::debug;

@@ -1,8 +1,8 @@
 //! Removes the copies that use a withdrawn freedom. No webhook, quota or share of their cluster can prevent that.
 
 use allotment_api::reasons::HostReason;
-use allotment_controllers::framework::Next;
 use allotment_fields::Fields as _;
+use allotment_framework::Next;
 use allotment_workloads::{Kind, Object, is_finished};
 
 use super::traffic::ROUTE_KINDS;

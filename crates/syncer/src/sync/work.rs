@@ -1,6 +1,6 @@
 //! The units of the syncer's work.
 
-use allotment_controllers::framework::ObjectKey;
+use allotment_framework::ObjectKey;
 
 use crate::names::Source;
 

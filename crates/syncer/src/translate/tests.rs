@@ -1,8 +1,8 @@
 //! Tests of the translation, and the fixtures of the crate's other tests.
 
 use allotment_api::hosts::HostConfigSpec;
-use allotment_controllers::framework::ObjectKey;
 use allotment_fields::Fields as _;
+use allotment_framework::ObjectKey;
 use allotment_machinery::json::Value;
 use allotment_machinery::{json, yaml};
 use allotment_store::Tenant;

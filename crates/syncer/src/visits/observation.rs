@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_api::requests::Cluster;
-use allotment_controllers::framework::{Controllers, ObjectKey};
+use allotment_controllers::Controllers;
 use allotment_core::sleep::visits::{Reception, WakeFailure, decide_reception};
 use allotment_core::sleep::{Policy, Record, active_at};
+use allotment_framework::ObjectKey;
 use jiff::Timestamp;
 
 use crate::replica::{VirtualClusters, is_report_due};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use allotment_controllers::framework::ObjectKey;
+use allotment_framework::ObjectKey;
 use allotment_machinery::sync::IgnorePoison as _;
 use kube::ResourceExt as _;
 use tokio::task::JoinSet;

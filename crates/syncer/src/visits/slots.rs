@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_apiserver::listener::Limits;
-use allotment_controllers::framework::ObjectKey;
+use allotment_framework::ObjectKey;
 use allotment_machinery::sync::IgnorePoison as _;
 
 /// Each waiting request needs a file descriptor, and the API's listeners need far more of them.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use allotment_controllers::framework::error_chain;
+use allotment_framework::error_chain;
 use allotment_volumes::{Failure, Place};
 use kube::Client;
 use tracing::warn;

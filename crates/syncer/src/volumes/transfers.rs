@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use allotment_controllers::framework::Tasks;
+use allotment_framework::Tasks;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_volumes::{Failure, Place, Status, Transfer, Turns};
 use tokio::time::Instant;

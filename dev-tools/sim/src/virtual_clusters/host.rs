@@ -7,8 +7,8 @@ use allotment_apiserver::auth::{AccessConfig, GROUP_MASTERS, ServiceAccountIssue
 use allotment_apiserver::builtin::kinds;
 use allotment_apiserver::registry::Registry;
 use allotment_apiserver::server::{ApiServer, PodHost, ServerConfig, ServerOptions, TenantConfig, bootstrap_template};
-use allotment_controllers::framework::{Env, Tasks};
 use allotment_controllers::providers::host_role;
+use allotment_framework::{Env, Tasks};
 use allotment_landscape::client_of;
 use allotment_pki::{PrivateKey, ServiceAccountKeys};
 use allotment_store::{HistoryLimits, Memory, Store as _, Tenant};

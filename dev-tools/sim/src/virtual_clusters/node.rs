@@ -4,8 +4,8 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use allotment_controllers::framework::Env;
 use allotment_fields::Fields as _;
+use allotment_framework::Env;
 use allotment_machinery::json::Value;
 use allotment_machinery::{json, time};
 use allotment_testutil::rng::Rng;

@@ -1,6 +1,6 @@
 //! Reads the objects of the bootstrap server, and creates and deletes their copies on the platform Cluster.
 
-use allotment_controllers::framework::{is_conflict, is_not_found};
+use allotment_framework::{is_conflict, is_not_found};
 use anyhow::{Context as _, Result, anyhow};
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Secret};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;

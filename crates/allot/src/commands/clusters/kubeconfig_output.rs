@@ -7,7 +7,7 @@ use allotment_client::kubeconfig_file::{self, is_stdout};
 use allotment_client::merge;
 use allotment_client::role_access::Granted;
 use allotment_client::scope::Scope;
-use allotment_controllers::client::{Kubeconfig, Section};
+use allotment_framework::client::{Kubeconfig, Section};
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::shell::quote_path;
 

@@ -11,7 +11,7 @@ use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::control_planes::{explain_transfer, get_control_plane};
 use allotment_client::request_status;
 use allotment_controllers::controlplanes::transfer::{Backup, Location};
-use allotment_controllers::framework::ObjectKey;
+use allotment_framework::ObjectKey;
 use allotment_system::files::write_private;
 use anyhow::{Context as _, Result, ensure};
 use aws_lc_rs::digest::{self, SHA256, SHA256_OUTPUT_LEN};

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use allotment_api::requests::{Cluster, FleetRelease};
-use allotment_controllers::releases::PayloadSource as _;
 use allotment_core::fleet::{Defaults, Settings, fleet_views};
+use allotment_core::releases::PayloadSource as _;
 use allotment_payload::Loader;
 use anyhow::{Context as _, anyhow};
 use kube::api::ListParams;

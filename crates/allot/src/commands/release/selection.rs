@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use allotment_controllers::releases::PayloadSource as _;
+use allotment_core::releases::PayloadSource as _;
 use allotment_core::releases::apply::{ALL_CAPABILITIES, Setting};
 use allotment_core::releases::{
     Payload, ProfileChoice, ProfileOrigin, Selector, expand_capabilities, intended_capability,

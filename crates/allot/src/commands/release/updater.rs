@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use allotment_client::connection::{self, Target};
-use allotment_controllers::framework::{LeaseTiming, Tasks};
 use allotment_controllers::releases::{ApplyOptions, Updater};
+use allotment_framework::{LeaseTiming, Tasks};
 use allotment_payload::Loader;
 use allotment_server::env::system_env;
 use allotment_system::exit::{Code, Failure, Outcome};

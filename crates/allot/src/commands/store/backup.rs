@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use allotment_client::connection::{self, PlatformClient, Target};
 use allotment_client::errors;
-use allotment_controllers::client::StreamResponse;
+use allotment_framework::client::StreamResponse;
 use allotment_server::transfer::Side;
 use allotment_store::verify_archive;
 use allotment_system::exit::{Code, Failure, Outcome};

@@ -2,8 +2,8 @@
 
 use allotment_client::connection::{self, Target};
 use allotment_client::errors;
-use allotment_controllers::framework::is_not_found;
 use allotment_controllers::instance::take_over;
+use allotment_framework::is_not_found;
 use allotment_system::exit::Outcome;
 use anyhow::anyhow;
 use jiff::Timestamp;

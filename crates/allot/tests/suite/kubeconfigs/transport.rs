@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use allotment_controllers::client::{ClientConfig, Kubeconfig, RequestTimeout, Retry};
-use allotment_controllers::framework::error_chain;
+use allotment_framework::client::{ClientConfig, Kubeconfig, RequestTimeout, Retry};
+use allotment_framework::error_chain;
 use http::{Method, Request};
 use hyper::body::Incoming;
 use kube::Client;

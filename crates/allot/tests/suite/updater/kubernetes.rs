@@ -5,9 +5,9 @@ use std::fs::File;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use allotment_controllers::framework::Env;
 use allotment_controllers::releases::{ApplyOptions, apply};
 use allotment_core::releases::Payload;
+use allotment_framework::Env;
 use allotment_machinery::env::{Clock, Entropy};
 use allotment_testkit::kubernetes::{Kubernetes, Options};
 use kube::Client;

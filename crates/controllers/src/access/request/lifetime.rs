@@ -3,11 +3,11 @@
 use allotment_api::names::ACCESS_NAMESPACE;
 use allotment_api::requests::AccessRequest;
 use allotment_core::access::{OBJECT_PREFIX, TargetCluster};
+use allotment_framework::ObjectKey;
 use kube::{Client, ResourceExt as _};
 
 use super::AccessController;
 use crate::access::secret;
-use crate::framework::ObjectKey;
 use crate::providers::{AdminAccess, Endpoint};
 use crate::remote::rbac;
 use crate::tokens::signing_key_id;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use allotment_api::catalog::{CachedProfile, CloudProfile, FINALIZER, Shoot, Stored};
 use allotment_core::catalog::{CachedShoot, IndexedCloudProfile};
+use allotment_framework::{Next, Reconcile, ReconcileError, Tasks, fixed_env, run_controller};
 use allotment_machinery::env::Clock;
 use async_trait::async_trait;
 use http::{Request, Response};
@@ -17,7 +18,6 @@ use tokio::time::Instant;
 use super::*;
 use crate::catalog::cached::Entry;
 use crate::catalog::profiles::ProfileController;
-use crate::framework::{Next, Reconcile, ReconcileError, Tasks, fixed_env, run_controller};
 
 const PROFILES: i64 = 100;
 const MINUTE: Duration = Duration::from_secs(60);

@@ -7,13 +7,13 @@ use std::time::Duration;
 use allotment_api::requests::Cluster;
 use allotment_core::api_groups::{Claims, WebhookOwners, crds_to_delete, review_claims};
 use allotment_fields::Fields as _;
+use allotment_framework::{Next, ObjectKey, ReconcileError, error_chain};
 use futures::StreamExt as _;
 use jiff::Timestamp;
 use kube::{Client, ResourceExt};
 use tracing::{debug, info, warn};
 
 use super::{CLUSTER_TIMEOUT, CleanupController, RETRY_INTERVAL, writable_prefixes};
-use crate::framework::{Next, ObjectKey, ReconcileError, error_chain};
 use crate::remote::{flow_control, owned_crds, owned_webhooks, prefix_scan};
 
 /// Interval between the lists of a cluster's CRDs, which no watch covers. An owner waits this long for a deletion.

@@ -175,7 +175,7 @@ impl<'a> DesiredLeaf<'a> {
         if self.kind != SecretKind::Kubeconfig {
             return Ok(CertificatePair::from_pem(text(CERTIFICATE), text(KEY))?);
         }
-        let kubeconfig = crate::client::Kubeconfig::parse(text(KUBECONFIG).as_bytes())?;
+        let kubeconfig = allotment_framework::client::Kubeconfig::parse(text(KUBECONFIG).as_bytes())?;
         let user = kubeconfig.context(None)?.user;
         let field = |name: &str| -> Result<String, Box<dyn Error>> {
             Ok(String::from_utf8(user.data(name)?.unwrap_or_default())?)

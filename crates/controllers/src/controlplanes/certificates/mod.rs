@@ -16,6 +16,7 @@ use allotment_api::controlplanes::{ComponentKind, NestedControlPlane, RuntimeKin
 use allotment_api::reasons::ControlPlaneReason as Reason;
 use allotment_core::controlplanes::{ControlPlane, Network, Problem, SecretKind};
 use allotment_core::nodes::NodeNetwork;
+use allotment_framework::Env;
 use allotment_pki::{KeySource, PkiError, sha256};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -24,7 +25,6 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 
 use crate::contract::records::entry;
-use crate::framework::Env;
 use authority::{AUTHORITIES, Authority, create_authority};
 use leaf::DesiredLeaf;
 

@@ -10,12 +10,12 @@ use allotment_core::controlplanes::ownership::{
     resolve_reference,
 };
 use allotment_core::controlplanes::update::inherit_version;
+use allotment_framework::{ObjectKey, with_timeout};
 use futures::future::try_join_all;
 use kube::Api;
 
 use super::Pass;
 use crate::controlplanes::{Progress, RuntimeError};
-use crate::framework::{ObjectKey, with_timeout};
 
 impl Pass<'_> {
     /// Makes the report list exactly the referenced components that the control plane can own.

@@ -27,6 +27,7 @@ use allotment_core::controlplanes::status::{ComponentReport, Report};
 use allotment_core::controlplanes::{ControlPlane, Problem};
 use allotment_core::instance::NotHolder;
 use allotment_core::nodes::NodeNetwork;
+use allotment_framework::{Env, Next, ObjectKey, Reconcile, ReconcileError, error_chain};
 use allotment_macros::async_impl;
 use allotment_pki::KeySource;
 use kube::{Client, ResourceExt};
@@ -37,8 +38,8 @@ use super::certificates::AllSecrets;
 use super::cluster_api::{Cluster, find_cluster};
 use super::writes::Writes;
 use super::{ControlPlaneOptions, Runtime, RuntimeError};
+use crate::area::Cache;
 use crate::dependents::DeletionGuard;
-use crate::framework::{Cache, Env, Next, ObjectKey, Reconcile, ReconcileError, error_chain};
 
 /// Interval for retrying after a problem, and for reading objects that no watch covers.
 const POLL_INTERVAL: Duration = Duration::from_secs(3);

@@ -12,6 +12,7 @@ use allotment_core::controlplanes::orphaning::reclaim;
 use allotment_core::controlplanes::ownership::has_claimed_name;
 use allotment_core::controlplanes::update::{has_untried_patches, last_good};
 use allotment_core::controlplanes::{FIRST_SERVICE_IP, Network, Problem};
+use allotment_framework::{ObjectKey, is_conflict, with_timeout};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -20,7 +21,6 @@ use kube::{Api, ResourceExt};
 use super::{Pass, bounded};
 use crate::controlplanes::RuntimeError;
 use crate::controlplanes::writes::Object;
-use crate::framework::{ObjectKey, is_conflict, with_timeout};
 
 impl Pass<'_> {
     /// Returns the addresses for certificates and kubeconfigs.

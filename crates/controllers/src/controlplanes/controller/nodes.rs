@@ -17,6 +17,7 @@ use allotment_core::controlplanes::joinable::{
 };
 use allotment_core::controlplanes::{Problem, SecretKind};
 use allotment_core::nodes::{NodeNetwork, NodeProblem};
+use allotment_framework::with_timeout;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::ListParams;
@@ -29,7 +30,6 @@ use super::secrets::Revisions;
 use super::{POLL_INTERVAL, Pass, RUNTIME_TIMEOUT};
 use crate::contract::records::entry;
 use crate::controlplanes::{NodeRuntime, Progress};
-use crate::framework::with_timeout;
 
 /// Interval for resolving the control plane's name. The records of AWS's load balancers are valid for a minute.
 const RESOLVE_INTERVAL: Duration = Duration::from_secs(30);

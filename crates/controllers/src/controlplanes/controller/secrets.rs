@@ -6,6 +6,7 @@ use std::sync::Arc;
 use allotment_api::controlplanes::{ComponentKind, NestedControlPlane, RuntimeKind, names};
 use allotment_core::controlplanes::orphaning::reclaim;
 use allotment_core::controlplanes::{Network, Problem, SecretKind, Secrets, is_valid_cluster_name};
+use allotment_framework::{ObjectKey, with_timeout};
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt};
@@ -13,7 +14,6 @@ use kube::{Api, ResourceExt};
 use super::{POLL_INTERVAL, Pass};
 use crate::controlplanes::RuntimeError;
 use crate::controlplanes::certificates::{CertificateInput, CertificatePlan, plan_certificates};
-use crate::framework::{ObjectKey, with_timeout};
 
 /// Maximum batches of writes in one pass. A first start or a rotation step needs fewer than ten.
 const MAX_CERTIFICATE_STEPS: usize = 16;

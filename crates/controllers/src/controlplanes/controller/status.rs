@@ -6,6 +6,7 @@ use allotment_core::controlplanes::ownership::is_paused;
 use allotment_core::controlplanes::status::{ComponentReport, is_error, mark_paused, transitions};
 use allotment_core::controlplanes::update::record_reached;
 use allotment_fields::Fields as _;
+use allotment_framework::{Operation, emit, error_chain, new_event, with_timeout};
 use futures::future::try_join_all;
 use kube::api::{ApiResource, DynamicObject};
 use kube::{Api, Resource, ResourceExt};
@@ -13,7 +14,6 @@ use serde_json::{Value, json};
 use tracing::debug;
 
 use super::Pass;
-use crate::framework::{Operation, emit, error_chain, new_event, with_timeout};
 
 impl Pass<'_> {
     pub(super) async fn write_statuses(&mut self) -> Result<(), kube::Error> {

@@ -10,6 +10,7 @@ use allotment_core::controlplanes::update::has_started;
 use allotment_core::controlplanes::{ControlPlane, SecretKind, Secrets};
 use allotment_core::metadata::annotation;
 use allotment_core::nodes::NodeNetwork;
+use allotment_framework::{is_conflict, with_timeout};
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{ListParams, ObjectMeta, PostParams};
 use kube::{Api, ResourceExt as _};
@@ -19,7 +20,6 @@ use serde_json::json;
 
 use super::{Location, tunnel};
 use crate::controlplanes::RuntimeError;
-use crate::framework::{is_conflict, with_timeout};
 use crate::runtimes::etcd::{EtcdClient, EtcdError, Snapshot};
 
 /// The value of the pause annotation while a recreated control plane still lacks objects or data.

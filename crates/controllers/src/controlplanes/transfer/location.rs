@@ -3,13 +3,13 @@
 use allotment_api::controlplanes::{Component, ComponentKind, NestedControlPlane, names};
 use allotment_core::controlplanes::transfer::{WAKE_REPLICAS, awaits_sleep, put_to_sleep, wake};
 use allotment_core::metadata::annotation;
+use allotment_framework::{ObjectKey, is_conflict, with_timeout};
 use k8s_openapi::NamespaceResourceScope;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch, PatchParams};
 use kube::{Api, Client, Resource};
 use serde_json::{Value, json};
 
 use crate::controlplanes::RuntimeError;
-use crate::framework::{ObjectKey, is_conflict, with_timeout};
 
 /// Maximum attempts at a write that conflicts with the controller's status updates.
 const MAX_ATTEMPTS: usize = 10;

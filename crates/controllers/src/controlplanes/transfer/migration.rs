@@ -12,12 +12,12 @@ use allotment_core::controlplanes::ownership::is_paused;
 use allotment_core::controlplanes::transfer::awaits_sleep;
 use allotment_core::controlplanes::{ControlPlane, can_migrate};
 use allotment_core::metadata::annotation;
+use allotment_framework::Env;
 use kube::ResourceExt as _;
 use serde_json::json;
 
 use super::{Backup, Location, restore_in_pod};
 use crate::controlplanes::{Runtime, RuntimeError};
-use crate::framework::Env;
 
 /// Annotation of the target with the source's UID.
 const SOURCE: &str = "controlplane.allotment.dev/migrated-from";

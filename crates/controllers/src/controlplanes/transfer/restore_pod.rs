@@ -9,6 +9,7 @@ use allotment_api::controlplanes::names::CONTROL_PLANE_UID_LABEL;
 use allotment_core::controlplanes::ControlPlane;
 use allotment_core::controlplanes::kubernetes::{ContainerPhase, Exec, MemberConfig, RestorePlan};
 use allotment_core::controlplanes::membership::MAX_MEMBERS;
+use allotment_framework::{is_not_found, with_timeout};
 use futures::{StreamExt as _, TryStreamExt as _};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -22,7 +23,6 @@ use tokio::time::{Instant, sleep, timeout};
 use super::Location;
 use super::backup::create_if_missing;
 use crate::controlplanes::RuntimeError;
-use crate::framework::{is_not_found, with_timeout};
 use crate::runtimes::etcd::{Chunks, Snapshot};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

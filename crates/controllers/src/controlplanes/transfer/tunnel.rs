@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::net::Ipv4Addr;
 
 use allotment_core::controlplanes::{ETCD_CLIENT_PORT, Secrets};
+use allotment_framework::with_timeout;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, try_unfold};
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
@@ -11,7 +12,6 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::framework::with_timeout;
 use crate::runtimes::etcd::{EtcdClient, EtcdError, Snapshot, unreachable};
 
 const PORT: u16 = ETCD_CLIENT_PORT as u16;

@@ -16,6 +16,7 @@ use allotment_core::access::prefix_policy::POLICY_NAME;
 use allotment_core::access::{enforced_prefixes, removal_of_leftovers};
 use allotment_core::providers::{Claim, one_line};
 use allotment_core::requests::owns;
+use allotment_framework::{is_conflict, is_not_found};
 use k8s_openapi::api::admissionregistration::v1::ValidatingAdmissionPolicy;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
@@ -23,7 +24,6 @@ use kube::api::{DeleteParams, ListParams, ObjectMeta, Patch, PatchParams, PostPa
 use kube::{Api, Client, Resource, ResourceExt};
 
 use crate::contract::records;
-use crate::framework::{is_conflict, is_not_found};
 use crate::providers::ClusterContext;
 use crate::remote;
 use crate::remote::rbac;

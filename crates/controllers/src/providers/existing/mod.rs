@@ -25,6 +25,7 @@ use allotment_core::providers::{
     Claim, ExistingObserved, ExistingPlan, ExistingRemoval, ExistingRemovalObserved, ProbeResult, decide_existing,
     decide_existing_removal,
 };
+use allotment_framework::{Env, emit_warning, error_chain};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_machinery::text::join_truncated;
 use allotment_macros::async_impl;
@@ -38,7 +39,6 @@ use super::{
     AdminAccess, ClusterContext, Config, ConfigSettings, EXISTING, Endpoint, Health, OfferedProfile, OfferedVersion,
     Offers, ProbeOutcome, Provider, ProviderError, Removal,
 };
-use crate::framework::{Env, emit_warning, error_chain};
 use crate::instance::{CurrentInstance, Fence, FenceError, RecordKind};
 use crate::moved::cluster_id;
 use claim::TenantObjects;

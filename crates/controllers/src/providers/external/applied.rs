@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
+use allotment_framework::with_timeout;
 use allotment_machinery::sync::IgnorePoison;
 use kube::Client;
 use serde_json::Value;
 use tokio::time::Instant;
 
 use super::objects;
-use crate::framework::with_timeout;
 
 /// How often a provider's objects are read. Watching them would take a watch for each of their kinds.
 pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_secs(30);

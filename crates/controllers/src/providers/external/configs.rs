@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use allotment_core::providers::named_secrets;
+use allotment_framework::{ObjectKey, Queue, Tasks, catch_panic, error_chain, watch_events};
 use allotment_machinery::sync::IgnorePoison;
 use futures::StreamExt;
 use kube::api::{ApiResource, DynamicObject};
@@ -13,8 +14,6 @@ use kube::runtime::watcher::{self, Event};
 use kube::{Api, Client, ResourceExt};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
-
-use crate::framework::{ObjectKey, Queue, Tasks, catch_panic, error_chain, watch_events};
 
 /// The API version of ProviderConfigs in every group.
 const VERSION: &str = "v1alpha1";

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use allotment_api::names::{READ_BY, SYSTEM_NAMESPACE};
+use allotment_framework::{ObjectKey, Queue, Tasks, error_chain, watch_events};
 use allotment_machinery::sync::IgnorePoison;
 use futures::StreamExt;
 use k8s_openapi::api::core::v1::Secret;
@@ -14,8 +15,6 @@ use kube::api::PartialObjectMeta;
 use kube::runtime::watcher::{self, Event};
 use kube::{Api, Client, ResourceExt};
 use tracing::debug;
-
-use crate::framework::{ObjectKey, Queue, Tasks, error_chain, watch_events};
 
 /// Delay after a failed watch.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use allotment_api::names::{ADMIN_CREDENTIALS, ADMIN_PREFIX, PLANES_NAMESPACE, admin_credentials_secret};
 use allotment_core::providers::{CREDENTIAL_TIMEOUT, CredentialState, CredentialStep, decide_credentials};
+use allotment_framework::{Env, Queue, Synced, catch_panic_sync, error_chain, is_conflict, is_not_found, run_watch};
 use allotment_machinery::sync::IgnorePoison;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Secret;
@@ -27,7 +28,6 @@ use serde_json::{Map, Value, json};
 use tokio::sync::Notify;
 use tracing::{debug, warn};
 
-use crate::framework::{Env, Queue, Synced, catch_panic_sync, error_chain, is_conflict, is_not_found, run_watch};
 use crate::providers::circuit_breaker::with_circuit_breaker;
 use crate::providers::kubeconfig::UntrustedKubeconfig;
 use crate::providers::{AdminAccess, Endpoint, KubeconfigFault, ProviderError};
@@ -383,7 +383,7 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::framework::fixed_env;
+    use allotment_framework::fixed_env;
 
     const UID: &str = "1111";
 

@@ -4,6 +4,7 @@ use std::fmt;
 
 use allotment_api::names::{SYSTEM_NAMESPACE, provider_object};
 use allotment_core::providers::{PackageRef, ProviderDeployment, Refusal, Removal, Run, deployment_objects};
+use allotment_framework::with_timeout;
 use allotment_macros::async_impl;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Namespace;
@@ -13,7 +14,6 @@ use serde_json::json;
 
 use super::applied::AppliedObjects;
 use super::{RunSpec, Runner, RunnerError, StateCallback, objects};
-use crate::framework::with_timeout;
 
 /// Pod annotation with the Deployment's resource version at the last restart.
 const RESTARTED_ANNOTATION: &str = "cluster.openmcp.cloud/restarted-at-version";

@@ -23,6 +23,7 @@ use allotment_api::reasons::EventReason;
 use allotment_api::requests::{AccessBy, Cluster, ClusterProvider};
 use allotment_core::providers::watchdog::Watchdog;
 use allotment_core::providers::{ExternalIdentity, Heartbeat, PackageRef, Refusal, Removal, Run, external_group};
+use allotment_framework::{Env, ObjectKey, ReconcileError, emit_warning, error_chain};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
 use async_trait::async_trait;
@@ -30,8 +31,8 @@ use kube::{Client, ResourceExt};
 use tracing::debug;
 
 use super::{AdminAccess, ProviderError};
+use crate::area::Registry;
 use crate::error::RunnerError;
-use crate::framework::{Env, ObjectKey, ReconcileError, Registry, emit_warning, error_chain};
 use crate::requests::cache::RequestsCache;
 use applied::AppliedObjects;
 pub(crate) use applied::RECHECK_INTERVAL;

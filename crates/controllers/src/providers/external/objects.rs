@@ -1,5 +1,6 @@
 //! Applies and deletes objects of well-known kinds that are given as JSON.
 
+use allotment_framework::is_not_found;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret, ServiceAccount};
@@ -8,8 +9,6 @@ use kube::api::{ApiResource, DeleteParams, DynamicObject, Patch, PatchParams};
 use kube::core::GroupVersionKind;
 use kube::{Api, Client};
 use serde_json::{Value, json};
-
-use crate::framework::is_not_found;
 
 /// The field manager of all objects created for providers.
 const MANAGER: &str = "allot-providers";

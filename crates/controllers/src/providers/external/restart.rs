@@ -4,13 +4,13 @@ use allotment_api::names::{SYSTEM_NAMESPACE, provider_object};
 use allotment_api::reasons::ProviderReason;
 use allotment_api::requests::ClusterProvider;
 use allotment_core::providers::{Heartbeat, Run};
+use allotment_framework::{ReconcileError, emit, new_event, with_timeout};
 use allotment_machinery::sync::IgnorePoison as _;
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{Api, Resource as _, ResourceExt as _};
 
 use super::ExternalProviders;
-use crate::framework::{ReconcileError, emit, new_event, with_timeout};
 
 impl ExternalProviders {
     pub(super) async fn restart_if_hung(&self, provider: &ClusterProvider, run: &Run) -> Result<(), ReconcileError> {

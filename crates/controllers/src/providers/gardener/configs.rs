@@ -9,13 +9,13 @@ use allotment_api::requests::SupportedVersion;
 use allotment_core::agent::workers::workers;
 use allotment_core::providers::gardener::machines::{machine_seeds, template_spec};
 use allotment_core::providers::gardener::{CloudProfileSource, offered_versions};
+use allotment_framework::{ConcurrencyKey, Next, ObjectKey, Reconcile, ReconcileError, is_not_found, redacted_error};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
 use kube::ResourceExt;
 
 use super::Gardener;
 use super::garden::{Address, Garden};
-use crate::framework::{ConcurrencyKey, Next, ObjectKey, Reconcile, ReconcileError, is_not_found, redacted_error};
 
 /// Interval for the platform's own API, and after a failure.
 const SHORT_PROBE_INTERVAL: Duration = Duration::from_secs(2);

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, Weak};
 use allotment_api::catalog::Shoot;
 use allotment_api::gardener::{GardenKubeconfigRef, GardenerConfigSpec};
 use allotment_api::names::CLUSTER_UID;
+use allotment_framework::{ObjectKey, Queue, Synced, Tasks, Writer, run_watch, with_timeout};
 use allotment_machinery::sync::IgnorePoison;
 use k8s_openapi::ByteString;
 use kube::api::{ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions};
@@ -17,7 +18,6 @@ use serde_json::{Value, json};
 
 use super::FIELD_MANAGER;
 use crate::contract::records::CLUSTER;
-use crate::framework::{ObjectKey, Queue, Synced, Tasks, Writer, run_watch, with_timeout};
 use crate::providers::{KubeconfigSecret, RemoteClient};
 
 /// Gardener rejects the deletion of a Shoot unless this annotation is `true`.

@@ -14,6 +14,7 @@ use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::requests::{Cluster, Profile};
 use allotment_api::traits::COMPUTE;
 use allotment_core::providers::gardener::profiles;
+use allotment_framework::{Env, ObjectKey, WatchOptions};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
 use k8s_openapi::api::core::v1::Secret;
@@ -28,7 +29,7 @@ use self::garden::{Garden, Gardens};
 use self::shoots::{Fault, Located};
 use super::{AdminAccess, ClusterContext, Config, Health, Offers, Provider, ProviderError, RemoteClient, Removal};
 use crate::agent::{self, AgentCache};
-use crate::framework::{Env, ObjectKey, Registry, WatchOptions};
+use crate::area::Registry;
 use crate::instance::CurrentInstance;
 use crate::requests::cache::RequestsCache;
 

@@ -19,6 +19,7 @@ use allotment_core::providers::gardener::{
 use allotment_core::providers::served_version;
 use allotment_core::requests::{LOCAL_NODES_DENIAL, SupportedVersions, Version, is_provisioned};
 use allotment_core::write::merge_diff;
+use allotment_framework::{ObjectKey, Writer, emit, is_conflict, new_event, redacted_error, with_timeout};
 use allotment_machinery::sync::IgnorePoison;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::DynamicObject;
@@ -29,7 +30,6 @@ use serde_json::{Value, json};
 use super::garden::{Address, Garden};
 use super::{FIELD_MANAGER, Gardener};
 use crate::contract::records;
-use crate::framework::{ObjectKey, Writer, emit, is_conflict, new_event, redacted_error, with_timeout};
 use crate::instance::FenceError;
 use crate::providers::{ClusterContext, Health, Provider as _, ProviderError, Removal};
 

@@ -29,6 +29,7 @@ use allotment_core::providers::{
     kind_versions, max_kind_clusters,
 };
 use allotment_core::requests::{SupportedVersions, Version};
+use allotment_framework::{Env, emit_warning, error_chain};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
 use k8s_openapi::api::core::v1::Secret;
@@ -41,7 +42,6 @@ use super::{
     AdminAccess, ClusterContext, Config, ConfigSettings, Health, KIND, OfferedProfile, OfferedVersion, Offers,
     ProbeOutcome, Provider, ProviderError, Readiness, Removal,
 };
-use crate::framework::{Env, emit_warning, error_chain};
 use crate::instance::{CurrentInstance, Fence, FenceError};
 use crate::moved::cluster_id;
 use command::{Command, CommandError};

@@ -1,6 +1,7 @@
 //! The record of a kind cluster: a Secret that is written before the first command and later receives the kubeconfig.
 
 use allotment_api::names::CLUSTER_UID;
+use allotment_framework::is_conflict;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
@@ -9,7 +10,6 @@ use serde_json::json;
 
 use crate::contract::{ClusterContext, records};
 use crate::error::ProviderError;
-use crate::framework::is_conflict;
 use crate::providers::secret_ref::SecretKeyRef;
 
 const MANAGER: &str = "allot-kind";

@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use allotment_api::names::LOCAL_FINALIZER;
 use allotment_api::reasons::ClusterConditionReason;
+use allotment_framework::ObjectKey;
 use allotment_macros::async_impl;
 
 use super::{
     AdminAccess, ClusterContext, Config, Health, IsManaged, LOCAL, OfferedProfile, Offers, Provider, ProviderError,
     Removal,
 };
-use crate::framework::ObjectKey;
 use crate::runtimes::logical::LogicalRuntime;
 
 /// The traits of every local cluster.

@@ -17,6 +17,7 @@ use allotment_core::controlplanes::SecretKind;
 use allotment_core::nodes::validation::is_local;
 use allotment_core::providers::nested::{Inventory, Plan, decide};
 use allotment_core::providers::node_pool::{health_with_pool, new_pool};
+use allotment_framework::{ObjectKey, Operation, WatchOptions, with_timeout};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
 use k8s_openapi::api::core::v1::Secret;
@@ -26,9 +27,9 @@ use serde_json::json;
 use super::{
     AdminAccess, ClusterContext, Config, Health, Offers, Provider, ProviderError, Readiness, RemoteClient, Removal,
 };
+use crate::area::Registry;
 use crate::contract::records;
 use crate::controlplanes::{ControlPlaneOptions, PlaneObjects};
-use crate::framework::{ObjectKey, Operation, Registry, WatchOptions, with_timeout};
 use crate::requests::cache::RequestsCache;
 
 const MANAGER: &str = "allot-nested";

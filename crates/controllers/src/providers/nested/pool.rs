@@ -9,11 +9,11 @@ use allotment_api::requests::{Cluster, Profile};
 use allotment_core::nodes::NodeNetwork;
 use allotment_core::nodes::mounts::{self, MountReport, REPORT_KEY};
 use allotment_core::providers::node_pool::{NodesSummary, SUMMARY_KEY, desired_pool, profile_with_pool};
+use allotment_framework::{ObjectKey, Operation, is_conflict, is_not_found};
 use kube::ResourceExt;
 use serde_json::json;
 
 use super::{MANAGER, Nested, key_of, selected_runtime};
-use crate::framework::{ObjectKey, Operation, is_conflict, is_not_found};
 use crate::providers::ClusterContext;
 
 impl Nested {

@@ -2,12 +2,12 @@
 
 use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest};
 use allotment_core::access::prefix_policy::MAX_IDENTITIES_PER_TENANT;
+use allotment_framework::{FailureSignal, fixed_env};
 use http::{Method, Request, Response};
 use kube::client::Body;
 use tower::service_fn;
 
 use super::*;
-use crate::framework::{FailureSignal, fixed_env};
 use crate::requests::cache::State;
 
 /// Returns a mock server with a fixed response, and the log of its request methods.

@@ -5,9 +5,10 @@ use allotment_api::requests::{AccessRequest, ObjectRef};
 use allotment_api::tenancy::names::team_of_invited;
 use allotment_core::access::people::{holder_of, namespaces_of};
 use allotment_core::metadata::annotation;
+use allotment_framework::ObjectKey;
 
 use super::State;
-use crate::framework::{CachedVersions, ObjectKey};
+use crate::area::CachedVersions;
 
 impl State {
     /// Returns a cached AccessRequest and every object whose stale version could make the authorization refuse it.

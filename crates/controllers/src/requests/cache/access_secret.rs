@@ -5,13 +5,13 @@ use std::borrow::Cow;
 use allotment_api::names::{ENDPOINT, LIVE_IN, OIDC_SCOPES, access_secret};
 use allotment_api::requests::AccessType;
 use allotment_core::access::ObservedSecret;
+use allotment_framework::ObjectKey;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::ObjectMeta;
 use kube::{Resource, ResourceExt};
 
 use super::kubeconfig::kubeconfig_fault;
-use crate::framework::ObjectKey;
 use crate::tokens::TokenFacts;
 
 pub(crate) const OPAQUE: &str = "Opaque";

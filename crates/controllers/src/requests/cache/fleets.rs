@@ -6,9 +6,9 @@ use allotment_api::controlplanes::NestedConfig;
 use allotment_api::gardener::{self, GardenerConfig};
 use allotment_api::requests::{Cluster, ExistingConfig, FleetRelease, KindConfig, ProviderConfig};
 use allotment_core::fleet::is_member;
+use allotment_framework::{Change, ObjectKey};
 
 use super::{EXISTING, KIND, LOCAL, NESTED, Queues, State};
-use crate::framework::{Change, ObjectKey};
 
 /// A ProviderConfig kind that has `spec.release`.
 pub(crate) trait FleetConfig {

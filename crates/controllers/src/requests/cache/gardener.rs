@@ -6,10 +6,11 @@ use allotment_api::gardener::{ClusterConfig, GardenerConfig, PACKAGE};
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_core::dependents::Item;
 use allotment_core::providers::gardener::WORKERLESS_SUFFIX;
+use allotment_framework::{Change, ObjectCache, ObjectKey, Queue};
 
 use super::kinds::{link_config, provisioned_in};
 use super::{Queues, RequestsCache, State};
-use crate::framework::{Cached, Change, ObjectCache, ObjectKey, Queue};
+use crate::area::Cached;
 
 impl Cached<State> for GardenerConfig {
     fn objects(state: &mut State) -> &mut ObjectCache<Self> {

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use allotment_api::hosts::HostConfig;
 use allotment_api::requests::Cluster;
 use allotment_core::requests::Move;
+use allotment_framework::{Change, ObjectCache, ObjectKey, Queue};
 
 use super::{Queues, State};
-use crate::framework::{Cached, Change, ObjectCache, ObjectKey, Queue};
+use crate::area::Cached;
 
 impl Cached<State> for HostConfig {
     fn objects(state: &mut State) -> &mut ObjectCache<Self> {

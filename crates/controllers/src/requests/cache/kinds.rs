@@ -14,13 +14,14 @@ use allotment_core::decisions::{access_decision, request_decision};
 use allotment_core::dependents::Item;
 use allotment_core::lifetimes;
 use allotment_core::requests::{Object, ObjectKind, asks_to_delete_released, is_provisioned, same_for_provider};
+use allotment_framework::{Change, ObjectCache, ObjectKey};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
 
 use super::fleets::{self, FleetConfig};
 use super::{AccessSecret, AsConfig, Config, ConfigSettings, EXISTING, KIND, Queues, State};
-use crate::framework::{Cached, Change, ObjectCache, ObjectKey};
+use crate::area::Cached;
 
 /// Applies a change to the snapshot that decisions read.
 fn update_snapshot<K>(state: &mut State, change: &Change<K>, kind: ObjectKind, to_object: fn(Arc<K>) -> Object) {

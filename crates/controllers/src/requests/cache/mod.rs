@@ -29,14 +29,15 @@ use allotment_api::requests::{
     ExistingConfig, KindConfig, ObjectRef, ProviderConfig, Purpose, TraitEquivalence, UserBlock,
 };
 use allotment_core::requests::{QueueOrder, Rank, Snapshot, Step, schedule_with_waiting};
+use allotment_framework::{MAX_CONCURRENCY, ObjectCache, ObjectKey, Queue};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
 
 use crate::admission_check::Trust;
+use crate::area::{Cache, CacheState, DecisionLog};
 use crate::contract::records::{shoot_name_of, uid_hash};
-use crate::framework::{Cache, CacheState, DecisionLog, MAX_CONCURRENCY, ObjectCache, ObjectKey, Queue};
 pub(crate) use access_secret::{AccessSecret, OPAQUE, is_opaque};
 pub use kubeconfig::kubeconfig_fault;
 pub(crate) use placement::watch_placement;

@@ -3,12 +3,13 @@
 use allotment_api::controlplanes::NestedConfig;
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::nodes::NodePool;
+use allotment_framework::{Change, ObjectCache, ObjectKey};
 use kube::ResourceExt;
 
 use super::kinds::provisioned_in;
 use super::{NESTED, Queues, RequestsCache, State};
+use crate::area::Cached;
 use crate::contract::records::CLUSTER;
-use crate::framework::{Cached, Change, ObjectCache, ObjectKey};
 
 impl Cached<State> for NestedConfig {
     fn objects(state: &mut State) -> &mut ObjectCache<Self> {

@@ -12,12 +12,13 @@ use allotment_core::placement::{Policy, ShootEntry};
 use allotment_core::requests::Step;
 use allotment_core::tenancy::{Team, TeamKey, TeamKind};
 use allotment_core::write::{Kind, Write};
+use allotment_framework::{Change, ObjectCache, ObjectKey, WatchOptions};
 use kube::api::ObjectMeta;
 use kube::{Client, Resource};
 
 use super::{Queues, RequestsCache, State};
 use crate::admission_check::Trust;
-use crate::framework::{Cached, Change, ObjectCache, ObjectKey, Refresher, Registry, WatchOptions};
+use crate::area::{Cached, Refresher, Registry};
 
 #[derive(Debug, Default)]
 pub(super) struct Objects {

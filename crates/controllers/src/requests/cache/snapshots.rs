@@ -2,9 +2,10 @@
 
 use allotment_api::requests::ClusterSnapshot;
 use allotment_core::snapshots::volumes::{DataIndex, holding_id};
+use allotment_framework::{Change, ObjectCache, ObjectKey, Queue};
 
 use super::{Queues, State};
-use crate::framework::{Cached, Change, ObjectCache, ObjectKey, Queue};
+use crate::area::Cached;
 
 impl Cached<State> for ClusterSnapshot {
     fn objects(state: &mut State) -> &mut ObjectCache<Self> {

@@ -1,11 +1,11 @@
 //! Tests of the order of the queues, the Secret index and the marks for drift checks.
 
+use allotment_framework::FailureSignal;
 use k8s_openapi::api::core::v1::Secret;
 use kube::runtime::watcher::Event;
 use serde_json::json;
 
 use super::*;
-use crate::framework::FailureSignal;
 
 fn cache() -> RequestsCache {
     RequestsCache::new(State::new(Duration::from_secs(1800)), FailureSignal::default())

@@ -2,9 +2,10 @@
 
 use allotment_api::requests::{AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, Purpose};
 use allotment_core::write::{Kind, Write};
+use allotment_framework::Operation;
 
 use super::State;
-use crate::framework::{Executor, Operation};
+use crate::area::Executor;
 
 impl Executor<State> {
     /// Applies a planned write. Returns whether the cache reflects it, like [`Executor::write`].

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 
+use allotment_framework::ObjectKey;
 use allotment_machinery::sync::IgnorePoison;
-
-use crate::framework::ObjectKey;
 
 /// The waiting requests. The value is true if a request is excluded from batching because its write failed.
 #[derive(Debug, Default)]

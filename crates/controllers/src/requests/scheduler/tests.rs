@@ -8,6 +8,7 @@ use allotment_api::placement::Seed;
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest, Purpose};
 use allotment_api::tenancy::{Project, SeedBinding};
 use allotment_core::write::merge_apply;
+use allotment_framework::FailureSignal;
 use allotment_machinery::env::{Clock, Entropy};
 use allotment_machinery::sync::IgnorePoison;
 use http::{Method, Request, Response};
@@ -20,8 +21,8 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use super::*;
+use crate::area::Cached;
 use crate::contract::records::shoot_name_of;
-use crate::framework::{Cached, FailureSignal};
 
 #[derive(Debug, Default)]
 struct Deterministic(Mutex<u8>);

@@ -8,9 +8,9 @@ use allotment_core::metadata::is_forced;
 use allotment_core::requests::Filling;
 use allotment_core::snapshots::Stored;
 use allotment_core::snapshots::volumes::{DataIndex, Presence, is_needed, with_data, without_data};
+use allotment_framework::{ObjectKey, without_worker};
 
 use super::SnapshotController;
-use crate::framework::{ObjectKey, without_worker};
 use crate::requests::snapshot_volumes::VolumeStep;
 use crate::runtimes::logical::SnapshotRequest;
 

@@ -5,13 +5,14 @@ use std::convert::identity;
 use std::sync::Arc;
 
 use allotment_api::controlplanes::names::{CONTROL_PLANE_NAME_LABEL, CONTROL_PLANE_UID_LABEL};
+use allotment_framework::{Change, ObjectCache, ObjectKey, WatchOptions};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Service};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::{Resource, ResourceExt as _};
 
+use crate::area::{Cache, CacheState, Cached, Registry};
 use crate::controlplanes::Notifier;
-use crate::framework::{Cache, CacheState, Cached, Change, ObjectCache, ObjectKey, Registry, WatchOptions};
 
 #[derive(Debug, Default)]
 pub(super) struct State {

@@ -10,6 +10,7 @@ use allotment_api::controlplanes::names::CONTROL_PLANE_UID_LABEL;
 use allotment_api::reasons::ControlPlaneReason;
 use allotment_core::controlplanes::kubernetes::Observed;
 use allotment_core::controlplanes::{ControlPlane, Problem};
+use allotment_framework::{ObjectKey, Operation, is_not_found, with_timeout};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::{Api, Client, Resource, ResourceExt as _};
@@ -17,8 +18,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::cache::State;
+use crate::area::{Cache, Cached};
 use crate::controlplanes::RuntimeError;
-use crate::framework::{Cache, Cached, ObjectKey, Operation, is_not_found, with_timeout};
 
 const FIELD_MANAGER: &str = "allot-kubernetes-runtime";
 

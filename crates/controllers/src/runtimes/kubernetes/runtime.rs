@@ -20,10 +20,10 @@ use kube::{Client, ResourceExt as _};
 use super::cache::{self, State};
 use super::etcd::EtcdChecks;
 use super::objects::Objects;
+use crate::area::{Cache, Registry};
 use crate::controlplanes::{
     ControlPlaneOptions, DesiredWorkload, NodeRuntime, Notifier, Progress, Runtime, RuntimeError,
 };
-use crate::framework::{Cache, Registry};
 
 /// Runs control planes on the cluster that the controllers are connected to.
 pub(crate) struct KubernetesRuntime {

@@ -33,6 +33,7 @@ use allotment_core::loaded_images::LOADED_IMAGES;
 use allotment_core::providers::{Health, Removal};
 use allotment_core::requests::{copied_snapshot, is_provisioned};
 use allotment_core::snapshots::signatures::signature_of;
+use allotment_framework::{Env, ObjectKey, Operation, get_for_reading, is_conflict, with_timeout, without_worker};
 use allotment_pki::KeySource;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{ListParams, Patch, PatchParams, Request};
@@ -40,7 +41,6 @@ use kube::{Api, Client, ResourceExt};
 
 use crate::contract::{AdminAccess, ClusterContext, IsManaged, records};
 use crate::error::ProviderError;
-use crate::framework::{Env, ObjectKey, Operation, get_for_reading, is_conflict, with_timeout, without_worker};
 use crate::moved::has_cluster_id;
 
 pub use nested::NestedLogicalRuntime;

@@ -14,6 +14,7 @@ use allotment_core::controlplanes::{
     ControlPlane, LogicalSettings, Network, Problem, Readiness, SecretKind, Secrets, WorkloadState,
 };
 use allotment_core::quota::FULL_PERCENT;
+use allotment_framework::{ObjectKey, without_worker};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
 use allotment_pki::{
@@ -27,7 +28,6 @@ use super::nested_orphans::{self, PendingRecords, SeedRecords};
 use super::tenants::{NestedServer, NestedTenants};
 use crate::contract::records;
 use crate::controlplanes::{DesiredWorkload, Notifier, Progress, Runtime, RuntimeError};
-use crate::framework::{ObjectKey, without_worker};
 use crate::providers::kubeconfig::UntrustedKubeconfig;
 
 /// How often the runtime checks the store's health and the usage of each control plane.

@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::controlplanes::names::CLUSTER_NAME_LABEL;
+use allotment_framework::{ObjectKey, Synced, Writer, is_conflict, run_watch};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_pki::CertificatePair;
 use k8s_openapi::ByteString;
@@ -24,7 +25,6 @@ use super::record::{TENANT, VERSION};
 use super::{MANAGER, NestedTenants, PLANES_NAMESPACE};
 use crate::contract::records::{self, entry};
 use crate::controlplanes::{Notifier, RuntimeError};
-use crate::framework::{ObjectKey, Synced, Writer, is_conflict, run_watch};
 
 /// The label of every record, and its annotation with the `namespace/name` of the former NestedControlPlane.
 pub(super) const ORPHAN: &str = "controlplane.allotment.dev/orphan";

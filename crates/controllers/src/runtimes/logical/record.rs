@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use allotment_api::names::CLUSTER_UID;
+use allotment_framework::{Env, ObjectKey, decode_metadata};
 use allotment_machinery::json::scan;
 use allotment_pki::{CertificateAuthority, KeySource, PkiError, PrivateKey};
 use k8s_openapi::ByteString;
@@ -12,7 +13,6 @@ use kube::api::ObjectMeta;
 use super::Tenant;
 use crate::contract::{ClusterContext, records};
 use crate::error::ProviderError;
-use crate::framework::{Env, ObjectKey, decode_metadata};
 
 /// The namespace for all Secrets that hold or can issue admin credentials.
 pub const PLANES_NAMESPACE: &str = "allot-planes";

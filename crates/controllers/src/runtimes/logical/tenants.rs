@@ -2,12 +2,12 @@
 
 use std::fmt::Debug;
 
+use allotment_framework::ObjectKey;
 use allotment_pki::{CaBundle, CertificateAuthority, CertificatePair, PrivateKey, ServiceAccountKeys};
 use async_trait::async_trait;
 
 use super::snapshots::Snapshots;
 use crate::contract::Endpoint;
-use crate::framework::ObjectKey;
 
 /// The identity and keys of a logical control plane.
 #[derive(Clone)]

@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use allotment_apiserver::auth::{GROUP_AUTHENTICATED, GROUP_MASTERS, UserInfo};
-use allotment_controllers::framework::{Env, Tasks};
 use allotment_controllers::providers::kind::NoPrograms;
 use allotment_controllers::{Controllers, Settings};
+use allotment_framework::{Env, Tasks};
 use allotment_landscape::{Config, Landscape, client_of};
 use allotment_machinery::env::{Clock, Entropy};
 use allotment_machinery::json;

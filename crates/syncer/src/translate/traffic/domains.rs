@@ -26,8 +26,8 @@
 //! `settings::traffic` keeps the domains of different teams from overlapping.
 
 use allotment_api::hosts::{Freedom, Need, SOURCE_HOST_NAMES, is_within};
-use allotment_controllers::framework::ObjectKey;
 use allotment_controllers::providers::host_name;
+use allotment_framework::ObjectKey;
 use allotment_machinery::field::Path;
 use allotment_workloads::{Kind, Object};
 

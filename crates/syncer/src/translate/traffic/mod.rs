@@ -21,8 +21,8 @@ pub(crate) mod visits;
 use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::hosts::Need;
-use allotment_controllers::framework::ObjectKey;
 use allotment_fields::Fields as _;
+use allotment_framework::ObjectKey;
 use allotment_machinery::field::Path;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Kind, Object};

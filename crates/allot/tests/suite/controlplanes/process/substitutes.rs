@@ -7,7 +7,7 @@ use allotment_api::controlplanes::ComponentKind::{self, ApiServer, ControllerMan
 use allotment_api::controlplanes::{CommonStatus, RuntimeKind};
 use allotment_api::requests::ClusterProvider;
 use allotment_controllers::controlplanes::transfer::{Location, Migration};
-use allotment_controllers::framework::ObjectKey;
+use allotment_framework::ObjectKey;
 use allotment_testutil::polling::eventually_within;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Secret, ServiceAccount};
 use k8s_openapi::api::rbac::v1::ClusterRole;

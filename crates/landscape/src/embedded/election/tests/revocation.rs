@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use allotment_api::names::DRIFT_CHECK;
-use allotment_controllers::framework::Tasks;
+use allotment_framework::Tasks;
 use allotment_store::Memory;
 use kube::Client;
 use kube::client::Body;

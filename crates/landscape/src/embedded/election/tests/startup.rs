@@ -2,7 +2,7 @@
 
 use std::pin::pin;
 
-use allotment_controllers::framework::ObjectKey;
+use allotment_framework::ObjectKey;
 use allotment_pki::login::block_name;
 
 use super::*;
