@@ -219,6 +219,9 @@ const ACYCLIC: &[&str] = &[
     "workloads",
 ];
 
+/// The modules of `client` that sort the others by topic. Topics use each other, but their modules form no cycle.
+const CLIENT_GROUPS: &[&str] = &["access", "calls", "catalog", "clusters", "snapshots", "teams"];
+
 /// Fails with one line per violation.
 pub(crate) fn check() -> Result<()> {
     let members = members()?;
@@ -248,7 +251,8 @@ pub(crate) fn check() -> Result<()> {
         }
     }
     for name in ACYCLIC {
-        let modules = cycles::find(&root().join("crates").join(name).join("src"))?;
+        let groups = if *name == "client" { CLIENT_GROUPS } else { &[] };
+        let modules = cycles::find(&root().join("crates").join(name).join("src"), groups)?;
         if !modules.is_empty() {
             violations.push(format!("crates/{name} has an import cycle between the modules {}", modules.join(", ")));
         }

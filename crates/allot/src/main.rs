@@ -6,7 +6,7 @@ mod output;
 
 use std::process::ExitCode;
 
-use allotment_client::errors;
+use allotment_client::calls::errors;
 use allotment_server::memory::limit_arenas;
 use allotment_system::exit::{Code, Failure};
 use allotment_system::{color, terminal};

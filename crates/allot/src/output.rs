@@ -1,7 +1,7 @@
 //! Prints objects in the selected format. Data goes to stdout, and everything else goes to stderr.
 
-use allotment_client::errors;
-use allotment_client::kubeconfig_file::protect_stdout;
+use allotment_client::access::kubeconfig_file::protect_stdout;
+use allotment_client::calls::errors;
 use allotment_system::exit::{Failure, Outcome};
 use allotment_system::terminal::with_target_flags;
 use allotment_views::format::ordered;

@@ -3,9 +3,10 @@
 use allotment_api::tenancy::{Project, ProjectGroup};
 use allotment_api::traits::KNOWN_TRAITS;
 
+use crate::calls::nouns::Noun;
+use crate::clusters::offers;
 use crate::connection::{self, PlatformClient, Target};
-use crate::nouns::Noun;
-use crate::{offers, teams};
+use crate::teams::team_list;
 
 /// The set of values that an argument takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,8 +58,8 @@ impl Query {
             (Ok(names), _) => return Ok(names.into_iter().map(|(_, name)| name).collect()),
             // A tenant cannot list these kinds, but knows its own objects.
             (Err(_), "namespace") => return Ok(vec![platform.namespace.clone()]),
-            (Err(_), "team") => teams::list::<Project>(platform).await?,
-            (Err(_), "projectgroup") => teams::list::<ProjectGroup>(platform).await?,
+            (Err(_), "team") => team_list::list::<Project>(platform).await?,
+            (Err(_), "projectgroup") => team_list::list::<ProjectGroup>(platform).await?,
             (Err(error), _) => return Err(error.into()),
         };
         Ok(teams.into_iter().map(|team| team.name).collect())

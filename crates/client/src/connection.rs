@@ -21,7 +21,7 @@ use anyhow::anyhow;
 use futures::future::LocalBoxFuture;
 use http::response::Parts;
 
-use crate::errors::{is_about_certificate, request_error, root_cause};
+use crate::calls::errors::{is_about_certificate, request_error, root_cause};
 
 pub use discovery::{
     CONTEXT_PREFIX, Discovered, current_cluster, discover, discover_strictly, is_platform, selected_daemon,

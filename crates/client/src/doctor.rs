@@ -21,10 +21,11 @@ use jiff::Timestamp;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
+use crate::calls::errors;
+use crate::calls::listing::{self, ListError};
 use crate::connection::{self, Discovered, PlatformClient, Target};
-use crate::listing::{self, ListError};
+use crate::hosts;
 use crate::overview::read_storage;
-use crate::{errors, hosts};
 
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(10);
 const WAIT_FOR_HOSTS: &str = "wait with `allot get hosts --watch`";

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::dry_run::manifest_of;
+use crate::calls::dry_run::manifest_of;
 
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 

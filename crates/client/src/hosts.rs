@@ -27,11 +27,11 @@ use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
+use crate::calls::errors;
+use crate::calls::listing::{self, ListError, NotServed, PAGE_SIZE};
+use crate::calls::reader::Reader;
+use crate::calls::scope::Scope;
 use crate::connection::PlatformClient;
-use crate::errors;
-use crate::listing::{self, ListError, NotServed, PAGE_SIZE};
-use crate::reader::Reader;
-use crate::scope::Scope;
 
 pub use add::{Added, Addition, Settings, Source};
 pub use drain::{drain, set_cordoned, snapshots_on, start_drain};

@@ -15,9 +15,10 @@ use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use kube::core::PartialObjectMeta;
 use kube::{Api, Client, Resource, ResourceExt};
 
+use crate::calls::errors;
+use crate::calls::listing::{self, ListError, ListItem, ListScope};
 use crate::connection::PlatformClient;
-use crate::listing::{self, ListError, ListItem, ListScope};
-use crate::{errors, hosts};
+use crate::hosts;
 
 /// Reads the report from `/usage`, or from its ConfigMap in external mode. Returns `None` if the user cannot read it.
 pub fn read_storage(client: &Client) -> LocalBoxFuture<'_, anyhow::Result<Option<UsageReport>>> {

@@ -12,9 +12,11 @@ use std::time::Duration;
 
 use allotment_api::hosts::HostDrain;
 use allotment_api::requests::{AccessRequest, ClusterSnapshot};
-use allotment_client::changes::Change;
-use allotment_client::scope::Scope;
-use allotment_client::{deletion, hosts, sharing};
+use allotment_client::access::sharing;
+use allotment_client::calls::scope::Scope;
+use allotment_client::clusters::changes::Change;
+use allotment_client::clusters::deletion;
+use allotment_client::hosts;
 use kube::ResourceExt as _;
 
 pub use self::form::Form;

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use allotment_api::controlplanes::NestedControlPlane;
-use allotment_client::certificates::read_certificates;
+use allotment_client::clusters::certificates::read_certificates;
 use allotment_core::write::ObjectKey;
 use allotment_machinery::sync::IgnorePoison as _;
 use jiff::Timestamp;

@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use allotment_api::requests::{AccessSubject, ClusterRequest, SubjectKind};
 use allotment_api::tenancy::Project;
+use allotment_client::access::own_access::{self, OwnAccess};
 use allotment_client::connection::PlatformClient;
-use allotment_client::own_access::{self, OwnAccess};
-use allotment_client::teams;
+use allotment_client::teams::team_list;
 use allotment_machinery::names::dns1123_label;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_system::env;
@@ -131,9 +131,9 @@ impl Context {
     /// Returns the team that has a namespace, if the user can read it.
     pub(crate) async fn team_in(&self, namespace: &str) -> Option<Project> {
         let Ok(all) = self.list_all::<Project>().await else {
-            return teams::of_namespace(&self.platform, namespace).await;
+            return team_list::of_namespace(&self.platform, namespace).await;
         };
-        all.iter().find(|project| allotment_client::teams::namespace_of(project) == namespace).cloned()
+        all.iter().find(|project| allotment_client::teams::team_list::namespace_of(project) == namespace).cloned()
     }
 
     /// Returns all objects of a kind. If that is forbidden, returns those in the namespaces that the user can read.

@@ -214,7 +214,7 @@ impl Audience {
             Audience::GlobalReaders(kind) => return Ok(probe(client, *kind, None).await?.is_some()),
             Audience::Members => {
                 let reads_all = probe(client, ApiResource::erase::<Project>, None).await?.is_some();
-                return Ok(reads_all || allotment_client::teams::is_member(client).await?);
+                return Ok(reads_all || allotment_client::teams::team_list::is_member(client).await?);
             }
             Audience::Readers(kind) => (std::slice::from_ref(kind), 0),
             Audience::Owners(kinds) => (*kinds, 1),

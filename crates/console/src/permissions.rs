@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use allotment_api::names::GROUP;
 use allotment_api::tenancy::names::MANAGE_OWN;
-use allotment_client::rules;
+use allotment_client::calls::rules;
 use allotment_machinery::sync::IgnorePoison as _;
 use k8s_openapi::api::authorization::v1::SubjectRulesReviewStatus;
 use kube::Client;

@@ -7,11 +7,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_api::tenancy::login::{AccessName, LoginInfo, PersonalAccess};
+use allotment_client::access::login_server::LoginServer;
+use allotment_client::access::roles;
+use allotment_client::clusters::pods::Pods;
 use allotment_client::connection::PlatformClient;
 use allotment_client::login::login_command;
-use allotment_client::login_server::LoginServer;
-use allotment_client::pods::Pods;
-use allotment_client::roles;
 use allotment_core::write::ObjectKey;
 use allotment_machinery::sync::IgnorePoison as _;
 use tokio::time::{Instant, timeout};

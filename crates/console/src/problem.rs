@@ -1,6 +1,6 @@
 //! The reasons why a view, a part of it or an action is not available.
 
-use allotment_client::errors;
+use allotment_client::calls::errors;
 use http::StatusCode;
 use maud::{Markup, Render, html};
 

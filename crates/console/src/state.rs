@@ -4,8 +4,8 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use allotment_client::calls::dry_run::DryRun;
 use allotment_client::connection::PlatformClient;
-use allotment_client::dry_run::DryRun;
 use k8s_openapi::api::authentication::v1::{SelfSubjectReview, UserInfo};
 use kube::Api;
 use kube::api::PostParams;

@@ -12,26 +12,42 @@ use anyhow::Result;
 type Imports = BTreeMap<String, BTreeSet<String>>;
 
 /// Returns the top-level modules under the directory `source` that are part of a cycle.
-pub(super) fn find(source: &Path) -> Result<Vec<String>> {
+///
+/// The `groups` are top-level modules that only sort others by topic, so their children take their place.
+pub(super) fn find(source: &Path, groups: &[&str]) -> Result<Vec<String>> {
     let mut imports = Imports::new();
-    read_dir(source, &[], &mut imports)?;
+    read_dir(source, &[], groups, &mut imports)?;
     Ok(in_cycles(&imports))
 }
 
-fn read_dir(dir: &Path, parents: &[String], imports: &mut Imports) -> Result<()> {
+fn read_dir(dir: &Path, parents: &[String], groups: &[&str], imports: &mut Imports) -> Result<()> {
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
         let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-        let module: Vec<String> = parents.iter().cloned().chain((name != "mod").then_some(name)).collect();
+        let is_group = parents.is_empty() && groups.contains(&name.as_str());
+        let mut module = parents.to_vec();
+        if name != "mod" && !is_group {
+            module.push(name);
+        }
+
+        let is_source = path.extension().is_some_and(|extension| extension == "rs") && !path.ends_with("tests.rs");
         if path.is_dir() {
-            read_dir(&path, &module, imports)?;
-        } else if path.extension().is_some_and(|extension| extension == "rs") && !path.ends_with("tests.rs") {
-            let names = imported(&std::fs::read_to_string(&path)?, module.len());
+            read_dir(&path, &module, groups, imports)?;
+        } else if is_source && !module.is_empty() {
+            let text = without_groups(std::fs::read_to_string(&path)?, groups);
+            let names = imported(&text, module.len());
             let others = names.into_iter().filter(|name| *name != module[0]);
             imports.entry(module[0].clone()).or_default().extend(others);
         }
     }
     Ok(())
+}
+
+fn without_groups(mut text: String, groups: &[&str]) -> String {
+    for group in groups {
+        text = text.replace(&format!("crate::{group}::"), "crate::");
+    }
+    text
 }
 
 /// Returns the names that a file takes from the crate's root, which is `depth` modules above it.
@@ -86,5 +102,11 @@ mod tests {
         ];
         let imports = files.map(|(name, depth, text)| (name.to_owned(), imported(text, depth)));
         assert_eq!(in_cycles(&imports.into()), ["a", "b", "c"]);
+    }
+
+    #[test]
+    fn sees_the_modules_of_a_group() {
+        let text = without_groups("use crate::teams::{blocks, members};".to_owned(), &["teams"]);
+        assert_eq!(Vec::from_iter(imported(&text, 1)), ["", "blocks", "members"]);
     }
 }

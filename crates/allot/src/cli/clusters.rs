@@ -4,10 +4,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use allotment_api::requests::ObjectRef;
-use allotment_client::lifetimes;
-use allotment_client::role_access::{Ttl, parse_ttl};
-use allotment_client::roles::Role;
-use allotment_client::snapshots::parse_reference;
+use allotment_client::access::role_access::{Ttl, parse_ttl};
+use allotment_client::access::roles::Role;
+use allotment_client::clusters::lifetimes;
+use allotment_client::snapshots::snapshot_objects::parse_reference;
 use allotment_core::nodes::MAX_LOCAL_NODES;
 use allotment_system::duration;
 use clap::{Args, Subcommand};
@@ -266,7 +266,7 @@ pub(crate) struct ShareCluster {
     #[command(flatten)]
     pub(crate) object: ObjectArgs,
     /// A teammate if you are logged in, or else any name or email address for a kubeconfig file that you send
-    #[arg(long = "with", value_name = "PERSON", value_parser = allotment_client::person::parse)]
+    #[arg(long = "with", value_name = "PERSON", value_parser = allotment_client::access::person::parse)]
     #[arg(required_unless_present_any = ["user", "group"], conflicts_with_all = ["user", "group"])]
     pub(crate) person: Option<String>,
     #[command(flatten)]

@@ -4,9 +4,9 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::LazyLock;
 
+use allotment_client::calls::nouns::Noun;
 use allotment_client::completion::{Query, Source};
 use allotment_client::connection::Target;
-use allotment_client::nouns::Noun;
 use allotment_system::shell;
 use clap::{Command, CommandFactory as _};
 use clap_complete::Shell;

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use allotment_client::role_access::{Ttl, parse_ttl};
-use allotment_client::roles::Role;
+use allotment_client::access::role_access::{Ttl, parse_ttl};
+use allotment_client::access::roles::Role;
 use allotment_system::duration;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};

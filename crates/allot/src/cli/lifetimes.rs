@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
-use allotment_client::lifetimes;
+use allotment_client::clusters::lifetimes;
 use clap::{Args, Subcommand};
 
 use super::headings::GroupOptions as _;

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use allotment_client::nouns::Noun;
+use allotment_client::calls::nouns::Noun;
 use allotment_processes::control_planes::substitute_flags::KUBERNETES_VERSION;
 use clap::error::{ContextKind, ContextValue};
 use clap::{ArgMatches, Args as _, Command, CommandFactory as _, FromArgMatches as _, Subcommand as _};

@@ -1,6 +1,6 @@
 //! Arguments of `get`, `explain` and `delete` for the kinds that have no command of their own.
 
-use allotment_client::nouns::Noun;
+use allotment_client::calls::nouns::Noun;
 use clap::error::ErrorKind;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Subcommand};
 

@@ -1,7 +1,7 @@
 //! Arguments of `sleep cluster` and `wake cluster`, and those of `create cluster` for the sleep.
 
 use allotment_api::requests::SleepSettings;
-use allotment_client::lifetimes;
+use allotment_client::clusters::lifetimes;
 use clap::{Args, Subcommand};
 
 use super::ChangedCluster;

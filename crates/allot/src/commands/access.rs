@@ -5,14 +5,14 @@
 
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{AccessRequest, ClusterRequest};
-use allotment_client::access::{
+use allotment_client::access::credentials::{
     cluster_kubeconfig, fetch_secret, is_oidc, issued_kubeconfig, plugin, wait_for_decision,
 };
+use allotment_client::access::merge;
+use allotment_client::calls::errors;
+use allotment_client::calls::scope::Scope;
 use allotment_client::connection::{PlatformClient, Target};
-use allotment_client::errors;
-use allotment_client::merge;
-use allotment_client::offboarding::replace_access;
-use allotment_client::scope::Scope;
+use allotment_client::teams::offboarding::replace_access;
 use allotment_system::exit::{Code, Failure, Outcome};
 use anyhow::anyhow;
 use k8s_openapi::api::core::v1::Secret;
@@ -57,8 +57,9 @@ pub(crate) async fn run(target: &Target, arguments: Access) -> Outcome {
     let denied = request.status.as_ref().is_some_and(|status| status.status == Some(Verdict::Denied));
     let code = if denied && arguments.waiting.wait { Code::Denied } else { Code::Failed };
     let secret = fetch_secret(&platform, &request, &namespace).await.map_err(|error| Failure { code, error })?;
-    if let Ok(server) = allotment_client::access::text(&secret, allotment_api::names::access_secret::HOST) {
-        allotment_client::own_access::check_reachable(&platform.server, &server)?;
+    if let Ok(server) = allotment_client::access::credentials::text(&secret, allotment_api::names::access_secret::HOST)
+    {
+        allotment_client::access::own_access::check_reachable(&platform.server, &server)?;
     }
     let text = kubeconfig(&platform, &arguments, &namespace, &secret)?;
     if arguments.merge {

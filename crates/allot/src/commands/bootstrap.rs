@@ -26,9 +26,9 @@ use std::time::Duration;
 
 use allotment_api::reasons::{ClusterConditionReason, ConditionType, Verdict};
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest};
+use allotment_client::calls::errors;
+use allotment_client::clusters::request_status;
 use allotment_client::connection::{self, Target};
-use allotment_client::errors;
-use allotment_client::request_status;
 use allotment_core::conditions;
 use allotment_framework::FailureSignal;
 use allotment_processes::control_planes::handover;

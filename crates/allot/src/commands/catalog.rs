@@ -5,11 +5,11 @@ mod expiring;
 
 use std::collections::BTreeMap;
 
-use allotment_client::catalog::find_parent;
+use allotment_client::catalog::profile_files::{self, Kind};
+use allotment_client::catalog::profile_validation::{self, Finding, Level, MergedProfile, Operation, Validation};
+use allotment_client::catalog::profiles::find_parent;
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::manifests;
-use allotment_client::profile_files::{self, Kind};
-use allotment_client::profile_validation::{self, Finding, Level, MergedProfile, Operation, Validation};
 use allotment_machinery::json::Value;
 use allotment_machinery::yaml;
 use allotment_server::env::system_env;

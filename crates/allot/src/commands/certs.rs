@@ -4,10 +4,10 @@ mod rotate;
 
 use allotment_api::controlplanes::{NestedControlPlane, names};
 use allotment_api::reasons::{ConditionType, ControlPlaneReason as Reason};
-use allotment_client::certificates::{self, SecretSummary};
+use allotment_client::calls::listing;
+use allotment_client::clusters::certificates::{self, SecretSummary};
+use allotment_client::clusters::control_planes::get_control_plane;
 use allotment_client::connection::{PlatformClient, Target};
-use allotment_client::control_planes::get_control_plane;
-use allotment_client::listing;
 use allotment_system::exit::Outcome;
 use allotment_views::control_plane::condition;
 use allotment_views::format::age;

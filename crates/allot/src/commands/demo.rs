@@ -10,8 +10,9 @@ use std::time::Duration;
 use allotment_api::names::access_secret;
 use allotment_api::reasons::{ConditionType, Verdict};
 use allotment_api::requests::{AccessRequest, ClusterRequest, ClusterRequestSpec};
-use allotment_client::wait::{self, WaitStatus};
-use allotment_client::{access, connection};
+use allotment_client::access::credentials;
+use allotment_client::calls::wait::{self, WaitStatus};
+use allotment_client::connection;
 use allotment_framework::{FailureSignal, watch_object};
 use allotment_server::embedded::{Options, PlatformServer};
 use allotment_server::fatal::run_supervised;
@@ -183,7 +184,7 @@ async fn use_cluster(client: &Client, steps: &mut Steps) -> Outcome {
     let secret = Api::<Secret>::namespaced(client.clone(), NAMESPACE).get(&secret).await?;
     steps.done("granted: a Secret holds a kubeconfig with exactly those permissions");
 
-    let text = access::text(&secret, access_secret::KUBECONFIG)?;
+    let text = credentials::text(&secret, access_secret::KUBECONFIG)?;
     let cluster_client = connection::from_text(&text)?;
     let namespaces = Api::<Namespace>::all(cluster_client.clone()).list(&ListParams::default()).await?;
     steps.done("listed the namespaces of the new cluster with that kubeconfig:");

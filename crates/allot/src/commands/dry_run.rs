@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use allotment_client::calls::dry_run::{DryRun, ask_for_all_findings, collect_into};
 use allotment_client::connection::{PlatformClient, Target};
-use allotment_client::dry_run::{DryRun, ask_for_all_findings, collect_into};
 use allotment_client::hosts;
 use allotment_system::exit::Outcome;
 use allotment_views::host::HostDetails;

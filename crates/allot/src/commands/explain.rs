@@ -7,12 +7,13 @@ pub(crate) mod profile;
 pub(crate) mod shoot;
 
 use allotment_api::requests::{ClusterRequest, ClusterRequestGrant};
-use allotment_client::clusters::list_sleep_defaults;
+use allotment_client::calls::dry_run::complete_findings;
+use allotment_client::calls::errors;
+use allotment_client::calls::scope::Scope;
+use allotment_client::calls::wait::STARTUP_TIMEOUT;
+use allotment_client::clusters::summaries::list_sleep_defaults;
 use allotment_client::connection::{PlatformClient, Target};
-use allotment_client::dry_run::complete_findings;
-use allotment_client::scope::Scope;
-use allotment_client::wait::STARTUP_TIMEOUT;
-use allotment_client::{errors, hosts};
+use allotment_client::hosts;
 use allotment_system::exit::Outcome;
 use allotment_views::request::{GrantLookup, as_text, as_value};
 use anyhow::anyhow;

@@ -4,12 +4,12 @@ pub(super) mod local_host;
 mod nearby_host;
 mod recovery;
 
+use allotment_client::calls::scope::Scope;
+use allotment_client::calls::wait::STARTUP_TIMEOUT;
+use allotment_client::catalog::locations;
+use allotment_client::clusters::local_nodes::registry;
 use allotment_client::connection::{self, Target};
 use allotment_client::hosts::{self, Added, Addition, HostTarget, MANIFESTS, Settings, Source, Traffic, opening};
-use allotment_client::local_nodes::registry;
-use allotment_client::locations;
-use allotment_client::scope::Scope;
-use allotment_client::wait::STARTUP_TIMEOUT;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::signal::stop_signal;
 use allotment_views::host::{self, ADD_HOST, HostSummary};

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::requests::{Cluster, ClusterRequest};
+use allotment_client::calls::errors;
+use allotment_client::calls::wait::with_timeout;
+use allotment_client::clusters::{loaded_images, request_status};
 use allotment_client::connection::{self, PlatformClient, Target};
-use allotment_client::wait::with_timeout;
-use allotment_client::{errors, loaded_images, request_status};
 use allotment_core::loaded_images::{ImageName, LOADED_IMAGES, hash_of};
 use allotment_core::nodes::image_catalog::{Entry, ImageCatalog};
 use allotment_core::nodes::image_users::{ImageUser, find_users};

@@ -1,10 +1,12 @@
 //! `allot login`, `allot logout` and `allot whoami`.
 
 use allotment_api::tenancy::Project;
+use allotment_client::access::merge;
+use allotment_client::access::sign_in;
+use allotment_client::calls::errors;
 use allotment_client::connection::{self, Target};
 use allotment_client::login::{Login, Method, SignIn};
-use allotment_client::sign_in;
-use allotment_client::{errors, merge, teams};
+use allotment_client::teams::team_list;
 use allotment_machinery::printable::sanitize;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::shell::quote_path;
@@ -70,7 +72,7 @@ pub(super) async fn whoami(target: &Target, arguments: cli::Whoami) -> Outcome {
     let user = sign_in::whoami(&platform).await?;
     let name = user.username.unwrap_or_default();
     let groups = user.groups.unwrap_or_default();
-    let teams: Vec<_> = teams::list_own::<Project>(&platform).await?.into_iter().map(|team| team.name).collect();
+    let teams: Vec<_> = team_list::list_own::<Project>(&platform).await?.into_iter().map(|team| team.name).collect();
     let result = json!({
         "user": name, "groups": groups, "teams": teams, "platform": platform.server, "namespace": platform.namespace,
         "kubeconfig": platform.kubeconfig,

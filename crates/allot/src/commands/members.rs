@@ -7,12 +7,14 @@ use allotment_api::requests::{AccessSubject, SubjectKind};
 use allotment_api::tenancy::TeamQuota;
 use allotment_api::tenancy::login::LoginInfo;
 use allotment_api::tenancy::names::team_of_invited;
+use allotment_client::access::sign_in::login_info;
+use allotment_client::calls::errors;
+use allotment_client::clusters::offers;
 use allotment_client::connection::{self, PlatformClient, Target};
 use allotment_client::hosts::opening::Opening;
 use allotment_client::login::login_command;
-use allotment_client::members::{Invited, Team};
-use allotment_client::sign_in::login_info;
-use allotment_client::{blocks, errors, offers, teams};
+use allotment_client::teams::members::{Invited, Team};
+use allotment_client::teams::{blocks, team_list};
 use allotment_core::lifetimes;
 use allotment_machinery::printable::sanitize;
 use allotment_system::exit::{Code, Failure, Outcome};
@@ -157,7 +159,7 @@ async fn set(team: &Team<'_>, settings: &TeamSettings) -> Outcome {
     let project = if patch.is_empty() { team.get().await? } else { team.update(|_| Ok(json!(patch))).await? };
     let stored = &project.spec;
     if let Some(purpose) = &stored.default_purpose {
-        warn_if_unavailable(team.platform, &teams::namespace_of(&project), purpose).await;
+        warn_if_unavailable(team.platform, &team_list::namespace_of(&project), purpose).await;
     }
     let [purpose, timeout] = [&stored.default_purpose, &stored.sign_in_timeout]
         .map(|setting| sanitize(setting.as_deref().unwrap_or("the platform's default")));

@@ -49,9 +49,9 @@ mod version;
 
 use std::time::Duration;
 
+use allotment_client::calls::wait::with_timeout;
+use allotment_client::calls::watch::{self, Output};
 use allotment_client::connection::Target;
-use allotment_client::wait::with_timeout;
-use allotment_client::watch::{self, Output};
 use allotment_core::catalog::PrivateKind;
 use allotment_core::tenancy::TeamKind;
 use allotment_processes::control_planes::relay;

@@ -1,8 +1,9 @@
 //! `allot get`, `explain` and `delete` for the kinds that have no command of their own.
 
 use allotment_api::tenancy::{Project, ProjectGroup};
+use allotment_client::catalog::placement;
 use allotment_client::connection::{self, Target};
-use allotment_client::{placement, teams};
+use allotment_client::teams::team_list;
 use allotment_system::exit::Outcome;
 
 use crate::cli::{ByNoun, DeleteObjects, ExplainObject, GetObjects};
@@ -45,8 +46,8 @@ pub(super) async fn delete(target: &Target, command: ByNoun<DeleteObjects>) -> O
     let flag = namespace.as_ref().map(|name| format!(" -n {name}")).unwrap_or_default();
     for name in &arguments.names {
         match noun.singular {
-            "team" => teams::check_empty::<Project>(&platform, name).await?,
-            "projectgroup" => teams::check_empty::<ProjectGroup>(&platform, name).await?,
+            "team" => team_list::check_empty::<Project>(&platform, name).await?,
+            "projectgroup" => team_list::check_empty::<ProjectGroup>(&platform, name).await?,
             _ => {}
         }
         let object = format!("{} {name}", noun.singular);

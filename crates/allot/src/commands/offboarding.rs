@@ -2,10 +2,11 @@
 
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::requests::{AccessSubject, SubjectKind};
+use allotment_client::calls::errors;
 use allotment_client::connection::{self, PlatformClient, Target};
-use allotment_client::members::{Team, complete_name};
-use allotment_client::offboarding::{Leftover, Plan};
-use allotment_client::{blocks, errors};
+use allotment_client::teams::blocks;
+use allotment_client::teams::members::{Team, complete_name};
+use allotment_client::teams::offboarding::{Leftover, Plan};
 use allotment_machinery::printable::sanitize;
 use allotment_system::exit::Outcome;
 use allotment_system::shell::quote;

@@ -1,8 +1,8 @@
 //! `allot orphan`: lists, reattaches and deletes the logical clusters whose owner lost its finalizers.
 
+use allotment_client::calls::scope::Scope;
+use allotment_client::clusters::orphans;
 use allotment_client::connection::{self, Target};
-use allotment_client::orphans;
-use allotment_client::scope::Scope;
 use allotment_controllers::runtimes::logical::orphans::Orphan;
 use allotment_framework::ObjectKey;
 use allotment_system::exit::Outcome;

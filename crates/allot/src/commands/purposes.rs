@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use allotment_client::clusters::offers;
 use allotment_client::connection::{self, Target};
-use allotment_client::offers;
 use allotment_controllers::providers::host_name::of_request;
 use allotment_core::spelling::{intended_name, suggest};
 use allotment_system::exit::Outcome;

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use allotment_api::requests::ClusterRequest;
 use allotment_api::tenancy::{Project, Quota, TeamQuota};
+use allotment_client::calls::scope::Scope;
 use allotment_client::connection::{self, PlatformClient, Target};
-use allotment_client::members::Team;
-use allotment_client::scope::Scope;
-use allotment_client::teams;
+use allotment_client::teams::members::Team;
+use allotment_client::teams::team_list;
 use allotment_system::exit::Outcome;
 use allotment_views::team;
 use anyhow::anyhow;
@@ -50,9 +50,9 @@ pub(super) async fn run(target: &Target, command: QuotaCommand) -> Outcome {
 }
 
 pub(super) async fn top_teams(platform: &PlatformClient, arguments: &Top) -> Outcome {
-    let mut teams = teams::list::<Project>(platform).await?;
+    let mut teams = team_list::list::<Project>(platform).await?;
     teams.retain(|team| arguments.namespace.as_ref().is_none_or(|namespace| team.namespace == *namespace));
-    teams::count_clusters(platform, &mut teams).await;
+    team_list::count_clusters(platform, &mut teams).await;
     output::data(&match arguments.output {
         TopFormat::Json if arguments.watch.is_some() => json!({"teams": teams}).to_string(),
         TopFormat::Json => output::json(&json!({"teams": teams}))?,

@@ -1,8 +1,9 @@
 //! `allot request`: creates a ClusterRequest and optionally waits for the cluster.
 
 use allotment_api::requests::ClusterRequest;
+use allotment_client::calls::errors;
+use allotment_client::clusters::request_status;
 use allotment_client::connection::{PlatformClient, Target};
-use allotment_client::{errors, request_status};
 use allotment_framework::is_conflict;
 use allotment_system::exit::Outcome;
 use anyhow::anyhow;

@@ -5,8 +5,8 @@ use std::path::Path;
 use allotment_api::names;
 use allotment_api::requests::{ClusterRequestSpec, KubernetesVersion};
 use allotment_api::traits::COMPUTE;
+use allotment_client::clusters::request_spec::{parse_trait, unnamed_manifest};
 use allotment_client::manifests::{GroupKind, Input, Manifest, display_name};
-use allotment_client::request_spec::{parse_trait, unnamed_manifest};
 use anyhow::bail;
 use serde_json::Value;
 

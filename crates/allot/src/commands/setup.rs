@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use allotment_client::access::merge;
 use allotment_client::connection::{self, Discovered, PlatformClient, Target};
-use allotment_client::merge;
 use allotment_core::controlplanes::Channels;
 use allotment_processes::assets::{Download, Installer, Package, Source, default_dir, load_channels};
 use allotment_processes::nodes;

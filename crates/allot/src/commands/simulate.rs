@@ -12,9 +12,9 @@ use allotment_api::requests::{
     Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ClusterRequestSpec, ClusterSnapshot, Purpose,
     TraitEquivalence,
 };
+use allotment_client::calls::listing::{self, ListError, ListItem, ListScope, NotServed, without_managed_fields};
+use allotment_client::catalog::locations;
 use allotment_client::connection::{PlatformClient, Target};
-use allotment_client::listing::{self, ListError, ListItem, ListScope, NotServed, without_managed_fields};
-use allotment_client::locations;
 use allotment_client::manifests::{Input, Manifest, decode_error, display_name};
 use allotment_core::lifetimes::EXEMPT_NAMESPACES;
 use allotment_core::requests::{Object, Snapshot, WhatIf, WhatIfOutcome};

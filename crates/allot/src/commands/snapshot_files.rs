@@ -6,10 +6,10 @@ use std::os::fd::AsFd as _;
 use std::path::Path;
 
 use allotment_api::requests::SnapshotContent;
+use allotment_client::access::kubeconfig_file::protect_stdout;
+use allotment_client::calls::scope::Scope;
 use allotment_client::connection::{self, Target};
-use allotment_client::kubeconfig_file::protect_stdout;
-use allotment_client::scope::Scope;
-use allotment_client::snapshot_files::{self, Import, Source};
+use allotment_client::snapshots::snapshot_files::{self, Import, Source};
 use allotment_core::snapshots::file::{ImportOptions, Manifest};
 use allotment_machinery::printable::counted;
 use allotment_system::duration;

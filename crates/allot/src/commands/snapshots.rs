@@ -1,9 +1,9 @@
 //! `allot create snapshot`, `get snapshots`, `explain snapshot` and `delete snapshot`.
 
 use allotment_api::requests::SnapshotContent;
+use allotment_client::calls::scope::Scope;
 use allotment_client::connection::{self, Target};
-use allotment_client::scope::Scope;
-use allotment_client::snapshots::{self, Source};
+use allotment_client::snapshots::snapshot_objects::{self, Source};
 use allotment_system::duration;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::signal::stop_signal;
@@ -46,15 +46,15 @@ async fn take(scope: &Scope, name: &str, source: Source<'_>, replaces: bool) -> 
     let mut continuation = None;
     let taking = async {
         let submitted = if replaces {
-            snapshots::submit_replacement(scope, name, source).await?
+            snapshot_objects::submit_replacement(scope, name, source).await?
         } else {
-            snapshots::submit(scope, name, source).await?
+            snapshot_objects::submit(scope, name, source).await?
         };
         if source.with_volumes {
             note(&format!("The Pods of cluster {} stop until its volumes are copied.", source.cluster));
-            continuation = Some(snapshots::describe_continuation(scope, &submitted));
+            continuation = Some(snapshot_objects::describe_continuation(scope, &submitted));
         }
-        snapshots::wait_for_outcome(scope, &submitted).await
+        snapshot_objects::wait_for_outcome(scope, &submitted).await
     };
     let ended = tokio::select! {
         biased;
@@ -62,7 +62,7 @@ async fn take(scope: &Scope, name: &str, source: Source<'_>, replaces: bool) -> 
         ended = Box::pin(taking) => ended,
     };
     match (ended, continuation) {
-        (Ok(snapshot), _) => snapshots::outcome(scope, &snapshot),
+        (Ok(snapshot), _) => snapshot_objects::outcome(scope, &snapshot),
         (Err(failure), Some(continuation)) => Err(output::with_hint(&failure, &continuation)),
         (Err(failure), None) => Err(failure),
     }
@@ -73,8 +73,8 @@ pub(super) async fn get(target: &Target, arguments: GetSnapshots) -> Outcome {
     let namespace = arguments.namespace.as_deref().unwrap_or(&platform.namespace);
     let filter = (!arguments.all_namespaces).then_some(namespace);
     let rows = match &arguments.name {
-        Some(name) => vec![snapshots::get(&platform, namespace, name).await?],
-        None => snapshots::list(&platform, filter).await?,
+        Some(name) => vec![snapshot_objects::get(&platform, namespace, name).await?],
+        None => snapshot_objects::list(&platform, filter).await?,
     };
     let location = filter.map(|namespace| format!(" in namespace {namespace}")).unwrap_or_default();
     let if_empty =
@@ -91,7 +91,7 @@ pub(super) async fn get(target: &Target, arguments: GetSnapshots) -> Outcome {
 pub(super) async fn explain(target: &Target, arguments: ExplainSnapshot) -> Outcome {
     let platform = connection::discover(target).await?.connect().await?;
     let namespace = arguments.object.namespace.as_deref().unwrap_or(&platform.namespace);
-    let snapshot = snapshots::get(&platform, namespace, &arguments.object.name).await?;
+    let snapshot = snapshot_objects::get(&platform, namespace, &arguments.object.name).await?;
     output::report(arguments.output, &snapshot, || snapshot.explain())
 }
 
@@ -99,7 +99,7 @@ pub(super) async fn delete(target: &Target, arguments: DeleteSnapshot) -> Outcom
     let platform = connection::discover_strictly(target).await?.connect().await?;
     let scope = Scope::new(platform, arguments.namespace.as_deref(), arguments.timeout);
     for name in &arguments.names {
-        note(&snapshots::delete(&scope, name).await?);
+        note(&snapshot_objects::delete(&scope, name).await?);
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use allotment_api::tenancy::{Project, ProjectGroup};
 use allotment_client::connection::{self, Target};
-use allotment_client::teams;
+use allotment_client::teams::team_list;
 use allotment_core::tenancy::TeamKind;
 use allotment_system::exit::Outcome;
 use allotment_views::team;
@@ -15,8 +15,8 @@ use crate::output;
 pub(crate) async fn get(target: &Target, kind: TeamKind, arguments: GetTeams) -> Outcome {
     let platform = connection::discover(target).await?.connect().await?;
     let mut teams = match kind {
-        TeamKind::Project => teams::list::<Project>(&platform).await?,
-        TeamKind::Group => teams::list::<ProjectGroup>(&platform).await?,
+        TeamKind::Project => team_list::list::<Project>(&platform).await?,
+        TeamKind::Group => team_list::list::<ProjectGroup>(&platform).await?,
     };
     if let Some(name) = &arguments.name {
         teams.retain(|team| team.name == *name);

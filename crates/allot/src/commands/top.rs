@@ -2,9 +2,9 @@
 //!
 //! Each kind is listed once with pagination, and only the displayed fields are kept in memory.
 
+use allotment_client::calls::watch::{self, Output};
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::overview;
-use allotment_client::watch::{self, Output};
 use allotment_server::env::system_env;
 use allotment_system::exit::Outcome;
 use allotment_views::overview::Overview;

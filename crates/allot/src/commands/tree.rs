@@ -1,7 +1,7 @@
 //! `allot tree`: shows Clusters, their tenants, AccessRequests and control planes as a tree.
 
+use allotment_client::clusters::tree;
 use allotment_client::connection::{PlatformClient, Target};
-use allotment_client::tree;
 use allotment_system::exit::Outcome;
 use allotment_views::tree::{render, resource_names};
 

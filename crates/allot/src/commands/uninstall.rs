@@ -3,9 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use allotment_client::access::{kubeconfig_file, merge};
+use allotment_client::clusters::summaries;
 use allotment_client::connection::{Discovered, Target};
 use allotment_client::login::Login;
-use allotment_client::{clusters, kubeconfig_file, merge};
 use allotment_processes::assets::default_dir;
 use allotment_processes::control_planes::remove_directory;
 use allotment_system::daemon::Daemon;
@@ -96,7 +97,7 @@ fn find_running_program(dir: &Path) -> Option<PathBuf> {
 /// Returns `NAMESPACE/NAME` of each cluster, if the platform is running.
 async fn cluster_names(daemon: &Daemon) -> Vec<String> {
     let Ok(platform) = Discovered::Local(daemon.clone()).connect().await else { return Vec::new() };
-    let rows = clusters::list(&platform, None, None).await.unwrap_or_default();
+    let rows = summaries::list(&platform, None, None).await.unwrap_or_default();
     rows.iter().map(|row| format!("{}/{}", row.namespace, row.name)).collect()
 }
 

@@ -13,7 +13,7 @@ use futures::future::LocalBoxFuture;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::APIResourceList;
 
 use super::{PlatformClient, Target, file_list, has_kubeconfig_variable, locate, select, warning_printer};
-use crate::errors::{explain, root_cause};
+use crate::calls::errors::{explain, root_cause};
 use crate::login::Login;
 
 /// The prefix of the kubeconfig entries that `allot create cluster` and `allot share cluster` write.
@@ -135,7 +135,7 @@ async fn connect_login(mut login: Login) -> anyhow::Result<Discovered> {
     let url = login.server().url.clone();
     let hint = "hint: to use a platform on this machine, pass --kubeconfig or run `allot logout`";
     let failed = |error: anyhow::Error| {
-        anyhow::anyhow!("cannot use your login to {url}: {}\n{hint}", crate::errors::describe(&error))
+        anyhow::anyhow!("cannot use your login to {url}: {}\n{hint}", crate::calls::errors::describe(&error))
     };
     login.platform_token().await.map_err(failed)?;
     let mut probed = probe(&login.target(), SELECTED_TIMEOUT).await;

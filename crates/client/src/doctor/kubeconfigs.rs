@@ -15,12 +15,13 @@ use allotment_system::paths;
 use allotment_system::shell::quote_path;
 use allotment_views::doctor::{Finding, Status};
 
+use crate::access::credentials;
+use crate::access::role_access::has_old_address;
+use crate::calls::errors;
+use crate::calls::scope::Scope;
+use crate::calls::wait::STARTUP_TIMEOUT;
 use crate::connection::{CONTEXT_PREFIX, PlatformClient, granting_platform};
 use crate::login::Login;
-use crate::role_access::has_old_address;
-use crate::scope::Scope;
-use crate::wait::STARTUP_TIMEOUT;
-use crate::{access, errors};
 
 const CHECK: &str = "kubeconfigs";
 /// Kubeconfigs are at most in `PLATFORM/NAMESPACE`.
@@ -130,8 +131,8 @@ impl<'a> Issued<'a> {
             return Ok(());
         }
         let Some(request) = scope.get::<AccessRequest>(name).await? else { anyhow::bail!("its access was deleted") };
-        let secret = access::fetch_secret(&scope.platform, &request, &scope.namespace).await?;
-        let server = access::text(&secret, access_secret::HOST)?;
+        let secret = credentials::fetch_secret(&scope.platform, &request, &scope.namespace).await?;
+        let server = credentials::text(&secret, access_secret::HOST)?;
         let has_moved = match scope.get::<ClusterRequest>(cluster).await {
             Ok(Some(request)) => has_old_address(scope, &request, &secret).await,
             _ => false,

@@ -8,8 +8,8 @@ use allotment_views::doctor::{Finding, Status};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 
 use super::unreadable;
+use crate::calls::listing::{self, ListError};
 use crate::connection::PlatformClient;
-use crate::listing::{self, ListError};
 
 const CHECK: &str = "placement";
 

@@ -6,8 +6,8 @@ use allotment_core::agent::hosting_cluster;
 use allotment_views::doctor::{Finding, Status};
 use kube::{Api, ResourceExt as _};
 
+use crate::calls::listing;
 use crate::connection::PlatformClient;
-use crate::listing;
 
 /// The check of the hosts' health reports those that cannot be read.
 pub(super) async fn check(platform: &PlatformClient) -> Vec<Finding> {

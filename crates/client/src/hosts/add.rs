@@ -28,9 +28,9 @@ use super::survey::Survey;
 use super::target::{HostTarget, cluster_uid};
 use super::traffic::Traffic;
 use super::{describe_clusters, failed, secret_name};
-use crate::errors;
-use crate::scope::{Scope, post_params};
-use crate::wait::{WaitStatus, until};
+use crate::calls::errors;
+use crate::calls::scope::{Scope, post_params};
+use crate::calls::wait::{WaitStatus, until};
 
 /// The ClusterProvider of new hosts.
 pub(super) const PROVIDER: &str = "virtual";

@@ -17,9 +17,9 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{MAX_LISTED_CLUSTERS, failed};
-use crate::listing;
-use crate::moves::new_request_time;
-use crate::scope::Scope;
+use crate::calls::listing;
+use crate::calls::scope::Scope;
+use crate::clusters::moves::new_request_time;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The time in which the platform replaces the obstacles that it has recorded for earlier settings.

@@ -9,8 +9,8 @@ use allotment_system::terminal::note;
 use kube::{Api, Client};
 
 use super::add::{PROVIDER, create_provider, new_spec};
-use crate::errors;
-use crate::scope::post_params;
+use crate::calls::errors;
+use crate::calls::scope::post_params;
 
 const NAME: &str = "in-cluster";
 const MIN_RETRY_INTERVAL: Duration = Duration::from_millis(250);

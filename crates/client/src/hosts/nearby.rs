@@ -12,8 +12,8 @@ use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
 
 use super::HostTarget;
+use crate::access::merge;
 use crate::connection::{CONTEXT_PREFIX, is_platform};
-use crate::merge;
 
 /// Such a cluster is often stopped.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);

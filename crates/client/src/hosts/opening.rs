@@ -20,12 +20,12 @@ use serde_json::json;
 use super::add::new_spec;
 use super::failed;
 use super::traffic::ensure_publishes_nothing;
+use crate::calls::errors;
+use crate::calls::listing::PAGE_SIZE;
+use crate::calls::reader::Reader;
+use crate::calls::scope::post_params;
+use crate::calls::wait::{WaitStatus, until};
 use crate::connection::PlatformClient;
-use crate::errors;
-use crate::listing::PAGE_SIZE;
-use crate::reader::Reader;
-use crate::scope::post_params;
-use crate::wait::{WaitStatus, until};
 
 /// The time in which the platform notices that another person has access.
 const OPENING_TIMEOUT: Duration = Duration::from_secs(5);

@@ -17,9 +17,9 @@ use kube::{Api, ResourceExt as _};
 use serde_json::json;
 
 use super::{Added, Addition, HostTarget, Source};
-use crate::errors;
-use crate::scope::{Scope, post_params};
-use crate::wait::{WaitStatus, until};
+use crate::calls::errors;
+use crate::calls::scope::{Scope, post_params};
+use crate::calls::wait::{WaitStatus, until};
 
 /// The names of the surrounding machine in Docker Desktop and Colima, in Lima and Rancher Desktop, and in Podman.
 const MACHINE_NAMES: &str = "host.docker.internal host.lima.internal host.containers.internal";

@@ -5,8 +5,8 @@ use allotment_core::snapshots::volumes::DataIndex;
 use allotment_core::write::ObjectKey;
 
 use super::MAX_LISTED_CLUSTERS;
+use crate::calls::listing;
 use crate::connection::PlatformClient;
-use crate::listing;
 
 /// Says how to delete or move the data that snapshots have on a host. Returns `None` if it has none.
 pub(super) async fn describe(platform: &PlatformClient, host: &str) -> Option<String> {

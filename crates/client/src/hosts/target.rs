@@ -13,7 +13,7 @@ use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 use zeroize::Zeroizing;
 
-use crate::errors;
+use crate::calls::errors;
 
 /// A context of a kubeconfig. Its credentials install the role, and are never stored.
 pub struct HostTarget {

@@ -10,8 +10,8 @@ use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
 use super::survey::Survey;
+use crate::calls::listing;
 use crate::connection::PlatformClient;
-use crate::listing;
 
 /// A load balancer takes a node port for each of its ports.
 const NODE_PORTS_PER_LOAD_BALANCER: u32 = 4;

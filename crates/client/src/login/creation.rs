@@ -13,7 +13,7 @@ use serde_json::json;
 use super::server::{call, pinned_ca};
 use super::tokens::Cached;
 use super::{CURRENT, Login, Source, State, directory_of, read, write};
-use crate::errors;
+use crate::calls::errors;
 
 /// The name of the kubeconfig's entries.
 const CONTEXT: &str = "allot-login";

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{AccessRequest, ClusterRequest};
-use allotment_client::own_access::OwnAccess;
-use allotment_client::role_access::{RoleAccess, refers_to};
-use allotment_client::scope::Scope;
-use allotment_client::{access, person, sharing};
+use allotment_client::access::own_access::OwnAccess;
+use allotment_client::access::role_access::{RoleAccess, refers_to};
+use allotment_client::access::{credentials, person, sharing};
+use allotment_client::calls::scope::Scope;
 use allotment_system::env;
 use allotment_views::lifetimes::remaining;
 use kube::ResourceExt as _;
@@ -70,7 +70,7 @@ async fn submit_and_wait(
     form: &Form,
 ) -> Result<Option<AccessRequest>, Problem> {
     submit(scope, request, target, form.access_terms()?).await?;
-    Ok(access::wait_for_decision(&scope.platform, &scope.namespace, &target.name, GRANT_TIMEOUT).await.ok())
+    Ok(credentials::wait_for_decision(&scope.platform, &scope.namespace, &target.name, GRANT_TIMEOUT).await.ok())
 }
 
 /// Gives a colleague separate access, with the name that `allot share cluster` uses.
@@ -104,12 +104,12 @@ pub(super) async fn check_name(cx: &Context, namespace: &str, name: &str) -> Res
 }
 
 pub(super) async fn download(scope: &Scope, request: &AccessRequest) -> Result<Reply, Problem> {
-    let secret = access::fetch_secret(&scope.platform, request, &scope.namespace).await?;
+    let secret = credentials::fetch_secret(&scope.platform, request, &scope.namespace).await?;
     let name = format!("{}.kubeconfig", request.name_any());
     let expires = request.status.as_ref().and_then(|status| status.access.as_ref()?.not_after.as_ref());
     let expiry = expires.map(|time| {
         format!(" It expires {}. For a new one, select Download kubeconfig.", remaining(time.0, env::now()))
     });
     let reply = Reply::message(format!("Downloaded {name}.{}", expiry.unwrap_or_default()));
-    Ok(reply.with_file(name, access::issued_kubeconfig(&secret)?.to_string()))
+    Ok(reply.with_file(name, credentials::issued_kubeconfig(&secret)?.to_string()))
 }

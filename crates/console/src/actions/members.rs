@@ -1,10 +1,11 @@
 //! The actions that add, invite and unblock a team's members, and change their roles.
 
+use allotment_client::access::sign_in::login_info;
+use allotment_client::calls::errors;
 use allotment_client::login::login_command;
-use allotment_client::members::{Invited, Team};
-use allotment_client::sign_in::login_info;
-use allotment_client::teams::namespace_of;
-use allotment_client::{blocks, errors};
+use allotment_client::teams::blocks;
+use allotment_client::teams::members::{Invited, Team};
+use allotment_client::teams::team_list::namespace_of;
 use allotment_machinery::printable::sanitize;
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;

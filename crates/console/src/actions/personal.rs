@@ -3,12 +3,12 @@
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{AccessRequest, AccessSubject, ClusterRequest};
 use allotment_api::tenancy::login::AccessName;
-use allotment_client::login_server::{Credential, LoginServer, PersonalTarget};
-use allotment_client::members::{resolve_for_grant, roles_of};
-use allotment_client::own_access::personal_name;
-use allotment_client::role_access::RoleAccess;
-use allotment_client::scope::Scope;
-use allotment_client::teams;
+use allotment_client::access::login_server::{Credential, LoginServer, PersonalTarget};
+use allotment_client::access::own_access::personal_name;
+use allotment_client::access::role_access::RoleAccess;
+use allotment_client::calls::scope::Scope;
+use allotment_client::teams::members::{resolve_for_grant, roles_of};
+use allotment_client::teams::team_list;
 use allotment_system::env;
 use allotment_views::lifetimes::remaining;
 use kube::ResourceExt as _;
@@ -61,7 +61,7 @@ pub(super) async fn download_decided(
 /// Gives a user or a group access under their own names, as `allot share cluster --user` does.
 pub(super) async fn share(scope: &Scope, request: &ClusterRequest, form: &Form) -> Result<Reply, Problem> {
     let AccessTerms { role, ttl } = form.access_terms()?;
-    let team = teams::of_namespace(&scope.platform, &scope.namespace).await;
+    let team = team_list::of_namespace(&scope.platform, &scope.namespace).await;
     let mut subject = form.subject("with", "Colleague")?;
     if let Some(team) = &team {
         subject = resolve_for_grant(team, &subject);

@@ -1,6 +1,6 @@
 //! The action that ends a person's or a group's access to a team, and the plan that precedes it.
 
-use allotment_client::offboarding::{Leftover, Plan};
+use allotment_client::teams::offboarding::{Leftover, Plan};
 use kube::ResourceExt as _;
 use maud::{Markup, html};
 use serde_json::json;

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{ClusterRequest, ClusterRequestSpec};
-use allotment_client::changes::Change;
-use allotment_client::lifetimes::{self, Extension};
-use allotment_client::moves::{self, Destination};
-use allotment_client::scope::{Scope, post_params};
-use allotment_client::{request_spec, request_status, snapshots};
+use allotment_client::calls::scope::{Scope, post_params};
+use allotment_client::clusters::changes::Change;
+use allotment_client::clusters::lifetimes::{self, Extension};
+use allotment_client::clusters::moves::{self, Destination};
+use allotment_client::clusters::{request_spec, request_status};
+use allotment_client::snapshots::snapshot_objects;
 use kube::ResourceExt as _;
 use maud::Markup;
 
@@ -113,14 +114,14 @@ pub(super) async fn copy(scope: &Scope, request: &ClusterRequest, form: &Form) -
     if interrupts_jobs && !with_volumes {
         return Err(invalid("Interrupt Jobs", "only a snapshot with volumes stops Pods"));
     }
-    let wanted = snapshots::Source { cluster: &source, with_volumes, interrupts_jobs };
-    let submitted = snapshots::submit(scope, snapshot, wanted).await.map_err(|failure| failure.error)?;
+    let wanted = snapshot_objects::Source { cluster: &source, with_volumes, interrupts_jobs };
+    let submitted = snapshot_objects::submit(scope, snapshot, wanted).await.map_err(|failure| failure.error)?;
     if with_volumes {
         let page = url(&["snapshots", &scope.namespace, snapshot], &[]);
         return Ok(Reply::message(format!("Started snapshot {snapshot}.")).open(page));
     }
-    let ended = snapshots::wait_for_outcome(scope, &submitted).await.map_err(|failure| failure.error)?;
-    snapshots::outcome(scope, &ended).map_err(|failure| failure.error)?;
+    let ended = snapshot_objects::wait_for_outcome(scope, &submitted).await.map_err(|failure| failure.error)?;
+    snapshot_objects::outcome(scope, &ended).map_err(|failure| failure.error)?;
     let from = format!("{}/{snapshot}", scope.namespace);
     let name = format!("{source}-copy");
     let purposes = request.spec.purposes.join(",");
@@ -158,7 +159,7 @@ fn desired(cx: &Context, form: &Form, existing: Option<ClusterRequest>) -> Resul
     // The form counts from now, and `spec.lifetime` from the request's creation.
     let length = length.map(|length| length + age.unwrap_or_default());
     request.spec = request.spec.with_selection(&form.spec()?);
-    request.spec.snapshot_ref = form.parse("from", "Start from", snapshots::parse_reference)?;
+    request.spec.snapshot_ref = form.parse("from", "Start from", snapshot_objects::parse_reference)?;
     request.spec.lifetime = length.map(allotment_core::lifetimes::format);
     Ok(request)
 }

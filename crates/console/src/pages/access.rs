@@ -1,8 +1,8 @@
 //! The access to a cluster: who has which permissions until when, and the dialogs that change it.
 
 use allotment_api::requests::SubjectKind;
-use allotment_client::own_access::token_name;
-use allotment_client::person;
+use allotment_client::access::own_access::token_name;
+use allotment_client::access::person;
 use allotment_core::write::ObjectKey;
 use allotment_machinery::printable::sanitize;
 use maud::{Markup, html};

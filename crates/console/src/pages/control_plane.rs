@@ -1,9 +1,9 @@
 //! One control plane, as `allot explain controlplane` and `allot certs` describe it.
 
 use allotment_api::controlplanes::{Component, NestedAPIServer, NestedControllerManager, NestedEtcd, names};
-use allotment_client::certificates::{SecretSummary, read_certificates};
-use allotment_client::control_planes::read_components;
-use allotment_client::errors;
+use allotment_client::calls::errors;
+use allotment_client::clusters::certificates::{SecretSummary, read_certificates};
+use allotment_client::clusters::control_planes::read_components;
 use allotment_core::controlplanes::cluster_name;
 use allotment_machinery::printable::counted;
 use allotment_views::control_plane::{Settings, is_outdated, manager, member_state, not_ready, phase};

@@ -2,8 +2,8 @@
 
 use allotment_api::requests::SubjectKind;
 use allotment_api::tenancy::Project;
-use allotment_client::blocks;
-use allotment_client::teams::namespace_of;
+use allotment_client::teams::blocks;
+use allotment_client::teams::team_list::namespace_of;
 use allotment_machinery::printable::{needs_escape, sanitize};
 use allotment_pki::login::digest;
 use allotment_views::team::{self, MemberSummary};

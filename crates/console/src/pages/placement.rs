@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use allotment_api::reasons::PlacementReason;
-use allotment_client::placement;
+use allotment_client::catalog::placement;
 use allotment_core::placement::views::Reach;
 use allotment_views::placement::MapReport;
 use maud::{Markup, html};

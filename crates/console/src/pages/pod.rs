@@ -1,7 +1,7 @@
 //! One Pod of a cluster: its containers, their logs and its Events.
 
-use allotment_client::errors;
-use allotment_client::pods::{MAX_LOG_LINES, Pods};
+use allotment_client::calls::errors;
+use allotment_client::clusters::pods::{MAX_LOG_LINES, Pods};
 use allotment_framework::ObjectKey;
 use k8s_openapi::api::core::v1::{ContainerStatus, Event};
 use maud::{Markup, html};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use allotment_client::pods::{PodList, Pods};
+use allotment_client::clusters::pods::{PodList, Pods};
 use allotment_core::write::ObjectKey;
 use k8s_openapi::api::core::v1::Secret;
 use maud::{Markup, html};

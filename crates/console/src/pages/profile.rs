@@ -1,7 +1,7 @@
 //! One profile, as `allot explain cloudprofile`, `explain privatecloudprofile` and `catalog diff` describe it.
 
 use allotment_api::catalog::{CachedNamespacedProfile, CachedProfile, CloudProfile, Conflict, Stored};
-use allotment_client::catalog;
+use allotment_client::catalog::profiles;
 use allotment_core::catalog::{Change, Difference, Expiring, IndexedCloudProfile, PrivateKind, ProfileKey};
 use allotment_core::write::ObjectKey;
 use allotment_views::catalog::{CatalogView, expiring_versions};
@@ -26,7 +26,7 @@ pub(crate) async fn cloud(cx: &Context, name: &str) -> View {
     let indexed = IndexedCloudProfile::new(decoded("CloudProfile", &stored)?);
     let scope = Scope::of(cx).await?;
     let reader = CacheReader::new(cx);
-    let view = catalog::observe_cloud_profile(&reader, &indexed, scope.namespace()).await?;
+    let view = profiles::observe_cloud_profile(&reader, &indexed, scope.namespace()).await?;
     let shoots =
         shoots_card(cx, scope.namespace(), &scope.qualify("Shoots"), &ProfileKey::Cloud(name.to_owned())).await;
     let report = CloudProfileReport::new(&indexed, &view, scope.namespace(), cx.now);
@@ -72,7 +72,7 @@ pub(crate) async fn private(cx: &Context, kind: PrivateKind, namespace: &str, na
     let noun = kind.as_str().to_lowercase();
     // `catalog diff` prefers a PrivateCloudProfile of the same name.
     let argument = if kind == PrivateKind::Private { name.to_owned() } else { format!("{noun}/{name}") };
-    let view = catalog::observe_private_profile(&reader, &private).await?;
+    let view = profiles::observe_private_profile(&reader, &private).await?;
     let shoots = shoots_card(cx, Some(namespace), "Shoots", &ProfileKey::Private(PrivateKind::key_of(&private))).await;
     let report = PrivateProfileReport::new(&private, &view, cx.now);
     let status = &private.status;

@@ -1,8 +1,8 @@
 //! The list of profiles, and their expiration dates as `allot catalog expiring` reports them.
 
 use allotment_api::catalog::{CloudProfile, Stored};
-use allotment_client::catalog;
-use allotment_client::reader::Reader;
+use allotment_client::calls::reader::Reader;
+use allotment_client::catalog::profiles;
 use allotment_core::catalog::{Expiring, PrivateKind, ProfileKey};
 use allotment_core::write::ObjectKey;
 use allotment_machinery::printable::counted;
@@ -29,7 +29,7 @@ pub(crate) async fn list(cx: &Context) -> View {
     let reader = CacheReader::new(cx);
     // Report a forbidden list as such, and not as a failure of the catalog.
     cx.list::<Stored<CloudProfile>>().await?;
-    let view = catalog::read_catalog(&reader, scope.namespace()).await?;
+    let view = profiles::read_catalog(&reader, scope.namespace()).await?;
     view.note_warnings(scope.namespace(), |text| reader.note(text));
 
     let end = |days: i64| cx.now + SignedDuration::from_hours(24 * days);

@@ -2,9 +2,9 @@
 
 use std::sync::{Arc, Mutex};
 
+use allotment_client::calls::listing::{ListError, NotServed};
+use allotment_client::calls::reader::{Object, Reader};
 use allotment_client::connection::PlatformClient;
-use allotment_client::listing::{ListError, NotServed};
-use allotment_client::reader::{Object, Reader};
 use allotment_core::catalog::CachedShoot;
 use allotment_machinery::sync::IgnorePoison as _;
 use maud::{Markup, html};

@@ -3,7 +3,7 @@
 use allotment_api::reasons::{ConditionType, Verdict};
 use allotment_api::requests::{ClusterRequest, ClusterRequestGrant, Purpose};
 use allotment_api::traits::LOCAL_NODES;
-use allotment_client::own_access::is_logical;
+use allotment_client::access::own_access::is_logical;
 use allotment_core::conditions;
 use allotment_core::write::ObjectKey;
 use allotment_views::denial::Denial;

@@ -6,8 +6,9 @@ use std::collections::BTreeSet;
 
 use allotment_api::requests::{ClusterRequestSpec, ClusterSnapshot, Purpose};
 use allotment_api::traits::{COMPUTE, TraitEntry};
-use allotment_client::request_spec::{DEFAULT_PURPOSE, parse_trait};
-use allotment_client::{offers, snapshots};
+use allotment_client::clusters::offers;
+use allotment_client::clusters::request_spec::{DEFAULT_PURPOSE, parse_trait};
+use allotment_client::snapshots::snapshot_objects;
 use allotment_core::lifetimes::{self, Limits};
 use allotment_views::offer::{Pods, PurposeOffer, trait_meaning, version_ranges};
 use maud::{Markup, html};
@@ -40,7 +41,7 @@ pub(crate) async fn show(cx: &Context) -> View {
     let namespace = Some(cx.param("namespace")).filter(|name| is_namespace(name)).unwrap_or(default);
     let mut spec = ClusterRequestSpec::default();
     spec.traits.extend((cx.param("pods") == "true").then(|| parse_trait(COMPUTE)));
-    spec.snapshot_ref = snapshots::parse_reference(cx.param("from")).ok();
+    spec.snapshot_ref = snapshot_objects::parse_reference(cx.param("from")).ok();
     render(cx, "Request a cluster", &Draft { namespace, name: cx.param("name"), uid: None, spec }).await
 }
 

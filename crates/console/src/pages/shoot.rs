@@ -2,7 +2,7 @@
 
 use allotment_api::reasons::PlacementReason;
 use allotment_api::tenancy::SeedBinding;
-use allotment_client::shoot::explain_stored;
+use allotment_client::catalog::shoot::explain_stored;
 use allotment_core::catalog::{Candidate, ProfileKey, ProfileKind, UsedEntry, Verdict};
 use allotment_core::placement::ShootEntry;
 use allotment_core::placement::views::{Outcome, SeedVerdict};

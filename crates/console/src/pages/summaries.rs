@@ -6,7 +6,7 @@ use allotment_api::reasons::{AccessReason, ConditionType, Verdict};
 use allotment_api::requests::AccessSubject;
 use allotment_api::requests::{AccessRequest, AccessType, Cluster, ClusterRequest, DeletionPolicy, ObjectRef, Purpose};
 use allotment_api::traits::TraitEntry;
-use allotment_client::roles;
+use allotment_client::access::roles;
 use allotment_core::access::people::holder_of;
 use allotment_core::catalog::IndexedCloudProfile;
 use allotment_core::write::ObjectKey;

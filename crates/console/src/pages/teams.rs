@@ -1,7 +1,7 @@
 //! The teams, with their members, their clusters and their usage.
 
 use allotment_api::tenancy::Project;
-use allotment_client::teams;
+use allotment_client::teams::team_list;
 use allotment_views::team::{self, Amounts, TeamSummary};
 use maud::{Markup, html};
 
@@ -14,7 +14,7 @@ use crate::ui::{self, Page, View, cells};
 pub(crate) async fn list(cx: &Context) -> View {
     let mut teams = match cx.list_all::<Project>().await {
         Ok(all) => all.iter().cloned().map(TeamSummary::from).collect(),
-        Err(_) => teams::list_own::<Project>(&cx.platform).await?,
+        Err(_) => team_list::list_own::<Project>(&cx.platform).await?,
     };
     count_clusters(cx, &mut teams).await;
     let row = |team: &TeamSummary| {

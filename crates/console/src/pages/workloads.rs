@@ -1,6 +1,6 @@
 //! The workloads of a cluster, and why the cluster rejects their Pods.
 
-use allotment_client::pods::Pods;
+use allotment_client::clusters::pods::Pods;
 use allotment_views::workload::{FAILED_CREATE, Workload, WorkloadState};
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
 use k8s_openapi::api::batch::v1::{CronJob, Job};

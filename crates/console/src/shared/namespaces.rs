@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use allotment_api::requests::ClusterRequest;
 use allotment_api::tenancy::Project;
-use allotment_client::teams;
+use allotment_client::teams::team_list;
 use futures::{StreamExt as _, stream};
 use kube::api::ListParams;
 use kube::{Api, Client};
@@ -64,7 +64,7 @@ impl Discovery {
             Err(Problem::Forbidden(_)) => {}
             Err(_) => return,
         }
-        let projects = teams::list::<Project>(&console.platform).await.unwrap_or_default();
+        let projects = team_list::list::<Project>(&console.platform).await.unwrap_or_default();
         let teams: Vec<String> = projects.into_iter().map(|project| project.namespace).collect();
         let names = self.plan(&teams, &console.groups.borrow());
         let mut results = stream::iter(&names).map(|name| check(client, name)).buffered(MAX_CONCURRENCY);

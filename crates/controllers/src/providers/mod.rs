@@ -101,11 +101,11 @@ pub struct ProbeOutcome {
 /// ```
 /// use std::sync::Arc;
 ///
-/// use allotment_controllers::providers::{
+/// use crate::providers::{
 ///     AdminAccess, ClusterContext, Config, Health, OfferedProfile, OfferedVersion, Offers, Provider, ProviderError,
 ///     ProviderRegistry, Removal,
 /// };
-/// use allotment_controllers::runtimes::logical::LogicalRuntime;
+/// use crate::runtimes::logical::LogicalRuntime;
 ///
 /// #[derive(Debug)]
 /// struct Sandbox(LogicalRuntime);

@@ -12,7 +12,7 @@
 //!
 //! # Examples
 //! ```
-//! use allotment_framework::client::{ClientConfig, Kubeconfig};
+//! use crate::client::{ClientConfig, Kubeconfig};
 //!
 //! let kubeconfig = Kubeconfig::parse(
 //!     b"current-context: a
@@ -21,7 +21,7 @@
 //! )?;
 //! let config = ClientConfig::new(&kubeconfig.context(None)?)?;
 //! assert_eq!((config.server().as_str(), config.namespace()), ("https://127.0.0.1:6443", "web"));
-//! # Ok::<(), allotment_framework::client::ConfigError>(())
+//! # Ok::<(), crate::client::ConfigError>(())
 //! ```
 
 mod config;

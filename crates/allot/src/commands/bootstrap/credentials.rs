@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use allotment_api::names::PLANES_NAMESPACE;
-use allotment_client::errors;
+use allotment_client::calls::errors;
 use allotment_controllers::providers::Endpoint;
 use allotment_machinery::yaml;
 use allotment_pki::{Kubeconfig, KubeconfigUser};

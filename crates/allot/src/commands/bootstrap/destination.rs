@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use allotment_api::names::{PLANES_NAMESPACE, SYSTEM_NAMESPACE};
+use allotment_client::calls::errors;
 use allotment_client::connection::{ClusterClient, Target};
-use allotment_client::errors;
 use allotment_controllers::providers::{AdminAccess, Endpoint};
 use allotment_framework::client::{ClientConfig, Kubeconfig as LoadedKubeconfig};
 use allotment_framework::{Acquired, LeaderElector, LeaseTiming, Term};

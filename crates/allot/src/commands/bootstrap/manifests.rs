@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use allotment_api::names::SYSTEM_NAMESPACE;
-use allotment_client::errors;
+use allotment_client::calls::errors;
 use allotment_client::manifests::{ALL_KINDS, Input, Manifest, Origin, decode_error};
 use allotment_core::kind_schema::KindSchema;
 use allotment_core::requests::PLATFORM_PURPOSE;

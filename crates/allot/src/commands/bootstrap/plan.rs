@@ -11,8 +11,8 @@ use allotment_api::names::{
     ACCESS_REQUEST, ADMIN_CREDENTIALS, EXISTING_GROUP, EXTERNAL_FINALIZER_PREFIX, GROUP, KIND_GROUP, LOCAL_GROUP,
     SUBGROUP, SYSTEM_NAMESPACE,
 };
+use allotment_client::clusters::request_status::LOCAL_FINALIZER;
 use allotment_client::manifests::GroupKind;
-use allotment_client::request_status::LOCAL_FINALIZER;
 use allotment_landscape::DestinationInstaller;
 use kube::ResourceExt;
 use kube::api::DynamicObject;

@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
-use allotment_client::catalog::private_with_parent;
+use allotment_client::calls::errors;
+use allotment_client::catalog::profile_validation::{Operation, Validation};
+use allotment_client::catalog::profiles::private_with_parent;
 use allotment_client::connection::{PlatformClient, Target};
-use allotment_client::errors;
-use allotment_client::profile_validation::{Operation, Validation};
 use allotment_core::catalog;
 use allotment_server::env::system_env;
 use allotment_system::exit::{Code, Failure, Outcome};

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use allotment_api::catalog::{CachedProfile, CloudProfile, PrivateCloudProfileSpec};
-use allotment_client::catalog::read_catalog;
+use allotment_client::catalog::profile_files::{self, Kind};
+use allotment_client::catalog::profiles::read_catalog;
 use allotment_client::connection::{PlatformClient, Target};
-use allotment_client::profile_files::{self, Kind};
 use allotment_core::catalog::{CachedShoot, IndexedCloudProfile};
 use allotment_machinery::time;
 use allotment_server::env::system_env;

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use allotment_api::controlplanes::{NestedControlPlane, names};
 use allotment_api::reasons::ConditionType;
-use allotment_client::certificates::{self, SecretSummary};
-use allotment_client::control_planes::explain;
-use allotment_client::wait::{self, WaitStatus};
+use allotment_client::calls::wait::{self, WaitStatus};
+use allotment_client::clusters::certificates::{self, SecretSummary};
+use allotment_client::clusters::control_planes::explain;
 use allotment_core::controlplanes::SecretKind;
 use allotment_core::nodes::NodeNetwork;
 use allotment_views::control_plane::{condition, not_ready};

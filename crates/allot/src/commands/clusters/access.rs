@@ -2,13 +2,14 @@
 
 use allotment_api::names::CREATED_BY;
 use allotment_api::requests::ClusterRequest;
+use allotment_client::access::own_access::OwnAccess;
+use allotment_client::access::role_access::{Granted, RoleAccess};
+use allotment_client::access::roles::Role;
+use allotment_client::access::sign_in::whoami;
+use allotment_client::calls::errors;
+use allotment_client::calls::scope::Scope;
+use allotment_client::clusters::request_status;
 use allotment_client::login::Login;
-use allotment_client::own_access::OwnAccess;
-use allotment_client::role_access::{Granted, RoleAccess};
-use allotment_client::roles::Role;
-use allotment_client::scope::Scope;
-use allotment_client::sign_in::whoami;
-use allotment_client::{errors, request_status};
 use allotment_system::exit::Failure;
 use anyhow::anyhow;
 use kube::ResourceExt as _;

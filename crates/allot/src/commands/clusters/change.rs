@@ -1,8 +1,8 @@
 //! Submits an upgrade, a sleep or a wake, and waits for its effect.
 
-use allotment_client::changes::{self, Change};
+use allotment_client::calls::scope::Scope;
+use allotment_client::clusters::changes::{self, Change};
 use allotment_client::connection::{self, Target};
-use allotment_client::scope::Scope;
 use allotment_system::exit::Outcome;
 
 use crate::cli::ChangedCluster;

@@ -3,10 +3,10 @@
 //! It never writes the ClusterRequest, so a mistyped name cannot create a cluster.
 
 use allotment_api::requests::ClusterRequest;
+use allotment_client::access::own_access::Entrance;
+use allotment_client::calls::scope::Scope;
+use allotment_client::clusters::creation::wait_with_hint;
 use allotment_client::connection::{self, Target};
-use allotment_client::creation::wait_with_hint;
-use allotment_client::own_access::Entrance;
-use allotment_client::scope::Scope;
 use allotment_system::exit::{Failure, Outcome};
 use allotment_views::request::lifecycle_state;
 use anyhow::anyhow;

@@ -6,14 +6,16 @@ use std::time::Duration;
 use allotment_api::nodes::Mount;
 use allotment_api::reasons::LifecycleCondition;
 use allotment_api::requests::{ClusterRequest, ClusterRequestSpec, SleepSettings};
+use allotment_client::access::own_access::Entrance;
+use allotment_client::access::role_access::Granted;
+use allotment_client::access::roles::Role;
+use allotment_client::calls::scope::Scope;
+use allotment_client::clusters::creation::{
+    check_prefix, ensure_request, is_unfinished, wait_for_volumes, wait_until_ready,
+};
+use allotment_client::clusters::local_nodes::registry;
+use allotment_client::clusters::{kind_provider, local_nodes, mounts, request_status, simulated_rollouts};
 use allotment_client::connection::{self, Target};
-use allotment_client::creation::{check_prefix, ensure_request, is_unfinished, wait_for_volumes, wait_until_ready};
-use allotment_client::local_nodes::registry;
-use allotment_client::own_access::Entrance;
-use allotment_client::role_access::Granted;
-use allotment_client::roles::Role;
-use allotment_client::scope::Scope;
-use allotment_client::{kind_provider, local_nodes, mounts, request_status, simulated_rollouts};
 use allotment_core::lifetimes;
 use allotment_processes::nodes::check_mount;
 use allotment_system::daemon::Daemon;

@@ -1,12 +1,12 @@
 //! `allot delete cluster`: deletes a ClusterRequest with its access, its dedicated Cluster and its kubeconfig.
 
 use allotment_api::requests::ClusterRequest;
+use allotment_client::access::kubeconfig_file;
+use allotment_client::access::merge;
+use allotment_client::calls::errors;
+use allotment_client::calls::scope::Scope;
+use allotment_client::clusters::deletion::{delete, force, skip_idle_grace};
 use allotment_client::connection::{self, Target};
-use allotment_client::deletion::{delete, force, skip_idle_grace};
-use allotment_client::errors;
-use allotment_client::kubeconfig_file;
-use allotment_client::merge;
-use allotment_client::scope::Scope;
 use allotment_system::exit::Outcome;
 use allotment_views::request::granted;
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use allotment_client::calls::scope::Scope;
+use allotment_client::clusters::lifetimes::{Extension, extend};
 use allotment_client::connection::{self, Target};
-use allotment_client::lifetimes::{Extension, extend};
-use allotment_client::scope::Scope;
 use allotment_system::exit::Outcome;
 
 use crate::cli::ExtendCluster;

@@ -1,8 +1,8 @@
 //! `allot get clusters`: lists ClusterRequests with their Clusters and access.
 
-use allotment_client::clusters;
+use allotment_client::calls::nouns::Noun;
+use allotment_client::clusters::summaries;
 use allotment_client::connection::{self, Target};
-use allotment_client::nouns::Noun;
 use allotment_system::exit::Outcome;
 use allotment_views::cluster::table;
 use jiff::Timestamp;
@@ -14,7 +14,7 @@ use crate::output;
 pub(crate) async fn run(target: &Target, arguments: GetClusters) -> Outcome {
     let platform = connection::discover(target).await?.connect().await?;
     let namespace = (!arguments.all_namespaces).then(|| arguments.namespace.as_deref().unwrap_or(&platform.namespace));
-    let rows = clusters::list(&platform, namespace, arguments.name.as_deref()).await?;
+    let rows = summaries::list(&platform, namespace, arguments.name.as_deref()).await?;
     let location = Noun::CLUSTER.location(namespace);
     let if_empty = format!("No clusters found{location}. To create one, run `allot create cluster NAME`.");
     output::list(

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use allotment_api::reasons::{LifecycleCondition, LifecycleReason};
 use allotment_api::requests::ClusterRequest;
-use allotment_client::changes::describe_idle_sleep;
-use allotment_client::scope::Scope;
-use allotment_client::wait::{self, WaitStatus};
+use allotment_client::calls::scope::Scope;
+use allotment_client::calls::wait::{self, WaitStatus};
+use allotment_client::clusters::changes::describe_idle_sleep;
 use allotment_views::request::{lifecycle_condition, wakes_on_visit};
 use kube::ResourceExt as _;
 

@@ -1,13 +1,13 @@
 //! `allot get kubeconfig`: prints the kubeconfig that `allot create cluster` wrote, without changing the access.
 
 use allotment_api::requests::{AccessRequest, ClusterRequest};
+use allotment_client::access::own_access::{self, Entrance, OwnAccess};
+use allotment_client::access::role_access::{Granted, refers_to};
+use allotment_client::access::{credentials, kubeconfig_file, merge};
+use allotment_client::calls::scope::Scope;
+use allotment_client::calls::wait::STARTUP_TIMEOUT;
 use allotment_client::connection::{self, Target};
 use allotment_client::login::Login;
-use allotment_client::own_access::{self, Entrance, OwnAccess};
-use allotment_client::role_access::{Granted, refers_to};
-use allotment_client::scope::Scope;
-use allotment_client::wait::STARTUP_TIMEOUT;
-use allotment_client::{access, kubeconfig_file, merge};
 use allotment_system::exit::Outcome;
 use anyhow::{Context as _, anyhow};
 
@@ -55,12 +55,12 @@ pub(crate) async fn run(target: &Target, arguments: GetKubeconfig) -> Outcome {
             share.unwrap_or_default()
         )
     })?;
-    let secret = access::fetch_secret(&scope.platform, &access, &scope.namespace).await?;
-    if access::is_oidc(&secret) {
+    let secret = credentials::fetch_secret(&scope.platform, &access, &scope.namespace).await?;
+    if credentials::is_oidc(&secret) {
         if arguments.merge {
             return Err(anyhow!("this access uses OIDC; run `allot access {} --merge`", scope.arguments(name)).into());
         }
-        return output::credential(&access::issued_kubeconfig(&secret)?);
+        return output::credential(&credentials::issued_kubeconfig(&secret)?);
     }
     let granted = Granted { access, grant, secret: Some(secret), previous: None };
     deliver(&scope, &arguments, &Entrance::of(&scope, name, &granted).await?.kubeconfig(arguments.static_token))

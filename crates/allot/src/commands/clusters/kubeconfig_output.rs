@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use allotment_client::access::kubeconfig_file::{self, is_stdout};
+use allotment_client::access::merge;
+use allotment_client::access::role_access::Granted;
+use allotment_client::calls::scope::Scope;
 use allotment_client::connection::CONTEXT_PREFIX;
-use allotment_client::kubeconfig_file::{self, is_stdout};
-use allotment_client::merge;
-use allotment_client::role_access::Granted;
-use allotment_client::scope::Scope;
 use allotment_framework::client::{Kubeconfig, Section};
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::shell::quote_path;

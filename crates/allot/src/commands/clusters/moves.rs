@@ -2,10 +2,11 @@
 
 use allotment_api::requests::ClusterRequest;
 use allotment_api::traits::VIRTUAL;
+use allotment_client::calls::errors;
+use allotment_client::calls::scope::Scope;
+use allotment_client::clusters::changes;
+use allotment_client::clusters::moves::{self, Destination};
 use allotment_client::connection::{self, Target};
-use allotment_client::moves::{self, Destination};
-use allotment_client::scope::Scope;
-use allotment_client::{changes, errors};
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::signal::stop_signal;
 use allotment_views::request::granted;

@@ -1,8 +1,8 @@
 //! `allot node`: joins, lists and removes the nodes of a cluster.
 
 use allotment_api::nodes::SourceKind;
+use allotment_client::clusters::nodes::{self, JoinCommand, Pools};
 use allotment_client::connection::Target;
-use allotment_client::nodes::{self, JoinCommand, Pools};
 use allotment_system::exit::Outcome;
 use allotment_views::node::{self, NodeSummary};
 use jiff::Timestamp;

@@ -2,11 +2,11 @@
 
 use allotment_api::names::access_secret;
 use allotment_api::requests::AccessRequest;
-use allotment_client::access;
+use allotment_client::access::credentials;
+use allotment_client::access::kubeconfig_file;
+use allotment_client::calls::scope::Scope;
+use allotment_client::calls::wait::STARTUP_TIMEOUT;
 use allotment_client::connection::{self, ClusterClient, Target};
-use allotment_client::kubeconfig_file;
-use allotment_client::scope::Scope;
-use allotment_client::wait::STARTUP_TIMEOUT;
 use allotment_pki::KubeconfigUser;
 use anyhow::bail;
 
@@ -32,8 +32,8 @@ pub(crate) async fn connect(target: &Target, selection: &NodeCluster) -> anyhow:
             path.display()
         );
     };
-    let secret = access::fetch_secret(&scope.platform, &request, &scope.namespace).await?;
-    let user = KubeconfigUser::Token(access::text(&secret, access_secret::TOKEN)?.into());
-    let client = connection::from_text(&access::cluster_kubeconfig(name.clone(), &secret, user)?.to_yaml())?;
-    Ok(ClusterClient { client, server: access::text(&secret, access_secret::HOST)? })
+    let secret = credentials::fetch_secret(&scope.platform, &request, &scope.namespace).await?;
+    let user = KubeconfigUser::Token(credentials::text(&secret, access_secret::TOKEN)?.into());
+    let client = connection::from_text(&credentials::cluster_kubeconfig(name.clone(), &secret, user)?.to_yaml())?;
+    Ok(ClusterClient { client, server: credentials::text(&secret, access_secret::HOST)? })
 }

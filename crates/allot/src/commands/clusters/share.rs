@@ -7,16 +7,17 @@ use std::path::PathBuf;
 
 use allotment_api::names::access_secret;
 use allotment_api::requests::{AccessRequest, ClusterRequest};
-use allotment_client::connection::{self, Target};
-use allotment_client::hosts::opening::Opening;
-use allotment_client::kubeconfig_file::{self, is_stdout};
-use allotment_client::role_access::{RoleAccess, refers_to};
-use allotment_client::roles::Role;
-use allotment_client::scope::Scope;
-use allotment_client::sharing::{
+use allotment_client::access::kubeconfig_file::{self, is_stdout};
+use allotment_client::access::role_access::{RoleAccess, refers_to};
+use allotment_client::access::roles::Role;
+use allotment_client::access::sharing::{
     ClusterType, REMAINING_IN_PODS, delete_account, ensure_account, kubeconfig, remaining_access, revoke,
 };
-use allotment_client::{access, person, request_status};
+use allotment_client::access::{credentials, person};
+use allotment_client::calls::scope::Scope;
+use allotment_client::clusters::request_status;
+use allotment_client::connection::{self, Target};
+use allotment_client::hosts::opening::Opening;
 use allotment_core::requests::has_local_nodes;
 use allotment_pki::KubeconfigUser;
 use allotment_system::exit::Outcome;
@@ -40,7 +41,7 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
     };
     if !arguments.revoke
         && request.spec.nodes.is_some()
-        && let Some(mounts) = allotment_client::mounts::list(&request)
+        && let Some(mounts) = allotment_client::clusters::mounts::list(&request)
     {
         note(&format!(
             "warning: the Pods of this cluster reach these directories of the platform's machine: {mounts}. To remove \
@@ -83,7 +84,7 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
     Opening::announce(&scope.platform, arguments.keep.freedoms().as_deref()).await?;
     let granted = desired.ensure(&scope).await?;
     let (text, validity) = if arguments.static_token {
-        let user = KubeconfigUser::Token(access::text(granted.secret()?, access_secret::TOKEN)?.into());
+        let user = KubeconfigUser::Token(credentials::text(granted.secret()?, access_secret::TOKEN)?.into());
         (granted.kubeconfig(&scope, user)?.to_yaml(), "When its token expires, run this command again.")
     } else {
         let token = ensure_account(&scope, &granted).await?;

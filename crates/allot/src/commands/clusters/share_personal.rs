@@ -2,15 +2,16 @@
 
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{AccessRequest, AccessSubject, ClusterRequest, SubjectKind};
+use allotment_client::access::own_access::{is_logical, personal_name, token_name};
+use allotment_client::access::person;
+use allotment_client::access::role_access::RoleAccess;
+use allotment_client::access::roles::Role;
+use allotment_client::access::sharing::remaining_access;
+use allotment_client::calls::scope::Scope;
 use allotment_client::hosts::opening::Opening;
 use allotment_client::login::Login;
-use allotment_client::members::{find_grantee, is_admin, resolve, resolve_for_grant, roles_of};
-use allotment_client::own_access::{is_logical, personal_name, token_name};
-use allotment_client::role_access::RoleAccess;
-use allotment_client::roles::Role;
-use allotment_client::scope::Scope;
-use allotment_client::sharing::remaining_access;
-use allotment_client::{person, teams};
+use allotment_client::teams::members::{find_grantee, is_admin, resolve, resolve_for_grant, roles_of};
+use allotment_client::teams::team_list;
 use allotment_system::exit::Outcome;
 use allotment_system::shell::quote;
 use anyhow::anyhow;
@@ -27,7 +28,7 @@ pub(super) async fn subject(
     arguments: &ShareCluster,
 ) -> Option<AccessSubject> {
     if let Some(subject) = arguments.subject.subject() {
-        let Some(team) = teams::of_namespace(&scope.platform, &scope.namespace).await else { return Some(subject) };
+        let Some(team) = team_list::of_namespace(&scope.platform, &scope.namespace).await else { return Some(subject) };
         if arguments.revoke {
             return Some(resolve(&team, &subject));
         }
@@ -46,7 +47,7 @@ pub(super) async fn subject(
     if file_access.is_some() {
         return None;
     }
-    let team = teams::of_namespace(&scope.platform, &scope.namespace).await?;
+    let team = team_list::of_namespace(&scope.platform, &scope.namespace).await?;
     find_grantee(&team, &AccessSubject::new(SubjectKind::User, colleague))
 }
 
@@ -60,7 +61,7 @@ pub(super) async fn run(
     let cluster = request.name_any();
     let name = personal_name(&cluster, subject);
     let existing = scope.get::<AccessRequest>(&name).await?;
-    let team = teams::of_namespace(&scope.platform, &scope.namespace).await;
+    let team = team_list::of_namespace(&scope.platform, &scope.namespace).await;
     let team_roles = team.as_ref().map(|team| roles_of(&team.spec, subject)).unwrap_or_default();
     if arguments.revoke {
         let is_team_admin = team_roles.iter().any(|role| is_admin(role));

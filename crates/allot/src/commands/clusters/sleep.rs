@@ -1,7 +1,7 @@
 //! `allot sleep cluster` and `allot wake cluster`.
 
 use allotment_api::reasons::LifecycleReason;
-use allotment_client::changes::Change;
+use allotment_client::clusters::changes::Change;
 use allotment_client::connection::Target;
 use allotment_system::exit::Outcome;
 use k8s_openapi::api::core::v1::Pod;

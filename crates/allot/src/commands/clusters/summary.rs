@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use allotment_api::requests::ClusterRequest;
-use allotment_client::own_access::Entrance;
-use allotment_client::role_access::Granted;
-use allotment_client::scope::Scope;
+use allotment_client::access::own_access::Entrance;
+use allotment_client::access::role_access::Granted;
+use allotment_client::calls::scope::Scope;
 use allotment_system::exit::Outcome;
 use allotment_views::lifetimes::{deadline, describe};
 use jiff::Timestamp;

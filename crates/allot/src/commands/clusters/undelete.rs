@@ -1,13 +1,13 @@
 //! `allot undelete cluster`: gives a deleted cluster back, and writes a new kubeconfig for it.
 
 use allotment_api::requests::{AccessRequest, ClusterRequest};
+use allotment_client::access::kubeconfig_file;
+use allotment_client::access::own_access::{Entrance, OwnAccess};
+use allotment_client::access::role_access::RoleAccess;
+use allotment_client::access::roles::Role;
+use allotment_client::calls::scope::Scope;
+use allotment_client::clusters::creation::undelete;
 use allotment_client::connection::{self, Target};
-use allotment_client::creation::undelete;
-use allotment_client::kubeconfig_file;
-use allotment_client::own_access::{Entrance, OwnAccess};
-use allotment_client::role_access::RoleAccess;
-use allotment_client::roles::Role;
-use allotment_client::scope::Scope;
 use allotment_system::exit::Outcome;
 use allotment_views::lifetimes::describe;
 use jiff::Timestamp;

@@ -1,9 +1,9 @@
 //! `allot upgrade cluster`.
 
-use allotment_client::changes::{self, Change};
+use allotment_client::calls::dry_run::DryRun;
+use allotment_client::calls::scope::Scope;
+use allotment_client::clusters::changes::{self, Change};
 use allotment_client::connection::{self, Target};
-use allotment_client::dry_run::DryRun;
-use allotment_client::scope::Scope;
 use allotment_system::exit::Outcome;
 
 use super::change::run;

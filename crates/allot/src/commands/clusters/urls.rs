@@ -3,9 +3,9 @@
 use std::net::SocketAddrV4;
 
 use allotment_api::requests::ClusterRequest;
-use allotment_client::own_access::is_remote;
-use allotment_client::scope::Scope;
-use allotment_client::{local_nodes, request_status};
+use allotment_client::access::own_access::is_remote;
+use allotment_client::calls::scope::Scope;
+use allotment_client::clusters::{local_nodes, request_status};
 use allotment_controllers::providers::host_name;
 use allotment_core::nodes::IngressAliases;
 use allotment_views::{host_features, request};

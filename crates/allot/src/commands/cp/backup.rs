@@ -7,9 +7,9 @@ use std::path::Path;
 
 use allotment_api::controlplanes::RuntimeKind;
 use allotment_api::requests::ClusterRequest;
+use allotment_client::clusters::control_planes::{explain_transfer, get_control_plane};
+use allotment_client::clusters::request_status;
 use allotment_client::connection::{PlatformClient, Target};
-use allotment_client::control_planes::{explain_transfer, get_control_plane};
-use allotment_client::request_status;
 use allotment_controllers::controlplanes::transfer::{Backup, Location};
 use allotment_framework::ObjectKey;
 use allotment_system::files::write_private;

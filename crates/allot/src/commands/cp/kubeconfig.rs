@@ -1,8 +1,8 @@
 //! `allot controlplane kubeconfig`: prints a control plane's admin kubeconfig.
 
+use allotment_client::calls::wait::{self, WaitStatus};
+use allotment_client::clusters::control_planes::{entry, get_control_plane, get_secret};
 use allotment_client::connection::{PlatformClient, Target};
-use allotment_client::control_planes::{entry, get_control_plane, get_secret};
-use allotment_client::wait::{self, WaitStatus};
 use allotment_core::controlplanes::SecretKind;
 use allotment_system::exit::Outcome;
 use allotment_views::control_plane::not_ready;

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use allotment_api::controlplanes::{ComponentKind, NestedControlPlane, RuntimeKind, names};
 use allotment_api::reasons::ConditionType;
+use allotment_client::calls::wait::{self, WaitStatus};
+use allotment_client::clusters::control_planes::explain_transfer;
 use allotment_client::connection::{PlatformClient, Target};
-use allotment_client::control_planes::explain_transfer;
-use allotment_client::wait::{self, WaitStatus};
 use allotment_controllers::controlplanes::RuntimeError;
 use allotment_controllers::controlplanes::transfer::{Backup, Location, RESTORING, restore_in_pod};
 use allotment_controllers::runtimes::etcd::Snapshot;

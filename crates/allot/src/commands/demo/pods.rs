@@ -7,13 +7,13 @@ use allotment_api::controlplanes::NestedConfig;
 use allotment_api::names::access_secret;
 use allotment_api::requests::ClusterRequest;
 use allotment_api::traits::COMPUTE;
-use allotment_client::access;
+use allotment_client::access::credentials;
+use allotment_client::access::role_access::RoleAccess;
+use allotment_client::access::roles::Role;
+use allotment_client::calls::scope::{Scope, post_params};
+use allotment_client::calls::wait::{WaitStatus, until};
 use allotment_client::connection::{self, PlatformClient, Target};
 use allotment_client::hosts::{Addition, Settings};
-use allotment_client::role_access::RoleAccess;
-use allotment_client::roles::Role;
-use allotment_client::scope::{Scope, post_params};
-use allotment_client::wait::{WaitStatus, until};
 use allotment_core::nodes::images::OPTIONAL_ADD_ONS;
 use allotment_system::exit::Outcome;
 use anyhow::anyhow;
@@ -57,7 +57,7 @@ pub(super) async fn run(kubeconfig: &Path, steps: &mut Steps) -> Outcome {
         subject: None,
         is_shared_file: false,
     };
-    let kubeconfig = access::text(desired.ensure(&scope).await?.secret()?, access_secret::KUBECONFIG)?;
+    let kubeconfig = credentials::text(desired.ensure(&scope).await?.secret()?, access_secret::KUBECONFIG)?;
     steps.done("granted access to this virtual cluster, whose Pods run on the host");
 
     let pods = Api::<Pod>::namespaced(connection::from_text(&kubeconfig)?, "default");

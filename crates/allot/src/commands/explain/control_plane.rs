@@ -1,7 +1,7 @@
 //! `allot explain controlplane`: shows the state of a control plane and its components in one report.
 
+use allotment_client::clusters::control_planes::{get_control_plane, read_components, read_pools};
 use allotment_client::connection::{PlatformClient, Target};
-use allotment_client::control_planes::{get_control_plane, read_components, read_pools};
 use allotment_system::exit::Outcome;
 use allotment_views::control_plane::{as_text, as_value};
 

@@ -1,6 +1,6 @@
 //! `allot explain` for profiles: shows their dependents, versions in use, conflicts and deletion blockers.
 
-use allotment_client::catalog;
+use allotment_client::catalog::profiles;
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_core::catalog::PrivateKind;
 use allotment_server::env::system_env;
@@ -14,8 +14,8 @@ use crate::output;
 pub(crate) async fn cloud_profile(target: &Target, arguments: ExplainProfile) -> Outcome {
     let platform = PlatformClient::connect(target).await?;
     let namespace = arguments.object.namespace.as_deref();
-    let indexed = catalog::cloud_profile(&platform, &arguments.object.name).await?;
-    let view = catalog::observe_cloud_profile(&platform, &indexed, namespace).await?;
+    let indexed = profiles::cloud_profile(&platform, &arguments.object.name).await?;
+    let view = profiles::observe_cloud_profile(&platform, &indexed, namespace).await?;
     let report = CloudProfileReport::new(&indexed, &view, namespace, system_env().now());
     output::report(arguments.output, &report.as_value(), || report.as_text())
 }
@@ -25,8 +25,8 @@ pub(crate) async fn private_profile(target: &Target, kind: PrivateKind, argument
     let platform = PlatformClient::connect(target).await?;
     let ObjectArgs { name, namespace } = &arguments.object;
     let namespace = namespace.clone().unwrap_or_else(|| platform.namespace.clone());
-    let private = catalog::private_profile(&platform, kind, &namespace, name).await?;
-    let view = catalog::observe_private_profile(&platform, &private).await?;
+    let private = profiles::private_profile(&platform, kind, &namespace, name).await?;
+    let view = profiles::observe_private_profile(&platform, &private).await?;
     let report = PrivateProfileReport::new(&private, &view, system_env().now());
     output::report(arguments.output, &report.as_value(), || report.as_text())
 }

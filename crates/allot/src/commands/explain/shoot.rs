@@ -1,10 +1,10 @@
 //! `allot explain shoot`: checks a Shoot against its profile and the Seeds, and lists the profiles it can switch to.
 
 use allotment_api::catalog::{Shoot, Stored};
-use allotment_client::catalog;
+use allotment_client::catalog::profiles;
+use allotment_client::catalog::shoot::{Overrides, explain};
+use allotment_client::catalog::shoot_files::Files;
 use allotment_client::connection::{PlatformClient, Target};
-use allotment_client::shoot::{Overrides, explain};
-use allotment_client::shoot_files::Files;
 use allotment_system::exit::Outcome;
 use kube::{Api, ResourceExt};
 
@@ -24,7 +24,7 @@ pub(crate) async fn run(target: &Target, arguments: ExplainShoot) -> Outcome {
         None => {
             let name = arguments.name.unwrap_or_default();
             let shoots = Api::<Stored<Shoot>>::namespaced(platform.client.clone(), &namespace);
-            let shoot = catalog::get(&shoots, "Shoot", &format!("{namespace}/{name}"), &name).await?;
+            let shoot = profiles::get(&shoots, "Shoot", &format!("{namespace}/{name}"), &name).await?;
             (shoot, Overrides::default())
         }
     };

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use allotment_client::access::merge;
+use allotment_client::calls::scope::Scope;
 use allotment_client::hosts::nearby::{self, NearbyCluster};
 use allotment_client::hosts::{Addition, Settings, Source};
-use allotment_client::merge;
-use allotment_client::scope::Scope;
 use allotment_core::nodes::NodeProblem;
 use allotment_system::exit::Failure;
 use allotment_system::shell::{quote, quote_path};

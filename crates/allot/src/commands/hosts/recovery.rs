@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use allotment_api::requests::ClusterRequest;
-use allotment_client::local_nodes::control_plane_of;
-use allotment_client::scope::Scope;
-use allotment_client::wait::{WaitStatus, until};
-use allotment_client::{hosts, request_status};
+use allotment_client::calls::scope::Scope;
+use allotment_client::calls::wait::{WaitStatus, until};
+use allotment_client::clusters::local_nodes::control_plane_of;
+use allotment_client::clusters::request_status;
+use allotment_client::hosts;
 use allotment_core::providers::node_pool::NodesSummary;
 use allotment_processes::nodes::{disk_problem, stop_machines};
 use allotment_system::daemon::Daemon;

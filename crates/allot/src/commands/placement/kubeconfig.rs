@@ -1,7 +1,7 @@
 //! `allot shoot kubeconfig`: prints a short-lived admin kubeconfig.
 
+use allotment_client::access::shoot_kubeconfig;
 use allotment_client::connection::{self, Target};
-use allotment_client::shoot_kubeconfig;
 use allotment_system::exit::Outcome;
 use anyhow::Context as _;
 

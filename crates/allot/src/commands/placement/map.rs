@@ -1,7 +1,7 @@
 //! `allot placement map`: shows which projects can reach which Seeds.
 
+use allotment_client::catalog::placement;
 use allotment_client::connection::{PlatformClient, Target};
-use allotment_client::placement;
 use allotment_core::placement::views::Diagram;
 use allotment_system::exit::Outcome;
 use allotment_views::placement::tables;

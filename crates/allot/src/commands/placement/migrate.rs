@@ -2,8 +2,8 @@
 
 use allotment_api::catalog::{API_VERSION, Shoot};
 use allotment_api::placement::{BINDING_SUBRESOURCE, Seed};
+use allotment_client::calls::errors;
 use allotment_client::connection::{PlatformClient, Target};
-use allotment_client::errors;
 use allotment_system::exit::{Code, Failure, Outcome};
 use kube::Api;
 use kube::api::{ApiResource, DynamicObject, PostParams};

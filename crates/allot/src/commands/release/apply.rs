@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use allotment_api::reasons::UpdaterReason;
 use allotment_api::traits::SIMULATED_ROLLOUTS;
+use allotment_client::access::merge;
+use allotment_client::calls::wait::{STARTUP_TIMEOUT, with_timeout};
 use allotment_client::connection::{self, ClusterClient, Target};
-use allotment_client::merge;
-use allotment_client::wait::{STARTUP_TIMEOUT, with_timeout};
 use allotment_controllers::releases::{self, ApplyError, ApplyOptions, Report};
 use allotment_core::releases::apply::{ClusterRecord, ReadinessCheck, Setting, release_name};
 use allotment_core::releases::graph::Mode;

@@ -1,8 +1,8 @@
 //! `allot release status --all`: shows the rollout of each fleet.
 
 use allotment_api::requests::Cluster;
+use allotment_client::calls::listing::{self, ListError};
 use allotment_client::connection::{PlatformClient, Target};
-use allotment_client::listing::{self, ListError};
 use allotment_core::fleet::fleet_views;
 use allotment_system::exit::Outcome;
 use allotment_views::fleet::{as_text, rollout_hint};

@@ -5,8 +5,8 @@ use std::io::{self, BufReader, IsTerminal as _, Seek as _, Write as _};
 use std::path::Path;
 use std::time::Duration;
 
+use allotment_client::calls::errors;
 use allotment_client::connection::{self, PlatformClient, Target};
-use allotment_client::errors;
 use allotment_framework::client::StreamResponse;
 use allotment_server::transfer::Side;
 use allotment_store::verify_archive;
@@ -91,7 +91,7 @@ impl Output {
         match self {
             Output::File(file) => file.publish(),
             Output::Stdout(mut file) => {
-                allotment_client::kubeconfig_file::protect_stdout();
+                allotment_client::access::kubeconfig_file::protect_stdout();
                 file.rewind()?;
                 io::copy(&mut file, &mut io::stdout().lock())?;
                 io::stdout().flush()

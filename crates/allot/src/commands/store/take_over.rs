@@ -1,7 +1,7 @@
 //! `allot take-over`: makes the running platform replace its other instances.
 
+use allotment_client::calls::errors;
 use allotment_client::connection::{self, Target};
-use allotment_client::errors;
 use allotment_controllers::instance::take_over;
 use allotment_framework::is_not_found;
 use allotment_system::exit::Outcome;

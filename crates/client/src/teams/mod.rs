@@ -1,0 +1,7 @@
+//! Manages teams and their people.
+
+pub mod blocks;
+pub mod members;
+pub mod offboarding;
+mod role_change;
+pub mod team_list;

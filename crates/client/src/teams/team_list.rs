@@ -1,0 +1,227 @@
+//! Lists the Projects or ProjectGroups that the user can read (docs/adr/projects-and-shoots.md#requests-in-projects).
+//!
+//! RBAC cannot filter a list. A member's roles name its teams, so the user's own rules say which objects to read.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use allotment_api::catalog::GROUP;
+use allotment_api::names::IDLE_SINCE;
+use allotment_api::requests::{Cluster, DeletionPolicy};
+use allotment_api::tenancy::Project;
+use allotment_api::tenancy::names::PROJECT_NAMESPACE_PREFIX;
+use allotment_core::requests::is_retained;
+use allotment_machinery::names::dns1123_subdomain;
+use allotment_machinery::text::join_truncated;
+use allotment_system::terminal::note;
+use allotment_views::team::TeamSummary;
+use anyhow::{anyhow, ensure};
+use futures::{StreamExt as _, stream};
+use kube::ResourceExt as _;
+use tokio::time::Instant;
+
+use crate::calls::listing::{ListError, NotServed, PAGE_SIZE};
+use crate::calls::nouns::Noun;
+use crate::calls::reader::{Object, Reader};
+use crate::calls::{errors, rules};
+use crate::clusters::deletion::reported_volumes;
+use crate::clusters::request_spec::DEFAULT_PURPOSE;
+use crate::connection::PlatformClient;
+
+/// Maximum number of concurrent reads. A user can create 100 Projects.
+const MAX_CONCURRENCY: usize = 16;
+/// Maximum number of namespaces in a hint.
+const MAX_NAMES: usize = 5;
+/// The time in which the platform marks a released Cluster as idle.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
+const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Lists all objects if the user may, and otherwise those of which the user is a member.
+pub async fn list<K: Object + Into<TeamSummary>>(platform: &PlatformClient) -> anyhow::Result<Vec<TeamSummary>> {
+    match platform.list::<K>(None, PAGE_SIZE).await {
+        Err(ListError::Forbidden(_)) => {}
+        all => return Ok(all?.into_iter().map(Into::into).collect()),
+    }
+    list_own::<K>(platform).await
+}
+
+/// Counts the clusters of the teams whose status has no usage, as far as the user can list them.
+pub async fn count_clusters(platform: &PlatformClient, teams: &mut [TeamSummary]) {
+    let all = Noun::CLUSTER.names(platform, None).await.ok();
+    for team in teams.iter_mut().filter(|team| team.usage.is_none()) {
+        let count = match &all {
+            Some(all) => Some(all.iter().filter(|(namespace, _)| *namespace == team.namespace).count()),
+            None => Noun::CLUSTER.names(platform, Some(&team.namespace)).await.ok().map(|names| names.len()),
+        };
+        team.usage = count.map(allotment_views::team::usage_without_pods);
+    }
+}
+
+/// Lists the objects of which the user is a member.
+pub async fn list_own<K: Object + Into<TeamSummary>>(platform: &PlatformClient) -> anyhow::Result<Vec<TeamSummary>> {
+    let plural = K::plural(&());
+    let failed = |error: kube::Error| anyhow!("cannot list your {plural}: {}", errors::explain(&error));
+    let names = readable_names(&platform.client, &platform.namespace, &plural).await.map_err(failed)?;
+    let mut reads = stream::iter(&names).map(|name| platform.get::<K>(None, name)).buffered(MAX_CONCURRENCY);
+    let mut teams = Vec::new();
+    while let Some(read) = reads.next().await {
+        match read {
+            // An owner's role outlives its object, and a role in a namespace does not apply to these kinds.
+            Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => {}
+            read => teams.push(read.map_err(failed)?.into()),
+        }
+    }
+    Ok(teams)
+}
+
+pub fn namespace_of(project: &Project) -> String {
+    project.clone().namespace_name()
+}
+
+/// Returns the Project that has a namespace, if the user can read it.
+pub async fn of_namespace(platform: &PlatformClient, namespace: &str) -> Option<Project> {
+    let read = async |name: &str| {
+        let project = platform.get::<Project>(None, name).await.ok()?;
+        (namespace_of(&project) == namespace).then_some(project)
+    };
+    // Most teams have the default namespace, which saves a list.
+    if let Some(name) = namespace.strip_prefix(PROJECT_NAMESPACE_PREFIX)
+        && dns1123_subdomain(name).is_empty()
+        && let Some(project) = read(name).await
+    {
+        return Some(project);
+    }
+    let all = list::<Project>(platform).await.ok()?;
+    read(&all.iter().find(|team| team.namespace == namespace)?.name).await
+}
+
+/// Returns the Purpose of a request that names none.
+pub async fn default_purpose(platform: &PlatformClient, namespace: &str) -> String {
+    let of_team = of_namespace(platform, namespace).await.and_then(|team| team.spec.default_purpose);
+    of_team.unwrap_or_else(|| DEFAULT_PURPOSE.to_owned())
+}
+
+/// Returns whether the user is in a Project.
+pub async fn is_member(client: &kube::Client) -> kube::Result<bool> {
+    Ok(!readable_names(client, "default", "projects").await?.is_empty())
+}
+
+/// Adds the namespaces of the user's Projects to an error, unless the command has `selected` one of them.
+pub(crate) async fn suggest_namespaces(
+    platform: &PlatformClient,
+    selected: Option<&str>,
+    error: anyhow::Error,
+) -> anyhow::Error {
+    let projects = list::<Project>(platform).await.unwrap_or_default();
+    if projects.is_empty() || projects.iter().any(|project| Some(project.namespace.as_str()) == selected) {
+        return error;
+    }
+    let flags: Vec<String> = projects.iter().map(|project| format!("`-n {}`", project.namespace)).collect();
+    anyhow!(
+        "{}\nhint: Select the namespace of your Project: {}.",
+        errors::describe(&error),
+        join_truncated(&flags, MAX_NAMES)
+    )
+}
+
+/// Fails if the deletion of a Project or ProjectGroup would take clusters or snapshots with it.
+pub async fn check_empty<K: Object + Into<TeamSummary>>(platform: &PlatformClient, name: &str) -> anyhow::Result<()> {
+    let kind = K::kind(&());
+    let mut commands = String::new();
+    let TeamSummary { namespace, .. } = match platform.get::<K>(None, name).await {
+        Ok(team) => team.into(),
+        // The deletion reports these.
+        Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => return Ok(()),
+        Err(error) => return Err(errors::about(&format!("{kind} {name}"), &error)),
+    };
+    for noun in [Noun::CLUSTER, Noun::SNAPSHOT] {
+        match noun.names(platform, Some(&namespace)).await {
+            Ok(found) if found.is_empty() => {}
+            Ok(found) => {
+                let names: Vec<String> = found.into_iter().map(|(_, name)| name).collect();
+                commands += &format!("\n  allot delete {} {} -n {namespace}", noun.singular, names.join(" "));
+            }
+            Err(ListError::Failed(error)) if !error.is::<NotServed>() => return Err(error),
+            // The members of a group cannot request clusters, and so cannot list them.
+            Err(_) => {}
+        }
+    }
+    ensure!(commands.is_empty(), "{kind} {name} still has clusters or snapshots; delete them first:{commands}");
+    check_released(platform, &format!("{kind} {name}"), &namespace).await
+}
+
+/// Fails if a namespace has Clusters that outlive their requests, and names those whose idle grace would end with it.
+async fn check_released(platform: &PlatformClient, team: &str, namespace: &str) -> anyhow::Result<()> {
+    let deadline = Instant::now() + IDLE_TIMEOUT;
+    // A Cluster counts as used for a moment after its request is gone.
+    while list_clusters(platform, Some(namespace)).await?.is_some_and(|own| own.iter().any(is_in_use))
+        && Instant::now() < deadline
+    {
+        tokio::time::sleep(IDLE_POLL_INTERVAL).await;
+    }
+    let clusters = list_team_clusters(platform, namespace).await?;
+    let is_kept =
+        |cluster: &&Cluster| is_retained(cluster) || cluster.spec.deletion_policy.is_none() || is_in_use(cluster);
+    let kept: Vec<String> = clusters.iter().filter(is_kept).map(describe_cluster).collect();
+    ensure!(
+        kept.is_empty(),
+        "{team} still has clusters that are retained or in use: {}\nhint: `allot undelete cluster NAME -n {namespace}` \
+         gives a deleted one back. To delete its data, an administrator can run `kubectl delete \
+         clusters.cluster.openmcp.cloud CLUSTER -n NAMESPACE`.",
+        kept.join(", ")
+    );
+    for cluster in clusters.iter().filter(|it| reported_volumes(it) == Some(true)) {
+        note(&format!("warning: this also deletes the volumes of {} before its grace ends", describe_cluster(cluster)));
+    }
+    Ok(())
+}
+
+/// Returns the Clusters in a namespace, and its retained ones elsewhere, as far as the user may list them.
+async fn list_team_clusters(platform: &PlatformClient, namespace: &str) -> anyhow::Result<Vec<Cluster>> {
+    let Some(mut clusters) = list_clusters(platform, None).await? else {
+        return Ok(list_clusters(platform, Some(namespace)).await?.unwrap_or_default());
+    };
+    clusters.retain(|cluster| {
+        let was_dedicated =
+            matches!(&cluster.spec.tenants[..], [it] if it.namespace == namespace && it.prefix.is_empty());
+        cluster.metadata.namespace.as_deref() == Some(namespace) || (was_dedicated && is_retained(cluster))
+    });
+    Ok(clusters)
+}
+
+/// Returns the Clusters that are not being deleted, or `None` if the user may not list them.
+async fn list_clusters(platform: &PlatformClient, namespace: Option<&str>) -> anyhow::Result<Option<Vec<Cluster>>> {
+    match platform.list::<Cluster>(namespace, PAGE_SIZE).await {
+        Ok(mut clusters) => {
+            clusters.retain(|cluster| cluster.metadata.deletion_timestamp.is_none());
+            Ok(Some(clusters))
+        }
+        Err(ListError::Failed(error)) if !error.is::<NotServed>() => Err(error),
+        Err(_) => Ok(None),
+    }
+}
+
+/// Returns whether a Cluster that would be deleted when idle has access, or has only just been released.
+fn is_in_use(cluster: &Cluster) -> bool {
+    cluster.spec.deletion_policy == Some(DeletionPolicy::WhenIdle)
+        && !cluster.spec.tenants.is_empty()
+        && !cluster.annotations().contains_key(IDLE_SINCE)
+        && !is_retained(cluster)
+}
+
+fn describe_cluster(cluster: &Cluster) -> String {
+    let key = format!("Cluster {}/{}", cluster.namespace().unwrap_or_default(), cluster.name_any());
+    match cluster.spec.tenants.last() {
+        Some(tenant) => format!("{} ({key})", tenant.name),
+        None => key,
+    }
+}
+
+/// Returns the objects of a Gardener resource that the user's RBAC rules name.
+async fn readable_names(client: &kube::Client, namespace: &str, resource: &str) -> kube::Result<BTreeSet<String>> {
+    let all = rules::review(client, namespace).await?.resource_rules;
+    let readable = all.into_iter().filter(|rule| rules::covers(rule, "get", GROUP, resource));
+    let names = readable.flat_map(|rule| rule.resource_names.unwrap_or_default());
+    // A rule can name any text, which must not become part of a URL.
+    Ok(names.filter(|name| dns1123_subdomain(name).into_iter().next().is_none()).collect())
+}
