@@ -1,6 +1,7 @@
 //! `allot controllers`: runs the controllers and admission webhooks against an external API server.
 
 use allotment_apiserver::audit::AuditLog;
+use allotment_bootstrap::renew_controllers_token;
 use allotment_client::connection::{self, Target};
 use allotment_client::hosts;
 use allotment_controllers::Settings;
@@ -16,7 +17,6 @@ use anyhow::{Context as _, anyhow};
 use kube::Client;
 use tokio_util::sync::CancellationToken;
 
-use super::bootstrap::renew_controllers_token;
 use super::up::{check_lease_duration, check_lifetimes, remove_own_pid_file};
 use crate::cli::Controllers;
 use crate::output::note;

@@ -20,13 +20,13 @@ use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 use zeroize::Zeroizing;
 
-use super::manifests;
-use crate::output::note;
+use crate::manifests;
+use allotment_system::terminal::note;
 
 /// The ServiceAccounts of this command, and of controllers outside the cluster. Both are in `allot-planes`, because
 /// their tokens are admin credentials.
-pub(super) const OWN_ACCOUNT: &str = "allot-bootstrap";
-pub(super) const CONTROLLERS_ACCOUNT: &str = "allot-external-controllers";
+pub(crate) const OWN_ACCOUNT: &str = "allot-bootstrap";
+pub(crate) const CONTROLLERS_ACCOUNT: &str = "allot-external-controllers";
 /// The file next to the controllers' kubeconfig that holds their token. They reload it without a restart.
 const CONTROLLERS_TOKEN: &str = "controllers.token";
 /// The requested lifetime, which is also how long the controllers can stay stopped. The API server can shorten it.
@@ -36,7 +36,7 @@ const RENEWAL_INTERVAL: Duration = Duration::from_secs(10 * 60);
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Creates a ServiceAccount that has the ClusterRole `role`, and can renew its own token.
-pub(super) async fn ensure_account(client: &Client, account: &str, role: &str) -> Result<()> {
+pub(crate) async fn ensure_account(client: &Client, account: &str, role: &str) -> Result<()> {
     let (rbac, version) = ("rbac.authorization.k8s.io", "rbac.authorization.k8s.io/v1");
     let metadata = json!({"name": account, "namespace": PLANES_NAMESPACE});
     let subjects = json!([{"kind": "ServiceAccount", "name": account, "namespace": PLANES_NAMESPACE}]);
@@ -53,23 +53,23 @@ pub(super) async fn ensure_account(client: &Client, account: &str, role: &str) -
 }
 
 /// Writes the admin kubeconfig with a new token. Returns the token's expiry.
-pub(super) async fn write_admin(client: &Client, endpoint: &Endpoint, path: &Path) -> Result<jiff::Timestamp> {
+pub(crate) async fn write_admin(client: &Client, endpoint: &Endpoint, path: &Path) -> Result<jiff::Timestamp> {
     let (token, expires) = issue(client, OWN_ACCOUNT).await?;
     write(path, &kubeconfig(endpoint, token))?;
     Ok(expires)
 }
 
 /// Writes the controllers' kubeconfig and a new token.
-pub(super) async fn write_controllers(client: &Client, endpoint: &Endpoint, path: &Path) -> Result<()> {
+pub(crate) async fn write_controllers(client: &Client, endpoint: &Endpoint, path: &Path) -> Result<()> {
     let token_file = path.with_file_name(CONTROLLERS_TOKEN);
     write(&token_file, &issue(client, CONTROLLERS_ACCOUNT).await?.0)?;
     let mut file: Value = serde_json::from_slice(&yaml::parse(&kubeconfig(endpoint, Zeroizing::default()))?.to_vec())?;
     file["users"][0]["user"] = json!({"tokenFile": token_file});
-    write(path, &crate::output::yaml(&file)?)
+    write(path, &allotment_views::format::yaml(&file)?)
 }
 
 /// Returns whether the client authenticates as one of the two accounts, and not with an operator's own credential.
-pub(super) async fn is_account(client: &Client, account: &str) -> Result<bool> {
+pub(crate) async fn is_account(client: &Client, account: &str) -> Result<bool> {
     let reviews = Api::<SelfSubjectReview>::all(client.clone());
     let review = reviews.create(&PostParams::default(), &SelfSubjectReview::default()).await;
     let user =
@@ -78,7 +78,7 @@ pub(super) async fn is_account(client: &Client, account: &str) -> Result<bool> {
 }
 
 /// Warns about the token Secrets that version 0.2 created. Running controllers may still use one.
-pub(super) async fn warn_about_lasting_tokens(client: &Client) -> Result<()> {
+pub(crate) async fn warn_about_lasting_tokens(client: &Client) -> Result<()> {
     let secrets = Api::<Secret>::namespaced(client.clone(), PLANES_NAMESPACE);
     for name in [OWN_ACCOUNT, CONTROLLERS_ACCOUNT] {
         if secrets.get_metadata_opt(name).await.with_context(|| format!("cannot read Secret {name}"))?.is_some() {
@@ -92,7 +92,7 @@ pub(super) async fn warn_about_lasting_tokens(client: &Client) -> Result<()> {
 }
 
 /// Keeps renewing the controllers' token, if they run with the kubeconfig that `allot bootstrap` wrote.
-pub(crate) async fn renew_controllers_token(client: Client, kubeconfig: Option<&Path>) -> Infallible {
+pub async fn renew_controllers_token(client: Client, kubeconfig: Option<&Path>) -> Infallible {
     if let Some(file) = kubeconfig.map(|path| path.with_file_name(CONTROLLERS_TOKEN)).filter(|file| file.exists()) {
         let renew = async || {
             if is_account(&client, CONTROLLERS_ACCOUNT).await? {

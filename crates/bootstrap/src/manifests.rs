@@ -14,28 +14,28 @@ use kube::discovery::{Scope, pinned_kind};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
-use super::plan::{CONFIG_MAP, Key, NAMESPACE, REQUEST, is_moved_kind, kind_of};
-use crate::cli::ReadFlags;
+use crate::plan::{CONFIG_MAP, Key, NAMESPACE, REQUEST, is_moved_kind, kind_of};
 
-pub(super) const FIELD_MANAGER: &str = "allot-bootstrap";
-const RBAC: &str = include_str!("../../../embedded/controllers/rbac.yaml");
-const DEPLOYMENT: &str = include_str!("../../../embedded/controllers/deployment.yaml");
+pub(crate) const FIELD_MANAGER: &str = "allot-bootstrap";
+const RBAC: &str = include_str!("../embedded/controllers/rbac.yaml");
+const DEPLOYMENT: &str = include_str!("../embedded/controllers/deployment.yaml");
 
 /// The objects in the user's files.
 #[derive(Debug)]
-pub(super) struct Landscape {
+pub struct Landscape {
     /// The objects, Namespaces first.
-    pub(super) objects: Vec<DynamicObject>,
+    pub(crate) objects: Vec<DynamicObject>,
     /// The ClusterRequest with the purpose `platform`.
-    pub(super) request: Key,
+    pub(crate) request: Key,
     origins: BTreeMap<Key, Origin>,
 }
 
 impl Landscape {
-    pub(super) fn read(paths: &[PathBuf], flags: ReadFlags) -> Result<Self> {
+    /// Reads and checks the files.
+    pub fn read(paths: &[PathBuf], recursive: bool) -> Result<Self> {
         let mut objects = Vec::new();
         let mut origins = BTreeMap::new();
-        for manifest in Input::read_bounded(paths, flags.recursive, ALL_KINDS)?.strict()? {
+        for manifest in Input::read_bounded(paths, recursive, ALL_KINDS)?.strict()? {
             let mut object = decode(&manifest)?;
             if kind_of(&object) == REQUEST {
                 object.metadata.namespace.get_or_insert_with(|| "default".to_owned());
@@ -46,7 +46,7 @@ impl Landscape {
         Ok(Landscape { origins, ..Landscape::of(objects)? })
     }
 
-    pub(super) fn of(mut objects: Vec<DynamicObject>) -> Result<Self> {
+    pub(crate) fn of(mut objects: Vec<DynamicObject>) -> Result<Self> {
         objects.sort_by_key(|object| kind_of(object) != NAMESPACE);
         let is_platform = |object: &&DynamicObject| {
             let mut purposes = object.data["spec"]["purposes"].as_array().into_iter().flatten();
@@ -61,7 +61,7 @@ impl Landscape {
     }
 
     /// Works like [`apply`] for objects of the files. An error names the file and the line.
-    pub(super) async fn apply(&self, client: &Client, objects: &[&DynamicObject]) -> Result<()> {
+    pub(crate) async fn apply(&self, client: &Client, objects: &[&DynamicObject]) -> Result<()> {
         for object in objects {
             let Err(error) = apply(client, [*object]).await else { continue };
             let Some(origin) = self.origins.get(&Key::of(object)) else { return Err(error) };
@@ -72,25 +72,25 @@ impl Landscape {
 
     /// Returns the bootstrap server's objects, with the other ClusterRequests in a second list. Those wait for the
     /// platform's request, because they could take the only cluster that suits it.
-    pub(super) fn stages(&self) -> (Vec<&DynamicObject>, Vec<&DynamicObject>) {
+    pub(crate) fn stages(&self) -> (Vec<&DynamicObject>, Vec<&DynamicObject>) {
         let objects = self.objects.iter().filter(|object| is_applied_first(object));
         objects.partition(|object| kind_of(object) != REQUEST || Key::of(object) == self.request)
     }
 }
 
 /// Returns whether an object of the files is applied to the bootstrap server. The others wait for the move.
-pub(super) fn is_applied_first(object: &DynamicObject) -> bool {
+pub(crate) fn is_applied_first(object: &DynamicObject) -> bool {
     let kind = kind_of(object);
     kind == NAMESPACE || (is_moved_kind(kind) && kind != CONFIG_MAP)
 }
 
 /// Returns the controllers' ServiceAccount and permissions.
-pub(super) fn rbac() -> Result<Vec<DynamicObject>> {
+pub(crate) fn rbac() -> Result<Vec<DynamicObject>> {
     embedded("rbac.yaml", RBAC)
 }
 
 /// Returns the controllers' Deployment, Services and volume.
-pub(super) fn deployment(image: &str) -> Result<Vec<DynamicObject>> {
+pub(crate) fn deployment(image: &str) -> Result<Vec<DynamicObject>> {
     let mut objects = embedded("deployment.yaml", DEPLOYMENT)?;
     let field = objects.iter_mut().find_map(|it| it.data.pointer_mut("/spec/template/spec/containers/0/image"));
     *field.with_context(|| format!("the manifests for {SYSTEM_NAMESPACE} have no container"))? = json!(image);
@@ -118,7 +118,7 @@ fn decode(manifest: &Manifest) -> Result<DynamicObject> {
 }
 
 /// Applies the objects in order, as `kubectl apply --server-side --force-conflicts` does.
-pub(super) async fn apply(client: &Client, objects: impl IntoIterator<Item = &DynamicObject>) -> Result<()> {
+pub(crate) async fn apply(client: &Client, objects: impl IntoIterator<Item = &DynamicObject>) -> Result<()> {
     for object in objects {
         apply_one(client, object).await.with_context(|| format!("cannot apply {}", Key::of(object)))?;
     }

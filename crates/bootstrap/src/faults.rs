@@ -7,11 +7,9 @@ use kube::Client;
 use kube::client::Body;
 use rustix::process::{Signal, getpid, kill_process};
 
-use crate::cli::Bootstrap;
-
 /// The faults to inject, and the count of writes to both API servers. Clones share the count.
 #[derive(Clone, Debug)]
-pub(super) struct Faults {
+pub struct Faults {
     kill_after: Option<String>,
     fail_at: Option<String>,
     writes: Arc<AtomicUsize>,
@@ -19,14 +17,13 @@ pub(super) struct Faults {
 }
 
 impl Faults {
-    pub(super) fn new(arguments: &Bootstrap) -> Self {
-        let kill_after = arguments.kill_after.clone();
-        let fail_at = arguments.fail_at.clone();
+    /// Each fault names a write by its number, or by the end of its path.
+    pub fn new(kill_after: Option<String>, fail_at: Option<String>) -> Self {
         Faults { kill_after, fail_at, writes: Arc::default(), has_failed: Arc::default() }
     }
 
     /// Returns a client whose writes count. Without a fault, that is `client` itself.
-    pub(super) fn layer(&self, client: Client) -> Client {
+    pub(crate) fn layer(&self, client: Client) -> Client {
         if self.kill_after.is_none() && self.fail_at.is_none() {
             return client;
         }

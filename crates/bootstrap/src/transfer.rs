@@ -10,22 +10,22 @@ use kube::api::{
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
-use super::copies::{Uids, moved_from, render_copy, render_ownership, render_status};
-use super::plan::{Key, Plan, is_moved_kind, kind_of};
+use crate::copies::{Uids, moved_from, render_copy, render_ownership, render_status};
+use crate::plan::{Key, Plan, is_moved_kind, kind_of};
 
 const FIELD_MANAGER: &str = "allot-bootstrap-move";
 /// The platform Cluster can have many large Secrets of its own.
 const PAGE_SIZE: u32 = 200;
 
 /// The bootstrap server's objects at one time, and the resources that serve them.
-pub(super) struct Transfer {
-    pub(super) plan: Plan,
+pub(crate) struct Transfer {
+    pub(crate) plan: Plan,
     resources: Vec<ApiResource>,
 }
 
 impl Transfer {
     /// Reads the bootstrap server.
-    pub(super) async fn read(source: &Client) -> Result<Self> {
+    pub(crate) async fn read(source: &Client) -> Result<Self> {
         let crds = Api::<CustomResourceDefinition>::all(source.clone()).list(&ListParams::default()).await;
         let custom = crds.context("cannot list the CRDs")?.items.into_iter().filter_map(|crd| {
             let served = crd.spec.versions.iter().filter(|version| version.served);
@@ -47,7 +47,7 @@ impl Transfer {
     }
 
     /// Lists the copies on the platform Cluster, and any other objects of the platform's kinds.
-    pub(super) async fn list_copies(&self, destination: &Client) -> Result<Vec<DynamicObject>> {
+    pub(crate) async fn list_copies(&self, destination: &Client) -> Result<Vec<DynamicObject>> {
         let mut all = Vec::new();
         for resource in self.resources.iter().filter(|it| is_moved_kind((it.group.as_str(), it.kind.as_str()))) {
             let is_relevant = |object: &DynamicObject| !resource.group.is_empty() || moved_from(object).is_some();
@@ -57,7 +57,7 @@ impl Transfer {
     }
 
     /// Creates the copies that are missing, and then completes all of them.
-    pub(super) async fn copy(&self, destination: &Client) -> Result<()> {
+    pub(crate) async fn copy(&self, destination: &Client) -> Result<()> {
         let Plan { namespaces, objects, .. } = &self.plan;
         let mut uids = Uids::of(&self.list_copies(destination).await?);
         let params = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
@@ -98,7 +98,7 @@ impl Transfer {
     }
 
     /// Deletes all copies without running their finalizers. The caller must hold the controllers' Lease.
-    pub(super) async fn delete_copies(&self, destination: &Client) -> Result<()> {
+    pub(crate) async fn delete_copies(&self, destination: &Client) -> Result<()> {
         for copy in self.list_copies(destination).await?.iter().filter(|copy| moved_from(copy).is_some()) {
             let api = self.api(destination, copy)?;
             let key = Key::of(copy);

@@ -22,13 +22,13 @@ const CATALOG_GROUP: &str = "core.gardener.cloud";
 /// Annotation with the `namespace/name` of the Cluster that a control plane serves.
 const CLUSTER_ANNOTATION: &str = "cluster.openmcp.cloud/cluster";
 
-pub(super) const NAMESPACE: GroupKind = ("", "Namespace");
-pub(super) const SECRET: GroupKind = ("", "Secret");
-pub(super) const CONFIG_MAP: GroupKind = ("", "ConfigMap");
-pub(super) const REQUEST: GroupKind = (GROUP, "ClusterRequest");
-pub(super) const CLUSTER: GroupKind = (GROUP, "Cluster");
-pub(super) const GRANT: GroupKind = (GROUP, "ClusterRequestGrant");
-pub(super) const ACCESS: GroupKind = (GROUP, "AccessRequest");
+pub(crate) const NAMESPACE: GroupKind = ("", "Namespace");
+pub(crate) const SECRET: GroupKind = ("", "Secret");
+pub(crate) const CONFIG_MAP: GroupKind = ("", "ConfigMap");
+pub(crate) const REQUEST: GroupKind = (GROUP, "ClusterRequest");
+pub(crate) const CLUSTER: GroupKind = (GROUP, "Cluster");
+pub(crate) const GRANT: GroupKind = (GROUP, "ClusterRequestGrant");
+pub(crate) const ACCESS: GroupKind = (GROUP, "AccessRequest");
 const CONTROL_PLANE: GroupKind = (PLANES_GROUP, "NestedControlPlane");
 
 /// The kinds that move. Each follows the kinds whose UIDs its spec or annotations contain.
@@ -62,15 +62,15 @@ const ORDER: &[GroupKind] = &[
 
 /// The identity of an object on either API server.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Key {
-    pub(super) group: String,
-    pub(super) kind: String,
-    pub(super) namespace: String,
-    pub(super) name: String,
+pub(crate) struct Key {
+    pub(crate) group: String,
+    pub(crate) kind: String,
+    pub(crate) namespace: String,
+    pub(crate) name: String,
 }
 
 impl Key {
-    pub(super) fn of(object: &DynamicObject) -> Self {
+    pub(crate) fn of(object: &DynamicObject) -> Self {
         let (group, kind) = kind_of(object);
         let namespace = object.namespace().unwrap_or_default();
         let name = object.name_any();
@@ -86,34 +86,34 @@ impl fmt::Display for Key {
 }
 
 /// Returns an object's API group and kind.
-pub(super) fn kind_of(object: &DynamicObject) -> (&str, &str) {
+pub(crate) fn kind_of(object: &DynamicObject) -> (&str, &str) {
     let Some(types) = &object.types else { return ("", "") };
     (types.api_version.split_once('/').map_or("", |(group, _)| group), &types.kind)
 }
 
 /// Returns whether the move copies objects of this kind.
-pub(super) fn is_moved_kind(kind: (&str, &str)) -> bool {
+pub(crate) fn is_moved_kind(kind: (&str, &str)) -> bool {
     ORDER.contains(&kind)
 }
 
 /// Returns whether writes to this API group need the platform's admission.
-pub(super) fn needs_admission(group: &str) -> bool {
+pub(crate) fn needs_admission(group: &str) -> bool {
     [GROUP, CATALOG_GROUP, PLANES_GROUP].contains(&group) || group.ends_with(SUBGROUP)
 }
 
 /// The objects of the bootstrap server, sorted by what happens to them.
 #[derive(Debug, Default)]
-pub(super) struct Plan {
+pub(crate) struct Plan {
     /// The namespaces of `objects`. They are created or labelled, but never deleted, because they can hold more.
-    pub(super) namespaces: Vec<DynamicObject>,
+    pub(crate) namespaces: Vec<DynamicObject>,
     /// The objects to copy, in order.
-    pub(super) objects: Vec<DynamicObject>,
-    pub(super) obstacles: Vec<Obstacle>,
+    pub(crate) objects: Vec<DynamicObject>,
+    pub(crate) obstacles: Vec<Obstacle>,
 }
 
 /// An object that prevents the move.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Obstacle {
+pub(crate) enum Obstacle {
     #[error(
         "{0} uses the logical runtime, so its data is in the bootstrap server's store; delete it, and ask for a trait \
          of another provider in its request"
@@ -133,7 +133,7 @@ pub(super) enum Obstacle {
 
 impl Plan {
     /// Plans the move of all custom resources, Namespaces, Secrets and ConfigMaps of the bootstrap server.
-    pub(super) fn of(all: Vec<DynamicObject>) -> Self {
+    pub(crate) fn of(all: Vec<DynamicObject>) -> Self {
         let (mut namespaces, mut objects): (Vec<_>, Vec<_>) =
             all.into_iter().filter(|object| !stays(object)).partition(|object| kind_of(object) == NAMESPACE);
         let used: BTreeSet<String> = objects.iter().filter_map(ResourceExt::namespace).collect();
@@ -146,17 +146,17 @@ impl Plan {
     }
 
     /// Returns whether an object of the files has moved with all the values that it specifies.
-    pub(super) fn has_applied(&self, manifest: &DynamicObject) -> bool {
+    pub(crate) fn has_applied(&self, manifest: &DynamicObject) -> bool {
         self.objects.iter().any(|object| is_same(object, manifest) && contains(&object.data, &manifest.data))
     }
 
     /// Returns whether the move copies an object of the files. It skips a Namespace without moved objects, for example.
-    pub(super) fn moves(&self, manifest: &DynamicObject) -> bool {
+    pub(crate) fn moves(&self, manifest: &DynamicObject) -> bool {
         self.namespaces.iter().chain(&self.objects).any(|object| is_same(object, manifest))
     }
 
     /// Returns the control planes whose processes and data are on this machine.
-    pub(super) fn local_control_planes(&self) -> impl Iterator<Item = &DynamicObject> {
+    pub(crate) fn local_control_planes(&self) -> impl Iterator<Item = &DynamicObject> {
         self.objects.iter().filter(|object| runs_on(object, RuntimeKind::Process))
     }
 }
@@ -220,23 +220,23 @@ fn obstacle(object: &DynamicObject, virtual_providers: &[String]) -> Option<Obst
 
 /// The facts that determine where the controllers run.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Hosting<'a> {
-    pub(super) image: Option<&'a str>,
-    pub(super) has_nodes: bool,
-    pub(super) has_deployment: bool,
-    pub(super) has_local_control_planes: bool,
+pub(crate) struct Hosting<'a> {
+    pub(crate) image: Option<&'a str>,
+    pub(crate) has_nodes: bool,
+    pub(crate) has_deployment: bool,
+    pub(crate) has_local_control_planes: bool,
 }
 
 /// The place where the controllers run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Placement<'a> {
+pub(crate) enum Placement<'a> {
     /// A Deployment on the platform Cluster. Without an image, the existing one stays as it is.
     Deployment { image: Option<&'a str> },
     /// A process that the user starts, for this reason.
     Process { reason: &'static str },
 }
 
-pub(super) fn decide_placement(hosting: Hosting<'_>) -> Placement<'_> {
+pub(crate) fn decide_placement(hosting: Hosting<'_>) -> Placement<'_> {
     let Hosting { image, has_nodes, has_deployment, has_local_control_planes } = hosting;
     if has_local_control_planes {
         Placement::Process { reason: "control planes run as processes on this machine" }

@@ -5,19 +5,17 @@ use allotment_api::names::{API_VERSION, CLUSTER_UID, EXPIRED, LIVE_IN};
 use allotment_client::connection;
 use allotment_controllers::MOVED_FROM;
 use allotment_server::bootstrap::{Record, State};
-use allotment_server::embedded::PlatformServer;
 use allotment_server::embedded::bootstrap::BootstrapServer;
+use allotment_server::embedded::{Options, PlatformServer};
 use allotment_system::exit::Code;
-use clap::Parser as _;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{DeleteParams, DynamicObject};
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
-use super::copies::{Difference, Uids, compare, render_copy, render_ownership, render_status};
-use super::manifests::{self, Landscape};
-use super::plan::{Hosting, Key, Obstacle, Placement, Plan, decide_placement};
-use crate::cli::{Cli, Command};
+use crate::copies::{Difference, Uids, compare, render_copy, render_ownership, render_status};
+use crate::manifests::{self, Landscape};
+use crate::plan::{Hosting, Key, Obstacle, Placement, Plan, decide_placement};
 
 const PLANES: &str = "controlplane.cluster.x-k8s.io/v1alpha4";
 const RUNTIME: &str = "controlplane.allotment.dev/runtime";
@@ -209,12 +207,7 @@ fn files_need_exactly_one_platform_request() {
 async fn frozen_server_rejects_users_and_never_starts_as_a_platform() {
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let temp = tempfile::tempdir().unwrap();
-    let dir = temp.path().join("data").display().to_string();
-    let Command::Bootstrap(arguments) = Cli::parse_from(["allot", "bootstrap", "-f-", "--data-dir", &dir]).command
-    else {
-        panic!("another command");
-    };
-    let options = || super::options(&arguments).unwrap();
+    let options = || Options::on_loopback(temp.path().join("data"), |_| Ok(()));
     let server = BootstrapServer::start(options(), Default::default()).await.unwrap();
     server.freeze().await;
     let record = Record { state: State::Frozen, cluster: "a/b".to_owned(), server: "https://c".to_owned() };

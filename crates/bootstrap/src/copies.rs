@@ -8,26 +8,26 @@ use kube::ResourceExt;
 use kube::api::{DynamicObject, ObjectMeta};
 use serde_json::{Value, json};
 
-use super::plan::{ACCESS, CLUSTER, GRANT, Key, REQUEST, kind_of};
+use crate::plan::{ACCESS, CLUSTER, GRANT, Key, REQUEST, kind_of};
 
 /// The schema's limit on a Cluster's `status.leftovers`. One entry already makes the controllers remove all of them.
 const MAX_LEFTOVERS: usize = 1000;
 
 /// The UID of each copy, by the UID of its original.
 #[derive(Debug, Default)]
-pub(super) struct Uids(BTreeMap<String, String>);
+pub(crate) struct Uids(BTreeMap<String, String>);
 
 impl Uids {
-    pub(super) fn of(copies: &[DynamicObject]) -> Self {
+    pub(crate) fn of(copies: &[DynamicObject]) -> Self {
         Uids(copies.iter().filter_map(|copy| Some((moved_from(copy)?.to_owned(), copy.uid()?))).collect())
     }
 
-    pub(super) fn insert(&mut self, original: &DynamicObject, copy: &DynamicObject) {
+    pub(crate) fn insert(&mut self, original: &DynamicObject, copy: &DynamicObject) {
         self.0.extend(original.uid().zip(copy.uid()));
     }
 
     /// Returns the UID of an object's copy.
-    pub(super) fn copy_of(&self, original: &DynamicObject) -> Option<&str> {
+    pub(crate) fn copy_of(&self, original: &DynamicObject) -> Option<&str> {
         self.0.get(original.metadata.uid.as_ref()?).map(String::as_str)
     }
 
@@ -49,14 +49,14 @@ impl Uids {
 }
 
 /// Returns the UID of the object that this one is a copy of.
-pub(super) fn moved_from(object: &DynamicObject) -> Option<&str> {
+pub(crate) fn moved_from(object: &DynamicObject) -> Option<&str> {
     object.annotations().get(MOVED_FROM).map(String::as_str)
 }
 
 /// Returns the object to create. It has no status and no owners yet.
 ///
 /// Labels keep their UIDs: providers' records carry the ID of their Cluster, which does not change.
-pub(super) fn render_copy(original: &DynamicObject, uids: &Uids) -> DynamicObject {
+pub(crate) fn render_copy(original: &DynamicObject, uids: &Uids) -> DynamicObject {
     let remapped = |(key, value): (&String, &String)| (key.clone(), uids.0.get(value).unwrap_or(value).clone());
     let mut annotations: BTreeMap<_, _> = original.annotations().iter().map(remapped).collect();
     annotations.insert(MOVED_FROM.to_owned(), original.uid().unwrap_or_default());
@@ -80,7 +80,7 @@ fn without_status(object: &DynamicObject) -> Value {
 ///
 /// An AccessRequest gets none, because its credentials are issued again. Its Cluster lists the old identity as a
 /// leftover, which the controllers then remove.
-pub(super) fn render_status(original: &DynamicObject, all: &[DynamicObject], uids: &Uids) -> Option<Value> {
+pub(crate) fn render_status(original: &DynamicObject, all: &[DynamicObject], uids: &Uids) -> Option<Value> {
     let status = original.data.get("status").filter(|status| status.is_object() && kind_of(original) != ACCESS)?;
     let mut status = uids.remap(status);
     let restart_generation = |observed: &mut Value| {
@@ -111,7 +111,7 @@ pub(super) fn render_status(original: &DynamicObject, all: &[DynamicObject], uid
 ///
 /// An owner that does not move is dropped, because the garbage collector would otherwise delete the copy. With the
 /// original field managers, a later server-side apply can remove the fields that it set before the move.
-pub(super) fn render_ownership(original: &DynamicObject, uids: &Uids) -> Value {
+pub(crate) fn render_ownership(original: &DynamicObject, uids: &Uids) -> Value {
     let owners: Vec<_> = original.owner_references().iter().filter(|owner| uids.0.contains_key(&owner.uid)).collect();
     let has_status = kind_of(original) != ACCESS;
     let managers = original.managed_fields().iter();
@@ -121,7 +121,7 @@ pub(super) fn render_ownership(original: &DynamicObject, uids: &Uids) -> Value {
 
 /// A reason not to complete the move.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Difference {
+pub(crate) enum Difference {
     #[error("{0} has no copy")]
     Missing(Key),
     #[error("{0} exists only on the platform Cluster; delete it there")]
@@ -133,7 +133,7 @@ pub(super) enum Difference {
 }
 
 /// Compares the objects of the bootstrap server with those of the platform Cluster.
-pub(super) fn compare(originals: &[DynamicObject], copies: &[DynamicObject]) -> Vec<Difference> {
+pub(crate) fn compare(originals: &[DynamicObject], copies: &[DynamicObject]) -> Vec<Difference> {
     let uids = Uids::of(copies);
     let mut unmatched = by_key(copies);
     let mut differences = Vec::new();

@@ -22,14 +22,15 @@ use kube::{Api, Client};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
-use super::credentials::{self, CONTROLLERS_ACCOUNT, OWN_ACCOUNT};
-use super::faults::Faults;
-use super::plan::{Hosting, Placement, decide_placement};
-use super::{manifests, retry};
-use crate::output::note;
+use crate::credentials::{self, CONTROLLERS_ACCOUNT, OWN_ACCOUNT};
+use crate::faults::Faults;
+use crate::manifests;
+use crate::plan::{Hosting, Placement, decide_placement};
+use crate::steps::retry;
+use allotment_system::terminal::note;
 
 /// The name of the controllers' Deployment and ClusterRole in deploy/controllers.
-pub(super) const CONTROLLERS: &str = "allot-controllers";
+pub const CONTROLLERS: &str = "allot-controllers";
 /// The name of the container in that Deployment.
 const CONTAINER: &str = "allot";
 /// The Lease must outlast a crash of this command, because controllers must never see a part of the copies.
@@ -37,7 +38,7 @@ const LEASE_DURATION: Duration = Duration::from_secs(5 * 365 * 24 * 3600);
 
 /// The holder of the controllers' Lease.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Holder {
+pub(crate) enum Holder {
     /// There is no Lease, so no controller has ever run.
     Unclaimed,
     /// The command, with this data directory.
@@ -47,8 +48,8 @@ pub(super) enum Holder {
 }
 
 /// A connection to the platform Cluster.
-pub(super) struct Destination {
-    pub(super) client: Client,
+pub(crate) struct Destination {
+    pub(crate) client: Client,
     /// The holder identity for the Lease. The lock of the data directory keeps two processes from using it at once.
     identity: String,
 }
@@ -56,7 +57,7 @@ pub(super) struct Destination {
 impl Destination {
     /// Stores an admin credential in the data directory, because the provider is not available once the
     /// bootstrap server is frozen.
-    pub(super) async fn create(admin: &AdminAccess, dir: &DataDir, faults: &Faults) -> Result<Self> {
+    pub(crate) async fn create(admin: &AdminAccess, dir: &DataDir, faults: &Faults) -> Result<Self> {
         let provided = Destination { client: faults.layer(admin.client.clone()), identity: identity(dir)? };
         provided.check_lease().await?;
         provided.installer().ensure_namespaces().await.map_err(|error| match error {
@@ -74,7 +75,7 @@ impl Destination {
     }
 
     /// Connects with the stored credential.
-    pub(super) async fn open(dir: &DataDir, faults: &Faults) -> Result<Self> {
+    pub(crate) async fn open(dir: &DataDir, faults: &Faults) -> Result<Self> {
         let path = dir.moved_kubeconfig();
         let connection = ClusterClient::connect(&Target { kubeconfig: Some(path.clone()), context: None }).await;
         let connection = connection.map_err(|error| {
@@ -87,11 +88,11 @@ impl Destination {
         Ok(Destination { client: faults.layer(connection?.client), identity: identity(dir)? })
     }
 
-    pub(super) fn installer(&self) -> DestinationInstaller {
+    pub(crate) fn installer(&self) -> DestinationInstaller {
         DestinationInstaller::new(self.client.clone(), system_env())
     }
 
-    pub(super) async fn holder(&self) -> Result<Holder> {
+    pub(crate) async fn holder(&self) -> Result<Holder> {
         let lease = Api::<Lease>::namespaced(self.client.clone(), SYSTEM_NAMESPACE).get_opt(LEASE).await;
         let lease = lease.with_context(|| format!("cannot read Lease {SYSTEM_NAMESPACE}/{LEASE}"))?;
         Ok(match lease.map(|lease| lease.spec.and_then(|spec| spec.holder_identity)) {
@@ -115,7 +116,7 @@ impl Destination {
     }
 
     /// Acquires the Lease, unless controllers have ever had it. It stays held when the term is dropped.
-    pub(super) async fn hold_lease(&self) -> Result<Box<Term>> {
+    pub(crate) async fn hold_lease(&self) -> Result<Box<Term>> {
         self.check_lease().await?;
         let client = self.client.clone();
         let identity = self.identity.clone();
@@ -130,14 +131,14 @@ impl Destination {
     }
 
     /// Takes the Lease and makes this command the only writer of the platform's kinds.
-    pub(super) async fn reserve(&self) -> Result<()> {
+    pub(crate) async fn reserve(&self) -> Result<()> {
         self.hold_lease().await?;
         let user = format!("system:serviceaccount:{PLANES_NAMESPACE}:{OWN_ACCOUNT}");
         Ok(self.installer().reject_writes(Some(&user)).await?)
     }
 
     /// Gives up the exemption from admission and the Lease.
-    pub(super) async fn hand_over(&self) -> Result<()> {
+    pub(crate) async fn hand_over(&self) -> Result<()> {
         let term = self.hold_lease().await?;
         self.installer().reject_writes(None).await?;
         term.release().await;
@@ -146,7 +147,7 @@ impl Destination {
     }
 
     /// Installs or upgrades the CRDs and RBAC objects. A Helm release keeps the permissions that its values select.
-    pub(super) async fn install(&self) -> Result<()> {
+    pub(crate) async fn install(&self) -> Result<()> {
         self.installer().ensure_kinds().await?;
         if self.is_helm_release().await? {
             return Ok(());
@@ -155,7 +156,7 @@ impl Destination {
     }
 
     /// Creates the Deployment or sets its image, or writes the kubeconfig for controllers outside the cluster.
-    pub(super) async fn ensure_controllers<'a>(
+    pub(crate) async fn ensure_controllers<'a>(
         &self,
         hosting: Hosting<'a>,
         dir: &DataDir,
@@ -195,7 +196,7 @@ impl Destination {
     }
 
     /// Deletes the Deployment of an earlier attempt, which would compete for the Lease.
-    pub(super) async fn delete_deployment(&self) -> Result<()> {
+    pub(crate) async fn delete_deployment(&self) -> Result<()> {
         if self.has_deployment().await? {
             let deleted = self.deployments().delete(CONTROLLERS, &DeleteParams::background()).await;
             deleted.with_context(|| format!("cannot delete Deployment {SYSTEM_NAMESPACE}/{CONTROLLERS}"))?;
@@ -223,7 +224,7 @@ impl Destination {
     }
 
     /// Replaces the token in the admin kubeconfig, unless an operator has put another credential there.
-    pub(super) async fn renew_admin(&self, dir: &DataDir) -> Result<()> {
+    pub(crate) async fn renew_admin(&self, dir: &DataDir) -> Result<()> {
         if credentials::is_account(&self.client, OWN_ACCOUNT).await? {
             let path = dir.moved_kubeconfig();
             let expires = credentials::write_admin(&self.client, &endpoint_of(&path)?, &path).await?;
