@@ -1,6 +1,6 @@
 //! The models of what the commands and the console show.
 //!
-//! This crate performs no I/O and reads no clock. The compatibility promise does not cover it.
+//! This crate performs no I/O and reads no clock.
 
 pub mod catalog;
 pub mod cluster;
@@ -25,6 +25,7 @@ pub mod profile;
 pub mod rejection;
 pub mod request;
 pub mod shoot;
+pub mod simulation;
 pub mod snapshots;
 pub mod team;
 pub mod top;

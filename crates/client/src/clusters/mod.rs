@@ -20,5 +20,6 @@ pub mod request_spec;
 pub mod request_status;
 pub mod requests;
 pub mod simulated_rollouts;
+pub mod simulation;
 pub mod summaries;
 pub mod tree;
