@@ -4,9 +4,11 @@
 //! The rules mutate an object before it is stored, reject invalid fields and warn about likely mistakes.
 //! `allotment-core` decides later whether a request is *granted*.
 
+pub mod access_changes;
 pub mod catalog;
 mod change;
 pub mod controlplanes;
+pub mod hosts;
 pub mod lifetimes;
 pub mod lookup;
 mod mistakes;
@@ -14,6 +16,7 @@ pub mod nodes;
 pub mod placement;
 mod quotas;
 mod requests;
+pub mod signed_texts;
 pub mod snapshots;
 pub mod tenancy;
 pub mod warnings;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use allotment_admission::signed_texts::ACCESS_REQUESTS;
 use allotment_api::names::{GROUP, SYSTEM_NAMESPACE};
 use allotment_api::requests::Cluster;
 use allotment_apiserver::request::RequestInfo;
@@ -17,7 +18,6 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::admission::owner_hosts::ACCESS_POLICIES;
-use crate::admission::signatures::ACCESS_REQUESTS;
 use crate::blocks::USER_BLOCKS;
 use crate::cluster_index::ClusterIndex;
 use crate::directory::ClusterDirectory;

@@ -39,6 +39,9 @@ impl Scope {
                 schemas: &[Schema::Allotment, Schema::ClusterApi, Schema::Gardener, Schema::OpenShift],
                 strings: Strings::Accessed,
             },
+            "admission" if ["access_changes.rs", "signed_texts.rs"].contains(&module) => {
+                Scope { schemas: &[Schema::Allotment], strings: Strings::Accessed }
+            }
             "landscape" => Scope { schemas: &[Schema::Allotment, Schema::Reviews], strings: Strings::Accessed },
             _ => return None,
         };

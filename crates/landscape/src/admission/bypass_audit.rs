@@ -2,6 +2,7 @@
 //!
 //! With a new key, it first signs the existing objects.
 
+use allotment_admission::signed_texts::message_of;
 use allotment_api::catalog::{API_VERSION, GROUP};
 use allotment_api::names::{ADMISSION_SIGNATURE, PLANES_NAMESPACE};
 use allotment_api::reasons::AdmissionReason;
@@ -14,7 +15,7 @@ use serde_json::json;
 use tracing::warn;
 
 use super::lookup::for_each_object;
-use super::signatures::{LOCAL_NODE_KINDS, SIGNED_KINDS, is_enforced, is_signed, message_of};
+use super::signatures::{LOCAL_NODE_KINDS, SIGNED_KINDS, is_enforced, is_signed};
 use crate::admission_key::{AdmissionKey, COMPLETE_ANNOTATION, KEY_SECRET, LOCAL_NODES_ANNOTATION};
 
 /// Maximum number of Events for one kind in one audit.

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use allotment_api::hosts::{GROUP, HostConfigSpec, HostDrain, InactiveObject};
+use allotment_admission::hosts::find_contradictions;
+use allotment_api::hosts::{GROUP, HostConfigSpec, InactiveObject};
 use allotment_api::requests::Cluster;
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::providers::host_name;
-use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::Value;
 use allotment_macros::async_impl;
 use kube::Api;
@@ -48,27 +48,6 @@ impl InProcessAdmission for HostAdmission {
             _ => Ok(Vec::new()),
         }
     }
-}
-
-/// Returns an error for each setting of a drain that could have no effect beside the others.
-fn find_contradictions(drain: &HostDrain) -> Vec<FieldError> {
-    let mut errors = Vec::new();
-    let mut forbid = |field: &str, detail: &str| {
-        errors.push(FieldError::forbidden(&Path::new("spec").child("drain").child(field), detail));
-    };
-    if drain.with_volumes && drain.host_is_lost {
-        forbid("hostIsLost", "the volumes of a lost host cannot be copied; remove this field or withVolumes");
-    }
-    if drain.with_volumes && drain.accept_empty_volumes {
-        forbid("acceptEmptyVolumes", "each claim gets a copy of its data; remove this field or withVolumes");
-    }
-    if drain.with_volumes && drain.accept_older_volumes {
-        forbid("acceptOlderVolumes", "each claim gets a copy of its data; remove this field or withVolumes");
-    }
-    if drain.interrupt_jobs && !drain.with_volumes {
-        forbid("interruptJobs", "a drain without withVolumes never waits for Jobs; remove this field");
-    }
-    errors
 }
 
 impl HostAdmission {

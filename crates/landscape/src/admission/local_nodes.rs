@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use allotment_admission::Denial;
 use allotment_admission::nodes::validate_request;
+use allotment_admission::signed_texts::{ACCESS_REQUESTS, local_nodes_message};
 use allotment_api::controlplanes::names::GROUP as POOL_GROUP;
 use allotment_api::names::{CLUSTER_NAME, GROUP, LIVE_IN_NAME};
 use allotment_api::nodes::Mount;
@@ -25,7 +26,6 @@ use kube::Api;
 use super::context::{Context, caller, denial_error};
 use super::lookup::{LookupError, failed, with_timeout};
 use super::request_limits::{has_cluster_wide, writes_object};
-use super::signatures::{ACCESS_REQUESTS, local_nodes_message};
 
 const CLUSTER_REQUESTS: &str = "clusterrequests";
 

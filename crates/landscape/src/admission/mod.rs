@@ -40,8 +40,6 @@ mod runtime_warnings;
 pub(crate) mod secret_formats;
 pub(crate) mod shoot_certificates;
 pub(crate) mod signatures;
-#[cfg(test)]
-mod signed_texts;
 pub(crate) mod signer;
 pub(crate) mod sleep;
 pub(crate) mod snapshots;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use allotment_admission::Denial;
+use allotment_admission::signed_texts::ACCESS_REQUESTS;
 use allotment_api::names::{CREATED_BY, GROUP, OWN_CLUSTERS_ONLY};
 use allotment_api::requests::ClusterRequest;
 use allotment_api::tenancy::names::{CREATOR, MANAGE_OWN, PROJECT_NAMESPACE_PREFIX};
@@ -19,7 +20,6 @@ use super::context::{Context, caller, denial_error};
 use super::local_nodes::{annotation, set_annotation};
 use super::lookup::{LookupError, Permission, failed, is_allowed, with_timeout};
 use super::request_limits::{name_of, writes_object};
-use super::signatures::ACCESS_REQUESTS;
 
 #[derive(Debug)]
 pub(crate) struct OwnClusters(pub(crate) Arc<Context>);

@@ -6,6 +6,8 @@
 use std::sync::Arc;
 
 use allotment_admission::Denial;
+use allotment_admission::hosts::widens_owner;
+use allotment_admission::signed_texts::ACCESS_REQUESTS;
 use allotment_api::hosts::{Freedom, GROUP as HOST_GROUP, HostConfigSpec};
 use allotment_api::requests::AccessRequest;
 use allotment_api::tenancy::{Project, ProjectGroup};
@@ -23,7 +25,6 @@ use serde::de::DeserializeOwned;
 use super::context::{Context, denial_error};
 use super::local_nodes::{changes_spec, require_local_nodes};
 use super::request_limits::{name_of, writes_object};
-use super::signatures::ACCESS_REQUESTS;
 
 pub(crate) const ACCESS_POLICIES: &str = "accesspolicies";
 const PROJECTS: &str = "projects";
@@ -91,17 +92,6 @@ impl OwnerHosts {
     }
 }
 
-/// Returns whether a change gives clusters more of the machine, or gives them another cluster's machine.
-fn widens_owner(old: &HostConfigSpec, new: &HostConfigSpec) -> bool {
-    let Some(owner) = &new.owner else { return false };
-    let Some(old_owner) = &old.owner else { return true };
-    // A kept freedom has no effect yet on a host that serves only its owner, but it then passes to tenants.
-    let keeps_more = owner.keep.iter().any(|freedom| !old_owner.keep.contains(freedom));
-    let is_closed = old_owner.serves_tenants && !owner.serves_tenants;
-    let has_new_registry = owner.registry_port.is_some() && owner.registry_port != old_owner.registry_port;
-    keeps_more || is_closed || has_new_registry || new.host != old.host
-}
-
 /// Returns a warning for each host that a write opens to tenants. A server dry run shows them beforehand.
 fn opening_warnings(snapshot: &Snapshot, request: &AdmissionRequest<'_>) -> Vec<String> {
     let mut warnings = Vec::new();
@@ -129,34 +119,4 @@ fn gives_other_person_access(snapshot: &Snapshot, request: &AdmissionRequest<'_>
 
 fn decode<T: DeserializeOwned>(value: &Value) -> Option<T> {
     serde_json::from_slice(&value.to_vec()).ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn only_a_wider_spec_needs_the_verb() {
-        let spec = |owner: &serde_json::Value, cluster: &str| -> HostConfigSpec {
-            let spec = json!({"providerRef": "virtual", "host": {"clusterRef": {"name": cluster}}, "owner": owner});
-            serde_json::from_value(spec).unwrap()
-        };
-        let opened = json!({"servesTenants": true});
-        let with_mounts = json!({"servesTenants": true, "keep": ["mounts"]});
-        for (old, new, is_wider) in [
-            (&json!(null), &json!({}), true),
-            (&json!(null), &opened, true),
-            (&opened, &json!({}), true),
-            (&opened, &with_mounts, true),
-            (&json!({}), &with_mounts, true),
-            (&json!({}), &json!({"registryPort": 5001}), true),
-            (&json!({}), &opened, false),
-            (&with_mounts, &opened, false),
-        ] {
-            assert_eq!(widens_owner(&spec(old, "a"), &spec(new, "a")), is_wider, "{old} to {new}");
-        }
-        assert!(widens_owner(&spec(&with_mounts, "a"), &spec(&with_mounts, "b")));
-    }
 }

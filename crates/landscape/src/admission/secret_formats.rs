@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use allotment_admission::Denial;
+use allotment_admission::signed_texts::ACCESS_REQUESTS;
 use allotment_api::names::GROUP;
 use allotment_api::requests::AccessType;
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
@@ -17,7 +18,6 @@ use super::context::{Context, caller, denial_error};
 use super::local_nodes::changes_spec;
 use super::lookup::{LookupError, Permission, is_allowed, with_timeout};
 use super::request_limits::writes_object;
-use super::signatures::ACCESS_REQUESTS;
 
 const FIELD: &str = "secretFormat";
 

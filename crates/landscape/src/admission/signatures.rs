@@ -4,26 +4,20 @@
 //! object does not show whether its author had a custom verb, or is the user in `spec.requestedBy`. Admission therefore
 //! signs the fields that depend on the author.
 
-use allotment_api::catalog::{self, PrivateCloudProfileSpec, ShootSpec};
-use allotment_api::controlplanes;
+use allotment_admission::signed_texts::{
+    access_message, local_nodes_message, message_of, mounts_message_of, role_refs_message, role_refs_message_of,
+};
 use allotment_api::names::{ADMISSION_SIGNATURE, API_VERSION};
-use allotment_api::nodes::names::{HAS_LOCAL_NODES, MAY_USE_LOCAL_NODES, REQUESTED_NODES};
-use allotment_api::nodes::{Mount, NodePoolSpec, SourceKind};
-use allotment_api::placement::{SeedSpec, ShootCertificate};
-use allotment_api::requests::{AccessRequest, AccessRequestSpec, ClusterRequestSpec, ClusterSpec, PurposeSpec};
-use allotment_api::tenancy::Quota;
-use allotment_api::tenancy::names::PROJECT_UIDS;
-use allotment_api::tenancy::{ProjectGroupSpec, ProjectSpec, SeedBinding};
-use allotment_core::snapshots::signatures::signed_purpose;
+use allotment_api::nodes::names::MAY_USE_LOCAL_NODES;
+use allotment_api::requests::AccessRequest;
+use allotment_api::{catalog, controlplanes};
 use allotment_fields::Fields as _;
 use jiff::Timestamp;
 use kube::ResourceExt;
-use serde::Deserialize as _;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::admission_key::AdmissionKey;
 
-pub(crate) const ACCESS_REQUESTS: &str = "accessrequests";
 /// Annotation with the signature of an AccessRequest's `spec.roleRefs`. It is separate from the request's own
 /// signature, whose text must not change.
 pub(super) const ROLE_REFS_SIGNATURE: &str = "allotment.dev/role-refs-signature";
@@ -62,84 +56,6 @@ pub(crate) fn is_local_node_resource(resource: &str) -> bool {
 /// Returns whether the leader has signed the existing objects of a resource, so that all of them need a signature.
 pub(crate) fn is_enforced(key: &AdmissionKey, resource: &str) -> bool {
     key.is_complete && (key.covers_local_nodes || !is_local_node_resource(resource))
-}
-
-/// Returns the signed fields of any object but an AccessRequest, or `None` if it needs no signature.
-pub(super) fn signed_fields(resource: &str, object: &Value) -> Option<Value> {
-    let spec = object.field("spec");
-    let annotations = object.field("metadata.annotations");
-    let may_use_nodes = annotations[MAY_USE_LOCAL_NODES].is_string();
-    let has_nodes = annotations[HAS_LOCAL_NODES].is_string();
-    // The controllers check objects after decoding them, which drops empty and unknown fields.
-    let mut fields = match resource {
-        "projects" => {
-            let spec = ProjectSpec::deserialize(spec).unwrap_or_default();
-            let people = json!([spec.owner, spec.members, spec.tolerations.unwrap_or_default().whitelist]);
-            let grants =
-                json!(ProjectSpec { quota: spec.quota, invitations: spec.invitations, ..ProjectSpec::default() });
-            if grants == json!({}) { people } else { json!([people, grants]) }
-        }
-        "projectgroups" => {
-            let spec = ProjectGroupSpec::deserialize(spec).unwrap_or_default();
-            json!([spec.owner, spec.members, spec.projects, annotations[PROJECT_UIDS]])
-        }
-        "seedbindings" => {
-            let binding = SeedBinding::deserialize(object).ok().filter(|binding| !binding.is_copy())?;
-            json!([binding.is_tainting(), binding.is_locked(), binding.selector()])
-        }
-        "shoots" => ShootSpec::deserialize(spec).map_or_else(|_| spec.clone(), |spec| json!(spec)),
-        ShootCertificate::RESOURCE => spec.clone(),
-        "privatecloudprofiles" => {
-            let protected = ["kubernetes", "machineImages"].map(|name| Some((name, spec.get(name)?.clone())));
-            let protected = Value::from_iter(protected.into_iter().flatten());
-            let decoded = PrivateCloudProfileSpec::deserialize(&protected).ok();
-            decoded.map_or(protected, |spec| json!([spec.kubernetes, spec.machine_images]))
-        }
-        // `providerConfig` has no effect, so it needs no signature.
-        "namespacedcloudprofiles" => {
-            json!([signed_fields("privatecloudprofiles", object), spec.field("limits.maxNodesTotal")])
-        }
-        "clusterrequests" => {
-            let nodes = may_use_nodes.then(|| {
-                let selection = ClusterRequestSpec::deserialize(spec).ok().map(|spec| spec.selection());
-                json!([selection, spec.field("nodes"), annotations[REQUESTED_NODES]])
-            });
-            match Quota::deserialize(spec.field("quota")) {
-                Ok(quota) => json!([nodes, quota]),
-                Err(_) => nodes?,
-            }
-        }
-        "purposes" if may_use_nodes => json!(PurposeSpec::deserialize(spec).ok().map(signed_purpose)),
-        "clusters" if may_use_nodes || has_nodes => {
-            let spec = ClusterSpec::deserialize(spec).unwrap_or_default();
-            json!([spec.cluster_provider_ref, spec.cluster_config_ref, has_nodes])
-        }
-        "nodepools" if spec.field("source.local").is_object() => {
-            let mut spec = NodePoolSpec::deserialize(spec).unwrap_or_default();
-            // A write of `/scale` cannot change the signature.
-            spec.template.replicas = None;
-            json!(spec)
-        }
-        "seeds" => {
-            let spec = SeedSpec::deserialize(spec).ok().filter(|it| it.machine_source() == Some(SourceKind::Local))?;
-            json!([spec.machines(), spec.cluster_ref, spec.secret_ref])
-        }
-        _ => return None,
-    };
-    fields.sort_all_objects();
-    Some(fields)
-}
-
-/// Returns the signed text of an object. If its name is still to be generated, the text has the prefix instead.
-pub(super) fn message_of(resource: &str, namespace: &str, object: &Value) -> Option<String> {
-    if resource == ACCESS_REQUESTS {
-        return access_message(namespace, &AccessRequestSpec::deserialize(object.field("spec")).ok()?);
-    }
-    let name = match object.text("metadata.name") {
-        "" => format!("{}*", object.text("metadata.generateName")),
-        name => name.to_owned(),
-    };
-    Some(format!("{resource}/{namespace}/{name}/{}", signed_fields(resource, object)?))
 }
 
 /// Returns whether a named object has a valid signature, or needs none.
@@ -191,63 +107,16 @@ pub(crate) fn was_admitted(key: &AdmissionKey, request: &AccessRequest) -> bool 
             .is_none_or(|it| verify(local_nodes_message(namespace, &request.spec), it))
 }
 
-/// Returns the text whose signature lets an AccessRequest reach local nodes. It is separate from the request's own
-/// signature, whose text must not change.
-pub(super) fn local_nodes_message(namespace: &str, spec: &AccessRequestSpec) -> Option<String> {
-    Some(format!("local-nodes/{}", message(namespace, spec)?))
-}
-
-/// Returns the text that [`MOUNTS_SIGNATURE`] signs, if the object is a ClusterRequest whose mounts would take effect.
-pub(super) fn mounts_message_of(resource: &str, namespace: &str, object: &Value) -> Option<String> {
-    let is_marked = object.entry("metadata.annotations", MAY_USE_LOCAL_NODES).is_some();
-    if resource != "clusterrequests" || !is_marked || object.list("spec.mounts").is_empty() {
-        return None;
-    }
-    let mounts = Vec::<Mount>::deserialize(object.field("spec.mounts")).unwrap_or_default();
-    let mut mounts = json!(mounts);
-    mounts.sort_all_objects();
-    Some(format!("mounts/{}/{mounts}", message_of(resource, namespace, object)?))
-}
-
-/// Returns the text that [`ROLE_REFS_SIGNATURE`] signs, if the object is an AccessRequest with `spec.roleRefs`.
-pub(super) fn role_refs_message_of(resource: &str, namespace: &str, object: &Value) -> Option<String> {
-    if resource != ACCESS_REQUESTS || object.list("spec.roleRefs").is_empty() {
-        return None;
-    }
-    role_refs_message(namespace, &AccessRequestSpec::deserialize(object.field("spec")).ok()?)
-}
-
-fn role_refs_message(namespace: &str, spec: &AccessRequestSpec) -> Option<String> {
-    if spec.role_refs.is_empty() {
-        return None;
-    }
-    let mut fields = json!([spec.role_refs, spec.subject]);
-    fields.sort_all_objects();
-    Some(format!("role-refs/{}/{fields}", message(namespace, spec)?))
-}
-
 pub(super) fn predates(key: &AdmissionKey, created: Timestamp) -> bool {
     created.as_second() <= key.unsigned_until
 }
 
-/// Returns the signed text of an AccessRequest. The mutating webhook knows neither the UID nor a generated name.
-fn message(namespace: &str, spec: &AccessRequestSpec) -> Option<String> {
-    // The callers add these fields to the texts that need them.
-    let spec = AccessRequestSpec { role_refs: Vec::new(), secret_format: None, subject: None, ..spec.clone() };
-    let mut spec = serde_json::to_value(spec).ok()?;
-    spec.sort_all_objects();
-    Some(format!("accessrequests/{namespace}/{spec}"))
-}
-
-/// Returns the signed text of an AccessRequest, followed by its `spec.secretFormat` if it has one.
-fn access_message(namespace: &str, spec: &AccessRequestSpec) -> Option<String> {
-    let suffix = spec.secret_format.map(|format| format!("/{}", json!(format)));
-    Some(format!("{}{}", message(namespace, spec)?, suffix.unwrap_or_default()))
-}
-
 #[cfg(test)]
 mod tests {
+    use allotment_admission::signed_texts::message;
+    use allotment_api::nodes::names::{HAS_LOCAL_NODES, REQUESTED_NODES};
     use allotment_pki::mac::MacKey;
+    use serde_json::json;
 
     use super::*;
 

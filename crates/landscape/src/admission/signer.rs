@@ -5,6 +5,9 @@
 
 use std::sync::Arc;
 
+use allotment_admission::signed_texts::{
+    ACCESS_REQUESTS, message_of, mounts_message_of, role_refs_message_of, signed_fields,
+};
 use allotment_api::catalog;
 use allotment_api::names::{ADMISSION_SIGNATURE, GROUP};
 use allotment_api::placement::ShootCertificate;
@@ -19,8 +22,8 @@ use super::context::Context;
 use super::local_nodes::changes_spec;
 use super::lookup::{LookupError, Permission, is_allowed, with_timeout};
 use super::signatures::{
-    ACCESS_REQUESTS, LOCAL_NODE_KINDS, MOUNTS_SIGNATURE, ROLE_REFS_SIGNATURE, SIGNED_KINDS, is_enforced,
-    is_local_node_resource, is_signed, message_of, mounts_message_of, predates, role_refs_message_of, signed_fields,
+    LOCAL_NODE_KINDS, MOUNTS_SIGNATURE, ROLE_REFS_SIGNATURE, SIGNED_KINDS, is_enforced, is_local_node_resource,
+    is_signed, predates,
 };
 use crate::admission_key::{AdmissionKey, CurrentKey};
 

@@ -3,7 +3,7 @@
 use allotment_api::nodes::names::MAY_USE_LOCAL_NODES;
 use serde_json::{Value, json};
 
-use super::signatures::{message_of, role_refs_message_of};
+use super::{message_of, role_refs_message_of};
 
 fn object(spec: Value) -> Value {
     json!({"metadata": {"name": "a", "annotations": {MAY_USE_LOCAL_NODES: "true"}}, "spec": spec})
