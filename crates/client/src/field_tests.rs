@@ -2,7 +2,7 @@
 
 use allotment_api::releases::cluster_version_crd;
 use allotment_api::requests::{self};
-use allotment_core::requests::{Forecast, Object, Snapshot, WhatIf, WhatIfOutcome, forecast};
+use allotment_core::requests::{Forecast, Object, RequestIndex, WhatIf, WhatIfOutcome, forecast};
 use allotment_core::write::{Body, Kind, ObjectKey, Write};
 use jiff::Timestamp;
 use serde::de::DeserializeOwned;
@@ -22,7 +22,7 @@ fn every_field_survives_dry_runs_and_simulation() {
         Kind::ClusterRequestGrant,
         Kind::Purpose,
     ] {
-        let (object, mut simulation) = (complete_object(kind.as_str()), WhatIf::new(Snapshot::new(), NOW));
+        let (object, mut simulation) = (complete_object(kind.as_str()), WhatIf::new(RequestIndex::new(), NOW));
         let key = ObjectKey::of(&decode(&object["metadata"]));
         let label = json!({"metadata": {"labels": {"a": "b"}}});
         for write in [
@@ -56,12 +56,12 @@ fn schedule(spec: &Value) -> Option<String> {
     let provider =
         json!({"metadata": {"name": "x"}, "spec": {"package": "x"}, "status": {"ready": true, "profiles": [profile]}});
     let purpose = json!({"metadata": {"name": "x"}, "spec": {"namespace": "x"}});
-    let mut snapshot = Snapshot::new();
-    snapshot.apply(Object::Namespace { name: "x".to_owned(), labels: [].into() });
-    snapshot.apply(Object::Provider(decode::<requests::ClusterProvider>(&provider).into()));
-    snapshot.apply(Object::Purpose(decode::<requests::Purpose>(&purpose).into()));
+    let mut index = RequestIndex::new();
+    index.apply(Object::Namespace { name: "x".to_owned(), labels: [].into() });
+    index.apply(Object::Provider(decode::<requests::ClusterProvider>(&provider).into()));
+    index.apply(Object::Purpose(decode::<requests::Purpose>(&purpose).into()));
 
-    let mut simulation = WhatIf::new(snapshot.clone(), NOW);
+    let mut simulation = WhatIf::new(index.clone(), NOW);
     let key = simulation.add_requests("x", "x", &decode(spec), 1).remove(0);
     simulation.run().unwrap();
     let stored = simulation.object(Kind::ClusterRequest, &key).unwrap();
@@ -70,7 +70,7 @@ fn schedule(spec: &Value) -> Option<String> {
     let mut manifest = manifest_of(&decode(&stored));
     assert_eq!(manifest["spec"], *spec, "dry run");
     manifest["metadata"] = json!({"namespace": "x"});
-    match (forecast(&snapshot, &decode(&manifest), NOW), simulation.outcome(&key)) {
+    match (forecast(&index, &decode(&manifest), NOW), simulation.outcome(&key)) {
         (Forecast::NewCluster { .. }, WhatIfOutcome::Granted { .. }) => {
             assert!(stored["status"]["granted"].is_object(), "{stored}");
             None

@@ -16,7 +16,7 @@ use allotment_api::names::{FORCE_DELETE, PLANES_NAMESPACE, SPARE};
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestSpec, DeletionPolicy, ObjectRef, Tenant};
 use allotment_controllers::providers::host_role;
 use allotment_core::lifetimes::deadline;
-use allotment_core::requests::{Object, Snapshot};
+use allotment_core::requests::{Object, RequestIndex};
 use allotment_core::write::ObjectKey;
 use allotment_views::host::{self, HostDetails, HostSummary, HostUsage};
 use allotment_views::host_features;
@@ -189,14 +189,14 @@ pub(crate) fn force_patch(object: &impl ResourceExt) -> Patch<Value> {
 
 /// Lists a host's Clusters with their requests, and says how to delete them. Returns `None` if it has none.
 async fn describe_clusters(platform: &PlatformClient, host: &HostConfig) -> anyhow::Result<Option<String>> {
-    let mut snapshot = Snapshot::new();
+    let mut index = RequestIndex::new();
     let name = host.name_any();
-    snapshot.link_host(&name, Some(&host.spec));
+    index.link_host(&name, Some(&host.spec));
     for cluster in listing::all::<Cluster>(platform, None).await? {
-        snapshot.apply(Object::Cluster(cluster.into()));
+        index.apply(Object::Cluster(cluster.into()));
     }
     let describe = |key: &ObjectKey| {
-        let cluster = snapshot.cluster(key)?;
+        let cluster = index.cluster(key)?;
         let command = match cluster.spec.tenants.iter().find(|tenant| !tenant.released) {
             Some(tenant) => format!("allot delete cluster {} -n {}", tenant.name, tenant.namespace),
             None if cluster.annotations().contains_key(SPARE) => {
@@ -206,7 +206,7 @@ async fn describe_clusters(platform: &PlatformClient, host: &HostConfig) -> anyh
         };
         Some(format!("\n  {key}: {command}"))
     };
-    let mut lines: Vec<String> = snapshot.clusters_of_host(&name).filter_map(describe).collect();
+    let mut lines: Vec<String> = index.clusters_of_host(&name).filter_map(describe).collect();
     let count = lines.len();
     if count > MAX_LISTED_CLUSTERS {
         lines.truncate(MAX_LISTED_CLUSTERS);

@@ -41,7 +41,7 @@ impl DeletionGuard {
         if !cache.barrier.is_open() {
             return Some("waiting for the list of its dependents".to_owned());
         }
-        let dependents = cache.read().snapshot.dependents(item);
+        let dependents = cache.read().index.dependents(item);
         (!dependents.is_empty()).then(|| blocked_message(&describe(&dependents, |_| false)))
     }
 
@@ -54,7 +54,7 @@ impl DeletionGuard {
 impl Controllers {
     /// Returns whether the cache has a Cluster of this ClusterProvider.
     pub fn provider_has_clusters(&self, name: &str) -> bool {
-        self.cache::<State>().is_some_and(|cache| cache.read().snapshot.clusters_of_provider(name).next().is_some())
+        self.cache::<State>().is_some_and(|cache| cache.read().index.clusters_of_provider(name).next().is_some())
     }
 
     /// Returns the dependents of an object, under the names that their users know.
@@ -63,7 +63,7 @@ impl Controllers {
     /// Fails if it cannot confirm that they exist. The caller may have just deleted them.
     pub async fn dependents(&self, client: &Client, subject: &Item) -> kube::Result<BTreeSet<Item>> {
         let Some(cache) = self.cache::<State>() else { return Ok(BTreeSet::new()) };
-        let (refresher, cached) = (Refresher { cache, client }, cache.read().snapshot.dependents(subject));
+        let (refresher, cached) = (Refresher { cache, client }, cache.read().index.dependents(subject));
         for item in cached.iter().take(MAX_CONFIRMED) {
             match item {
                 Item::Cluster(key) => refresher.refresh_object(key, identity::<Cluster>).await?,
@@ -75,7 +75,7 @@ impl Controllers {
         if cached.iter().any(|item| matches!(item, Item::Cluster(_) | Item::Snapshot(_))) {
             refresher.refresh_kind(None, identity::<HostConfig>).await?;
         }
-        let snapshot = &cache.read().snapshot;
+        let snapshot = &cache.read().index;
         Ok(snapshot.dependents(subject).into_iter().map(|item| snapshot.as_requested(item)).collect())
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use allotment_api::requests::{Cluster, Tenant};
 use serde::{Deserialize, Serialize};
 
-use crate::requests::{Snapshot, counts_against, is_well_formed};
+use crate::requests::{RequestIndex, counts_against, is_well_formed};
 
 /// The ConfigMap in `allot-system` that holds the [`UsageReport`] in external mode.
 pub const USAGE_CONFIG_MAP: &str = "allot-usage";
@@ -68,12 +68,12 @@ impl TenantLimits {
     ///
     /// A manually created Cluster cannot take limits from a Purpose that its namespace may not use.
     #[must_use]
-    pub fn for_cluster(self, snapshot: &Snapshot, cluster: &Cluster) -> Self {
+    pub fn for_cluster(self, index: &RequestIndex, cluster: &Cluster) -> Self {
         let namespace = cluster.metadata.namespace.as_deref().unwrap_or_default();
         let no_labels = BTreeMap::new();
-        let labels = snapshot.namespaces.get(namespace).unwrap_or(&no_labels);
+        let labels = index.namespaces.get(namespace).unwrap_or(&no_labels);
         let is_manual = cluster.spec.deletion_policy.is_none();
-        let purposes = cluster.spec.purposes.iter().filter_map(|name| snapshot.purpose(name));
+        let purposes = cluster.spec.purposes.iter().filter_map(|name| index.purpose(name));
         let purposes = purposes.filter(|purpose| counts_against(purpose, namespace, is_manual, labels));
         let objects = purposes.clone().filter_map(|purpose| purpose.tenant_max_objects).min();
         let bytes = purposes.filter_map(|purpose| Some(purpose.tenant_max_bytes.as_ref()?.quantity()?.units())).min();
@@ -110,7 +110,7 @@ mod tests {
 
     #[test]
     fn lowest_limit_of_the_usable_purposes_applies() {
-        let mut snapshot = Snapshot::new();
+        let mut index = RequestIndex::new();
         for (name, spec) in [
             ("plain", json!({})),
             ("large", json!({"tenantMaxObjects": 500, "tenantMaxBytes": "1Mi"})),
@@ -118,7 +118,7 @@ mod tests {
             ("private", json!({"tenantMaxObjects": 900, "allowedNamespaces": {"matchLabels": {"a": "b"}}})),
         ] {
             let purpose = from_value(json!({"metadata": {"name": name}, "spec": spec})).expect("a Purpose");
-            snapshot.apply(Object::Purpose(std::sync::Arc::new(purpose)));
+            index.apply(Object::Purpose(std::sync::Arc::new(purpose)));
         }
         for (purposes, expected) in [
             (["plain", "missing"], (100, 200)),
@@ -128,7 +128,7 @@ mod tests {
         ] {
             let spec = json!({"purposes": purposes, "clusterProviderRef": {"name": "p", "profile": "q"}});
             let cluster = from_value(json!({"metadata": {"namespace": "team"}, "spec": spec})).expect("a Cluster");
-            let limits = TenantLimits { max_objects: 100, max_bytes: 200 }.for_cluster(&snapshot, &cluster);
+            let limits = TenantLimits { max_objects: 100, max_bytes: 200 }.for_cluster(&index, &cluster);
             assert_eq!((limits.max_objects, limits.max_bytes), expected, "{purposes:?}");
         }
     }

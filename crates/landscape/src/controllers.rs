@@ -14,8 +14,8 @@ impl CurrentControllers {
         self.0.read().ignore_poison().clone()
     }
 
-    /// Returns the controllers if their snapshot is complete.
-    pub(crate) fn with_complete_snapshot(&self) -> Option<Arc<Controllers>> {
+    /// Returns the controllers if their index is complete.
+    pub(crate) fn with_complete_index(&self) -> Option<Arc<Controllers>> {
         self.get().filter(|controllers| controllers.has_snapshot())
     }
 

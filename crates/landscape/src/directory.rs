@@ -45,7 +45,7 @@ impl Directory for ClusterDirectory {
     }
 
     fn is_synced(&self) -> bool {
-        self.controllers.with_complete_snapshot().is_some()
+        self.controllers.with_complete_index().is_some()
     }
 
     fn cluster(&self, tenant: &Tenant) -> Option<ClusterContext> {

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use allotment_api::catalog::Amount;
 use allotment_api::tenancy::TeamQuota;
 use allotment_controllers::Controllers;
-use allotment_core::requests::Snapshot;
+use allotment_core::requests::RequestIndex;
 use allotment_machinery::sync::IgnorePoison;
 use kube::ResourceExt as _;
 use prometheus_client::encoding::prometheus_text;
@@ -68,8 +68,8 @@ impl ControllerMetrics {
 /// Renders the quota and the usage of each team that has one.
 pub(crate) fn render_teams(controllers: &CurrentControllers) -> String {
     let [quotas, usages] = [(); 2].map(|()| Family::<[(&str, String); 2], Gauge<f64, AtomicU64>>::default());
-    let read = |snapshot: &Snapshot| {
-        for team in snapshot.teams() {
+    let read = |index: &RequestIndex| {
+        for team in index.teams() {
             let usage = team.project.status.as_ref().and_then(|status| status.usage.clone());
             for (family, amounts) in [(&quotas, &team.project.spec.quota), (&usages, &usage)] {
                 for (resource, amount) in amounts.iter().flat_map(TeamQuota::entries) {
@@ -80,7 +80,7 @@ pub(crate) fn render_teams(controllers: &CurrentControllers) -> String {
             }
         }
     };
-    controllers.get().and_then(|controllers| controllers.try_with_snapshot(read));
+    controllers.get().and_then(|controllers| controllers.try_with_index(read));
     let mut registry = Registry::with_prefix("allot_team");
     let mut text = String::new();
     registry.register("quota", "The limit of a team, in objects, cores or bytes", quotas);

@@ -66,10 +66,10 @@ impl PrefixPolicy {
         let controllers = self.controllers.get();
         // The cache of stopped controllers is still correct, because no prefix is assigned while they are down.
         let cached = controllers.zip(self.index.get(id)).and_then(|(controllers, (cluster, uid))| {
-            controllers.try_with_snapshot(|snapshot| {
-                let current = snapshot.cluster(&cluster).filter(|cluster| has_cluster_id(cluster, &uid));
+            controllers.try_with_index(|index| {
+                let current = index.cluster(&cluster).filter(|cluster| has_cluster_id(cluster, &uid));
                 let uid = current.and_then(|cluster| cluster.metadata.uid.as_ref()).unwrap_or(&uid);
-                names_allowed(snapshot, &cluster, uid, username)
+                names_allowed(index, &cluster, uid, username)
             })
         });
         match cached {
@@ -116,14 +116,12 @@ impl PrefixPolicy {
     }
 
     fn read_cluster<T>(&self, key: &ObjectKey, read: impl FnOnce(&Cluster) -> Option<T>) -> Option<T> {
-        self.controllers.get()?.try_with_snapshot(|snapshot| read(snapshot.cluster(key)?))?
+        self.controllers.get()?.try_with_index(|index| read(index.cluster(key)?))?
     }
 
     fn group_owners(&self, id: &str) -> Option<GroupOwners> {
         let (key, _) = self.index.get(id)?;
-        self.controllers
-            .get()?
-            .try_with_snapshot(|snapshot| Some(GroupOwners::of(snapshot, snapshot.cluster(&key)?)))?
+        self.controllers.get()?.try_with_index(|index| Some(GroupOwners::of(index, index.cluster(&key)?)))?
     }
 
     /// Returns the denial message for a write of the tenant with this prefix and ClusterRequest.

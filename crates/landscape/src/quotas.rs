@@ -7,7 +7,7 @@ use allotment_api::requests::{Cluster, Tenant};
 use allotment_apiserver::server::{ApiServer, Quota, QuotaPolicy, QuotaScope};
 use allotment_controllers::{Controllers, has_cluster_id};
 use allotment_core::quota::{QuotaUsage, TenantLimits, UsageReport, has_own_quota, tenants_with_quota};
-use allotment_core::requests::Snapshot;
+use allotment_core::requests::RequestIndex;
 use allotment_core::write::ObjectKey;
 use allotment_store::{Origin, Store, StoreError, Template, Tenant as StorageTenant, Usage};
 
@@ -52,7 +52,7 @@ impl Quotas {
 
     /// Sets the controllers whose cache provides the tenants and limits once it has synced.
     pub(crate) fn set_controllers(&self, controllers: Arc<Controllers>) {
-        if let Some(previous) = self.controllers.with_complete_snapshot() {
+        if let Some(previous) = self.controllers.with_complete_index() {
             self.previous.set(previous);
         }
         self.controllers.set(controllers);
@@ -61,7 +61,7 @@ impl Quotas {
     /// Returns the latest controllers that have synced, and frees the cache of their predecessors.
     fn synced_controllers(&self) -> Option<Arc<Controllers>> {
         let previous = self.previous.get();
-        let Some(current) = self.controllers.with_complete_snapshot() else { return previous };
+        let Some(current) = self.controllers.with_complete_index() else { return previous };
         if previous.is_some_and(|previous| !Arc::ptr_eq(&previous, &current)) {
             self.previous.clear();
         }
@@ -102,8 +102,7 @@ impl Quotas {
     fn nested_limits(&self, nested: &NestedOwner) -> (TenantLimits, &'static str) {
         let own = self.limits(nested.max_bytes);
         let of_cluster = nested.cluster.as_ref().and_then(|key| {
-            self.synced_controllers()?
-                .try_with_snapshot(|snapshot| Some(own.for_cluster(snapshot, snapshot.cluster(key)?)))?
+            self.synced_controllers()?.try_with_index(|index| Some(own.for_cluster(index, index.cluster(key)?)))?
         });
         let mut limits = of_cluster.unwrap_or(own);
         limits.max_bytes = limits.max_bytes.min(nested.max_bytes.unwrap_or(u64::MAX));
@@ -113,9 +112,9 @@ impl Quotas {
     /// Calls `read` with the cached Cluster of a logical cluster and its limits.
     fn with_cluster<T>(&self, id: &str, read: impl FnOnce(&Cluster, TenantLimits) -> T) -> Option<T> {
         let (key, uid) = self.index.get(id)?;
-        self.synced_controllers()?.try_with_snapshot(|snapshot| {
-            let cluster = snapshot.cluster(&key).filter(|cluster| has_cluster_id(cluster, &uid))?;
-            Some(read(cluster, self.limits(None).for_cluster(snapshot, cluster)))
+        self.synced_controllers()?.try_with_index(|index| {
+            let cluster = index.cluster(&key).filter(|cluster| has_cluster_id(cluster, &uid))?;
+            Some(read(cluster, self.limits(None).for_cluster(index, cluster)))
         })?
     }
 
@@ -124,13 +123,13 @@ impl Quotas {
     pub(crate) fn with_served_cluster<T>(
         &self,
         id: &str,
-        read: impl FnOnce(&Snapshot, &ObjectKey, &Cluster) -> T,
+        read: impl FnOnce(&RequestIndex, &ObjectKey, &Cluster) -> T,
     ) -> Option<T> {
         let own = self.index.served_cluster(id);
         let shoot = self.shoot(id);
-        self.synced_controllers()?.try_with_snapshot(|snapshot| {
-            let key = own.as_ref().or_else(|| snapshot.cluster_of_shoot(shoot.as_ref()?))?;
-            Some(read(snapshot, key, snapshot.cluster(key)?))
+        self.synced_controllers()?.try_with_index(|index| {
+            let key = own.as_ref().or_else(|| index.cluster_of_shoot(shoot.as_ref()?))?;
+            Some(read(index, key, index.cluster(key)?))
         })?
     }
 

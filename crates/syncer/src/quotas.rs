@@ -33,7 +33,7 @@ use allotment_api::tenancy::Quota;
 use allotment_apiserver::server::{AdmissionGuard, AdmissionRequest};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
 use allotment_controllers::cluster_id;
-use allotment_core::requests::{Snapshot, is_provisioned};
+use allotment_core::requests::{RequestIndex, is_provisioned};
 use allotment_framework::ObjectKey;
 use allotment_machinery::json::Value;
 use allotment_store::{LockMode, Revision, StoreError, Tenant};
@@ -109,11 +109,11 @@ impl Standing<'_> {
 impl VirtualClusters {
     /// Returns the settings of a cluster's host, with the cluster's own quota and mounts.
     pub(crate) fn settings_of<'a>(&self, cluster: &ObjectKey, host: &'a Settings) -> Cow<'a, Settings> {
-        let quota = self.read(|snapshot| snapshot.cluster_quota(cluster));
+        let quota = self.read(|index| index.cluster_quota(cluster));
         let mut settings = quota.map_or(Cow::Borrowed(host), |quota| Cow::Owned(host.with_quota(&quota)));
         // A cache that is still loading must not pass for a request without mounts, which would stop Pods.
         let controllers = self.directory.controllers().filter(|controllers| controllers.has_snapshot());
-        let mounts = controllers.and_then(|it| it.try_with_snapshot(|snapshot| snapshot.mounts_of(cluster)));
+        let mounts = controllers.and_then(|it| it.try_with_index(|index| index.mounts_of(cluster)));
         if mounts != settings.requested_mounts && (mounts.is_some() || host.allows(Freedom::Mounts)) {
             settings.to_mut().requested_mounts = mounts;
         }
@@ -205,20 +205,20 @@ impl VirtualClusters {
     /// Returns whether a namespace has deleted a cluster that still exists.
     fn has_released(&self, namespace: &str) -> bool {
         let is_released = |cluster: &Cluster| cluster.spec.tenants.iter().all(|tenant| tenant.released);
-        let found = self.read(|snapshot| {
-            let mut clusters = snapshot.virtual_clusters();
+        let found = self.read(|index| {
+            let mut clusters = index.virtual_clusters();
             Some(clusters.any(|(_, cluster, owner)| owner == namespace && is_released(cluster)))
         });
         found.unwrap_or(false)
     }
 
-    fn read<T>(&self, read: impl FnOnce(&Snapshot) -> Option<T>) -> Option<T> {
-        self.directory.controllers()?.try_with_snapshot(read)?
+    fn read<T>(&self, read: impl FnOnce(&RequestIndex) -> Option<T>) -> Option<T> {
+        self.directory.controllers()?.try_with_index(read)?
     }
 
-    fn account_of(&self, snapshot: &Snapshot, key: &ObjectKey, cluster: &Cluster) -> Option<Account> {
+    fn account_of(&self, index: &RequestIndex, key: &ObjectKey, cluster: &Cluster) -> Option<Account> {
         let tenant = self.directory.tenant(key, &cluster_id(cluster))?;
-        let host = snapshot.host_spec(&cluster.spec.cluster_provider_ref.profile).unwrap_or_default();
+        let host = index.host_spec(&cluster.spec.cluster_provider_ref.profile).unwrap_or_default();
         Some(Account { tenant, host })
     }
 
@@ -226,17 +226,17 @@ impl VirtualClusters {
     fn limits(&self, tenant: &Tenant) -> Option<Limits> {
         let context = self.directory.cluster(tenant)?;
         let key = ObjectKey::new(context.namespace, context.name);
-        self.read(|snapshot| {
-            let cluster = snapshot.cluster(&key)?;
+        self.read(|index| {
+            let cluster = index.cluster(&key)?;
             let request = cluster.spec.tenants.last()?;
-            let own = self.account_of(snapshot, &key, cluster)?;
+            let own = self.account_of(index, &key, cluster)?;
             let mut all = Vec::new();
-            if let Some(hard) = snapshot.cluster_quota(&key) {
+            if let Some(hard) = index.cluster_quota(&key) {
                 let subject = format!("cluster {}", request.name);
                 let accounts = vec![own.clone()];
                 all.push(Limit { subject, hard, accounts, unstarted: Vec::new(), snapshots: Amounts::default() });
             }
-            all.extend(self.team_limit(snapshot, &request.namespace));
+            all.extend(self.team_limit(index, &request.namespace));
             // A quota without amounts limits nothing, so it needs no lock and no sums.
             all.retain(|limit| limit.hard != Quota::default());
             if all.is_empty() {
@@ -247,23 +247,23 @@ impl VirtualClusters {
     }
 
     /// Returns the quota of the team that owns a namespace. It covers every cluster that was last requested there.
-    fn team_limit(&self, snapshot: &Snapshot, namespace: &str) -> Option<Limit> {
-        let team = snapshot.team_in(namespace)?;
+    fn team_limit(&self, index: &RequestIndex, namespace: &str) -> Option<Limit> {
+        let team = index.team_in(namespace)?;
         let quota = team.project.spec.quota.as_ref()?;
         let mut accounts = Vec::new();
         let mut unstarted = Vec::new();
-        for (key, cluster, owner) in snapshot.virtual_clusters() {
+        for (key, cluster, owner) in index.virtual_clusters() {
             if owner != namespace {
                 continue;
             }
-            if let Some(account) = self.account_of(snapshot, key, cluster) {
+            if let Some(account) = self.account_of(index, key, cluster) {
                 accounts.push(account);
             } else if is_provisioned(cluster) {
-                unstarted.push(UnstartedCluster::new(snapshot, key, cluster));
+                unstarted.push(UnstartedCluster::new(index, key, cluster));
             }
         }
         let subject = format!("team {}", team.project.name_any());
-        let snapshots = snapshots::storage(snapshot.snapshot_storage(namespace));
+        let snapshots = snapshots::storage(index.snapshot_storage(namespace));
         Some(Limit { subject, hard: quota.resources.clone(), accounts, unstarted, snapshots })
     }
 

@@ -197,7 +197,7 @@ impl VirtualClusters {
         let mut conditions = cluster.status.iter().flat_map(|status| &status.conditions);
         let is_taken = conditions.any(|condition| condition.reason == ClusterConditionReason::Taken.as_str());
         let controllers = self.directory.controllers();
-        is_taken || controllers.and_then(|it| it.try_with_snapshot(|it| it.awaits_takeover(cluster))).unwrap_or(true)
+        is_taken || controllers.and_then(|it| it.try_with_index(|it| it.awaits_takeover(cluster))).unwrap_or(true)
     }
 
     async fn host_pod(&self, pod: PodId<'_>) -> Result<HostPod, PodError> {

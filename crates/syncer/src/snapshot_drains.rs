@@ -45,7 +45,7 @@ impl Reconcile for SnapshotDrains {
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
         let Some(controllers) = self.hosts.leader.controllers() else { return Ok(Next::Change) };
-        let snapshot = controllers.try_with_snapshot(|state| state.cluster_snapshot(key).cloned()).flatten();
+        let snapshot = controllers.try_with_index(|state| state.cluster_snapshot(key).cloned()).flatten();
         // The snapshot's own controller deletes its data on both hosts, and reports a damaged index.
         let Some(snapshot) = snapshot.filter(|it| it.metadata.deletion_timestamp.is_none()) else {
             return Ok(Next::Change);
@@ -199,7 +199,7 @@ impl Version<'_> {
         let namespace = self.snapshot.namespace().unwrap_or_default();
         let same = self.hosts.names_of_same_cluster(&self.entry.host);
         let is_same = |name: &str| same.iter().any(|same| same == name);
-        let selected = controllers.with_snapshot(|it| it.select_data_host(&namespace, &self.entry.host, to, &is_same));
+        let selected = controllers.with_index(|it| it.select_data_host(&namespace, &self.entry.host, to, &is_same));
         selected.map_err(Failure::permanent)
     }
 

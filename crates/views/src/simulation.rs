@@ -52,7 +52,7 @@ impl Tally {
                     (Verdict::Pending.as_str(), "Scheduling".to_owned(), "not decided".to_owned())
                 }
             };
-            let purposes = simulation.snapshot().request(key).map(|request| request.spec.purposes.clone());
+            let purposes = simulation.index().request(key).map(|request| request.spec.purposes.clone());
             let rejected = Rejection { verdict, reason, purposes: purposes.unwrap_or_default(), message };
             *tally.rejected.entry(rejected).or_default() += 1;
         }
@@ -132,7 +132,7 @@ impl Report {
         }
         let mut created: BTreeMap<(String, String), NewClusters> = BTreeMap::new();
         for key in simulation.created_clusters() {
-            let Some(cluster) = simulation.snapshot().cluster(key) else { continue };
+            let Some(cluster) = simulation.index().cluster(key) else { continue };
             let provider = &cluster.spec.cluster_provider_ref;
             let kind = (format!("{}/{}", provider.name, provider.profile), cluster.spec.purposes.join(", "));
             let entry = created.entry(kind).or_default();

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use allotment_api::names;
 use allotment_api::nodes::names::MAY_USE_LOCAL_NODES;
 use allotment_api::reasons::ConditionType;
-use allotment_core::requests::{Snapshot, is_blocked_by_grant};
+use allotment_core::requests::{RequestIndex, is_blocked_by_grant};
 use allotment_core::write::ObjectKey;
 use allotment_fields::Fields as _;
 use serde_json::{Map, Value};
@@ -178,13 +178,13 @@ fn is_gc_update(request: &Request<'_>) -> bool {
 }
 
 /// Denies deleting a ClusterRequestGrant, except by garbage collection or if it blocks its request.
-pub(crate) fn check_deletion(request: &Request<'_>, snapshot: Option<&Snapshot>) -> Result<(), Denial> {
+pub(crate) fn check_deletion(request: &Request<'_>, index: Option<&RequestIndex>) -> Result<(), Denial> {
     let is_gc = GC_USERS.contains(&request.caller.username.as_str());
     if request.kind != "ClusterRequestGrant" || is_gc {
         return Ok(());
     }
     let key = ObjectKey::new(request.namespace, request.name);
-    if snapshot.is_some_and(|snapshot| is_blocked_by_grant(snapshot, &key, request.now)) {
+    if index.is_some_and(|index| is_blocked_by_grant(index, &key, request.now)) {
         return Ok(());
     }
     let message = "a ClusterRequestGrant is deleted with its request; delete the ClusterRequest of the same name";

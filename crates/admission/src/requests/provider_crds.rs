@@ -11,7 +11,7 @@ use allotment_api::controlplanes::names::PROVIDER_GROUP;
 use allotment_api::requests::ClusterProvider;
 use allotment_api::{hosts, names};
 use allotment_core::providers::PackageRef;
-use allotment_core::requests::Snapshot;
+use allotment_core::requests::RequestIndex;
 use allotment_fields::Fields as _;
 use serde_json::Value;
 
@@ -79,8 +79,8 @@ pub(crate) fn check(request: &Request<'_>) -> Result<(), Denial> {
 }
 
 /// Denies CRDs outside the group that the provider's package name determines, and changes of another provider's CRDs.
-pub(crate) fn check_group(request: &Request<'_>, provider: &str, snapshot: Option<&Snapshot>) -> Result<(), Denial> {
-    let Some((snapshot, cached)) = snapshot.and_then(|snapshot| Some((snapshot, snapshot.provider(provider)?))) else {
+pub(crate) fn check_group(request: &Request<'_>, provider: &str, index: Option<&RequestIndex>) -> Result<(), Denial> {
+    let Some((index, cached)) = index.and_then(|index| Some((index, index.provider(provider)?))) else {
         let message =
             format!("cannot determine the API group of unknown ClusterProvider {provider:?}; retry the request");
         return Err(Denial::Forbidden(message));
@@ -95,7 +95,7 @@ pub(crate) fn check_group(request: &Request<'_>, provider: &str, snapshot: Optio
     if request.operation != Operation::Update || request.object.field("spec") == request.old_object.field("spec") {
         return Ok(());
     }
-    let peers = snapshot.all_providers().filter(|peer| group_of(peer) == own);
+    let peers = index.all_providers().filter(|peer| group_of(peer) == own);
     let oldest = peers.min_by_key(|peer| peer.metadata.creation_timestamp.as_ref().map(|time| time.0));
     match oldest.and_then(|oldest| oldest.metadata.name.as_deref()).filter(|owner| *owner != provider) {
         Some(owner) => Err(Denial::Forbidden(format!(

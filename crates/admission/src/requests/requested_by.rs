@@ -3,7 +3,7 @@
 
 use allotment_api::requests::{AccessRequestSpec, RequestedBy};
 use allotment_core::access::reserved_rules::{deny_access_edit, deny_purposes};
-use allotment_core::requests::Snapshot;
+use allotment_core::requests::RequestIndex;
 use allotment_core::write::ObjectKey;
 use allotment_fields::Fields as _;
 use allotment_machinery::field::{FieldError, Path};
@@ -48,11 +48,11 @@ pub(crate) fn requested_by(request: &Request<'_>, platform: bool, object: &mut V
 pub(crate) fn check_reserved_rules(
     request: &Request<'_>,
     spec: &Value,
-    snapshot: Option<&Snapshot>,
+    index: Option<&RequestIndex>,
 ) -> Result<(), Denial> {
     let denial = match request.kind {
-        "AccessRequest" if request.operation == Operation::Update => deny_edit(request, spec, snapshot),
-        "ClusterRequest" => snapshot.and_then(|snapshot| deny_target(request, spec, snapshot)),
+        "AccessRequest" if request.operation == Operation::Update => deny_edit(request, spec, index),
+        "ClusterRequest" => index.and_then(|index| deny_target(request, spec, index)),
         _ => None,
     };
     match denial {
@@ -62,11 +62,11 @@ pub(crate) fn check_reserved_rules(
 }
 
 /// Returns why the caller must not change an AccessRequest to `spec`.
-fn deny_edit(request: &Request<'_>, spec: &Value, snapshot: Option<&Snapshot>) -> Option<String> {
+fn deny_edit(request: &Request<'_>, spec: &Value, index: Option<&RequestIndex>) -> Option<String> {
     let groups = &request.caller.groups;
     let spec: AccessRequestSpec = serde_json::from_value(spec.clone()).ok()?;
-    if let Some(snapshot) = snapshot {
-        return deny_access_edit(snapshot, request.namespace, &spec, groups);
+    if let Some(index) = index {
+        return deny_access_edit(index, request.namespace, &spec, groups);
     }
     // The ceilings are unknown, but a caller who has all of the creator's groups can borrow none.
     if spec.requested_by?.groups.iter().all(|group| groups.contains(group)) {
@@ -76,7 +76,7 @@ fn deny_edit(request: &Request<'_>, spec: &Value, snapshot: Option<&Snapshot>) -
 }
 
 /// Returns why the caller must not give `spec` to a ClusterRequest that AccessRequests refer to.
-fn deny_target(request: &Request<'_>, spec: &Value, snapshot: &Snapshot) -> Option<String> {
+fn deny_target(request: &Request<'_>, spec: &Value, index: &RequestIndex) -> Option<String> {
     // Only these two fields select the ceilings.
     let old = request.old_object.field("spec");
     if spec.field("purposes") == old.field("purposes") && spec.field("dedicated") == old.field("dedicated") {
@@ -84,5 +84,5 @@ fn deny_target(request: &Request<'_>, spec: &Value, snapshot: &Snapshot) -> Opti
     }
     let purposes: Vec<String> = serde_json::from_value(spec.field("purposes").clone()).unwrap_or_default();
     let key = ObjectKey::new(request.namespace, request.name);
-    deny_purposes(snapshot, &key, &purposes, spec.field("dedicated").as_bool(), &request.caller.groups)
+    deny_purposes(index, &key, &purposes, spec.field("dedicated").as_bool(), &request.caller.groups)
 }

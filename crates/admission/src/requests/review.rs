@@ -1,7 +1,7 @@
 //! Entry points for mutating and validating the kinds of the requests area.
 
 use allotment_api::names;
-use allotment_core::requests::Snapshot;
+use allotment_core::requests::RequestIndex;
 use allotment_fields::Fields as _;
 use serde_json::Value;
 
@@ -86,20 +86,20 @@ pub fn mutate(config: &Config, request: &Request<'_>) -> Result<Option<Value>, D
 
 /// Runs [`mutate`] and validates the result. Call it after schema validation, which reports type errors by field.
 ///
-/// `snapshot` is the scheduler's cache. Without it, warnings that depend on other objects are omitted. Providers then
+/// `index` is the scheduler's cache. Without it, warnings that depend on other objects are omitted. Providers then
 /// cannot write CRDs either, because their API group is unknown.
 ///
 /// # Errors
 /// Denies invalid objects and changes that the caller may not make.
-pub fn review(config: &Config, snapshot: Option<&Snapshot>, request: &Request<'_>) -> Result<Reviewed, Denial> {
+pub fn review(config: &Config, index: Option<&RequestIndex>, request: &Request<'_>) -> Result<Reviewed, Denial> {
     let mutated = mutate(config, request)?;
     if request.operation == Operation::Delete && request.group == names::GROUP && !config.is_platform(request.caller) {
-        ownership::check_deletion(request, snapshot)?;
+        ownership::check_deletion(request, index)?;
     }
     if provider_crds::is_crd(request)
         && let Some(provider) = config.provider_of(request.caller)
     {
-        provider_crds::check_group(request, provider, snapshot)?;
+        provider_crds::check_group(request, provider, index)?;
     }
     if !stores_platform_kind(request) || !validates_spec(request) {
         return Ok(Reviewed::default());
@@ -109,14 +109,14 @@ pub fn review(config: &Config, snapshot: Option<&Snapshot>, request: &Request<'_
     let unchanged = request.operation == Operation::Update && object.field("spec") == request.old_object.field("spec");
     let mut report = Report::default();
     if !unchanged {
-        validate::check(request, object, snapshot, &mut report);
+        validate::check(request, object, index, &mut report);
     }
     validate::annotations(request, &mut report);
     if !report.errors.is_empty() {
         return Err(Denial::Invalid(report.errors));
     }
     if !unchanged && !config.is_platform(request.caller) {
-        super::requested_by::check_reserved_rules(request, object.field("spec"), snapshot)?;
+        super::requested_by::check_reserved_rules(request, object.field("spec"), index)?;
     }
     Ok(Reviewed { object: mutated, warnings: bounded(report.warnings, 0, "") })
 }

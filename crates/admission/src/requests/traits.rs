@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use allotment_api::traits::{MAX_DEPTH, MAX_ENTRIES, MAX_LEAVES, MAX_TRAIT_BYTES, TraitEntry, is_known};
-use allotment_core::requests::{Constancy, Equivalences, Expression, Snapshot};
+use allotment_core::requests::{Constancy, Equivalences, Expression, RequestIndex};
 use allotment_core::spelling::{intended_trait, suggest};
 use allotment_machinery::field::{BadValue, FieldError, Path};
 
@@ -15,7 +15,7 @@ pub(crate) fn check(
     entries: &[TraitEntry],
     path: &Path,
     expressions: bool,
-    snapshot: Option<&Snapshot>,
+    index: Option<&RequestIndex>,
     report: &mut Report,
 ) {
     if entries.len() > MAX_ENTRIES {
@@ -23,8 +23,8 @@ pub(crate) fn check(
         return;
     }
     let mut seen = BTreeSet::new();
-    for (index, entry) in entries.iter().enumerate() {
-        let at = path.index(index);
+    for (position, entry) in entries.iter().enumerate() {
+        let at = path.index(position);
         let (depth, leaves) = measure(entry);
         let before = report.errors.len();
         if entry.is_expression() && !expressions {
@@ -36,9 +36,9 @@ pub(crate) fn check(
             let detail = format!("{leaves} leaves, at most {MAX_LEAVES}");
             report.errors.push(FieldError::invalid(&at, BadValue::raw("expression"), detail));
         } else {
-            check_structure(entry, &at, true, snapshot, report);
+            check_structure(entry, &at, true, index, report);
             if report.errors.len() == before && entry.is_expression() {
-                check_constant(entry, &at, snapshot, report);
+                check_constant(entry, &at, index, report);
             }
         }
         if !entry.is_expression()
@@ -123,7 +123,7 @@ fn measure(entry: &TraitEntry) -> (usize, usize) {
     }
 }
 
-fn check_structure(entry: &TraitEntry, at: &Path, outermost: bool, snapshot: Option<&Snapshot>, report: &mut Report) {
+fn check_structure(entry: &TraitEntry, at: &Path, outermost: bool, index: Option<&RequestIndex>, report: &mut Report) {
     let operators = children(entry);
     let kinds = operators.len() + usize::from(entry.key().is_some());
     if kinds != 1 || (entry.trait_.is_some() && entry.name.is_some() && entry.trait_ != entry.name) {
@@ -146,7 +146,7 @@ fn check_structure(entry: &TraitEntry, at: &Path, outermost: bool, snapshot: Opt
         Some(key) if key.len() > MAX_TRAIT_BYTES || key.trim() != key || key.chars().any(char::is_control) => {
             check_name(key, &at.child("trait"), report);
         }
-        Some(key) if snapshot.is_some_and(|snapshot| !is_known(key) && !snapshot.publishes(key)) => {
+        Some(key) if index.is_some_and(|index| !is_known(key) && !index.publishes(key)) => {
             let suggestion = suggest(intended_trait(key, Vec::new()));
             report.warnings.push(format!("{at}.trait: UnknownTrait: no profile publishes {key:?}{suggestion}"));
         }
@@ -161,14 +161,14 @@ fn check_structure(entry: &TraitEntry, at: &Path, outermost: bool, snapshot: Opt
         if list.is_empty() {
             report.errors.push(FieldError::required(&operator_path, "at least one entry"));
         }
-        for (index, inner) in list.into_iter().enumerate() {
-            let path = if name == "not" { operator_path.clone() } else { operator_path.index(index) };
-            check_structure(inner, &path, false, snapshot, report);
+        for (position, inner) in list.into_iter().enumerate() {
+            let path = if name == "not" { operator_path.clone() } else { operator_path.index(position) };
+            check_structure(inner, &path, false, index, report);
         }
     }
 }
 
-fn check_constant(entry: &TraitEntry, at: &Path, snapshot: Option<&Snapshot>, report: &mut Report) {
+fn check_constant(entry: &TraitEntry, at: &Path, index: Option<&RequestIndex>, report: &mut Report) {
     let operator = children(entry).first().map_or("not", |(name, _)| *name);
     let description = |constancy| match constancy {
         Constancy::Never => Some("can never hold"),
@@ -178,7 +178,7 @@ fn check_constant(entry: &TraitEntry, at: &Path, snapshot: Option<&Snapshot>, re
     if let Some(description) = description(Expression::of(entry, &Equivalences::default()).constancy()) {
         report.errors.push(FieldError::forbidden(&at.child(operator), description));
     } else if let Some(description) =
-        snapshot.and_then(|snapshot| description(Expression::of(entry, snapshot.equivalences()).constancy()))
+        index.and_then(|index| description(Expression::of(entry, index.equivalences()).constancy()))
     {
         report.warnings.push(format!("{at}.{operator}: {description}, because some of its traits are equivalent"));
     }

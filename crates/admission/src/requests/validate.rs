@@ -10,7 +10,7 @@ use allotment_api::requests::{
 use allotment_core::access::{DENY_NODE_PORTS, exceeded_ceiling};
 use allotment_core::providers::PackageRef;
 use allotment_core::requests::{
-    DELETE_RELEASED, Forecast, SKIP_IDLE_GRACE, Snapshot, Version, forecast, forecast_with_all_findings,
+    DELETE_RELEASED, Forecast, RequestIndex, SKIP_IDLE_GRACE, Version, forecast, forecast_with_all_findings,
     is_well_formed, nearest_prefix,
 };
 use allotment_fields::Fields as _;
@@ -27,7 +27,7 @@ use super::{api_groups, configs, selectors, traits};
 use crate::Operation;
 
 /// Validates the spec of the mutated object.
-pub(crate) fn check(request: &Request<'_>, object: &Value, snapshot: Option<&Snapshot>, report: &mut Report) {
+pub(crate) fn check(request: &Request<'_>, object: &Value, index: Option<&RequestIndex>, report: &mut Report) {
     if matches!(request.kind, "Purpose" | "ClusterRequest") {
         traits::check_types(object.field("spec.traits"), &spec().child("traits"), report);
         if !report.errors.is_empty() {
@@ -48,19 +48,19 @@ pub(crate) fn check(request: &Request<'_>, object: &Value, snapshot: Option<&Sna
                 let path = spec().child("clusterProviderRef");
                 report.errors.push(FieldError::forbidden(&path, "field is immutable; create a new Cluster instead"));
             }
-            with_spec(object, report, |spec, report| cluster(spec, snapshot, report));
+            with_spec(object, report, |spec, report| cluster(spec, index, report));
         }
         "Purpose" => {
             api_groups::check_purpose(object, report);
             let makes_copies = object.field("spec.snapshotRef").is_object();
-            with_spec(object, report, |spec, report| purpose(spec, makes_copies, snapshot, report));
+            with_spec(object, report, |spec, report| purpose(spec, makes_copies, index, report));
         }
         "ClusterRequest" => {
             api_groups::check_request(object, request.old_object, report);
             undelete(object.field("spec"), report);
             let quota = allotment_api::tenancy::Quota::deserialize(object.field("spec.quota")).unwrap_or_default();
             report.errors.extend(crate::quotas::errors(&quota.entries()));
-            with_spec(object, report, |spec, report| cluster_request(request, object, spec, snapshot, report))
+            with_spec(object, report, |spec, report| cluster_request(request, object, spec, index, report))
         }
         "ClusterRequestGrant" if request.operation == Operation::Update => {
             report.errors.push(FieldError::forbidden(&Path::new("spec"), "field is immutable"));
@@ -69,7 +69,7 @@ pub(crate) fn check(request: &Request<'_>, object: &Value, snapshot: Option<&Sna
             with_spec(object, report, access_request);
             with_spec(object, report, super::role_refs::check);
             super::subjects::check(object, request.old_object, report);
-            report.warnings.extend(snapshot.and_then(|snapshot| preview_access(request, object, snapshot)));
+            report.warnings.extend(index.and_then(|index| preview_access(request, object, index)));
         }
         "AccessPolicy" => with_spec(object, report, access_policy),
         "UserBlock" => with_spec(object, report, |spec, report| super::subjects::check_block(request, spec, report)),
@@ -179,7 +179,7 @@ fn namespace(text: Option<&str>, path: &Path, report: &mut Report) {
     report.errors.extend(errors.into_iter().map(|error| FieldError::invalid(path, text, error.to_string())));
 }
 
-fn cluster(cluster: &ClusterSpec, snapshot: Option<&Snapshot>, report: &mut Report) {
+fn cluster(cluster: &ClusterSpec, index: Option<&RequestIndex>, report: &mut Report) {
     let reference = &cluster.cluster_provider_ref;
     name(&reference.name, &spec().child("clusterProviderRef").child("name"), report);
     name(&reference.profile, &spec().child("clusterProviderRef").child("profile"), report);
@@ -190,7 +190,7 @@ fn cluster(cluster: &ClusterSpec, snapshot: Option<&Snapshot>, report: &mut Repo
         if config.kind.is_empty() {
             report.errors.push(FieldError::required(&at.child("kind"), ""));
         }
-        let provider = snapshot.and_then(|snapshot| snapshot.provider(&reference.name));
+        let provider = index.and_then(|index| index.provider(&reference.name));
         // The provider `gardener` is the only built-in one with ClusterConfigs.
         if let Some(package) = provider.map(|provider| provider.spec.package.as_str())
             && package != allotment_api::gardener::PACKAGE
@@ -200,7 +200,7 @@ fn cluster(cluster: &ClusterSpec, snapshot: Option<&Snapshot>, report: &mut Repo
             report.warnings.push(format!("{at}: {package} {detail}"));
         }
     }
-    let is_virtual = snapshot.is_some_and(|snapshot| snapshot.is_virtual(&reference.name, &reference.profile));
+    let is_virtual = index.is_some_and(|index| index.is_virtual(&reference.name, &reference.profile));
     if is_virtual && cluster.dedicated == Some(false) {
         let detail = "a virtual cluster has one tenant; set it to true, or omit it to accept no requests";
         report.errors.push(FieldError::forbidden(&spec().child("dedicated"), detail));
@@ -210,8 +210,8 @@ fn cluster(cluster: &ClusterSpec, snapshot: Option<&Snapshot>, report: &mut Repo
     duration(cluster.idle_grace.as_deref(), &spec().child("idleGrace"), false, report);
 }
 
-fn purpose(purpose: &PurposeSpec, makes_copies: bool, snapshot: Option<&Snapshot>, report: &mut Report) {
-    traits::check(&purpose.traits, &spec().child("traits"), false, snapshot, report);
+fn purpose(purpose: &PurposeSpec, makes_copies: bool, index: Option<&RequestIndex>, report: &mut Report) {
+    traits::check(&purpose.traits, &spec().child("traits"), false, index, report);
     for (field, value, min) in [("maxTenants", purpose.max_tenants, 1), ("maxClusters", purpose.max_clusters, 0)] {
         if let Some(value) = value.filter(|value| *value < min) {
             let detail = format!("must be greater than or equal to {min}");
@@ -226,11 +226,11 @@ fn purpose(purpose: &PurposeSpec, makes_copies: bool, snapshot: Option<&Snapshot
     }
     let profiles = spec().child("profiles");
     unique_names(&purpose.profiles, &profiles, report);
-    for (index, text) in purpose.profiles.iter().enumerate().filter(|(_, text)| !text.is_empty()) {
+    for (position, text) in purpose.profiles.iter().enumerate().filter(|(_, text)| !text.is_empty()) {
         let (provider, profile) = text.split_once('/').unwrap_or(("any", text));
         if [provider, profile].iter().any(|part| names::dns1123_subdomain(part).into_iter().next().is_some()) {
             let detail = "must be the name of a profile, or provider/profile";
-            report.errors.push(FieldError::invalid(&profiles.index(index), text.as_str(), detail));
+            report.errors.push(FieldError::invalid(&profiles.index(position), text.as_str(), detail));
         }
     }
     if let Some(selector) = &purpose.allowed_namespaces {
@@ -265,14 +265,14 @@ fn cluster_request(
     request: &Request<'_>,
     object: &Value,
     requested: &ClusterRequestSpec,
-    snapshot: Option<&Snapshot>,
+    index: Option<&RequestIndex>,
     report: &mut Report,
 ) {
     if requested.purposes.is_empty() {
         report.errors.push(FieldError::required(&spec().child("purposes"), "at least one"));
     }
     object_names(&requested.purposes, &spec().child("purposes"), report);
-    traits::check(&requested.traits, &spec().child("traits"), true, snapshot, report);
+    traits::check(&requested.traits, &spec().child("traits"), true, index, report);
     let text = requested.kubernetes.as_ref().and_then(|requested| requested.version.as_deref());
     let parsed = version(text, &spec().child("kubernetes").child("version"), report);
     if let Some(prefix) = requested.prefix.as_deref().filter(|prefix| !prefix.is_empty() && !is_well_formed(prefix)) {
@@ -289,11 +289,11 @@ fn cluster_request(
     if !report.errors.is_empty() {
         return;
     }
-    let Some(snapshot) = snapshot else { return };
+    let Some(index) = index else { return };
     if let Some(text) = text
         && let Some(parsed) = parsed
         && parsed.is_full()
-        && snapshot.offers_deprecated(&parsed)
+        && index.offers_deprecated(&parsed)
     {
         report.warnings.push(format!("spec.kubernetes.version: {text} is deprecated"));
     }
@@ -301,19 +301,19 @@ fn cluster_request(
         return;
     };
     candidate.metadata.namespace = Some(request.namespace.to_owned());
-    let resolved = snapshot.resolve(&candidate);
+    let resolved = index.resolve(&candidate);
     if let Ok(aggregated) = &resolved {
         let lost = aggregated.wishes_lost.iter();
         report.warnings.extend(lost.map(|lost| format!("spec.traits: an optional trait is overridden: {lost}")));
-        report.warnings.extend(snapshot.inherited_snapshot_warning(&candidate));
+        report.warnings.extend(index.inherited_snapshot_warning(&candidate));
     }
     if request.dry_run {
         let wants_all = object.entry("metadata.annotations", ALL_FINDINGS) == Some("true");
         // The complete findings name the candidates of all namespaces, which only administrators may see.
         let predict =
             if wants_all && request.caller.is_administrator() { forecast_with_all_findings } else { forecast };
-        let forecast = predict(snapshot, &candidate, request.now);
-        report.warnings.extend(snapshot.location_warning(&candidate, &forecast));
+        let forecast = predict(index, &candidate, request.now);
+        report.warnings.extend(index.location_warning(&candidate, &forecast));
         report_forecast(&forecast, report);
     }
 }
@@ -445,11 +445,11 @@ fn ceiling(list: &[CeilingRule], report: &mut Report) {
 }
 
 /// Predicts that an update would end the access by exceeding a ceiling. The CLI parses the warning's prefix.
-fn preview_access(request: &Request<'_>, object: &Value, snapshot: &Snapshot) -> Option<String> {
+fn preview_access(request: &Request<'_>, object: &Value, index: &RequestIndex) -> Option<String> {
     if !request.dry_run || request.operation != Operation::Update {
         return None;
     }
-    let cause = exceeded_ceiling(snapshot, &AccessRequest::deserialize(object).ok()?, request.now)?;
+    let cause = exceeded_ceiling(index, &AccessRequest::deserialize(object).ok()?, request.now)?;
     Some(format!("would be denied: ExceedsCeiling: {cause}"))
 }
 

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use allotment_admission::{Caller, Config, Denial, Operation, Request, Reviewed, review};
-use allotment_core::requests::{Object, Snapshot};
+use allotment_core::requests::{Object, RequestIndex};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-fn write(group: &str, kind: &str, spec: Value, snapshot: Option<&Snapshot>) -> Result<Reviewed, Denial> {
+fn write(group: &str, kind: &str, spec: Value, index: Option<&RequestIndex>) -> Result<Reviewed, Denial> {
     let object = json!({"metadata": {"name": "x"}, "spec": spec});
     let caller = Caller { username: "alice".to_owned(), uid: "u".to_owned(), groups: Vec::new() };
     let request = Request {
@@ -24,7 +24,7 @@ fn write(group: &str, kind: &str, spec: Value, snapshot: Option<&Snapshot>) -> R
         dry_run: false,
         now: Timestamp::UNIX_EPOCH,
     };
-    review(&Config::default(), snapshot, &request)
+    review(&Config::default(), index, &request)
 }
 
 /// Returns the paths of the rejected fields, in order.
@@ -97,11 +97,11 @@ fn skips_external_provider_configs() {
 
 #[test]
 fn warns_about_unsupported_cluster_config() {
-    let mut snapshot = Snapshot::new();
+    let mut index = RequestIndex::new();
     for (name, package) in [("local", "builtin:local"), ("far", "registry.example.com/far:v1")] {
         let provider = json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "ClusterProvider",
             "metadata": {"name": name}, "spec": {"package": package}});
-        snapshot.apply(Object::Provider(Arc::new(serde_json::from_value(provider).expect("a ClusterProvider"))));
+        index.apply(Object::Provider(Arc::new(serde_json::from_value(provider).expect("a ClusterProvider"))));
     }
     let warnings = |provider: &str, config: Value| {
         let mut spec =
@@ -109,7 +109,7 @@ fn warns_about_unsupported_cluster_config() {
         if !config.is_null() {
             spec["clusterConfigRef"] = config;
         }
-        write("cluster.openmcp.cloud", "Cluster", spec, Some(&snapshot)).expect("admitted").warnings
+        write("cluster.openmcp.cloud", "Cluster", spec, Some(&index)).expect("admitted").warnings
     };
     let config = json!({"apiGroup": "local.cluster.openmcp.cloud", "kind": "ClusterConfig", "name": "c"});
     let [warning] = warnings("local", config.clone()).try_into().expect("one warning");

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use allotment_admission::{Caller, Config, Denial, Operation, Request, is_provider_restricted, review};
-use allotment_core::requests::{Object, Snapshot};
+use allotment_core::requests::{Object, RequestIndex};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
 const OWN: &str = "planes.cluster.openmcp.cloud";
 const CRDS: [&str; 3] = ["apiextensions.k8s.io", "CustomResourceDefinition", "customresourcedefinitions"];
 
-/// Returns a snapshot with one provider for each type of package.
-fn snapshot() -> Snapshot {
-    let mut snapshot = Snapshot::new();
+/// Returns an index with one provider for each type of package.
+fn index() -> RequestIndex {
+    let mut index = RequestIndex::new();
     for (name, package) in [
         ("far", "registry.example.com/planes-cluster-provider:v1"),
         ("near", "./planes.py"),
@@ -21,13 +21,13 @@ fn snapshot() -> Snapshot {
     ] {
         let provider = json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "ClusterProvider",
             "metadata": {"name": name}, "spec": {"package": package}});
-        snapshot.apply(Object::Provider(Arc::new(serde_json::from_value(provider).expect("a ClusterProvider"))));
+        index.apply(Object::Provider(Arc::new(serde_json::from_value(provider).expect("a ClusterProvider"))));
     }
-    snapshot
+    index
 }
 
 /// Returns the denial message for a write by the named ClusterProvider.
-fn denial(provider: &str, target: [&str; 3], snapshot: Option<&Snapshot>, new: &Value, old: &Value) -> Option<String> {
+fn denial(provider: &str, target: [&str; 3], index: Option<&RequestIndex>, new: &Value, old: &Value) -> Option<String> {
     let username = format!("system:serviceaccount:allot-system:provider-{provider}");
     let caller = Caller { username, uid: "u".to_owned(), groups: Vec::new() };
     let operation = match (new, old) {
@@ -51,7 +51,7 @@ fn denial(provider: &str, target: [&str; 3], snapshot: Option<&Snapshot>, new: &
         dry_run: false,
         now: Timestamp::UNIX_EPOCH,
     };
-    match review(&Config::default(), snapshot, &request) {
+    match review(&Config::default(), index, &request) {
         Ok(_) => None,
         Err(Denial::Forbidden(message)) => Some(message),
         Err(other) => panic!("{other}"),
@@ -74,7 +74,7 @@ fn crd(group: &str, plural: &str, kind: &str) -> Value {
 
 #[test]
 fn provider_may_write_crds_only_in_its_group() {
-    let cache = snapshot();
+    let cache = index();
     let crd_in = |group: &str| crd(group, "providerconfigs", "ProviderConfig");
     let other = "gardener.cluster.openmcp.cloud";
     for (provider, new, old, expect) in [
@@ -107,7 +107,7 @@ fn provider_may_write_crds_only_in_its_group() {
 
 #[test]
 fn provider_crds_cannot_alter_provider_configs() {
-    let cache = snapshot();
+    let cache = index();
     let with = |plural: &str, kind: &str, change: fn(&mut Value)| {
         let mut crd = crd(OWN, plural, kind);
         let reference = json!({"type": "object", "properties": {"name": {"type": "string"}}});

@@ -9,7 +9,7 @@ use allotment_client::clusters::simulation::{
 };
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::manifests::{Input, decode_error, display_name};
-use allotment_core::requests::{Object, Snapshot, WhatIf};
+use allotment_core::requests::{Object, RequestIndex, WhatIf};
 use allotment_core::write::ObjectKey;
 use allotment_server::env::system_env;
 use allotment_system::exit::Outcome;
@@ -45,21 +45,22 @@ pub(crate) async fn run(target: &Target, arguments: Simulate) -> Outcome {
 
     let deadline = i64::try_from(arguments.provisioning_deadline.as_secs()).unwrap_or(i64::MAX);
     let progress = Progress::start();
-    let empty = Snapshot::with_provisioning_deadline(deadline).with_shoot_names(allotment_controllers::shoot_name_of);
+    let empty =
+        RequestIndex::with_provisioning_deadline(deadline).with_shoot_names(allotment_controllers::shoot_name_of);
     let read = read(&platform, empty, &progress).await?;
-    let CurrentState { snapshot, terminating } = read;
+    let CurrentState { index, terminating } = read;
     if manifest.is_some() {
-        check_namespace(&snapshot, &terminating, &namespace)?;
+        check_namespace(&index, &terminating, &namespace)?;
     }
     let spec = match &manifest {
-        Some(manifest) => Some(validated_spec(&snapshot, manifest, source, &namespace)?),
+        Some(manifest) => Some(validated_spec(&index, manifest, source, &namespace)?),
         None => None,
     };
-    let mut simulation = WhatIf::new(snapshot, system_env().now());
-    let waiting: Vec<ObjectKey> = simulation.snapshot().waiting().cloned().collect();
+    let mut simulation = WhatIf::new(index, system_env().now());
+    let waiting: Vec<ObjectKey> = simulation.index().waiting().cloned().collect();
     apply_changes(&mut simulation, &arguments, purposes)?;
     if let Some(spec) = &spec {
-        check_lifetime(simulation.snapshot(), spec, &namespace)?;
+        check_lifetime(simulation.index(), spec, &namespace)?;
     }
     let count = usize::try_from(arguments.count).unwrap_or(usize::MAX);
     let keys =

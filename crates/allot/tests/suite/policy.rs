@@ -6,7 +6,7 @@ use std::sync::Arc;
 use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest};
 use allotment_core::access::prefix_policy::{Policy, enforced_stamp, probe, table};
 use allotment_core::access::{DENY_NODE_PORTS, NamesAllowed, names_allowed};
-use allotment_core::requests::{Object, Snapshot, owns};
+use allotment_core::requests::{Object, RequestIndex, owns};
 use allotment_core::write::ObjectKey;
 use k8s_openapi::api::authorization::v1::SelfSubjectAccessReview;
 use k8s_openapi::api::certificates::v1::CertificateSigningRequest;
@@ -57,23 +57,23 @@ fn decode<T: serde::de::DeserializeOwned>(object: Value) -> Arc<T> {
     Arc::new(serde_json::from_value(object).expect("a valid object"))
 }
 
-/// Builds a snapshot with a shared Cluster that has a tenant in each state.
-fn snapshot() -> Snapshot {
-    let mut snapshot = Snapshot::new();
+/// Builds an index with a shared Cluster that has a tenant in each state.
+fn index() -> RequestIndex {
+    let mut index = RequestIndex::new();
     let tenant = |name: &str, prefix: &str, released: bool| json!({"requestUID": format!("u-r-{name}"), "namespace": "team", "name": name, "prefix": prefix, "released": released});
     let version = "cluster.openmcp.cloud/v1alpha1";
-    snapshot.apply(Object::Cluster(decode::<Cluster>(
+    index.apply(Object::Cluster(decode::<Cluster>(
         json!({"apiVersion": version, "kind": "Cluster", "metadata": {"name": "c", "namespace": "n", "uid": "here"},
         "spec": {"clusterProviderRef": {"name": "p", "profile": "p"}, "kubernetes": {}, "purposes": ["w"], "dedicated": false,
             "tenants": [tenant("a", "foo-", false), tenant("b", "baz-", false), tenant("gone", "bar-", true),
                 tenant("r", "kube-", false),
                 {"requestUID": "u-r-new", "namespace": "team", "name": "new", "prefix": "cert-", "unseen": true}]}}),
     )));
-    snapshot.apply(Object::Purpose(decode(
+    index.apply(Object::Purpose(decode(
         json!({"metadata": {"name": "w", "annotations": {DENY_NODE_PORTS: "true"}}, "spec": {}}),
     )));
     for name in ["a", "b", "new"] {
-        snapshot.apply(Object::Request(decode::<ClusterRequest>(json!({"apiVersion": version, "kind": "ClusterRequest",
+        index.apply(Object::Request(decode::<ClusterRequest>(json!({"apiVersion": version, "kind": "ClusterRequest",
             "metadata": {"name": name, "namespace": "team", "uid": format!("u-r-{name}")}, "spec": {"purposes": ["w"]}}))));
     }
     for (name, reference) in [
@@ -86,11 +86,11 @@ fn snapshot() -> Snapshot {
         let mut spec = json!({"permissions": []});
         spec.as_object_mut().expect("an object").extend(reference.as_object().expect("an object").clone());
         let annotated = json!({"cluster.openmcp.cloud/live-in": "here", "cluster.openmcp.cloud/live-in-name": "n/c"});
-        snapshot.apply(Object::Access(decode::<AccessRequest>(json!({"apiVersion": version, "kind": "AccessRequest",
+        index.apply(Object::Access(decode::<AccessRequest>(json!({"apiVersion": version, "kind": "AccessRequest",
             "metadata": {"name": name, "namespace": "team", "uid": format!("u-{name}"), "annotations": annotated},
             "spec": spec}))));
     }
-    snapshot
+    index
 }
 
 /// Applies an object.
@@ -333,8 +333,8 @@ async fn kube_apiserver_enforces_the_same_prefix_policy() {
             create_namespace(&admin, name).await;
         }
     }
-    let (snapshot, key) = (snapshot(), ObjectKey::new("n", "c"));
-    let table = table(&snapshot, &key, "here").table().expect("the Cluster is shared");
+    let (index, key) = (index(), ObjectKey::new("n", "c"));
+    let table = table(&index, &key, "here").table().expect("the Cluster is shared");
     for object in (Policy { table: &table, stamp: "first", holder: "test" }).objects() {
         let stored = apply(&admin, &object).await;
         // Any server-side default would cause a rewrite on every reconcile.
@@ -345,7 +345,7 @@ async fn kube_apiserver_enforces_the_same_prefix_policy() {
     let kubeconfig = std::fs::read_to_string(env.kubeconfig()).expect("a kubeconfig");
     for user in CALLERS {
         let caller = impersonate(&kubeconfig, user).await;
-        let allowed = names_allowed(&snapshot, &key, "here", user);
+        let allowed = names_allowed(&index, &key, "here", user);
         for name in NAMES {
             let expect = match &allowed {
                 NamesAllowed::Any => 200,
@@ -371,7 +371,7 @@ async fn kube_apiserver_enforces_the_same_prefix_policy() {
         );
     }
     for user in [CALLERS[0], CALLERS[5], CALLERS[2], CALLERS[9], CALLERS[13]] {
-        let prefix = match names_allowed(&snapshot, &key, "here", user) {
+        let prefix = match names_allowed(&index, &key, "here", user) {
             NamesAllowed::Prefix { prefix, .. } => Some(prefix),
             _ => None,
         };
@@ -413,7 +413,7 @@ async fn policy_gives_tenants_no_node_ports() {
             "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "cluster-admin"}});
         create(&Api::<RoleBinding>::namespaced(admin.clone(), namespace), binding).await;
     }
-    let table = table(&snapshot(), &ObjectKey::new("n", "c"), "here").table().expect("the Cluster is shared");
+    let table = table(&index(), &ObjectKey::new("n", "c"), "here").table().expect("the Cluster is shared");
     for object in (Policy { table: &table, stamp: "first", holder: "test" }).objects() {
         assert_eq!(apply(&admin, &object).await.data["spec"], object["spec"], "the server defaulted a field");
     }

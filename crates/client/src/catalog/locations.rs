@@ -12,7 +12,7 @@ use allotment_api::requests::{Cluster, ClusterProvider};
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_controllers::shoot_name_of;
 use allotment_core::placement::{ShootEntry, Tenants};
-use allotment_core::requests::{Object, Snapshot};
+use allotment_core::requests::{Object, RequestIndex};
 use allotment_core::write::ObjectKey;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams};
@@ -21,20 +21,20 @@ use kube::{Api, ResourceExt};
 use crate::calls::listing::{self, ListError, NotServed};
 use crate::connection::PlatformClient;
 
-/// Adds the objects to a snapshot that has the ClusterProviders. Without SeedBindings, none of them matters.
-pub async fn load(platform: &PlatformClient, snapshot: &mut Snapshot) -> Result<(), ListError> {
+/// Adds the objects to an index that has the ClusterProviders. Without SeedBindings, none of them matters.
+pub async fn load(platform: &PlatformClient, index: &mut RequestIndex) -> Result<(), ListError> {
     let bindings = if_served(listing::all::<SeedBinding>(platform, None).await)?;
     if bindings.is_empty() {
         return Ok(());
     }
-    add_seeds(snapshot, listing::all(platform, None).await?, bindings);
+    add_seeds(index, listing::all(platform, None).await?, bindings);
     for project in listing::all::<Project>(platform, None).await? {
-        snapshot.update_placement(|policy| policy.set_project(&project.name_any(), Some(&project)));
+        index.update_placement(|policy| policy.set_project(&project.name_any(), Some(&project)));
     }
     for group in listing::all::<ProjectGroup>(platform, None).await? {
-        snapshot.update_placement(|policy| policy.set_group(&group.name_any(), Some(&group)));
+        index.update_placement(|policy| policy.set_group(&group.name_any(), Some(&group)));
     }
-    load_configs(platform, snapshot).await
+    load_configs(platform, index).await
 }
 
 /// Describes each Seed whose location and reservation a host inherits.
@@ -43,11 +43,11 @@ pub async fn describe_host(platform: &PlatformClient, name: &str) -> Result<Vec<
     if seeds.is_empty() {
         return Ok(Vec::new());
     }
-    let mut snapshot = read_clusters(platform).await?;
-    add_seeds(&mut snapshot, seeds, if_served(listing::all(platform, None).await)?);
-    load_configs(platform, &mut snapshot).await?;
+    let mut index = read_clusters(platform).await?;
+    add_seeds(&mut index, seeds, if_served(listing::all(platform, None).await)?);
+    load_configs(platform, &mut index).await?;
     let host = Api::<HostConfig>::all(platform.client.clone()).get(name).await.map_err(read_error)?;
-    let describe = |seed: &str| match snapshot.placement().holder(seed) {
+    let describe = |seed: &str| match index.placement().holder(seed) {
         Some(holder) => format!(
             "Host {name} inherits the location and the reservation of Seed {seed}. It serves only the projects of \
              SeedBinding {}.",
@@ -55,56 +55,56 @@ pub async fn describe_host(platform: &PlatformClient, name: &str) -> Result<Vec<
         ),
         None => format!("Host {name} inherits the location of Seed {seed}, and any later reservation of it."),
     };
-    Ok(snapshot.seeds_of_profile(&host.spec.provider_ref, name).into_iter().map(describe).collect())
+    Ok(index.seeds_of_profile(&host.spec.provider_ref, name).into_iter().map(describe).collect())
 }
 
 /// Returns the namespaces whose clusters run on the Shoot with this name.
 pub(crate) async fn users_of_shoot(platform: &PlatformClient, name: &str) -> Result<Tenants, ListError> {
-    let mut snapshot = read_clusters(platform).await?;
+    let mut index = read_clusters(platform).await?;
     for namespace in listing::all::<Namespace>(platform, None).await? {
-        snapshot.apply(Object::Namespace { name: namespace.name_any(), labels: namespace.labels().clone() });
+        index.apply(Object::Namespace { name: namespace.name_any(), labels: namespace.labels().clone() });
     }
-    load(platform, &mut snapshot).await?;
-    Ok(snapshot.users_of_shoot(name))
+    load(platform, &mut index).await?;
+    Ok(index.users_of_shoot(name))
 }
 
-async fn read_clusters(platform: &PlatformClient) -> Result<Snapshot, ListError> {
-    let mut snapshot = Snapshot::new().with_shoot_names(shoot_name_of);
+async fn read_clusters(platform: &PlatformClient) -> Result<RequestIndex, ListError> {
+    let mut index = RequestIndex::new().with_shoot_names(shoot_name_of);
     for provider in if_served(listing::all::<ClusterProvider>(platform, None).await)? {
-        snapshot.apply(Object::Provider(Arc::new(provider)));
+        index.apply(Object::Provider(Arc::new(provider)));
     }
     for cluster in if_served(listing::all::<Cluster>(platform, None).await)? {
-        snapshot.apply(Object::Cluster(Arc::new(cluster)));
+        index.apply(Object::Cluster(Arc::new(cluster)));
     }
-    Ok(snapshot)
+    Ok(index)
 }
 
-fn add_seeds(snapshot: &mut Snapshot, seeds: Vec<Seed>, bindings: Vec<SeedBinding>) {
+fn add_seeds(index: &mut RequestIndex, seeds: Vec<Seed>, bindings: Vec<SeedBinding>) {
     for seed in seeds {
-        snapshot.update_placement(|policy| policy.set_seed(&seed.name_any(), Some(Arc::new(seed))));
+        index.update_placement(|policy| policy.set_seed(&seed.name_any(), Some(Arc::new(seed))));
     }
     for binding in bindings {
-        snapshot.update_placement(|policy| policy.set_binding(&ObjectKey::of(&binding.metadata), Some(&binding)));
+        index.update_placement(|policy| policy.set_binding(&ObjectKey::of(&binding.metadata), Some(&binding)));
     }
 }
 
-/// Adds the ProviderConfigs of the built-in providers in the snapshot, and the Shoots.
-async fn load_configs(platform: &PlatformClient, snapshot: &mut Snapshot) -> Result<(), ListError> {
-    let packages: BTreeSet<String> = snapshot.all_providers().map(|it| it.spec.package.clone()).collect();
+/// Adds the ProviderConfigs of the built-in providers in the index, and the Shoots.
+async fn load_configs(platform: &PlatformClient, index: &mut RequestIndex) -> Result<(), ListError> {
+    let packages: BTreeSet<String> = index.all_providers().map(|it| it.spec.package.clone()).collect();
     for package in &packages {
         if package == hosts::PACKAGE {
             for host in if_served(listing::all::<HostConfig>(platform, None).await)? {
-                snapshot.set_host_location(&host.name_any(), Some(&host));
+                index.set_host_location(&host.name_any(), Some(&host));
             }
         } else if package == gardener::PACKAGE {
             for config in if_served(listing::all::<GardenerConfig>(platform, None).await)? {
-                snapshot.set_config_labels(package, &config.name_any(), Some(&config.metadata));
-                snapshot.set_gardener_config(&config.name_any(), Some(&config.spec));
+                index.set_config_labels(package, &config.name_any(), Some(&config.metadata));
+                index.set_gardener_config(&config.name_any(), Some(&config.spec));
             }
             let shoots =
                 listing::list_with::<Stored<Shoot>, Stored<Shoot>, _>(platform, None, ShootEntry::from, |_| {});
             for shoot in shoots.await? {
-                snapshot.set_shoot(&shoot.key, Some(shoot.occupied_seeds().map(str::to_owned).collect()));
+                index.set_shoot(&shoot.key, Some(shoot.occupied_seeds().map(str::to_owned).collect()));
             }
         } else if let Some(name) = package.strip_prefix("builtin:") {
             let kind = GroupVersionKind::gvk(&format!("{name}{SUBGROUP}"), "v1alpha1", "ProviderConfig");
@@ -113,7 +113,7 @@ async fn load_configs(platform: &PlatformClient, snapshot: &mut Snapshot) -> Res
                 Err(kube::Error::Api(status)) if status.code == 404 => continue,
                 configs => configs.map_err(read_error)?,
             };
-            configs.iter().for_each(|it| snapshot.set_config_labels(package, &it.name_any(), Some(&it.metadata)));
+            configs.iter().for_each(|it| index.set_config_labels(package, &it.name_any(), Some(&it.metadata)));
         }
     }
     Ok(())

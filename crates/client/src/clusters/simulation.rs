@@ -11,7 +11,7 @@ use allotment_api::requests::{
     TraitEquivalence,
 };
 use allotment_core::lifetimes::EXEMPT_NAMESPACES;
-use allotment_core::requests::{Object, Snapshot};
+use allotment_core::requests::{Object, RequestIndex};
 use allotment_core::write::ObjectKey;
 use allotment_system::progress::Progress;
 use allotment_system::terminal::note;
@@ -31,8 +31,8 @@ use crate::manifests::{Manifest, decode_error};
 pub const NAME_PREFIX: &str = "simulated";
 
 /// Checks that the namespace accepts new objects. The errors quote the API server's wording.
-pub fn check_namespace(snapshot: &Snapshot, terminating: &BTreeSet<String>, namespace: &str) -> anyhow::Result<()> {
-    if !snapshot.has_namespace(namespace) {
+pub fn check_namespace(index: &RequestIndex, terminating: &BTreeSet<String>, namespace: &str) -> anyhow::Result<()> {
+    if !index.has_namespace(namespace) {
         bail!(
             "a ClusterRequest in namespace {namespace} would be rejected: namespaces {namespace:?} not found; \
              create it first, or select another namespace with -n"
@@ -49,7 +49,7 @@ pub fn check_namespace(snapshot: &Snapshot, terminating: &BTreeSet<String>, name
 
 /// Returns the manifest's spec if admission accepts it.
 pub fn validated_spec(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     manifest: &Value,
     source: Option<&Manifest>,
     namespace: &str,
@@ -58,17 +58,17 @@ pub fn validated_spec(
         Some(source) => source.error(&errors),
         None => anyhow!("the ClusterRequest would be rejected: {}", errors.join("; ")),
     };
-    run_admission("ClusterRequest", NAME_PREFIX, namespace, manifest, Some(snapshot)).map_err(rejected)?;
+    run_admission("ClusterRequest", NAME_PREFIX, namespace, manifest, Some(index)).map_err(rejected)?;
     serde_json::from_value(manifest["spec"].clone()).map_err(|error| rejected(vec![decode_error(&error)]))
 }
 
 /// Checks an explicit lifetime against the Purposes of the simulation. An omitted one gets a valid default.
-pub fn check_lifetime(snapshot: &Snapshot, spec: &ClusterRequestSpec, namespace: &str) -> anyhow::Result<()> {
+pub fn check_lifetime(index: &RequestIndex, spec: &ClusterRequestSpec, namespace: &str) -> anyhow::Result<()> {
     if spec.lifetime.is_none() {
         return Ok(());
     }
     let names = spec.purposes.iter().filter(|_| !EXEMPT_NAMESPACES.contains(&namespace));
-    let purposes = names.filter_map(|name| Some((name.clone(), snapshot.purpose(name)?.clone()))).collect();
+    let purposes = names.filter_map(|name| Some((name.clone(), index.purpose(name)?.clone()))).collect();
     let change = LifetimeChange::new(ClusterRequest::new(NAME_PREFIX, spec.clone()), None, purposes);
     change.validate(Timestamp::now()).map_err(|error| anyhow!("the ClusterRequest would be rejected: {error}"))
 }
@@ -79,7 +79,7 @@ pub fn run_admission(
     name: &str,
     namespace: &str,
     object: &Value,
-    snapshot: Option<&Snapshot>,
+    index: Option<&RequestIndex>,
 ) -> Result<(), Vec<String>> {
     let request = Request {
         operation: Operation::Create,
@@ -95,7 +95,7 @@ pub fn run_admission(
         dry_run: false,
         now: Timestamp::now(),
     };
-    match review(&Config::default(), snapshot, &request) {
+    match review(&Config::default(), index, &request) {
         Ok(reviewed) => {
             reviewed.warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
             Ok(())
@@ -109,9 +109,9 @@ pub fn run_admission(
 ///
 /// Lists requests, then Grants, then Clusters, so that a request granted in between does not appear to have lost its
 /// Grant or Cluster.
-pub async fn read(platform: &PlatformClient, snapshot: Snapshot, progress: &Progress) -> anyhow::Result<CurrentState> {
+pub async fn read(platform: &PlatformClient, index: RequestIndex, progress: &Progress) -> anyhow::Result<CurrentState> {
     let mut terminating = BTreeSet::new();
-    let mut reader = Reader { platform, snapshot, progress };
+    let mut reader = Reader { platform, index, progress };
     let namespace = |namespace: PartialObjectMeta<Namespace>| {
         let name = namespace.name_any();
         let labels = namespace.labels().clone();
@@ -142,28 +142,28 @@ pub async fn read(platform: &PlatformClient, snapshot: Snapshot, progress: &Prog
         .await?;
     reader.load::<Cluster, _>(|cluster: Cluster| Object::Cluster(Arc::new(without_managed_fields(cluster)))).await?;
     reader.load_cluster_snapshots().await?;
-    match locations::load(platform, &mut reader.snapshot).await {
+    match locations::load(platform, &mut reader.index).await {
         Err(ListError::Forbidden(cause)) => {
             note(&format!("warning: the result may not reflect SeedBindings: {cause}"));
         }
         loaded => loaded?,
     }
-    Ok(CurrentState { snapshot: reader.snapshot, terminating })
+    Ok(CurrentState { index: reader.index, terminating })
 }
 
 /// The current state of the platform.
 #[derive(Debug)]
 pub struct CurrentState {
     /// The inputs of the scheduler.
-    pub snapshot: Snapshot,
+    pub index: RequestIndex,
     /// The terminating namespaces.
     pub terminating: BTreeSet<String>,
 }
 
-/// A loader that adds one kind at a time to a snapshot.
+/// A loader that adds one kind at a time to an index.
 struct Reader<'a> {
     platform: &'a PlatformClient,
-    snapshot: Snapshot,
+    index: RequestIndex,
     progress: &'a Progress,
 }
 
@@ -178,7 +178,7 @@ impl Reader<'_> {
         let objects = listing::list_with::<K, T, Object>(self.platform, None, object, on_progress)
             .await
             .map_err(with_permission_hint)?;
-        objects.into_iter().for_each(|object| self.snapshot.apply(object));
+        objects.into_iter().for_each(|object| self.index.apply(object));
         Ok(())
     }
 
@@ -186,8 +186,8 @@ impl Reader<'_> {
     async fn load_cluster_snapshots(&mut self) -> anyhow::Result<()> {
         match listing::all::<ClusterSnapshot>(self.platform, None).await {
             Ok(listed) => {
-                for snapshot in listed {
-                    self.snapshot.set_cluster_snapshot(ObjectKey::of(&snapshot.metadata), Some(Arc::new(snapshot)));
+                for index in listed {
+                    self.index.set_cluster_snapshot(ObjectKey::of(&index.metadata), Some(Arc::new(index)));
                 }
             }
             Err(ListError::Forbidden(message)) => note(&format!("warning: copies appear as denied: {message}")),
@@ -215,13 +215,13 @@ mod tests {
 
     #[test]
     fn rejects_missing_and_terminating_namespaces() {
-        let mut snapshot = Snapshot::new();
+        let mut index = RequestIndex::new();
         for name in ["team", "old"] {
-            snapshot.apply(Object::Namespace { name: name.to_owned(), labels: BTreeMap::new() });
+            index.apply(Object::Namespace { name: name.to_owned(), labels: BTreeMap::new() });
         }
         let terminating = BTreeSet::from(["old".to_owned()]);
         let check = |namespace: &str, expect: Option<&str>| {
-            let result = check_namespace(&snapshot, &terminating, namespace).map_err(|error| error.to_string());
+            let result = check_namespace(&index, &terminating, namespace).map_err(|error| error.to_string());
             match (result, expect) {
                 (Ok(()), None) => {}
                 (Err(text), Some(part)) if text.contains(part) => {}

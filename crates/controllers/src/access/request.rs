@@ -192,7 +192,7 @@ impl AccessController {
         let request = state.access.get(key)?.clone();
         let uid = request.uid().unwrap_or_default();
         let facts = secret_facts(&state, key, &request, &uid);
-        let users = account_users(&state.snapshot, &request);
+        let users = account_users(&state.index, &request);
         // A check from before the users' standing changed says nothing about the account.
         let looked = self.last_checks().get(&uid).filter(|last| last.users == users).map(|last| last.check);
         let observed = AccessObserved {
@@ -210,9 +210,9 @@ impl AccessController {
             token_lifetime_secs: self.lifetime_secs_of(&request),
         };
         let plan = if self.providers.was_admitted(&request) {
-            decide_access(&state.snapshot, &observed)
+            decide_access(&state.index, &observed)
         } else {
-            allotment_core::access::decide_unadmitted_access(&state.snapshot, &observed)
+            allotment_core::access::decide_unadmitted_access(&state.index, &observed)
         };
         drop(state);
         Some(Decision { request, users, plan })

@@ -106,7 +106,7 @@ impl Revoker {
 
     fn find_due(&self, key: &ObjectKey, now: Timestamp) -> Option<DueRevocation> {
         let state = self.cache.read();
-        due_revocation(&state.snapshot, state.access.get(key)?, now)
+        due_revocation(&state.index, state.access.get(key)?, now)
     }
 
     /// Returns the rest of the leader's head start, or `None` if the revocation has been enforced.
@@ -133,7 +133,7 @@ impl Revoker {
     fn plan(&self, key: &ObjectKey, due: &DueRevocation, objects: &RemoteState) -> Option<Plan> {
         let state = self.cache.read();
         let request = state.access.get(key)?;
-        if due_revocation(&state.snapshot, request, self.env.now())? != *due {
+        if due_revocation(&state.index, request, self.env.now())? != *due {
             return None;
         }
         let mut changes = due.changes(request, objects);

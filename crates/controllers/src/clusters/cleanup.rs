@@ -140,7 +140,7 @@ impl CleanupController {
     }
 
     fn prefixes_to_delete(&self, key: &ObjectKey, cluster: &Cluster) -> BTreeSet<String> {
-        let mut to_delete = self.cache.read().snapshot.prefixes_to_delete(cluster);
+        let mut to_delete = self.cache.read().index.prefixes_to_delete(cluster);
         // The platform did not create such a cluster, and does not store its data.
         if !to_delete.is_empty() && self.providers.may_be_proxied(&self.cache, key) {
             to_delete.clear();
@@ -313,7 +313,7 @@ impl CleanupController {
         }
         for _ in 0..MAX_REVOCATION_PASSES {
             let accounts = released::read_accounts(&admin.client).await?;
-            let plan = decide_dedicated_revocation(&self.cache.read().snapshot, uid, &accounts);
+            let plan = decide_dedicated_revocation(&self.cache.read().index, uid, &accounts);
             if can_be_undeleted(cluster) {
                 saved_accounts::save(&admin.client, &plan.accounts).await?;
             }
@@ -377,7 +377,7 @@ impl Reconcile for CleanupController {
             self.forget(&uid);
             return Ok(Next::Change);
         }
-        if !is_provisioned(&cluster) || is_accessed_by_provider(&self.cache.read().snapshot, &cluster) {
+        if !is_provisioned(&cluster) || is_accessed_by_provider(&self.cache.read().index, &cluster) {
             return Ok(Next::Change);
         }
         let next = match self.providers.keeps_prefixes(&self.cache, &cluster) {

@@ -56,7 +56,7 @@ impl LifecycleController {
     /// Returns whether a retained Cluster is being deleted with its namespace, and the cache does not know that yet.
     async fn lags_behind_namespace(&self, key: &ObjectKey) -> Result<bool, ReconcileError> {
         let is_at_stake = {
-            let snapshot = &self.cache.read().snapshot;
+            let snapshot = &self.cache.read().index;
             let cluster = snapshot.cluster(key).filter(|cluster| cluster.metadata.deletion_timestamp.is_some());
             cluster.is_some_and(is_retained) && !snapshot.is_namespace_terminating(&key.namespace)
         };
@@ -73,7 +73,7 @@ impl LifecycleController {
         if self.lags_behind_namespace(key).await? {
             return Ok(Step::Done(Next::After(STALE_CACHE_DELAY)));
         }
-        let plan = decide_cluster(&self.cache.read().snapshot, key, self.env.now());
+        let plan = decide_cluster(&self.cache.read().index, key, self.env.now());
         Ok(match &plan {
             ClusterPlan::Done { again } => Step::done_until(*again, &self.env),
             ClusterPlan::ReleaseOrphan { confirm, write } => {

@@ -54,7 +54,7 @@ impl ProvisioningController {
             return Ok(Step::Continue(response));
         }
         let context = || self.providers.context(&self.cache, provider.as_ref(), &cluster);
-        let published = self.cache.read().snapshot.publishes_profile_of(&cluster);
+        let published = self.cache.read().index.publishes_profile_of(&cluster);
         let awaits_takeover = self.providers.awaits_takeover(&self.cache, &cluster).await?;
         if awaits_takeover || [EXISTING, KIND].contains(&provider.package()) {
             self.cache.queues.provisioning.add_after(key.clone(), TAKEOVER_POLL_INTERVAL);
@@ -83,7 +83,7 @@ impl ProvisioningController {
             ProvisioningPlan::AddFinalizer(write) => {
                 // The marks come first, so that the Cluster is never healthy without them.
                 let mark = self.cache.read().needs_release(&cluster).then(|| mark_new_cluster(&cluster)).flatten();
-                let mark = mark.or_else(|| self.cache.read().snapshot.allow_local_nodes(&cluster));
+                let mark = mark.or_else(|| self.cache.read().index.allow_local_nodes(&cluster));
                 self.executor.apply(&mark.unwrap_or(write)).await?;
                 Step::Continue(response)
             }

@@ -51,7 +51,7 @@ fn enqueue_revoked(cache: &RequestsCache, keys: &[ObjectKey], now: Timestamp) {
     let state = cache.read();
     for key in keys {
         let Some(access) = state.access.get(key) else { continue };
-        if due_revocation(&state.snapshot, access, now).is_some() {
+        if due_revocation(&state.index, access, now).is_some() {
             cache.queues.access.add(key.clone());
         }
     }

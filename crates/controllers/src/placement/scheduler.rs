@@ -81,7 +81,7 @@ impl ShootScheduler {
     fn refresh_tenants(&self, shoots: impl IntoIterator<Item = ObjectKey>) -> Vec<ObjectKey> {
         let Some(requests) = &self.requests else { return Vec::new() };
         let refresh = |key: &ObjectKey| {
-            let tenants = requests.read().snapshot.users_of_shoot(&key.name);
+            let tenants = requests.read().index.users_of_shoot(&key.name);
             self.cache.write().snapshot.set_tenants(key, tenants)
         };
         shoots.into_iter().filter(refresh).collect()

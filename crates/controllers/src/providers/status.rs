@@ -112,7 +112,7 @@ impl ProviderController {
 
     async fn decide(&self, key: &ObjectKey, readiness: &Readiness) -> Result<Option<ProviderPlan>, ReconcileError> {
         let Some(provider) = self.cache.read().providers.get(key).cloned() else { return Ok(None) };
-        let clusters: Vec<ObjectKey> = self.cache.read().snapshot.clusters_of_provider(&key.name).cloned().collect();
+        let clusters: Vec<ObjectKey> = self.cache.read().index.clusters_of_provider(&key.name).cloned().collect();
         let package = if is_served(&provider, !clusters.is_empty()) {
             match self.observe(&provider, readiness).await? {
                 Some(package) => package,

@@ -206,7 +206,7 @@ impl PrefixPolicies {
         let state = self.state_of(uid);
         let mut enforced = state.lock().await;
         // Read the cache under the lock, so that the table is at least as new as the previous caller's.
-        let neighbours = table(&self.cache.read().snapshot, key, uid);
+        let neighbours = table(&self.cache.read().index, key, uid);
         let desired = match neighbours {
             Isolation::By(desired) => desired,
             Isolation::None => return Ok(None),
@@ -230,7 +230,7 @@ impl PrefixPolicies {
     pub(crate) async fn due(&self, key: &ObjectKey, uid: &str) -> Due {
         let state = self.state_of(uid);
         let enforced = state.lock().await;
-        let desired = table(&self.cache.read().snapshot, key, uid).table();
+        let desired = table(&self.cache.read().index, key, uid).table();
         match (desired, enforced.as_ref()) {
             (None, _) => Due::Never,
             // No tenant has access yet.

@@ -39,7 +39,7 @@ impl Controllers {
     /// Records that people can sign in at an OIDC issuer, so that no host serves only its owner.
     pub fn trust_issuer(&self) {
         let Some(cache) = self.cache::<State>() else { return };
-        cache.write().snapshot.trust_issuer();
+        cache.write().index.trust_issuer();
         cache.read().enqueue_owner_only_hosts(&cache.queues);
     }
 }
@@ -50,7 +50,7 @@ impl HostProtection {
         if !host.spec.serves_only_owner() {
             return Ok(());
         }
-        let cause = self.cache.read().snapshot.find_other_access(&host.name_any());
+        let cause = self.cache.read().index.find_other_access(&host.name_any());
         let Some(cause) = cause else { return Ok(()) };
         let message =
             format!("the host now serves tenants, with only the freedoms in spec.owner.keep, because {cause}");
@@ -71,7 +71,7 @@ impl Reconcile for HostProtection {
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
         let Some(host) = self.cache.read().hosts.get(key).cloned() else { return Ok(Next::Change) };
         let is_used = {
-            let state = &self.cache.read().snapshot;
+            let state = &self.cache.read().index;
             state.clusters_of_host(&key.name).next().is_some() || state.snapshots_on_host(&key.name).next().is_some()
         };
         let is_terminating = host.metadata.deletion_timestamp.is_some();

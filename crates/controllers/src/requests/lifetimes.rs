@@ -51,7 +51,7 @@ impl ExpiryController {
             _ => Watched { uid, since: Instant::now(), countdown: Countdown::default() },
         };
         let elapsed = watched.since.elapsed();
-        let plan = decide_expiry(&state.snapshot, request, &mut watched.countdown, elapsed, self.env.now());
+        let plan = decide_expiry(&state.index, request, &mut watched.countdown, elapsed, self.env.now());
         if !matches!(plan, ExpiryPlan::Wait(None)) {
             all.insert(key.clone(), watched);
         }
@@ -75,7 +75,7 @@ impl ExpiryController {
             ExpiryPlan::Delete(writes) => {
                 let mut message =
                     "spec.lifetime has ended, so the platform deletes the request and its access".to_owned();
-                if self.cache.read().snapshot.is_unconfirmed(&request.metadata) {
+                if self.cache.read().index.is_unconfirmed(&request.metadata) {
                     message = format!("{message}; {DATA_KEPT}");
                 }
                 self.report(&request, "Normal", EventReason::LifetimeEnded, &message).await?;

@@ -55,7 +55,7 @@ impl Scheduler {
 
     fn decide(&self, key: &ObjectKey) -> Plan {
         let mut names = proposals(self.env.entropy.as_ref());
-        decide_request(&self.cache.read().snapshot, key, self.env.now(), &mut names)
+        decide_request(&self.cache.read().index, key, self.env.now(), &mut names)
     }
 
     /// Selects or creates a Cluster for `key` under the scheduling lock, together with the other waiting requests.
@@ -71,7 +71,7 @@ impl Scheduler {
         };
         for _ in 0..MAX_STEPS {
             // An earlier batch may have changed the outcome or already scheduled this request.
-            if !is_schedulable(&self.cache.read().snapshot, key, self.env.now()) {
+            if !is_schedulable(&self.cache.read().index, key, self.env.now()) {
                 return Ok(());
             }
             let mut names = proposals(self.env.entropy.as_ref());

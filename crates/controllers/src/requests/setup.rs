@@ -1,4 +1,4 @@
-//! Registers the requests area, which includes Clusters, access and providers, and exposes its snapshot.
+//! Registers the requests area, which includes Clusters, access and providers, and exposes its index.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use allotment_api::requests::{
 };
 use allotment_core::instance::Instance;
 use allotment_core::nodes::validation::is_local;
-use allotment_core::requests::{Snapshot, Takeover};
+use allotment_core::requests::{RequestIndex, Takeover};
 use allotment_framework::{Env, ObjectKey, WatchOptions};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -58,7 +58,7 @@ pub(crate) fn register(
     registry.watch::<ClusterSnapshot, _>(&cache);
     register_restore_time(registry, &cache);
     if let Some(check) = providers.admission_check() {
-        cache.write().snapshot.set_signing_key(Arc::new(SchedulerKey::new(check)));
+        cache.write().index.set_signing_key(Arc::new(SchedulerKey::new(check)));
     }
     cache.write().decisions = Some(DecisionLog::register(registry, env.clone()));
     let client = registry.client.clone();
@@ -109,7 +109,7 @@ pub(crate) fn register(
     Some(providers)
 }
 
-/// Makes the controllers wait until the snapshot has the time of the last restore, and then follows a pending takeover.
+/// Makes the controllers wait until the index has the time of the last restore, and then follows a pending takeover.
 fn register_restore_time(registry: &mut Registry, cache: &Arc<RequestsCache>) {
     let (client, cache, mark_read) = (registry.client.clone(), cache.clone(), cache.barrier.add_watch());
     let env = registry.env.clone();
@@ -120,8 +120,8 @@ fn register_restore_time(registry: &mut Registry, cache: &Arc<RequestsCache>) {
         let is_pending = |instance: &Instance| instance.awaits_takeover(Timestamp::MIN, now());
         let done = |instance: &Instance| instance.taken_over_at.map(Takeover::Done);
         let was_pending = is_pending(&instance);
-        cache.write().snapshot.set_restored_at(instance.restored_at);
-        cache.write().snapshot.set_takeover(if was_pending { Some(Takeover::Pending) } else { done(&instance) });
+        cache.write().index.set_restored_at(instance.restored_at);
+        cache.write().index.set_takeover(if was_pending { Some(Takeover::Pending) } else { done(&instance) });
         mark_read();
         if !was_pending {
             return;
@@ -130,7 +130,7 @@ fn register_restore_time(registry: &mut Registry, cache: &Arc<RequestsCache>) {
             tokio::time::sleep(INSTANCE_RETRY_INTERVAL).await;
             instance = read_instance_with_retries(&client).await;
         }
-        cache.write().snapshot.set_takeover(done(&instance));
+        cache.write().index.set_takeover(done(&instance));
         cache.read().clusters.iter().for_each(|(key, _)| cache.queues.clusters.add(key.clone()));
     });
 }
@@ -180,7 +180,7 @@ impl Controllers {
             .is_none_or(|cache| cache.read().providers.iter().all(|(_, provider)| provider.status.is_some()))
     }
 
-    /// Returns whether the snapshot is complete: its kinds have been listed, and no cache update has panicked.
+    /// Returns whether the index is complete: its kinds have been listed, and no cache update has panicked.
     pub fn has_snapshot(&self) -> bool {
         self.cache::<State>().is_some_and(|cache| cache.barrier.is_open() && cache.read_consistent().is_some())
     }
@@ -228,7 +228,7 @@ impl Controllers {
         let Some(cache) = self.cache::<State>() else { return };
         cache.queues.providers.add(ObjectKey::cluster_wide(provider));
         let state = cache.read();
-        for key in state.snapshot.clusters_of_provider(provider) {
+        for key in state.index.clusters_of_provider(provider) {
             if state.clusters.get(key).is_some_and(|cluster| cluster.spec.cluster_provider_ref.profile == profile) {
                 cache.queues.provisioning.add(key.clone());
             }
@@ -246,16 +246,16 @@ impl Controllers {
         providers.admin_access(cache, cluster).await
     }
 
-    /// Calls `read` with the snapshot that decisions use. The snapshot is empty if the requests area is disabled.
-    pub fn with_snapshot<T>(&self, read: impl FnOnce(&Snapshot) -> T) -> T {
+    /// Calls `read` with the index that decisions use. The index is empty if the requests area is disabled.
+    pub fn with_index<T>(&self, read: impl FnOnce(&RequestIndex) -> T) -> T {
         match self.cache::<State>() {
-            Some(cache) => read(&cache.read().snapshot),
-            None => read(&Snapshot::default()),
+            Some(cache) => read(&cache.read().index),
+            None => read(&RequestIndex::default()),
         }
     }
 
-    /// Calls `read` with the snapshot. Returns `None` if the requests area is disabled or a cache update has panicked.
-    pub fn try_with_snapshot<T>(&self, read: impl FnOnce(&Snapshot) -> T) -> Option<T> {
-        self.cache::<State>()?.read_consistent().map(|state| read(&state.snapshot))
+    /// Calls `read` with the index. Returns `None` if the requests area is disabled or a cache update has panicked.
+    pub fn try_with_index<T>(&self, read: impl FnOnce(&RequestIndex) -> T) -> Option<T> {
+        self.cache::<State>()?.read_consistent().map(|state| read(&state.index))
     }
 }

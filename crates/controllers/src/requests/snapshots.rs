@@ -142,7 +142,7 @@ impl SnapshotController {
                 Step::Continue(stored)
             }
             SnapshotPlan::Report(desired) => {
-                let desired = with_details(&self.cache.read().snapshot, &snapshot, desired, replacement, now);
+                let desired = with_details(&self.cache.read().index, &snapshot, desired, replacement, now);
                 self.report(&snapshot, &desired).await?;
                 let is_changing = match stored {
                     Stored::Delayed(_) | Stored::TakingVolumes(_) => true,
@@ -205,7 +205,7 @@ impl SnapshotController {
         let namespace = snapshot.namespace().unwrap_or_default();
         let source_uid = annotation(&snapshot.metadata, ClusterSnapshot::SOURCE_UID).unwrap_or_default();
         let message = || take_message(&namespace, source_uid);
-        if source_uid.is_empty() || !self.cache.read().snapshot.is_signed(&snapshot.metadata, message) {
+        if source_uid.is_empty() || !self.cache.read().index.is_signed(&snapshot.metadata, message) {
             let cause = "the snapshot may have been written without the platform's admission webhooks; create it again";
             return Ok(Stored::Refused(cause.to_owned()));
         }

@@ -31,7 +31,7 @@ impl SparesController {
 
     fn decide(&self, key: &ObjectKey) -> PurposePlan {
         let mut names = proposals(self.env.entropy.as_ref());
-        decide_purpose(&self.cache.read().snapshot, &key.name, self.env.now(), &mut names)
+        decide_purpose(&self.cache.read().index, &key.name, self.env.now(), &mut names)
     }
 
     async fn step(&self, key: &ObjectKey) -> Result<Step, ReconcileError> {

@@ -86,7 +86,7 @@ impl Controller {
             return false;
         }
         // Until the hosts are listed, any of them may be closed.
-        !requests.barrier.is_open() || requests.read().snapshot.has_cluster_closed_to_others(&plan.key.namespace)
+        !requests.barrier.is_open() || requests.read().index.has_cluster_closed_to_others(&plan.key.namespace)
     }
 
     async fn confirm(&self, precondition: &Precondition) -> Result<bool, kube::Error> {

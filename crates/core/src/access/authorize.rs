@@ -20,7 +20,8 @@ use crate::api_groups::{CRD_RESOURCE, Holdings, WEBHOOK_RESOURCES};
 use crate::fleet;
 use crate::lifetimes::{ACCESS_ENDED, has_access_ended};
 use crate::requests::{
-    LOCAL_NODES_DENIAL, Snapshot, has_local_nodes, mark_prefix_verified, may_use_local_nodes, owns, selects, tenant_of,
+    LOCAL_NODES_DENIAL, RequestIndex, has_local_nodes, mark_prefix_verified, may_use_local_nodes, owns, selects,
+    tenant_of,
 };
 use crate::write::{ObjectKey, Write};
 
@@ -77,15 +78,15 @@ enum Reference {
 ///
 /// A standby confirms the objects behind a refusal before it revokes. If a check of existing access reads a further
 /// object, add it to `access_inputs` in the controllers.
-pub(crate) fn authorize(snapshot: &Snapshot, request: &AccessRequest, now: Timestamp) -> Result<Allowed, Refused> {
+pub(crate) fn authorize(index: &RequestIndex, request: &AccessRequest, now: Timestamp) -> Result<Allowed, Refused> {
     if let Some(refused) = expired(request, now) {
         return Err(refused);
     }
     let reference = reference(request)?;
-    super::holders::check(snapshot, request)?;
-    check_access_policies(snapshot, request, &reference)?;
+    super::holders::check(index, request)?;
+    check_access_policies(index, request, &reference)?;
     // The target is resolved only now, so that a refusal does not reveal whether another namespace has it.
-    let Target { key, cluster, prefix } = resolve(snapshot, &reference)?;
+    let Target { key, cluster, prefix } = resolve(index, &reference)?;
     let namespace = request.metadata.namespace.as_deref().unwrap_or_default();
     let uid = cluster.metadata.uid.clone().unwrap_or_default();
     if has_local_nodes(cluster) && !may_use_local_nodes(&request.metadata) {
@@ -98,10 +99,10 @@ pub(crate) fn authorize(snapshot: &Snapshot, request: &AccessRequest, now: Times
         );
         return Err(Refused::new(AccessReason::NotAllowed, message));
     }
-    check_ceilings(snapshot, request, cluster, &prefix)?;
+    check_ceilings(index, request, cluster, &prefix)?;
     let is_active = annotation(request, names::LIVE_IN) == Some(uid.as_str());
-    let method = select_method(snapshot, request, cluster, &prefix, is_active)?;
-    role_refs::check(snapshot, request, cluster, &method)?;
+    let method = select_method(index, request, cluster, &prefix, is_active)?;
+    role_refs::check(index, request, cluster, &method)?;
     // Access that an earlier version approved continues until its spec changes.
     let was_approved = is_active && is_approved(request);
     let is_delegated = matches!(method, AccessMethod::Provider(_));
@@ -111,8 +112,8 @@ pub(crate) fn authorize(snapshot: &Snapshot, request: &AccessRequest, now: Times
     // These checks apply only to new access. Existing access is kept, for example while its Cluster is unhealthy.
     if !is_active {
         check_usable(&key, cluster)?;
-        super::other_people::check_withdrawal(snapshot, request, &key)?;
-        if let Some(message) = snapshot.deny_access_by_location(cluster, namespace) {
+        super::other_people::check_withdrawal(index, request, &key)?;
+        if let Some(message) = index.deny_access_by_location(cluster, namespace) {
             return Err(Refused::new(AccessReason::NotAllowed, message));
         }
         if matches!(method, AccessMethod::Personal(_)) {
@@ -122,7 +123,7 @@ pub(crate) fn authorize(snapshot: &Snapshot, request: &AccessRequest, now: Times
     let mut allowed = Allowed {
         target: TargetCluster { key, uid },
         dedicated: cluster.spec.dedicated == Some(true),
-        unverified: unverified_prefix(snapshot, &reference, cluster, &prefix),
+        unverified: unverified_prefix(index, &reference, cluster, &prefix),
         prefix,
         method,
         users: None,
@@ -130,8 +131,8 @@ pub(crate) fn authorize(snapshot: &Snapshot, request: &AccessRequest, now: Times
     };
     // Only the platform's own API server can suspend or end the tokens of one person.
     if super::personal::is_logical(cluster) {
-        allowed.users = account_users(snapshot, request);
-        allowed.suspension = suspension_time(snapshot, request);
+        allowed.users = account_users(index, request);
+        allowed.suspension = suspension_time(index, request);
     }
     Ok(allowed)
 }
@@ -144,16 +145,16 @@ struct Target<'a> {
     prefix: String,
 }
 
-fn resolve<'a>(snapshot: &'a Snapshot, reference: &Reference) -> Result<Target<'a>, Refused> {
+fn resolve<'a>(index: &'a RequestIndex, reference: &Reference) -> Result<Target<'a>, Refused> {
     match reference {
         Reference::Cluster(key) => {
-            let Some(cluster) = snapshot.cluster(key) else {
+            let Some(cluster) = index.cluster(key) else {
                 return Err(Refused::new(AccessReason::ClusterNotFound, format!("Cluster {key} does not exist")));
             };
             Ok(Target { key: key.clone(), cluster, prefix: String::new() })
         }
         Reference::Request(request) => {
-            let (key, cluster, prefix) = bound_cluster(snapshot, request)?;
+            let (key, cluster, prefix) = bound_cluster(index, request)?;
             Ok(Target { key, cluster, prefix })
         }
     }
@@ -161,20 +162,20 @@ fn resolve<'a>(snapshot: &'a Snapshot, reference: &Reference) -> Result<Target<'
 
 /// Returns the tenant's prefix if it has not been checked against the objects in the target cluster yet.
 fn unverified_prefix(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     reference: &Reference,
     cluster: &Cluster,
     prefix: &str,
 ) -> Option<UnverifiedPrefix> {
     let Reference::Request(key) = reference else { return None };
-    let tenant = snapshot.request(key)?.metadata.uid.as_deref()?;
+    let tenant = index.request(key)?.metadata.uid.as_deref()?;
     let mark_verified = mark_prefix_verified(cluster, tenant)?;
     Some(UnverifiedPrefix { prefix: prefix.to_owned(), tenant: tenant.to_owned(), mark_verified })
 }
 
 /// Returns why a permission ceiling would deny the AccessRequest, if it would.
-pub fn exceeded_ceiling(snapshot: &Snapshot, request: &AccessRequest, now: Timestamp) -> Option<String> {
-    let refused = authorize(snapshot, request, now).err()?;
+pub fn exceeded_ceiling(index: &RequestIndex, request: &AccessRequest, now: Timestamp) -> Option<String> {
+    let refused = authorize(index, request, now).err()?;
     (refused.reason == AccessReason::ExceedsCeiling).then_some(refused.message)
 }
 
@@ -228,7 +229,7 @@ fn reference(request: &AccessRequest) -> Result<Reference, Refused> {
 
 /// Checks that AccessPolicies in the target's namespace cover a cross-namespace request. The result does not reveal
 /// whether the target exists.
-fn check_access_policies(snapshot: &Snapshot, request: &AccessRequest, reference: &Reference) -> Result<(), Refused> {
+fn check_access_policies(index: &RequestIndex, request: &AccessRequest, reference: &Reference) -> Result<(), Refused> {
     let own_namespace = request.metadata.namespace.as_deref().unwrap_or_default();
     let target = match reference {
         Reference::Cluster(key) | Reference::Request(key) => key,
@@ -236,12 +237,12 @@ fn check_access_policies(snapshot: &Snapshot, request: &AccessRequest, reference
     if target.namespace == own_namespace {
         return Ok(());
     }
-    let policies: Vec<&AccessPolicy> = snapshot
+    let policies: Vec<&AccessPolicy> = index
         .policies
         .range(ObjectKey::new(target.namespace.clone(), "")..)
         .take_while(|(key, _)| key.namespace == target.namespace)
         .map(|(_, policy)| policy.as_ref())
-        .filter(|policy| policy_applies(snapshot, policy, own_namespace, &target.name))
+        .filter(|policy| policy_applies(index, policy, own_namespace, &target.name))
         .collect();
     let find_missing = |permission: &Permission| {
         // A cluster-wide permission of a policy also covers each namespace.
@@ -285,7 +286,7 @@ fn check_access_policies(snapshot: &Snapshot, request: &AccessRequest, reference
 }
 
 /// Returns whether a policy covers requests from `namespace` for the target `name`.
-fn policy_applies(snapshot: &Snapshot, policy: &AccessPolicy, namespace: &str, name: &str) -> bool {
+fn policy_applies(index: &RequestIndex, policy: &AccessPolicy, namespace: &str, name: &str) -> bool {
     if let Some(names) = &policy.spec.names
         && !names.iter().any(|allowed| allowed == name)
     {
@@ -293,7 +294,7 @@ fn policy_applies(snapshot: &Snapshot, policy: &AccessPolicy, namespace: &str, n
     }
     policy.spec.from.iter().any(|peer| match (&peer.namespace, &peer.namespace_selector) {
         (Some(peer_namespace), None) => peer_namespace == namespace,
-        (None, Some(selector)) => snapshot.namespaces.get(namespace).is_some_and(|labels| selects(selector, labels)),
+        (None, Some(selector)) => index.namespaces.get(namespace).is_some_and(|labels| selects(selector, labels)),
         // An entry with both fields or neither is malformed, and allows nothing.
         _ => false,
     })
@@ -302,10 +303,10 @@ fn policy_applies(snapshot: &Snapshot, policy: &AccessPolicy, namespace: &str, n
 /// Returns a ClusterRequest's Cluster and prefix. A Grant can be forged, so the request's UID must also be in the
 /// Cluster's `spec.tenants`.
 pub(crate) fn bound_cluster<'a>(
-    snapshot: &'a Snapshot,
+    index: &'a RequestIndex,
     key: &ObjectKey,
 ) -> Result<(ObjectKey, &'a Cluster, String), Refused> {
-    let request = snapshot.request(key).filter(|request| request.metadata.deletion_timestamp.is_none());
+    let request = index.request(key).filter(|request| request.metadata.deletion_timestamp.is_none());
     let Some(request) = request else {
         return Err(Refused::new(
             AccessReason::RequestNotFound,
@@ -314,10 +315,10 @@ pub(crate) fn bound_cluster<'a>(
     };
     let not_granted = || Refused::new(AccessReason::RequestNotGranted, format!("ClusterRequest {key} is not granted"));
     let uid = request.metadata.uid.as_deref().unwrap_or_default();
-    let grant = snapshot.grant(key).filter(|grant| grant.spec.request_uid == uid).ok_or_else(not_granted)?;
+    let grant = index.grant(key).filter(|grant| grant.spec.request_uid == uid).ok_or_else(not_granted)?;
     let reference = &grant.spec.cluster_ref;
     let cluster_key = ObjectKey::new(reference.namespace.clone(), reference.name.clone());
-    let cached = snapshot.cluster(&cluster_key);
+    let cached = index.cluster(&cluster_key);
     let Some(cluster) = cached.filter(|cluster| cluster.metadata.uid.as_deref() == Some(reference.uid.as_str())) else {
         let message = format!(
             "Cluster {cluster_key} of ClusterRequest {key} was deleted; delete and re-create the ClusterRequest to \
@@ -331,14 +332,14 @@ pub(crate) fn bound_cluster<'a>(
 
 /// Checks every requested rule against every Purpose's ceiling. For a deleted Purpose, uses the Cluster's copy.
 fn check_ceilings(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     request: &AccessRequest,
     cluster: &Cluster,
     prefix: &str,
 ) -> Result<(), Refused> {
     let dedicated = cluster.spec.dedicated == Some(true);
-    let holdings = Holdings::of_prefix(snapshot, cluster, prefix);
-    for ClusterCeiling { purpose, mut rules } in ceilings_of(snapshot, cluster) {
+    let holdings = Holdings::of_prefix(index, cluster, prefix);
+    for ClusterCeiling { purpose, mut rules } in ceilings_of(index, cluster) {
         // The groups are those of the creator. `reserved_rules` keeps other users from borrowing them.
         rules.retain(|rule| is_open_to(rule, creator_groups(&request.spec)));
         rules.extend(holdings.ceiling_rules(prefix));
@@ -377,9 +378,9 @@ fn check_ceilings(
 }
 
 /// Returns a Purpose whose ceiling keeps a user in `groups` from some resources of a dedicated Cluster.
-pub(crate) fn withholding_full_access(snapshot: &Snapshot, cluster: &Cluster, groups: &[String]) -> Option<String> {
+pub(crate) fn withholding_full_access(index: &RequestIndex, cluster: &Cluster, groups: &[String]) -> Option<String> {
     let permission = full_access(None);
-    for ClusterCeiling { purpose, rules } in ceilings_of(snapshot, cluster) {
+    for ClusterCeiling { purpose, rules } in ceilings_of(index, cluster) {
         let open = rules.iter().filter(|rule| is_open_to(rule, groups));
         let permitted: Vec<PolicyRule> = open.map(ceiling_rule).collect();
         if first_uncovered(&permitted, &permission).is_some() {
@@ -421,8 +422,8 @@ fn describe_ceiling(rules: &[CeilingRule], dedicated: bool, prefix: &str) -> Str
     if listed.is_empty() { "no permissions for this request".to_owned() } else { listed.join(" and ") }
 }
 
-pub(crate) fn ceilings_of(snapshot: &Snapshot, cluster: &Cluster) -> Vec<ClusterCeiling> {
-    crate::requests::ceilings(snapshot, &cluster.spec.purposes, cluster.spec.dedicated, &cluster.spec.ceilings)
+pub(crate) fn ceilings_of(index: &RequestIndex, cluster: &Cluster) -> Vec<ClusterCeiling> {
+    crate::requests::ceilings(index, &cluster.spec.purposes, cluster.spec.dedicated, &cluster.spec.ceilings)
 }
 
 /// Rejects cluster-wide writes. Only the prefix policy keeps them from other tenants' objects, and installing it needs

@@ -24,7 +24,7 @@ use super::status::{self, Outcome};
 use super::{delegated, holders, remote_objects, secret_reader};
 use crate::metadata::{annotate, apply_metadata_with_labels, has_finalizer, whole_seconds};
 use crate::providers::one_line;
-use crate::requests::Snapshot;
+use crate::requests::RequestIndex;
 use crate::write::{Kind, ObjectKey, Write};
 
 /// Maximum length of an error cause in a status message.
@@ -39,23 +39,23 @@ const DRIFT_CHECK_INTERVAL_SECS: i64 = 10 * 60;
 const MAX_NAME_BYTES: usize = 240;
 
 /// Returns the next step for an AccessRequest.
-pub fn decide_access(snapshot: &Snapshot, observed: &AccessObserved<'_>) -> AccessPlan {
+pub fn decide_access(index: &RequestIndex, observed: &AccessObserved<'_>) -> AccessPlan {
     let request = observed.request;
     let Some(uid) = request.metadata.uid.as_deref() else { return AccessPlan::Done { again: None } };
     if request.metadata.deletion_timestamp.is_some() {
-        return revoke(snapshot, observed, None).unwrap_or_else(|| finish_deletion(request));
+        return revoke(index, observed, None).unwrap_or_else(|| finish_deletion(request));
     }
-    let allowed = match authorize(snapshot, request, observed.now) {
+    let allowed = match authorize(index, request, observed.now) {
         Ok(allowed) => allowed,
-        Err(refused) => return refuse(snapshot, observed, &refused),
+        Err(refused) => return refuse(index, observed, &refused),
     };
-    if let Some(plan) = revoke_if_moved(snapshot, observed, &allowed) {
+    if let Some(plan) = revoke_if_moved(index, observed, &allowed) {
         return plan;
     }
-    if let Some(plan) = holders::mark_member(snapshot, request) {
+    if let Some(plan) = holders::mark_member(index, request) {
         return plan;
     }
-    if let Some(plan) = secret_reader::decide(snapshot, observed) {
+    if let Some(plan) = secret_reader::decide(index, observed) {
         return plan;
     }
     match &allowed.method {
@@ -65,22 +65,22 @@ pub fn decide_access(snapshot: &Snapshot, observed: &AccessObserved<'_>) -> Acce
         }
         AccessMethod::Oidc(user) => decide_platform_access(observed, &allowed, uid, Some(Subject::User(user))),
         AccessMethod::ExistingOidc => decide_platform_access(observed, &allowed, uid, None),
-        AccessMethod::Provider(provider) => delegated::fulfil(snapshot, observed, &allowed, provider),
+        AccessMethod::Provider(provider) => delegated::fulfil(index, observed, &allowed, provider),
     }
 }
 
 /// Returns the next step for an AccessRequest that bypassed admission, and whose creator is therefore unknown.
-pub fn decide_unadmitted_access(snapshot: &Snapshot, observed: &AccessObserved<'_>) -> AccessPlan {
+pub fn decide_unadmitted_access(index: &RequestIndex, observed: &AccessObserved<'_>) -> AccessPlan {
     if observed.request.metadata.deletion_timestamp.is_some() {
-        return decide_access(snapshot, observed);
+        return decide_access(index, observed);
     }
     let message = "the spec was written without the platform's admission webhooks, so spec.requestedBy cannot be \
                    trusted; delete and re-create the AccessRequest";
-    refuse(snapshot, observed, &Refused::new(AccessReason::NotAllowed, message))
+    refuse(index, observed, &Refused::new(AccessReason::NotAllowed, message))
 }
 
 /// Revokes existing access first if the target Cluster or the party that manages the access has changed.
-fn revoke_if_moved(snapshot: &Snapshot, observed: &AccessObserved<'_>, allowed: &Allowed) -> Option<AccessPlan> {
+fn revoke_if_moved(index: &RequestIndex, observed: &AccessObserved<'_>, allowed: &Allowed) -> Option<AccessPlan> {
     let request = observed.request;
     let active_in = annotation(request, names::LIVE_IN);
     let delegate = delegated_provider(request);
@@ -96,7 +96,7 @@ fn revoke_if_moved(snapshot: &Snapshot, observed: &AccessObserved<'_>, allowed: 
     }
     let message = format!("revoking the previous access before granting access to Cluster {}", allowed.target.key);
     let moving = Refused::new(AccessReason::NotProvided, message);
-    if let Some(plan) = revoke(snapshot, observed, Some(&moving)) {
+    if let Some(plan) = revoke(index, observed, Some(&moving)) {
         return Some(plan);
     }
     // Even after the revocation timeout, create nothing while the previous provider still has its finalizer.

@@ -4,13 +4,13 @@
 
 use allotment_api::requests::{CeilingRule, CeilingScope, ClusterCeiling};
 
-use crate::requests::Snapshot;
+use crate::requests::RequestIndex;
 
 const ADMINISTRATOR_GROUPS: [&str; 2] = ["system:masters", "kubeadm:cluster-admins"];
 
 /// Returns the ceiling for a shared Cluster whose Purposes have none, if one of them is dedicated.
-pub(crate) fn default_ceiling(snapshot: &Snapshot, purposes: &[String]) -> Option<ClusterCeiling> {
-    let is_dedicated = |name: &&String| snapshot.purpose(name).is_some_and(|purpose| purpose.dedicated == Some(true));
+pub(crate) fn default_ceiling(index: &RequestIndex, purposes: &[String]) -> Option<ClusterCeiling> {
+    let is_dedicated = |name: &&String| index.purpose(name).is_some_and(|purpose| purpose.dedicated == Some(true));
     Some(ClusterCeiling { purpose: purposes.iter().find(is_dedicated)?.clone(), rules: rules() })
 }
 

@@ -27,7 +27,7 @@ use super::plan::{AccessObserved, AccessPlan, LeftBehind, LeftoverObjects, Obser
 use super::revocation::{delete_secret, revocation_annotations};
 use super::status::{self, Outcome};
 use crate::metadata::{annotate, has_finalizer, is_forced};
-use crate::requests::Snapshot;
+use crate::requests::RequestIndex;
 use crate::write::{Body, Kind, ObjectKey, Write, preconditions};
 
 /// Time that a ready provider has to revoke access.
@@ -43,7 +43,7 @@ const PROVIDER_REASONS: [AccessReason; 3] =
 
 /// Returns the next step in delegating an authorized request to the provider.
 pub(crate) fn fulfil(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     observed: &AccessObserved<'_>,
     allowed: &Allowed,
     provider: &str,
@@ -66,7 +66,7 @@ pub(crate) fn fulfil(
             write: annotate(Kind::AccessRequest, &request.metadata, &annotations),
         };
     }
-    let outcome = check_response(snapshot, observed, allowed, provider, secret);
+    let outcome = check_response(index, observed, allowed, provider, secret);
     if outcome.is_ok()
         && let Some(unverified) = &allowed.unverified
     {
@@ -130,7 +130,7 @@ pub(super) fn render_secret_role(
 
 /// Checks the provider's status against the approval.
 fn check_response(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     observed: &AccessObserved<'_>,
     allowed: &Allowed,
     provider: &str,
@@ -140,16 +140,16 @@ fn check_response(
     let refused = |message: String| Err(Refused::new(AccessReason::NotProvided, message));
     // A response counts only after the platform has approved the current spec.
     if !status::is_approved(request) {
-        return refused(waiting_message(snapshot, provider));
+        return refused(waiting_message(index, provider));
     }
     let Some(provided) = status::condition(request, ConditionType::Provided) else {
-        return refused(waiting_message(snapshot, provider));
+        return refused(waiting_message(index, provider));
     };
     if provided.observed_generation != request.metadata.generation {
         let generation = provided.observed_generation.unwrap_or_default();
         return refused(format!(
             "{}; its last response was for generation {generation}",
-            waiting_message(snapshot, provider)
+            waiting_message(index, provider)
         ));
     }
     if provided.status != "True" {
@@ -205,8 +205,8 @@ fn validation_error(observed: &AccessObserved<'_>, allowed: &Allowed, secret: &O
 }
 
 /// Describes the provider that the request is waiting for.
-fn waiting_message(snapshot: &Snapshot, provider: &str) -> String {
-    let status = snapshot.providers.get(provider).map(|found| found.status.clone().unwrap_or_default());
+fn waiting_message(index: &RequestIndex, provider: &str) -> String {
+    let status = index.providers.get(provider).map(|found| found.status.clone().unwrap_or_default());
     match status {
         None => format!("waiting for ClusterProvider {provider:?}, which does not exist"),
         Some(status) if !status.ready => {
@@ -222,7 +222,7 @@ fn waiting_message(snapshot: &Snapshot, provider: &str) -> String {
 ///
 /// `refused` is `None` for a terminating AccessRequest, which the provider detects itself.
 pub(crate) fn revoke(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     observed: &AccessObserved<'_>,
     provider: &str,
     refused: Option<&Refused>,
@@ -238,7 +238,7 @@ pub(crate) fn revoke(
     let has_provider_finalizer = has_finalizer(&request.metadata, &names::provider_access_finalizer(provider));
     let active_in = active_cluster(request);
     let cluster_deleted = active_in.as_ref().is_some_and(|target| {
-        let cached = snapshot.cluster(&target.key);
+        let cached = index.cluster(&target.key);
         cached.is_none_or(|cluster| cluster.metadata.uid.as_deref() != Some(target.uid.as_str()))
     });
     let is_provided =
@@ -251,7 +251,7 @@ pub(crate) fn revoke(
         if deleting && let Some(plan) = report(&terminating) {
             return Some(plan);
         }
-        let deadline = revocation_deadline(snapshot, observed, provider);
+        let deadline = revocation_deadline(index, observed, provider);
         if now < deadline {
             return Some(AccessPlan::Done { again: Some(deadline) });
         }
@@ -274,13 +274,13 @@ pub(crate) fn revoke(
 }
 
 /// Returns the provider's deadline for revoking the access.
-fn revocation_deadline(snapshot: &Snapshot, observed: &AccessObserved<'_>, provider: &str) -> Timestamp {
+fn revocation_deadline(index: &RequestIndex, observed: &AccessObserved<'_>, provider: &str) -> Timestamp {
     let request = observed.request;
     let deleted = request.metadata.deletion_timestamp.as_ref().map(|time| time.0);
     let refused =
         || status::condition(request, ConditionType::Approved).map(|condition| condition.last_transition_time.0);
     let since = deleted.or_else(refused).unwrap_or(observed.now);
-    let status = snapshot.providers.get(provider).and_then(|provider| provider.status.as_ref());
+    let status = index.providers.get(provider).and_then(|provider| provider.status.as_ref());
     let timeout = if status.is_some_and(|status| status.ready) {
         REVOCATION_TIMEOUT_SECS
     } else {

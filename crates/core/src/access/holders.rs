@@ -16,7 +16,7 @@ use super::authorize::{Refused, annotation};
 use super::blocks::describe_block;
 use super::sign_ins::SignIns;
 use crate::metadata::{self, annotate};
-use crate::requests::Snapshot;
+use crate::requests::RequestIndex;
 use crate::tenancy::Team;
 use crate::write::{Kind, ObjectKey};
 
@@ -54,9 +54,9 @@ pub(super) fn is_own(request: &AccessRequest, holder: &AccessSubject) -> bool {
 }
 
 /// Refuses a holder who is blocked, whose login has ended, or who was a member of the namespace's team and is none now.
-pub(super) fn check(snapshot: &Snapshot, request: &AccessRequest) -> Result<(), Refused> {
+pub(super) fn check(index: &RequestIndex, request: &AccessRequest) -> Result<(), Refused> {
     let refuse = |message: String| Err(Refused::new(AccessReason::NotAllowed, message));
-    if annotation(request, names::OWN_CLUSTERS_ONLY).is_some() && targets_foreign_cluster(snapshot, request) {
+    if annotation(request, names::OWN_CLUSTERS_ONLY).is_some() && targets_foreign_cluster(index, request) {
         return refuse(format!(
             "the role {CREATOR} gives access only to the ClusterRequests that the requester has created in this \
              namespace; ask an admin of the team to share the cluster"
@@ -64,25 +64,25 @@ pub(super) fn check(snapshot: &Snapshot, request: &AccessRequest) -> Result<(), 
     }
     let Some(holder) = holder_of(request) else { return Ok(()) };
     if holder.kind == SubjectKind::User
-        && let Some(block) = find_block(snapshot, request, &holder.name)
+        && let Some(block) = find_block(index, request, &holder.name)
     {
         return refuse(describe_block(&block.namespace, &holder.name));
     }
     if let Some(team) = team_of_invited(&holder.name)
-        && !has_login(snapshot, request, team, &holder.name)
+        && !has_login(index, request, team, &holder.name)
     {
         return refuse(format!("{holder} has no login or invitation of team {team}; delete the AccessRequest"));
     }
     let sign_ins = SignIns::of(request)?;
-    if annotation(request, names::FOR_MEMBER).is_some() && !is_member(snapshot, request, &holder, &sign_ins) {
+    if annotation(request, names::FOR_MEMBER).is_some() && !is_member(index, request, &holder, &sign_ins) {
         return refuse(format!("{holder} was removed from the team, or lost the role; delete the AccessRequest"));
     }
     Ok(())
 }
 
 /// Returns the block of a user in the request's namespace or in that of its target.
-pub(super) fn find_block<'a>(snapshot: &'a Snapshot, request: &AccessRequest, user: &str) -> Option<&'a ObjectKey> {
-    namespaces_of(request).find_map(|namespace| snapshot.blocks().find(namespace, user))
+pub(super) fn find_block<'a>(index: &'a RequestIndex, request: &AccessRequest, user: &str) -> Option<&'a ObjectKey> {
+    namespaces_of(request).find_map(|namespace| index.blocks().find(namespace, user))
 }
 
 /// Returns the namespace of a request, and that of its target if the request names one.
@@ -92,12 +92,12 @@ pub fn namespaces_of(request: &AccessRequest) -> impl Iterator<Item = &str> {
 }
 
 /// Records that the holder is a member, so that the access ends with the membership. A guest's access has no mark.
-pub(super) fn mark_member(snapshot: &Snapshot, request: &AccessRequest) -> Option<AccessPlan> {
+pub(super) fn mark_member(index: &RequestIndex, request: &AccessRequest) -> Option<AccessPlan> {
     if annotation(request, names::FOR_MEMBER).is_some() {
         return None;
     }
     let holder = holder_of(request)?;
-    if !is_member(snapshot, request, &holder, &SignIns::of(request).ok()?) {
+    if !is_member(index, request, &holder, &SignIns::of(request).ok()?) {
         return None;
     }
     let mark = BTreeMap::from([(names::FOR_MEMBER, Some("true".to_owned()))]);
@@ -106,12 +106,12 @@ pub(super) fn mark_member(snapshot: &Snapshot, request: &AccessRequest) -> Optio
 
 /// Returns whether the holder has a role that covers this access. Requesting one's own needs more than receiving it.
 pub(super) fn is_member(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     request: &AccessRequest,
     holder: &AccessSubject,
     sign_ins: &SignIns,
 ) -> bool {
-    let Some(team) = team_of(snapshot, request) else { return false };
+    let Some(team) = team_of(index, request) else { return false };
     let roles = match holder.kind {
         SubjectKind::User => team.roles_of(&holder.name, groups_of(request, holder, sign_ins)),
         _ => team.roles_of("", std::slice::from_ref(&holder.name)),
@@ -122,7 +122,7 @@ pub(super) fn is_member(
     if roles.contains(Role::Owner.as_str()) || roles.contains(Role::Admin.as_str()) {
         return true;
     }
-    roles.contains(CREATOR) && !targets_foreign_cluster(snapshot, request)
+    roles.contains(CREATOR) && !targets_foreign_cluster(index, request)
 }
 
 /// Returns the groups that a person had at their last sign-in, or else when they requested the access.
@@ -134,12 +134,12 @@ pub(super) fn groups_of<'a>(request: &'a AccessRequest, holder: &AccessSubject, 
     }
 }
 
-pub(super) fn team_of<'a>(snapshot: &'a Snapshot, request: &AccessRequest) -> Option<Team<'a>> {
-    Some(Team::from(&*snapshot.team_in(request.metadata.namespace.as_deref()?)?.project))
+pub(super) fn team_of<'a>(index: &'a RequestIndex, request: &AccessRequest) -> Option<Team<'a>> {
+    Some(Team::from(&*index.team_in(request.metadata.namespace.as_deref()?)?.project))
 }
 
-fn has_login(snapshot: &Snapshot, request: &AccessRequest, team: &str, user: &str) -> bool {
-    let Some(team) = snapshot.team(team) else { return false };
+fn has_login(index: &RequestIndex, request: &AccessRequest, team: &str, user: &str) -> bool {
+    let Some(team) = index.team(team) else { return false };
     // A later team with the same name must not inherit the access.
     if request.metadata.creation_timestamp < team.project.metadata.creation_timestamp {
         return false;
@@ -150,14 +150,14 @@ fn has_login(snapshot: &Snapshot, request: &AccessRequest, team: &str, user: &st
 /// Returns whether the target is anything but a ClusterRequest that the requester has created in the same namespace.
 ///
 /// Admission cannot decide this, because a teammate can later create a cluster with the name of a deleted one.
-fn targets_foreign_cluster(snapshot: &Snapshot, request: &AccessRequest) -> bool {
+fn targets_foreign_cluster(index: &RequestIndex, request: &AccessRequest) -> bool {
     let namespace = request.metadata.namespace.as_deref().unwrap_or_default();
     let Some(target) = &request.spec.request_ref else { return true };
     if target.namespace.as_deref().is_some_and(|other| other != namespace) {
         return true;
     }
     // A target that does not exist is refused later, with a better message.
-    let Some(cluster) = snapshot.request(&ObjectKey::new(namespace, &target.name)) else { return false };
+    let Some(cluster) = index.request(&ObjectKey::new(namespace, &target.name)) else { return false };
     let Some(requester) = &request.spec.requested_by else { return true };
     metadata::annotation(&cluster.metadata, names::CREATED_BY) != Some(requester.username.as_str())
 }

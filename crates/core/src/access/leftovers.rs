@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::plan::{Change, RemoteState};
 use super::remote_objects;
 use crate::metadata::has_finalizer;
-use crate::requests::{Snapshot, to_value};
+use crate::requests::{RequestIndex, to_value};
 use crate::write::{Body, Kind, ObjectKey, Write, merge_diff, preconditions};
 
 /// Returns the AccessRequest UIDs in the labels of these objects.
@@ -68,17 +68,17 @@ pub fn prune_leftovers(cluster: &Cluster, active_uids: &BTreeSet<String>) -> Opt
 /// A provider confirms cleanup by removing its finalizer. If the AccessRequest no longer exists, the provider removes
 /// the entry itself.
 pub(crate) fn provider_leftovers(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     cluster: &Cluster,
     now: Timestamp,
 ) -> Option<(BTreeSet<String>, Option<Timestamp>)> {
-    let profile = &snapshot.profile_of(cluster)?.profile;
+    let profile = &index.profile_of(cluster)?.profile;
     if profile.access_by != Some(AccessBy::Provider) {
         return None;
     }
     let finalizer = provider_access_finalizer(&cluster.spec.cluster_provider_ref.name);
     let is_released = |leftover: &Leftover| {
-        let access = ObjectKey::parse(&leftover.access_request).and_then(|key| snapshot.access.get(&key));
+        let access = ObjectKey::parse(&leftover.access_request).and_then(|key| index.access.get(&key));
         access.is_some_and(|access| {
             // On a terminating request the platform removes the provider's finalizer, so its absence proves nothing.
             access.metadata.uid.as_deref() == Some(&leftover.uid)
@@ -165,13 +165,13 @@ mod tests {
             access.metadata.finalizers = with_finalizer.then(|| vec![provider_access_finalizer("p")]);
             let deleted_at = k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(expiry);
             access.metadata.deletion_timestamp = deleting.then_some(deleted_at);
-            let mut snapshot = Snapshot::new();
+            let mut index = RequestIndex::new();
             let provider = json!({"apiVersion": names::API_VERSION, "kind": "ClusterProvider", "metadata": {"name": "p"},
                 "spec": {"package": "x"}, "status": {"ready": true, "profiles": [{"name": "q", "accessBy": access_by}]}});
             let provider = serde_json::from_value(provider).expect("a ClusterProvider");
-            snapshot.apply(crate::requests::Object::Provider(Arc::new(provider)));
-            snapshot.apply(crate::requests::Object::Access(Arc::new(access)));
-            let remaining = provider_leftovers(&snapshot, &cluster, now).map(|(uids, _)| uids.contains("a"));
+            index.apply(crate::requests::Object::Provider(Arc::new(provider)));
+            index.apply(crate::requests::Object::Access(Arc::new(access)));
+            let remaining = provider_leftovers(&index, &cluster, now).map(|(uids, _)| uids.contains("a"));
             assert_eq!(
                 remaining, expect,
                 "accessBy={access_by} finalizer={with_finalizer} deleting={deleting} now={now}"

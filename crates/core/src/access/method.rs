@@ -7,7 +7,7 @@ use allotment_api::reasons::AccessReason;
 use allotment_api::requests::{AccessBy, AccessRequest, AccessType, Cluster, OidcIssuer, Profile};
 
 use super::authorize::Refused;
-use crate::requests::Snapshot;
+use crate::requests::RequestIndex;
 
 /// Maximum length of a label value. The ClusterProvider's name must fit in one.
 const MAX_LABEL_BYTES: usize = 63;
@@ -44,13 +44,13 @@ pub(crate) fn delegated_provider(request: &AccessRequest) -> Option<&str> {
 
 /// Returns whether the Cluster's published profile delegates access to the provider. The platform has no admin access
 /// to such a Cluster.
-pub fn is_accessed_by_provider(snapshot: &Snapshot, cluster: &Cluster) -> bool {
-    snapshot.profile_of(cluster).is_some_and(|entry| entry.profile.access_by == Some(AccessBy::Provider))
+pub fn is_accessed_by_provider(index: &RequestIndex, cluster: &Cluster) -> bool {
+    index.profile_of(cluster).is_some_and(|entry| entry.profile.access_by == Some(AccessBy::Provider))
 }
 
 /// Selects the method that provides the requested access type on the Cluster.
 pub(crate) fn select_method(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     request: &AccessRequest,
     cluster: &Cluster,
     prefix: &str,
@@ -60,7 +60,7 @@ pub(crate) fn select_method(
         return Ok(AccessMethod::Personal(subject.clone()));
     }
     let requested = request.spec.type_.unwrap_or_default();
-    let Some(entry) = snapshot.profile_of(cluster) else {
+    let Some(entry) = index.profile_of(cluster) else {
         return match (delegated_provider(request), requested) {
             (Some(provider), _) if is_active => Ok(AccessMethod::Provider(provider.to_owned())),
             (_, AccessType::Token) => Ok(AccessMethod::Token),

@@ -10,7 +10,7 @@ use allotment_api::names;
 use allotment_api::requests::{AccessRequest, Cluster, Tenant};
 
 use super::remote_objects::object_name;
-use crate::requests::{Snapshot, is_well_formed, owns};
+use crate::requests::{RequestIndex, is_well_formed, owns};
 use crate::write::ObjectKey;
 
 /// The cluster-scoped names that a user can write.
@@ -30,33 +30,37 @@ pub enum NamesAllowed {
 }
 
 /// Returns the names that a user can write in the given Cluster.
-pub fn names_allowed(snapshot: &Snapshot, key: &ObjectKey, cluster_uid: &str, username: &str) -> NamesAllowed {
+pub fn names_allowed(index: &RequestIndex, key: &ObjectKey, cluster_uid: &str, username: &str) -> NamesAllowed {
     let Some(account) = service_account(username) else { return NamesAllowed::Any };
-    let cluster = snapshot.cluster(key).filter(|cluster| cluster.metadata.uid.as_deref() == Some(cluster_uid));
+    let cluster = index.cluster(key).filter(|cluster| cluster.metadata.uid.as_deref() == Some(cluster_uid));
     let Some(cluster) = cluster else { return NamesAllowed::Unknown };
     if cluster.spec.dedicated != Some(false) {
         return NamesAllowed::Any;
     }
     if account.namespace == names::ACCESS_NAMESPACE {
-        return names_for_account(snapshot, cluster, cluster_uid, &account.name);
+        return names_for_account(index, cluster, cluster_uid, &account.name);
     }
     // Include released tenants, because their namespaces still exist.
     let owns_namespace = |tenant: &&Tenant| is_enforced(tenant) && owns(&tenant.prefix, &account.namespace);
     cluster.spec.tenants.iter().find(owns_namespace).map_or(NamesAllowed::Any, prefix_of)
 }
 
-fn names_for_account(snapshot: &Snapshot, cluster: &Cluster, cluster_uid: &str, account: &str) -> NamesAllowed {
-    let active = snapshot.live_access.get(cluster_uid).into_iter().flatten();
+fn names_for_account(index: &RequestIndex, cluster: &Cluster, cluster_uid: &str, account: &str) -> NamesAllowed {
+    let active = index.live_access.get(cluster_uid).into_iter().flatten();
     let found = active
-        .filter_map(|key| snapshot.access.get(key))
+        .filter_map(|key| index.access.get(key))
         .find(|access| access.metadata.uid.as_deref().is_some_and(|uid| object_name(uid) == account));
-    found.map_or(NamesAllowed::Unknown, |access| names_for_access_request(snapshot, cluster, access))
+    found.map_or(NamesAllowed::Unknown, |access| names_for_access_request(index, cluster, access))
 }
 
 /// Returns the names that an active AccessRequest's identity can write.
-pub(super) fn names_for_access_request(snapshot: &Snapshot, cluster: &Cluster, access: &AccessRequest) -> NamesAllowed {
+pub(super) fn names_for_access_request(
+    index: &RequestIndex,
+    cluster: &Cluster,
+    access: &AccessRequest,
+) -> NamesAllowed {
     let Some(request) = request_of(access) else { return NamesAllowed::Any };
-    let uid = snapshot.request(&request).and_then(|request| request.metadata.uid.as_deref());
+    let uid = index.request(&request).and_then(|request| request.metadata.uid.as_deref());
     let tenant = uid.and_then(|uid| cluster.spec.tenants.iter().find(|tenant| tenant.request_uid == uid));
     tenant.filter(|tenant| is_enforced(tenant)).map_or(NamesAllowed::Unknown, prefix_of)
 }
@@ -106,15 +110,15 @@ mod tests {
         Arc::new(serde_json::from_value(object).expect("a valid object"))
     }
 
-    fn snapshot(dedicated: Value) -> Snapshot {
-        let mut snapshot = Snapshot::new();
+    fn index(dedicated: Value) -> RequestIndex {
+        let mut index = RequestIndex::new();
         let tenant = |name: &str, prefix: &str, released: bool| json!({"requestUID": format!("u-{name}"), "namespace": "team", "name": name, "prefix": prefix, "released": released});
-        snapshot.apply(Object::Cluster(read(json!({"apiVersion": names::API_VERSION, "kind": "Cluster",
+        index.apply(Object::Cluster(read(json!({"apiVersion": names::API_VERSION, "kind": "Cluster",
             "metadata": {"name": "c", "namespace": "n", "uid": "here"},
             "spec": {"clusterProviderRef": {"name": "p", "profile": "p"}, "kubernetes": {}, "purposes": [], "dedicated": dedicated,
                 "tenants": [tenant("a", "foo-", false), tenant("b", "bar-", true),
                     {"requestUID": "u-c", "namespace": "team", "name": "c", "prefix": "cert-", "unseen": true}]}}))));
-        snapshot.apply(Object::Request(read(json!({"apiVersion": names::API_VERSION, "kind": "ClusterRequest",
+        index.apply(Object::Request(read(json!({"apiVersion": names::API_VERSION, "kind": "ClusterRequest",
             "metadata": {"name": "a", "namespace": "team", "uid": "u-a"}, "spec": {"purposes": ["w"]}}))));
         for (name, reference, cluster_uid) in [
             ("mine", json!({"requestRef": {"name": "a"}}), "here"),
@@ -124,17 +128,17 @@ mod tests {
         ] {
             let mut spec = json!({"permissions": []});
             spec.as_object_mut().expect("an object").extend(reference.as_object().expect("an object").clone());
-            snapshot.apply(Object::Access(read(json!({"apiVersion": names::API_VERSION, "kind": "AccessRequest",
+            index.apply(Object::Access(read(json!({"apiVersion": names::API_VERSION, "kind": "AccessRequest",
                 "metadata": {"name": name, "namespace": "team", "uid": format!("u-{name}"),
                     "annotations": {names::LIVE_IN: cluster_uid, names::LIVE_IN_NAME: "n/c"}},
                 "spec": spec}))));
         }
-        snapshot
+        index
     }
 
     #[test]
     fn restricts_tenant_identities_on_shared_clusters() {
-        let shared = snapshot(json!(false));
+        let shared = index(json!(false));
         for (user, expect) in [
             ("system:serviceaccount:allot-access:access-u-mine", "foo-"),
             ("system:serviceaccount:foo-app:default", "foo-"),
@@ -158,7 +162,7 @@ mod tests {
             let key = ObjectKey::new("n", "c");
             assert_eq!(summary(names_allowed(&shared, &key, "here", user)), expect, "{user}");
             for dedicated in [json!(true), Value::Null] {
-                let unshared = snapshot(dedicated);
+                let unshared = index(dedicated);
                 assert_eq!(
                     names_allowed(&unshared, &key, "here", user),
                     NamesAllowed::Any,

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::prefix_table::ANY;
 use crate::metadata::annotation;
-use crate::requests::Snapshot;
+use crate::requests::RequestIndex;
 
 /// The annotation of a Purpose that says whether its tenants are denied node ports on clusters without a share of them.
 pub const DENY_NODE_PORTS: &str = "allotment.dev/deny-node-ports";
@@ -17,9 +17,9 @@ pub const DENY_NODE_PORTS: &str = "allotment.dev/deny-node-ports";
 pub(super) const IS_SERVICE: &str = "request.resource.group == '' && request.resource.resource == 'services'";
 
 /// Returns whether all of the Cluster's Purposes allow node ports explicitly.
-pub(super) fn are_allowed(snapshot: &Snapshot, cluster: &Cluster) -> bool {
+pub(super) fn are_allowed(index: &RequestIndex, cluster: &Cluster) -> bool {
     let purposes = &cluster.spec.purposes;
-    let setting = |name: &String| annotation(&snapshot.purposes.get(name)?.metadata, DENY_NODE_PORTS);
+    let setting = |name: &String| annotation(&index.purposes.get(name)?.metadata, DENY_NODE_PORTS);
 
     !purposes.is_empty() && purposes.iter().all(|name| setting(name) == Some("false"))
 }
@@ -67,14 +67,14 @@ mod tests {
 
     #[test]
     fn only_all_purposes_together_override_the_default() {
-        let mut snapshot = Snapshot::new();
+        let mut index = RequestIndex::new();
         for (name, annotations) in [
             ("deny", json!({DENY_NODE_PORTS: "true"})),
             ("allow", json!({DENY_NODE_PORTS: "false"})),
             ("unset", json!({})),
         ] {
             let purpose = json!({"metadata": {"name": name, "annotations": annotations}, "spec": {}});
-            snapshot.apply(Object::Purpose(Arc::new(serde_json::from_value(purpose).expect("a Purpose"))));
+            index.apply(Object::Purpose(Arc::new(serde_json::from_value(purpose).expect("a Purpose"))));
         }
         for (purposes, expected) in [
             ("", false),
@@ -86,7 +86,7 @@ mod tests {
         ] {
             let mut cluster = Cluster::new("c", Default::default());
             cluster.spec.purposes = purposes.split_whitespace().map(str::to_owned).collect();
-            assert_eq!(are_allowed(&snapshot, &cluster), expected, "{purposes}");
+            assert_eq!(are_allowed(&index, &cluster), expected, "{purposes}");
         }
     }
 }

@@ -13,7 +13,7 @@ use allotment_api::requests::{AccessRequest, ObjectRef};
 use super::authorize::{Refused, annotation, bound_cluster};
 use super::holders::is_own;
 use crate::metadata;
-use crate::requests::{Snapshot, may_use_local_nodes};
+use crate::requests::{RequestIndex, may_use_local_nodes};
 use crate::write::ObjectKey;
 
 const ADMINISTRATORS: &str = "system:masters";
@@ -46,7 +46,7 @@ impl fmt::Display for OtherAccess {
     }
 }
 
-impl Snapshot {
+impl RequestIndex {
     /// Returns whether no other person than the machine's owner has access to the platform.
     pub fn is_personal(&self) -> bool {
         // No host has this name, so only the causes count that would open every host.
@@ -111,12 +111,12 @@ impl Snapshot {
 
 /// Keeps another person out of a cluster that may still have freedoms which the owner has not kept for them.
 pub(super) fn check_withdrawal(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     access: &AccessRequest,
     cluster: &ObjectKey,
 ) -> Result<(), Refused> {
-    for host in snapshot.hosts_closed_to_others() {
-        if snapshot.clusters_of_host(host).any(|key| key == cluster) && snapshot.is_for_other_person(access, host) {
+    for host in index.hosts_closed_to_others() {
+        if index.clusters_of_host(host).any(|key| key == cluster) && index.is_for_other_person(access, host) {
             let message = format!(
                 "host {host} is withdrawing its owner's freedoms from Cluster {cluster}; if that lasts, an \
                  administrator can check `allot get hosts`"
@@ -180,8 +180,8 @@ mod tests {
         from_value::<AccessRequest>(json!({"metadata": metadata, "spec": spec})).unwrap()
     }
 
-    /// Returns a snapshot with the Cluster `default/on-host`, whose host has these settings and this condition.
-    fn snapshot(owner: &Value, reason: &str, observed: i64) -> Snapshot {
+    /// Returns an index with the Cluster `default/on-host`, whose host has these settings and this condition.
+    fn index(owner: &Value, reason: &str, observed: i64) -> RequestIndex {
         let condition = json!({"type": "Freedoms", "status": "True", "reason": reason, "message": "",
             "observedGeneration": observed, "lastTransitionTime": "2027-01-01T00:00:00Z"});
         let host = json!({"metadata": {"name": "local", "generation": 2}, "status": {"conditions": [condition]},
@@ -189,11 +189,11 @@ mod tests {
         let host: HostConfig = from_value(host).unwrap();
         let cluster = json!({"metadata": {"name": "on-host", "namespace": "default", "uid": "1"},
             "spec": {"clusterProviderRef": {"name": "virtual", "profile": "local"}}});
-        let mut snapshot = Snapshot::new();
-        snapshot.set_host_state("local", Some(&host));
-        snapshot.link_host("local", Some(&host.spec));
-        snapshot.apply(Object::Cluster(Arc::new(from_value(cluster).unwrap())));
-        snapshot
+        let mut index = RequestIndex::new();
+        index.set_host_state("local", Some(&host));
+        index.link_host("local", Some(&host.spec));
+        index.apply(Object::Cluster(Arc::new(from_value(cluster).unwrap())));
+        index
     }
 
     #[test]
@@ -214,9 +214,9 @@ mod tests {
             ("any", "bob", personal("bob"), true),
             ("dev", "bob", dev.clone(), true),
         ] {
-            let mut snapshot = snapshot(&json!({}), "OwnerOnly", 2);
-            snapshot.apply(Object::Access(Arc::new(access(name, author, spec))));
-            assert_eq!(snapshot.find_other_access("local").is_some(), opens, "{name} from {author}");
+            let mut index = index(&json!({}), "OwnerOnly", 2);
+            index.apply(Object::Access(Arc::new(access(name, author, spec))));
+            assert_eq!(index.find_other_access("local").is_some(), opens, "{name} from {author}");
         }
     }
 
@@ -224,14 +224,14 @@ mod tests {
     fn expired_share_no_longer_counts() {
         let mut share = access(SHARE, OWNER, json!({"requestRef": {"name": "dev"}}));
         share.metadata.annotations.get_or_insert_default().insert(names::EXPIRED.to_owned(), "1".to_owned());
-        let mut snapshot = Snapshot::new();
-        snapshot.apply(Object::Access(Arc::new(share)));
-        assert_eq!(snapshot.find_other_access("local"), None);
-        assert!(snapshot.is_personal());
+        let mut index = RequestIndex::new();
+        index.apply(Object::Access(Arc::new(share)));
+        assert_eq!(index.find_other_access("local"), None);
+        assert!(index.is_personal());
 
-        snapshot.trust_issuer();
-        assert_eq!(snapshot.find_other_access("local"), Some(OtherAccess::Issuer));
-        assert!(!snapshot.is_personal());
+        index.trust_issuer();
+        assert_eq!(index.find_other_access("local"), Some(OtherAccess::Issuer));
+        assert!(!index.is_personal());
     }
 
     #[test]
@@ -248,10 +248,10 @@ mod tests {
             // The condition stays until the removal of `spec.owner` has taken effect.
             (&Value::Null, "Withdrawing", 2, true),
         ] {
-            let snapshot = snapshot(owner, reason, observed);
-            assert_eq!(check_withdrawal(&snapshot, &share, &on_host).is_err(), waits, "{owner} {reason} {observed}");
-            assert_eq!(check_withdrawal(&snapshot, &share, &ObjectKey::new("default", "elsewhere")), Ok(()));
-            assert_eq!(check_withdrawal(&snapshot, &own, &on_host), Ok(()));
+            let index = index(owner, reason, observed);
+            assert_eq!(check_withdrawal(&index, &share, &on_host).is_err(), waits, "{owner} {reason} {observed}");
+            assert_eq!(check_withdrawal(&index, &share, &ObjectKey::new("default", "elsewhere")), Ok(()));
+            assert_eq!(check_withdrawal(&index, &own, &on_host), Ok(()));
         }
     }
 }

@@ -15,7 +15,7 @@ use super::decide::is_granted;
 use super::holders::is_own;
 use super::remote_objects::object_name;
 use crate::metadata::has_finalizer;
-use crate::requests::Snapshot;
+use crate::requests::RequestIndex;
 
 /// The contents of a personal token.
 #[derive(Clone, Debug, PartialEq)]
@@ -38,12 +38,12 @@ pub struct PersonalGrant {
 /// # Errors
 /// Says why it gives nothing now.
 pub fn personal_grant(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     request: &AccessRequest,
     subject: &AccessSubject,
     now: Timestamp,
 ) -> Result<PersonalGrant, String> {
-    let allowed = authorize(snapshot, request, now).map_err(|refused| refused.message)?;
+    let allowed = authorize(index, request, now).map_err(|refused| refused.message)?;
     // The status says why the controller has not granted the access.
     if !is_granted(request)
         && let Some(status) = &request.status

@@ -18,7 +18,7 @@ use super::node_ports;
 use super::prefix_policy::{MAX_TABLE_BYTES, entry, maps};
 use super::remote_objects::object_name;
 use crate::api_groups::GroupOwners;
-use crate::requests::Snapshot;
+use crate::requests::RequestIndex;
 use crate::write::ObjectKey;
 
 /// Maximum number of AccessRequest identities per tenant on a shared Cluster. Access by `clusterRef` is counted per
@@ -160,26 +160,26 @@ impl Identity<'_> {
 }
 
 /// Builds the prefix table for the given Cluster.
-pub fn table(snapshot: &Snapshot, key: &ObjectKey, cluster_uid: &str) -> Isolation {
-    let cached = snapshot.cluster(key).filter(|cluster| cluster.metadata.uid.as_deref() == Some(cluster_uid));
+pub fn table(index: &RequestIndex, key: &ObjectKey, cluster_uid: &str) -> Isolation {
+    let cached = index.cluster(key).filter(|cluster| cluster.metadata.uid.as_deref() == Some(cluster_uid));
     let Some(cluster) = cached else { return Isolation::Unknown };
     match cluster.spec.dedicated {
-        Some(false) => Isolation::By(shared_table(snapshot, cluster, cluster_uid)),
+        Some(false) => Isolation::By(shared_table(index, cluster, cluster_uid)),
         _ => Isolation::None,
     }
 }
 
-fn shared_table(snapshot: &Snapshot, cluster: &Cluster, cluster_uid: &str) -> Table {
+fn shared_table(index: &RequestIndex, cluster: &Cluster, cluster_uid: &str) -> Table {
     let tenants = cluster.spec.tenants.iter().filter(|tenant| is_enforced(tenant));
     let tenants = tenants.map(|tenant| (tenant.prefix.clone(), format!("{}/{}", tenant.namespace, tenant.name)));
-    let allows_node_ports = node_ports::are_allowed(snapshot, cluster);
-    let groups = GroupOwners::of(snapshot, cluster).entries();
+    let allows_node_ports = node_ports::are_allowed(index, cluster);
+    let groups = GroupOwners::of(index, cluster).entries();
     let mut table = Table { tenants: tenants.collect(), groups, allows_node_ports, ..Table::default() };
-    let active: BTreeSet<_> = snapshot.live_access.get(cluster_uid).into_iter().flatten().collect();
-    let active = active.into_iter().filter_map(|key| snapshot.access.get(key));
+    let active: BTreeSet<_> = index.live_access.get(cluster_uid).into_iter().flatten().collect();
+    let active = active.into_iter().filter_map(|key| index.access.get(key));
     let mut identities = Vec::new();
     for access in active {
-        let Some(identity) = identity(snapshot, cluster, access) else { continue };
+        let Some(identity) = identity(index, cluster, access) else { continue };
         if table.groups.contains_key(&identity.prefix) && asks_for_webhooks(access, &identity.prefix) {
             table.webhook_authors.insert(identity.account.clone());
         }
@@ -189,10 +189,10 @@ fn shared_table(snapshot: &Snapshot, cluster: &Cluster, cluster_uid: &str) -> Ta
     table
 }
 
-fn identity<'a>(snapshot: &Snapshot, cluster: &'a Cluster, access: &'a AccessRequest) -> Option<Identity<'a>> {
+fn identity<'a>(index: &RequestIndex, cluster: &'a Cluster, access: &'a AccessRequest) -> Option<Identity<'a>> {
     let metadata = &access.metadata;
     let account = object_name(metadata.uid.as_deref()?);
-    let (prefix, owner) = match names_for_access_request(snapshot, cluster, access) {
+    let (prefix, owner) = match names_for_access_request(index, cluster, access) {
         NamesAllowed::Any => (ANY.to_owned(), metadata.namespace.as_deref().unwrap_or_default()),
         NamesAllowed::Prefix { prefix, .. } => {
             let tenant = cluster.spec.tenants.iter().find(|tenant| tenant.prefix == prefix)?;

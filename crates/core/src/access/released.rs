@@ -16,7 +16,7 @@ use serde_json::Value;
 use super::names::enforced_prefixes;
 use super::remote_objects::object_name;
 use crate::metadata::{annotate, annotation};
-use crate::requests::{Snapshot, owns, quarantined};
+use crate::requests::{RequestIndex, owns, quarantined};
 use crate::write::{Kind, Write};
 
 /// Groups that include the ServiceAccounts of every namespace.
@@ -96,13 +96,13 @@ pub fn mark_accounts_restored(cluster: &Cluster) -> Option<Write> {
 
 /// Plans the deletion of every ServiceAccount in a dedicated Cluster, except those of active AccessRequests.
 pub fn decide_dedicated_revocation<'a>(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     cluster_uid: &str,
     accounts: &'a [Value],
 ) -> Revocation<'a> {
-    let active = snapshot.live_access.get(cluster_uid).into_iter().flatten();
+    let active = index.live_access.get(cluster_uid).into_iter().flatten();
     let kept: Vec<String> =
-        active.filter_map(|key| snapshot.access.get(key)?.metadata.uid.as_deref()).map(object_name).collect();
+        active.filter_map(|key| index.access.get(key)?.metadata.uid.as_deref()).map(object_name).collect();
     let is_platform_account = |account: &Value, name: &str| {
         account.text("metadata.namespace") == ACCESS_NAMESPACE && account.text("metadata.name") == name
     };
@@ -182,7 +182,7 @@ mod tests {
     fn recreated_pod_account_does_not_prolong_a_dedicated_revocation() {
         for (namespace, is_last) in [(ACCESS_NAMESPACE, true), ("default", false)] {
             let accounts = [json!({"metadata": {"namespace": namespace, "name": POD_TOKENS_ACCOUNT}})];
-            let plan = decide_dedicated_revocation(&Snapshot::new(), "uid", &accounts);
+            let plan = decide_dedicated_revocation(&RequestIndex::new(), "uid", &accounts);
             assert_eq!((plan.accounts.len(), plan.is_last), (1, is_last));
         }
     }

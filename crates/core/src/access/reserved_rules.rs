@@ -6,17 +6,17 @@
 use allotment_api::requests::{AccessRequestSpec, CeilingRule, ClusterCeiling, ObjectRef};
 
 use super::authorize::ceilings_of;
-use crate::requests::{Snapshot, ceilings};
+use crate::requests::{RequestIndex, ceilings};
 use crate::write::ObjectKey;
 
 /// Returns the denial message if a user in `groups` must not change an AccessRequest in `namespace` to `spec`.
 pub fn deny_access_edit(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     namespace: &str,
     spec: &AccessRequestSpec,
     groups: &[String],
 ) -> Option<String> {
-    let purpose = borrowed_from(&target_ceilings(snapshot, namespace, spec), spec, groups)?;
+    let purpose = borrowed_from(&target_ceilings(index, namespace, spec), spec, groups)?;
     Some(format!(
         "spec: Purpose {purpose:?} allows the creator of this AccessRequest more permissions than you; create your own \
          AccessRequest"
@@ -26,16 +26,16 @@ pub fn deny_access_edit(
 /// Returns the denial message if a user in `groups` must not give the ClusterRequest `key` these Purposes and
 /// this value of `spec.dedicated`.
 pub fn deny_purposes(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     key: &ObjectKey,
     purposes: &[String],
     dedicated: Option<bool>,
     groups: &[String],
 ) -> Option<String> {
-    let referrers = snapshot.access_to_request.get(key)?;
-    let ceilings = ceilings(snapshot, purposes, dedicated, &[]);
+    let referrers = index.access_to_request.get(key)?;
+    let ceilings = ceilings(index, purposes, dedicated, &[]);
     referrers.iter().find_map(|access| {
-        let purpose = borrowed_from(&ceilings, &snapshot.access.get(access)?.spec, groups)?;
+        let purpose = borrowed_from(&ceilings, &index.access.get(access)?.spec, groups)?;
         Some(format!(
             "spec.purposes: AccessRequest {access} refers to this ClusterRequest, and Purpose {purpose:?} allows its \
              creator more permissions than you; delete that AccessRequest or choose another name"
@@ -45,12 +45,12 @@ pub fn deny_purposes(
 
 /// Returns whether one of these Purposes has a ceiling rule that a user in `groups` cannot use.
 pub fn has_reserved_rules(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     purposes: &[String],
     dedicated: Option<bool>,
     groups: &[String],
 ) -> bool {
-    ceilings(snapshot, purposes, dedicated, &[])
+    ceilings(index, purposes, dedicated, &[])
         .iter()
         .flat_map(|ceiling| &ceiling.rules)
         .any(|rule| !is_open_to(rule, groups))
@@ -72,17 +72,17 @@ fn borrowed_from(ceilings: &[ClusterCeiling], spec: &AccessRequestSpec, groups: 
 }
 
 /// Returns the ceilings of the AccessRequest's target. A target that does not exist yet could get any Purpose.
-fn target_ceilings(snapshot: &Snapshot, namespace: &str, spec: &AccessRequestSpec) -> Vec<ClusterCeiling> {
+fn target_ceilings(index: &RequestIndex, namespace: &str, spec: &AccessRequestSpec) -> Vec<ClusterCeiling> {
     let key = |target: &ObjectRef| ObjectKey::new(target.namespace.as_deref().unwrap_or(namespace), &target.name);
-    let request = spec.request_ref.as_ref().and_then(|target| snapshot.request(&key(target)));
-    let bound = request.and_then(|request| snapshot.tenancies.get(request.metadata.uid.as_deref()?)?.first());
+    let request = spec.request_ref.as_ref().and_then(|target| index.request(&key(target)));
+    let bound = request.and_then(|request| index.tenancies.get(request.metadata.uid.as_deref()?)?.first());
     let cluster_key = spec.cluster_ref.as_ref().map(key).or_else(|| bound.cloned());
-    if let Some(cluster) = cluster_key.and_then(|key| snapshot.cluster(&key)) {
-        return ceilings_of(snapshot, cluster);
+    if let Some(cluster) = cluster_key.and_then(|key| index.cluster(&key)) {
+        return ceilings_of(index, cluster);
     }
     if let Some(request) = request {
-        return ceilings(snapshot, &request.spec.purposes, request.spec.dedicated, &[]);
+        return ceilings(index, &request.spec.purposes, request.spec.dedicated, &[]);
     }
-    let if_shared = |name: &String| ceilings(snapshot, std::slice::from_ref(name), Some(false), &[]);
-    snapshot.purposes.keys().flat_map(if_shared).collect()
+    let if_shared = |name: &String| ceilings(index, std::slice::from_ref(name), Some(false), &[]);
+    index.purposes.keys().flat_map(if_shared).collect()
 }

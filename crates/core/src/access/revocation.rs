@@ -17,12 +17,12 @@ use super::plan::{
 use super::status::Outcome;
 use super::{delegated, remote_objects};
 use crate::metadata::{annotate, is_forced, remove_finalizer};
-use crate::requests::Snapshot;
+use crate::requests::RequestIndex;
 use crate::write::{Kind, ObjectKey};
 
 /// Revokes existing access, then reports the refusal. Delegated access is reported first, which notifies the provider.
-pub(super) fn refuse(snapshot: &Snapshot, observed: &AccessObserved<'_>, refused: &Refused) -> AccessPlan {
-    revoke(snapshot, observed, Some(refused)).unwrap_or_else(|| report(observed, &Outcome::Refused(refused), None))
+pub(super) fn refuse(index: &RequestIndex, observed: &AccessObserved<'_>, refused: &Refused) -> AccessPlan {
+    revoke(index, observed, Some(refused)).unwrap_or_else(|| report(observed, &Outcome::Refused(refused), None))
 }
 
 /// Revokes platform-managed access, then reports the refusal and requeues at `again`.
@@ -39,12 +39,12 @@ pub(super) fn refuse_platform_access(
 
 /// Returns the next revocation step, or `None` when revocation is complete.
 pub(super) fn revoke(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     observed: &AccessObserved<'_>,
     refused: Option<&Refused>,
 ) -> Option<AccessPlan> {
     match delegated_provider(observed.request) {
-        Some(provider) => delegated::revoke(snapshot, observed, provider, refused),
+        Some(provider) => delegated::revoke(index, observed, provider, refused),
         None => revoke_platform_access(observed, refused.map(|refused| refused.reason)),
     }
 }

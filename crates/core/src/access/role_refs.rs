@@ -8,12 +8,12 @@ use allotment_api::requests::{AccessRequest, AccessRoleRef, Cluster};
 use super::authorize::{Refused, withholding_full_access};
 use super::method::AccessMethod;
 use super::reserved_rules::creator_groups;
-use crate::requests::Snapshot;
+use crate::requests::RequestIndex;
 use crate::write::ObjectKey;
 
 /// Checks that the requester could have every permission in the Cluster, and that the platform writes the bindings.
 pub(super) fn check(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     request: &AccessRequest,
     cluster: &Cluster,
     method: &AccessMethod,
@@ -24,7 +24,7 @@ pub(super) fn check(
         let message = format!("{}, but Cluster {key} is shared; {LIST_RULES}, or request a dedicated one", risk(role));
         return Err(Refused::new(AccessReason::NotAllowed, message));
     }
-    if let Some(purpose) = withholding_full_access(snapshot, cluster, creator_groups(&request.spec)) {
+    if let Some(purpose) = withholding_full_access(index, cluster, creator_groups(&request.spec)) {
         let message = format!(
             "{}, but the permission ceiling of Purpose {purpose:?} does not allow everything; {LIST_RULES}, or ask an \
              administrator to raise the Purpose's spec.permissionCeiling",

@@ -12,17 +12,17 @@ use super::delegated::render_secret_role;
 use super::sign_ins::SignIns;
 use super::{AccessObserved, AccessPlan, holders};
 use crate::metadata::annotate;
-use crate::requests::Snapshot;
+use crate::requests::RequestIndex;
 use crate::write::Kind;
 
 /// Plans the Role for an authorized request, once its Secret exists.
-pub(super) fn decide(snapshot: &Snapshot, observed: &AccessObserved<'_>) -> Option<AccessPlan> {
+pub(super) fn decide(index: &RequestIndex, observed: &AccessObserved<'_>) -> Option<AccessPlan> {
     let request = observed.request;
     let secret = observed.secret.filter(|secret| secret.owned)?;
     // Only the access of a member ends with the membership, and takes the Role with it.
     let is_of_member = annotation(request, names::FOR_MEMBER).is_some();
     let has_role = annotation(request, names::READABLE_SECRET) == Some(&secret.uid);
-    if !is_of_member || has_role || reads_all_secrets(snapshot, request)? {
+    if !is_of_member || has_role || reads_all_secrets(index, request)? {
         return None;
     }
     let record = BTreeMap::from([(names::READABLE_SECRET, Some(secret.uid.clone()))]);
@@ -39,11 +39,11 @@ pub fn secret_reader_rbac(request: &AccessRequest, secret: &str) -> Vec<Value> {
     render_secret_role(request, "-reader", secret, &["get"], subject)
 }
 
-fn reads_all_secrets(snapshot: &Snapshot, request: &AccessRequest) -> Option<bool> {
-    let team = holders::team_of(snapshot, request)?;
+fn reads_all_secrets(index: &RequestIndex, request: &AccessRequest) -> Option<bool> {
+    let team = holders::team_of(index, request)?;
     let holder = holders::holder_of(request)?;
     // A group that may contain a blocked user gets a role without Secrets.
-    let guarded = snapshot.blocks().guarded_groups(&team.namespace);
+    let guarded = index.blocks().guarded_groups(&team.namespace);
     let mut groups = holders::groups_of(request, &holder, &SignIns::of(request).ok()?).to_vec();
     groups.retain(|group| !guarded.contains(group.as_str()));
     let roles = team.roles_of(&holder.name, &groups);

@@ -19,7 +19,7 @@ use super::authorize::{Refused, annotation};
 use super::holders;
 use crate::lifetimes;
 use crate::metadata::whole_seconds;
-use crate::requests::Snapshot;
+use crate::requests::RequestIndex;
 
 /// The timeout of a team that sets none, on a platform with strict defaults.
 const DEFAULT_SIGN_IN_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
@@ -80,7 +80,7 @@ impl SignIns {
 
 /// Returns the annotations that record a sign-in in a request, or `None` if its record needs no change.
 pub fn decide_sign_in(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     request: &AccessRequest,
     visitor: Visitor<'_>,
     now: Timestamp,
@@ -93,7 +93,7 @@ pub fn decide_sign_in(
     let previous = sign_ins.0.get(visitor.name);
     let is_included = holder.includes(visitor.name, visitor.groups);
     let current = if holder.kind == SubjectKind::User {
-        SignIn { at: whole_seconds(now), groups: relevant_groups(snapshot, request, visitor) }
+        SignIn { at: whole_seconds(now), groups: relevant_groups(index, request, visitor) }
     } else {
         // A group's record lists only the people who have asked for a token of this access.
         let joins = is_included && visitor.wants_token;
@@ -104,7 +104,7 @@ pub fn decide_sign_in(
         let at = if is_included { whole_seconds(now) } else { Timestamp::UNIX_EPOCH };
         SignIn { at, groups: Vec::new() }
     };
-    let interval = timeout(snapshot, request) / RECORDS_PER_TIMEOUT;
+    let interval = timeout(index, request) / RECORDS_PER_TIMEOUT;
     let is_recorded = previous.is_some_and(|previous| {
         previous.groups == current.groups && current.at.duration_since(previous.at).unsigned_abs() <= interval
     });
@@ -114,7 +114,7 @@ pub fn decide_sign_in(
     sign_ins.insert(visitor.name, current);
     let mut annotations = BTreeMap::from([(names::SIGN_INS, json!(sign_ins).to_string())]);
     // The mark is part of the same write, because the group could leave the team before a controller adds it.
-    if holders::is_member(snapshot, request, &holder, &sign_ins) {
+    if holders::is_member(index, request, &holder, &sign_ins) {
         annotations.insert(names::FOR_MEMBER, "true".to_owned());
     }
     Some(annotations)
@@ -131,14 +131,14 @@ pub fn known_groups(request: &AccessRequest, holder: &AccessSubject) -> Vec<Stri
 }
 
 /// Returns the value of the annotation that gives a logical cluster the standing of each user, if it needs one.
-pub fn account_users(snapshot: &Snapshot, request: &AccessRequest) -> Option<String> {
+pub fn account_users(index: &RequestIndex, request: &AccessRequest) -> Option<String> {
     if holders::holder_of(request)?.kind == SubjectKind::User {
-        return suspension_time(snapshot, request).map(|time| format!("{} *", time.as_second()));
+        return suspension_time(index, request).map(|time| format!("{} *", time.as_second()));
     }
-    let timeout = timeout(snapshot, request);
+    let timeout = timeout(index, request);
     let mut lines = Vec::new();
     for (user, sign_in) in SignIns::of(request).ok()?.0 {
-        let state = if holders::find_block(snapshot, request, &user).is_some() {
+        let state = if holders::find_block(index, request, &user).is_some() {
             BLOCKED.to_owned()
         } else if sign_in.at == Timestamp::UNIX_EPOCH {
             LEFT_GROUP.to_owned()
@@ -156,7 +156,7 @@ pub(super) fn exclusions(users: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Returns when the tokens of one person's access are suspended, unless they sign in before.
-pub(super) fn suspension_time(snapshot: &Snapshot, request: &AccessRequest) -> Option<Timestamp> {
+pub(super) fn suspension_time(index: &RequestIndex, request: &AccessRequest) -> Option<Timestamp> {
     let holder = holders::holder_of(request)?;
     // Other access can belong to a user with a client certificate, who never signs in.
     let needs_login = request.spec.subject.is_some() || holders::is_own_token(request);
@@ -167,7 +167,7 @@ pub(super) fn suspension_time(snapshot: &Snapshot, request: &AccessRequest) -> O
         Some(sign_in) => sign_in.at,
         None => request.metadata.creation_timestamp.as_ref()?.0,
     };
-    Some(after(last, timeout(snapshot, request)))
+    Some(after(last, timeout(index, request)))
 }
 
 /// The platform itself ends the logins of invited users and ServiceAccounts.
@@ -175,8 +175,8 @@ fn signs_in_at_issuer(user: &str) -> bool {
     team_of_invited(user).is_none() && !user.starts_with("system:")
 }
 
-fn timeout(snapshot: &Snapshot, request: &AccessRequest) -> Duration {
-    let team = snapshot.team_in(request.metadata.namespace.as_deref().unwrap_or_default());
+fn timeout(index: &RequestIndex, request: &AccessRequest) -> Duration {
+    let team = index.team_in(request.metadata.namespace.as_deref().unwrap_or_default());
     let configured = team.and_then(|team| lifetimes::parse(team.project.spec.sign_in_timeout.as_ref()?));
     configured.unwrap_or(DEFAULT_SIGN_IN_TIMEOUT)
 }
@@ -186,8 +186,8 @@ fn after(time: Timestamp, length: Duration) -> Timestamp {
 }
 
 /// The team must not learn a guest's other groups.
-fn relevant_groups(snapshot: &Snapshot, request: &AccessRequest, visitor: Visitor<'_>) -> Vec<String> {
-    let team = holders::team_of(snapshot, request);
+fn relevant_groups(index: &RequestIndex, request: &AccessRequest, visitor: Visitor<'_>) -> Vec<String> {
+    let team = holders::team_of(index, request);
     let requester = request.spec.requested_by.as_ref().filter(|requester| requester.username == visitor.name);
     let is_relevant = |group: &&String| {
         requester.is_some_and(|requester| requester.groups.contains(group))

@@ -16,7 +16,7 @@ use super::plan::{Change, RemoteState, TargetCluster};
 use super::remote_objects::{self, Subject, is_account, users_of};
 use super::sign_ins::exclusions;
 use crate::metadata::annotate;
-use crate::requests::Snapshot;
+use crate::requests::RequestIndex;
 use crate::write::{Kind, Write};
 
 /// Access that may be wider in its cluster than the AccessRequest now allows.
@@ -50,20 +50,20 @@ struct RemainingAccess {
 }
 
 /// Returns the revocation that an AccessRequest may need. It returns `None` for an unchanged grant, and for a new one.
-pub fn due_revocation(snapshot: &Snapshot, request: &AccessRequest, now: Timestamp) -> Option<DueRevocation> {
+pub fn due_revocation(index: &RequestIndex, request: &AccessRequest, now: Timestamp) -> Option<DueRevocation> {
     let cluster = active_cluster(request)?;
     if delegated_provider(request).is_some() {
         return None;
     }
-    let extent = extent(snapshot, request, &cluster, now)?;
+    let extent = extent(index, request, &cluster, now)?;
     Some(DueRevocation { cluster, uid: request.metadata.uid.clone()?, extent })
 }
 
-fn extent(snapshot: &Snapshot, request: &AccessRequest, cluster: &TargetCluster, now: Timestamp) -> Option<Extent> {
+fn extent(index: &RequestIndex, request: &AccessRequest, cluster: &TargetCluster, now: Timestamp) -> Option<Extent> {
     if request.metadata.deletion_timestamp.is_some() {
         return Some(Extent::Deleted);
     }
-    let allowed = match authorize(snapshot, request, now) {
+    let allowed = match authorize(index, request, now) {
         Ok(allowed) if allowed.target.uid == cluster.uid => allowed,
         Ok(_) | Err(_) => return Some(Extent::Refused),
     };

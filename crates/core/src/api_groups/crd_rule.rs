@@ -15,7 +15,7 @@ use serde_json::json;
 
 use super::claims::State;
 use super::{permission, webhook_rule};
-use crate::requests::Snapshot;
+use crate::requests::RequestIndex;
 
 /// The API group of CRDs.
 pub const CRD_GROUP: &str = "apiextensions.k8s.io";
@@ -79,16 +79,16 @@ impl TenantWrite<'_> {
 
 impl GroupOwners {
     /// Returns the current and former owners on a shared Cluster.
-    pub fn of(snapshot: &Snapshot, cluster: &Cluster) -> Self {
+    pub fn of(index: &RequestIndex, cluster: &Cluster) -> Self {
         // With damaged claims, no tenant gets the exceptions of an owner. Their requests report the damage.
-        let Ok(claims) = snapshot.claims(cluster) else {
+        let Ok(claims) = index.claims(cluster) else {
             let claimants = cluster.spec.tenants.iter().map(|tenant| tenant.prefix.clone()).collect();
             return GroupOwners { groups: BTreeMap::new(), claimants };
         };
         let owned = claims.0.iter().filter(|(_, claim)| claim.state == State::Owned);
         let owners = owned.map(|(group, claim)| {
             let is_active = claim.tenant(cluster).is_some_and(|tenant| !tenant.released);
-            let reach = match permission(snapshot, &cluster.spec.purposes, group) {
+            let reach = match permission(index, &cluster.spec.purposes, group) {
                 Ok(None) if is_active => Reach::All,
                 Ok(Some(_)) if is_active => Reach::Own,
                 _ => Reach::None,

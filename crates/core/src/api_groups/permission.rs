@@ -4,7 +4,7 @@ use allotment_api::reasons::ApiGroupReason;
 use allotment_machinery::names::dns1123_subdomain;
 
 use super::Obstacle;
-use crate::requests::Snapshot;
+use crate::requests::RequestIndex;
 
 /// The groups of Kubernetes, and those that the platform serves or acts on. Their subdomains are reserved too.
 const RESERVED: [&str; 8] = [
@@ -34,7 +34,7 @@ pub fn is_pattern(text: &str) -> bool {
 
 /// Checks that all Purposes permit the group. Returns a Purpose that limits its owner to its own namespaces, if any.
 pub(crate) fn permission<'a>(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     purposes: &'a [String],
     group: &str,
 ) -> Result<Option<&'a str>, Obstacle> {
@@ -47,7 +47,7 @@ pub(crate) fn permission<'a>(
     }
     let mut limited_by = None;
     for name in purposes {
-        let rules = snapshot.purpose(name).into_iter().flat_map(|purpose| &purpose.tenant_api_groups);
+        let rules = index.purpose(name).into_iter().flat_map(|purpose| &purpose.tenant_api_groups);
         match rules.filter(|rule| matches(&rule.group, group)).map(|rule| rule.all_namespaces).max() {
             Some(true) => {}
             Some(false) => limited_by = limited_by.or(Some(name.as_str())),

@@ -14,7 +14,7 @@ use super::webhook_rule::{WEBHOOK_RESOURCES, webhook_configuration_name, webhook
 use super::{CRD_GROUP, CRD_RESOURCE, Obstacle, permission};
 use crate::access::is_accessed_by_provider;
 use crate::conditions::build;
-use crate::requests::{Snapshot, tenant_of};
+use crate::requests::{RequestIndex, tenant_of};
 use crate::write::{ObjectKey, Write};
 
 /// The groups that a tenant asks for or has claimed. Each has an obstacle, or else the result of [`permission`].
@@ -23,15 +23,15 @@ pub(crate) struct Holdings<'a>(Vec<(String, Result<Option<&'a str>, Obstacle>)>)
 
 impl<'a> Holdings<'a> {
     /// Returns the holdings of the tenant with this prefix. Access without a prefix has none.
-    pub(crate) fn of_prefix(snapshot: &Snapshot, cluster: &'a Cluster, prefix: &str) -> Self {
+    pub(crate) fn of_prefix(index: &RequestIndex, cluster: &'a Cluster, prefix: &str) -> Self {
         let tenant = cluster.spec.tenants.iter().find(|tenant| !prefix.is_empty() && tenant.prefix == prefix);
-        let request = tenant.and_then(|tenant| snapshot.request(&ObjectKey::new(&tenant.namespace, &tenant.name)));
+        let request = tenant.and_then(|tenant| index.request(&ObjectKey::new(&tenant.namespace, &tenant.name)));
         let Some((tenant, request)) = tenant.zip(request) else { return Holdings::default() };
-        Holdings::of(snapshot, cluster, tenant, &request.spec.api_groups)
+        Holdings::of(index, cluster, tenant, &request.spec.api_groups)
     }
 
-    fn of(snapshot: &Snapshot, cluster: &'a Cluster, tenant: &Tenant, requested: &[String]) -> Self {
-        let claims = match snapshot.claims(cluster) {
+    fn of(index: &RequestIndex, cluster: &'a Cluster, tenant: &Tenant, requested: &[String]) -> Self {
+        let claims = match index.claims(cluster) {
             Ok(claims) => claims,
             Err(damage) => {
                 let obstacle = (Reason::StateDamaged, damage.to_string());
@@ -40,12 +40,12 @@ impl<'a> Holdings<'a> {
         };
         let groups: BTreeSet<&String> = requested.iter().chain(claims.groups_of(tenant)).collect();
         let standing = |group: &String| {
-            if is_accessed_by_provider(snapshot, cluster) {
+            if is_accessed_by_provider(index, cluster) {
                 let message = "the Cluster's provider manages access, so its tenants cannot own API groups; request a \
                                dedicated cluster";
                 return Err((Reason::APIGroupsNotSupported, message.to_owned()));
             }
-            let limited_by = permission(snapshot, &cluster.spec.purposes, group)?;
+            let limited_by = permission(index, &cluster.spec.purposes, group)?;
             let verifying =
                 || (Reason::Verifying, format!("checking that the cluster has no CRDs in API group {group:?}"));
             match claims.0.get(group).filter(|claim| claim.is_of(tenant)).map(|claim| claim.state) {
@@ -126,16 +126,16 @@ impl<'a> Holdings<'a> {
 }
 
 /// Returns why a new tenant could not claim all of these groups on a shared Cluster.
-pub(crate) fn placement_obstacle(snapshot: &Snapshot, cluster: &Cluster, groups: &[String]) -> Option<Obstacle> {
+pub(crate) fn placement_obstacle(index: &RequestIndex, cluster: &Cluster, groups: &[String]) -> Option<Obstacle> {
     if groups.is_empty() || cluster.spec.dedicated != Some(false) {
         return None;
     }
-    let mut claims = match snapshot.claims(cluster) {
+    let mut claims = match index.claims(cluster) {
         Ok(claims) => Claims::clone(&claims),
         Err(damage) => return Some((Reason::StateDamaged, damage.to_string())),
     };
     groups.iter().find_map(|group| {
-        let denied = permission(snapshot, &cluster.spec.purposes, group).err();
+        let denied = permission(index, &cluster.spec.purposes, group).err();
         let obstacle = denied.or_else(|| claims.obstacle(cluster, group, 0));
         claims.add(group, &Tenant::default());
         obstacle
@@ -144,35 +144,40 @@ pub(crate) fn placement_obstacle(snapshot: &Snapshot, cluster: &Cluster, groups:
 
 /// Returns the new value of the Cluster's annotation, if a request that joins it as `tenant` claims any group.
 pub(crate) fn initial_claims(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     request: &ClusterRequest,
     cluster: &Cluster,
     tenant: &Tenant,
 ) -> Option<String> {
-    desired_claims(snapshot, request, cluster, tenant)?.encode()
+    desired_claims(index, request, cluster, tenant)?.encode()
 }
 
 /// Returns the write that applies a change of a granted request's `spec.apiGroups`.
-pub(crate) fn claim_requested(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> Option<Write> {
+pub(crate) fn claim_requested(index: &RequestIndex, request: &ClusterRequest, cluster: &Cluster) -> Option<Write> {
     let tenant = tenant_of(cluster, request.metadata.uid.as_deref()?)?;
-    Some(desired_claims(snapshot, request, cluster, tenant)?.write(cluster))
+    Some(desired_claims(index, request, cluster, tenant)?.write(cluster))
 }
 
 /// Returns the claims if they must change. An owned group stays when the request no longer lists it, because it may
 /// have CRDs.
-fn desired_claims(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster, tenant: &Tenant) -> Option<Claims> {
+fn desired_claims(
+    index: &RequestIndex,
+    request: &ClusterRequest,
+    cluster: &Cluster,
+    tenant: &Tenant,
+) -> Option<Claims> {
     let requested = &request.spec.api_groups;
-    if tenant.prefix.is_empty() || is_accessed_by_provider(snapshot, cluster) {
+    if tenant.prefix.is_empty() || is_accessed_by_provider(index, cluster) {
         return None;
     }
     // A write would replace the claims of the other tenants.
-    let stored = snapshot.claims(cluster).ok()?;
+    let stored = index.claims(cluster).ok()?;
     if requested.is_empty() && stored.groups_of(tenant).next().is_none() {
         return None;
     }
     let mut claims = Claims::clone(&stored);
     claims.0.retain(|group, claim| !claim.is_of(tenant) || claim.state == State::Owned || requested.contains(group));
-    for group in requested.iter().filter(|group| permission(snapshot, &cluster.spec.purposes, group).is_ok()) {
+    for group in requested.iter().filter(|group| permission(index, &cluster.spec.purposes, group).is_ok()) {
         if claims.obstacle(cluster, group, claims.groups_of(tenant).count()).is_none() {
             claims.add(group, tenant);
         }
@@ -182,7 +187,7 @@ fn desired_claims(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Clust
 
 /// Returns the `APIGroupsOwned` condition of a granted request, if it asks for a group or has one.
 pub(crate) fn condition(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     request: &ClusterRequest,
     cluster: &Cluster,
     now: Timestamp,
@@ -194,10 +199,10 @@ pub(crate) fn condition(
         Some(build(type_, Some(is_owned), reason.as_str(), message, old, request.metadata.generation, now))
     };
     // A tenant keeps a group that it no longer lists, so the damage can concern any tenant.
-    if let Err(damage) = snapshot.claims(cluster) {
+    if let Err(damage) = index.claims(cluster) {
         return report(false, Reason::StateDamaged, &damage.to_string());
     }
-    let Holdings(groups) = Holdings::of(snapshot, cluster, tenant, &request.spec.api_groups);
+    let Holdings(groups) = Holdings::of(index, cluster, tenant, &request.spec.api_groups);
     if groups.is_empty() {
         return None;
     }

@@ -14,7 +14,7 @@ use super::flow_control;
 use super::webhook_rule::NAME_SUFFIX;
 use crate::access::asks_for_webhooks;
 use crate::metadata::whole_seconds;
-use crate::requests::Snapshot;
+use crate::requests::RequestIndex;
 use crate::write::ObjectKey;
 
 /// The annotation of a webhook configuration that says when and why the platform last removed its webhooks.
@@ -47,16 +47,16 @@ pub struct WebhookRemoval {
 
 impl WebhookOwners {
     /// Returns the state of a shared Cluster. With damaged claims, it ends no webhook.
-    pub fn of(snapshot: &Snapshot, cluster: &Cluster) -> Self {
-        if snapshot.claims(cluster).is_err() {
+    pub fn of(index: &RequestIndex, cluster: &Cluster) -> Self {
+        if index.claims(cluster).is_err() {
             return WebhookOwners::default();
         }
-        let groups = GroupOwners::of(snapshot, cluster);
+        let groups = GroupOwners::of(index, cluster);
         let mut tenants = BTreeMap::new();
         for tenant in &cluster.spec.tenants {
             // The objects with an unverified prefix may not be the tenant's.
             if !tenant.unseen && groups.claimants.contains(&tenant.prefix) {
-                tenants.insert(tenant.prefix.clone(), standing(snapshot, tenant));
+                tenants.insert(tenant.prefix.clone(), standing(index, tenant));
             }
         }
         WebhookOwners { groups, tenants }
@@ -108,13 +108,13 @@ fn annotation_bytes(object: &Value) -> usize {
     annotations.map(|(key, value)| key.len() + value.as_str().map_or(0, str::len)).sum()
 }
 
-fn standing(snapshot: &Snapshot, tenant: &Tenant) -> Standing {
+fn standing(index: &RequestIndex, tenant: &Tenant) -> Standing {
     if tenant.released {
         return Standing::Released;
     }
     let request = ObjectKey::new(&tenant.namespace, &tenant.name);
-    let keys = snapshot.access_to_request.get(&request).into_iter().flatten();
-    let mut requests = keys.filter_map(|key| snapshot.access.get(key));
+    let keys = index.access_to_request.get(&request).into_iter().flatten();
+    let mut requests = keys.filter_map(|key| index.access.get(key));
     if requests.any(|access| !has_ended(access) && asks_for_webhooks(access, &tenant.prefix)) {
         Standing::HasAccess
     } else {

@@ -19,14 +19,14 @@ use crate::agent::hosting_cluster;
 use crate::controlplanes::SecretKind;
 use crate::metadata::{MOVED_FROM, annotation, has_finalizer};
 use crate::providers::gardener::{WORKERLESS_SUFFIX, shoot_name};
-use crate::requests::Snapshot;
+use crate::requests::RequestIndex;
 use crate::write::ObjectKey;
 pub use item::{Item, blocked_message, describe};
 
 /// The Secrets of a control plane that cannot be issued again.
 const KEYS: [SecretKind; 4] = [SecretKind::Ca, SecretKind::ProxyCa, SecretKind::EtcdCa, SecretKind::ServiceAccount];
 
-/// The links that no other index of the snapshot has.
+/// The links that the other indexes lack.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Links {
     /// Each host's ClusterProvider, and its Cluster or Secret.
@@ -42,7 +42,7 @@ pub(crate) struct Links {
     uid_hash: Option<fn(&str) -> String>,
 }
 
-impl Snapshot {
+impl RequestIndex {
     /// Sets the hash of a Cluster's UID from which providers derive names.
     pub fn with_uid_hash(mut self, uid_hash: fn(&str) -> String) -> Self {
         self.links.uid_hash = Some(uid_hash);

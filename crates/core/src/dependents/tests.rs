@@ -18,18 +18,18 @@ fn config(provider: &str, name: &str) -> Item {
     Item::Config { provider: provider.to_owned(), name: name.to_owned() }
 }
 
-fn edit(snapshot: &mut Snapshot, name: &str, change: impl FnOnce(&mut Value)) {
-    let mut cluster = json!(snapshot.cluster(&key(name)));
+fn edit(index: &mut RequestIndex, name: &str, change: impl FnOnce(&mut Value)) {
+    let mut cluster = json!(index.cluster(&key(name)));
     change(&mut cluster);
-    snapshot.apply(Object::Cluster(Arc::new(from_value(cluster).unwrap())));
+    index.apply(Object::Cluster(Arc::new(from_value(cluster).unwrap())));
 }
 
-fn link_host(snapshot: &mut Snapshot, host: &Value) {
-    snapshot.link_host("pool", Some(&from_value(json!({"providerRef": "virtual", "host": host})).unwrap()));
+fn link_host(index: &mut RequestIndex, host: &Value) {
+    index.link_host("pool", Some(&from_value(json!({"providerRef": "virtual", "host": host})).unwrap()));
 }
 
-fn landscape() -> Snapshot {
-    let mut snapshot = Snapshot::new().with_uid_hash(|uid| uid.repeat(8));
+fn landscape() -> RequestIndex {
+    let mut index = RequestIndex::new().with_uid_hash(|uid| uid.repeat(8));
     for (id, provider, profile) in
         [("team/dev", "virtual", "pool"), ("ops/real", "gardener", "eu-workerless"), ("infra/base", "existing", "lab")]
     {
@@ -38,16 +38,16 @@ fn landscape() -> Snapshot {
             "metadata": {"namespace": namespace, "name": name, "uid": name, "finalizers": [CLUSTER_FINALIZER]},
             "spec": {"clusterProviderRef": {"name": provider, "profile": profile}, "dedicated": true,
                 "deletionPolicy": "WhenIdle"}});
-        edit(&mut snapshot, id, |cluster| *cluster = object);
+        edit(&mut index, id, |cluster| *cluster = object);
     }
-    link_host(&mut snapshot, &json!({"clusterRef": {"namespace": "ops", "name": "real"}}));
-    snapshot.link_config(config("gardener", "eu"), Some(Item::Namespace("garden-eu".into())));
-    snapshot.link_config(config("existing", "lab"), Some(Item::Secret(key("allot-planes/lab"))));
-    snapshot.set_shoot(&shoot_in("garden-eu"), Some(vec!["vault".into()]));
+    link_host(&mut index, &json!({"clusterRef": {"namespace": "ops", "name": "real"}}));
+    index.link_config(config("gardener", "eu"), Some(Item::Namespace("garden-eu".into())));
+    index.link_config(config("existing", "lab"), Some(Item::Secret(key("allot-planes/lab"))));
+    index.set_shoot(&shoot_in("garden-eu"), Some(vec!["vault".into()]));
     let seed = json!({"metadata": {"name": "vault"},
         "spec": {"clusterRef": {"namespace": "infra", "name": "base"}, "provider": {"type": "t", "region": "r"}}});
-    snapshot.update_placement(|policy| policy.set_seed("vault", Some(Arc::new(from_value(seed).unwrap()))));
-    snapshot
+    index.update_placement(|policy| policy.set_seed("vault", Some(Arc::new(from_value(seed).unwrap()))));
+    index
 }
 
 fn shoot_in(namespace: &str) -> ObjectKey {
@@ -55,13 +55,13 @@ fn shoot_in(namespace: &str) -> ObjectKey {
 }
 
 #[track_caller]
-fn check(snapshot: &Snapshot, subject: Item, expected: &str) {
-    assert_eq!(describe(&snapshot.dependents(&subject), |it| it.namespace() != "garden-eu"), expected, "{subject}");
+fn check(index: &RequestIndex, subject: Item, expected: &str) {
+    assert_eq!(describe(&index.dependents(&subject), |it| it.namespace() != "garden-eu"), expected, "{subject}");
 }
 
 #[test]
 fn follows_the_whole_chain() {
-    let snapshot = landscape();
+    let index = landscape();
     for (subject, expected) in [
         (Item::Host("pool".into()), "Cluster team/dev"),
         (Item::Cluster(key("ops/real")), "Cluster team/dev"),
@@ -81,55 +81,55 @@ fn follows_the_whole_chain() {
         (Item::Cluster(key("team/dev")), ""),
         (Item::Namespace("team".into()), ""),
     ] {
-        check(&snapshot, subject, expected);
+        check(&index, subject, expected);
     }
 }
 
 #[test]
 fn live_tenants_outside_the_project_depend_on_its_shoot() {
-    let mut snapshot = landscape();
-    snapshot.link_host("pool", None);
+    let mut index = landscape();
+    index.link_host("pool", None);
     let tenants = [("blog", false), ("former", true), ("garden-eu", false)]
         .map(|(team, released)| json!({"requestUID": team, "namespace": team, "name": "sh", "released": released}));
-    edit(&mut snapshot, "ops/real", |it| it["spec"]["tenants"] = json!(tenants));
-    check(&snapshot, Item::Shoot(shoot_in("garden-imitator")), "");
-    check(&snapshot, Item::Shoot(key("garden-eu/other")), "");
-    check(&snapshot, Item::Provider("gardener".into()), "");
+    edit(&mut index, "ops/real", |it| it["spec"]["tenants"] = json!(tenants));
+    check(&index, Item::Shoot(shoot_in("garden-imitator")), "");
+    check(&index, Item::Shoot(key("garden-eu/other")), "");
+    check(&index, Item::Provider("gardener".into()), "");
     for (field, value, expected) in [
         ("deletionTimestamp", json!("1970-01-01T00:00:00Z"), "ClusterRequest blog/sh"),
         ("finalizers", json!(["provider"]), ""),
     ] {
-        edit(&mut snapshot, "ops/real", |it| it["metadata"][field] = value);
-        check(&snapshot, Item::Shoot(shoot_in("garden-eu")), expected);
-        check(&snapshot, Item::Namespace("garden-eu".into()), expected);
+        edit(&mut index, "ops/real", |it| it["metadata"][field] = value);
+        check(&index, Item::Shoot(shoot_in("garden-eu")), expected);
+        check(&index, Item::Namespace("garden-eu".into()), expected);
     }
 }
 
 #[test]
 fn chain_ends_at_a_cycle_and_at_a_cluster_that_was_given_up() {
-    let mut snapshot = landscape();
-    edit(&mut snapshot, "ops/real", |it| it["metadata"]["deletionTimestamp"] = json!("1970-01-01T00:00:00Z"));
-    check(&snapshot, Item::PartOf(key("ops/real")), "Cluster team/dev");
-    edit(&mut snapshot, "ops/real", |it| it["metadata"]["finalizers"] = json!(["provider"]));
-    check(&snapshot, Item::PartOf(key("ops/real")), "");
-    link_host(&mut snapshot, &json!({"clusterRef": {"namespace": "team", "name": "dev"}}));
-    check(&snapshot, Item::Cluster(key("team/dev")), "");
-    check(&snapshot, Item::Namespace("ops".into()), "");
+    let mut index = landscape();
+    edit(&mut index, "ops/real", |it| it["metadata"]["deletionTimestamp"] = json!("1970-01-01T00:00:00Z"));
+    check(&index, Item::PartOf(key("ops/real")), "Cluster team/dev");
+    edit(&mut index, "ops/real", |it| it["metadata"]["finalizers"] = json!(["provider"]));
+    check(&index, Item::PartOf(key("ops/real")), "");
+    link_host(&mut index, &json!({"clusterRef": {"namespace": "team", "name": "dev"}}));
+    check(&index, Item::Cluster(key("team/dev")), "");
+    check(&index, Item::Namespace("ops".into()), "");
 }
 
 #[test]
 fn hosting_cluster_is_not_idle_and_its_status_names_no_other_team() {
-    let mut snapshot = landscape();
-    let decide = |snapshot: &Snapshot| decide_cluster(snapshot, &key("ops/real"), Timestamp::UNIX_EPOCH);
-    assert!(matches!(decide(&snapshot), ClusterPlan::WriteStatus(_)));
-    let mut empty = snapshot.clone();
+    let mut index = landscape();
+    let decide = |index: &RequestIndex| decide_cluster(index, &key("ops/real"), Timestamp::UNIX_EPOCH);
+    assert!(matches!(decide(&index), ClusterPlan::WriteStatus(_)));
+    let mut empty = index.clone();
     empty.delete(ObjectKind::Cluster, &key("team/dev"));
     assert!(matches!(decide(&empty), ClusterPlan::MarkIdle(_)));
 
-    edit(&mut snapshot, "ops/real", |it| it["metadata"]["deletionTimestamp"] = json!("1970-01-01T00:00:00Z"));
-    assert!(matches!(decide(&snapshot), ClusterPlan::WriteStatus(_)));
-    edit(&mut snapshot, "ops/real", |it| it["metadata"]["annotations"] = json!({FORCE_DELETE: "true"}));
-    let ClusterPlan::RemoveFinalizer { told: Some(event), .. } = decide(&snapshot) else { panic!("not forced") };
+    edit(&mut index, "ops/real", |it| it["metadata"]["deletionTimestamp"] = json!("1970-01-01T00:00:00Z"));
+    assert!(matches!(decide(&index), ClusterPlan::WriteStatus(_)));
+    edit(&mut index, "ops/real", |it| it["metadata"]["annotations"] = json!({FORCE_DELETE: "true"}));
+    let ClusterPlan::RemoveFinalizer { told: Some(event), .. } = decide(&index) else { panic!("not forced") };
     assert!(event.contains("in use by 1 dependent;"), "{event}");
 
     edit(&mut empty, "ops/real", |it| it["metadata"]["annotations"] = json!({STORES_LANDSCAPE: "true"}));

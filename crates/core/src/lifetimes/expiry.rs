@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::lifetimes::{self, EXPIRED, age, deadline, format, has_expired, parse};
 use crate::metadata::{annotate, annotation, whole_seconds};
-use crate::requests::Snapshot;
+use crate::requests::RequestIndex;
 use crate::write::{Body, Kind, ObjectKey, Write, preconditions};
 
 /// The end of the expiry Event's message if the lifetime comes from a backup. The CLI repeats it.
@@ -65,7 +65,7 @@ pub enum ExpiryPlan {
 
 /// Decides the next step for a request that is not terminating. `watched` is the monotonic time since `countdown` began.
 pub fn decide_expiry(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     request: &ClusterRequest,
     countdown: &mut Countdown,
     watched: Duration,
@@ -73,10 +73,10 @@ pub fn decide_expiry(
 ) -> ExpiryPlan {
     let metadata = &request.metadata;
     if has_expired(metadata) {
-        return ExpiryPlan::Delete(deletions(snapshot, metadata));
+        return ExpiryPlan::Delete(deletions(index, metadata));
     }
     if lifetimes::of(request).is_some_and(|lifetime| lifetime != *countdown.initial_lifetime.get_or_insert(lifetime))
-        && let Some(confirmation) = snapshot.confirmation(metadata)
+        && let Some(confirmation) = index.confirmation(metadata)
     {
         return ExpiryPlan::Write(annotate(Kind::ClusterRequest, metadata, &[confirmation].into()));
     }
@@ -133,16 +133,16 @@ fn first_age(request: &ClusterRequest, now: Timestamp) -> Duration {
 }
 
 /// Returns the deletions of an expired request. An AccessRequest of another namespace counts only if it is in effect.
-fn deletions(snapshot: &Snapshot, request: &ObjectMeta) -> Vec<Write> {
+fn deletions(index: &RequestIndex, request: &ObjectMeta) -> Vec<Write> {
     let delete = |kind, metadata: &ObjectMeta| Write::Delete {
         kind,
         key: ObjectKey::of(metadata),
         uid: metadata.uid.clone().unwrap_or_default(),
         resource_version: metadata.resource_version.clone().filter(|_| kind == Kind::AccessRequest),
     };
-    let referrers = snapshot.access_to_request.get(&ObjectKey::of(request)).into_iter().flatten();
+    let referrers = index.access_to_request.get(&ObjectKey::of(request)).into_iter().flatten();
     referrers
-        .filter_map(|key| Some(&snapshot.access.get(key)?.metadata))
+        .filter_map(|key| Some(&index.access.get(key)?.metadata))
         .filter(|access| access.deletion_timestamp.is_none())
         .filter(|access| access.namespace == request.namespace || annotation(access, LIVE_IN).is_some())
         .map(|access| delete(Kind::AccessRequest, access))
@@ -165,7 +165,7 @@ mod tests {
     struct Fixture {
         request: Value,
         countdown: Countdown,
-        snapshot: Snapshot,
+        index: RequestIndex,
     }
 
     impl Fixture {
@@ -174,14 +174,14 @@ mod tests {
                 "creationTimestamp": "1970-01-01T00:00:00Z"});
             let request = json!({"metadata": metadata, "spec": {"purposes": ["mcp"], "lifetime": "1000s"},
                 "status": {"expiresAt": "1970-01-01T00:16:40Z"}});
-            Fixture { request, countdown: Countdown::default(), snapshot: Snapshot::new() }
+            Fixture { request, countdown: Countdown::default(), index: RequestIndex::new() }
         }
 
         /// Applies the plans at the given monotonic and wall time, and lists them.
         fn at(&mut self, watched: u64, now: i64) -> String {
             let request = serde_json::from_value::<ClusterRequest>(self.request.clone()).unwrap();
             let (elapsed, time) = (Duration::from_secs(watched), Timestamp::from_second(now).unwrap());
-            match decide_expiry(&self.snapshot, &request, &mut self.countdown, elapsed, time) {
+            match decide_expiry(&self.index, &request, &mut self.countdown, elapsed, time) {
                 ExpiryPlan::Wait(delay) => delay.map_or("idle".to_owned(), |delay| format!("wait {}", delay.as_secs())),
                 ExpiryPlan::Warn(announced) => {
                     assert!(announced >= time, "{announced} has passed");
@@ -211,7 +211,7 @@ mod tests {
         {
             let access = json!({"metadata": {"namespace": namespace, "name": name, "annotations": annotations},
                 "spec": {"requestRef": {"namespace": "team", "name": "a"}}});
-            fixture.snapshot.apply(Object::Access(Arc::new(serde_json::from_value(access).unwrap())));
+            fixture.index.apply(Object::Access(Arc::new(serde_json::from_value(access).unwrap())));
         }
         assert_eq!(fixture.at(0, 0), "wait 100");
         assert_eq!(fixture.at(750, 750), "write, warn, wait 100");
@@ -224,11 +224,11 @@ mod tests {
     fn only_a_change_since_the_last_restore_confirms_a_lifetime() {
         let mut fixture = Fixture::new();
         let is_unconfirmed = |fixture: &Fixture| {
-            fixture.snapshot.is_unconfirmed(&serde_json::from_value(fixture.request["metadata"].clone()).unwrap())
+            fixture.index.is_unconfirmed(&serde_json::from_value(fixture.request["metadata"].clone()).unwrap())
         };
         for (restore, lifetime) in [(100, "2000s"), (200, "3000s")] {
             fixture.countdown = Countdown::default();
-            fixture.snapshot.set_restored_at(Timestamp::from_second(restore).ok());
+            fixture.index.set_restored_at(Timestamp::from_second(restore).ok());
             fixture.at(1, restore);
             assert!(is_unconfirmed(&fixture));
             fixture.request["spec"]["lifetime"] = json!(lifetime);

@@ -11,10 +11,10 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::binding::Binding;
 use super::forecast::{Destination, feasible_destination};
+use super::index::{BatchQueue, PlannedCluster, RequestIndex};
 use super::plan::Plan;
 use super::queue::QueueOrder;
 use super::request::{adopt, decide_placed, patch_tenants, prefix_for, tenant};
-use super::snapshot::{BatchQueue, PlannedCluster, Snapshot};
 use crate::metadata::{annotation, has_finalizer};
 use crate::write::{ObjectKey, Write};
 use allotment_api::names;
@@ -77,42 +77,42 @@ struct SharedPlacement {
 
 /// Returns the next scheduling writes for these requests. The result is empty if none needs scheduling.
 ///
-/// The snapshot is modified during the call and restored before it returns. See
+/// The index is modified during the call and restored before it returns. See
 /// [`decide_request`](super::decide_request) for `proposals`.
 pub fn schedule_batch(
-    snapshot: &mut Snapshot,
+    index: &mut RequestIndex,
     requests: impl IntoIterator<Item = ObjectKey>,
     now: Timestamp,
     proposals: &mut dyn Iterator<Item = String>,
 ) -> Vec<Step> {
-    let requests = requests.into_iter().filter_map(|key| snapshot.queue_order(&key)).collect();
-    schedule(snapshot, BatchQueue::new(requests, &mut std::iter::empty(), None), now, proposals)
+    let requests = requests.into_iter().filter_map(|key| index.queue_order(&key)).collect();
+    schedule(index, BatchQueue::new(requests, &mut std::iter::empty(), None), now, proposals)
 }
 
 /// Works like [`schedule_batch`], but also schedules the waiting requests that precede one of `requests` and are not
-/// `excluded`. Call [`Snapshot::take_dirty`] after each change, because it finds the waiting requests that may fit.
+/// `excluded`. Call [`RequestIndex::take_dirty`] after each change, because it finds the waiting requests that may fit.
 ///
 /// `queued` yields more requests, in order. The batch reads only as many as it takes.
 pub fn schedule_with_waiting(
-    snapshot: &mut Snapshot,
+    index: &mut RequestIndex,
     requests: Vec<QueueOrder>,
     queued: &mut dyn Iterator<Item = QueueOrder>,
     excluded: &BTreeSet<ObjectKey>,
     now: Timestamp,
     proposals: &mut dyn Iterator<Item = String>,
 ) -> Vec<Step> {
-    schedule(snapshot, BatchQueue::new(requests, queued, Some(excluded)), now, proposals)
+    schedule(index, BatchQueue::new(requests, queued, Some(excluded)), now, proposals)
 }
 
 /// Returns whether a request is unbound, and can join a Cluster or get a new one. It plans no write, so it is cheaper
 /// than [`decide_request`](super::decide_request).
-pub fn is_schedulable(snapshot: &Snapshot, key: &ObjectKey, now: Timestamp) -> bool {
-    let destination = snapshot.request(key).and_then(|request| unbound_destination(snapshot, request, now));
+pub fn is_schedulable(index: &RequestIndex, key: &ObjectKey, now: Timestamp) -> bool {
+    let destination = index.request(key).and_then(|request| unbound_destination(index, request, now));
     matches!(destination, Some(Destination::Existing { .. } | Destination::New { .. }))
 }
 
 fn schedule(
-    snapshot: &mut Snapshot,
+    index: &mut RequestIndex,
     mut queue: BatchQueue<'_>,
     now: Timestamp,
     proposals: &mut dyn Iterator<Item = String>,
@@ -121,29 +121,29 @@ fn schedule(
     // Per Cluster: the original tenant count and the requests that join. `None` is a request without a finalizer.
     let mut joined: BTreeMap<ObjectKey, (usize, Vec<Option<ObjectKey>>)> = BTreeMap::new();
     let mut created = Vec::new();
-    while let Some(request) = queue.pop(snapshot) {
-        let is_placed = match classify(snapshot, &request, now, proposals) {
+    while let Some(request) = queue.pop(index) {
+        let is_placed = match classify(index, &request, now, proposals) {
             Batchability::Batched(placement) => {
                 let finalizer_present = placement.add_finalizer.is_none();
                 steps.extend(placement.add_finalizer.map(|write| Step::TakeOver { request: request.clone(), write }));
-                let old_count = snapshot.assume(&placement.cluster, placement.tenant);
+                let old_count = index.assume(&placement.cluster, placement.tenant);
                 let (_, joins) = joined.entry(placement.cluster).or_insert_with(|| (old_count, Vec::new()));
                 joins.push(finalizer_present.then_some(request));
                 true
             }
             Batchability::Dedicated(..) if created.len() == MAX_NEW_CLUSTERS => break,
             Batchability::Dedicated(destination, cluster) => {
-                steps.push(match decide_placed(snapshot, &request, *destination, now, proposals) {
+                steps.push(match decide_placed(index, &request, *destination, now, proposals) {
                     Plan::RecordClusterName(write) => Step::TakeOver { request, write },
                     Plan::CreateCluster { write, .. } => Step::TakeRoom { requests: vec![request], write },
                     _ => continue,
                 });
-                snapshot.count_planned(&cluster, true);
+                index.count_planned(&cluster, true);
                 created.push(cluster);
                 true
             }
             Batchability::Individual(destination) => {
-                let plan = decide_placed(snapshot, &request, *destination, now, proposals);
+                let plan = decide_placed(index, &request, *destination, now, proposals);
                 if plan.is_scheduling() {
                     if steps.is_empty() && joined.is_empty() {
                         steps.extend(plan.write().map(|write| Step::Alone { request, write: write.clone() }));
@@ -154,13 +154,13 @@ fn schedule(
             }
             Batchability::NotSchedulable => false,
         };
-        queue.record(snapshot, is_placed);
+        queue.record(index, is_placed);
     }
     for cluster in &created {
-        snapshot.count_planned(cluster, false);
+        index.count_planned(cluster, false);
     }
     for (key, (old_count, joins)) in joined {
-        let Some(cluster) = snapshot.cluster(&key) else { continue };
+        let Some(cluster) = index.cluster(&key) else { continue };
         let (old, new) = cluster.spec.tenants.split_at(old_count);
         let added = new.iter().zip(&joins).filter(|(_, joins)| joins.is_some()).map(|(tenant, _)| tenant);
         let tenants: Vec<&Tenant> = old.iter().chain(added).collect();
@@ -168,7 +168,7 @@ fn schedule(
             let write = patch_tenants(&cluster.metadata, &tenants, None);
             steps.push(Step::TakeRoom { requests: joins.into_iter().flatten().collect(), write });
         }
-        snapshot.forget_assumed(&key, old_count);
+        index.forget_assumed(&key, old_count);
     }
     steps
 }
@@ -187,23 +187,23 @@ enum Batchability {
 
 /// Computes a request's destination and whether it can be batched.
 fn classify(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     key: &ObjectKey,
     now: Timestamp,
     proposals: &mut dyn Iterator<Item = String>,
 ) -> Batchability {
-    let Some(request) = snapshot.requests.get(key) else { return Batchability::NotSchedulable };
+    let Some(request) = index.requests.get(key) else { return Batchability::NotSchedulable };
     let Some(uid) = request.metadata.uid.as_deref() else { return Batchability::NotSchedulable };
-    let Some(destination) = unbound_destination(snapshot, request, now) else { return Batchability::NotSchedulable };
+    let Some(destination) = unbound_destination(index, request, now) else { return Batchability::NotSchedulable };
     let joins = match &destination {
-        Destination::Existing { cluster, requirements } => snapshot
+        Destination::Existing { cluster, requirements } => index
             .clusters
             .get(cluster)
             .filter(|chosen| !requirements.dedicated && is_shared_already(chosen))
             // The write also claims the API groups, on which later requests depend.
             .filter(|_| request.spec.api_groups.is_empty())
             .and_then(|chosen| {
-                prefix_for(requirements, request, snapshot.profile_of(chosen), &chosen.spec.tenants, proposals)
+                prefix_for(requirements, request, index.profile_of(chosen), &chosen.spec.tenants, proposals)
             })
             .map(|prefix| (cluster.clone(), prefix)),
         Destination::New { provider, profile, requirements, .. } if requirements.dedicated => {
@@ -224,14 +224,14 @@ fn classify(
 }
 
 /// Returns where a request would go, unless it is bound, blocked, refused or terminating.
-fn unbound_destination(snapshot: &Snapshot, request: &ClusterRequest, now: Timestamp) -> Option<Destination> {
+fn unbound_destination(index: &RequestIndex, request: &ClusterRequest, now: Timestamp) -> Option<Destination> {
     let is_unbound =
-        request.metadata.deletion_timestamp.is_none() && matches!(Binding::of(snapshot, request, now), Binding::None);
+        request.metadata.deletion_timestamp.is_none() && matches!(Binding::of(index, request, now), Binding::None);
     if !is_unbound {
         return None;
     }
     // A batch holds the cache's write lock, and can pass thousands of refused requests. It must not explain them.
-    feasible_destination(snapshot, request, now)
+    feasible_destination(index, request, now)
 }
 
 /// Returns whether adding a tenant changes only the Cluster's `spec.tenants`.

@@ -6,8 +6,8 @@ use allotment_api::names;
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestGrant};
 use k8s_openapi::jiff::Timestamp;
 
+use super::index::RequestIndex;
 use super::request::{bound_to, tenant_of};
-use super::snapshot::Snapshot;
 use crate::metadata::annotation;
 use crate::write::ObjectKey;
 
@@ -32,12 +32,12 @@ pub(crate) enum Binding<'a> {
 
 impl<'a> Binding<'a> {
     /// Returns the request's binding. A request without a UID or name is treated as not yet created.
-    pub(crate) fn of(snapshot: &'a Snapshot, request: &ClusterRequest, now: Timestamp) -> Binding<'a> {
+    pub(crate) fn of(index: &'a RequestIndex, request: &ClusterRequest, now: Timestamp) -> Binding<'a> {
         let uid = request.metadata.uid.as_deref();
-        let grant = request.metadata.name.as_ref().and_then(|_| snapshot.grants.get(&ObjectKey::of(&request.metadata)));
+        let grant = request.metadata.name.as_ref().and_then(|_| index.grants.get(&ObjectKey::of(&request.metadata)));
         if let Some(grant) = grant {
             return match uid.filter(|uid| grant.spec.request_uid == *uid) {
-                Some(uid) => granted(snapshot, request, uid, grant, now),
+                Some(uid) => granted(index, request, uid, grant, now),
                 None => Binding::Blocked {
                     message:
                         "a ClusterRequestGrant with the same name belongs to another request; scheduling continues \
@@ -46,7 +46,7 @@ impl<'a> Binding<'a> {
                 },
             };
         }
-        let tenancy = uid.and_then(|uid| snapshot.tenancies.get(uid)).and_then(|clusters| clusters.first());
+        let tenancy = uid.and_then(|uid| index.tenancies.get(uid)).and_then(|clusters| clusters.first());
         match tenancy {
             Some(cluster) => Binding::Reserved { cluster },
             None if annotation(&request.metadata, names::LOST_CLUSTER).is_some() => {
@@ -63,13 +63,13 @@ impl<'a> Binding<'a> {
 }
 
 /// Returns whether the request `key` cannot be scheduled because of the Grant with its name.
-pub fn is_blocked_by_grant(snapshot: &Snapshot, key: &ObjectKey, now: Timestamp) -> bool {
-    let request = snapshot.request(key).filter(|_| snapshot.grant(key).is_some());
-    request.is_some_and(|request| matches!(Binding::of(snapshot, request, now), Binding::Blocked { .. }))
+pub fn is_blocked_by_grant(index: &RequestIndex, key: &ObjectKey, now: Timestamp) -> bool {
+    let request = index.request(key).filter(|_| index.grant(key).is_some());
+    request.is_some_and(|request| matches!(Binding::of(index, request, now), Binding::Blocked { .. }))
 }
 
 fn granted<'a>(
-    snapshot: &'a Snapshot,
+    index: &'a RequestIndex,
     request: &ClusterRequest,
     uid: &str,
     grant: &'a ClusterRequestGrant,
@@ -77,7 +77,7 @@ fn granted<'a>(
 ) -> Binding<'a> {
     let reference = &grant.spec.cluster_ref;
     let bound = ObjectKey::new(reference.namespace.clone(), reference.name.clone());
-    let cached = snapshot.clusters.get(&bound);
+    let cached = index.clusters.get(&bound);
     if let Some(cluster) = cached.filter(|cluster| cluster.metadata.uid.as_deref() == Some(reference.uid.as_str())) {
         if tenant_of(cluster, uid).is_some() {
             return Binding::Granted { grant, bound, cluster };
@@ -95,7 +95,7 @@ fn granted<'a>(
     }
     let deadline =
         grant.metadata.creation_timestamp.as_ref().map(|time| time.0.as_second() + CLUSTER_CACHE_TIMEOUT_SECS);
-    let unseen = !snapshot.is_deleted(&reference.uid);
+    let unseen = !index.is_deleted(&reference.uid);
     match deadline.filter(|until| unseen && now.as_second() < *until) {
         Some(until) => Binding::Unseen { bound, until },
         None if was_tenant(request) => Binding::Lost { grant, bound },

@@ -14,10 +14,10 @@ use serde_json::json;
 
 use super::aggregate::{DEFAULT_IDLE_GRACE, retention};
 use super::displacement::gives_way;
+use super::index::{RequestIndex, is_provisioned, tenant_key};
 use super::new_cluster::ceilings;
 use super::plan::{ClusterPlan, ConfirmAbsent};
 use super::request::{mark_lost, patch_tenants, release_write, tenant_of, to_value};
-use super::snapshot::{Snapshot, is_provisioned, tenant_key};
 use super::{retention, spares, survival};
 use crate::access::{provider_leftovers, prune_leftovers};
 use crate::api_groups::Claims;
@@ -44,60 +44,60 @@ const TENANTS_PER_SECOND: usize = 5;
 const MAX_EXTRA_INTERVAL_SECS: u32 = 9;
 
 /// Returns the next write for a Cluster.
-pub fn decide_cluster(snapshot: &Snapshot, key: &ObjectKey, now: Timestamp) -> ClusterPlan {
-    let Some(cluster) = snapshot.clusters.get(key) else { return ClusterPlan::Done { again: None } };
-    if let Some(plan) = release_orphan(snapshot, key, cluster) {
+pub fn decide_cluster(index: &RequestIndex, key: &ObjectKey, now: Timestamp) -> ClusterPlan {
+    let Some(cluster) = index.clusters.get(key) else { return ClusterPlan::Done { again: None } };
+    if let Some(plan) = release_orphan(index, key, cluster) {
         return plan;
     }
-    if survival::outlives_namespace(snapshot, cluster) {
-        let dependents = dependents(snapshot, cluster);
+    if survival::outlives_namespace(index, cluster) {
+        let dependents = dependents(index, cluster);
         if dependents.is_empty()
             && let Some(plan) = survival::decide_orphan(cluster, now)
         {
             return plan;
         }
-        return decide_status(snapshot, cluster, &dependents, now, None);
+        return decide_status(index, cluster, &dependents, now, None);
     }
-    if let Some(write) = retention::update(snapshot, cluster, now) {
+    if let Some(write) = retention::update(index, cluster, now) {
         return ClusterPlan::MarkIdle(write);
     }
     if let Some(until) = retention::recorded_end(cluster).filter(|until| now < *until) {
-        return decide_status(snapshot, cluster, &BTreeSet::new(), now, Some(until));
+        return decide_status(index, cluster, &BTreeSet::new(), now, Some(until));
     }
     if cluster.metadata.deletion_timestamp.is_some() {
-        return decide_deletion(snapshot, cluster, &dependents(snapshot, cluster), now);
+        return decide_deletion(index, cluster, &dependents(index, cluster), now);
     }
     if let Some(write) = add_finalizer(Kind::Cluster, &cluster.metadata, names::CLUSTER_FINALIZER) {
         return ClusterPlan::AddFinalizer(write);
     }
-    if let Some(write) = inherit_from_purposes(snapshot, cluster) {
+    if let Some(write) = inherit_from_purposes(index, cluster) {
         return ClusterPlan::FollowPurposes(write);
     }
-    if gives_way(snapshot, cluster, now) {
+    if gives_way(index, cluster, now) {
         return delete(cluster);
     }
-    match decide_idle(snapshot, cluster, !is_used(snapshot, cluster), now) {
+    match decide_idle(index, cluster, !is_used(index, cluster), now) {
         // The status lists dependents only while the Cluster is terminating.
-        ClusterPlan::Done { again } => decide_status(snapshot, cluster, &BTreeSet::new(), now, again),
+        ClusterPlan::Done { again } => decide_status(index, cluster, &BTreeSet::new(), now, again),
         plan => plan,
     }
 }
 
 /// Plans the status update. Provider-managed leftovers that have ended are pruned first.
 fn decide_status(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     cluster: &Cluster,
     dependents: &BTreeSet<Item>,
     now: Timestamp,
     again: Option<Timestamp>,
 ) -> ClusterPlan {
-    let again = again.into_iter().chain(next_hosting_check(snapshot, cluster, now)).min();
-    let Some((remaining, deadline)) = provider_leftovers(snapshot, cluster, now) else {
-        return write_status(snapshot, cluster, dependents, now, again);
+    let again = again.into_iter().chain(next_hosting_check(index, cluster, now)).min();
+    let Some((remaining, deadline)) = provider_leftovers(index, cluster, now) else {
+        return write_status(index, cluster, dependents, now, again);
     };
     match prune_leftovers(cluster, &remaining) {
         Some(write) => ClusterPlan::WriteStatus(write),
-        None => write_status(snapshot, cluster, dependents, now, again.into_iter().chain(deadline).min()),
+        None => write_status(index, cluster, dependents, now, again.into_iter().chain(deadline).min()),
     }
 }
 
@@ -134,8 +134,8 @@ pub fn quarantined(cluster: &Cluster) -> BTreeSet<String> {
 }
 
 /// Releases a tenant whose request and Grant were both deleted.
-fn release_orphan(snapshot: &Snapshot, key: &ObjectKey, cluster: &Cluster) -> Option<ClusterPlan> {
-    let uid = snapshot.orphans.get(key)?.first()?;
+fn release_orphan(index: &RequestIndex, key: &ObjectKey, cluster: &Cluster) -> Option<ClusterPlan> {
+    let uid = index.orphans.get(key)?.first()?;
     let orphan = tenant_of(cluster, uid)?;
     Some(ClusterPlan::ReleaseOrphan {
         confirm: ConfirmAbsent { request: tenant_key(orphan), uid: orphan.request_uid.clone() },
@@ -144,26 +144,26 @@ fn release_orphan(snapshot: &Snapshot, key: &ObjectKey, cluster: &Cluster) -> Op
 }
 
 /// Returns whether the Cluster has users, or hosts anything.
-pub(super) fn is_used(snapshot: &Snapshot, cluster: &Cluster) -> bool {
-    has_users(snapshot, cluster) || !hosted(snapshot, cluster).is_empty()
+pub(super) fn is_used(index: &RequestIndex, cluster: &Cluster) -> bool {
+    has_users(index, cluster) || !hosted(index, cluster).is_empty()
 }
 
-fn hosted(snapshot: &Snapshot, cluster: &Cluster) -> BTreeSet<Item> {
-    snapshot.dependents(&Item::Cluster(ObjectKey::of(&cluster.metadata)))
+fn hosted(index: &RequestIndex, cluster: &Cluster) -> BTreeSet<Item> {
+    index.dependents(&Item::Cluster(ObjectKey::of(&cluster.metadata)))
 }
 
 /// Returns when to reconcile a Cluster that would be removed if it hosted nothing.
-fn next_hosting_check(snapshot: &Snapshot, cluster: &Cluster, now: Timestamp) -> Option<Timestamp> {
+fn next_hosting_check(index: &RequestIndex, cluster: &Cluster, now: Timestamp) -> Option<Timestamp> {
     let is_retained =
         cluster.metadata.deletion_timestamp.is_none() && cluster.spec.deletion_policy != Some(DeletionPolicy::WhenIdle);
-    let waits = !is_retained && !has_users(snapshot, cluster) && !hosted(snapshot, cluster).is_empty();
+    let waits = !is_retained && !has_users(index, cluster) && !hosted(index, cluster).is_empty();
     now.checked_add(HOSTING_POLL_INTERVAL).ok().filter(|_| waits)
 }
 
 /// Returns whether the Cluster has an active tenant or AccessRequest.
-fn has_users(snapshot: &Snapshot, cluster: &Cluster) -> bool {
+fn has_users(index: &RequestIndex, cluster: &Cluster) -> bool {
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
-    snapshot.live_access.contains_key(uid) || cluster.spec.tenants.iter().any(|tenant| !tenant.released)
+    index.live_access.contains_key(uid) || cluster.spec.tenants.iter().any(|tenant| !tenant.released)
 }
 
 pub(super) fn stores_landscape(cluster: &Cluster) -> bool {
@@ -171,11 +171,11 @@ pub(super) fn stores_landscape(cluster: &Cluster) -> bool {
 }
 
 /// Returns the Cluster's active tenants and AccessRequests, and what it hosts.
-fn dependents(snapshot: &Snapshot, cluster: &Cluster) -> BTreeSet<Item> {
+fn dependents(index: &RequestIndex, cluster: &Cluster) -> BTreeSet<Item> {
     let tenants = cluster.spec.tenants.iter().filter(|tenant| !tenant.released).map(tenant_key).map(Item::Request);
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
-    let access = snapshot.live_access.get(uid).into_iter().flatten().cloned().map(Item::Access);
-    tenants.chain(access).chain(hosted(snapshot, cluster)).collect()
+    let access = index.live_access.get(uid).into_iter().flatten().cloned().map(Item::Access);
+    tenants.chain(access).chain(hosted(index, cluster)).collect()
 }
 
 /// Names the dependents in the Cluster's namespace, and the users in the namespaces that its spec already lists.
@@ -187,15 +187,20 @@ fn describe_dependents(cluster: &Cluster, dependents: &BTreeSet<Item>) -> String
     })
 }
 
-fn decide_deletion(snapshot: &Snapshot, cluster: &Cluster, dependents: &BTreeSet<Item>, now: Timestamp) -> ClusterPlan {
+fn decide_deletion(
+    index: &RequestIndex,
+    cluster: &Cluster,
+    dependents: &BTreeSet<Item>,
+    now: Timestamp,
+) -> ClusterPlan {
     if is_forced(&cluster.metadata)
-        && let Some(write) = mark_next_tenant_lost(snapshot, cluster)
+        && let Some(write) = mark_next_tenant_lost(index, cluster)
     {
         return ClusterPlan::NoteLost(write);
     }
     let metadata = &cluster.metadata;
     if is_forced(metadata) {
-        let unavailable = unavailable_providers(snapshot, cluster);
+        let unavailable = unavailable_providers(index, cluster);
         let finalizers: Vec<&str> = [names::CLUSTER_FINALIZER]
             .into_iter()
             .chain(unavailable.iter().map(|(finalizer, ..)| *finalizer))
@@ -212,22 +217,22 @@ fn decide_deletion(snapshot: &Snapshot, cluster: &Cluster, dependents: &BTreeSet
     {
         return ClusterPlan::RemoveFinalizer { write, told: None };
     }
-    decide_status(snapshot, cluster, dependents, now, None)
+    decide_status(index, cluster, dependents, now, None)
 }
 
 /// Returns `(finalizer, provider, cause)` for each unavailable external provider with a finalizer on the Cluster.
 ///
 /// An available provider cleans up and removes its own finalizer, even during a forced deletion.
-fn unavailable_providers<'a>(snapshot: &Snapshot, cluster: &'a Cluster) -> Vec<(&'a str, &'a str, String)> {
+fn unavailable_providers<'a>(index: &RequestIndex, cluster: &'a Cluster) -> Vec<(&'a str, &'a str, String)> {
     let finalizers = cluster.metadata.finalizers.iter().flatten();
     let external =
         finalizers.filter_map(|name| Some((name.as_str(), name.strip_prefix(names::EXTERNAL_FINALIZER_PREFIX)?)));
-    external.filter_map(|(finalizer, name)| Some((finalizer, name, unavailability(snapshot, name)?))).collect()
+    external.filter_map(|(finalizer, name)| Some((finalizer, name, unavailability(index, name)?))).collect()
 }
 
 /// Describes why a provider is unavailable. Returns `None` if it is running, even while it terminates.
-fn unavailability(snapshot: &Snapshot, provider: &str) -> Option<String> {
-    let Some(provider) = snapshot.providers.get(provider) else { return Some("does not exist".to_owned()) };
+fn unavailability(index: &RequestIndex, provider: &str) -> Option<String> {
+    let Some(provider) = index.providers.get(provider) else { return Some("does not exist".to_owned()) };
     let status = provider.status.as_ref()?;
     let running = status.ready || status.reason == ProviderReason::Deleting.as_str();
     (!running).then(|| format!("is not ready ({})", status.reason))
@@ -261,11 +266,11 @@ fn force_deletion_message(
 
 /// Returns a write that marks the next tenant's request as having lost this Cluster. The Grant is not enough, because
 /// it can be deleted before the request.
-fn mark_next_tenant_lost(snapshot: &Snapshot, cluster: &Cluster) -> Option<Write> {
+fn mark_next_tenant_lost(index: &RequestIndex, cluster: &Cluster) -> Option<Write> {
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
     let live = cluster.spec.tenants.iter().filter(|tenant| !tenant.released);
     let requests = live.filter_map(|tenant| {
-        let request = snapshot.requests.get(&tenant_key(tenant))?;
+        let request = index.requests.get(&tenant_key(tenant))?;
         (request.metadata.uid.as_deref() == Some(tenant.request_uid.as_str())).then_some(request)
     });
     requests.filter_map(|request| mark_lost(request, uid)).next()
@@ -276,9 +281,9 @@ fn mark_next_tenant_lost(snapshot: &Snapshot, cluster: &Cluster) -> Option<Write
 /// A manually created Cluster inherits only the ceilings and is never deleted automatically. While a Purpose is
 /// missing, its settings are unknown and the deletion policy is left unchanged. The Cluster that stores the landscape
 /// is always retained.
-fn inherit_from_purposes(snapshot: &Snapshot, cluster: &Cluster) -> Option<Write> {
+fn inherit_from_purposes(index: &RequestIndex, cluster: &Cluster) -> Option<Write> {
     let spec = &cluster.spec;
-    let purposes: Option<Vec<&PurposeSpec>> = spec.purposes.iter().map(|name| snapshot.purpose(name)).collect();
+    let purposes: Option<Vec<&PurposeSpec>> = spec.purposes.iter().map(|name| index.purpose(name)).collect();
     // Compare only the inherited fields, to avoid cloning the long tenant list.
     let old = ClusterSpec {
         deletion_policy: spec.deletion_policy,
@@ -287,7 +292,7 @@ fn inherit_from_purposes(snapshot: &Snapshot, cluster: &Cluster) -> Option<Write
         ..ClusterSpec::default()
     };
     let mut new =
-        ClusterSpec { ceilings: ceilings(snapshot, &spec.purposes, spec.dedicated, &spec.ceilings), ..old.clone() };
+        ClusterSpec { ceilings: ceilings(index, &spec.purposes, spec.dedicated, &spec.ceilings), ..old.clone() };
     if let Some(purposes) = purposes.filter(|purposes| spec.deletion_policy.is_some() && !purposes.is_empty()) {
         let (policy, grace) = retention(purposes.into_iter());
         (new.deletion_policy, new.idle_grace) = (Some(policy), Some(grace));
@@ -306,11 +311,11 @@ fn inherit_from_purposes(snapshot: &Snapshot, cluster: &Cluster) -> Option<Write
 /// Moves an unused Cluster from idle to draining to deleted. Surplus spares are deleted regardless of the policy.
 ///
 /// Each step is a conditional write, like adding a tenant, so no request can join a Cluster that is being removed.
-fn decide_idle(snapshot: &Snapshot, cluster: &Cluster, unused: bool, now: Timestamp) -> ClusterPlan {
+fn decide_idle(index: &RequestIndex, cluster: &Cluster, unused: bool, now: Timestamp) -> ClusterPlan {
     let metadata = &cluster.metadata;
     let marks = [names::IDLE_SINCE, names::DRAINING];
     let kept = match spares::is_spare(cluster) {
-        true => spares::is_kept(snapshot, cluster, now),
+        true => spares::is_kept(index, cluster, now),
         false => cluster.spec.deletion_policy != Some(DeletionPolicy::WhenIdle),
     };
     if !unused || kept {
@@ -319,7 +324,7 @@ fn decide_idle(snapshot: &Snapshot, cluster: &Cluster, unused: bool, now: Timest
         return match removed.is_empty() {
             // Requeue at the provisioning deadline, when a spare that never became healthy stops counting.
             true => ClusterPlan::Done {
-                again: snapshot.provisioning_deadline(cluster).filter(|at| now < *at && spares::is_spare(cluster)),
+                again: index.provisioning_deadline(cluster).filter(|at| now < *at && spares::is_spare(cluster)),
             },
             false => ClusterPlan::MarkUsed(annotate(Kind::Cluster, metadata, &removed)),
         };
@@ -331,7 +336,7 @@ fn decide_idle(snapshot: &Snapshot, cluster: &Cluster, unused: bool, now: Timest
     let grace = cluster.spec.idle_grace.as_deref().unwrap_or(DEFAULT_IDLE_GRACE).parse::<Duration>();
     let grace = grace.unwrap_or(Duration::from_secs(300)).as_nanos().max(0);
     let deadline = since.saturating_add(SignedDuration::from_nanos(grace)).unwrap_or(Timestamp::MAX);
-    if now < deadline && !snapshot.skips_idle_grace(cluster) {
+    if now < deadline && !index.skips_idle_grace(cluster) {
         return ClusterPlan::Done { again: Some(deadline) };
     }
     if annotation(metadata, names::DRAINING).is_none() {
@@ -352,7 +357,7 @@ fn delete(cluster: &Cluster) -> ClusterPlan {
 }
 
 fn write_status(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     cluster: &Cluster,
     dependents: &BTreeSet<Item>,
     now: Timestamp,
@@ -360,7 +365,7 @@ fn write_status(
 ) -> ClusterPlan {
     let empty = ClusterStatus::default();
     let old = cluster.status.as_ref().unwrap_or(&empty);
-    let mut new = desired_status(snapshot, cluster, old, dependents, now);
+    let mut new = desired_status(index, cluster, old, dependents, now);
     if new == *old {
         return ClusterPlan::Done { again };
     }
@@ -397,7 +402,7 @@ struct OwnedStatus<'a> {
 /// Returns `None` unless the scheduler created the Cluster and it is not terminating. Any other Cluster may need
 /// another write before its status.
 pub fn first_cluster_status(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     cluster: &Cluster,
     reported: ClusterStatus,
     now: Timestamp,
@@ -408,7 +413,7 @@ pub fn first_cluster_status(
         return None;
     }
     let updated = Cluster { status: Some(reported), ..cluster.clone() };
-    Some(desired_status(snapshot, &updated, updated.status.as_ref()?, &BTreeSet::new(), now))
+    Some(desired_status(index, &updated, updated.status.as_ref()?, &BTreeSet::new(), now))
 }
 
 /// Returns the earliest time to write a status that changes only `observedGeneration`, or `None` for other changes.
@@ -440,7 +445,7 @@ pub const PLATFORM_CONDITIONS: [ConditionType; 5] = [
 
 /// Computes the platform's part of the status and preserves the provider's part.
 fn desired_status(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     cluster: &Cluster,
     old: &ClusterStatus,
     dependents: &BTreeSet<Item>,
@@ -448,14 +453,14 @@ fn desired_status(
 ) -> ClusterStatus {
     let desired = [
         provisioned(cluster),
-        withdrawn(snapshot, cluster),
-        deletion_blocked(snapshot, cluster, dependents),
+        withdrawn(index, cluster),
+        deletion_blocked(index, cluster, dependents),
         ready(cluster, old),
     ];
     let generation = cluster.metadata.generation;
     // Keep the stored order, which the API server determines when it merges both controllers' applies.
     let mut new = old.clone();
-    let violation = snapshot.cluster_out_of_policy(cluster);
+    let violation = index.cluster_out_of_policy(cluster);
     new.conditions.retain(|it| violation.is_some() || it.type_ != ConditionType::OutOfPolicy.as_str());
     for condition in desired.iter().chain(&violation) {
         set(&mut new.conditions, condition.to_condition(&old.conditions, generation, now));
@@ -482,13 +487,13 @@ fn provisioned(cluster: &Cluster) -> DesiredCondition {
     }
 }
 
-fn withdrawn(snapshot: &Snapshot, cluster: &Cluster) -> DesiredCondition {
+fn withdrawn(index: &RequestIndex, cluster: &Cluster) -> DesiredCondition {
     let reference = &cluster.spec.cluster_provider_ref;
     let name = &reference.name;
     let profile = &reference.profile;
-    let (status, reason, message) = if snapshot.profile_of(cluster).is_some() {
+    let (status, reason, message) = if index.profile_of(cluster).is_some() {
         (false, ClusterConditionReason::Published, format!("ClusterProvider {name:?} publishes profile {profile:?}"))
-    } else if snapshot.providers.contains_key(name) {
+    } else if index.providers.contains_key(name) {
         let message = format!(
             "ClusterProvider {name:?} does not publish profile {profile:?}; the Cluster accepts no new requests"
         );
@@ -500,23 +505,23 @@ fn withdrawn(snapshot: &Snapshot, cluster: &Cluster) -> DesiredCondition {
     DesiredCondition::new(ConditionType::Withdrawn, status, reason.as_str(), message)
 }
 
-fn deletion_blocked(snapshot: &Snapshot, cluster: &Cluster, dependents: &BTreeSet<Item>) -> DesiredCondition {
+fn deletion_blocked(index: &RequestIndex, cluster: &Cluster, dependents: &BTreeSet<Item>) -> DesiredCondition {
     let condition = |status, reason: ClusterConditionReason, message: String| {
         DesiredCondition::new(ConditionType::DeletionBlocked, status, reason.as_str(), message)
     };
-    let kept = retention::describe(snapshot, cluster);
+    let kept = retention::describe(index, cluster);
     if cluster.metadata.deletion_timestamp.is_none() {
         let message = kept.unwrap_or_else(|| "the Cluster is not being deleted".to_owned());
         return condition(false, ClusterConditionReason::NotDeleting, message);
     }
-    if dependents.is_empty() && survival::outlives_namespace(snapshot, cluster) {
+    if dependents.is_empty() && survival::outlives_namespace(index, cluster) {
         return condition(true, ClusterConditionReason::InUse, survival::describe());
     }
     if let Some(message) = kept {
         return condition(true, ClusterConditionReason::InUse, message);
     }
     if dependents.is_empty() {
-        let message = match unavailable_providers(snapshot, cluster).first() {
+        let message = match unavailable_providers(index, cluster).first() {
             None => "the Cluster is not in use".to_owned(),
             Some((_, name, cause)) => format!(
                 "the Cluster is not in use, but deletion is waiting for ClusterProvider {name:?}, which {cause}; \

@@ -20,8 +20,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use super::aggregate::{Aggregated, TraitRequirement};
 use super::expressions::Expression;
 use super::filling::{FILLING, Filling};
+use super::index::RequestIndex;
 use super::select::Refusal;
-use super::snapshot::Snapshot;
 use super::spares::is_spare;
 use super::versions::Version;
 use crate::conditions;
@@ -89,7 +89,7 @@ pub(super) fn starts_from(cluster: &Cluster, snapshot_uid: Option<&str>) -> bool
     copied_snapshot(cluster) == snapshot_uid && (snapshot_uid.is_none() || is_spare(cluster))
 }
 
-impl Snapshot {
+impl RequestIndex {
     /// Adds, updates or removes a ClusterSnapshot.
     pub fn set_cluster_snapshot(&mut self, key: ObjectKey, snapshot: Option<Arc<ClusterSnapshot>>) {
         let users = self.purposes.iter().filter(|(_, it)| self.snapshot_of_purpose(it).as_ref() == Some(&key));
@@ -153,7 +153,7 @@ impl Snapshot {
         warn_of_empty_claims(&source.key, source.content)
     }
 
-    /// Returns the UID of the snapshot of a request that [`Snapshot::resolve`] accepts.
+    /// Returns the UID of the snapshot of a request that [`RequestIndex::resolve`] accepts.
     pub(super) fn snapshot_uid_of(&self, request: &ClusterRequest) -> Option<&str> {
         Some(self.source_of_request(request).ok()??.uid)
     }
@@ -238,7 +238,7 @@ impl Aggregated {
         self.demands.iter().any(|demand| demand.written == LOGICAL_COPY).then_some(advice)
     }
 
-    /// Returns whether [`Snapshot::require_copy`] has narrowed the requirements.
+    /// Returns whether [`RequestIndex::require_copy`] has narrowed the requirements.
     pub(super) fn is_copy(&self) -> bool {
         self.demands.iter().any(|demand| matches!(demand.written.as_str(), LOGICAL_COPY | VIRTUAL_COPY))
     }

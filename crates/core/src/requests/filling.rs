@@ -9,7 +9,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::copies::copied_snapshot;
-use super::snapshot::Snapshot;
+use super::index::RequestIndex;
 use crate::metadata::annotation;
 use crate::state::{self, DamagedState};
 use crate::write::ObjectKey;
@@ -67,7 +67,7 @@ impl Filling {
     }
 }
 
-impl Snapshot {
+impl RequestIndex {
     /// Returns whether the quota of a namespace's team has room for the volumes of a copy of this data.
     pub(super) fn has_room_for_copy(&self, data_id: &str, namespace: &str, now: Timestamp) -> bool {
         let storage = |quota: &TeamQuota| Some(Amount::quantity(quota.resources.storage.as_ref()?)?.units());

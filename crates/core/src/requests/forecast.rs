@@ -13,9 +13,9 @@ use super::aggregate::Aggregated;
 use super::binding::Binding;
 use super::displacement::Room;
 use super::findings::Audience;
+use super::index::{ProfileEntry, RequestIndex};
 use super::prefixes;
 use super::select::{Placement, Refusal};
-use super::snapshot::{ProfileEntry, Snapshot};
 use crate::write::ObjectKey;
 
 /// The predicted outcome of a request.
@@ -80,18 +80,18 @@ impl fmt::Display for Forecast {
 /// Predicts the outcome of creating or updating a request now. Its status is ignored.
 ///
 /// An existing request is identified by its UID. A request without a name conflicts with no other.
-pub fn forecast(snapshot: &Snapshot, request: &ClusterRequest, now: Timestamp) -> Forecast {
-    match Binding::of(snapshot, request, now) {
+pub fn forecast(index: &RequestIndex, request: &ClusterRequest, now: Timestamp) -> Forecast {
+    match Binding::of(index, request, now) {
         Binding::None => {}
         Binding::Reserved { cluster } => return Forecast::Kept { cluster: cluster.clone() },
         Binding::Granted { bound, .. } | Binding::Unseen { bound, .. } => return Forecast::Kept { cluster: bound },
         Binding::Lost { bound, .. } => return Forecast::Lost { cluster: bound },
         Binding::Blocked { message } => return Forecast::Waiting { message },
     }
-    match destination(snapshot, request, now) {
-        Destination::Refused(refusal) => match Room::for_request(snapshot, request, now) {
+    match destination(index, request, now) {
+        Destination::Refused(refusal) => match Room::for_request(index, request, now) {
             Some(Room { provider, profile, version, mut requirements, .. }) => {
-                let published = snapshot.profile_named(&provider, &profile);
+                let published = index.profile_named(&provider, &profile);
                 requirements.dedicated = requirements.is_dedicated_on(published);
                 let prefix = not_honored(request, &requirements, published, &[]);
                 Forecast::NewCluster { provider, profile, version, prefix }
@@ -100,23 +100,23 @@ pub fn forecast(snapshot: &Snapshot, request: &ClusterRequest, now: Timestamp) -
         },
         Destination::NoNamespace { message } => Forecast::Waiting { message },
         Destination::Existing { cluster, requirements } => {
-            let chosen = snapshot.clusters.get(&cluster);
+            let chosen = index.clusters.get(&cluster);
             let tenants = chosen.map_or(&[][..], |cluster| &cluster.spec.tenants);
-            let prefix = not_honored(request, &requirements, chosen.and_then(|it| snapshot.profile_of(it)), tenants);
+            let prefix = not_honored(request, &requirements, chosen.and_then(|it| index.profile_of(it)), tenants);
             Forecast::Granted { cluster, prefix }
         }
         Destination::New { provider, profile, version, requirements, .. } => {
-            let prefix = not_honored(request, &requirements, snapshot.profile_named(&provider, &profile), &[]);
+            let prefix = not_honored(request, &requirements, index.profile_named(&provider, &profile), &[]);
             Forecast::NewCluster { provider, profile, version, prefix }
         }
     }
 }
 
 /// Works like [`forecast`], but the findings name the candidates of all namespaces. Only administrators may see them.
-pub fn forecast_with_all_findings(snapshot: &Snapshot, request: &ClusterRequest, now: Timestamp) -> Forecast {
-    let predicted = forecast(snapshot, request, now);
-    let (Forecast::Refused(_), Ok(requirements)) = (&predicted, snapshot.resolve(request)) else { return predicted };
-    match snapshot.place_for(request, &requirements, now, Audience::Administrator) {
+pub fn forecast_with_all_findings(index: &RequestIndex, request: &ClusterRequest, now: Timestamp) -> Forecast {
+    let predicted = forecast(index, request, now);
+    let (Forecast::Refused(_), Ok(requirements)) = (&predicted, index.resolve(request)) else { return predicted };
+    match index.place_for(request, &requirements, now, Audience::Administrator) {
         Placement::None(refusal) => Forecast::Refused(refusal),
         Placement::Existing { .. } | Placement::New { .. } => predicted,
     }
@@ -158,11 +158,11 @@ pub(crate) enum Destination {
 }
 
 /// Schedules an unbound request. The request does not need a name.
-pub(crate) fn destination(snapshot: &Snapshot, request: &ClusterRequest, now: Timestamp) -> Destination {
-    match snapshot.resolve(request) {
+pub(crate) fn destination(index: &RequestIndex, request: &ClusterRequest, now: Timestamp) -> Destination {
+    match index.resolve(request) {
         Ok(requirements) => {
-            let placement = snapshot.place(request, &requirements, now);
-            destination_of(snapshot, request, Box::new(requirements), placement)
+            let placement = index.place(request, &requirements, now);
+            destination_of(index, request, Box::new(requirements), placement)
         }
         Err(refusal) => Destination::Refused(refusal),
     }
@@ -170,17 +170,17 @@ pub(crate) fn destination(snapshot: &Snapshot, request: &ClusterRequest, now: Ti
 
 /// Works like [`destination`], but returns `None` instead of explaining a refusal.
 pub(crate) fn feasible_destination(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     request: &ClusterRequest,
     now: Timestamp,
 ) -> Option<Destination> {
-    let requirements = snapshot.resolve(request).ok()?;
-    let placement = snapshot.place_if_feasible(request, &requirements, now)?;
-    Some(destination_of(snapshot, request, Box::new(requirements), placement))
+    let requirements = index.resolve(request).ok()?;
+    let placement = index.place_if_feasible(request, &requirements, now)?;
+    Some(destination_of(index, request, Box::new(requirements), placement))
 }
 
 fn destination_of(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     request: &ClusterRequest,
     mut requirements: Box<Aggregated>,
     placement: Placement,
@@ -188,14 +188,14 @@ fn destination_of(
     match placement {
         Placement::None(refusal) => Destination::Refused(refusal),
         Placement::Existing { cluster } => {
-            let profile = snapshot.cluster(&cluster).and_then(|cluster| snapshot.profile_of(cluster));
+            let profile = index.cluster(&cluster).and_then(|cluster| index.profile_of(cluster));
             requirements.dedicated = requirements.is_dedicated_on(profile);
             Destination::Existing { cluster, requirements }
         }
         Placement::New { provider, profile, version } => {
-            requirements.dedicated = requirements.is_dedicated_on(snapshot.profile_named(&provider, &profile));
+            requirements.dedicated = requirements.is_dedicated_on(index.profile_named(&provider, &profile));
             let namespace = match &requirements.namespace {
-                Some(namespace) if !snapshot.namespaces.contains_key(namespace) => {
+                Some(namespace) if !index.namespaces.contains_key(namespace) => {
                     let message = format!(
                         "cannot create a Cluster: the Purpose's namespace {namespace:?} does not exist; create \
                          the namespace or change the Purpose's spec.namespace"

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use allotment_api::names;
 use allotment_api::requests::{Cluster, ClusterRequest, DeletionPolicy, Purpose};
 
-use super::snapshot::{Snapshot, in_namespace, live_tenants, once_dedicated};
+use super::index::{RequestIndex, in_namespace, live_tenants, once_dedicated};
 use crate::metadata::annotation;
 use crate::write::ObjectKey;
 
@@ -21,7 +21,7 @@ pub struct NamespaceUsage {
     pub idle_clusters: usize,
 }
 
-impl Snapshot {
+impl RequestIndex {
     /// Returns a Purpose's limit on the requests of each namespace.
     pub fn request_limit(&self, purpose: &str) -> Option<usize> {
         annotation(&self.purposes.get(purpose)?.metadata, names::MAX_REQUESTS_PER_NAMESPACE)?.parse().ok()

@@ -13,7 +13,7 @@ use allotment_api::traits::{LOCAL_NODES, NESTED, TraitEntry};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
 
-use super::snapshot::Snapshot;
+use super::index::RequestIndex;
 use super::virtual_clusters::has_trait;
 use crate::metadata::{annotate, annotation};
 use crate::nodes::mounts::MOUNTS_TRAIT;
@@ -64,8 +64,8 @@ pub(super) fn node_count(request: &ClusterRequest) -> Option<i32> {
 }
 
 /// Returns a request's spec with the requirements that `spec.nodes` and `spec.mounts` imply.
-pub(super) fn effective_spec<'a>(snapshot: &Snapshot, request: &'a ClusterRequest) -> Cow<'a, ClusterRequestSpec> {
-    if snapshot.nodes_of(request).is_none() {
+pub(super) fn effective_spec<'a>(index: &RequestIndex, request: &'a ClusterRequest) -> Cow<'a, ClusterRequestSpec> {
+    if index.nodes_of(request).is_none() {
         let mut spec = Cow::Borrowed(&request.spec);
         if !request.spec.mounts.is_empty() {
             spec.to_mut().traits.push(TraitEntry::plain(MOUNTS_TRAIT));
@@ -77,7 +77,7 @@ pub(super) fn effective_spec<'a>(snapshot: &Snapshot, request: &'a ClusterReques
     Cow::Owned(spec)
 }
 
-impl Snapshot {
+impl RequestIndex {
     /// Returns the number of local nodes that a request asks for.
     pub fn nodes_of(&self, request: &ClusterRequest) -> Option<i32> {
         node_count(request)

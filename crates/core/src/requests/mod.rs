@@ -1,7 +1,7 @@
 //! Scheduling of ClusterRequests and the lifecycle of Clusters.
 //!
 //! # Flow
-//! The caller feeds watch events into a [`Snapshot`], which tracks the objects that need reconciling.
+//! The caller feeds watch events into a [`RequestIndex`], which tracks the objects that need reconciling.
 //! [`decide_request`] returns the next write for a ClusterRequest as a [`Plan`]. The caller applies it, feeds the
 //! result back and repeats until [`Plan::Done`]. [`decide_cluster`] and [`decide_purpose`] work the same way for
 //! Clusters and for a Purpose's spares. [`schedule_batch`] schedules several requests at once.
@@ -21,6 +21,7 @@ mod expressions;
 mod filling;
 mod findings;
 mod forecast;
+mod index;
 mod limits;
 mod local_nodes;
 mod move_state;
@@ -35,7 +36,6 @@ mod request;
 mod requested_moves;
 mod retention;
 mod select;
-mod snapshot;
 mod snapshot_data;
 mod spares;
 mod status;
@@ -60,6 +60,11 @@ pub use expressions::{Constancy, Equivalences, Expression};
 pub use filling::{FILLING, Filling};
 pub use findings::Findings;
 pub use forecast::{Forecast, forecast, forecast_with_all_findings};
+pub(crate) use index::live_tenants;
+pub use index::{
+    DirtyKeys, MAX_TENANT_RECORDS, Object, ObjectKind, RequestIndex, TeamEntry, is_closed_to_others, is_provisioned,
+    same_for_provider,
+};
 pub use limits::NamespaceUsage;
 pub(crate) use local_nodes::may_use_local_nodes;
 pub use local_nodes::{LOCAL_NODES_DENIAL, has_local_nodes, record_local_nodes, requested_nodes};
@@ -73,11 +78,6 @@ pub use requested_moves::MoveOptions;
 pub use retention::{RETENTION, Takeover, describe_retention};
 pub use select::{ImportTarget, Importer};
 pub use select::{Placement, Refusal, counts_against};
-pub(crate) use snapshot::live_tenants;
-pub use snapshot::{
-    DirtyKeys, MAX_TENANT_RECORDS, Object, ObjectKind, Snapshot, TeamEntry, is_closed_to_others, is_provisioned,
-    same_for_provider,
-};
 pub use spares::decide_purpose;
 pub use spares::is_spare;
 pub use survival::is_retained;

@@ -4,11 +4,11 @@ use allotment_api::requests::{Cluster, ClusterProviderRef, ClusterRequest};
 use allotment_api::traits::ADMINISTRATORS_ONLY;
 
 use super::aggregate::{Aggregated, aggregate};
+use super::index::{ProfileEntry, RequestIndex};
 use super::limits::is_from_operator;
 use super::local_nodes::effective_spec;
 use super::move_state::Move;
 use super::select::{Consumer, unmet_traits};
-use super::snapshot::{ProfileEntry, Snapshot};
 use super::virtual_clusters::has_trait;
 use crate::catalog::join_truncated;
 use crate::nodes::mounts::MOUNTS_TRAIT;
@@ -54,7 +54,7 @@ impl Ranking {
     }
 }
 
-impl Snapshot {
+impl RequestIndex {
     /// Selects the host `to`, or else the best one, under the rules for a new Cluster of the same user. `is_same` tells
     /// whether a host is the same cluster as the current one. The error names each host's obstacle.
     pub fn select_host(

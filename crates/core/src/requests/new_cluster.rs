@@ -5,7 +5,7 @@ use allotment_api::nodes::names::HAS_LOCAL_NODES;
 use allotment_api::requests::{Cluster, ClusterCeiling, ClusterProviderRef, ClusterSpec, KubernetesVersion, Tenant};
 
 use super::aggregate::Aggregated;
-use super::snapshot::Snapshot;
+use super::index::RequestIndex;
 use crate::access::default_ceiling;
 use crate::write::ObjectKey;
 
@@ -16,7 +16,7 @@ const NAME_SUFFIX_CHARS: usize = 8;
 
 /// Builds a Cluster for the given Purposes.
 pub(crate) fn new_cluster(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     purposes: &[String],
     requirements: &Aggregated,
     key: &ObjectKey,
@@ -35,12 +35,12 @@ pub(crate) fn new_cluster(
             tenants,
             deletion_policy: Some(requirements.deletion_policy),
             idle_grace: Some(requirements.idle_grace.clone()),
-            ceilings: ceilings(snapshot, purposes, Some(requirements.dedicated), &[]),
+            ceilings: ceilings(index, purposes, Some(requirements.dedicated), &[]),
         },
     );
     cluster.metadata.namespace = Some(key.namespace.clone());
     cluster.metadata.finalizers = Some(vec![names::CLUSTER_FINALIZER.to_owned()]);
-    if snapshot.offers_local_nodes(&cluster) {
+    if index.offers_local_nodes(&cluster) {
         cluster.metadata.annotations = Some([(HAS_LOCAL_NODES.to_owned(), "true".to_owned())].into());
     }
     cluster
@@ -48,7 +48,7 @@ pub(crate) fn new_cluster(
 
 /// Generates a Cluster name that is unused in the namespace. Returns `None` if all attempts collide.
 pub(crate) fn free_name(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     namespace: &str,
     purpose: &str,
     proposals: &mut dyn Iterator<Item = String>,
@@ -57,7 +57,7 @@ pub(crate) fn free_name(
     let stem = stem.trim_end_matches(['-', '.']);
     proposals.take(NAME_SUFFIX_CHARS).find_map(|text| {
         let key = ObjectKey::new(namespace, format!("{stem}-{}", text.get(..NAME_SUFFIX_CHARS)?));
-        (!snapshot.clusters.contains_key(&key)).then_some(key)
+        (!index.clusters.contains_key(&key)).then_some(key)
     })
 }
 
@@ -65,12 +65,12 @@ pub(crate) fn free_name(
 ///
 /// `dedicated` is the field of the Cluster or the ClusterRequest.
 pub(crate) fn ceilings(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     purposes: &[String],
     dedicated: Option<bool>,
     stored: &[ClusterCeiling],
 ) -> Vec<ClusterCeiling> {
-    let ceiling_of = |name: &String| match snapshot.purpose(name) {
+    let ceiling_of = |name: &String| match index.purpose(name) {
         Some(purpose) => {
             let rules = purpose.permission_ceiling.clone()?;
             Some(ClusterCeiling { purpose: name.clone(), rules })
@@ -79,7 +79,7 @@ pub(crate) fn ceilings(
     };
     let mut ceilings: Vec<ClusterCeiling> = purposes.iter().filter_map(ceiling_of).collect();
     if ceilings.is_empty() && dedicated == Some(false) {
-        ceilings.extend(default_ceiling(snapshot, purposes));
+        ceilings.extend(default_ceiling(index, purposes));
     }
     ceilings
 }

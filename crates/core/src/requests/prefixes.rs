@@ -6,7 +6,7 @@
 use allotment_api::reasons::PrefixReason;
 use allotment_api::requests::{AccessBy, Tenant};
 
-use super::snapshot::ProfileEntry;
+use super::index::ProfileEntry;
 
 /// Maximum number of random prefixes to try. Collisions are very rare; the limit guards against a source that repeats.
 const MAX_ATTEMPTS: usize = 16;

@@ -7,9 +7,9 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::copies::copied_snapshot;
 use super::filling::Filling;
+use super::index::{RequestIndex, running_version};
 use super::move_state::{HandledMove, Move, MoveOutcome};
 use super::requested_moves::NOT_VIRTUAL;
-use super::snapshot::{Snapshot, running_version};
 use super::upgrades::{UpgradeError, current_version, is_confirmed, requested_version};
 use super::versions::Version;
 use crate::conditions::build;
@@ -37,7 +37,7 @@ impl Report {
 }
 
 pub(super) fn conditions(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     request: &ClusterRequest,
     cluster: &Cluster,
     now: Timestamp,
@@ -45,10 +45,10 @@ pub(super) fn conditions(
     let old = request.status.as_ref().map_or(&[][..], |status| &status.conditions);
     let generation = request.metadata.generation;
     let reports = [
-        (Type::VersionApplied, version(snapshot, request, cluster)),
-        (Type::Sleeping, sleep(snapshot, request, cluster)),
-        (Type::Moving, moving(snapshot, request, cluster)),
-        (Type::VolumesFilled, filling(snapshot, request, cluster)),
+        (Type::VersionApplied, version(index, request, cluster)),
+        (Type::Sleeping, sleep(index, request, cluster)),
+        (Type::Moving, moving(index, request, cluster)),
+        (Type::VolumesFilled, filling(index, request, cluster)),
     ];
     let mut conditions = Vec::new();
     for (type_, report) in reports {
@@ -64,7 +64,7 @@ fn command(verb: &str, request: &ClusterRequest) -> String {
     format!("allot {verb} cluster {name} -n {namespace}")
 }
 
-fn version(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> Option<Report> {
+fn version(index: &RequestIndex, request: &ClusterRequest, cluster: &Cluster) -> Option<Report> {
     let requested = requested_version(request)?;
     let running = running_version(cluster);
     let current = Version::parse(running)?;
@@ -77,7 +77,7 @@ fn version(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> 
         }
         return None;
     }
-    match snapshot.check_tenant_upgrade(cluster, requested) {
+    match index.check_tenant_upgrade(cluster, requested) {
         Ok(Some(_)) if !is_confirmed(request) => {
             let command = command("upgrade", request);
             let message = format!("the cluster runs {running}; run `{command} --version {requested}`");
@@ -95,7 +95,7 @@ fn version(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> 
     }
 }
 
-fn sleep(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> Option<Report> {
+fn sleep(index: &RequestIndex, request: &ClusterRequest, cluster: &Cluster) -> Option<Report> {
     if let Err(damage) = active_at(cluster) {
         return Some(Report::of_damage(&damage));
     }
@@ -117,13 +117,13 @@ fn sleep(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> Op
         }
         (Phase::Awake, None) => {
             let wants_sleep = request.spec.sleep.is_some();
-            if !wants_sleep || snapshot.profile_of(cluster)?.is_virtual {
+            if !wants_sleep || index.profile_of(cluster)?.is_virtual {
                 return None;
             }
             report(Reason::SleepNotSupported, "only a virtual cluster can sleep; remove spec.sleep".to_owned())
         }
         (Phase::Awake, Some(obstacle)) => {
-            let policy = snapshot.sleep_policy(cluster);
+            let policy = index.sleep_policy(cluster);
             let state = if policy.on_visit || policy.is_requested { "stays awake, because" } else { "is idle, but" };
             report(Reason::KeptAwake, format!("the cluster {state} {obstacle}"))
         }
@@ -155,8 +155,8 @@ fn sleep(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> Op
     }
 }
 
-fn filling(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> Option<Report> {
-    let has_source = || copied_snapshot(cluster).is_some_and(|id| snapshot.snapshot_data(id).is_some());
+fn filling(index: &RequestIndex, request: &ClusterRequest, cluster: &Cluster) -> Option<Report> {
+    let has_source = || copied_snapshot(cluster).is_some_and(|id| index.snapshot_data(id).is_some());
     Some(match Filling::of(cluster) {
         Err(damage) => Report::of_damage(&damage),
         Ok(state) => match state? {
@@ -185,7 +185,7 @@ fn filling(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> 
     })
 }
 
-fn moving(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> Option<Report> {
+fn moving(index: &RequestIndex, request: &ClusterRequest, cluster: &Cluster) -> Option<Report> {
     let (state, handled) = match (Move::of(cluster), HandledMove::of(cluster)) {
         (Ok(state), Ok(handled)) => (state, handled),
         (Err(damage), _) | (_, Err(damage)) => return Some(Report::of_damage(&damage)),
@@ -194,7 +194,7 @@ fn moving(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> O
         return Some(running_move(state));
     }
     let target = request.spec.move_to.clone()?;
-    if !snapshot.has_host(cluster) {
+    if !index.has_host(cluster) {
         return Some(Report::new(false, Reason::MoveRefused, NOT_VIRTUAL.to_owned()));
     }
     let host = &target.host;

@@ -9,7 +9,7 @@ use allotment_api::requests::{Cluster, ClusterRequest, Tenant};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::cluster::stores_landscape;
-use super::snapshot::{Snapshot, in_namespace, once_dedicated};
+use super::index::{RequestIndex, in_namespace, once_dedicated};
 use crate::access::released::released_prefixes;
 use crate::metadata::annotation;
 use crate::write::ObjectKey;
@@ -34,7 +34,7 @@ pub fn asks_to_delete_released(request: &ClusterRequest) -> bool {
     annotation(&request.metadata, DELETE_RELEASED) == Some("true") && request.metadata.deletion_timestamp.is_none()
 }
 
-impl Snapshot {
+impl RequestIndex {
     /// Returns the Clusters that have a released tenant from this namespace. It scans all Clusters.
     pub fn clusters_released_by(&self, namespace: &str) -> Vec<ObjectKey> {
         let has_tenant = |cluster: &Cluster| {

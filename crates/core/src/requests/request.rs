@@ -1,6 +1,6 @@
 //! The lifecycle of a ClusterRequest, from scheduling to deletion.
 //!
-//! The snapshot can be stale, and by a different amount for each kind, so a missing object alone never causes a
+//! The index can be stale, and by a different amount for each kind, so a missing object alone never causes a
 //! rollback. If two schedulers reserve capacity for the same request, its single Grant decides which one stays.
 
 use std::borrow::Cow;
@@ -19,11 +19,11 @@ use serde_json::{Value, json};
 use super::aggregate::Aggregated;
 use super::binding::Binding;
 use super::forecast::{Destination, destination};
+use super::index::{ProfileEntry, RequestIndex, tenant_key};
 use super::new_cluster::{free_name, new_cluster};
 use super::plan::Plan;
 use super::prefixes;
 use super::released::{IDLE_GRACE_WAIVED_BY, waives_idle_grace};
-use super::snapshot::{ProfileEntry, Snapshot, tenant_key};
 use super::status::{Outcome, status_plan};
 use super::undelete::{DELETED_REQUEST, await_revocation, give_back};
 use super::upgrades;
@@ -37,43 +37,43 @@ use crate::write::{Body, Kind, ObjectKey, Write, apply_status, preconditions, wr
 /// `proposals` supplies random strings for prefixes and Cluster names. Each is a letter followed by nine characters of
 /// an alphabet without vowels; see [`super::proposals`].
 pub fn decide_request(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     key: &ObjectKey,
     now: Timestamp,
     proposals: &mut dyn Iterator<Item = String>,
 ) -> Plan {
-    let Some(request) = snapshot.requests.get(key) else { return Plan::Done { again: None } };
+    let Some(request) = index.requests.get(key) else { return Plan::Done { again: None } };
     let Some(uid) = request.metadata.uid.as_deref() else { return Plan::Done { again: None } };
     if request.metadata.deletion_timestamp.is_some() {
-        return decide_deletion(snapshot, key, request, uid);
+        return decide_deletion(index, key, request, uid);
     }
-    match Binding::of(snapshot, request, now) {
-        Binding::None => decide_placed(snapshot, key, destination(snapshot, request, now), now, proposals),
-        Binding::Reserved { cluster } => decide_grant(snapshot, request, uid, cluster, now),
+    match Binding::of(index, request, now) {
+        Binding::None => decide_placed(index, key, destination(index, request, now), now, proposals),
+        Binding::Reserved { cluster } => decide_grant(index, request, uid, cluster, now),
         Binding::Granted { grant, bound, cluster } => {
-            decide_granted(snapshot, request, uid, Granted { grant, bound, cluster }, now)
+            decide_granted(index, request, uid, Granted { grant, bound, cluster }, now)
         }
         Binding::Unseen { until, .. } => Plan::Done { again: Timestamp::from_second(until).ok() },
         Binding::Lost { grant, bound } => mark_lost(request, &grant.spec.cluster_ref.uid)
             .map(Plan::RecordBinding)
             .or_else(|| grant_status(request, grant, GrantPhase::Lost))
-            .unwrap_or_else(|| status_plan(snapshot, request, &Outcome::Lost { grant, bound }, now)),
-        Binding::Blocked { message } => status_plan(snapshot, request, &Outcome::Waiting { message }, now),
+            .unwrap_or_else(|| status_plan(index, request, &Outcome::Lost { grant, bound }, now)),
+        Binding::Blocked { message } => status_plan(index, request, &Outcome::Waiting { message }, now),
     }
 }
 
 /// Plans the Grant for a request that has reserved capacity on a Cluster.
-fn decide_grant(snapshot: &Snapshot, request: &ClusterRequest, uid: &str, key: &ObjectKey, now: Timestamp) -> Plan {
-    let Some(cluster) = snapshot.clusters.get(key) else { return Plan::Done { again: None } };
+fn decide_grant(index: &RequestIndex, request: &ClusterRequest, uid: &str, key: &ObjectKey, now: Timestamp) -> Plan {
+    let Some(cluster) = index.clusters.get(key) else { return Plan::Done { again: None } };
     let Some(tenant) = tenant_of(cluster, uid) else { return Plan::Done { again: None } };
     // Record the binding first, so that a Grant without this annotation is known to be forged.
     if let Some(plan) = record_binding(request, key) {
         return plan;
     }
-    if let Some(write) = default_lifetime(snapshot, request, now) {
+    if let Some(write) = default_lifetime(index, request, now) {
         return Plan::RecordBinding(write);
     }
-    let resolved = match snapshot.resolve(request) {
+    let resolved = match index.resolve(request) {
         Ok(mut requirements) => {
             // A virtual cluster is dedicated even if the request allows sharing.
             requirements.dedicated |= tenant.prefix.is_empty();
@@ -116,10 +116,10 @@ fn decide_grant(snapshot: &Snapshot, request: &ClusterRequest, uid: &str, key: &
 }
 
 /// Sets the lifetime of a request that admission saw before its Purposes had one. It counts from the first grant.
-fn default_lifetime(snapshot: &Snapshot, request: &ClusterRequest, now: Timestamp) -> Option<Write> {
+fn default_lifetime(index: &RequestIndex, request: &ClusterRequest, now: Timestamp) -> Option<Write> {
     let metadata = &request.metadata;
     let mut limits = Limits::default();
-    for (name, purpose) in request.spec.purposes.iter().filter_map(|name| snapshot.purposes.get_key_value(name)) {
+    for (name, purpose) in request.spec.purposes.iter().filter_map(|name| index.purposes.get_key_value(name)) {
         limits.add(name, &purpose.spec);
     }
     let own = request.spec.lifetime.as_deref().and_then(lifetimes::parse);
@@ -148,7 +148,7 @@ struct Granted<'a> {
 
 /// Handles a request that has a Grant. The binding never changes.
 fn decide_granted(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     request: &ClusterRequest,
     uid: &str,
     granted: Granted<'_>,
@@ -156,58 +156,56 @@ fn decide_granted(
 ) -> Plan {
     let Granted { grant, bound, cluster } = granted;
     // Release capacity that a concurrent scheduler reserved on another Cluster.
-    let elsewhere = snapshot.tenancies.get(uid).into_iter().flatten().find(|key| **key != bound);
-    if let Some(plan) = elsewhere.and_then(|key| release(snapshot, key, uid)) {
+    let elsewhere = index.tenancies.get(uid).into_iter().flatten().find(|key| **key != bound);
+    if let Some(plan) = elsewhere.and_then(|key| release(index, key, uid)) {
         return plan;
     }
     if let Some(plan) = record_binding(request, &bound) {
         return plan;
     }
-    if let Some(write) =
-        upgrades::start(snapshot, request, cluster).or_else(|| claim_requested(snapshot, request, cluster))
-    {
+    if let Some(write) = upgrades::start(index, request, cluster).or_else(|| claim_requested(index, request, cluster)) {
         return Plan::RecordBinding(write);
     }
-    let requirements = snapshot.resolve(request).ok().map(Box::new);
-    let outcome = Outcome::Bound { snapshot, grant, bound, cluster, requirements };
-    grant_status(request, grant, GrantPhase::Bound).unwrap_or_else(|| status_plan(snapshot, request, &outcome, now))
+    let requirements = index.resolve(request).ok().map(Box::new);
+    let outcome = Outcome::Bound { index, grant, bound, cluster, requirements };
+    grant_status(request, grant, GrantPhase::Bound).unwrap_or_else(|| status_plan(index, request, &outcome, now))
 }
 
 /// Returns the next write that moves an unbound request toward its destination.
 pub(super) fn decide_placed(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     key: &ObjectKey,
     destination: Destination,
     now: Timestamp,
     proposals: &mut dyn Iterator<Item = String>,
 ) -> Plan {
-    let Some(request) = snapshot.requests.get(key) else { return Plan::Done { again: None } };
+    let Some(request) = index.requests.get(key) else { return Plan::Done { again: None } };
     let Some(uid) = request.metadata.uid.as_deref() else { return Plan::Done { again: None } };
     match destination {
         Destination::Refused(refusal) => {
-            let findings_ttl_secs = snapshot.findings_ttl_secs();
-            status_plan(snapshot, request, &Outcome::Refused { refusal, findings_ttl_secs }, now)
+            let findings_ttl_secs = index.findings_ttl_secs();
+            status_plan(index, request, &Outcome::Refused { refusal, findings_ttl_secs }, now)
         }
-        Destination::NoNamespace { message } => status_plan(snapshot, request, &Outcome::Waiting { message }, now),
+        Destination::NoNamespace { message } => status_plan(index, request, &Outcome::Waiting { message }, now),
         Destination::Existing { cluster, requirements } => {
             if !has_finalizer(&request.metadata, names::REQUEST_FINALIZER) {
                 // Record the likely Cluster together with the finalizer, which saves a write later.
                 return Plan::AddFinalizer(adopt(request, &cluster));
             }
-            let Some(chosen) = snapshot.clusters.get(&cluster) else { return Plan::Done { again: None } };
-            if snapshot.undeleted_by(request).is_some() {
+            let Some(chosen) = index.clusters.get(&cluster) else { return Plan::Done { again: None } };
+            if index.undeleted_by(request).is_some() {
                 if let Some(again) = await_revocation(chosen, now) {
                     return Plan::Done { again: Some(again) };
                 }
-                if let Some(write) = snapshot.inherit_lifetime(request, chosen, now) {
+                if let Some(write) = index.inherit_lifetime(request, chosen, now) {
                     return Plan::RecordBinding(write);
                 }
                 return Plan::TakeRoom { write: give_back(chosen, &tenant(key, uid, String::new())), cluster };
             }
-            match prefix_for(&requirements, request, snapshot.profile_of(chosen), &chosen.spec.tenants, proposals) {
+            match prefix_for(&requirements, request, index.profile_of(chosen), &chosen.spec.tenants, proposals) {
                 Some(prefix) => {
                     let tenant = tenant(key, uid, prefix);
-                    let claims = initial_claims(snapshot, request, chosen, &tenant);
+                    let claims = initial_claims(index, request, chosen, &tenant);
                     reserve_capacity(cluster, chosen, tenant, claims)
                 }
                 None => Plan::Done { again: None },
@@ -219,23 +217,23 @@ pub(super) fn decide_placed(
             // references to that Cluster must not resolve to a new one.
             let is_recorded = has_finalizer(&request.metadata, names::REQUEST_FINALIZER);
             let recorded = if is_recorded { generated_name(request) } else { None };
-            let recorded = recorded.filter(|name| name.namespace == namespace && !snapshot.clusters.contains_key(name));
+            let recorded = recorded.filter(|name| name.namespace == namespace && !index.clusters.contains_key(name));
             let Some(name) = recorded else {
                 let purpose = request.spec.purposes.first().map_or("cluster", String::as_str);
-                return record_name(snapshot, request, &namespace, purpose, proposals);
+                return record_name(index, request, &namespace, purpose, proposals);
             };
-            let published = snapshot.profile_named(&provider, &profile);
+            let published = index.profile_named(&provider, &profile);
             let Some(prefix) = prefix_for(&requirements, request, published, &[], proposals) else {
                 return Plan::Done { again: None };
             };
             let profile = ClusterProviderRef { name: provider, profile };
             let purposes = &request.spec.purposes;
             let mut cluster =
-                new_cluster(snapshot, purposes, &requirements, &name, profile, version, vec![tenant(key, uid, prefix)]);
-            if let Ok(Some(source)) = snapshot.source_of_request(request) {
+                new_cluster(index, purposes, &requirements, &name, profile, version, vec![tenant(key, uid, prefix)]);
+            if let Ok(Some(source)) = index.source_of_request(request) {
                 source.mark(&mut cluster);
             }
-            let claims = cluster.spec.tenants.first().and_then(|it| initial_claims(snapshot, request, &cluster, it));
+            let claims = cluster.spec.tenants.first().and_then(|it| initial_claims(index, request, &cluster, it));
             if let Some(claims) = claims {
                 cluster.metadata.annotations.get_or_insert_default().insert(CLAIMS.to_owned(), claims);
             }
@@ -309,13 +307,13 @@ struct TenantsPatchSpec<'a> {
 }
 
 fn record_name(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     request: &ClusterRequest,
     namespace: &str,
     purpose: &str,
     proposals: &mut dyn Iterator<Item = String>,
 ) -> Plan {
-    match free_name(snapshot, namespace, purpose, proposals) {
+    match free_name(index, namespace, purpose, proposals) {
         Some(name) => {
             let text = name.to_string();
             let annotations = [(names::CLUSTER_NAME, text.clone()), (names::NEW_CLUSTER_NAME, text)];
@@ -361,19 +359,19 @@ pub(super) fn adopt(request: &ClusterRequest, cluster: &ObjectKey) -> Write {
 }
 
 /// Cleans up a terminating request: waits for access to be revoked, deletes the Grant, then releases capacity.
-fn decide_deletion(snapshot: &Snapshot, key: &ObjectKey, request: &ClusterRequest, uid: &str) -> Plan {
+fn decide_deletion(index: &RequestIndex, key: &ObjectKey, request: &ClusterRequest, uid: &str) -> Plan {
     if !has_finalizer(&request.metadata, names::REQUEST_FINALIZER) {
         return Plan::Done { again: None };
     }
     let forced = is_forced(&request.metadata);
     let is_active = |access: &ObjectKey| {
-        let metadata = snapshot.access.get(access).map(|access| &access.metadata);
+        let metadata = index.access.get(access).map(|access| &access.metadata);
         metadata.is_some_and(|metadata| annotation(metadata, names::LIVE_IN).is_some())
     };
-    if !forced && snapshot.access_to_request.get(key).into_iter().flatten().any(is_active) {
+    if !forced && index.access_to_request.get(key).into_iter().flatten().any(is_active) {
         return Plan::Done { again: None };
     }
-    if let Some(grant) = snapshot.grants.get(key).filter(|grant| grant.spec.request_uid == uid) {
+    if let Some(grant) = index.grants.get(key).filter(|grant| grant.spec.request_uid == uid) {
         if grant.metadata.deletion_timestamp.is_some() && !forced {
             return Plan::Done { again: None };
         }
@@ -386,8 +384,8 @@ fn decide_deletion(snapshot: &Snapshot, key: &ObjectKey, request: &ClusterReques
             });
         }
     }
-    let clusters = snapshot.tenancies.get(uid).into_iter().flatten();
-    if let Some(plan) = clusters.filter_map(|cluster| release(snapshot, cluster, uid)).next() {
+    let clusters = index.tenancies.get(uid).into_iter().flatten();
+    if let Some(plan) = clusters.filter_map(|cluster| release(index, cluster, uid)).next() {
         return plan;
     }
     match remove_finalizer(Kind::ClusterRequest, &request.metadata, names::REQUEST_FINALIZER) {
@@ -397,10 +395,10 @@ fn decide_deletion(snapshot: &Snapshot, key: &ObjectKey, request: &ClusterReques
 }
 
 /// Releases the request's capacity on a Cluster. Returns `None` if it has none there.
-fn release(snapshot: &Snapshot, key: &ObjectKey, uid: &str) -> Option<Plan> {
-    let cluster = snapshot.clusters.get(key)?;
+fn release(index: &RequestIndex, key: &ObjectKey, uid: &str) -> Option<Plan> {
+    let cluster = index.clusters.get(key)?;
     let tenant = tenant_of(cluster, uid)?;
-    let request = snapshot.request(&tenant_key(tenant)).filter(|request| request.metadata.uid.as_deref() == Some(uid));
+    let request = index.request(&tenant_key(tenant)).filter(|request| request.metadata.uid.as_deref() == Some(uid));
     // A dedicated Cluster outlives its request, so it records what the request meant for it.
     let mut marks = BTreeMap::new();
     if tenant.prefix.is_empty()
@@ -409,14 +407,14 @@ fn release(snapshot: &Snapshot, key: &ObjectKey, uid: &str) -> Option<Plan> {
         if waives_idle_grace(request) {
             marks.insert(IDLE_GRACE_WAIVED_BY, Some(uid.to_owned()));
         }
-        if let Some(release) = snapshot.render_release(request, cluster) {
+        if let Some(release) = index.render_release(request, cluster) {
             marks.insert(DELETED_REQUEST, Some(release));
         }
         if lifetimes::of(request).is_some() {
             marks.insert(ACCESS_ENDED, Some("true".to_owned()));
         }
-        if snapshot.is_deletion_current(request, cluster) {
-            marks.extend(snapshot.confirmation(&cluster.metadata));
+        if index.is_deletion_current(request, cluster) {
+            marks.extend(index.confirmation(&cluster.metadata));
         }
     }
     let write = release_write(cluster, uid, (!marks.is_empty()).then(|| json!(marks)))?;

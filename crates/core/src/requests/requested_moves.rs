@@ -5,7 +5,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::forecast::{Forecast, forecast};
-use super::snapshot::Snapshot;
+use super::index::RequestIndex;
 use crate::catalog::join_truncated;
 use crate::loaded_images::LoadedImages;
 use crate::write::ObjectKey;
@@ -27,7 +27,7 @@ impl MoveOptions {
     pub const ANNOTATION: &'static str = "allotment.dev/move-options";
 }
 
-impl Snapshot {
+impl RequestIndex {
     /// Returns the `spec.moveTo` of a Cluster's request, or `None` if it has no request.
     pub fn requested_move(&self, cluster: &Cluster) -> Option<Option<MoveTarget>> {
         Some(self.request_of(cluster)?.spec.move_to.clone())

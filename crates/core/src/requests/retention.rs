@@ -12,7 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 use super::cluster::is_used;
-use super::snapshot::Snapshot;
+use super::index::RequestIndex;
 use super::spares::is_spare;
 use crate::lifetimes::{ACCESS_ENDED, has_expired};
 use crate::metadata::{annotate, annotation, has_finalizer, is_forced, whole_seconds};
@@ -36,7 +36,7 @@ pub enum Takeover {
     Done(Timestamp),
 }
 
-impl Snapshot {
+impl RequestIndex {
     /// Sets the state of the takeover. After a change, the caller must reconcile all Clusters.
     pub fn set_takeover(&mut self, takeover: Option<Takeover>) {
         self.takeover = takeover;
@@ -109,14 +109,14 @@ impl Snapshot {
 }
 
 /// Returns the write that starts or cancels the retention of a Cluster.
-pub(super) fn update(snapshot: &Snapshot, cluster: &Cluster, now: Timestamp) -> Option<Write> {
+pub(super) fn update(index: &RequestIndex, cluster: &Cluster, now: Timestamp) -> Option<Write> {
     let write = |changes: BTreeMap<_, _>| annotate(Kind::Cluster, &cluster.metadata, &changes);
     let recorded = recorded_end(cluster);
-    let Some(restore) = snapshot.restored_at.filter(|_| is_in_doubt(snapshot, cluster)) else {
+    let Some(restore) = index.restored_at.filter(|_| is_in_doubt(index, cluster)) else {
         return recorded.map(|_| write([(KEEP_UNTIL, None)].into()));
     };
     let end = |start: Timestamp| whole_seconds(start.saturating_add(RETENTION).unwrap_or(Timestamp::MAX));
-    let start = match snapshot.takeover_of(cluster) {
+    let start = match index.takeover_of(cluster) {
         Some(Takeover::Done(at)) => restore.max(at),
         Some(Takeover::Pending) if recorded <= Some(now) => restore.max(now),
         Some(Takeover::Pending) | None => restore,
@@ -134,9 +134,9 @@ pub(super) fn recorded_end(cluster: &Cluster) -> Option<Timestamp> {
 }
 
 /// Returns the message for the status of a kept Cluster.
-pub(super) fn describe(snapshot: &Snapshot, cluster: &Cluster) -> Option<String> {
+pub(super) fn describe(index: &RequestIndex, cluster: &Cluster) -> Option<String> {
     let mut message = describe_retention(cluster)?;
-    if snapshot.takeover_of(cluster) == Some(Takeover::Pending) {
+    if index.takeover_of(cluster) == Some(Takeover::Pending) {
         message += "; the original platform may still use the data, so it also stays until seven days after an \
                     administrator runs `allot take-over`";
     }
@@ -160,17 +160,17 @@ pub fn describe_retention(cluster: &Cluster) -> Option<String> {
     ))
 }
 
-fn is_in_doubt(snapshot: &Snapshot, cluster: &Cluster) -> bool {
+fn is_in_doubt(index: &RequestIndex, cluster: &Cluster) -> bool {
     let metadata = &cluster.metadata;
     let would_be_deleted = match &metadata.deletion_timestamp {
         // Without the finalizer, the provider had started to remove the cluster before the backup.
         Some(time) => {
-            snapshot.predates_takeover(cluster, time)
+            index.predates_takeover(cluster, time)
                 && has_finalizer(metadata, names::CLUSTER_FINALIZER)
                 && !is_forced(metadata)
         }
-        None if is_spare(cluster) => snapshot.may_have_unknown_tenant(cluster),
+        None if is_spare(cluster) => index.may_have_unknown_tenant(cluster),
         None => cluster.spec.deletion_policy == Some(DeletionPolicy::WhenIdle),
     };
-    would_be_deleted && snapshot.is_unconfirmed(metadata) && !is_used(snapshot, cluster)
+    would_be_deleted && index.is_unconfirmed(metadata) && !is_used(index, cluster)
 }

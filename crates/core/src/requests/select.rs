@@ -22,9 +22,9 @@ use super::aggregate::{Aggregated, Contradiction, TraitRequirement, aggregate};
 use super::copies::starts_from;
 use super::filling::Filling;
 use super::findings::{Audience, Unmet};
+use super::index::{ProfileEntry, RequestIndex, Shape, is_provisioned, provisioning_start, running_version};
 use super::limits::is_from_operator;
 use super::local_nodes::{effective_spec, has_local_nodes, may_use_local_nodes};
-use super::snapshot::{ProfileEntry, Shape, Snapshot, is_provisioned, provisioning_start, running_version};
 use super::versions::{ChosenVersion, Version};
 use super::virtual_clusters::{Author, has_trait};
 use crate::api_groups::{permission, placement_obstacle};
@@ -93,7 +93,7 @@ pub fn counts_against(
     namespace == purpose.namespace.as_deref().unwrap_or(names::CLUSTERS_NAMESPACE) || selects(allowed, labels)
 }
 
-impl Snapshot {
+impl RequestIndex {
     /// Merges the request with its Purposes. Fails if a Purpose is missing or not allowed, if traits conflict, or
     /// if its ClusterSnapshot cannot be copied.
     pub fn resolve(&self, request: &ClusterRequest) -> Result<Aggregated, Refusal> {
@@ -168,7 +168,7 @@ impl Snapshot {
         self.place_for(request, requirements, now, Audience::Namespace(from))
     }
 
-    /// Works like [`Snapshot::place`], with the findings for `audience`.
+    /// Works like [`RequestIndex::place`], with the findings for `audience`.
     pub(crate) fn place_for(
         &self,
         request: &ClusterRequest,
@@ -182,7 +182,7 @@ impl Snapshot {
         })
     }
 
-    /// Works like [`Snapshot::place`], but returns `None` for a refusal. It skips the findings, whose cost grows with
+    /// Works like [`RequestIndex::place`], but returns `None` for a refusal. It skips the findings, whose cost grows with
     /// the number of Clusters.
     pub(crate) fn place_if_feasible(
         &self,

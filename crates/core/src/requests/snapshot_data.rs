@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use allotment_api::requests::{Cluster, ClusterSnapshot};
 
-use super::snapshot::Snapshot;
+use super::index::RequestIndex;
 use crate::metadata::annotation;
 use crate::sleep::{HoldRequest, Holder};
 use crate::snapshots::signatures::take_message;
 use crate::snapshots::volumes::{DataEntry, DataIndex, holding_id, is_version_of};
 use crate::write::ObjectKey;
 
-impl Snapshot {
+impl RequestIndex {
     pub fn cluster_snapshot(&self, key: &ObjectKey) -> Option<&Arc<ClusterSnapshot>> {
         self.copies.snapshots.get(key)
     }

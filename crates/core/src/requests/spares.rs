@@ -23,12 +23,12 @@ use super::aggregate::{Aggregated, aggregate};
 use super::copies::copied_snapshot;
 use super::displacement::is_claimed;
 use super::filling::Filling;
+use super::index::RequestIndex;
 use super::local_nodes::may_use_local_nodes;
 use super::new_cluster::{free_name, new_cluster};
 use super::plan::PurposePlan;
 use super::request::{create, to_value};
 use super::select::{Consumer, opts_in, unmet_traits};
-use super::snapshot::Snapshot;
 use super::virtual_clusters::Author;
 use crate::conditions::DesiredCondition;
 use crate::fleet;
@@ -65,16 +65,16 @@ impl<'a> Ranked<'a> {
     }
 
     /// Counts the available spares, without those that wait for a usable release payload or for their volumes.
-    fn count_ready(&self, snapshot: &Snapshot) -> usize {
-        let available = self.available().filter_map(|key| snapshot.clusters.get(key));
+    fn count_ready(&self, index: &RequestIndex) -> usize {
+        let available = self.available().filter_map(|key| index.clusters.get(key));
         available.filter(|it| !fleet::lacks_payload(it) && !Filling::is_unfinished(it)).count()
     }
 
     /// Returns why the pool is not ready, if that is because a spare lacks its volumes. A failure comes first.
-    fn describe_filling(&self, snapshot: &Snapshot) -> Option<(SparesReason, String)> {
+    fn describe_filling(&self, index: &RequestIndex) -> Option<(SparesReason, String)> {
         let mut description = None;
         for key in self.available() {
-            match snapshot.clusters.get(key).and_then(|cluster| Filling::of(cluster).ok().flatten()) {
+            match index.clusters.get(key).and_then(|cluster| Filling::of(cluster).ok().flatten()) {
                 Some(Filling::Failure(cause)) => {
                     return Some((SparesReason::Unhealthy, format!("the volumes of {key} were not copied: {cause}")));
                 }
@@ -112,24 +112,24 @@ enum PoolState {
 ///
 /// See [`super::decide_request`] for `proposals`.
 pub fn decide_purpose(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     name: &str,
     now: Timestamp,
     proposals: &mut dyn Iterator<Item = String>,
 ) -> PurposePlan {
-    let Some(purpose) = snapshot.purposes.get(name) else { return PurposePlan::Done { again: None } };
+    let Some(purpose) = index.purposes.get(name) else { return PurposePlan::Done { again: None } };
     if purpose.metadata.deletion_timestamp.is_some() {
         return PurposePlan::Done { again: None };
     }
-    let requirements = spare_requirements(snapshot, name);
-    let ranked = rank(snapshot, name, requirements.as_ref(), now);
-    let (condition, again) = match pool_state(snapshot, name, purpose, requirements.as_ref(), &ranked, now, proposals) {
+    let requirements = spare_requirements(index, name);
+    let ranked = rank(index, name, requirements.as_ref(), now);
+    let (condition, again) = match pool_state(index, name, purpose, requirements.as_ref(), &ranked, now, proposals) {
         PoolState::Next(plan) => return plan,
         PoolState::Full { again } => {
-            let ready = ranked.count_ready(snapshot);
+            let ready = ranked.count_ready(index);
             let message = format!("{ready} of {} spare Clusters are available", ranked.warm);
             if ready < ranked.warm
-                && let Some((reason, cause)) = ranked.describe_filling(snapshot)
+                && let Some((reason, cause)) = ranked.describe_filling(index)
             {
                 ((reason, format!("{message}, because {cause}")), again)
             } else if ready < ranked.warm {
@@ -141,15 +141,15 @@ pub fn decide_purpose(
         }
         PoolState::Missing(reason, message) => {
             // An existing spare may still miss its provisioning deadline.
-            let overdue = ranked.useful().filter_map(|key| snapshot.provisioning_deadline(snapshot.clusters.get(key)?));
+            let overdue = ranked.useful().filter_map(|key| index.provisioning_deadline(index.clusters.get(key)?));
             ((reason, message), overdue.min())
         }
     };
-    decide_status(snapshot, name, purpose, &ranked, condition, now, again)
+    decide_status(index, name, purpose, &ranked, condition, now, again)
 }
 
 fn pool_state(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     name: &str,
     purpose: &Purpose,
     requirements: Option<&Aggregated>,
@@ -158,10 +158,10 @@ fn pool_state(
     proposals: &mut dyn Iterator<Item = String>,
 ) -> PoolState {
     if ranked.available().count() >= ranked.warm {
-        let overdue = ranked.available().filter_map(|key| snapshot.provisioning_deadline(snapshot.clusters.get(key)?));
+        let overdue = ranked.available().filter_map(|key| index.provisioning_deadline(index.clusters.get(key)?));
         return PoolState::Full { again: overdue.min() };
     }
-    let source = match snapshot.copy_source(None, &[name.to_owned()]) {
+    let source = match index.copy_source(None, &[name.to_owned()]) {
         Ok(source) => source,
         Err(refusal) => {
             let message = format!("cannot create a spare Cluster: {}", refusal.message);
@@ -185,53 +185,53 @@ fn pool_state(
     }
     // A spare has no requester, so even a dedicated one cannot use the request's namespace.
     let namespace = requirements.namespace.as_deref().unwrap_or(names::CLUSTERS_NAMESPACE);
-    if requirements.namespace.is_some() && !snapshot.namespaces.contains_key(namespace) {
+    if requirements.namespace.is_some() && !index.namespaces.contains_key(namespace) {
         let message = format!(
             "cannot create a spare Cluster: namespace {namespace:?} does not exist; create it or change spec.namespace"
         );
         return PoolState::Missing(SparesReason::NamespaceNotFound, message);
     }
-    if let Some((_, count)) = snapshot.purpose_is_full(name) {
+    if let Some((_, count)) = index.purpose_is_full(name) {
         let message = format!(
             "cannot create a spare Cluster: spec.maxClusters is reached (current count: {count}); raise it or lower \
          spec.warm"
         );
         return PoolState::Missing(SparesReason::MaxClustersReached, message);
     }
-    let Some((provider, profile, version)) = snapshot.best_profile(requirements, Consumer::Pool, &[]) else {
+    let Some((provider, profile, version)) = index.best_profile(requirements, Consumer::Pool, &[]) else {
         let message = "cannot create a spare Cluster: no profile of a ready ClusterProvider both matches the Purpose and has \
          capacity";
-        let mut profiles = snapshot.profiles.values().flat_map(BTreeMap::values);
-        let hint = match profiles.any(|profile| snapshot.is_limited(profile)) {
+        let mut profiles = index.profiles.values().flat_map(BTreeMap::values);
+        let hint = match profiles.any(|profile| index.is_limited(profile)) {
             true => {
                 "; to use a profile that is limited to some namespaces or to administrators, list it in spec.profiles"
             }
             false => "",
         };
-        let lacks_verb = snapshot.publishes(LOCAL_NODES) && !may_use_local_nodes(&purpose.metadata);
+        let lacks_verb = index.publishes(LOCAL_NODES) && !may_use_local_nodes(&purpose.metadata);
         let verb =
             if lacks_verb { "; for local nodes, the Purpose's author needs the verb use-local-nodes" } else { "" };
         return PoolState::Missing(SparesReason::NoProfileFits, format!("{message}{hint}{verb}"));
     };
-    if is_claimed(snapshot, name, &provider, &profile, now) {
+    if is_claimed(index, name, &provider, &profile, now) {
         let message = "cannot create a spare Cluster yet: a waiting request needs the capacity under maxClusters";
         return PoolState::Missing(SparesReason::MaxClustersReached, message.to_owned());
     }
     let recorded = annotation(&purpose.metadata, names::SPARE_NAME).and_then(ObjectKey::parse);
-    match recorded.filter(|key| key.namespace == namespace && !snapshot.clusters.contains_key(key)) {
+    match recorded.filter(|key| key.namespace == namespace && !index.clusters.contains_key(key)) {
         Some(key) => {
-            let dedicated = requirements.is_dedicated_on(snapshot.profile_named(&provider, &profile));
+            let dedicated = requirements.is_dedicated_on(index.profile_named(&provider, &profile));
             let requirements = &Aggregated { dedicated, ..requirements.clone() };
             let profile = ClusterProviderRef { name: provider, profile };
             let purposes = [name.to_owned()];
-            let mut spare = new_cluster(snapshot, &purposes, requirements, &key, profile, version.text, Vec::new());
+            let mut spare = new_cluster(index, &purposes, requirements, &key, profile, version.text, Vec::new());
             spare.metadata.annotations.get_or_insert_default().insert(names::SPARE.to_owned(), "true".to_owned());
             if let Some(source) = source {
                 source.mark(&mut spare);
             }
             PoolState::Next(PurposePlan::CreateSpare(create(Kind::Cluster, key, &spare)))
         }
-        None => match free_name(snapshot, namespace, name, proposals) {
+        None => match free_name(index, namespace, name, proposals) {
             Some(key) => {
                 let annotations = BTreeMap::from([(names::SPARE_NAME, Some(key.to_string()))]);
                 let write = annotate(Kind::Purpose, &purpose.metadata, &annotations);
@@ -247,7 +247,7 @@ fn pool_state(
 
 /// Plans a status write if the status changed. Changes to the counts alone are throttled.
 fn decide_status(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     name: &str,
     purpose: &Purpose,
     ranked: &Ranked<'_>,
@@ -267,10 +267,10 @@ fn decide_status(
     let new = PurposeStatus {
         observed_generation: generation,
         last_reconcile_time: old.last_reconcile_time.clone(),
-        clusters: count(snapshot.count_clusters(name)),
-        spares: count(ranked.count_ready(snapshot)),
+        clusters: count(index.count_clusters(name)),
+        spares: count(ranked.count_ready(index)),
         conditions,
-        offers: snapshot.public_offers(name),
+        offers: index.public_offers(name),
     };
     if new == old {
         return PurposePlan::Done { again };
@@ -292,29 +292,29 @@ fn decide_status(
 }
 
 /// Returns the requirements of a request for only this Purpose. Spares are created to match them.
-fn spare_requirements(snapshot: &Snapshot, name: &str) -> Option<Aggregated> {
+fn spare_requirements(index: &RequestIndex, name: &str) -> Option<Aggregated> {
     let request = ClusterRequestSpec { purposes: vec![name.to_owned()], ..ClusterRequestSpec::default() };
-    let mut requirements = aggregate(&request, &[(name, snapshot.purpose(name)?)], &snapshot.equivalences).ok()?;
+    let mut requirements = aggregate(&request, &[(name, index.purpose(name)?)], &index.equivalences).ok()?;
     let author =
-        Author { is_operator: true, may_use_local_nodes: may_use_local_nodes(&snapshot.purposes.get(name)?.metadata) };
-    snapshot.add_exclusions(&mut requirements, &request.purposes, author);
-    if let Some(source) = snapshot.copy_source(None, &request.purposes).ok()? {
-        snapshot.require_copy(&mut requirements, &source).ok()?;
+        Author { is_operator: true, may_use_local_nodes: may_use_local_nodes(&index.purposes.get(name)?.metadata) };
+    index.add_exclusions(&mut requirements, &request.purposes, author);
+    if let Some(source) = index.copy_source(None, &request.purposes).ok()? {
+        index.require_copy(&mut requirements, &source).ok()?;
     }
     Some(requirements)
 }
 
 /// Ranks a Purpose's spares. `requirements` is `None` if the Purpose contradicts itself or lacks its snapshot.
-fn rank<'a>(snapshot: &'a Snapshot, name: &str, requirements: Option<&Aggregated>, now: Timestamp) -> Ranked<'a> {
-    let warm = snapshot.purpose(name).and_then(|purpose| usize::try_from(purpose.warm?).ok()).unwrap_or(0);
-    let keys = snapshot.unused_spares.get(name).into_iter().flatten();
-    let copy_of = snapshot.copy_source(None, &[name.to_owned()]).ok().flatten().map(|source| source.uid);
+fn rank<'a>(index: &'a RequestIndex, name: &str, requirements: Option<&Aggregated>, now: Timestamp) -> Ranked<'a> {
+    let warm = index.purpose(name).and_then(|purpose| usize::try_from(purpose.warm?).ok()).unwrap_or(0);
+    let keys = index.unused_spares.get(name).into_iter().flatten();
+    let copy_of = index.copy_source(None, &[name.to_owned()]).ok().flatten().map(|source| source.uid);
     let mut spares: Vec<_> = keys
         .filter_map(|key| {
-            let cluster = snapshot.clusters.get(key)?;
+            let cluster = index.clusters.get(key)?;
             let usefulness = requirements
                 .filter(|_| copied_snapshot(cluster) == copy_of)
-                .map_or(Usefulness::Useless, |requirements| usefulness(snapshot, cluster, requirements, now));
+                .map_or(Usefulness::Useless, |requirements| usefulness(index, cluster, requirements, now));
             Some((usefulness, !fleet::is_usable(cluster) || Filling::is_unfinished(cluster), key))
         })
         .collect();
@@ -322,21 +322,21 @@ fn rank<'a>(snapshot: &'a Snapshot, name: &str, requirements: Option<&Aggregated
     Ranked { spares, warm }
 }
 
-fn usefulness(snapshot: &Snapshot, cluster: &Cluster, requirements: &Aggregated, now: Timestamp) -> Usefulness {
-    let fits = snapshot.profile_of(cluster).is_none_or(|profile| {
+fn usefulness(index: &RequestIndex, cluster: &Cluster, requirements: &Aggregated, now: Timestamp) -> Usefulness {
+    let fits = index.profile_of(cluster).is_none_or(|profile| {
         let provider = &cluster.spec.cluster_provider_ref.name;
         unmet_traits(profile, requirements).is_empty()
             && opts_in(requirements, provider, profile)
-            && snapshot.may_use(Consumer::Pool, requirements, provider, profile)
+            && index.may_use(Consumer::Pool, requirements, provider, profile)
     });
     // A host's profile is withdrawn during an outage, and its spares can serve requests again afterwards.
-    let profile = snapshot.profile_of(cluster);
+    let profile = index.profile_of(cluster);
     let may_be_virtual = profile.is_none() && cluster.spec.dedicated == Some(true);
     let dedicated = may_be_virtual || requirements.is_dedicated_on(profile);
-    if !fits || cluster.spec.dedicated != Some(dedicated) || snapshot.is_overdue(cluster, now) {
+    if !fits || cluster.spec.dedicated != Some(dedicated) || index.is_overdue(cluster, now) {
         return Usefulness::Useless;
     }
-    if snapshot.unschedulable_reason(cluster).is_some() { Usefulness::Unavailable } else { Usefulness::Available }
+    if index.unschedulable_reason(cluster).is_some() { Usefulness::Unavailable } else { Usefulness::Available }
 }
 
 /// Returns whether a Cluster was created as a spare and never had a tenant.
@@ -354,11 +354,11 @@ pub(crate) fn counted_for(cluster: &Cluster) -> Option<&String> {
 }
 
 /// Returns whether the spare is needed to satisfy its Purpose's `warm` count.
-pub(crate) fn is_kept(snapshot: &Snapshot, cluster: &Cluster, now: Timestamp) -> bool {
+pub(crate) fn is_kept(index: &RequestIndex, cluster: &Cluster, now: Timestamp) -> bool {
     let key = ObjectKey::of(&cluster.metadata);
     counted_for(cluster).is_some_and(|purpose| {
-        let requirements = spare_requirements(snapshot, purpose);
+        let requirements = spare_requirements(index, purpose);
         // Deleting a spare whose update failed would let the rollout continue on Clusters with tenants.
-        rank(snapshot, purpose, requirements.as_ref(), now).keeps(&key) || fleet::has_failed_update(cluster)
+        rank(index, purpose, requirements.as_ref(), now).keeps(&key) || fleet::has_failed_update(cluster)
     })
 }

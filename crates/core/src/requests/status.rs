@@ -8,12 +8,12 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use super::aggregate::Aggregated;
 use super::copies::{copy_failure, copy_progress};
 use super::findings::Findings;
+use super::index::{RequestIndex, is_provisioned};
 use super::plan::Plan;
 use super::prefixes;
 use super::progress;
 use super::request::to_value;
 use super::select::Refusal;
-use super::snapshot::{Snapshot, is_provisioned};
 use crate::conditions::{DesiredCondition, find, is_true};
 use crate::fleet;
 use crate::metadata::whole_seconds;
@@ -33,7 +33,7 @@ pub(crate) enum Outcome<'a> {
     Refused { refusal: Refusal, findings_ttl_secs: i64 },
     /// The request is bound to an existing Cluster.
     Bound {
-        snapshot: &'a Snapshot,
+        index: &'a RequestIndex,
         grant: &'a ClusterRequestGrant,
         bound: ObjectKey,
         cluster: &'a Cluster,
@@ -45,7 +45,7 @@ pub(crate) enum Outcome<'a> {
 
 /// Plans a status write if the status changed.
 pub(crate) fn status_plan(
-    snapshot: &Snapshot,
+    index: &RequestIndex,
     request: &ClusterRequest,
     outcome: &Outcome<'_>,
     now: Timestamp,
@@ -59,7 +59,7 @@ pub(crate) fn status_plan(
         Outcome::Waiting { .. } | Outcome::Bound { .. } | Outcome::Lost { .. } => &no_findings,
     };
     new.granted = match outcome {
-        Outcome::Bound { cluster, .. } => Some(snapshot.describe_granted(cluster, old.granted.as_ref())),
+        Outcome::Bound { cluster, .. } => Some(index.describe_granted(cluster, old.granted.as_ref())),
         Outcome::Waiting { .. } | Outcome::Refused { .. } | Outcome::Lost { .. } => None,
     };
     if new.granted == old.granted && equal_except_findings(old, &new) {
@@ -169,7 +169,7 @@ fn desired_status(request: &ClusterRequest, outcome: &Outcome<'_>, now: Timestam
             status.findings_omitted = (omitted > 0).then_some(omitted);
             (refusal.reason, Vec::new())
         }
-        Outcome::Bound { snapshot, grant, bound, cluster, requirements } => {
+        Outcome::Bound { index, grant, bound, cluster, requirements } => {
             let (ready, reason, message) = readiness(cluster, bound);
             status.message = message.clone();
             status.cluster_ref = Some(reference(bound));
@@ -183,13 +183,12 @@ fn desired_status(request: &ClusterRequest, outcome: &Outcome<'_>, now: Timestam
                 request,
                 grant,
                 Some(cluster),
-                prefixes::can_scan(snapshot.profile_of(cluster)),
+                prefixes::can_scan(index.profile_of(cluster)),
             ));
-            conditions.extend(
-                requirements.as_ref().and_then(|requirements| version_condition(snapshot, cluster, requirements)),
-            );
+            conditions
+                .extend(requirements.as_ref().and_then(|requirements| version_condition(index, cluster, requirements)));
             conditions.extend(requirements.as_ref().and_then(|requirements| overridden_condition(requirements)));
-            conditions.extend(request.metadata.namespace.as_ref().and_then(|it| snapshot.out_of_policy(cluster, it)));
+            conditions.extend(request.metadata.namespace.as_ref().and_then(|it| index.out_of_policy(cluster, it)));
             (RequestReason::Success, conditions)
         }
         Outcome::Lost { grant, bound } => {
@@ -208,9 +207,9 @@ fn desired_status(request: &ClusterRequest, outcome: &Outcome<'_>, now: Timestam
     let old = request.status.as_ref().map_or(&[][..], |status| &status.conditions);
     status.conditions =
         conditions.iter().map(|condition| condition.to_condition(old, request.metadata.generation, now)).collect();
-    if let Outcome::Bound { snapshot, cluster, .. } = outcome {
-        status.conditions.extend(progress::conditions(snapshot, request, cluster, now));
-        status.conditions.extend(crate::api_groups::condition(snapshot, request, cluster, now));
+    if let Outcome::Bound { index, cluster, .. } = outcome {
+        status.conditions.extend(progress::conditions(index, request, cluster, now));
+        status.conditions.extend(crate::api_groups::condition(index, request, cluster, now));
     }
     status
 }
@@ -299,9 +298,9 @@ fn reported_prefix_reason(request: &ClusterRequest) -> Option<PrefixReason> {
     current.then(|| PrefixReason::from_text(&condition.reason)).flatten()
 }
 
-fn version_condition(snapshot: &Snapshot, cluster: &Cluster, requirements: &Aggregated) -> Option<DesiredCondition> {
+fn version_condition(index: &RequestIndex, cluster: &Cluster, requirements: &Aggregated) -> Option<DesiredCondition> {
     let version = requirements.version.as_ref().filter(|version| version.is_full())?;
-    let deprecated = snapshot.profile_of(cluster)?.versions.is_deprecated(version);
+    let deprecated = index.profile_of(cluster)?.versions.is_deprecated(version);
     let message = format!("version {} is deprecated", requirements.version_text);
     deprecated.then(|| DesiredCondition::new(ConditionType::VersionDeprecated, true, "VersionDeprecated", message))
 }

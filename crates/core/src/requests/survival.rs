@@ -11,9 +11,9 @@ use allotment_api::requests::{Cluster, DeletionPolicy};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 
+use super::index::RequestIndex;
 use super::plan::ClusterPlan;
 use super::retention;
-use super::snapshot::Snapshot;
 use crate::metadata::{MOVED_FROM, annotate, annotation, has_finalizer, is_forced, remove_finalizers, whole_seconds};
 use crate::sleep::{Phase, Record};
 use crate::write::Kind;
@@ -32,7 +32,7 @@ pub fn is_retained(cluster: &Cluster) -> bool {
     has_policy || is_reattached || retention::recorded_end(cluster).is_some()
 }
 
-impl Snapshot {
+impl RequestIndex {
     /// Stores the identity and the state of a namespace, or removes them.
     pub fn set_namespace_state(&mut self, name: &str, metadata: Option<&ObjectMeta>) {
         let Some(metadata) = metadata else {
@@ -49,13 +49,13 @@ impl Snapshot {
 }
 
 /// Returns whether a retained Cluster is being deleted along with its namespace.
-pub(super) fn outlives_namespace(snapshot: &Snapshot, cluster: &Cluster) -> bool {
+pub(super) fn outlives_namespace(index: &RequestIndex, cluster: &Cluster) -> bool {
     let metadata = &cluster.metadata;
     metadata.deletion_timestamp.is_some()
         && is_retained(cluster)
         && !is_forced(metadata)
         && has_finalizer(metadata, names::CLUSTER_FINALIZER)
-        && snapshot.is_namespace_terminating(metadata.namespace.as_deref().unwrap_or_default())
+        && index.is_namespace_terminating(metadata.namespace.as_deref().unwrap_or_default())
 }
 
 /// Returns the next write that turns an unused Cluster into an orphan. Its provider never sees the deletion.

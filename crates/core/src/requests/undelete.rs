@@ -17,10 +17,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::aggregate::Aggregated;
+use super::index::{RequestIndex, is_provisioned, running_version};
 use super::released::waives_idle_grace;
 use super::request::patch_tenants;
 use super::select::{matching_version, unmet_traits};
-use super::snapshot::{Snapshot, is_provisioned, running_version};
 use super::survival::is_retained;
 use crate::access::released::mark_tenant_revoked;
 use crate::lifetimes::{self, ACCESS_ENDED, EXEMPT_NAMESPACES, FIRST_CREATED, Limits};
@@ -68,7 +68,7 @@ impl Release {
     }
 }
 
-impl Snapshot {
+impl RequestIndex {
     /// Returns the spec of the deleted request whose cluster a request with `spec.undelete` would get.
     ///
     /// # Errors

@@ -5,7 +5,7 @@ use allotment_api::requests::{Cluster, ClusterRequest};
 use allotment_api::traits::UPGRADES;
 use serde_json::json;
 
-use super::snapshot::{Snapshot, running_version};
+use super::index::{RequestIndex, running_version};
 use super::versions::Version;
 use super::virtual_clusters::has_trait;
 use crate::metadata::annotation;
@@ -44,7 +44,7 @@ fn choices(versions: &[String], hint: Option<&str>) -> String {
     }
 }
 
-impl Snapshot {
+impl RequestIndex {
     /// Returns the full version to which `requested` would upgrade a Cluster, or `None` if it has that version.
     pub fn check_upgrade(&self, cluster: &Cluster, requested: &str) -> Result<Option<String>, UpgradeError> {
         let (Some(requested), Some(running)) = (Version::parse(requested), Version::parse(running_version(cluster)))
@@ -118,9 +118,9 @@ pub(super) fn is_confirmed(request: &ClusterRequest) -> bool {
 }
 
 /// Returns the write that starts an upgrade.
-pub(super) fn start(snapshot: &Snapshot, request: &ClusterRequest, cluster: &Cluster) -> Option<Write> {
+pub(super) fn start(index: &RequestIndex, request: &ClusterRequest, cluster: &Cluster) -> Option<Write> {
     let requested = requested_version(request).filter(|_| is_confirmed(request))?;
-    let version = snapshot.check_tenant_upgrade(cluster, requested).ok()??;
+    let version = index.check_tenant_upgrade(cluster, requested).ok()??;
     let patch = json!({"metadata": preconditions(&cluster.metadata), "spec": {"kubernetes": {"version": version}}});
     Some(Write::Patch { kind: Kind::Cluster, key: ObjectKey::of(&cluster.metadata), patch: Body::of(&patch) })
 }

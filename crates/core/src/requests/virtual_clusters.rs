@@ -12,8 +12,8 @@ use allotment_api::traits::{ADMINISTRATORS_ONLY, LOCAL_NODES, TraitEntry, VIRTUA
 
 use super::aggregate::{Aggregated, TraitRequirement};
 use super::expressions::{Expression, format_entry};
+use super::index::{ProfileEntry, RequestIndex};
 use super::local_nodes::LOCAL_NODES_DENIAL;
-use super::snapshot::{ProfileEntry, Snapshot};
 
 /// The Purpose of the Cluster that stores a landscape.
 pub const PLATFORM_PURPOSE: &str = "platform";
@@ -70,7 +70,7 @@ impl Aggregated {
     }
 }
 
-impl Snapshot {
+impl RequestIndex {
     /// Adds the exclusions for these Purposes and this requester, as far as they affect a published profile.
     pub(super) fn add_exclusions(&self, requirements: &mut Aggregated, purposes: &[String], author: Author) {
         let is_platform = purposes.iter().any(|purpose| purpose == PLATFORM_PURPOSE);

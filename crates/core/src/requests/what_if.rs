@@ -1,7 +1,7 @@
 //! What-if simulation: runs the scheduler on an in-memory copy of the state, without writing to an API server.
 //!
 //! # Guarantees
-//! The simulation runs the real request and spare decisions sequentially until they converge. The same snapshot, time
+//! The simulation runs the real request and spare decisions sequentially until they converge. The same index, time
 //! and changes always produce the same result.
 //!
 //! # Caveats
@@ -21,8 +21,8 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, from_value, json};
 
 use super::displacement::displaced;
+use super::index::{Object, ObjectKind, RequestIndex};
 use super::request::{decide_request, to_value};
-use super::snapshot::{Object, ObjectKind, Snapshot};
 use super::spares::decide_purpose;
 use crate::metadata::whole_seconds;
 use crate::write::{Kind, ObjectKey, Write, merge_apply};
@@ -37,7 +37,7 @@ const MAX_RECONCILES: usize = 10_000;
 /// A what-if simulation on a copy of the platform's state.
 #[derive(Clone, Debug)]
 pub struct WhatIf {
-    snapshot: Snapshot,
+    index: RequestIndex,
     now: Timestamp,
     names: Counter,
     revision: u64,
@@ -132,14 +132,14 @@ impl Subject {
 
 impl WhatIf {
     /// Starts a simulation at `now`. Bound requests are reconciled only if they change.
-    pub fn new(mut snapshot: Snapshot, now: Timestamp) -> Self {
-        snapshot.enqueue_only_unbound();
-        WhatIf { snapshot, now, names: Counter::default(), revision: 0, created_clusters: Vec::new() }
+    pub fn new(mut index: RequestIndex, now: Timestamp) -> Self {
+        index.enqueue_only_unbound();
+        WhatIf { index, now, names: Counter::default(), revision: 0, created_clusters: Vec::new() }
     }
 
     /// Returns the current simulated state.
-    pub fn snapshot(&self) -> &Snapshot {
-        &self.snapshot
+    pub fn index(&self) -> &RequestIndex {
+        &self.index
     }
 
     /// Returns the created Clusters, including spares, in creation order.
@@ -149,24 +149,24 @@ impl WhatIf {
 
     /// Adds or replaces an object, bypassing admission.
     pub fn put(&mut self, object: Object) {
-        self.snapshot.apply(object);
+        self.index.apply(object);
     }
 
     /// Marks a Cluster as draining. Returns `false` if it does not exist.
     pub fn drain(&mut self, cluster: &ObjectKey) -> bool {
-        let Some(drained) = self.snapshot.clusters.get(cluster) else { return false };
+        let Some(drained) = self.index.clusters.get(cluster) else { return false };
         let mut drained = drained.as_ref().clone();
         let since = whole_seconds(self.now).to_string();
         drained.metadata.annotations.get_or_insert_default().insert(names::DRAINING.to_owned(), since);
-        self.snapshot.apply(Object::Cluster(Arc::new(drained)));
+        self.index.apply(Object::Cluster(Arc::new(drained)));
         true
     }
 
     /// Marks a ClusterProvider as not ready. Returns `false` if it does not exist.
     pub fn stop_provider(&mut self, name: &str) -> bool {
-        let Some(mut provider) = self.snapshot.providers.get(name).cloned() else { return false };
+        let Some(mut provider) = self.index.providers.get(name).cloned() else { return false };
         provider.status.get_or_insert_default().ready = false;
-        self.snapshot.apply(Object::Provider(Arc::new(provider)));
+        self.index.apply(Object::Provider(Arc::new(provider)));
         true
     }
 
@@ -184,7 +184,7 @@ impl WhatIf {
         while keys.len() < count {
             number += 1;
             let key = ObjectKey::new(namespace, format!("{stem}-{number:0width$}"));
-            if self.snapshot.requests.contains_key(&key) || self.snapshot.grants.contains_key(&key) {
+            if self.index.requests.contains_key(&key) || self.index.grants.contains_key(&key) {
                 continue;
             }
             let mut request = ClusterRequest::new(&key.name, spec.clone());
@@ -195,7 +195,7 @@ impl WhatIf {
             request.metadata.resource_version = Some(self.next("revision"));
             request.metadata.generation = Some(1);
             request.metadata.creation_timestamp = Some(Time(whole_seconds(self.now)));
-            self.snapshot.apply(Object::Request(Arc::new(request)));
+            self.index.apply(Object::Request(Arc::new(request)));
             keys.push(key);
         }
         keys
@@ -220,8 +220,8 @@ impl WhatIf {
         let mut decided = 0;
         let mut reconciles = BTreeMap::<ObjectKey, usize>::new();
         loop {
-            let dirty = self.snapshot.take_dirty();
-            requests.extend(dirty.requests.iter().filter_map(|key| self.snapshot.queue_order(key)));
+            let dirty = self.index.take_dirty();
+            requests.extend(dirty.requests.iter().filter_map(|key| self.index.queue_order(key)));
             purposes.extend(dirty.purposes);
             // Drain the request queue first, so that creating spares never delays a request.
             if let Some(next) = requests.pop_first() {
@@ -234,8 +234,8 @@ impl WhatIf {
                     return Err(WhatIfError::Steps { kind, key: next.key().clone(), times: MAX_RECONCILES });
                 }
                 writes += self.decide(Subject::Request, next.key())?;
-            } else if let Some(spare) = displaced(&self.snapshot, self.now).pop_first() {
-                self.snapshot.delete(ObjectKind::Cluster, &spare);
+            } else if let Some(spare) = displaced(&self.index, self.now).pop_first() {
+                self.index.delete(ObjectKind::Cluster, &spare);
                 self.created_clusters.retain(|created| *created != spare);
                 writes += 1;
             } else if let Some(next) = purposes.pop_first() {
@@ -250,10 +250,8 @@ impl WhatIf {
         let max_steps = subject.max_steps();
         for step in 0..max_steps {
             let write = match subject {
-                Subject::Request => decide_request(&self.snapshot, key, self.now, &mut self.names).write().cloned(),
-                Subject::Purpose => {
-                    decide_purpose(&self.snapshot, &key.name, self.now, &mut self.names).write().cloned()
-                }
+                Subject::Request => decide_request(&self.index, key, self.now, &mut self.names).write().cloned(),
+                Subject::Purpose => decide_purpose(&self.index, &key.name, self.now, &mut self.names).write().cloned(),
             };
             match write {
                 Some(write) => self.apply_write(&write)?,
@@ -265,10 +263,10 @@ impl WhatIf {
 
     /// Returns the outcome of a request.
     pub fn outcome(&self, key: &ObjectKey) -> WhatIfOutcome {
-        let Some(request) = self.snapshot.requests.get(key) else { return WhatIfOutcome::Undecided };
+        let Some(request) = self.index.requests.get(key) else { return WhatIfOutcome::Undecided };
         let is_current =
             |grant: &&Arc<ClusterRequestGrant>| Some(&grant.spec.request_uid) == request.metadata.uid.as_ref();
-        if let Some(grant) = self.snapshot.grants.get(key).filter(is_current) {
+        if let Some(grant) = self.index.grants.get(key).filter(is_current) {
             let bound = &grant.spec.cluster_ref;
             return WhatIfOutcome::Granted { cluster: ObjectKey::new(bound.namespace.clone(), bound.name.clone()) };
         }
@@ -377,14 +375,14 @@ impl WhatIf {
 
     /// Returns a simulated object with all its fields, as an API server would.
     pub fn object(&self, kind: Kind, key: &ObjectKey) -> Option<Value> {
-        let snapshot = &self.snapshot;
+        let index = &self.index;
         match kind {
-            Kind::ClusterProvider => snapshot.providers.get(&key.name).map(to_value),
-            Kind::Purpose => snapshot.purposes.get(&key.name).map(to_value),
-            Kind::Cluster => snapshot.clusters.get(key).map(|it| to_value(it.as_ref())),
-            Kind::ClusterRequest => snapshot.request(key).map(to_value),
-            Kind::ClusterRequestGrant => snapshot.grants.get(key).map(|it| to_value(it.as_ref())),
-            Kind::AccessRequest => snapshot.access.get(key).map(|it| to_value(it.as_ref())),
+            Kind::ClusterProvider => index.providers.get(&key.name).map(to_value),
+            Kind::Purpose => index.purposes.get(&key.name).map(to_value),
+            Kind::Cluster => index.clusters.get(key).map(|it| to_value(it.as_ref())),
+            Kind::ClusterRequest => index.request(key).map(to_value),
+            Kind::ClusterRequestGrant => index.grants.get(key).map(|it| to_value(it.as_ref())),
+            Kind::AccessRequest => index.access.get(key).map(|it| to_value(it.as_ref())),
         }
     }
 
@@ -393,12 +391,12 @@ impl WhatIf {
         let metadata = &object["metadata"];
         let has_finalizers = metadata["finalizers"].as_array().is_some_and(|list| !list.is_empty());
         if metadata.get("deletionTimestamp").is_some_and(|time| !time.is_null()) && !has_finalizers {
-            self.snapshot.delete(object_kind(kind), key);
+            self.index.delete(object_kind(kind), key);
             return Ok(());
         }
         object["metadata"]["resourceVersion"] = json!(self.next("revision"));
         let undecodable = |source| WhatIfWriteError::Unreadable { kind: kind.as_str(), key: key.clone(), source };
-        self.snapshot.apply(read_object(kind, object).map_err(undecodable)?);
+        self.index.apply(read_object(kind, object).map_err(undecodable)?);
         Ok(())
     }
 

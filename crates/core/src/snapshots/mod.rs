@@ -20,7 +20,7 @@ use crate::access::{bound_cluster, withholding_full_access};
 use crate::conditions::DesiredCondition;
 use crate::fleet;
 use crate::metadata::{annotation, has_finalizer};
-use crate::requests::{Snapshot, is_provisioned, supports_snapshots};
+use crate::requests::{RequestIndex, is_provisioned, supports_snapshots};
 use crate::write::ObjectKey;
 use volumes::DataIndex;
 
@@ -124,7 +124,7 @@ pub fn decide_replacement(snapshot: &ClusterSnapshot, stored: &Stored) -> Option
 
 /// Completes the status that [`decide_snapshot`] has planned. `replacement` is the state of the next version.
 pub fn with_details(
-    state: &Snapshot,
+    state: &RequestIndex,
     snapshot: &ClusterSnapshot,
     mut desired: ClusterSnapshot,
     replacement: Option<&Stored>,
@@ -180,7 +180,11 @@ fn with_status(
 ///
 /// # Errors
 /// Returns the cause and the fix.
-pub fn check_source<'a>(state: &'a Snapshot, request: &ObjectKey, groups: &[String]) -> Result<&'a Cluster, String> {
+pub fn check_source<'a>(
+    state: &'a RequestIndex,
+    request: &ObjectKey,
+    groups: &[String],
+) -> Result<&'a Cluster, String> {
     let ObjectKey { namespace, name } = request;
     let (_, cluster, prefix) = bound_cluster(state, request)
         .map_err(|refused| format!("{}; `allot get clusters -n {namespace}` lists the clusters", refused.message))?;

@@ -347,7 +347,7 @@ fn unenforced_prefixes_block_only_new_access() {
             now: fixture.store.time(),
             token_lifetime_secs: 3600,
         };
-        decide_access(&fixture.scheduler.snapshot, &observed)
+        decide_access(&fixture.scheduler.index, &observed)
     };
     let AccessPlan::WriteStatus(write) = decide(&mut fixture) else { panic!("expected a status write") };
     fixture.store.apply(&write).expect("no concurrent writes");
@@ -535,8 +535,8 @@ fn prefix_used_by_foreign_objects_blocks_access() {
     let text = |field: &str| cluster_ref[field].as_str().expect("a string").to_owned();
     let (key, uid) = (ObjectKey::new(text("namespace"), text("name")), text("uid"));
     let allowed = |fixture: &Fixture, user: &str| {
-        let names = names_allowed(&fixture.scheduler.snapshot, &key, &uid, &format!("system:serviceaccount:{user}"));
-        let table = table(&fixture.scheduler.snapshot, &key, &uid).table().expect("the Cluster is shared");
+        let names = names_allowed(&fixture.scheduler.index, &key, &uid, &format!("system:serviceaccount:{user}"));
+        let table = table(&fixture.scheduler.index, &key, &uid).table().expect("the Cluster is shared");
         assert_eq!(table.is_empty(), names == NamesAllowed::Any, "{user}");
         names
     };

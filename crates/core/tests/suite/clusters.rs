@@ -48,13 +48,13 @@ fn first_status_is_the_one_that_the_controller_writes() {
     let mut store = landscape();
     let (scheduler, _) = granted(&mut store);
     let (key, _) = only_cluster(&store);
-    let mut cluster = scheduler.snapshot.cluster(&key).expect("the Cluster is cached").clone();
+    let mut cluster = scheduler.index.cluster(&key).expect("the Cluster is cached").clone();
     let mut written = cluster.status.take().expect("a status");
     let mut reported = written.clone();
     reported.observed_generation = None;
     reported.conditions.retain(|condition| condition.type_ == "ClusterHealthy");
 
-    let first = first_cluster_status(&scheduler.snapshot, &cluster, reported.clone(), store.time());
+    let first = first_cluster_status(&scheduler.index, &cluster, reported.clone(), store.time());
     let mut first = first.expect("the scheduler created the Cluster");
     for status in [&mut first, &mut written] {
         status.conditions.sort_by(|a, b| a.type_.cmp(&b.type_));
@@ -62,7 +62,7 @@ fn first_status_is_the_one_that_the_controller_writes() {
     assert_eq!(first, written);
 
     cluster.spec.deletion_policy = None;
-    assert_eq!(first_cluster_status(&scheduler.snapshot, &cluster, reported, store.time()), None);
+    assert_eq!(first_cluster_status(&scheduler.index, &cluster, reported, store.time()), None);
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn deletes_idle_cluster_after_grace_period() {
     converge(&mut store, &mut scheduler, &mut names);
     flush_status(&mut store, &mut scheduler, &mut names);
     let (key, _) = only_cluster(&store);
-    let again = match decide_cluster(&scheduler.snapshot, &key, store.time()) {
+    let again = match decide_cluster(&scheduler.index, &key, store.time()) {
         ClusterPlan::Done { again: Some(again) } => again,
         plan => panic!("{plan:?}"),
     };
@@ -98,7 +98,7 @@ fn crowded_cluster_reports_its_generation_within_ten_seconds() {
     }
     converge(&mut store, &mut scheduler, &mut names);
     store.now += 5;
-    let plan = decide_cluster(&scheduler.snapshot, &only_cluster(&store).0, store.time());
+    let plan = decide_cluster(&scheduler.index, &only_cluster(&store).0, store.time());
     assert!(matches!(plan, ClusterPlan::Done { again: Some(_) }), "{plan:?}");
     store.now += 4;
     flush_status(&mut store, &mut scheduler, &mut names);
@@ -155,7 +155,7 @@ fn stale_scheduler_cannot_join_draining_cluster() {
     // The stale scheduler sees its own finalizer write but not the draining annotation.
     let (id, object) = store.log[events - 1].clone();
     assert_eq!(id.1, late_key);
-    stale.snapshot.apply(allotment_core::requests::Object::Request(Arc::new(
+    stale.index.apply(allotment_core::requests::Object::Request(Arc::new(
         serde_json::from_value(object.expect("exists")).expect("a request"),
     )));
     assert_eq!(stale.step(&mut store, &late_key, &mut names), Some(Err(crate::store::Failure::Conflict)));
@@ -334,7 +334,7 @@ fn forced_deletion_skips_unavailable_provider() {
         }
         let mut scheduler = Scheduler::default();
         scheduler.observe(&store, usize::MAX);
-        let event = match decide_cluster(&scheduler.snapshot, &key, store.time()) {
+        let event = match decide_cluster(&scheduler.index, &key, store.time()) {
             ClusterPlan::RemoveFinalizer { told, .. } => told,
             plan => panic!("{plan:?}"),
         };

@@ -52,18 +52,18 @@ impl Fixture {
         let snapshot = json!({"metadata": {"uid": uid}, "spec": {"clusterRequestRef": {"name": "base"}},
             "status": {"content": content}});
         let snapshot = Arc::new(serde_json::from_value(snapshot).expect("a snapshot"));
-        self.scheduler.snapshot.set_cluster_snapshot(ObjectKey::new("team", "golden"), Some(snapshot));
+        self.scheduler.index.set_cluster_snapshot(ObjectKey::new("team", "golden"), Some(snapshot));
         self.converge();
     }
 
     /// Lets the index of `team/golden` list 1 GiB of data.
     fn add_snapshot_data(&mut self) {
         let key = ObjectKey::new("team", "golden");
-        let mut snapshot = ClusterSnapshot::clone(self.scheduler.snapshot.cluster_snapshot(&key).expect("a snapshot"));
+        let mut snapshot = ClusterSnapshot::clone(self.scheduler.index.cluster_snapshot(&key).expect("a snapshot"));
         let id = snapshot.data_id().to_owned();
         let index = json!({id: {"host": "lab", "reservedBytes": 1 << 30}});
         snapshot.metadata.annotations = Some([(DATA_INDEX.to_owned(), index.to_string())].into());
-        self.scheduler.snapshot.set_cluster_snapshot(key, Some(Arc::new(snapshot)));
+        self.scheduler.index.set_cluster_snapshot(key, Some(Arc::new(snapshot)));
         self.converge();
     }
 
@@ -138,7 +138,7 @@ impl SigningKey for PlainKey {
 #[test]
 fn only_a_signed_reference_yields_a_signed_copy() {
     let mut fixture = Fixture::new();
-    fixture.scheduler.snapshot.set_signing_key(Arc::new(PlainKey));
+    fixture.scheduler.index.set_signing_key(Arc::new(PlainKey));
     fixture.set_snapshot("one", Some("local"));
     assert_eq!(fixture.request("unsigned", copy("mcp")), "SnapshotNotAllowed");
 
@@ -193,7 +193,7 @@ fn burst_takes_only_the_spares_that_fit_into_the_storage_quota() {
     let mut fixture = Fixture::new();
     let team = json!({"metadata": {"name": "team"}, "spec": {"namespace": "team", "quota": {"storage": "1Gi"}}});
     let team: Project = serde_json::from_value(team).expect("a Project");
-    fixture.scheduler.snapshot.set_team("team", Some(Arc::new(team)), true);
+    fixture.scheduler.index.set_team("team", Some(Arc::new(team)), true);
     fixture.set_snapshot("one", Some("local"));
     fixture.add_snapshot_data();
     let reference = json!({"namespace": "team", "name": "golden"});
@@ -220,7 +220,7 @@ fn stuck_copy_keeps_the_data_for_a_limited_time_and_then_reports_its_loss() {
     fixture.store.edit("Cluster", &key.namespace, &key.name, &json!({"metadata": {"annotations": {FILLING: failure}}}));
     fixture.converge();
 
-    let cluster = fixture.scheduler.snapshot.cluster(&key).expect("the copy");
+    let cluster = fixture.scheduler.index.cluster(&key).expect("the copy");
     for (minutes, gib, expected) in [(59, 0, true), (60, 0, false), (159, 100, true), (160, 100, false)] {
         let now = Timestamp::from_second(fixture.store.now + minutes * 60).expect("a time");
         assert_eq!(Filling::keeps_data(cluster, gib << 30, now), expected, "{minutes} minutes, {gib} GiB");
@@ -243,7 +243,7 @@ fn source_is_dedicated_logical_and_fully_accessible() {
     fixture.store.provision();
     fixture.request("new", json!({"purposes": ["mcp"]}));
     let check = |name: &str, group: &str| {
-        check_source(&fixture.scheduler.snapshot, &ObjectKey::new("team", name), &[group.to_owned()]).map(drop)
+        check_source(&fixture.scheduler.index, &ObjectKey::new("team", name), &[group.to_owned()]).map(drop)
     };
     assert_eq!(check("limited", "owners"), Ok(()));
     for (name, cause) in [

@@ -15,10 +15,10 @@ fn enqueued_by(store: &Store, change: impl FnOnce(&mut Store)) -> DirtyKeys {
     let (mut scheduler, mut names) = (Scheduler::default(), Names::default());
     converge(&mut store, &mut scheduler, &mut names);
     scheduler.observe(&store, usize::MAX);
-    scheduler.snapshot.take_dirty();
+    scheduler.index.take_dirty();
     change(&mut store);
     scheduler.observe(&store, usize::MAX);
-    scheduler.snapshot.take_dirty()
+    scheduler.index.take_dirty()
 }
 
 fn names(keys: &[ObjectKey]) -> Vec<String> {
@@ -184,7 +184,7 @@ fn throttles_findings_but_not_verdicts() {
     store.edit("ClusterProvider", "", "local", &profiles(&["local", "more"]));
     scheduler.observe(&store, usize::MAX);
     let now = store.time();
-    let decide = |scheduler: &Scheduler, now| decide_request(&scheduler.snapshot, &key, now, &mut Names::default());
+    let decide = |scheduler: &Scheduler, now| decide_request(&scheduler.index, &key, now, &mut Names::default());
     let after = |seconds| now + SignedDuration::from_secs(seconds);
     assert_eq!(decide(&scheduler, now), Plan::Done { again: Some(after(2)) }, "252 wait");
     assert!(matches!(decide(&scheduler, after(2)), Plan::WriteStatus(_)), "the findings TTL has ended");

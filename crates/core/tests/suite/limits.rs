@@ -38,7 +38,7 @@ impl Fixture {
     }
 
     fn is_blocked(&self, name: &str) -> bool {
-        let request = self.scheduler.snapshot.request(&ObjectKey::new("team", name)).expect("the request");
+        let request = self.scheduler.index.request(&ObjectKey::new("team", name)).expect("the request");
         request.status.as_ref().is_some_and(|status| status.is_blocked())
     }
 }
@@ -121,7 +121,7 @@ fn tenants_join_the_cluster_that_only_operators_create() {
 #[test]
 fn usage_counts_edited_requests_and_released_clusters() {
     let mut fixture = Fixture::new();
-    assert_eq!(fixture.scheduler.snapshot.namespace_usage("team", "mcp"), None);
+    assert_eq!(fixture.scheduler.index.namespace_usage("team", "mcp"), None);
     fixture.annotate("mcp", MAX_REQUESTS_PER_NAMESPACE, "3");
     for (namespace, name) in [("team", "kept"), ("team", "edited"), ("team", "deleted"), ("team-b", "other")] {
         fixture.create(request(namespace, name, json!({"purposes": ["mcp"]})));
@@ -129,7 +129,7 @@ fn usage_counts_edited_requests_and_released_clusters() {
     fixture.store.edit("ClusterRequest", "team", "edited", &json!({"spec": {"purposes": ["workload"]}}));
     fixture.store.delete(&("ClusterRequest".to_owned(), ObjectKey::new("team", "deleted")));
     fixture.converge();
-    let usage = fixture.scheduler.snapshot.namespace_usage("team", "mcp").expect("a limit");
+    let usage = fixture.scheduler.index.namespace_usage("team", "mcp").expect("a limit");
     assert_eq!((usage.limit, usage.idle_clusters), (3, 1));
     assert_eq!(Vec::from_iter(usage.requests), ["edited", "kept"]);
 }
@@ -163,7 +163,7 @@ fn annotated_request_deletes_only_what_its_namespace_has_released() {
         shared.spec.dedicated = Some(false);
         shared.spec.tenants =
             vec![tenant("team", "old-", true), tenant("team", "kept-", false), tenant("team-b", "other-", true)];
-        Vec::from_iter(fixture.scheduler.snapshot.prefixes_to_delete(&shared))
+        Vec::from_iter(fixture.scheduler.index.prefixes_to_delete(&shared))
     };
     assert_eq!((dedicated(&fixture).len(), prefixes(&fixture, true).len()), (3, 0));
 

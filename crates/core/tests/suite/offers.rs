@@ -2,7 +2,7 @@
 
 use allotment_api::names::{OPERATOR_CREATED, REQUESTED_BY_TENANT};
 use allotment_api::traits::{COMPUTE, WORKERLESS};
-use allotment_core::requests::{Snapshot, is_canonical, nearest_prefix};
+use allotment_core::requests::{RequestIndex, is_canonical, nearest_prefix};
 use serde_json::{Value, json};
 
 use crate::store::{Names, Scheduler, Store, converge, landscape, provider, purpose, request};
@@ -15,9 +15,9 @@ struct Fixture {
 
 impl Fixture {
     /// Adds an opt-in profile with nodes, which namespace `blue` can use and `red` cannot.
-    fn new(snapshot: Snapshot) -> Self {
+    fn new(index: RequestIndex) -> Self {
         let mut fixture = Fixture { store: landscape(), scheduler: Scheduler::default(), names: Names::default() };
-        fixture.scheduler.snapshot = snapshot;
+        fixture.scheduler.index = index;
         for name in ["blue", "red"] {
             fixture.put(
                 json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": {"team": name}}}),
@@ -44,13 +44,13 @@ impl Fixture {
     fn review(&self, namespace: &str, purpose: &str) -> Value {
         let metadata = json!({"namespace": namespace, "annotations": {REQUESTED_BY_TENANT: "true"}});
         let metadata = serde_json::from_value(metadata).expect("metadata");
-        json!(self.scheduler.snapshot.review_offers(&metadata, self.store.time())[purpose])
+        json!(self.scheduler.index.review_offers(&metadata, self.store.time())[purpose])
     }
 }
 
 #[test]
 fn only_allowed_namespaces_learn_of_a_restricted_profile() {
-    let mut fixture = Fixture::new(Snapshot::new());
+    let mut fixture = Fixture::new(RequestIndex::new());
     let local = json!({"versions": ["1.36.3", "1.35.1", "1.30.4"], "runsPods": false,
         "traits": [WORKERLESS, "infrastructure/vendor/local"]});
     let aws = json!({"versions": ["1.36.9"], "traits": [COMPUTE, "x/aws"], "runsPods": true, "optInTrait": "x/aws"});
@@ -69,7 +69,7 @@ fn only_allowed_namespaces_learn_of_a_restricted_profile() {
 
 #[test]
 fn purpose_without_new_clusters_offers_only_the_existing_ones() {
-    let mut fixture = Fixture::new(Snapshot::new());
+    let mut fixture = Fixture::new(RequestIndex::new());
     let mut closed = purpose("closed", json!({}));
     closed["metadata"]["annotations"] = json!({OPERATOR_CREATED: "true"});
     fixture.put(closed);
@@ -83,8 +83,9 @@ fn purpose_without_new_clusters_offers_only_the_existing_ones() {
 
 #[test]
 fn grant_reports_its_cluster_without_another_write() {
-    let (mut fixture, new) = (Fixture::new(Snapshot::new()), request("red", "r", json!({"purposes": ["workload"]})));
-    assert_eq!(fixture.put(new.clone()), Fixture::new(Snapshot::new()).put(new));
+    let (mut fixture, new) =
+        (Fixture::new(RequestIndex::new()), request("red", "r", json!({"purposes": ["workload"]})));
+    assert_eq!(fixture.put(new.clone()), Fixture::new(RequestIndex::new()).put(new));
     let granted =
         json!({"version": "1.36.3", "traits": [WORKERLESS, "infrastructure/vendor/local"], "runsPods": false});
     assert_eq!(fixture.status("ClusterRequest", "red", "r")["granted"], granted);

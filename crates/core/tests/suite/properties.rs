@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use allotment_core::requests::{Plan, Snapshot, decide_purpose, decide_request};
+use allotment_core::requests::{Plan, RequestIndex, decide_purpose, decide_request};
 use allotment_core::write::{ObjectKey, Write};
 use proptest::prelude::*;
 use serde_json::{Value, json};
@@ -265,10 +265,10 @@ fn check_stale_schedulers(steps: &[Step]) -> Result<(), TestCaseError> {
     check_converged(&store)?;
     // Reconciling is idempotent.
     for name in PURPOSES {
-        prop_assert!(decide_purpose(&last.snapshot, name, store.time(), &mut names).write().is_none());
+        prop_assert!(decide_purpose(&last.index, name, store.time(), &mut names).write().is_none());
     }
     for (key, _) in store.all("ClusterRequest") {
-        prop_assert!(is_done(&decide_request(&last.snapshot, key, store.time(), &mut names)));
+        prop_assert!(is_done(&decide_request(&last.index, key, store.time(), &mut names)));
     }
     // The Grants survive a restart with all statuses wiped.
     let before = bindings(&store);
@@ -309,10 +309,10 @@ proptest! {
         for step in &steps {
             run(&mut store, &mut schedulers, &mut names, step);
             observer.observe(&store, usize::MAX);
-            let dirty = observer.snapshot.take_dirty();
+            let dirty = observer.index.take_dirty();
             let mut still_idle = BTreeSet::new();
             for (key, _) in store.all("ClusterRequest") {
-                let plan = decide_request(&observer.snapshot, key, store.time(), &mut names.clone());
+                let plan = decide_request(&observer.index, key, store.time(), &mut names.clone());
                 let done = is_done(&plan);
                 let missed = !done && idle.contains(key) && !dirty.requests.contains(key);
                 prop_assert!(!missed || matches!(step, Step::Wait { .. }), "{key} was not enqueued after {step:?}: {plan:?}");
@@ -332,13 +332,13 @@ proptest! {
         let mut store = landscape();
         store.put(purpose("few", json!({"maxTenants": 2, "maxClusters": 1})));
         let (mut names, mut scheduler) = (Names::default(), Scheduler::default());
-        scheduler.snapshot = Snapshot::new().with_representatives(representatives);
-        let rejected_keys = ["team", "far"].iter().flat_map(|namespace| rejected.iter().map(move |index| (namespace, index)));
-        scheduler.rejected = rejected_keys.map(|(namespace, index)| ObjectKey::new(*namespace, format!("r{index}"))).collect();
-        for (index, (namespace, priority, unsatisfiable)) in specs.iter().enumerate() {
+        scheduler.index = RequestIndex::new().with_representatives(representatives);
+        let rejected_keys = ["team", "far"].iter().flat_map(|namespace| rejected.iter().map(move |position| (namespace, position)));
+        scheduler.rejected = rejected_keys.map(|(namespace, position)| ObjectKey::new(*namespace, format!("r{position}"))).collect();
+        for (position, (namespace, priority, unsatisfiable)) in specs.iter().enumerate() {
             let traits = if *unsatisfiable { json!([{"trait": "none/has/it"}]) } else { json!([]) };
             let spec = json!({"purposes": ["few"], "priority": priority, "traits": traits});
-            store.put(request(["team", "far"][*namespace], &format!("r{index}"), spec));
+            store.put(request(["team", "far"][*namespace], &format!("r{position}"), spec));
             store.now += 1;
         }
         let mut max_tenants = 2;
@@ -370,7 +370,7 @@ proptest! {
             // This reconciles only the enqueued requests.
             converge(&mut store, &mut scheduler, &mut names);
             for (key, request) in store.all("ClusterRequest").filter(|(key, _)| !scheduler.rejected.contains(*key)) {
-                let plan = decide_request(&scheduler.snapshot, key, store.time(), &mut names);
+                let plan = decide_request(&scheduler.index, key, store.time(), &mut names);
                 // Requests that are not representatives refresh their findings on a timer.
                 let verdict = |object: &Value| ["status", "reason", "message"].map(|field| object["status"][field].clone());
                 let same = matches!(&plan, Plan::WriteStatus(Write::ApplyStatus { object, .. })
@@ -413,24 +413,24 @@ proptest! {
         }
         let (mut scheduler, mut names) = (Scheduler::default(), Names::default());
         let mut keys = Vec::new();
-        for (index, (purpose, priority, prefix)) in specs.iter().enumerate() {
-            let mut object = new_request(index, *purpose);
+        for (position, (purpose, priority, prefix)) in specs.iter().enumerate() {
+            let mut object = new_request(position, *purpose);
             object["spec"]["priority"] = json!(priority);
             object["spec"]["prefix"] = json!(["foo-", "bar-", ""][*prefix]);
             store.put(object);
             // Schedule some requests in advance, so that the batch finds Clusters with tenants.
-            if index < scheduled {
+            if position < scheduled {
                 converge(&mut store, &mut scheduler, &mut names);
             } else {
-                keys.push(ObjectKey::new("team", format!("r{index}")));
+                keys.push(ObjectKey::new("team", format!("r{position}")));
             }
         }
         scheduler.observe(&store, usize::MAX);
         let (mut serial_store, mut batch_store) = (store.clone(), store);
         let (mut serial, mut batched) = (scheduler.clone(), scheduler);
-        let dirty = serial.snapshot.take_dirty().requests;
+        let dirty = serial.index.take_dirty().requests;
         for key in dirty.iter().filter(|key| keys.contains(key)) {
-            while decide_request(&serial.snapshot, key, serial_store.time(), &mut names).is_scheduling() {
+            while decide_request(&serial.index, key, serial_store.time(), &mut names).is_scheduling() {
                 serial.step(&mut serial_store, key, &mut names).transpose().expect("no concurrent writes");
                 serial.observe(&serial_store, usize::MAX);
             }

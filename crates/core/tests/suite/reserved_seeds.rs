@@ -5,7 +5,7 @@ mod locations;
 use std::sync::Arc;
 
 use allotment_api::tenancy::names::PROJECT_UIDS;
-use allotment_core::requests::Snapshot;
+use allotment_core::requests::RequestIndex;
 use allotment_core::write::ObjectKey;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -30,20 +30,20 @@ impl Fixture {
             "supportedVersions": [{"version": "1.36.9"}], "supportedTraits": [{"trait": "x"}]});
         store.put(provider("gardener", json!([profile])));
         store.put(purpose("p", purpose_spec));
-        let mut snapshot = Snapshot::new().with_shoot_names(|uid| format!("s{uid}"));
+        let mut index = RequestIndex::new().with_shoot_names(|uid| format!("s{uid}"));
         for name in ["ledger", "payroll", "blog"] {
             store.put(json!({"kind": "Namespace", "metadata": {"name": format!("garden-{name}")}}));
             let project = decode(json!({"metadata": {"name": name, "uid": name}, "spec": {}}));
-            snapshot.update_placement(|policy| policy.set_project(name, Some(&project)));
+            index.update_placement(|policy| policy.set_project(name, Some(&project)));
         }
         let seed = json!({"metadata": {"name": "vault"}, "spec": {"provider": {"type": "x", "region": "lab"}}});
-        snapshot.update_placement(|policy| policy.set_seed("vault", Some(Arc::new(decode(seed)))));
+        index.update_placement(|policy| policy.set_seed("vault", Some(Arc::new(decode(seed)))));
         let template = json!({"metadata": {"namespace": "garden-ledger"}, "spec": {}});
-        snapshot.set_gardener_config(
+        index.set_gardener_config(
             "ledger",
             Some(&decode(json!({"providerRef": "gardener", "shootTemplate": template}))),
         );
-        scheduler.snapshot = snapshot;
+        scheduler.index = index;
         let mut fixture = Fixture { store, scheduler, names: Names::default() };
         fixture.reserve(true);
         fixture.set_members(&["ledger", "payroll"]);
@@ -59,14 +59,14 @@ impl Fixture {
         let records = Value::Object(projects.iter().map(record).collect()).to_string();
         let group = json!({"metadata": {"name": "finance", "annotations": {PROJECT_UIDS: records}},
             "spec": {"projects": projects}});
-        self.scheduler.snapshot.update_placement(|policy| policy.set_group("finance", Some(&decode(group))));
+        self.scheduler.index.update_placement(|policy| policy.set_group("finance", Some(&decode(group))));
         self.converge();
     }
 
     fn reserve(&mut self, is_tainting: bool) {
         let key = ObjectKey::new("gardenprojectgroup-finance", "private");
         let binding = decode(json!({"taintSeed": is_tainting, "seedSelector": {}}));
-        self.scheduler.snapshot.update_placement(|policy| policy.set_binding(&key, Some(&binding)));
+        self.scheduler.index.update_placement(|policy| policy.set_binding(&key, Some(&binding)));
     }
 
     fn restrict(&mut self, profiles: &[&str]) {
@@ -83,7 +83,7 @@ impl Fixture {
 
     fn bind_shoot(&mut self, namespace: &str, seed: &str) {
         let key = ObjectKey::new(namespace, self.shoot_name());
-        self.scheduler.snapshot.set_shoot(&key, Some(vec![seed.to_owned()]));
+        self.scheduler.index.set_shoot(&key, Some(vec![seed.to_owned()]));
         self.converge();
     }
 
@@ -127,9 +127,9 @@ fn only_a_restriction_that_names_the_profile_admits_others() {
     assert_eq!(fixture.request("blog"), "NamespaceNotAllowed");
     fixture.restrict(&["ledger"]);
     assert_eq!(fixture.reason("blog"), "Success");
-    assert_eq!(fixture.scheduler.snapshot.tenants_of_shoot(&fixture.shoot_name()), [""; 0]);
+    assert_eq!(fixture.scheduler.index.tenants_of_shoot(&fixture.shoot_name()), [""; 0]);
     fixture.restrict(&[]);
-    assert_eq!(fixture.scheduler.snapshot.tenants_of_shoot(&fixture.shoot_name()), ["garden-blog"]);
+    assert_eq!(fixture.scheduler.index.tenants_of_shoot(&fixture.shoot_name()), ["garden-blog"]);
 }
 
 #[test]

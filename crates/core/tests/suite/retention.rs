@@ -39,8 +39,8 @@ impl Platform {
         self.store.now += after_secs;
         let mut scheduler = Scheduler::default();
         scheduler.observe(&self.store, usize::MAX);
-        scheduler.snapshot.set_restored_at(self.restored_at);
-        scheduler.snapshot.set_takeover(self.takeover);
+        scheduler.index.set_restored_at(self.restored_at);
+        scheduler.index.set_takeover(self.takeover);
         converge(&mut self.store, &mut scheduler, &mut self.names);
         scheduler
     }
@@ -145,7 +145,7 @@ fn restored_request_deletes_no_released_data() {
     platform.request("new");
     for (name, prefixes) in [("old", 0), ("new", 1)] {
         platform.edit_request(name, json!({"annotations": {DELETE_RELEASED: "true"}}));
-        let snapshot = platform.run(0).snapshot;
+        let snapshot = platform.run(0).index;
         let cluster = snapshot.cluster(&platform.cluster).expect("the Cluster");
         assert_eq!(snapshot.prefixes_to_delete(cluster).len(), prefixes, "{name}");
     }

@@ -373,7 +373,7 @@ fn queue_orders_by_priority_with_aging() {
     store.put(request("team", "urgent", json!({"purposes": ["workload"], "priority": 2})));
     store.put(request("team", "eager", json!({"purposes": ["workload"], "priority": 1})));
     scheduler.observe(&store, usize::MAX);
-    let queue: Vec<String> = scheduler.snapshot.take_dirty().requests.into_iter().map(|key| key.name).collect();
+    let queue: Vec<String> = scheduler.index.take_dirty().requests.into_iter().map(|key| key.name).collect();
     assert_eq!(queue, ["urgent", "old", "eager"]);
 }
 

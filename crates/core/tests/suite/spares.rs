@@ -181,7 +181,7 @@ fn replaces_spare_after_provisioning_deadline() {
     let mut fixture = Fixture { store, scheduler: Scheduler::default(), names: Names::default() };
     fixture.converge();
     let (_, overdue) = fixture.clusters();
-    let again = match decide_purpose(&fixture.scheduler.snapshot, "mcp", fixture.store.time(), &mut fixture.names) {
+    let again = match decide_purpose(&fixture.scheduler.index, "mcp", fixture.store.time(), &mut fixture.names) {
         PurposePlan::Done { again: Some(again) } => again,
         plan => panic!("{plan:?}"),
     };
@@ -209,7 +209,7 @@ fn old_spare_that_lost_its_status_is_replaced_only_if_it_fails() {
         fixture.advance(3600);
         fixture.store.edit("Cluster", &key.namespace, &key.name, &json!({"status": null}));
         fixture.scheduler.observe(&fixture.store, usize::MAX);
-        let plan = decide_purpose(&fixture.scheduler.snapshot, "mcp", fixture.store.time(), &mut fixture.names);
+        let plan = decide_purpose(&fixture.scheduler.index, "mcp", fixture.store.time(), &mut fixture.names);
         assert!(matches!(plan, PurposePlan::Done { .. } | PurposePlan::WriteStatus(_)), "{plan:?}");
 
         if let Some(reason) = reason {
@@ -239,7 +239,7 @@ fn overdue_spare_in_use_is_not_requeued() {
         "spec": {"clusterRef": {"name": key.name, "namespace": key.namespace}, "permissions": []}}));
     fixture.converge();
     fixture.advance(1802);
-    let plan = decide_cluster(&fixture.scheduler.snapshot, &key, fixture.store.time());
+    let plan = decide_cluster(&fixture.scheduler.index, &key, fixture.store.time());
     assert!(matches!(plan, ClusterPlan::Done { again: None }), "{plan:?}");
 }
 
@@ -295,8 +295,8 @@ fn dry_run_selects_the_spare() {
     let fixture = fixture(json!({"dedicated": true, "warm": 1}));
     let manifest = request("team", "r", json!({"purposes": ["mcp"]}));
     let manifest = serde_json::from_value(manifest).expect("a request");
-    let aggregated = fixture.scheduler.snapshot.resolve(&manifest).expect("fits");
-    let placement = fixture.scheduler.snapshot.place(&manifest, &aggregated, fixture.store.time());
+    let aggregated = fixture.scheduler.index.resolve(&manifest).expect("fits");
+    let placement = fixture.scheduler.index.place(&manifest, &aggregated, fixture.store.time());
     assert!(matches!(&placement, Placement::Existing { cluster } if fixture.clusters().1 == [cluster.to_string()]));
 }
 

@@ -221,7 +221,7 @@ fn forecast_matches_scheduler_for_broken_bindings() {
         let object = fixture.store.get("ClusterRequest", "team", "r").expect("exists").clone();
         let stored = serde_json::from_value(object).expect("a request");
         fixture.scheduler.observe(&fixture.store, usize::MAX);
-        match (forecast(&fixture.scheduler.snapshot, &stored, fixture.store.time()), expected) {
+        match (forecast(&fixture.scheduler.index, &stored, fixture.store.time()), expected) {
             (Forecast::Waiting { message }, Some(expected)) => {
                 assert!(message.contains(expected), "{case}: {message}");
                 assert_eq!((&status["status"], &status["message"]), (&json!("Pending"), &json!(message)), "{case}");
@@ -326,7 +326,7 @@ fn purpose_reports_counts_and_missing_spares() {
     let written = fixture.store.log[before..].iter().filter(|(object_id, _)| object_id.0 == "Purpose").count();
     assert_eq!(written, 0, "count updates must be throttled");
     let mut names = Names::default();
-    let plan = decide_purpose(&fixture.scheduler.snapshot, "mcp", fixture.store.time(), &mut names);
+    let plan = decide_purpose(&fixture.scheduler.index, "mcp", fixture.store.time(), &mut names);
     let PurposePlan::Done { again: Some(again) } = plan else { panic!("{plan:?}") };
     fixture.store.now = again.as_second();
     fixture
@@ -336,7 +336,7 @@ fn purpose_reports_counts_and_missing_spares() {
         .expect("no concurrent writes");
     fixture.converge();
     assert_eq!(fixture.purpose_status("mcp")["clusters"], 20);
-    let plan = decide_purpose(&fixture.scheduler.snapshot, "mcp", fixture.store.time(), &mut names);
+    let plan = decide_purpose(&fixture.scheduler.index, "mcp", fixture.store.time(), &mut names);
     assert_eq!(plan, PurposePlan::Done { again: None }, "a converged Purpose needs no write");
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use allotment_api::requests::{ClusterRequest, Finding, Purpose};
 use allotment_core::requests::{
-    ClusterPlan, Forecast, Object, ObjectKind, Plan, Snapshot, decide_cluster, decide_purpose, decide_request,
+    ClusterPlan, Forecast, Object, ObjectKind, Plan, RequestIndex, decide_cluster, decide_purpose, decide_request,
     forecast_with_all_findings, schedule_batch,
 };
 use allotment_core::write::{Kind, ObjectKey, Write, merge_apply};
@@ -241,7 +241,7 @@ impl Store {
 /// A scheduler with its own, possibly stale, view of the store.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scheduler {
-    pub(crate) snapshot: Snapshot,
+    pub(crate) index: RequestIndex,
     /// Requests for which the API server rejects the finalizer write.
     pub(crate) rejected: BTreeSet<ObjectKey>,
     seen: usize,
@@ -291,12 +291,12 @@ impl Scheduler {
             match object {
                 Some(object) => {
                     if let Some(object) = object_of(kind, object) {
-                        self.snapshot.apply(object);
+                        self.index.apply(object);
                     }
                 }
                 None => {
                     if let Some(kind) = kind_of(kind) {
-                        self.snapshot.delete(kind, key);
+                        self.index.delete(kind, key);
                     }
                 }
             }
@@ -306,7 +306,7 @@ impl Scheduler {
 
     /// Plans and applies one write for a request.
     pub(crate) fn step(&self, store: &mut Store, key: &ObjectKey, names: &mut Names) -> Option<Result<(), Failure>> {
-        let plan = decide_request(&self.snapshot, key, store.time(), names);
+        let plan = decide_request(&self.index, key, store.time(), names);
         plan.write().map(|write| store.apply(write))
     }
 
@@ -317,21 +317,21 @@ impl Scheduler {
         keys: &[ObjectKey],
         names: &mut Names,
     ) -> Vec<Result<(), Failure>> {
-        let before = format!("{:?}", self.snapshot);
-        let steps = schedule_batch(&mut self.snapshot, keys.iter().cloned(), store.time(), names);
-        assert_eq!(format!("{:?}", self.snapshot), before, "the snapshot must be restored");
+        let before = format!("{:?}", self.index);
+        let steps = schedule_batch(&mut self.index, keys.iter().cloned(), store.time(), names);
+        assert_eq!(format!("{:?}", self.index), before, "the snapshot must be restored");
         steps.iter().map(|step| store.apply(step.write())).collect()
     }
 
     /// Plans and applies one write for a Purpose.
     pub(crate) fn step_purpose(&self, store: &mut Store, name: &str, names: &mut Names) -> Option<Result<(), Failure>> {
-        let plan = decide_purpose(&self.snapshot, name, store.time(), names);
+        let plan = decide_purpose(&self.index, name, store.time(), names);
         plan.write().map(|write| store.apply(write))
     }
 
     /// Plans and applies one write for a Cluster.
     pub(crate) fn step_cluster(&self, store: &mut Store, key: &ObjectKey) -> Option<Result<(), Failure>> {
-        let plan = decide_cluster(&self.snapshot, key, store.time());
+        let plan = decide_cluster(&self.index, key, store.time());
         if let ClusterPlan::ReleaseOrphan { confirm, .. } = &plan {
             let id = ("ClusterRequest".to_owned(), confirm.request.clone());
             if store.objects.get(&id).is_some_and(|request| request["metadata"]["uid"] == json!(confirm.uid)) {
@@ -368,16 +368,16 @@ pub(crate) fn converge(store: &mut Store, scheduler: &mut Scheduler, names: &mut
     let (mut requests, mut clusters, mut purposes) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     for writes in 0..10_000 {
         scheduler.observe(store, usize::MAX);
-        let dirty = scheduler.snapshot.take_dirty();
-        requests.extend(dirty.requests.iter().filter_map(|key| scheduler.snapshot.queue_order(key)));
+        let dirty = scheduler.index.take_dirty();
+        requests.extend(dirty.requests.iter().filter_map(|key| scheduler.index.queue_order(key)));
         clusters.extend(dirty.clusters);
         purposes.extend(dirty.purposes);
         // Dequeue objects until one needs a write.
         let written = loop {
             if let Some(key) = requests.first().map(|order| order.key().clone()) {
-                let plan = decide_request(&scheduler.snapshot, &key, store.time(), names);
+                let plan = decide_request(&scheduler.index, &key, store.time(), names);
                 if matches!(plan, Plan::AddFinalizer(_)) && scheduler.rejected.contains(&key) {
-                    scheduler.snapshot.record_rejected_write(&key);
+                    scheduler.index.record_rejected_write(&key);
                     requests.pop_first();
                     break Some(Ok(()));
                 }
@@ -409,8 +409,8 @@ pub(crate) fn converge(store: &mut Store, scheduler: &mut Scheduler, names: &mut
 
 /// Returns the findings that an administrator gets for a request that is not granted.
 pub(crate) fn all_findings(scheduler: &Scheduler, store: &Store, namespace: &str, name: &str) -> Vec<Finding> {
-    let request = scheduler.snapshot.request(&ObjectKey::new(namespace, name)).expect("the request");
-    match forecast_with_all_findings(&scheduler.snapshot, request, store.time()) {
+    let request = scheduler.index.request(&ObjectKey::new(namespace, name)).expect("the request");
+    match forecast_with_all_findings(&scheduler.index, request, store.time()) {
         Forecast::Refused(refusal) => refusal.findings.listed(),
         other => panic!("{other}"),
     }

@@ -116,10 +116,10 @@ fn virtual_cluster_never_gets_a_second_tenant() {
         let spec = &fixture.cluster(name).expect(name)["spec"];
         assert_eq!((&spec["dedicated"], spec["tenants"].as_array().map(Vec::len)), (&json!(true), Some(1)), "{name}");
     }
-    let grant = fixture.scheduler.snapshot.grant(&ObjectKey::new("team", "third")).expect("a Grant");
+    let grant = fixture.scheduler.index.grant(&ObjectKey::new("team", "third")).expect("a Grant");
     assert!(grant.spec.resolved.dedicated && grant.spec.prefix.is_empty());
     let next = serde_json::from_value(pods("next", "workload")).expect("a request");
-    let predicted = format!("{:?}", forecast(&fixture.scheduler.snapshot, &next, fixture.store.time()));
+    let predicted = format!("{:?}", forecast(&fixture.scheduler.index, &next, fixture.store.time()));
     assert!(predicted.starts_with("NewCluster") && predicted.contains("Some(Dedicated)"), "{predicted}");
 }
 
@@ -136,7 +136,7 @@ fn spares_of_a_shared_purpose_are_dedicated_and_get_used() {
     let spare = key.name.clone();
     fixture.put(request("team", "r", json!({"purposes": ["workload"]})));
     assert_eq!(fixture.cluster("r").expect("a Cluster")["metadata"]["name"], spare);
-    assert_eq!(fixture.scheduler.snapshot.grant(&ObjectKey::new("team", "r")).expect("a Grant").spec.prefix, "");
+    assert_eq!(fixture.scheduler.index.grant(&ObjectKey::new("team", "r")).expect("a Grant").spec.prefix, "");
 }
 
 #[test]

@@ -206,7 +206,7 @@ proptest! {
     fn forecast_matches_scheduler(scenario in scenario(), params in params()) {
         let (mut store, mut scheduler, mut names) = run_scenario(&scenario);
         let clusters: Vec<ObjectKey> = store.all("Cluster").map(|(key, _)| key.clone()).collect();
-        let predicted = forecast(&scheduler.snapshot, &dry_run_request(&params), store.time());
+        let predicted = forecast(&scheduler.index, &dry_run_request(&params), store.time());
         store.put(manifest("candidate", &params));
         converge(&mut store, &mut scheduler, &mut names);
 
@@ -251,14 +251,14 @@ proptest! {
         let stored: ClusterRequest = serde_json::from_value(
             store.get("ClusterRequest", params.namespace, "candidate").expect("exists").clone(),
         ).expect("a request");
-        let again = forecast(&scheduler.snapshot, &stored, store.time());
+        let again = forecast(&scheduler.index, &stored, store.time());
         prop_assert_eq!(matches!(again, Forecast::Kept { .. }), has_grant(&store, &params));
     }
 
     #[test]
     fn simulation_matches_scheduler(scenario in scenario(), params in params(), count in 1usize..6) {
         let (mut store, mut scheduler, mut names) = run_scenario(&scenario);
-        let mut what_if = WhatIf::new(scheduler.snapshot.clone(), store.time());
+        let mut what_if = WhatIf::new(scheduler.index.clone(), store.time());
         let spec = dry_run_request(&params).spec;
         let keys = what_if.add_requests(params.namespace, "new", &spec, count);
         what_if.run().expect("the simulation converges");
@@ -282,7 +282,7 @@ proptest! {
         }
         // A spare can give way, and a new Cluster can get its name.
         let created = what_if.created_clusters();
-        let remaining = initial.iter().filter(|key| what_if.snapshot().cluster(key).is_some() && !created.contains(key));
+        let remaining = initial.iter().filter(|key| what_if.index().cluster(key).is_some() && !created.contains(key));
         prop_assert_eq!(store.all("Cluster").count(), remaining.count() + created.len());
         prop_assert_eq!(what_if.run().expect("the simulation converges"), 0, "reconciling again must not write");
     }
@@ -295,7 +295,7 @@ fn has_grant(store: &Store, params: &RequestParams) -> bool {
 fn what_if_of(store: &Store) -> WhatIf {
     let mut scheduler = Scheduler::default();
     scheduler.observe(store, usize::MAX);
-    WhatIf::new(scheduler.snapshot, store.time())
+    WhatIf::new(scheduler.index, store.time())
 }
 
 #[test]
@@ -345,7 +345,7 @@ fn raising_max_clusters_grants_waiting_requests() {
     }
     converge(&mut store, &mut Scheduler::default(), &mut Names::default());
     let mut what_if = what_if_of(&store);
-    let waiting: Vec<ObjectKey> = what_if.snapshot().waiting().cloned().collect();
+    let waiting: Vec<ObjectKey> = what_if.index().waiting().cloned().collect();
     assert_eq!(waiting, [ObjectKey::new("team", "two")]);
     what_if.run().expect("the simulation converges");
     assert!(

@@ -7,7 +7,7 @@ use allotment_apiserver::auth::{Origin, claimed_origin};
 use allotment_controllers::cluster_id;
 use allotment_core::access::people::{has_signed_in, namespaces_of};
 use allotment_core::access::{OBJECT_PREFIX, is_logical};
-use allotment_core::requests::Snapshot;
+use allotment_core::requests::RequestIndex;
 use allotment_core::write::ObjectKey;
 use allotment_fields::Fields as _;
 use allotment_machinery::json::{self, Value};
@@ -61,10 +61,10 @@ struct Identity {
 
 /// Returns a warning for each webhook and token Secret that would stop.
 pub(super) async fn preview(context: &Context, namespace: &str, user: &str) -> Vec<String> {
-    let Some(controllers) = context.controllers.with_complete_snapshot() else {
+    let Some(controllers) = context.controllers.with_complete_index() else {
         return vec!["the clusters were not searched, because the platform is starting; retry".to_owned()];
     };
-    let identities = controllers.with_snapshot(|snapshot| identities(snapshot, namespace, user));
+    let identities = controllers.with_index(|index| identities(index, namespace, user));
     let mut warnings = Vec::new();
     for identity in identities.iter().take(MAX_SEARCHED) {
         let label = &identity.label;
@@ -83,21 +83,21 @@ pub(super) async fn preview(context: &Context, namespace: &str, user: &str) -> V
     warnings
 }
 
-fn identities(snapshot: &Snapshot, namespace: &str, user: &str) -> Vec<Identity> {
+fn identities(index: &RequestIndex, namespace: &str, user: &str) -> Vec<Identity> {
     let mut found = Vec::new();
-    for (access, holder) in snapshot.held_access() {
+    for (access, holder) in index.held_access() {
         let is_shared = holder.kind == SubjectKind::Group;
         let is_used = if is_shared { has_signed_in(access, user) } else { holder.name == user };
         if is_used && (namespace == SYSTEM_NAMESPACE || namespaces_of(access).any(|it| it == namespace)) {
-            found.extend(identity_of(snapshot, access, is_shared));
+            found.extend(identity_of(index, access, is_shared));
         }
     }
     found
 }
 
-fn identity_of(snapshot: &Snapshot, access: &AccessRequest, is_shared: bool) -> Option<Identity> {
+fn identity_of(index: &RequestIndex, access: &AccessRequest, is_shared: bool) -> Option<Identity> {
     let key = ObjectKey::parse(access.annotations().get(LIVE_IN_NAME)?)?;
-    let cluster = snapshot.cluster(&key).filter(|cluster| is_logical(cluster))?;
+    let cluster = index.cluster(&key).filter(|cluster| is_logical(cluster))?;
     let target = access.spec.request_ref.as_ref().or(access.spec.cluster_ref.as_ref())?;
     Some(Identity {
         label: format!("{}/{}", namespaces_of(access).last()?, target.name),

@@ -58,8 +58,8 @@ impl InProcessAdmission for BlockedWrites {
 impl BlockedWrites {
     /// Returns the namespace of the block that keeps the user out of `namespace`.
     async fn find_block(&self, namespace: &str, user: &str) -> Result<Option<String>, LookupError> {
-        if let Some(controllers) = self.0.controllers.with_complete_snapshot() {
-            let found = controllers.with_snapshot(|snapshot| snapshot.find_block(namespace, user).cloned());
+        if let Some(controllers) = self.0.controllers.with_complete_index() {
+            let found = controllers.with_index(|index| index.find_block(namespace, user).cloned());
             return Ok(found.map(|block| block.namespace));
         }
         let client = self.0.client().ok_or(LookupError::NoClient)?;

@@ -20,16 +20,16 @@ pub(super) fn complete_first_report(context: &Context, request: &mut AdmissionRe
     if request.old.has("status") || request.object.has("status.observedGeneration") {
         return Ok(());
     }
-    let Some(controllers) = context.controllers.with_complete_snapshot() else { return Ok(()) };
+    let Some(controllers) = context.controllers.with_complete_index() else { return Ok(()) };
     let text = request.object.field("status").to_string();
     let Ok(reported) = serde_json::from_str::<ClusterStatus>(&text) else { return Ok(()) };
     let stored_version = request.object.text("metadata.resourceVersion");
-    let status = controllers.with_snapshot(|snapshot| {
-        let cached = snapshot.cluster(&ObjectKey::new(request.namespace, request.name))?;
+    let status = controllers.with_index(|index| {
+        let cached = index.cluster(&ObjectKey::new(request.namespace, request.name))?;
         if cached.metadata.resource_version.as_deref() != Some(stored_version) {
             return None;
         }
-        first_cluster_status(snapshot, cached, reported, context.clock.now())
+        first_cluster_status(index, cached, reported, context.clock.now())
     });
     if let Some(status) = status {
         request.object.set("status", to_json(&status)?);

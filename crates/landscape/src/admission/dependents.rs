@@ -129,7 +129,7 @@ impl DependentsAdmission {
         let name = name(request);
         let waits = intent == Intent::Delete
             && request.resource == "clusterproviders"
-            && self.0.controllers.with_complete_snapshot()?.provider_has_clusters(name);
+            && self.0.controllers.with_complete_index()?.provider_has_clusters(name);
         waits.then(|| {
             format!("ClusterProvider {name} has Clusters; its deletion waits for them, and it creates no more")
         })
@@ -137,7 +137,7 @@ impl DependentsAdmission {
 
     async fn dependents(&self, client: &Client, request: &AdmissionRequest<'_>) -> Result<BTreeSet<Item>, LookupError> {
         // Until the caches have synced, only the finalizers protect the dependents.
-        let controllers = self.0.controllers.with_complete_snapshot();
+        let controllers = self.0.controllers.with_complete_index();
         let Some((controllers, subject)) = controllers.zip(subject(request)) else { return Ok(BTreeSet::new()) };
         let mut dependents = controllers.dependents(client, &subject).await.map_err(failed("its dependents"))?;
         if let Item::Namespace(name) = &subject

@@ -12,7 +12,7 @@ use allotment_api::tenancy::names::PROJECT_NAMESPACE_PREFIX;
 use allotment_api::traits::{ADMINISTRATORS_ONLY, LOCAL_NODES};
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
-use allotment_core::requests::{Snapshot, UNISOLATED_HOST, has_trait};
+use allotment_core::requests::{RequestIndex, UNISOLATED_HOST, has_trait};
 use allotment_fields::Fields as _;
 use allotment_macros::async_impl;
 use kube::Api;
@@ -63,11 +63,11 @@ impl DirectClusters {
         provider: &str,
         profile: &str,
     ) -> Result<Vec<String>, ApiError> {
-        let check = |snapshot: &Snapshot| match snapshot.is_cordoned(provider, profile) {
+        let check = |index: &RequestIndex| match index.is_cordoned(provider, profile) {
             true => Err(format!("host {profile} is cordoned; choose another one")),
-            false => snapshot.check_location(provider, profile, request.namespace),
+            false => index.check_location(provider, profile, request.namespace),
         };
-        let error = match self.0.controllers.with_complete_snapshot().map(|it| it.with_snapshot(check)) {
+        let error = match self.0.controllers.with_complete_index().map(|it| it.with_index(check)) {
             Some(Ok(())) => return Ok(Vec::new()),
             Some(Err(cause)) => denial_error(Denial::Forbidden(format!("spec.clusterProviderRef: {cause}")), request),
             None => LookupError::NoClient.into(),

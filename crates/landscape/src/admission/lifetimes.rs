@@ -12,7 +12,7 @@ use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::MOVED_FROM;
 use allotment_core::lifetimes::EXEMPT_NAMESPACES;
-use allotment_core::requests::Snapshot;
+use allotment_core::requests::RequestIndex;
 use allotment_machinery::json::Value;
 use allotment_macros::async_impl;
 use kube::{Api, ResourceExt};
@@ -88,10 +88,10 @@ impl Lifetimes {
 
     /// Returns the named Purposes. It lists them if the cache lacks one, which may have just been created.
     async fn purposes(&self, names: &[String]) -> Result<Purposes, LookupError> {
-        let read = |snapshot: &Snapshot| -> Option<Purposes> {
-            names.iter().map(|name| Some((name.clone(), snapshot.purpose(name)?.clone()))).collect()
+        let read = |index: &RequestIndex| -> Option<Purposes> {
+            names.iter().map(|name| Some((name.clone(), index.purpose(name)?.clone()))).collect()
         };
-        if let Some(cached) = self.0.controllers.with_complete_snapshot().and_then(|it| it.with_snapshot(read)) {
+        if let Some(cached) = self.0.controllers.with_complete_index().and_then(|it| it.with_index(read)) {
             return Ok(cached);
         }
         let client = self.0.client().ok_or(LookupError::NoClient)?;

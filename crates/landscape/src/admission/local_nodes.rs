@@ -148,7 +148,7 @@ impl LocalNodeMarks {
         }
         let Some(cluster) = annotation(stored, CLUSTER_NAME).and_then(ObjectKey::parse) else { return false };
         let controllers = self.0.controllers.get();
-        controllers.and_then(|it| it.try_with_snapshot(|snapshot| snapshot.lacks_mounts(&cluster))) == Some(true)
+        controllers.and_then(|it| it.try_with_index(|index| index.lacks_mounts(&cluster))) == Some(true)
     }
 
     /// Returns whether the write removes the mark from an AccessRequest that is in effect on a Cluster with local nodes.

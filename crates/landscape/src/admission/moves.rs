@@ -10,7 +10,7 @@ use allotment_api::requests::ClusterRequest;
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::MOVED_FROM;
-use allotment_core::requests::{MoveOptions, Snapshot};
+use allotment_core::requests::{MoveOptions, RequestIndex};
 use allotment_fields::Fields as _;
 use allotment_machinery::field::FieldError;
 use allotment_machinery::names::dns1123_label;
@@ -36,7 +36,7 @@ impl InProcessAdmission for Moves {
         if !request.dry_run || !asks_for_options(request) {
             return Ok(Vec::new());
         }
-        let options = self.read(request, Snapshot::move_options);
+        let options = self.read(request, RequestIndex::move_options);
         if let Some(text) = options.and_then(|options| serde_json::to_string(&options).ok()) {
             request.object.set_entry("metadata.annotations", MoveOptions::ANNOTATION, text);
         }
@@ -72,20 +72,20 @@ impl Moves {
             return Some(fault.to_string());
         }
         // Without the cache, the request's status reports the refusal.
-        self.read(request, |snapshot, candidate| snapshot.find_move_denial(candidate, host, self.0.clock.now()))
+        self.read(request, |index, candidate| index.find_move_denial(candidate, host, self.0.clock.now()))
     }
 
     /// Calls `read` with the request as it would be stored. Returns `None` until the cache has synced.
     fn read<T>(
         &self,
         request: &AdmissionRequest<'_>,
-        read: impl FnOnce(&Snapshot, &ClusterRequest) -> Option<T>,
+        read: impl FnOnce(&RequestIndex, &ClusterRequest) -> Option<T>,
     ) -> Option<T> {
         let mut candidate = serde_json::from_slice::<ClusterRequest>(&request.object.to_vec()).ok()?;
         candidate.metadata.namespace = Some(request.namespace.to_owned());
         // The UID leads to the cluster, so it must not be one that the caller has chosen.
         candidate.metadata.uid = request.old.field("metadata.uid").as_str().map(str::to_owned);
-        self.0.controllers.with_complete_snapshot()?.try_with_snapshot(|snapshot| read(snapshot, &candidate))?
+        self.0.controllers.with_complete_index()?.try_with_index(|index| read(index, &candidate))?
     }
 }
 

@@ -51,8 +51,8 @@ impl Offers {
         let annotations = serde_json::from_slice(&request.object.at(&["metadata", "annotations"])?.to_vec()).ok()?;
         let metadata =
             ObjectMeta { namespace: Some(request.namespace.to_owned()), annotations, ..ObjectMeta::default() };
-        let controllers = self.0.controllers.with_complete_snapshot()?;
-        let reviews = controllers.with_snapshot(|snapshot| snapshot.review_offers(&metadata, self.0.clock.now()));
+        let controllers = self.0.controllers.with_complete_index()?;
+        let reviews = controllers.with_index(|index| index.review_offers(&metadata, self.0.clock.now()));
         serde_json::to_string(&reviews).ok()
     }
 }

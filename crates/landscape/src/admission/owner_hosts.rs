@@ -14,7 +14,7 @@ use allotment_api::tenancy::{Project, ProjectGroup};
 use allotment_api::{catalog, names};
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
-use allotment_core::requests::Snapshot;
+use allotment_core::requests::RequestIndex;
 use allotment_core::tenancy::Team;
 use allotment_fields::Fields as _;
 use allotment_machinery::field::{FieldError, Path};
@@ -51,8 +51,8 @@ impl InProcessAdmission for OwnerHosts {
         if request.group == HOST_GROUP {
             return self.validate_host(request).await;
         }
-        let Some(controllers) = self.0.controllers.with_complete_snapshot() else { return Ok(Vec::new()) };
-        Ok(controllers.with_snapshot(|snapshot| opening_warnings(snapshot, request)))
+        let Some(controllers) = self.0.controllers.with_complete_index() else { return Ok(Vec::new()) };
+        Ok(controllers.with_index(|index| opening_warnings(index, request)))
     }
 }
 
@@ -71,11 +71,11 @@ impl OwnerHosts {
         if !spec.serves_only_owner() {
             return Ok(Vec::new());
         }
-        // Without a snapshot, the controller opens the host again as soon as it runs.
+        // Without an index, the controller opens the host again as soon as it runs.
         let name = name_of(request.object);
         if !old.serves_only_owner()
-            && let Some(controllers) = self.0.controllers.with_complete_snapshot()
-            && let Some(cause) = controllers.with_snapshot(|snapshot| snapshot.find_other_access(name))
+            && let Some(controllers) = self.0.controllers.with_complete_index()
+            && let Some(cause) = controllers.with_index(|index| index.find_other_access(name))
         {
             let message = format!(
                 "spec.owner: the host cannot serve only its owner, because {cause}; end that access, or set \
@@ -93,10 +93,10 @@ impl OwnerHosts {
 }
 
 /// Returns a warning for each host that a write opens to tenants. A server dry run shows them beforehand.
-fn opening_warnings(snapshot: &Snapshot, request: &AdmissionRequest<'_>) -> Vec<String> {
+fn opening_warnings(index: &RequestIndex, request: &AdmissionRequest<'_>) -> Vec<String> {
     let mut warnings = Vec::new();
-    for (name, spec) in snapshot.owner_only_hosts() {
-        if !gives_other_person_access(snapshot, request, name) {
+    for (name, spec) in index.owner_only_hosts() {
+        if !gives_other_person_access(index, request, name) {
             continue;
         }
         let kept = spec.owner.as_ref().map_or(&[][..], |owner| &owner.keep);
@@ -107,12 +107,12 @@ fn opening_warnings(snapshot: &Snapshot, request: &AdmissionRequest<'_>) -> Vec<
     warnings
 }
 
-fn gives_other_person_access(snapshot: &Snapshot, request: &AdmissionRequest<'_>, host: &str) -> bool {
+fn gives_other_person_access(index: &RequestIndex, request: &AdmissionRequest<'_>, host: &str) -> bool {
     let object = &*request.object;
     match request.resource {
         PROJECTS => decode::<Project>(object).is_some_and(|it| Team::from(&it).other_person().is_some()),
         PROJECT_GROUPS => decode::<ProjectGroup>(object).is_some_and(|it| Team::from(&it).other_person().is_some()),
-        ACCESS_REQUESTS => decode::<AccessRequest>(object).is_some_and(|it| snapshot.is_for_other_person(&it, host)),
+        ACCESS_REQUESTS => decode::<AccessRequest>(object).is_some_and(|it| index.is_for_other_person(&it, host)),
         _ => true,
     }
 }

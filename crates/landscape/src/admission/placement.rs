@@ -222,8 +222,8 @@ impl PlacementAdmission {
 
     async fn reserve(&self, request: &AdmissionRequest<'_>, seed: &str, shoot: ShootEntry) -> Result<(), ApiError> {
         let client = self.context.client().ok_or(LookupError::NoClient)?;
-        let controllers = self.context.controllers.with_complete_snapshot().ok_or(LookupError::NoClient)?;
-        let tenants = controllers.with_snapshot(|snapshot| snapshot.users_of_shoot(&shoot.key.name));
+        let controllers = self.context.controllers.with_complete_index().ok_or(LookupError::NoClient)?;
+        let tenants = controllers.with_index(|index| index.users_of_shoot(&shoot.key.name));
         let shoot = Arc::new(shoot.with_tenants(tenants));
         let binder = controllers.binder(client, &*self.context.clock).ok_or(LookupError::NoClient)?;
         // A create that is bound to fail must not hold capacity until its reservation expires.

@@ -7,7 +7,7 @@ use allotment_api::catalog;
 use allotment_api::names::{CREATED_BY, GROUP};
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
-use allotment_core::requests::Snapshot;
+use allotment_core::requests::RequestIndex;
 use allotment_fields::Fields as _;
 use allotment_machinery::json::Value;
 use allotment_macros::async_impl;
@@ -52,8 +52,8 @@ impl InProcessAdmission for RequestDefaults {
         if request.resource != PROJECTS || purpose.is_empty() || purpose == request.old.text("spec.defaultPurpose") {
             return Ok(Vec::new());
         }
-        let controllers = self.0.controllers.with_complete_snapshot();
-        let is_missing = controllers.is_some_and(|it| it.with_snapshot(|snapshot| snapshot.purpose(purpose).is_none()));
+        let controllers = self.0.controllers.with_complete_index();
+        let is_missing = controllers.is_some_and(|it| it.with_index(|index| index.purpose(purpose).is_none()));
         let warning = format!("spec.defaultPurpose: Purpose {purpose:?} does not exist, so plain requests are denied");
         Ok(Vec::from_iter(is_missing.then_some(warning)))
     }
@@ -61,8 +61,8 @@ impl InProcessAdmission for RequestDefaults {
 
 impl RequestDefaults {
     fn default_purposes(&self, request: &AdmissionRequest<'_>) -> Option<Value> {
-        let of_team = |snapshot: &Snapshot| snapshot.team_in(request.namespace)?.project.spec.default_purpose.clone();
-        let default = self.0.controllers.with_complete_snapshot()?.with_snapshot(of_team)?;
+        let of_team = |index: &RequestIndex| index.team_in(request.namespace)?.project.spec.default_purpose.clone();
+        let default = self.0.controllers.with_complete_index()?.with_index(of_team)?;
         // A manifest that is applied again keeps the default that it got.
         let stored = request.old.at(&["spec", "purposes"]).cloned();
         Some(stored.unwrap_or_else(|| Value::Array(vec![default.into()])))

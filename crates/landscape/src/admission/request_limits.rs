@@ -11,7 +11,7 @@ use allotment_api::requests::{ClusterRequest, Purpose};
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::MOVED_FROM;
-use allotment_core::requests::{DELETE_RELEASED, NamespaceUsage, Object, Snapshot};
+use allotment_core::requests::{DELETE_RELEASED, NamespaceUsage, Object, RequestIndex};
 use allotment_fields::Fields as _;
 use allotment_machinery::json::Value;
 use allotment_macros::async_impl;
@@ -131,23 +131,23 @@ impl RequestLimits {
         if purposes.is_empty() {
             return Ok(Vec::new());
         }
-        let read = |snapshot: &Snapshot| {
-            let usage = |purpose: &String| Some((purpose.clone(), snapshot.namespace_usage(namespace, purpose)?));
+        let read = |index: &RequestIndex| {
+            let usage = |purpose: &String| Some((purpose.clone(), index.namespace_usage(namespace, purpose)?));
             purposes.iter().filter_map(usage).collect()
         };
-        if let Some(controllers) = self.context.controllers.with_complete_snapshot() {
-            return Ok(controllers.with_snapshot(read));
+        if let Some(controllers) = self.context.controllers.with_complete_index() {
+            return Ok(controllers.with_index(read));
         }
         let client = self.context.client().ok_or(LookupError::NoClient)?;
-        let mut snapshot = Snapshot::new();
-        let add_purpose = |purpose: Purpose| snapshot.apply(Object::Purpose(Arc::new(purpose)));
+        let mut index = RequestIndex::new();
+        let add_purpose = |purpose: Purpose| index.apply(Object::Purpose(Arc::new(purpose)));
         for_each_object(&Api::all(client.clone()), add_purpose).await.map_err(failed("Purposes"))?;
-        if purposes.iter().any(|purpose| snapshot.request_limit(purpose).is_some()) {
-            let add_request = |request: ClusterRequest| snapshot.apply(Object::Request(Arc::new(request)));
+        if purposes.iter().any(|purpose| index.request_limit(purpose).is_some()) {
+            let add_request = |request: ClusterRequest| index.apply(Object::Request(Arc::new(request)));
             let requests = Api::namespaced(client.clone(), namespace);
             for_each_object(&requests, add_request).await.map_err(failed("ClusterRequests"))?;
         }
-        Ok(read(&snapshot))
+        Ok(read(&index))
     }
 }
 

@@ -12,7 +12,7 @@ use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProces
 use allotment_apiserver::status::ApiError;
 use allotment_core::access::reserved_rules::{deny_purposes, has_reserved_rules};
 use allotment_core::providers::{PackageRef, Refusal};
-use allotment_core::requests::{Object, Snapshot, first_grant_status};
+use allotment_core::requests::{Object, RequestIndex, first_grant_status};
 use allotment_core::write::ObjectKey;
 use allotment_fields::Fields as _;
 use allotment_machinery::json;
@@ -48,7 +48,7 @@ impl RequestsAdmission {
         required_stages(&self.context.config, &caller(request.user), request.kind, request.subresource)
     }
 
-    /// Checks a ClusterRequest's new Purposes against the stored AccessRequests, as the rules do with a snapshot.
+    /// Checks a ClusterRequest's new Purposes against the stored AccessRequests, as the rules do with an index.
     async fn deny_purposes_uncached(&self, request: &AdmissionRequest<'_>) -> Result<Option<String>, LookupError> {
         let purposes = purposes_of(request.object);
         let groups = &request.user.groups;
@@ -58,29 +58,29 @@ impl RequestsAdmission {
             return Ok(None);
         }
         let client = self.context.client().ok_or(LookupError::NoClient)?;
-        let mut snapshot = Snapshot::new();
-        let add_purpose = |purpose: Purpose| snapshot.apply(Object::Purpose(Arc::new(purpose)));
+        let mut index = RequestIndex::new();
+        let add_purpose = |purpose: Purpose| index.apply(Object::Purpose(Arc::new(purpose)));
         for_each_object(&Api::all(client.clone()), add_purpose).await.map_err(failed("Purposes"))?;
         // Only a Purpose with reserved rules needs the list of all AccessRequests.
-        if !has_reserved_rules(&snapshot, &purposes, dedicated, groups) {
+        if !has_reserved_rules(&index, &purposes, dedicated, groups) {
             return Ok(None);
         }
         let add_referrer = |access: AccessRequest| {
             if access.spec.request_ref.as_ref().is_some_and(|target| target.name == request.name) {
-                snapshot.apply(Object::Access(Arc::new(access)));
+                index.apply(Object::Access(Arc::new(access)));
             }
         };
         for_each_object(&Api::all(client.clone()), add_referrer).await.map_err(failed("AccessRequests"))?;
         let key = ObjectKey::new(request.namespace, request.name);
-        Ok(deny_purposes(&snapshot, &key, &purposes, dedicated, groups))
+        Ok(deny_purposes(&index, &key, &purposes, dedicated, groups))
     }
 
     /// Gives a new Grant its status, if its request is cached.
     fn add_grant_status(&self, request: &mut AdmissionRequest<'_>) -> Result<(), ApiError> {
-        let Some(controllers) = self.context.controllers.with_complete_snapshot() else { return Ok(()) };
+        let Some(controllers) = self.context.controllers.with_complete_index() else { return Ok(()) };
         let uid = request.object.field("spec.requestUID").as_str();
-        let status = controllers.with_snapshot(|snapshot| {
-            let owner = snapshot.request(&ObjectKey::new(request.namespace, request.name));
+        let status = controllers.with_index(|index| {
+            let owner = index.request(&ObjectKey::new(request.namespace, request.name));
             owner.filter(|owner| owner.metadata.uid.as_deref() == uid).map(first_grant_status)
         });
         if let (Some(status), Some(grant)) = (status, request.object.as_object_mut()) {
@@ -155,18 +155,18 @@ impl InProcessAdmission for RequestsAdmission {
             return Ok(Vec::new());
         }
         let config = &self.context.config;
-        let controllers = self.context.controllers.with_complete_snapshot();
+        let controllers = self.context.controllers.with_complete_index();
         let reviewed = self.run(request, |request| {
             if mutate(config, request)?.is_some() {
                 // Authorization relies on `spec.requestedBy`, so fail closed if the mutation was skipped or undone.
                 return Err(Denial::Forbidden(NOT_MUTATED.to_owned()));
             }
             match &controllers {
-                Some(controllers) => controllers.with_snapshot(|snapshot| review(config, Some(snapshot), request)),
+                Some(controllers) => controllers.with_index(|index| review(config, Some(index), request)),
                 None => review(config, None, request),
             }
         })?;
-        // Without a snapshot, the rules could not compare the Purposes with the stored AccessRequests.
+        // Without an index, the rules could not compare the Purposes with the stored AccessRequests.
         if controllers.is_none() && reviewed.is_some() && request.kind == "ClusterRequest" {
             let denial = tokio::time::timeout(LOOKUP_TIMEOUT, self.deny_purposes_uncached(request)).await;
             if let Some(message) = denial.unwrap_or(Err(LookupError::TimedOut))? {

@@ -15,7 +15,7 @@ use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_core::loaded_images::{LOADED_IMAGES, LoadedImages};
 use allotment_core::metadata::has_finalizer;
-use allotment_core::requests::{FILLING, Filling, Object, Snapshot};
+use allotment_core::requests::{FILLING, Filling, Object, RequestIndex};
 use allotment_core::snapshots::check_source;
 use allotment_core::snapshots::signatures::{copy_message, offer_message, take_message, use_message};
 use allotment_core::snapshots::volumes::warn_of_empty_claims;
@@ -235,7 +235,7 @@ impl SnapshotAdmission {
 }
 
 /// Reads the objects that [`check_source`] needs. A standby's cache could still lack a new cluster.
-async fn read_source(client: &Client, request: &ObjectKey) -> Result<Snapshot, LookupError> {
+async fn read_source(client: &Client, request: &ObjectKey) -> Result<RequestIndex, LookupError> {
     let ObjectKey { namespace, name } = request;
     let mut objects = Vec::new();
     objects.extend(read(Api::namespaced(client.clone(), namespace), name).await?.map(Object::Request));
@@ -251,7 +251,7 @@ async fn read_source(client: &Client, request: &ObjectKey) -> Result<Snapshot, L
         }
         objects.push(Object::Grant(grant));
     }
-    let mut state = Snapshot::new();
+    let mut state = RequestIndex::new();
     for object in objects {
         state.apply(object);
     }

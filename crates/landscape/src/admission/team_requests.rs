@@ -11,7 +11,7 @@ use allotment_api::traits;
 use allotment_apiserver::server::{AdmissionGuard, AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::{ApiError, Cause};
 use allotment_controllers::MOVED_FROM;
-use allotment_core::requests::Snapshot;
+use allotment_core::requests::RequestIndex;
 use allotment_fields::Fields as _;
 use allotment_macros::async_impl;
 use allotment_store::LockMode;
@@ -82,15 +82,15 @@ impl TeamRequests {
         if !is_new || !request.namespace.starts_with(PROJECT_NAMESPACE_PREFIX) {
             return None;
         }
-        self.read(|snapshot| {
-            let team = snapshot.team_in(request.namespace)?;
+        self.read(|index| {
+            let team = index.team_in(request.namespace)?;
             let max = team.project.spec.quota.as_ref()?.clusters.as_ref()?.quantity()?.units();
             Some((team.project.name_any(), usize::try_from(max).unwrap_or_default()))
         })
     }
 
-    fn read<T>(&self, read: impl FnOnce(&Snapshot) -> Option<T>) -> Option<T> {
-        self.context.controllers.get()?.try_with_snapshot(read)?
+    fn read<T>(&self, read: impl FnOnce(&RequestIndex) -> Option<T>) -> Option<T> {
+        self.context.controllers.get()?.try_with_index(read)?
     }
 
     async fn stored(&self, namespace: &str) -> Result<BTreeSet<String>, LookupError> {

@@ -33,10 +33,10 @@ impl InProcessAdmission for Undeletes {
             return Ok(Vec::new());
         }
         let deleted = ObjectKey::new(request.namespace, name);
-        let Some(controllers) = self.0.controllers.with_complete_snapshot() else {
+        let Some(controllers) = self.0.controllers.with_complete_index() else {
             return Err(ApiError::unavailable("the platform is still starting; retry in a moment"));
         };
-        let former = controllers.with_snapshot(|snapshot| snapshot.spec_of_deleted(&deleted)).map_err(|cause| {
+        let former = controllers.with_index(|index| index.spec_of_deleted(&deleted)).map_err(|cause| {
             let error = FieldError::invalid(&Path::new("spec").child("undelete").child("name"), name, cause);
             denial_error(Denial::Invalid(vec![error]), request)
         })?;

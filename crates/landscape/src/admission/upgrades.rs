@@ -9,7 +9,7 @@ use allotment_api::requests::Cluster;
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::cluster_id;
-use allotment_core::requests::{Snapshot, UpgradeError, Version, tenant_of};
+use allotment_core::requests::{RequestIndex, UpgradeError, Version, tenant_of};
 use allotment_fields::Fields as _;
 use allotment_framework::ObjectKey;
 use allotment_machinery::field::{FieldError, Path};
@@ -59,11 +59,11 @@ impl Upgrades {
         if !is_update(request) || !(changes(request, VERSION) || (mark != old_mark && mark == Some(version))) {
             return Ok(Vec::new());
         }
-        let checked = self.read(|snapshot| {
+        let checked = self.read(|index| {
             let cluster =
-                snapshot.cluster(&ObjectKey::parse(request.old.entry("metadata.annotations", CLUSTER_NAME)?)?)?;
+                index.cluster(&ObjectKey::parse(request.old.entry("metadata.annotations", CLUSTER_NAME)?)?)?;
             tenant_of(cluster, request.old.text("metadata.uid"))?;
-            Some((cluster.clone(), snapshot.check_tenant_upgrade(cluster, version)))
+            Some((cluster.clone(), index.check_tenant_upgrade(cluster, version)))
         });
         // Without the cache, the scheduler reports a rejection in the status.
         let Some((cluster, result)) = checked else { return Ok(Vec::new()) };
@@ -84,9 +84,9 @@ impl Upgrades {
             return Err(reject(request, &"must be a version, such as 1.35 or 1.35.2"));
         }
         let Ok(cluster) = serde_json::from_slice::<Cluster>(&request.old.to_vec()) else { return Ok(Vec::new()) };
-        let checked = self.read(|snapshot| {
-            let package = snapshot.provider(&cluster.spec.cluster_provider_ref.name)?.spec.package.clone();
-            Some((package, snapshot.check_upgrade(&cluster, version)))
+        let checked = self.read(|index| {
+            let package = index.provider(&cluster.spec.cluster_provider_ref.name)?.spec.package.clone();
+            Some((package, index.check_upgrade(&cluster, version)))
         });
         let Some((package, result)) = checked else { return Ok(Vec::new()) };
         // Those who could always write the field keep whatever has had an effect.
@@ -100,8 +100,8 @@ impl Upgrades {
         }
     }
 
-    fn read<T>(&self, read: impl FnOnce(&Snapshot) -> Option<T>) -> Option<T> {
-        self.0.controllers.with_complete_snapshot()?.try_with_snapshot(read)?
+    fn read<T>(&self, read: impl FnOnce(&RequestIndex) -> Option<T>) -> Option<T> {
+        self.0.controllers.with_complete_index()?.try_with_index(read)?
     }
 
     /// In a dry run, returns a warning for each object that a logical cluster would not accept with the `target` version.

@@ -10,7 +10,7 @@ use allotment_api::tenancy::Role;
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_core::access::people::describe_block;
-use allotment_core::requests::Snapshot;
+use allotment_core::requests::RequestIndex;
 use allotment_core::tenancy::Team;
 use allotment_fields::Fields as _;
 use allotment_machinery::field::{FieldError, Path};
@@ -37,7 +37,7 @@ impl InProcessAdmission for UserBlocks {
             return Ok(Vec::new());
         }
         if request.resource == PROJECTS {
-            return Ok(self.read(|snapshot| blocked_members(snapshot, request)).unwrap_or_default());
+            return Ok(self.read(|index| blocked_members(index, request)).unwrap_or_default());
         }
         let user = request.object.text("spec.user");
         let expected = block_name(user);
@@ -47,7 +47,7 @@ impl InProcessAdmission for UserBlocks {
             return Err(denial_error(Denial::Invalid(vec![error]), request));
         }
         // Without a cache, nothing shows that the user is no owner.
-        let needs_owner = self.read(|snapshot| exceeds_role(snapshot, request, user)).unwrap_or(true);
+        let needs_owner = self.read(|index| exceeds_role(index, request, user)).unwrap_or(true);
         if needs_owner && !has_cluster_wide(&self.0, request, "create", GROUP, USER_BLOCKS).await? {
             let message = format!("{user:?} may be an owner of the team, so only an owner can block them");
             return Err(denial_error(Denial::Forbidden(message), request));
@@ -60,28 +60,28 @@ impl InProcessAdmission for UserBlocks {
 }
 
 impl UserBlocks {
-    fn read<T>(&self, read: impl FnOnce(&Snapshot) -> T) -> Option<T> {
-        Some(self.0.controllers.with_complete_snapshot()?.with_snapshot(read))
+    fn read<T>(&self, read: impl FnOnce(&RequestIndex) -> T) -> Option<T> {
+        Some(self.0.controllers.with_complete_index()?.with_index(read))
     }
 }
 
 /// Returns whether a caller who is no owner would block someone who can be one.
-fn exceeds_role(snapshot: &Snapshot, request: &AdmissionRequest<'_>, user: &str) -> bool {
-    let Some(entry) = snapshot.team_in(request.namespace) else { return false };
+fn exceeds_role(index: &RequestIndex, request: &AdmissionRequest<'_>, user: &str) -> bool {
+    let Some(entry) = index.team_in(request.namespace) else { return false };
     let team = Team::from(&*entry.project);
     let may_be_owner = team.subjects(&[Role::Owner]).iter().any(|it| it.kind == "Group" || it.includes(user, &[]));
     may_be_owner && !team.roles_of(&request.user.name, &request.user.groups).contains(Role::Owner.as_str())
 }
 
 /// Warns of each user whom a write adds to a Project, and whose role a block would leave without effect.
-fn blocked_members(snapshot: &Snapshot, request: &AdmissionRequest<'_>) -> Vec<String> {
+fn blocked_members(index: &RequestIndex, request: &AdmissionRequest<'_>) -> Vec<String> {
     let namespace = request.object.text("spec.namespace");
     let stored = request.old.list("spec.members");
     let is_added_user = |member: &&Value| member.text("kind") == "User" && !stored.contains(member);
     let mut warnings = Vec::new();
     for member in request.object.list("spec.members").iter().filter(is_added_user) {
         let user = member.text("name");
-        if let Some(block) = snapshot.find_block(namespace, user) {
+        if let Some(block) = index.find_block(namespace, user) {
             warnings.push(format!("spec.members: {}", describe_block(&block.namespace, user)));
         }
     }

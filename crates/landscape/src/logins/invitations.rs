@@ -140,7 +140,7 @@ impl Logins {
             return Ok(None);
         }
         // A write that bypassed admission could have added an invitation.
-        if self.with_snapshot(|snapshot| snapshot.team(name).is_some_and(|team| !team.is_admitted))? {
+        if self.with_index(|index| index.team(name).is_some_and(|team| !team.is_admitted))? {
             let message = format!("Project {name} was changed without admission; ask an operator to check its status");
             return Err(ApiError::unavailable(message));
         }

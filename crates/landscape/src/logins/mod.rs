@@ -14,7 +14,7 @@ use allotment_apiserver::auth::{GROUP_AUTHENTICATED, UserInfo};
 use allotment_apiserver::service::{RouteRequest, Routes};
 use allotment_apiserver::status::ApiError;
 use allotment_core::access::people::describe_block;
-use allotment_core::requests::Snapshot;
+use allotment_core::requests::RequestIndex;
 use allotment_fields::Fields as _;
 use allotment_framework::Env;
 use allotment_macros::async_impl;
@@ -100,7 +100,7 @@ impl Logins {
 
     /// Refuses a user who is blocked in a namespace, or on the whole platform.
     fn check_block(&self, namespace: &str, user: &str) -> Result<(), ApiError> {
-        match self.with_snapshot(|snapshot| snapshot.find_block(namespace, user).cloned())? {
+        match self.with_index(|index| index.find_block(namespace, user).cloned())? {
             Some(block) => Err(ApiError::new(403, "Forbidden", describe_block(&block.namespace, user))),
             None => Ok(()),
         }
@@ -110,10 +110,10 @@ impl Logins {
         self.directory.platform.get().ok_or_else(starting)
     }
 
-    fn with_snapshot<T>(&self, read: impl FnOnce(&Snapshot) -> T) -> Result<T, ApiError> {
+    fn with_index<T>(&self, read: impl FnOnce(&RequestIndex) -> T) -> Result<T, ApiError> {
         // An incomplete cache could lack a user's block.
-        let controllers = self.directory.controllers.with_complete_snapshot().ok_or_else(starting)?;
-        Ok(controllers.with_snapshot(read))
+        let controllers = self.directory.controllers.with_complete_index().ok_or_else(starting)?;
+        Ok(controllers.with_index(read))
     }
 }
 

@@ -39,17 +39,17 @@ impl Logins {
     }
 
     pub(super) fn list_access(&self, user: &UserInfo) -> Result<Vec<PersonalAccess>, ApiError> {
-        self.with_snapshot(|snapshot| {
+        self.with_index(|index| {
             let mut listed = Vec::new();
-            for (access, subject) in snapshot.personal_access() {
+            for (access, subject) in index.personal_access() {
                 if !subject.includes(&user.name, &user.groups) {
                     continue;
                 }
                 // A group's access stays granted while one of its people is blocked.
-                if namespaces_of(access).any(|namespace| snapshot.find_block(namespace, &user.name).is_some()) {
+                if namespaces_of(access).any(|namespace| index.find_block(namespace, &user.name).is_some()) {
                     continue;
                 }
-                let Ok(grant) = personal_grant(snapshot, access, subject, self.env.now()) else { continue };
+                let Ok(grant) = personal_grant(index, access, subject, self.env.now()) else { continue };
                 listed.extend(describe(access, grant.prefix));
                 if listed.len() == MAX_LISTED {
                     break;
@@ -97,9 +97,9 @@ impl Logins {
             self.check_block(namespace, &user.name)?;
         }
         let now = self.env.now();
-        let (grant, id) = self.with_snapshot(|snapshot| {
-            let grant = personal_grant(snapshot, &access, &subject, now).map_err(|cause| denied(&cause))?;
-            let id = snapshot.cluster(&grant.cluster.key).map(cluster_id);
+        let (grant, id) = self.with_index(|index| {
+            let grant = personal_grant(index, &access, &subject, now).map_err(|cause| denied(&cause))?;
+            let id = index.cluster(&grant.cluster.key).map(cluster_id);
             Ok::<_, ApiError>((grant, id))
         })??;
         // Users who have requested their own access keep it only while they could request it again.

@@ -20,9 +20,9 @@ impl Logins {
     /// Updates every record that is due. A failure leaves the earlier record, so it does not fail the caller's request.
     pub(super) async fn record_sign_in(&self, user: &UserInfo) -> Result<(), ApiError> {
         let visitor = Visitor { name: &user.name, groups: &user.groups, wants_token: false };
-        let due: Vec<ObjectKey> = self.with_snapshot(|snapshot| {
-            let all = snapshot.held_access().map(|(access, _)| access);
-            let due = all.filter(|access| decide_sign_in(snapshot, access, visitor, self.env.now()).is_some());
+        let due: Vec<ObjectKey> = self.with_index(|index| {
+            let all = index.held_access().map(|(access, _)| access);
+            let due = all.filter(|access| decide_sign_in(index, access, visitor, self.env.now()).is_some());
             due.map(|access| ObjectKey::of(&access.metadata)).collect()
         })?;
         for key in due {
@@ -43,7 +43,7 @@ impl Logins {
         let params = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
         for _ in 0..MAX_ATTEMPTS {
             let Some(access) = requests.get_opt(&key.name).await.map_err(failed)? else { return Ok(None) };
-            let annotations = self.with_snapshot(|it| decide_sign_in(it, &access, visitor, self.env.now()))?;
+            let annotations = self.with_index(|it| decide_sign_in(it, &access, visitor, self.env.now()))?;
             let Some(annotations) = annotations else { return Ok(Some(access)) };
             let patch = json!({"metadata": {"resourceVersion": access.resource_version(), "annotations": annotations}});
             match requests.patch(&key.name, &params, &Patch::Merge(patch)).await {

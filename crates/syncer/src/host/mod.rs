@@ -191,7 +191,7 @@ impl Hosts {
             let Some(controllers) = self.leader.controllers() else { continue };
             controllers.profile_changed(&config.spec.provider_ref, name);
             let reconcile_clusters = |host: &str, delay: Duration| {
-                let keys = controllers.try_with_snapshot(|it| it.clusters_of_host(host).cloned().collect::<Vec<_>>());
+                let keys = controllers.try_with_index(|it| it.clusters_of_host(host).cloned().collect::<Vec<_>>());
                 for key in keys.iter().flatten() {
                     controllers.reconcile_cluster(key, delay);
                 }
@@ -271,7 +271,7 @@ impl Hosts {
 
     fn enqueue_snapshots(&self, host: &str) {
         let Some(controllers) = self.leader.controllers() else { return };
-        let keys = controllers.try_with_snapshot(|it| it.snapshots_on_host(host).cloned().collect::<Vec<_>>());
+        let keys = controllers.try_with_index(|it| it.snapshots_on_host(host).cloned().collect::<Vec<_>>());
         keys.into_iter().flatten().for_each(|key| self.snapshot_queue.add(key));
     }
 

@@ -4,7 +4,7 @@ use allotment_api::hosts::{Freedom, HostConfig};
 use allotment_api::nodes::Mount;
 use allotment_controllers::providers::ClusterContext;
 use allotment_core::nodes::mounts::{REPORT, is_hosted};
-use allotment_core::requests::Snapshot;
+use allotment_core::requests::RequestIndex;
 use allotment_framework::ObjectKey;
 use kube::ResourceExt as _;
 
@@ -35,11 +35,11 @@ impl Hosts {
 
     /// Updates the host's pool without waiting for the next check, if the cluster has or had mounts.
     pub(crate) fn follow_mounts(&self, cluster: &VirtualCluster) {
-        let has_mounts = |snapshot: &Snapshot| {
-            let had_mounts = snapshot.cluster(&cluster.key).is_some_and(|it| it.annotations().contains_key(REPORT));
-            had_mounts || !snapshot.mounts_of(&cluster.key).is_empty()
+        let has_mounts = |index: &RequestIndex| {
+            let had_mounts = index.cluster(&cluster.key).is_some_and(|it| it.annotations().contains_key(REPORT));
+            had_mounts || !index.mounts_of(&cluster.key).is_empty()
         };
-        if self.leader.controllers().and_then(|it| it.try_with_snapshot(has_mounts)) == Some(true) {
+        if self.leader.controllers().and_then(|it| it.try_with_index(has_mounts)) == Some(true) {
             self.recheck(&cluster.host);
         }
     }
@@ -47,16 +47,16 @@ impl Hosts {
     /// Returns the mounts of the clusters on those hosts that allow them, once the clusters are listed.
     pub(super) fn requested_mounts(&self, hosts: &[HostConfig]) -> Option<Vec<Mount>> {
         let controllers = self.leader.controllers().filter(|controllers| controllers.has_snapshot())?;
-        controllers.try_with_snapshot(|snapshot| self.requested(snapshot, hosts))
+        controllers.try_with_index(|index| self.requested(index, hosts))
     }
 
-    fn requested(&self, snapshot: &Snapshot, hosts: &[HostConfig]) -> Vec<Mount> {
+    fn requested(&self, index: &RequestIndex, hosts: &[HostConfig]) -> Vec<Mount> {
         let mut requested = Vec::new();
         let allowing = hosts.iter().filter(|host| host.spec.allows(Freedom::Mounts));
-        for key in allowing.flat_map(|host| snapshot.clusters_of_host(&host.name_any())) {
-            let mounts = snapshot.mounts_of(key);
+        for key in allowing.flat_map(|host| index.clusters_of_host(&host.name_any())) {
+            let mounts = index.mounts_of(key);
             if !mounts.is_empty()
-                && let Some(cluster) = snapshot.cluster(key)
+                && let Some(cluster) = index.cluster(key)
             {
                 let namespace = host_namespace(&self.leader.replica.platform, &ClusterContext::of(cluster, None));
                 requested.extend(mounts.iter().map(|mount| on_nodes(&namespace, mount)));

@@ -96,7 +96,7 @@ impl Lifecycle<'_> {
     }
 
     fn snapshot_holds(&self) -> Vec<HoldRequest> {
-        self.controllers.try_with_snapshot(|it| it.snapshot_holds(&self.object)).unwrap_or_default()
+        self.controllers.try_with_index(|it| it.snapshot_holds(&self.object)).unwrap_or_default()
     }
 
     /// Starts or continues a hold. Returns `false` if there is none, so that the rules of a sleep apply.

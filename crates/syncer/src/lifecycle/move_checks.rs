@@ -78,7 +78,7 @@ impl Lifecycle<'_> {
 
     /// Plans the transfer with this ID from the claims as they are now.
     pub(super) async fn plan_transfer(&self, target: &Target, id: &str) -> Result<Planned, Failure> {
-        if let Some(images) = self.controllers.with_snapshot(|it| it.find_stranded_images(&self.object)) {
+        if let Some(images) = self.controllers.with_index(|it| it.find_stranded_images(&self.object)) {
             return Err(Failure::permanent(images));
         }
         let place = Place { host: target.cluster.host.clone(), namespace: target.cluster.namespace.clone() };

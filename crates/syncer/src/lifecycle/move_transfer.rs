@@ -85,7 +85,7 @@ impl Lifecycle<'_> {
     }
 
     fn is_drain_busy(&self) -> bool {
-        self.controllers.with_snapshot(|it| it.count_drain_transfers(&self.cluster.host)) >= MAX_DRAIN_TRANSFERS
+        self.controllers.with_index(|it| it.count_drain_transfers(&self.cluster.host)) >= MAX_DRAIN_TRANSFERS
     }
 
     /// Takes the next step of a recorded transfer.

@@ -105,7 +105,7 @@ impl Lifecycle<'_> {
 
     /// Returns the request's `spec.moveTo`, unless it has been carried out.
     async fn find_pending_target(&mut self, handled: Option<HandledMove>) -> Result<Option<MoveTarget>> {
-        let Some(requested) = self.controllers.try_with_snapshot(|it| it.requested_move(&self.object)).flatten() else {
+        let Some(requested) = self.controllers.try_with_index(|it| it.requested_move(&self.object)).flatten() else {
             return Ok(None);
         };
         let record = match requested {
@@ -190,7 +190,7 @@ impl Lifecycle<'_> {
     pub(super) fn select_host(&self, to: Option<&str>) -> std::result::Result<ClusterProviderRef, String> {
         let same = self.hosts.names_of_same_cluster(&self.cluster.host);
         let is_same = |name: &str| same.iter().any(|same| same == name);
-        self.controllers.with_snapshot(|it| it.select_host(&self.object, to, &is_same))
+        self.controllers.with_index(|it| it.select_host(&self.object, to, &is_same))
     }
 
     /// Makes the one write that names the new host.

@@ -26,7 +26,7 @@ const ROLLOUT_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Lifecycle<'_> {
     pub(super) async fn reconcile_sleep(&mut self, record: Record, recorded: Option<Timestamp>) -> Result<()> {
-        let Some(policy) = self.controllers.try_with_snapshot(|it| it.sleep_policy(&self.object)) else {
+        let Some(policy) = self.controllers.try_with_index(|it| it.sleep_policy(&self.object)) else {
             return Ok(());
         };
         let needs_activity = policy.idle_time.is_some() || policy.starts_asleep;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use allotment_api::catalog::Amount;
 use allotment_api::tenancy::{Project, Quota, TeamQuota};
-use allotment_core::requests::Snapshot;
+use allotment_core::requests::RequestIndex;
 use allotment_store::StoreError;
 use allotment_workloads::Kind;
 use kube::api::{Patch, PatchParams};
@@ -36,7 +36,7 @@ impl VirtualClusters {
         let projects = kube::Api::<Project>::all(platform);
         loop {
             tokio::time::sleep(REPORT_INTERVAL).await;
-            for team in self.read(|snapshot| Some(self.observe_teams(snapshot))).unwrap_or_default() {
+            for team in self.read(|index| Some(self.observe_teams(index))).unwrap_or_default() {
                 let Ok(usage) = self.usage_of(&team).await else { continue };
                 if usage == team.reported {
                     continue;
@@ -49,22 +49,22 @@ impl VirtualClusters {
         }
     }
 
-    fn observe_teams(&self, snapshot: &Snapshot) -> Vec<Team> {
+    fn observe_teams(&self, index: &RequestIndex) -> Vec<Team> {
         let mut by_namespace = BTreeMap::<&str, Vec<Account>>::new();
-        for (key, cluster, namespace) in snapshot.virtual_clusters() {
-            if snapshot.team_in(namespace).is_some() {
-                by_namespace.entry(namespace).or_default().extend(self.account_of(snapshot, key, cluster));
+        for (key, cluster, namespace) in index.virtual_clusters() {
+            if index.team_in(namespace).is_some() {
+                by_namespace.entry(namespace).or_default().extend(self.account_of(index, key, cluster));
             }
         }
         let mut teams = Vec::new();
-        for team in snapshot.teams() {
+        for team in index.teams() {
             let namespace = team.project.namespace_name();
             let accounts = by_namespace.remove(namespace.as_str()).unwrap_or_default();
             let reported = team.project.status.as_ref().and_then(|status| status.usage.clone());
             let has_quota = team.project.spec.quota.is_some();
-            let snapshots = storage(snapshot.snapshot_storage(&namespace));
+            let snapshots = storage(index.snapshot_storage(&namespace));
             if has_quota || reported.is_some() || !accounts.is_empty() || !snapshots.is_zero() {
-                let requests = snapshot.count_requests(&namespace);
+                let requests = index.count_requests(&namespace);
                 teams.push(Team { name: team.project.name_any(), reported, has_quota, requests, accounts, snapshots });
             }
         }

@@ -8,7 +8,7 @@ use allotment_api::hosts::HostConfigSpec;
 use allotment_api::requests::Cluster;
 use allotment_controllers::cluster_id;
 use allotment_controllers::runtimes::logical::read_tenant_id;
-use allotment_core::requests::Snapshot;
+use allotment_core::requests::RequestIndex;
 use allotment_framework::ObjectKey;
 use allotment_store::{StoreError, Tenant};
 use kube::Client;
@@ -24,8 +24,8 @@ pub(super) struct UnstartedCluster {
 }
 
 impl UnstartedCluster {
-    pub(super) fn new(snapshot: &Snapshot, key: &ObjectKey, cluster: &Cluster) -> Self {
-        let host = snapshot.host_spec(&cluster.spec.cluster_provider_ref.profile).unwrap_or_default();
+    pub(super) fn new(index: &RequestIndex, key: &ObjectKey, cluster: &Cluster) -> Self {
+        let host = index.host_spec(&cluster.spec.cluster_provider_ref.profile).unwrap_or_default();
         UnstartedCluster { key: key.clone(), id: cluster_id(cluster), host }
     }
 

@@ -67,7 +67,7 @@ impl VirtualClusters {
     }
 
     pub(crate) fn sleep_policy(&self, cluster: &Cluster) -> Option<Policy> {
-        self.directory.controllers()?.try_with_snapshot(|snapshot| snapshot.sleep_policy(cluster))
+        self.directory.controllers()?.try_with_index(|index| index.sleep_policy(cluster))
     }
 
     /// Implements `PodHost::record_activity`.

@@ -91,7 +91,7 @@ impl DataStore {
     /// The failure is permanent if the data is gone, or if the version has none.
     pub(crate) async fn find(&self, id: &str) -> Result<SnapshotData, Failure> {
         let controllers = self.replica.directory.controllers().filter(|controllers| controllers.has_snapshot());
-        let entry = controllers.and_then(|it| it.try_with_snapshot(|state| state.snapshot_data(id)));
+        let entry = controllers.and_then(|it| it.try_with_index(|state| state.snapshot_data(id)));
         let entry = entry.ok_or_else(|| Failure::transient("the platform has not listed the snapshots yet"))?;
         let gone = || {
             Failure::permanent("the snapshot was replaced or deleted, or has lost its data; see `allot get snapshots`")

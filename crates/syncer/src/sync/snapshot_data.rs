@@ -43,7 +43,7 @@ impl Syncer {
         if namespace.is_terminating() {
             return Ok(Next::Change);
         }
-        let cached = controllers.try_with_snapshot(|state| state.cluster_snapshot(&key).cloned()).flatten();
+        let cached = controllers.try_with_index(|state| state.cluster_snapshot(&key).cloned()).flatten();
         let is_known = cached.is_some_and(|it| self.is_known_to(&it, &record)) || self.is_known(&key, &record).await?;
         let mut desired = namespace.to_value();
         let now = self.leader.env.now();

@@ -42,14 +42,14 @@ pub(super) fn find_cluster(
     name: &str,
 ) -> Result<Option<ObjectKey>, IncompleteCache> {
     let controllers = synced_controllers(replica)?;
-    controllers.try_with_snapshot(|snapshot| snapshot.cluster_with_name(host, name).cloned()).ok_or(IncompleteCache)
+    controllers.try_with_index(|index| index.cluster_with_name(host, name).cloned()).ok_or(IncompleteCache)
 }
 
 pub(super) fn observe_cluster(replica: &VirtualClusters, key: &ObjectKey) -> Result<Observation, IncompleteCache> {
     let controllers = synced_controllers(replica)?;
     let now = replica.server().ok_or(IncompleteCache)?.clock().now();
     let Some(cluster) = controllers.cluster(key) else { return Ok(Observation::UNAVAILABLE) };
-    let policy = controllers.try_with_snapshot(|snapshot| snapshot.sleep_policy(&cluster)).ok_or(IncompleteCache)?;
+    let policy = controllers.try_with_index(|index| index.sleep_policy(&cluster)).ok_or(IncompleteCache)?;
     // The leader reports damaged state, and wakes nothing until it is repaired.
     let Ok(record) = Record::of(&cluster) else { return Ok(Observation::UNAVAILABLE) };
     let Ok(last) = active_at(&cluster) else { return Ok(Observation::UNAVAILABLE) };

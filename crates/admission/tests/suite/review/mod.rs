@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use allotment_admission::{Caller, Config, Denial, Operation, Request, Reviewed, review};
 use allotment_api::requests::Purpose;
-use allotment_core::requests::{Object, Snapshot};
+use allotment_core::requests::{Object, RequestIndex};
 use allotment_core::write::ObjectKey;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
@@ -34,7 +34,7 @@ impl<'a> Write<'a> {
         Write { username: "alice", kind, subresource: "", new, old: Value::Null, dry_run: false }
     }
 
-    fn review(&self, snapshot: Option<&Snapshot>) -> Result<Reviewed, Denial> {
+    fn review(&self, snapshot: Option<&RequestIndex>) -> Result<Reviewed, Denial> {
         let operation = if self.old.is_null() { Operation::Create } else { Operation::Update };
         review(
             &config(),
@@ -68,8 +68,8 @@ fn invalid(kind: &str, spec: Value, expect: &[&str]) {
     }
 }
 
-fn snapshot() -> Snapshot {
-    let mut snapshot = Snapshot::new();
+fn snapshot() -> RequestIndex {
+    let mut snapshot = RequestIndex::new();
     let provider = json!({"metadata": {"name": "p"}, "spec": {"package": "builtin:p"}, "status": {"ready": true,
         "profiles": [{"name": "q", "supportedVersions": [{"version": "1.30.1", "deprecated": true}, {"version": "1.31.0"}],
             "supportedTraits": [{"trait": "a"}]}]}});
@@ -442,7 +442,7 @@ fn request_is_warned_if_its_purpose_copies_claims_without_their_data() {
     let reference = json!({"namespace": "team", "name": "golden"});
     let purpose = json!({"metadata": {"name": "ci"}, "spec": {"dedicated": true, "snapshotRef": reference}});
     let purpose: Purpose = serde_json::from_value(purpose).expect("a Purpose");
-    let mut state = Snapshot::new();
+    let mut state = RequestIndex::new();
     state.apply(Object::Purpose(Arc::new(purpose)));
     for (claims, expected) in [(1, true), (0, false)] {
         let content = json!({"clusterProviderRef": {"name": "virtual", "profile": "lab"}, "virtual": true,

@@ -44,7 +44,7 @@ impl CleanupController {
         }
         let revoked = self.revoked_prefixes(cluster, uid);
         let to_delete = &self.prefixes_to_delete(key, cluster) & &revoked;
-        let webhook_owners = WebhookOwners::of(&self.cache.read().snapshot, cluster);
+        let webhook_owners = WebhookOwners::of(&self.cache.read().index, cluster);
         let inputs = Inputs { are_settled: claims.are_settled(cluster), claims, revoked, to_delete, webhook_owners };
         let due = self.history().reviews.get(uid).filter(|(last, _)| *last == inputs).map(|(_, due)| *due);
         if let Some(due) = due.filter(|due| self.env.now() < *due) {
@@ -107,8 +107,8 @@ impl CleanupController {
 
     fn webhook_owners(&self, key: &ObjectKey, uid: &str) -> WebhookOwners {
         let state = self.cache.read();
-        let current = state.snapshot.cluster(key).filter(|cluster| cluster.metadata.uid.as_deref() == Some(uid));
-        current.map(|cluster| WebhookOwners::of(&state.snapshot, cluster)).unwrap_or_default()
+        let current = state.index.cluster(key).filter(|cluster| cluster.metadata.uid.as_deref() == Some(uid));
+        current.map(|cluster| WebhookOwners::of(&state.index, cluster)).unwrap_or_default()
     }
 
     async fn review(

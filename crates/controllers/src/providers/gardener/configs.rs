@@ -93,7 +93,7 @@ impl GardenerConfigController {
             return true;
         }
         let template = &config.shoot_template;
-        let seeds: Vec<_> = machine_seeds(template, self.0.cache.read().snapshot.placement())
+        let seeds: Vec<_> = machine_seeds(template, self.0.cache.read().index.placement())
             .into_iter()
             .map(ResourceExt::name_any)
             .collect();

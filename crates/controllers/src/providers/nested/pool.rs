@@ -40,16 +40,16 @@ impl Nested {
     pub(super) fn requested_nodes(&self, cluster: &Cluster) -> Option<i32> {
         let tenant = cluster.spec.tenants.first().filter(|_| cluster.spec.dedicated == Some(true))?;
         let state = self.cache.read();
-        let request = state.snapshot.request(&ObjectKey::new(&tenant.namespace, &tenant.name))?;
+        let request = state.index.request(&ObjectKey::new(&tenant.namespace, &tenant.name))?;
         request.annotations().get(MAY_USE_LOCAL_NODES)?;
-        state.snapshot.nodes_of(request).filter(|_| request.metadata.uid.as_ref() == Some(&tenant.request_uid))
+        state.index.nodes_of(request).filter(|_| request.metadata.uid.as_ref() == Some(&tenant.request_uid))
     }
 
     /// Returns the pool with the size and the mounts that the Cluster's request asks for.
     fn follow_request(&self, pool: &NodePool, cluster: &Cluster) -> NodePool {
         let nodes = self.requested_nodes(cluster);
         let mut desired = desired_pool(pool, nodes);
-        let mut requested = self.cache.read().snapshot.mounts_of(&ObjectKey::of(&cluster.metadata));
+        let mut requested = self.cache.read().index.mounts_of(&ObjectKey::of(&cluster.metadata));
         // Admission checks the paths only if the request has `spec.nodes`.
         if nodes.is_none() {
             requested.clear();
@@ -83,7 +83,7 @@ impl Nested {
     /// Connects a new local pool to the machine, if the platform is personal. The users of a dedicated Cluster can act as
     /// the platform's user anyway. A host's freedoms replace these settings.
     pub(super) fn with_personal_defaults(&self, mut pool: NodePool, cluster: &Cluster) -> NodePool {
-        let is_personal = self.cache.read().snapshot.is_personal();
+        let is_personal = self.cache.read().index.is_personal();
         if is_personal
             && self.requested_nodes(cluster).is_some()
             && let Some(local) = &mut pool.spec.template.source.local

@@ -58,7 +58,7 @@ impl State {
 
     /// Adds the team of the request's namespace.
     fn add_team(&self, inputs: &mut CachedVersions, request: &AccessRequest, namespace: &str) {
-        if let Some(team) = self.snapshot.team_in(namespace) {
+        if let Some(team) = self.index.team_in(namespace) {
             inputs.add_object(self.projects(), &ObjectKey::of(&team.project.metadata));
         } else if annotation(&request.metadata, FOR_MEMBER).is_some() {
             // Any Project that the cache lacks could be the team. Only a member's access is refused without one, and

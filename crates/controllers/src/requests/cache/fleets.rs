@@ -56,7 +56,7 @@ impl State {
 
     pub(crate) fn fleet_config(&self, fleet: &ObjectKey) -> Option<&dyn FleetConfig> {
         let key = ObjectKey::cluster_wide(fleet.name.clone());
-        let config: &dyn FleetConfig = match self.snapshot.provider(&fleet.namespace)?.spec.package.as_str() {
+        let config: &dyn FleetConfig = match self.index.provider(&fleet.namespace)?.spec.package.as_str() {
             LOCAL => &**self.configs.get(&key)?,
             EXISTING => &**self.existing_configs.get(&key)?,
             KIND => &**self.kind_configs.get(&key)?,
@@ -68,7 +68,7 @@ impl State {
     }
 
     pub(crate) fn fleet_clusters(&self, fleet: &ObjectKey) -> Vec<Arc<Cluster>> {
-        let clusters = self.snapshot.clusters_of_provider(&fleet.namespace).filter_map(|key| self.clusters.get(key));
+        let clusters = self.index.clusters_of_provider(&fleet.namespace).filter_map(|key| self.clusters.get(key));
         clusters.filter(|cluster| self.config_name(cluster) == fleet.name).cloned().collect()
     }
 

@@ -26,7 +26,7 @@ impl Cached<State> for GardenerConfig {
             };
             (&spec.provider_ref, target)
         });
-        state.snapshot.set_gardener_config(&change.key.name, change.after.as_ref().map(|config| &config.spec));
+        state.index.set_gardener_config(&change.key.name, change.after.as_ref().map(|config| &config.spec));
     }
 
     fn own_queue(queues: &Queues) -> Option<&Queue<ObjectKey>> {
@@ -38,7 +38,7 @@ impl Cached<State> for GardenerConfig {
         for config in [&change.before, &change.after].into_iter().flatten() {
             let provider = &config.spec.provider_ref;
             queues.providers.add(ObjectKey::cluster_wide(provider));
-            state.snapshot.clusters_of_provider(provider).for_each(|key| queues.provisioning.add(key.clone()));
+            state.index.clusters_of_provider(provider).for_each(|key| queues.provisioning.add(key.clone()));
         }
     }
 }

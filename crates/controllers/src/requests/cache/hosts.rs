@@ -16,9 +16,9 @@ impl Cached<State> for HostConfig {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        state.snapshot.set_host_location(&change.key.name, change.after.as_deref());
-        state.snapshot.set_host_state(&change.key.name, change.after.as_deref());
-        state.snapshot.link_host(&change.key.name, change.after.as_ref().map(|host| &host.spec));
+        state.index.set_host_location(&change.key.name, change.after.as_deref());
+        state.index.set_host_state(&change.key.name, change.after.as_deref());
+        state.index.link_host(&change.key.name, change.after.as_ref().map(|host| &host.spec));
     }
 
     fn own_queue(queues: &Queues) -> Option<&Queue<ObjectKey>> {
@@ -29,7 +29,7 @@ impl Cached<State> for HostConfig {
 impl State {
     /// Enqueues the hosts that must open to tenants if another person has got access.
     pub(crate) fn enqueue_owner_only_hosts(&self, queues: &Queues) {
-        for (name, _) in self.snapshot.owner_only_hosts() {
+        for (name, _) in self.index.owner_only_hosts() {
             queues.hosts.add(ObjectKey::cluster_wide(name));
         }
     }

@@ -1,6 +1,6 @@
 //! The cached kinds of the requests area, with their indexes and the reconciles that they trigger.
 //!
-//! The snapshot tracks most dependencies itself. The `enqueue` hooks cover the controllers that it does not know.
+//! The index tracks most dependencies itself. The `enqueue` hooks cover the controllers that it does not know.
 
 use std::sync::Arc;
 
@@ -23,11 +23,11 @@ use super::fleets::{self, FleetConfig};
 use super::{AccessSecret, AsConfig, Config, ConfigSettings, EXISTING, KIND, Queues, State};
 use crate::area::Cached;
 
-/// Applies a change to the snapshot that decisions read.
-fn update_snapshot<K>(state: &mut State, change: &Change<K>, kind: ObjectKind, to_object: fn(Arc<K>) -> Object) {
+/// Applies a change to the index that decisions read.
+fn update_index<K>(state: &mut State, change: &Change<K>, kind: ObjectKind, to_object: fn(Arc<K>) -> Object) {
     match &change.after {
-        Some(object) => state.snapshot.apply(state.verified(to_object(object.clone()))),
-        None => state.snapshot.delete(kind, &change.key),
+        Some(object) => state.index.apply(state.verified(to_object(object.clone()))),
+        None => state.index.delete(kind, &change.key),
     }
 }
 
@@ -37,7 +37,7 @@ impl Cached<State> for ClusterRequest {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        update_snapshot(state, change, ObjectKind::Request, Object::Request);
+        update_index(state, change, ObjectKind::Request, Object::Request);
     }
 
     fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
@@ -56,7 +56,7 @@ impl Cached<State> for ClusterRequest {
             let [before, after] = [&change.before, &change.after].map(|side| settings(side).unwrap_or_default());
             // Mounts also depend on the request's permission for local nodes.
             let has_mounts = !it.spec.mounts.is_empty();
-            state.snapshot.nodes_of(it).is_some() || has_mounts || before != after
+            state.index.nodes_of(it).is_some() || has_mounts || before != after
         };
         if let Some(cluster) = change
             .after
@@ -68,11 +68,7 @@ impl Cached<State> for ClusterRequest {
         }
         let asks = |side: &Option<Arc<Self>>| side.as_deref().is_some_and(asks_to_delete_released);
         if asks(&change.after) && !asks(&change.before) {
-            state
-                .snapshot
-                .clusters_released_by(&change.key.namespace)
-                .into_iter()
-                .for_each(|key| queues.cleanup.add(key));
+            state.index.clusters_released_by(&change.key.namespace).into_iter().for_each(|key| queues.cleanup.add(key));
         }
     }
 }
@@ -83,7 +79,7 @@ impl Cached<State> for ClusterRequestGrant {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        update_snapshot(state, change, ObjectKind::Grant, Object::Grant);
+        update_index(state, change, ObjectKind::Grant, Object::Grant);
     }
 }
 
@@ -93,7 +89,7 @@ impl Cached<State> for Cluster {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        update_snapshot(state, change, ObjectKind::Cluster, Object::Cluster);
+        update_index(state, change, ObjectKind::Cluster, Object::Cluster);
         let has_leftovers =
             |cluster: &Cluster| cluster.status.as_ref().is_some_and(|status| !status.leftovers.is_empty());
         let uid = |cluster: &Cluster| cluster.uid().unwrap_or_default();
@@ -139,7 +135,7 @@ impl Cached<State> for Purpose {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        update_snapshot(state, change, ObjectKind::Purpose, Object::Purpose);
+        update_index(state, change, ObjectKind::Purpose, Object::Purpose);
     }
 
     fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
@@ -147,12 +143,12 @@ impl Cached<State> for Purpose {
             side.as_deref().map(|it| (it.spec.sleep_after_idle.clone(), it.spec.wake_on_visit)).unwrap_or_default()
         };
         if sleep(&change.before) != sleep(&change.after) {
-            state.snapshot.virtual_clusters().for_each(|(key, ..)| queues.provisioning.add(key.clone()));
+            state.index.virtual_clusters().for_each(|(key, ..)| queues.provisioning.add(key.clone()));
         }
         // The webhooks of the groups' owners can end, although their Clusters do not change.
         let groups = |side: &Option<Arc<Self>>| Some(side.as_deref()?.spec.tenant_api_groups.clone());
         if groups(&change.before) != groups(&change.after) {
-            state.snapshot.clusters_with_claims(&change.key.name).for_each(|key| queues.cleanup.add(key.clone()));
+            state.index.clusters_with_claims(&change.key.name).for_each(|key| queues.cleanup.add(key.clone()));
         }
     }
 }
@@ -163,7 +159,7 @@ impl Cached<State> for ClusterProvider {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        update_snapshot(state, change, ObjectKind::Provider, Object::Provider);
+        update_index(state, change, ObjectKind::Provider, Object::Provider);
     }
 
     fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
@@ -245,7 +241,7 @@ pub(super) fn link_config<K>(state: &mut State, change: &Change<K>, link: fn(&K)
     for (config, exists) in [(&change.before, false), (&change.after, true)] {
         let Some((provider, target)) = config.as_deref().map(link) else { continue };
         let config = Item::Config { provider: provider.clone(), name: change.key.name.clone() };
-        state.snapshot.link_config(config, exists.then_some(target));
+        state.index.link_config(config, exists.then_some(target));
     }
 }
 
@@ -266,7 +262,7 @@ fn enqueue_for_config<K: AsConfig + FleetConfig>(state: &State, queues: &Queues,
 
 /// Enqueues the Clusters created from `config` for provisioning.
 pub(super) fn enqueue_clusters(state: &State, queues: &Queues, config: &Config) {
-    for key in state.snapshot.clusters_of_provider(&config.provider) {
+    for key in state.index.clusters_of_provider(&config.provider) {
         let is_affected = |cluster: &Arc<Cluster>| cluster.spec.cluster_provider_ref.profile == config.name;
         if config.settings != ConfigSettings::Local && state.clusters.get(key).is_some_and(is_affected) {
             queues.provisioning.add(key.clone());
@@ -280,7 +276,7 @@ impl Cached<State> for TraitEquivalence {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        update_snapshot(state, change, ObjectKind::Equivalence, Object::Equivalence);
+        update_index(state, change, ObjectKind::Equivalence, Object::Equivalence);
     }
 }
 
@@ -290,7 +286,7 @@ impl Cached<State> for UserBlock {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        state.snapshot.set_block(&change.key, change.after.as_ref().map(|block| &block.spec));
+        state.index.set_block(&change.key, change.after.as_ref().map(|block| &block.spec));
     }
 }
 
@@ -300,7 +296,7 @@ impl Cached<State> for AccessRequest {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        update_snapshot(state, change, ObjectKind::Access, Object::Access);
+        update_index(state, change, ObjectKind::Access, Object::Access);
         let entry = |access: &Self| Some((access.annotations().get(names::LIVE_IN)?.clone(), change.key.clone()));
         if let Some(before) = change.before.as_deref().and_then(entry) {
             state.access_by_cluster.remove(&before);
@@ -362,7 +358,7 @@ impl Cached<State> for AccessPolicy {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        update_snapshot(state, change, ObjectKind::Policy, Object::Policy);
+        update_index(state, change, ObjectKind::Policy, Object::Policy);
     }
 
     fn enqueue(state: &State, queues: &Queues, _change: &Change<Self>) {
@@ -376,8 +372,8 @@ impl Cached<State> for Namespace {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        state.snapshot.set_namespace_state(&change.key.name, change.after.as_ref().map(|it| &it.metadata));
-        update_snapshot(state, change, ObjectKind::Namespace, |namespace| Object::Namespace {
+        state.index.set_namespace_state(&change.key.name, change.after.as_ref().map(|it| &it.metadata));
+        update_index(state, change, ObjectKind::Namespace, |namespace| Object::Namespace {
             name: namespace.name_any(),
             labels: namespace.labels().clone(),
         });

@@ -1,4 +1,4 @@
-//! The cache of the requests area: its objects, the snapshot that decisions read, and the work queues.
+//! The cache of the requests area: its objects, the index that decisions read, and the work queues.
 
 mod access_inputs;
 mod access_secret;
@@ -28,7 +28,7 @@ use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ClusterSnapshot,
     ExistingConfig, KindConfig, ObjectRef, ProviderConfig, Purpose, TraitEquivalence, UserBlock,
 };
-use allotment_core::requests::{QueueOrder, Rank, Snapshot, Step, schedule_with_waiting};
+use allotment_core::requests::{QueueOrder, Rank, RequestIndex, Step, schedule_with_waiting};
 use allotment_framework::{MAX_CONCURRENCY, ObjectCache, ObjectKey, Queue};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -78,7 +78,7 @@ pub struct Queues {
 #[derive(Debug, Default)]
 pub struct State {
     /// The indexed view that decision functions read.
-    pub snapshot: Snapshot,
+    pub index: RequestIndex,
     pub(crate) trust: Trust,
     pub requests: ObjectCache<ClusterRequest>,
     pub grants: ObjectCache<ClusterRequestGrant>,
@@ -135,8 +135,8 @@ impl State {
     pub(crate) fn new(provisioning_deadline: Duration) -> Self {
         let seconds = i64::try_from(provisioning_deadline.as_secs()).unwrap_or(i64::MAX);
         // Enqueue more equivalent requests than there are workers, so that no worker idles when capacity frees up.
-        let snapshot = Snapshot::with_provisioning_deadline(seconds).with_representatives(2 * MAX_CONCURRENCY);
-        State { snapshot: snapshot.with_shoot_names(shoot_name_of).with_uid_hash(uid_hash), ..State::default() }
+        let snapshot = RequestIndex::with_provisioning_deadline(seconds).with_representatives(2 * MAX_CONCURRENCY);
+        State { index: snapshot.with_shoot_names(shoot_name_of).with_uid_hash(uid_hash), ..State::default() }
     }
 
     /// Returns the heartbeat Lease of an external provider.
@@ -207,11 +207,11 @@ impl CacheState for State {
     type Queues = Queues;
 
     fn after_update(mut state: RwLockWriteGuard<'_, Self>, queues: &Queues) {
-        let due = state.snapshot.take_dirty();
-        // Enqueue requests under the lock. The scheduler reads the snapshot and this queue together, and must not
+        let due = state.index.take_dirty();
+        // Enqueue requests under the lock. The scheduler reads the index and this queue together, and must not
         // see new capacity without the requests that are waiting for it.
         for key in due.requests {
-            let rank = state.snapshot.rank(&key);
+            let rank = state.index.rank(&key);
             queues.requests.add_ranked(key, rank);
         }
         drop(state);
@@ -236,7 +236,7 @@ impl RequestsCache {
         now: Timestamp,
         proposals: &mut dyn Iterator<Item = String>,
     ) -> Vec<Step> {
-        // Scheduling modifies the snapshot temporarily and restores it before returning.
+        // Scheduling modifies the index temporarily and restores it before returning.
         let mut state = self.write();
         // A rank holds the request's position, which saves a lookup for each of the many queued requests.
         let new = Rank::undecided();
@@ -244,15 +244,15 @@ impl RequestsCache {
         let ranks = std::iter::successors(after(&Some(new.start)), after).flatten().take_while(|rank| *rank < new.end);
         let mut queued =
             ranks.take(MAX_NEW_PER_BATCH).map(Rank::into_order).filter(|order| !excluded.contains(order.key()));
-        let batch: Vec<QueueOrder> = requests.into_iter().filter_map(|key| state.snapshot.queue_order(&key)).collect();
-        schedule_with_waiting(&mut state.snapshot, batch, &mut queued, excluded, now, proposals)
+        let batch: Vec<QueueOrder> = requests.into_iter().filter_map(|key| state.index.queue_order(&key)).collect();
+        schedule_with_waiting(&mut state.index, batch, &mut queued, excluded, now, proposals)
     }
 
     /// Records that a request's write was rejected permanently. Until it changes, the request no longer represents
     /// equivalent pending requests.
     pub(crate) fn mark_rejected(&self, request: &ObjectKey) {
         let mut state = self.write();
-        state.snapshot.record_rejected_write(request);
+        state.index.record_rejected_write(request);
         State::after_update(state, &self.queues);
     }
 

@@ -99,18 +99,18 @@ impl State {
         provider.and_then(|key| self.providers.get(&key)).is_some_and(|provider| provider.spec.package == PACKAGE)
     }
 
-    /// Passes the labels of a built-in provider's ProviderConfig, which state its location, to the snapshot.
+    /// Passes the labels of a built-in provider's ProviderConfig, which state its location, to the index.
     pub(super) fn index_labels<K: Resource>(&mut self, package: &str, change: &Change<K>) {
-        self.snapshot.set_config_labels(package, &change.key.name, change.after.as_deref().map(K::meta));
+        self.index.set_config_labels(package, &change.key.name, change.after.as_deref().map(K::meta));
     }
 
     fn index_members(&mut self, key: &TeamKey, team: Option<Team<'_>>) {
         let person = team.and_then(|team| team.other_person());
-        self.snapshot.set_other_member(key.to_string(), person.map(|subject| subject.name.clone()));
+        self.index.set_other_member(key.to_string(), person.map(|subject| subject.name.clone()));
     }
 
     fn update_policy(&mut self, update: impl FnOnce(&mut Policy) -> bool) {
-        self.snapshot.update_placement(|policy| {
+        self.index.update_placement(|policy| {
             let has_changed = update(policy);
             self.placement.revision += u64::from(has_changed);
             has_changed
@@ -153,7 +153,7 @@ impl Cached<State> for Project {
     fn index(state: &mut State, change: &Change<Self>) {
         state.update_policy(|policy| policy.set_project(&change.key.name, change.after.as_deref()));
         let is_admitted = state.placement.trust.admits("projects", change.after.as_deref());
-        state.snapshot.set_team(&change.key.name, change.after.clone(), is_admitted);
+        state.index.set_team(&change.key.name, change.after.clone(), is_admitted);
         state.index_members(&TeamKind::Project.named(&change.key.name), change.after.as_deref().map(Team::from));
     }
 
@@ -195,6 +195,6 @@ impl Cached<State> for ShootSeeds {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        state.snapshot.set_shoot(&change.key, change.after.as_ref().map(|shoot| shoot.seeds.clone()));
+        state.index.set_shoot(&change.key, change.after.as_ref().map(|shoot| shoot.seeds.clone()));
     }
 }

@@ -13,7 +13,7 @@ impl Cached<State> for ClusterSnapshot {
     }
 
     fn index(state: &mut State, change: &Change<Self>) {
-        state.snapshot.set_cluster_snapshot(change.key.clone(), change.after.clone());
+        state.index.set_cluster_snapshot(change.key.clone(), change.after.clone());
     }
 
     fn own_queue(queues: &Queues) -> Option<&Queue<ObjectKey>> {

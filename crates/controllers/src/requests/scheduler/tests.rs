@@ -373,7 +373,7 @@ async fn request_does_not_join_a_seed_whose_reservation_the_cache_lacks() {
     };
     let first = schedule("garden-bank").await;
     let shoot = ObjectKey::new("garden-bank", shoot_name_of(&first));
-    cache.write().snapshot.set_shoot(&shoot, Some(vec!["vault".to_owned()]));
+    cache.write().index.set_shoot(&shoot, Some(vec!["vault".to_owned()]));
     assert_eq!(schedule("early").await, first);
 
     let (other_cache, _) = fixture();

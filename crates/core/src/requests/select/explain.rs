@@ -11,15 +11,15 @@ use crate::nodes::mounts::{self, MOUNTS_TRAIT};
 use crate::requests::Version;
 use crate::requests::aggregate::Aggregated;
 use crate::requests::findings::{Audience, Candidates, Findings, Unmet};
+use crate::requests::index::{ClusterClass, Origin, ProfileEntry, RequestIndex, Violation};
 use crate::requests::local_nodes::NOT_OFFERED;
-use crate::requests::snapshot::{ClusterClass, Origin, ProfileEntry, Snapshot, Violation};
 use crate::requests::virtual_clusters::{Exclusion, has_trait};
 use crate::spelling::{intended_name, intended_trait, suggest};
 
 /// Maximum number of alternative Purposes or versions that a message lists.
 const MAX_SUGGESTIONS: usize = 8;
 
-impl Snapshot {
+impl RequestIndex {
     /// Returns the provider and name of each profile that is ruled out only by its `maxClusters` limit.
     pub(crate) fn full_profiles(
         &self,

@@ -15,7 +15,7 @@ use super::offers::request_for;
 use super::unmet_traits;
 use crate::access::withholding_full_access;
 use crate::requests::aggregate::Aggregated;
-use crate::requests::snapshot::{ProfileEntry, Snapshot};
+use crate::requests::index::{ProfileEntry, RequestIndex};
 use crate::requests::versions::Version;
 use crate::snapshots::file::Manifest;
 
@@ -37,7 +37,7 @@ pub struct ImportTarget {
     pub profiles: Vec<ClusterProviderRef>,
 }
 
-impl Snapshot {
+impl RequestIndex {
     /// Selects the place of a file. The error has the cause and the fix.
     pub fn import_target(&self, importer: Importer<'_>, manifest: &Manifest) -> Result<ImportTarget, String> {
         let Importer { namespace, .. } = importer;

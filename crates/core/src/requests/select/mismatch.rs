@@ -7,9 +7,9 @@ use allotment_api::reasons::FindingReason;
 use super::explain::unmet_in;
 use super::{Search, counts_against};
 use crate::requests::findings::Unmet;
-use crate::requests::snapshot::{ClusterClass, Snapshot};
+use crate::requests::index::{ClusterClass, RequestIndex};
 
-impl Snapshot {
+impl RequestIndex {
     /// Returns the message and the unmet requirements if a full Purpose has only Clusters that differ from the request
     /// and are expected to stay. The message does not name them, because the requester may not be able to read them.
     pub(super) fn lasting_mismatch(&self, search: &Search<'_>) -> Option<(String, Vec<Unmet>)> {

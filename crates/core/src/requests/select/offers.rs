@@ -17,7 +17,7 @@ use k8s_openapi::jiff::Timestamp;
 use super::{Placement, is_usable_from, opts_in, position, unmet_traits, weight};
 use crate::metadata::annotation;
 use crate::requests::aggregate::Aggregated;
-use crate::requests::snapshot::{ClusterClass, ProfileEntry, Snapshot, running_version};
+use crate::requests::index::{ClusterClass, ProfileEntry, RequestIndex, running_version};
 use crate::requests::versions::Version;
 
 /// Maximum number of offers of a Purpose, and of versions in an offer. It keeps a Purpose's status small.
@@ -60,7 +60,7 @@ impl Merged<'_> {
     }
 }
 
-impl Snapshot {
+impl RequestIndex {
     /// Returns the offers of each Purpose for a request with this metadata, which has its namespace and author.
     pub fn review_offers(&self, metadata: &ObjectMeta, now: Timestamp) -> BTreeMap<String, OfferReview> {
         let review = |purpose: &String| {

@@ -5,7 +5,7 @@ use allotment_api::reasons::{ApiGroupReason, FindingReason, LifecycleReason, Req
 use super::Search;
 use crate::api_groups::placement_obstacle;
 use crate::requests::findings::{Audience, Findings};
-use crate::requests::snapshot::Snapshot;
+use crate::requests::index::RequestIndex;
 
 /// The explanation for a request that is not granted.
 #[derive(Clone, Debug, PartialEq)]
@@ -55,7 +55,7 @@ pub(super) enum Obstacle {
     NotUndeletable(String),
 }
 
-impl Snapshot {
+impl RequestIndex {
     /// Explains why the request's API groups keep it from the Cluster that it would otherwise join.
     fn api_group_refusal(&self, search: &Search<'_>) -> Option<Refusal> {
         search.api_groups.first()?;

@@ -113,7 +113,7 @@ fn batch_gives_a_group_to_one_request() {
     let keys = ["x", "y"].map(|name| ObjectKey::new("team", name));
     for _ in 0..4 {
         fixture.scheduler.observe(&fixture.store, usize::MAX);
-        let snapshot = &mut fixture.scheduler.snapshot;
+        let snapshot = &mut fixture.scheduler.index;
         let now = fixture.store.time();
         for step in allotment_core::requests::schedule_batch(snapshot, keys.clone(), now, &mut fixture.names) {
             fixture.store.apply(step.write()).expect("no concurrent writes");
@@ -284,7 +284,7 @@ fn with_webhook_access() -> Fixture {
 fn removal(fixture: &mut Fixture, name: &str) -> Option<WebhookRemoval> {
     fixture.converge_requests();
     let configuration = json!({"metadata": {"name": name}, "webhooks": [{"rules": [{"apiGroups": [GROUP]}]}]});
-    let owners = WebhookOwners::of(&fixture.scheduler.snapshot, &cluster(fixture));
+    let owners = WebhookOwners::of(&fixture.scheduler.index, &cluster(fixture));
     owners.decide_removal(&configuration, fixture.store.time())
 }
 
@@ -316,7 +316,7 @@ fn webhooks_end_although_their_annotations_leave_no_room_for_the_cause() {
 
     let metadata = json!({"name": "own-tenant-webhooks", "annotations": {"a": "x".repeat(256 * 1024 - 1)}});
     let full = json!({"metadata": metadata, "webhooks": [{"rules": [{"apiGroups": [GROUP]}]}]});
-    let owners = WebhookOwners::of(&fixture.scheduler.snapshot, &cluster(&fixture));
+    let owners = WebhookOwners::of(&fixture.scheduler.index, &cluster(&fixture));
     let without_room = owners.decide_removal(&full, fixture.store.time()).unwrap();
     assert_eq!(without_room.patch, json!({"metadata": {"resourceVersion": ""}, "webhooks": null}));
 }
@@ -328,7 +328,7 @@ fn damaged_claims_remove_no_webhook_and_keep_them_confined() {
     let key = ObjectKey::of(&metadata);
     fixture.store.edit("Cluster", &key.namespace, &key.name, &json!({"metadata": {"annotations": {CLAIMS: "{"}}}));
     assert_eq!(removal(&mut fixture, "own-tenant-webhooks"), None);
-    let table = table(&fixture.scheduler.snapshot, &key, &metadata.uid.unwrap()).table().unwrap();
+    let table = table(&fixture.scheduler.index, &key, &metadata.uid.unwrap()).table().unwrap();
     let access = fixture.store.get("AccessRequest", "team", "hooks").unwrap();
     assert!(table.confines_webhooks_of(access["metadata"]["uid"].as_str().unwrap()));
 }

@@ -146,7 +146,7 @@ impl Fixture {
                 now: self.store.time(),
                 token_lifetime_secs: LIFETIME,
             };
-            match decide_access(&self.scheduler.snapshot, &observed) {
+            match decide_access(&self.scheduler.index, &observed) {
                 AccessPlan::Done { again } => {
                     if matches!(remote, Some(Some(_))) {
                         let looked = DriftCheck { generation: access.metadata.generation, at: self.store.time() };

@@ -19,7 +19,7 @@ fn granted() -> Fixture {
         "permissions": [{"rules": pods(&["get", "list"])}]});
     fixture.store.put(access("guest", "a", spec));
     fixture.expect("guest", "a", ("Granted", "Success"));
-    fixture.scheduler.snapshot.take_dirty();
+    fixture.scheduler.index.take_dirty();
     fixture.actions.clear();
     fixture
 }
@@ -31,7 +31,7 @@ fn stored_request(fixture: &Fixture) -> AccessRequest {
 
 fn due(fixture: &mut Fixture) -> Option<DueRevocation> {
     fixture.scheduler.observe(&fixture.store, usize::MAX);
-    due_revocation(&fixture.scheduler.snapshot, &stored_request(fixture), fixture.store.time())
+    due_revocation(&fixture.scheduler.index, &stored_request(fixture), fixture.store.time())
 }
 
 /// Applies the due revocation until it plans nothing more.
@@ -75,7 +75,7 @@ fn each_cause_enqueues_the_request_and_removes_its_identity() {
         assert_eq!(due(fixture), None);
         fixture.store.edit(kind, namespace, name, &patch);
         assert_eq!(due(fixture).map(|due| due.is_final()), Some(kind == "AccessRequest"), "{kind}");
-        assert!(fixture.scheduler.snapshot.take_dirty().access.contains(&ObjectKey::new("guest", "a")), "{kind}");
+        assert!(fixture.scheduler.index.take_dirty().access.contains(&ObjectKey::new("guest", "a")), "{kind}");
         revoke(fixture);
         assert_eq!(fixture.actions, ["delete ServiceAccount", "delete ClusterRoleBinding", "delete ClusterRole"]);
     }

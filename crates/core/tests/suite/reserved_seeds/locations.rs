@@ -22,7 +22,7 @@ impl Fixture {
         let mut fixture = Fixture::new(purpose);
         let seed = json!({"metadata": {"name": "annex", "labels": {"area": "eu"}},
             "spec": {"provider": {"type": "x", "region": "lab"}, "clusterRef": {"name": "annex"}}});
-        fixture.scheduler.snapshot.update_placement(|policy| policy.set_seed("annex", Some(Arc::new(decode(seed)))));
+        fixture.scheduler.index.update_placement(|policy| policy.set_seed("annex", Some(Arc::new(decode(seed)))));
         fixture.set_template(&json!({"region": "lab"}));
         fixture.reserve(false);
         fixture.bind_blog(Some(in_eu()));
@@ -32,13 +32,13 @@ impl Fixture {
     fn set_template(&mut self, spec: &Value) {
         let template = json!({"metadata": {"namespace": "garden-ledger"}, "spec": spec});
         let config = decode(json!({"providerRef": "gardener", "shootTemplate": template}));
-        self.scheduler.snapshot.set_gardener_config("ledger", Some(&config));
+        self.scheduler.index.set_gardener_config("ledger", Some(&config));
     }
 
     fn bind_blog(&mut self, selector: Option<Value>) {
         let (key, binding) =
             (ObjectKey::new("garden-blog", "eu"), selector.map(|it| decode(json!({"seedSelector": it}))));
-        self.scheduler.snapshot.update_placement(|policy| policy.set_binding(&key, binding.as_ref()));
+        self.scheduler.index.update_placement(|policy| policy.set_binding(&key, binding.as_ref()));
         self.converge();
     }
 
@@ -57,7 +57,7 @@ impl Fixture {
     fn set_host(&mut self, labels: &Value, cluster: &Value) {
         let host: HostConfig = decode(json!({"metadata": {"labels": labels},
             "spec": {"providerRef": "virtual", "host": {"clusterRef": cluster}}}));
-        self.scheduler.snapshot.set_host_location("pool", Some(&host));
+        self.scheduler.index.set_host_location("pool", Some(&host));
         self.converge();
     }
 
@@ -73,7 +73,7 @@ impl Fixture {
 
     fn has_offer(&self) -> bool {
         let metadata = decode(json!({"namespace": "garden-blog"}));
-        !self.scheduler.snapshot.review_offers(&metadata, Timestamp::UNIX_EPOCH)["p"].offers.is_empty()
+        !self.scheduler.index.review_offers(&metadata, Timestamp::UNIX_EPOCH)["p"].offers.is_empty()
     }
 }
 
@@ -114,7 +114,7 @@ fn spare_or_shared_shoot_must_already_be_on_an_allowed_seed() {
             let name = fixture.shoot_name();
             shoot.inspect(|(namespace, seed)| fixture.bind_shoot(namespace, seed));
             assert_eq!(fixture.request("blog"), "Success");
-            let tenants = fixture.scheduler.snapshot.tenants_of_shoot(&name);
+            let tenants = fixture.scheduler.index.tenants_of_shoot(&name);
             assert_eq!(tenants.contains(&"garden-blog".to_owned()), joins, "{purpose}, {shoot:?}");
         }
     }
@@ -181,5 +181,5 @@ fn host_inherits_the_location_and_the_reservation_of_its_shoot() {
         assert_eq!(fixture.outcome(), expected);
     }
     let users = vec!["garden-blog".to_owned(), "garden-ledger".to_owned()];
-    assert_eq!(fixture.scheduler.snapshot.users_of_shoot(&shoot), users.into());
+    assert_eq!(fixture.scheduler.index.users_of_shoot(&shoot), users.into());
 }

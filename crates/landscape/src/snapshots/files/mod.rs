@@ -23,7 +23,7 @@ use allotment_api::requests::ClusterSnapshot;
 use allotment_apiserver::service::{StreamBody, StreamRequest, StreamRoutes};
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::runtimes::logical::SnapshotError;
-use allotment_core::requests::Snapshot;
+use allotment_core::requests::RequestIndex;
 use allotment_core::snapshots::file::{ImportOptions, ROUTE};
 use allotment_core::write::ObjectKey;
 use allotment_machinery::names::{dns1123_label, dns1123_subdomain};
@@ -137,9 +137,9 @@ impl Transfer {
         })
     }
 
-    fn with_state<T>(&self, read: impl FnOnce(&Snapshot) -> T) -> Result<T, ApiError> {
-        let controllers = self.directory.controllers.with_complete_snapshot().ok_or_else(starting)?;
-        Ok(controllers.with_snapshot(read))
+    fn with_state<T>(&self, read: impl FnOnce(&RequestIndex) -> T) -> Result<T, ApiError> {
+        let controllers = self.directory.controllers.with_complete_index().ok_or_else(starting)?;
+        Ok(controllers.with_index(read))
     }
 
     fn volumes(&self) -> FileVolumes {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use allotment_api::requests::Cluster;
 
-use super::Snapshot;
+use super::RequestIndex;
 use crate::api_groups::{CLAIMS, Claims};
 use crate::metadata::annotation;
 use crate::state::DamagedState;
@@ -17,8 +17,8 @@ pub(super) struct ParsedClaims {
     claims: Result<Arc<Claims>, DamagedState>,
 }
 
-impl Snapshot {
-    /// Returns the claims of a Cluster. Only a Cluster that differs from the snapshot's needs parsing.
+impl RequestIndex {
+    /// Returns the claims of a Cluster. Only a Cluster that differs from the index's needs parsing.
     pub(crate) fn claims(&self, cluster: &Cluster) -> Result<Arc<Claims>, DamagedState> {
         let Some(text) = annotation(&cluster.metadata, CLAIMS) else { return Ok(Arc::default()) };
         match self.parsed_claims.get(&ObjectKey::of(&cluster.metadata)) {
@@ -59,19 +59,19 @@ mod tests {
 
     #[test]
     fn parses_claims_once_for_each_change() {
-        let read = |snapshot: &Snapshot| snapshot.claims(&cluster(OWNED)).expect("valid claims");
-        let mut snapshot = Snapshot::new();
-        snapshot.apply(Object::Cluster(cluster(OWNED)));
-        let first = read(&snapshot);
-        snapshot.apply(Object::Cluster(cluster(OWNED)));
-        assert!(Arc::ptr_eq(&first, &read(&snapshot)));
+        let read = |index: &RequestIndex| index.claims(&cluster(OWNED)).expect("valid claims");
+        let mut index = RequestIndex::new();
+        index.apply(Object::Cluster(cluster(OWNED)));
+        let first = read(&index);
+        index.apply(Object::Cluster(cluster(OWNED)));
+        assert!(Arc::ptr_eq(&first, &read(&index)));
 
-        snapshot.apply(Object::Cluster(cluster("{")));
-        assert_eq!(snapshot.claims(&cluster("{")).unwrap_err().annotation, CLAIMS);
-        assert_eq!(read(&snapshot), first, "another version of the Cluster has its own claims");
+        index.apply(Object::Cluster(cluster("{")));
+        assert_eq!(index.claims(&cluster("{")).unwrap_err().annotation, CLAIMS);
+        assert_eq!(read(&index), first, "another version of the Cluster has its own claims");
 
         let key = ObjectKey::new("n", "c");
-        snapshot.delete(ObjectKind::Cluster, &key);
-        assert!(!snapshot.parsed_claims.contains_key(&key));
+        index.delete(ObjectKind::Cluster, &key);
+        assert!(!index.parsed_claims.contains_key(&key));
     }
 }

@@ -8,7 +8,7 @@ use allotment_api::reasons::ConditionType;
 use allotment_api::requests::{Cluster, ClusterSpec, ClusterStatus, Tenant};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{MAX_DELETED_CLUSTERS, Snapshot, provisioning_start, set_member, tenant_key};
+use super::{MAX_DELETED_CLUSTERS, RequestIndex, provisioning_start, set_member, tenant_key};
 use crate::api_groups::CLAIMS;
 use crate::conditions::find;
 use crate::fleet;
@@ -31,7 +31,7 @@ pub(crate) struct PlannedCluster {
     pub(crate) profile: (String, String),
 }
 
-impl Snapshot {
+impl RequestIndex {
     pub(super) fn set_cluster(&mut self, key: ObjectKey, cluster: Option<Arc<Cluster>>) {
         let old = self.clusters.remove(&key);
         let new = cluster;
@@ -80,7 +80,7 @@ impl Snapshot {
         }
     }
 
-    /// Adds a tenant provisionally until [`Snapshot::forget_assumed`], so that the rest of a batch sees it. Enqueues
+    /// Adds a tenant provisionally until [`RequestIndex::forget_assumed`], so that the rest of a batch sees it. Enqueues
     /// nothing. Returns the previous tenant count.
     pub(crate) fn assume(&mut self, key: &ObjectKey, tenant: Tenant) -> usize {
         let Some(cluster) = self.clusters.get_mut(key).map(Arc::make_mut) else { return 0 };

@@ -10,7 +10,7 @@ use allotment_api::tenancy::names::team_of_invited;
 use allotment_api::tenancy::{Project, Quota};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::Snapshot;
+use super::RequestIndex;
 use crate::access::blocks::UserBlocks;
 use crate::access::people::namespaces_of;
 use crate::metadata::has_finalizer;
@@ -37,7 +37,7 @@ pub(super) struct Teams {
     trusts_issuer: bool,
 }
 
-impl Snapshot {
+impl RequestIndex {
     /// Stores a Project, or removes it.
     pub fn set_team(&mut self, name: &str, project: Option<Arc<Project>>, is_admitted: bool) {
         let new = project.map(|project| TeamEntry { project, is_admitted });

@@ -1,4 +1,4 @@
-//! The input objects of a snapshot.
+//! The input objects of the index.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use allotment_api::requests::Cluster;
 
-use super::{MAX_TENANT_RECORDS, Reservation, Snapshot, live_tenants, once_dedicated, running_version, set_member};
+use super::{MAX_TENANT_RECORDS, RequestIndex, Reservation, live_tenants, once_dedicated, running_version, set_member};
 use crate::requests::copies::copied_snapshot;
 use crate::requests::select::manual_namespace;
 use crate::requests::spares::is_spare;
@@ -41,7 +41,7 @@ impl Slot {
     }
 }
 
-impl Snapshot {
+impl RequestIndex {
     /// Updates a Cluster's index entries, or removes them if it was deleted.
     ///
     /// Returns whether the outcome of unbound requests can change. A different tenant count alone does not change it.

@@ -12,7 +12,7 @@ use allotment_api::requests::{Cluster, ObjectRef};
 use allotment_api::{gardener, hosts};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{ProfileEntry, Reservation, Snapshot, is_provisioned};
+use super::{ProfileEntry, RequestIndex, Reservation, is_provisioned};
 use crate::placement::ShootEntry;
 use crate::providers::gardener::WORKERLESS_SUFFIX;
 use crate::write::ObjectKey;
@@ -47,7 +47,7 @@ pub(super) struct Configs {
     hosts: BTreeMap<String, (String, ObjectKey)>,
 }
 
-impl Snapshot {
+impl RequestIndex {
     /// Stores the labels of a built-in provider's ProviderConfig, or removes them.
     pub fn set_config_labels(&mut self, package: &str, name: &str, config: Option<&ObjectMeta>) {
         let configs = self.garden.configs.labels.entry(package.to_owned()).or_default();

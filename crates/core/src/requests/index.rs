@@ -102,7 +102,7 @@ pub(crate) struct ProfileEntry {
 
 /// The indexed objects that decisions read.
 #[derive(Clone, Debug)]
-pub struct Snapshot {
+pub struct RequestIndex {
     pub(crate) providers: BTreeMap<String, ClusterProvider>,
     pub(crate) purposes: BTreeMap<String, Purpose>,
     equivalence_lists: BTreeMap<String, Vec<String>>,
@@ -159,7 +159,7 @@ pub struct Snapshot {
     /// Requests for which the API server has rejected a write since they last changed.
     rejected: BTreeSet<ObjectKey>,
     dirty_requests: BTreeSet<ObjectKey>,
-    /// Whether all waiting requests need reconciling. [`Snapshot::take_dirty`] expands this to keys once.
+    /// Whether all waiting requests need reconciling. [`RequestIndex::take_dirty`] expands this to keys once.
     all_waiting_dirty: bool,
     /// Purposes whose waiting requests need reconciling.
     dirty_waiting_for: BTreeSet<String>,
@@ -180,21 +180,21 @@ pub struct Snapshot {
     pub(crate) provisioning_deadline_secs: i64,
 }
 
-impl Default for Snapshot {
+impl Default for RequestIndex {
     fn default() -> Self {
-        Snapshot::with_provisioning_deadline(DEFAULT_PROVISIONING_DEADLINE_SECS)
+        RequestIndex::with_provisioning_deadline(DEFAULT_PROVISIONING_DEADLINE_SECS)
     }
 }
 
-impl Snapshot {
-    /// Creates an empty snapshot.
+impl RequestIndex {
+    /// Creates an empty index.
     pub fn new() -> Self {
-        Snapshot::default()
+        RequestIndex::default()
     }
 
-    /// Creates an empty snapshot in which a new Cluster has `seconds` to become healthy.
+    /// Creates an empty index in which a new Cluster has `seconds` to become healthy.
     pub fn with_provisioning_deadline(seconds: i64) -> Self {
-        Snapshot {
+        RequestIndex {
             providers: BTreeMap::new(),
             purposes: BTreeMap::new(),
             equivalence_lists: BTreeMap::new(),
@@ -249,7 +249,7 @@ impl Snapshot {
         }
     }
 
-    /// Sets how many requests are reconciled on behalf of a group of equivalent waiting requests. The snapshot must be
+    /// Sets how many requests are reconciled on behalf of a group of equivalent waiting requests. The index must be
     /// empty.
     pub fn with_representatives(mut self, count: usize) -> Self {
         self.waiting = Waiting::new(count);
@@ -293,7 +293,7 @@ impl Snapshot {
         }
     }
 
-    /// Replaces all objects of a kind. Objects of other kinds are passed to [`Snapshot::apply`].
+    /// Replaces all objects of a kind. Objects of other kinds are passed to [`RequestIndex::apply`].
     pub fn reset(&mut self, kind: ObjectKind, objects: Vec<Object>) {
         let kept: BTreeSet<ObjectKey> = objects.iter().map(Object::key).collect();
         for key in self.keys(kind).into_iter().filter(|key| !kept.contains(key)) {

@@ -10,7 +10,7 @@ use allotment_api::catalog::Shoot;
 use allotment_api::gardener::{GardenerConfigSpec, PACKAGE};
 use allotment_api::requests::Cluster;
 
-use super::Snapshot;
+use super::RequestIndex;
 use super::location::Configs;
 use crate::placement::{Policy, ShootEntry};
 use crate::providers::gardener::machines::template_spec;
@@ -95,15 +95,15 @@ impl Garden {
     }
 }
 
-impl Snapshot {
-    /// Sets the function that derives the name of a Cluster's Shoot from its UID. The snapshot must be empty.
+impl RequestIndex {
+    /// Sets the function that derives the name of a Cluster's Shoot from its UID. The index must be empty.
     pub fn with_shoot_names(mut self, name_shoot: fn(&str) -> String) -> Self {
         self.garden.name_shoot = Some(name_shoot);
         self
     }
 
     /// Changes the Seeds, projects, groups or bindings. `update` returns whether the placement rule is affected. The
-    /// indexes follow in [`Snapshot::take_dirty`].
+    /// indexes follow in [`RequestIndex::take_dirty`].
     pub fn update_placement(&mut self, update: impl FnOnce(&mut Policy) -> bool) {
         self.garden.is_dirty |= update(&mut self.garden.policy);
     }

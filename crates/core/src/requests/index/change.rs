@@ -11,7 +11,7 @@ use allotment_api::requests::{
 use allotment_api::traits::{COMPUTE, VIRTUAL};
 
 use super::waiting::needs_own_group;
-use super::{ProfileEntry, Snapshot, in_namespace, set_member, tenant_key};
+use super::{ProfileEntry, RequestIndex, in_namespace, set_member, tenant_key};
 use crate::access::people::holder_of;
 use crate::metadata::annotation;
 use crate::requests::Filling;
@@ -23,7 +23,7 @@ use crate::requests::versions::SupportedVersions;
 use crate::requests::virtual_clusters::has_trait;
 use crate::write::ObjectKey;
 
-impl Snapshot {
+impl RequestIndex {
     pub(super) fn set_provider(&mut self, name: String, provider: Option<ClusterProvider>) {
         if self.providers.get(&name).map(access_inputs) != provider.as_ref().map(access_inputs) {
             self.enqueue_provider_access(&name);

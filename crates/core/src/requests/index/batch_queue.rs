@@ -6,7 +6,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::iter::Peekable;
 
-use super::Snapshot;
+use super::RequestIndex;
 use crate::requests::queue::QueueOrder;
 use crate::write::ObjectKey;
 
@@ -53,7 +53,7 @@ impl<'a> BatchQueue<'a> {
     }
 
     /// Returns the next request. The caller reports its outcome with [`Self::record`].
-    pub(crate) fn pop(&mut self, snapshot: &mut Snapshot) -> Option<ObjectKey> {
+    pub(crate) fn pop(&mut self, index: &mut RequestIndex) -> Option<ObjectKey> {
         if self.waiting_read == MAX_WAITING_PER_BATCH {
             return None;
         }
@@ -63,7 +63,7 @@ impl<'a> BatchQueue<'a> {
         {
             self.requests.push_front(next);
         }
-        let waiting = self.pop_waiting(snapshot);
+        let waiting = self.pop_waiting(index);
         self.is_current_waiting = waiting.is_some();
         self.current = waiting.filter(|order| Some(order) != self.requests.front());
         self.is_current_from_caller = self.current.is_none();
@@ -74,34 +74,34 @@ impl<'a> BatchQueue<'a> {
     }
 
     /// Records whether the batch placed the current request.
-    pub(crate) fn record(&mut self, snapshot: &mut Snapshot, is_placed: bool) {
+    pub(crate) fn record(&mut self, index: &mut RequestIndex, is_placed: bool) {
         self.has_placed |= is_placed;
         let Some(order) = self.current.as_ref().filter(|_| self.is_current_waiting) else { return };
         if is_placed {
-            self.successors.extend(snapshot.waiting.successor(order).cloned());
+            self.successors.extend(index.waiting.successor(order).cloned());
         }
         if self.has_placed {
             // A refusal proves nothing here, because it assumes writes that can still fail.
             self.waiting_read += usize::from(!self.is_current_from_caller);
         } else {
-            snapshot.waiting.remove_contender(order);
+            index.waiting.remove_contender(order);
         }
     }
 
     /// Returns the next waiting request, unless the caller's next request precedes it.
-    fn pop_waiting(&mut self, snapshot: &mut Snapshot) -> Option<QueueOrder> {
+    fn pop_waiting(&mut self, index: &mut RequestIndex) -> Option<QueueOrder> {
         let excluded = self.excluded?;
         let limit = self.requests.front()?;
         loop {
-            let contender = snapshot.waiting.contender_after(self.current.as_ref());
+            let contender = index.waiting.contender_after(self.current.as_ref());
             let first = contender.into_iter().chain(self.successors.first()).min();
             let order = first.filter(|order| *order <= limit)?.clone();
             self.successors.remove(&order);
-            if !excluded.contains(order.key()) && !snapshot.rejected.contains(order.key()) {
+            if !excluded.contains(order.key()) && !index.rejected.contains(order.key()) {
                 return Some(order);
             }
             // Writes for the rest of the group would probably fail too, and must not block other requests.
-            snapshot.waiting.remove_contender(&order);
+            index.waiting.remove_contender(&order);
         }
     }
 }

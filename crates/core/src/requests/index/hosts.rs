@@ -9,7 +9,7 @@ use allotment_api::reasons::{HostCondition, HostReason};
 use allotment_api::requests::{Cluster, ClusterRequest};
 use allotment_machinery::quantity::Quantity;
 
-use super::{Snapshot, set_member, tenant_key};
+use super::{RequestIndex, set_member, tenant_key};
 use crate::metadata::annotation;
 use crate::requests::retention::recorded_end;
 use crate::sleep::Policy;
@@ -30,7 +30,7 @@ pub(crate) struct HostState {
     spec: Arc<HostConfigSpec>,
 }
 
-impl Snapshot {
+impl RequestIndex {
     pub fn set_host_state(&mut self, name: &str, host: Option<&HostConfig>) {
         let is_closed_to_others = host.is_some_and(is_closed_to_others);
         if !is_closed_to_others && self.hosts.get(name).is_some_and(|before| before.is_closed_to_others) {

@@ -5,7 +5,7 @@
 use allotment_api::reasons::FindingReason;
 use allotment_api::requests::Cluster;
 
-use super::{Reservation, Snapshot, is_provisioned, once_dedicated, running_version};
+use super::{RequestIndex, Reservation, is_provisioned, once_dedicated, running_version};
 use crate::requests::select::manual_namespace;
 use crate::write::ObjectKey;
 
@@ -33,7 +33,7 @@ pub(crate) struct ClusterClass {
     pub(crate) provisioned: bool,
 }
 
-impl Snapshot {
+impl RequestIndex {
     /// Moves a Cluster to its current class, or removes it if it was deleted. Returns whether the class changed.
     pub(super) fn update_class(&mut self, key: &ObjectKey) -> bool {
         let class = self.clusters.get(key).map(|cluster| self.classify(cluster));
@@ -95,8 +95,8 @@ mod tests {
     use super::*;
     use crate::requests::findings::Audience;
     use crate::requests::findings::MAX_FINDINGS;
+    use crate::requests::index::{Object, live_tenants};
     use crate::requests::select::Placement;
-    use crate::requests::snapshot::{Object, live_tenants};
 
     fn read<T: DeserializeOwned>(object: Value) -> Arc<T> {
         Arc::new(serde_json::from_value(object).expect("a manifest"))
@@ -146,21 +146,21 @@ mod tests {
 
     /// Computes, without the index, the findings for a shared request from namespace `a` for Purpose `x` and version
     /// 1.32.
-    fn unmet(snapshot: &Snapshot, cluster: &Cluster, now: Timestamp) -> Mismatches {
+    fn unmet(index: &RequestIndex, cluster: &Cluster, now: Timestamp) -> Mismatches {
         let spec = &cluster.spec;
         let mut unmet = Vec::new();
         let usable = manual_namespace(cluster)
             .is_none_or(|manual_namespace| manual_namespace == "a" || manual_namespace == names::CLUSTERS_NAMESPACE);
-        match snapshot.unschedulable_reason(cluster) {
+        match index.unschedulable_reason(cluster) {
             Some(reason) => unmet.push((reason, "")),
-            None if snapshot.is_overdue(cluster, now) => unmet.push((FindingReason::Unhealthy, "")),
+            None if index.is_overdue(cluster, now) => unmet.push((FindingReason::Unhealthy, "")),
             None if !usable => unmet.push((FindingReason::NotOpened, "")),
             None => {}
         }
         if !spec.purposes.iter().any(|purpose| purpose == "x") {
             unmet.push((FindingReason::PurposesNotCovered, "x"));
         }
-        let limits = spec.purposes.iter().filter_map(|name| snapshot.purpose(name)?.max_tenants);
+        let limits = spec.purposes.iter().filter_map(|name| index.purpose(name)?.max_tenants);
         if spec.dedicated == Some(true) || spec.tenants.iter().any(|tenant| tenant.prefix.is_empty()) {
             unmet.push((FindingReason::Dedicated, "the request needs a shared cluster"));
         } else if limits
@@ -182,27 +182,27 @@ mod tests {
             max_tenants in 1usize..3,
             previous_kinds in prop::collection::vec(0usize..120, 120),
         ) {
-            let mut snapshot = Snapshot::new();
-            snapshot.apply(provider(!ready));
-            snapshot.apply(purpose("x", 1));
-            snapshot.apply(purpose("y", 1));
+            let mut index = RequestIndex::new();
+            index.apply(provider(!ready));
+            index.apply(purpose("x", 1));
+            index.apply(purpose("y", 1));
             for (number, kind) in kinds.iter().enumerate() {
                 let before = kinds[previous_kinds[number] % kinds.len()];
-                snapshot.apply(Object::Cluster(cluster(number, before)));
-                snapshot.apply(Object::Cluster(cluster(number, *kind)));
+                index.apply(Object::Cluster(cluster(number, before)));
+                index.apply(Object::Cluster(cluster(number, *kind)));
             }
             for (number, kind) in kinds.iter().enumerate().filter(|(number, _)| deleted.contains(number)) {
-                snapshot.delete(crate::requests::ObjectKind::Cluster, &ObjectKey::of(&cluster(number, *kind).metadata));
+                index.delete(crate::requests::ObjectKind::Cluster, &ObjectKey::of(&cluster(number, *kind).metadata));
             }
             // Classes also depend on the provider and the Purposes.
-            snapshot.apply(provider(ready));
-            snapshot.apply(purpose("x", max_tenants));
+            index.apply(provider(ready));
+            index.apply(purpose("x", max_tenants));
             let request = read::<ClusterRequest>(json!({"metadata": {"name": "r", "namespace": "a", "uid": "r"},
                 "spec": {"purposes": ["x"], "dedicated": false, "kubernetes": {"version": "1.32"}}}));
             let now: Timestamp = "2027-01-02T00:10:00Z".parse().expect("a time");
-            let requirements = snapshot.resolve(&request).expect("the Purpose exists");
+            let requirements = index.resolve(&request).expect("the Purpose exists");
             let [refusal, own] = [Audience::Administrator, Audience::Namespace("a")].map(|audience| {
-                let placement = snapshot.place_for(&request, &requirements, now, audience);
+                let placement = index.place_for(&request, &requirements, now, audience);
                 let Placement::None(refusal) = placement else { panic!("nothing offers 1.32") };
                 refusal
             });
@@ -218,10 +218,10 @@ mod tests {
                 false => vec![(FindingReason::NoReadyProvider, ""), (FindingReason::VersionNotOffered, "1.32")],
             };
             candidates.push((profile.len(), "p", String::new(), profile));
-            for key in snapshot.clusters.keys() {
-                let cluster = snapshot.clusters.get(key).expect("exists");
-                prop_assert_eq!(snapshot.slots.get(key).cloned(), snapshot.slot_of(cluster));
-                let mut unmet = unmet(&snapshot, cluster, now);
+            for key in index.clusters.keys() {
+                let cluster = index.clusters.get(key).expect("exists");
+                prop_assert_eq!(index.slots.get(key).cloned(), index.slot_of(cluster));
+                let mut unmet = unmet(&index, cluster, now);
                 unmet.sort_by_key(|(reason, detail)| (reason.as_str(), *detail));
                 candidates.push((unmet.len(), &cluster.spec.cluster_provider_ref.profile, key.to_string(), unmet));
             }

@@ -1,6 +1,6 @@
 //! Applies a namespace's SeedBindings, and the reservations of others, to the location of a Cluster or profile.
 //!
-//! Scheduling, access, admission and status reports all use [`Snapshot::violation`]. The indexes of Clusters hold only
+//! Scheduling, access, admission and status reports all use [`RequestIndex::violation`]. The indexes of Clusters hold only
 //! their reservations, so a namespace without bindings never pays for the differences between Seeds.
 
 use std::collections::BTreeSet;
@@ -13,7 +13,7 @@ use allotment_machinery::text::join_truncated;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::location::{Location, Site};
-use super::{ClusterClass, Origin, ProfileEntry, Reservation, Snapshot, tenant_key};
+use super::{ClusterClass, Origin, ProfileEntry, RequestIndex, Reservation, tenant_key};
 use crate::conditions::{DesiredCondition, find};
 use crate::lifetimes::EXEMPT_NAMESPACES;
 use crate::placement::{ShootEntry, Sources, Tenants, could_host};
@@ -51,7 +51,7 @@ impl Violation {
     }
 }
 
-impl Snapshot {
+impl RequestIndex {
     /// Checks a new Cluster of a profile for a namespace.
     ///
     /// # Errors
