@@ -46,7 +46,7 @@ pub fn names_allowed(index: &RequestIndex, key: &ObjectKey, cluster_uid: &str, u
 }
 
 fn names_for_account(index: &RequestIndex, cluster: &Cluster, cluster_uid: &str, account: &str) -> NamesAllowed {
-    let active = index.live_access.get(cluster_uid).into_iter().flatten();
+    let active = index.access_keys.live.get(cluster_uid).into_iter().flatten();
     let found = active
         .filter_map(|key| index.access.get(key))
         .find(|access| access.metadata.uid.as_deref().is_some_and(|uid| object_name(uid) == account));

@@ -175,7 +175,7 @@ fn shared_table(index: &RequestIndex, cluster: &Cluster, cluster_uid: &str) -> T
     let allows_node_ports = node_ports::are_allowed(index, cluster);
     let groups = GroupOwners::of(index, cluster).entries();
     let mut table = Table { tenants: tenants.collect(), groups, allows_node_ports, ..Table::default() };
-    let active: BTreeSet<_> = index.live_access.get(cluster_uid).into_iter().flatten().collect();
+    let active: BTreeSet<_> = index.access_keys.live.get(cluster_uid).into_iter().flatten().collect();
     let active = active.into_iter().filter_map(|key| index.access.get(key));
     let mut identities = Vec::new();
     for access in active {

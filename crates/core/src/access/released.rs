@@ -100,7 +100,7 @@ pub fn decide_dedicated_revocation<'a>(
     cluster_uid: &str,
     accounts: &'a [Value],
 ) -> Revocation<'a> {
-    let active = index.live_access.get(cluster_uid).into_iter().flatten();
+    let active = index.access_keys.live.get(cluster_uid).into_iter().flatten();
     let kept: Vec<String> =
         active.filter_map(|key| index.access.get(key)?.metadata.uid.as_deref()).map(object_name).collect();
     let is_platform_account = |account: &Value, name: &str| {

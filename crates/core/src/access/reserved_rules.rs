@@ -32,7 +32,7 @@ pub fn deny_purposes(
     dedicated: Option<bool>,
     groups: &[String],
 ) -> Option<String> {
-    let referrers = index.access_to_request.get(key)?;
+    let referrers = index.access_keys.by_request.get(key)?;
     let ceilings = ceilings(index, purposes, dedicated, &[]);
     referrers.iter().find_map(|access| {
         let purpose = borrowed_from(&ceilings, &index.access.get(access)?.spec, groups)?;
@@ -75,7 +75,7 @@ fn borrowed_from(ceilings: &[ClusterCeiling], spec: &AccessRequestSpec, groups: 
 fn target_ceilings(index: &RequestIndex, namespace: &str, spec: &AccessRequestSpec) -> Vec<ClusterCeiling> {
     let key = |target: &ObjectRef| ObjectKey::new(target.namespace.as_deref().unwrap_or(namespace), &target.name);
     let request = spec.request_ref.as_ref().and_then(|target| index.request(&key(target)));
-    let bound = request.and_then(|request| index.tenancies.get(request.metadata.uid.as_deref()?)?.first());
+    let bound = request.and_then(|request| index.tenants.by_request.get(request.metadata.uid.as_deref()?)?.first());
     let cluster_key = spec.cluster_ref.as_ref().map(key).or_else(|| bound.cloned());
     if let Some(cluster) = cluster_key.and_then(|key| index.cluster(&key)) {
         return ceilings_of(index, cluster);

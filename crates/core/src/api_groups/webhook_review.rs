@@ -113,7 +113,7 @@ fn standing(index: &RequestIndex, tenant: &Tenant) -> Standing {
         return Standing::Released;
     }
     let request = ObjectKey::new(&tenant.namespace, &tenant.name);
-    let keys = index.access_to_request.get(&request).into_iter().flatten();
+    let keys = index.access_keys.by_request.get(&request).into_iter().flatten();
     let mut requests = keys.filter_map(|key| index.access.get(key));
     if requests.any(|access| !has_ended(access) && asks_for_webhooks(access, &tenant.prefix)) {
         Standing::HasAccess

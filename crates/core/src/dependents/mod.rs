@@ -91,7 +91,7 @@ impl RequestIndex {
     pub fn clusters_of_host(&self, name: &str) -> impl Iterator<Item = &ObjectKey> + use<'_> {
         let profile = self.links.hosts.get(name).map(|(provider, _)| (provider.clone(), name.to_owned()));
         profile
-            .and_then(|profile| self.by_profile.get(&profile))
+            .and_then(|profile| self.cluster_keys.by_profile.get(&profile))
             .into_iter()
             .chain(self.links.leaving.get(name))
             .flatten()

@@ -140,7 +140,7 @@ fn deletions(index: &RequestIndex, request: &ObjectMeta) -> Vec<Write> {
         uid: metadata.uid.clone().unwrap_or_default(),
         resource_version: metadata.resource_version.clone().filter(|_| kind == Kind::AccessRequest),
     };
-    let referrers = index.access_to_request.get(&ObjectKey::of(request)).into_iter().flatten();
+    let referrers = index.access_keys.by_request.get(&ObjectKey::of(request)).into_iter().flatten();
     referrers
         .filter_map(|key| Some(&index.access.get(key)?.metadata))
         .filter(|access| access.deletion_timestamp.is_none())

@@ -46,7 +46,7 @@ impl<'a> Binding<'a> {
                 },
             };
         }
-        let tenancy = uid.and_then(|uid| index.tenancies.get(uid)).and_then(|clusters| clusters.first());
+        let tenancy = uid.and_then(|uid| index.tenants.by_request.get(uid)).and_then(|clusters| clusters.first());
         match tenancy {
             Some(cluster) => Binding::Reserved { cluster },
             None if annotation(&request.metadata, names::LOST_CLUSTER).is_some() => {

@@ -135,7 +135,7 @@ pub fn quarantined(cluster: &Cluster) -> BTreeSet<String> {
 
 /// Releases a tenant whose request and Grant were both deleted.
 fn release_orphan(index: &RequestIndex, key: &ObjectKey, cluster: &Cluster) -> Option<ClusterPlan> {
-    let uid = index.orphans.get(key)?.first()?;
+    let uid = index.tenants.orphans.get(key)?.first()?;
     let orphan = tenant_of(cluster, uid)?;
     Some(ClusterPlan::ReleaseOrphan {
         confirm: ConfirmAbsent { request: tenant_key(orphan), uid: orphan.request_uid.clone() },
@@ -163,7 +163,7 @@ fn next_hosting_check(index: &RequestIndex, cluster: &Cluster, now: Timestamp) -
 /// Returns whether the Cluster has an active tenant or AccessRequest.
 fn has_users(index: &RequestIndex, cluster: &Cluster) -> bool {
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
-    index.live_access.contains_key(uid) || cluster.spec.tenants.iter().any(|tenant| !tenant.released)
+    index.access_keys.live.contains_key(uid) || cluster.spec.tenants.iter().any(|tenant| !tenant.released)
 }
 
 pub(super) fn stores_landscape(cluster: &Cluster) -> bool {
@@ -174,7 +174,7 @@ pub(super) fn stores_landscape(cluster: &Cluster) -> bool {
 fn dependents(index: &RequestIndex, cluster: &Cluster) -> BTreeSet<Item> {
     let tenants = cluster.spec.tenants.iter().filter(|tenant| !tenant.released).map(tenant_key).map(Item::Request);
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
-    let access = index.live_access.get(uid).into_iter().flatten().cloned().map(Item::Access);
+    let access = index.access_keys.live.get(uid).into_iter().flatten().cloned().map(Item::Access);
     tenants.chain(access).chain(hosted(index, cluster)).collect()
 }
 

@@ -130,7 +130,7 @@ impl RequestIndex {
 
     /// Returns the snapshot that a request's Cluster must start from. A cluster that exists no longer depends on it.
     pub(super) fn source_of_request(&self, request: &ClusterRequest) -> Result<Option<CopySource<'_>>, Refusal> {
-        let is_bound = request.metadata.uid.as_ref().is_some_and(|uid| self.tenancies.contains_key(uid));
+        let is_bound = request.metadata.uid.as_ref().is_some_and(|uid| self.tenants.by_request.contains_key(uid));
         if is_bound || self.undeleted_by(request).is_some() {
             return Ok(None);
         }

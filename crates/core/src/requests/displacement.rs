@@ -55,7 +55,7 @@ pub(super) fn gives_way(index: &RequestIndex, cluster: &Cluster, now: Timestamp)
 
 /// Returns the spares to delete next.
 pub(super) fn displaced(index: &RequestIndex, now: Timestamp) -> BTreeSet<ObjectKey> {
-    if index.all_spares.is_empty() || index.waiting_at_limit().next().is_none() {
+    if index.warm_pool.all.is_empty() || index.waiting_at_limit().next().is_none() {
         return BTreeSet::new();
     }
     let spares = Spares::of(index);
@@ -95,7 +95,7 @@ struct Spares<'a> {
 
 impl<'a> Spares<'a> {
     fn of(index: &'a RequestIndex) -> Self {
-        let all = index.all_spares.iter().filter_map(|key| index.cluster(key));
+        let all = index.warm_pool.all.iter().filter_map(|key| index.cluster(key));
         let (terminating, mut deletable): (Vec<_>, Vec<_>) =
             all.filter(|spare| !is_used(index, spare)).partition(|spare| spare.metadata.deletion_timestamp.is_some());
         // Deleting a spare whose update failed would let the rollout continue on Clusters with tenants.

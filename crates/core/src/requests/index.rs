@@ -16,6 +16,7 @@ mod location;
 mod location_rule;
 mod object;
 mod open;
+mod parts;
 mod teams;
 mod waiting;
 
@@ -32,7 +33,6 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::copies::CopyInputs;
 use super::expressions::Equivalences;
-use super::findings::Members;
 use super::queue::{QueueOrder, Rank};
 use super::versions::{SupportedVersions, Version};
 use crate::conditions::{find, is_true};
@@ -51,7 +51,7 @@ pub(crate) use key_map::KeyMap;
 pub(crate) use location_rule::Violation;
 pub use object::{Object, ObjectKind};
 pub(crate) use open::Shape;
-use open::Slot;
+use parts::{AccessKeys, Classes, ClusterKeys, Dirty, OpenClusters, Tenants, WarmPool};
 pub use teams::TeamEntry;
 use waiting::Waiting;
 
@@ -122,54 +122,19 @@ pub struct RequestIndex {
     parsed_claims: KeyMap<ObjectKey, claims::ParsedClaims>,
     /// By provider, then profile.
     pub(crate) profiles: BTreeMap<String, BTreeMap<String, ProfileEntry>>,
-    /// Shared Clusters that accept requests and have capacity.
-    pub(crate) shared: BTreeMap<Shape, BTreeSet<(usize, ObjectKey)>>,
-    /// Dedicated Clusters that accept requests and never had a tenant, by their exact set of Purposes.
-    pub(crate) spares: BTreeMap<BTreeSet<String>, BTreeSet<ObjectKey>>,
-    slots: KeyMap<ObjectKey, Slot>,
-    /// All Clusters, by equivalence class.
-    pub(crate) classes: BTreeMap<Origin, BTreeMap<ClusterClass, Members>>,
-    class_of: KeyMap<ObjectKey, (Origin, ClusterClass)>,
-    /// Spare Clusters without a tenant, by Purpose.
-    pub(crate) unused_spares: BTreeMap<String, BTreeSet<ObjectKey>>,
-    /// All spare Clusters without a tenant, including draining and terminating ones.
-    pub(crate) all_spares: BTreeSet<ObjectKey>,
-    pub(crate) by_purpose: BTreeMap<String, BTreeSet<ObjectKey>>,
-    pub(crate) by_provider: BTreeMap<String, BTreeSet<ObjectKey>>,
-    /// Clusters by provider and profile, including terminating ones.
-    pub(crate) by_profile: BTreeMap<(String, String), BTreeSet<ObjectKey>>,
-    /// Virtual Clusters by their published host names.
-    by_host_name: BTreeMap<String, BTreeSet<ObjectKey>>,
-    /// Manually created Clusters, by Purpose.
-    pub(crate) manually_created: BTreeMap<String, BTreeSet<ObjectKey>>,
-    /// Active tenant counts, by provider and profile.
-    pub(crate) tenants_of_profile: BTreeMap<(String, String), usize>,
-    /// The Clusters that list a request as a tenant, by request UID.
-    pub(crate) tenancies: KeyMap<String, BTreeSet<ObjectKey>>,
-    /// The UIDs of tenants that have neither a request nor a Grant, by Cluster.
-    pub(crate) orphans: BTreeMap<ObjectKey, BTreeSet<String>>,
-    /// Active AccessRequests, by Cluster UID.
-    pub(crate) live_access: BTreeMap<String, BTreeSet<ObjectKey>>,
-    /// AccessRequests, by the ClusterRequest that they refer to.
-    pub(crate) access_to_request: BTreeMap<ObjectKey, BTreeSet<ObjectKey>>,
-    /// AccessRequests, by the Cluster that they refer to.
-    access_to_cluster: BTreeMap<ObjectKey, BTreeSet<ObjectKey>>,
+    dirty: Dirty,
+    pub(crate) open: OpenClusters,
+    pub(crate) classes: Classes,
+    pub(crate) warm_pool: WarmPool,
+    pub(crate) cluster_keys: ClusterKeys,
+    pub(crate) tenants: Tenants,
+    pub(crate) access_keys: AccessKeys,
     /// Requests that are not a tenant of any Cluster.
     waiting: Waiting,
     /// Requests for which the API server has rejected a write since they last changed.
     rejected: BTreeSet<ObjectKey>,
-    dirty_requests: BTreeSet<ObjectKey>,
-    /// Whether all waiting requests need reconciling. [`RequestIndex::take_dirty`] expands this to keys once.
-    all_waiting_dirty: bool,
-    /// Purposes whose waiting requests need reconciling.
-    dirty_waiting_for: BTreeSet<String>,
-    dirty_clusters: BTreeSet<ObjectKey>,
-    dirty_access: BTreeSet<ObjectKey>,
-    dirty_purposes: BTreeSet<String>,
     /// The UIDs of recently deleted Clusters, oldest first.
     deleted_clusters: VecDeque<String>,
-    /// Purposes with a positive `spec.warm`.
-    warm: BTreeSet<String>,
     garden: Garden,
     teams: teams::Teams,
     pub(crate) links: Links,
@@ -200,44 +165,26 @@ impl RequestIndex {
             equivalence_lists: BTreeMap::new(),
             equivalences: Equivalences::default(),
             namespaces: BTreeMap::new(),
-            clusters: KeyMap::new(),
-            requests: KeyMap::new(),
+            clusters: KeyMap::default(),
+            requests: KeyMap::default(),
             request_keys: BTreeSet::new(),
             deleting_released: BTreeSet::new(),
             namespace_states: BTreeMap::new(),
-            grants: KeyMap::new(),
+            grants: KeyMap::default(),
             access: BTreeMap::new(),
             policies: BTreeMap::new(),
-            parsed_claims: KeyMap::new(),
+            parsed_claims: KeyMap::default(),
             profiles: BTreeMap::new(),
-            shared: BTreeMap::new(),
-            spares: BTreeMap::new(),
-            slots: KeyMap::new(),
-            classes: BTreeMap::new(),
-            class_of: KeyMap::new(),
-            unused_spares: BTreeMap::new(),
-            all_spares: BTreeSet::new(),
-            by_purpose: BTreeMap::new(),
-            by_provider: BTreeMap::new(),
-            by_profile: BTreeMap::new(),
-            by_host_name: BTreeMap::new(),
-            manually_created: BTreeMap::new(),
-            tenants_of_profile: BTreeMap::new(),
-            tenancies: KeyMap::new(),
-            orphans: BTreeMap::new(),
-            live_access: BTreeMap::new(),
-            access_to_request: BTreeMap::new(),
-            access_to_cluster: BTreeMap::new(),
+            dirty: Dirty::default(),
+            open: OpenClusters::default(),
+            classes: Classes::default(),
+            warm_pool: WarmPool::default(),
+            cluster_keys: ClusterKeys::default(),
+            tenants: Tenants::default(),
+            access_keys: AccessKeys::default(),
             waiting: Waiting::new(DEFAULT_REPRESENTATIVES),
             rejected: BTreeSet::new(),
-            dirty_requests: BTreeSet::new(),
-            all_waiting_dirty: false,
-            dirty_waiting_for: BTreeSet::new(),
-            dirty_clusters: BTreeSet::new(),
-            dirty_access: BTreeSet::new(),
-            dirty_purposes: BTreeSet::new(),
             deleted_clusters: VecDeque::new(),
-            warm: BTreeSet::new(),
             garden: Garden::default(),
             teams: teams::Teams::default(),
             links: Links::default(),
@@ -307,31 +254,31 @@ impl RequestIndex {
     /// Returns and clears the set of objects that need reconciling.
     pub fn take_dirty(&mut self) -> DirtyKeys {
         self.reindex_garden();
-        let purposes = std::mem::take(&mut self.dirty_waiting_for);
-        if std::mem::take(&mut self.all_waiting_dirty) {
-            self.dirty_requests.extend(self.waiting.representatives().cloned());
+        let purposes = std::mem::take(&mut self.dirty.waiting_for);
+        if std::mem::take(&mut self.dirty.all_waiting) {
+            self.dirty.requests.extend(self.waiting.representatives().cloned());
         } else {
             let affected = purposes.iter().flat_map(|purpose| self.waiting.representatives_for(purpose));
-            self.dirty_requests.extend(affected.cloned());
+            self.dirty.requests.extend(affected.cloned());
         }
-        let mut requests: Vec<ObjectKey> = std::mem::take(&mut self.dirty_requests).into_iter().collect();
+        let mut requests: Vec<ObjectKey> = std::mem::take(&mut self.dirty.requests).into_iter().collect();
         requests.sort_by_cached_key(|key| self.requests.get(key).map(|request| QueueOrder::of(request)));
         for key in &requests {
             self.waiting.add_contender_for(key);
         }
         DirtyKeys {
             requests,
-            clusters: std::mem::take(&mut self.dirty_clusters).into_iter().collect(),
-            access: std::mem::take(&mut self.dirty_access).into_iter().collect(),
-            purposes: std::mem::take(&mut self.dirty_purposes).into_iter().map(ObjectKey::cluster_wide).collect(),
+            clusters: std::mem::take(&mut self.dirty.clusters).into_iter().collect(),
+            access: std::mem::take(&mut self.dirty.access).into_iter().collect(),
+            purposes: std::mem::take(&mut self.dirty.purposes).into_iter().map(ObjectKey::cluster_wide).collect(),
         }
     }
 
     /// Resets the dirty set to unbound requests and Purposes with spares. Used on a copy for what-if simulation.
     pub(crate) fn enqueue_only_unbound(&mut self) {
         self.take_dirty();
-        self.dirty_requests.extend(self.requests.keys().filter(|key| !self.grants.contains_key(key)).cloned());
-        self.dirty_purposes.extend(self.warm.iter().cloned());
+        self.dirty.requests.extend(self.requests.keys().filter(|key| !self.grants.contains_key(key)).cloned());
+        self.dirty.purposes.extend(self.warm_pool.purposes.iter().cloned());
     }
 
     /// Returns the ClusterRequests that are not a tenant of any Cluster.
@@ -418,12 +365,12 @@ impl RequestIndex {
 
     /// Returns a provider's Clusters.
     pub fn clusters_of_provider(&self, provider: &str) -> impl Iterator<Item = &ObjectKey> {
-        self.by_provider.get(provider).into_iter().flatten()
+        self.cluster_keys.by_provider.get(provider).into_iter().flatten()
     }
 
     /// Counts a profile's Clusters, including terminating ones.
     pub(crate) fn clusters_of_profile(&self, provider: &str, profile: &str) -> usize {
-        self.by_profile.get(&(provider.to_owned(), profile.to_owned())).map_or(0, BTreeSet::len)
+        self.cluster_keys.by_profile.get(&(provider.to_owned(), profile.to_owned())).map_or(0, BTreeSet::len)
     }
 
     fn keys(&self, kind: ObjectKind) -> Vec<ObjectKey> {

@@ -30,10 +30,10 @@ impl RequestIndex {
     /// Returns what counts against a Purpose's limit in a namespace, or `None` if there is no limit.
     pub fn namespace_usage(&self, namespace: &str, purpose: &str) -> Option<NamespaceUsage> {
         let limit = self.request_limit(purpose)?;
-        let clusters = self.by_purpose.get(purpose);
+        let clusters = self.cluster_keys.by_purpose.get(purpose);
         // An edit of a granted request's spec does not release its Cluster.
         let counts = |request: &ClusterRequest| {
-            let mut used = request.metadata.uid.iter().filter_map(|uid| self.tenancies.get(uid)).flatten();
+            let mut used = request.metadata.uid.iter().filter_map(|uid| self.tenants.by_request.get(uid)).flatten();
             (request.metadata.deletion_timestamp.is_none() && request.spec.purposes.iter().any(|name| name == purpose))
                 || used.any(|key| clusters.is_some_and(|clusters| clusters.contains(key)))
         };

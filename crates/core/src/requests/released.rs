@@ -40,7 +40,13 @@ impl RequestIndex {
         let has_tenant = |cluster: &Cluster| {
             cluster.spec.tenants.iter().any(|tenant| tenant.released && tenant.namespace == namespace)
         };
-        self.by_provider.values().flatten().filter(|key| self.cluster(key).is_some_and(has_tenant)).cloned().collect()
+        self.cluster_keys
+            .by_provider
+            .values()
+            .flatten()
+            .filter(|key| self.cluster(key).is_some_and(has_tenant))
+            .cloned()
+            .collect()
     }
 
     /// Returns the prefixes whose objects must be deleted from a shared Cluster.

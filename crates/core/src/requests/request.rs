@@ -156,7 +156,7 @@ fn decide_granted(
 ) -> Plan {
     let Granted { grant, bound, cluster } = granted;
     // Release capacity that a concurrent scheduler reserved on another Cluster.
-    let elsewhere = index.tenancies.get(uid).into_iter().flatten().find(|key| **key != bound);
+    let elsewhere = index.tenants.by_request.get(uid).into_iter().flatten().find(|key| **key != bound);
     if let Some(plan) = elsewhere.and_then(|key| release(index, key, uid)) {
         return plan;
     }
@@ -368,7 +368,7 @@ fn decide_deletion(index: &RequestIndex, key: &ObjectKey, request: &ClusterReque
         let metadata = index.access.get(access).map(|access| &access.metadata);
         metadata.is_some_and(|metadata| annotation(metadata, names::LIVE_IN).is_some())
     };
-    if !forced && index.access_to_request.get(key).into_iter().flatten().any(is_active) {
+    if !forced && index.access_keys.by_request.get(key).into_iter().flatten().any(is_active) {
         return Plan::Done { again: None };
     }
     if let Some(grant) = index.grants.get(key).filter(|grant| grant.spec.request_uid == uid) {
@@ -384,7 +384,7 @@ fn decide_deletion(index: &RequestIndex, key: &ObjectKey, request: &ClusterReque
             });
         }
     }
-    let clusters = index.tenancies.get(uid).into_iter().flatten();
+    let clusters = index.tenants.by_request.get(uid).into_iter().flatten();
     if let Some(plan) = clusters.filter_map(|cluster| release(index, cluster, uid)).next() {
         return plan;
     }

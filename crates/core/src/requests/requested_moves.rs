@@ -88,7 +88,7 @@ impl RequestIndex {
     }
 
     pub(super) fn cluster_of_tenant(&self, request: &ClusterRequest) -> Option<&Cluster> {
-        self.cluster(self.tenancies.get(request.metadata.uid.as_ref()?)?.first()?)
+        self.cluster(self.tenants.by_request.get(request.metadata.uid.as_ref()?)?.first()?)
     }
 
     /// Returns whether a request without a cluster would get one that is not virtual.

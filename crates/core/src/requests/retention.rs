@@ -65,7 +65,7 @@ impl RequestIndex {
     /// Sets the time of the platform's last restore. Call it before the first decision.
     pub fn set_restored_at(&mut self, time: Option<Timestamp>) {
         if std::mem::replace(&mut self.restored_at, time) != time {
-            self.reindex(self.by_provider.values().flatten().cloned().collect());
+            self.reindex(self.cluster_keys.by_provider.values().flatten().cloned().collect());
         }
     }
 

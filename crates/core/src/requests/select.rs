@@ -264,7 +264,7 @@ impl RequestIndex {
     }
 
     fn best_shared(&self, search: &Search<'_>) -> Option<ObjectKey> {
-        let shared = self.shared.iter().filter(|(shape, _)| !self.is_virtual(&shape.provider, &shape.profile));
+        let shared = self.open.shared.iter().filter(|(shape, _)| !self.is_virtual(&shape.provider, &shape.profile));
         let eligible = shared.filter_map(|(shape, members)| {
             let rank = self.rank_shape(shape, search)?;
             let strategy = search.requirements.strategy;
@@ -307,7 +307,7 @@ impl RequestIndex {
             lacks_capacity: self.lacks_capacity(&key.0, &key.1),
             position: position(requirements, &key.0, &key.1),
         };
-        let tenants = self.tenants_of_profile.get(&key).copied().unwrap_or_default();
+        let tenants = self.tenants.count_by_profile.get(&key).copied().unwrap_or_default();
         (rank, by_strategy(requirements.strategy, tenants + self.count_arrivals(&key.0, &key.1)))
     }
 
@@ -346,7 +346,7 @@ impl RequestIndex {
     /// Selects an unused dedicated Cluster. A request that allows sharing takes only a virtual one.
     fn best_spare(&self, search: &Search<'_>) -> Option<ObjectKey> {
         let purposes = search.purposes;
-        let spares = self.spares.get(purposes)?.iter();
+        let spares = self.open.dedicated.get(purposes)?.iter();
         // The claims of a spare are on the host already. Those of a new copy wait for room.
         if search.copy_of.is_some_and(|id| !self.has_room_for_copy(id, search.from, search.now)) {
             return None;
@@ -439,12 +439,12 @@ impl RequestIndex {
 
     /// Counts a Purpose's Clusters according to [`counts_against`].
     pub(crate) fn count_clusters(&self, name: &str) -> usize {
-        let all = self.by_purpose.get(name).map_or(0, BTreeSet::len);
+        let all = self.cluster_keys.by_purpose.get(name).map_or(0, BTreeSet::len);
         let Some(purpose) = self.purpose(name).filter(|purpose| purpose.allowed_namespaces.is_some()) else {
             return all;
         };
         let no_labels = BTreeMap::new();
-        let manually_created = self.manually_created.get(name).into_iter().flatten();
+        let manually_created = self.cluster_keys.manually_created.get(name).into_iter().flatten();
         let uncounted = manually_created.filter(|key| {
             let labels = self.namespaces.get(&key.namespace).unwrap_or(&no_labels);
             !counts_against(purpose, &key.namespace, true, labels)

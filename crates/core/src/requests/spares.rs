@@ -307,7 +307,7 @@ fn spare_requirements(index: &RequestIndex, name: &str) -> Option<Aggregated> {
 /// Ranks a Purpose's spares. `requirements` is `None` if the Purpose contradicts itself or lacks its snapshot.
 fn rank<'a>(index: &'a RequestIndex, name: &str, requirements: Option<&Aggregated>, now: Timestamp) -> Ranked<'a> {
     let warm = index.purpose(name).and_then(|purpose| usize::try_from(purpose.warm?).ok()).unwrap_or(0);
-    let keys = index.unused_spares.get(name).into_iter().flatten();
+    let keys = index.warm_pool.unused.get(name).into_iter().flatten();
     let copy_of = index.copy_source(None, &[name.to_owned()]).ok().flatten().map(|source| source.uid);
     let mut spares: Vec<_> = keys
         .filter_map(|key| {

@@ -49,10 +49,10 @@ impl RequestIndex {
         }
         let affected = match created_or_deleted {
             // A Cluster's status distinguishes an unpublished profile from a missing provider.
-            true => self.by_provider.get(&name).cloned().unwrap_or_default(),
+            true => self.cluster_keys.by_provider.get(&name).cloned().unwrap_or_default(),
             false => changed
                 .into_iter()
-                .filter_map(|profile| self.by_profile.get(&(name.clone(), profile)))
+                .filter_map(|profile| self.cluster_keys.by_profile.get(&(name.clone(), profile)))
                 .flatten()
                 .cloned()
                 .collect(),
@@ -63,22 +63,22 @@ impl RequestIndex {
 
     /// Enqueues the active and pending AccessRequests for a provider's Clusters.
     fn enqueue_provider_access(&mut self, provider: &str) {
-        for key in self.by_provider.get(provider).into_iter().flatten() {
+        for key in self.cluster_keys.by_provider.get(provider).into_iter().flatten() {
             let Some(cluster) = self.clusters.get(key) else { continue };
             let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
             let by_request = cluster.spec.tenants.iter().map(tenant_key);
-            let by_request = by_request.filter_map(|request| self.access_to_request.get(&request));
-            let direct = self.access_to_cluster.get(key).into_iter().chain(self.live_access.get(uid));
-            self.dirty_access.extend(by_request.chain(direct).flatten().cloned());
+            let by_request = by_request.filter_map(|request| self.access_keys.by_request.get(&request));
+            let direct = self.access_keys.by_cluster.get(key).into_iter().chain(self.access_keys.live.get(uid));
+            self.dirty.access.extend(by_request.chain(direct).flatten().cloned());
         }
     }
 
     pub(super) fn set_purpose(&mut self, name: String, purpose: Option<Purpose>) {
         match purpose.as_ref().and_then(|purpose| purpose.spec.warm) {
-            Some(1..) => _ = self.warm.insert(name.clone()),
-            Some(_) | None => _ = self.warm.remove(&name),
+            Some(1..) => _ = self.warm_pool.purposes.insert(name.clone()),
+            Some(_) | None => _ = self.warm_pool.purposes.remove(&name),
         }
-        self.dirty_purposes.insert(name.clone());
+        self.dirty.purposes.insert(name.clone());
         // The status and the spare's name change whenever a spare is used, and affect no other object.
         let unchanged = self.purpose(&name) == purpose.as_ref().map(|purpose| &purpose.spec)
             && self.purposes.get(&name).map(is_operator_created) == purpose.as_ref().map(is_operator_created);
@@ -87,21 +87,25 @@ impl RequestIndex {
         };
         if !unchanged && groups(self.purposes.get(&name)) != groups(purpose.as_ref()) {
             // The owners of API groups gain or lose permissions, although their Clusters do not change.
-            let clusters = self.by_purpose.get(&name).into_iter().flatten().filter_map(|key| self.clusters.get(key));
+            let clusters =
+                self.cluster_keys.by_purpose.get(&name).into_iter().flatten().filter_map(|key| self.clusters.get(key));
             let requests = clusters.flat_map(|cluster| &cluster.spec.tenants).map(tenant_key);
-            self.dirty_access.extend(requests.filter_map(|key| self.access_to_request.get(&key)).flatten().cloned());
+            self.dirty
+                .access
+                .extend(requests.filter_map(|key| self.access_keys.by_request.get(&key)).flatten().cloned());
         }
         if !unchanged && self.purposes.get(&name).map(ceiling_inputs) != purpose.as_ref().map(ceiling_inputs) {
             // The ceiling applies at once, although only a leader copies it to the Clusters.
-            let clusters = self.by_purpose.get(&name).into_iter().flatten().filter_map(|key| self.clusters.get(key));
-            let active = clusters.filter_map(|cluster| self.live_access.get(cluster.metadata.uid.as_ref()?));
-            self.dirty_access.extend(active.flatten().cloned());
+            let clusters =
+                self.cluster_keys.by_purpose.get(&name).into_iter().flatten().filter_map(|key| self.clusters.get(key));
+            let active = clusters.filter_map(|cluster| self.access_keys.live.get(cluster.metadata.uid.as_ref()?));
+            self.dirty.access.extend(active.flatten().cloned());
         }
         put(&mut self.purposes, name.clone(), purpose);
         if unchanged {
             return;
         }
-        let affected = self.by_purpose.get(&name).cloned().unwrap_or_default();
+        let affected = self.cluster_keys.by_purpose.get(&name).cloned().unwrap_or_default();
         self.reindex(affected);
         self.enqueue_waiting();
     }
@@ -113,7 +117,7 @@ impl RequestIndex {
             self.profiles.insert(name.clone(), profiles_of(provider, &self.equivalences));
         }
         // Spares may no longer satisfy their Purpose.
-        self.dirty_clusters.extend(self.unused_spares.values().flatten().cloned());
+        self.dirty.clusters.extend(self.warm_pool.unused.values().flatten().cloned());
         self.enqueue_waiting();
     }
 
@@ -124,24 +128,27 @@ impl RequestIndex {
         put(&mut self.namespaces, name.clone(), labels);
         // Namespace labels determine which requests a Purpose or profile allows, and which manually created Clusters
         // a Purpose counts.
-        self.dirty_requests.extend(self.waiting.in_namespace(&name).cloned());
+        self.dirty.requests.extend(self.waiting.in_namespace(&name).cloned());
         if self.garden.policy.has_bindings() {
             // A restriction can admit the namespace to a reserved Seed, which its granted requests report.
-            self.dirty_requests.extend(in_namespace(&self.request_keys, &name).cloned());
+            self.dirty.requests.extend(in_namespace(&self.request_keys, &name).cloned());
         }
         let counts = |purpose: &str| {
-            self.manually_created.get(purpose).is_some_and(|keys| in_namespace(keys, &name).next().is_some())
+            self.cluster_keys
+                .manually_created
+                .get(purpose)
+                .is_some_and(|keys| in_namespace(keys, &name).next().is_some())
         };
         let affected = self.purposes.iter().filter(|(purpose, found)| {
             found.spec.namespace.as_ref() == Some(&name) || (found.spec.allowed_namespaces.is_some() && counts(purpose))
         });
         let affected: Vec<String> = affected.map(|(purpose, _)| purpose.clone()).collect();
-        self.dirty_purposes.extend(affected.iter().cloned());
+        self.dirty.purposes.extend(affected.iter().cloned());
         self.enqueue_waiting_for(affected);
         // AccessPolicies also select namespaces by label.
         let access = self.access.range(ObjectKey::new(name.clone(), "")..);
         let access = access.map(|(key, _)| key).take_while(|key| key.namespace == name).cloned();
-        self.dirty_access.extend(access);
+        self.dirty.access.extend(access);
     }
 
     pub(super) fn set_policy(&mut self, key: ObjectKey, policy: Option<Arc<AccessPolicy>>) {
@@ -153,26 +160,26 @@ impl RequestIndex {
             return;
         }
         // A policy affects AccessRequests from other namespaces whose target is in the policy's namespace.
-        for index in [&self.access_to_request, &self.access_to_cluster] {
+        for index in [&self.access_keys.by_request, &self.access_keys.by_cluster] {
             let referred = index.range(ObjectKey::new(namespace.clone(), "")..);
             let referred = referred.take_while(|(target, _)| target.namespace == namespace);
             let access = referred.flat_map(|(_, access)| access).filter(|access| access.namespace != namespace);
-            self.dirty_access.extend(access.cloned());
+            self.dirty.access.extend(access.cloned());
         }
     }
 
     pub(super) fn set_request(&mut self, key: ObjectKey, request: Option<Arc<ClusterRequest>>) {
-        self.dirty_access.extend(self.access_to_request.get(&key).into_iter().flatten().cloned());
+        self.dirty.access.extend(self.access_keys.by_request.get(&key).into_iter().flatten().cloned());
         self.rejected.remove(&key);
         let new_uid = request.as_ref().and_then(|request| request.metadata.uid.clone());
         match request.is_some() {
-            true => self.dirty_requests.insert(key.clone()),
-            false => self.dirty_requests.remove(&key),
+            true => self.dirty.requests.insert(key.clone()),
+            false => self.dirty.requests.remove(&key),
         };
         if request.as_deref().is_some_and(asks_to_delete_released) {
             if !self.deletes_released(&key.namespace) {
                 let released = self.clusters_released_by(&key.namespace);
-                self.dirty_clusters.extend(released);
+                self.dirty.clusters.extend(released);
             }
             self.deleting_released.insert(key.clone());
         } else {
@@ -199,13 +206,13 @@ impl RequestIndex {
     }
 
     pub(super) fn set_grant(&mut self, key: ObjectKey, grant: Option<Arc<ClusterRequestGrant>>) {
-        self.dirty_access.extend(self.access_to_request.get(&key).into_iter().flatten().cloned());
+        self.dirty.access.extend(self.access_keys.by_request.get(&key).into_iter().flatten().cloned());
         let new_uid = grant.as_ref().map(|grant| grant.spec.request_uid.clone());
         let old_uid = self.grants.put(key.clone(), grant).map(|grant| grant.spec.request_uid.clone());
         self.claims_changed(&key, old_uid, new_uid);
         self.update_waiting(&key);
         if self.requests.contains_key(&key) {
-            self.dirty_requests.insert(key);
+            self.dirty.requests.insert(key);
         }
     }
 
@@ -216,8 +223,8 @@ impl RequestIndex {
         if let Some(provider) = old.as_ref().and_then(|old| released_by(old, access.as_deref())) {
             // The provider has finished its cleanup, so a leftover entry may need pruning.
             let listed = |key: &&ObjectKey| self.clusters.get(*key).is_some_and(|cluster| has_leftovers(cluster));
-            let clusters = self.by_provider.get(provider).into_iter().flatten().filter(listed).cloned();
-            self.dirty_clusters.extend(clusters);
+            let clusters = self.cluster_keys.by_provider.get(provider).into_iter().flatten().filter(listed).cloned();
+            self.dirty.clusters.extend(clusters);
         }
         for (access, present) in [(&old, false), (&access, true)] {
             if let Some(access) = access {
@@ -227,9 +234,9 @@ impl RequestIndex {
         match access {
             Some(access) => {
                 self.access.insert(key.clone(), access);
-                self.dirty_access.insert(key);
+                self.dirty.access.insert(key);
             }
-            None => _ = self.dirty_access.remove(&key),
+            None => _ = self.dirty.access.remove(&key),
         }
     }
 
@@ -241,21 +248,21 @@ impl RequestIndex {
             })
         };
         if let Some(request) = target_key(&access.spec.request_ref) {
-            set_member(&mut self.access_to_request, request.clone(), key, present);
+            set_member(&mut self.access_keys.by_request, request.clone(), key, present);
             // A terminating ClusterRequest waits for its AccessRequests to be revoked.
             if self.requests.contains_key(&request) {
-                self.dirty_requests.insert(request);
+                self.dirty.requests.insert(request);
             }
         }
         if let Some(cluster) = target_key(&access.spec.cluster_ref) {
-            set_member(&mut self.access_to_cluster, cluster, key, present);
+            set_member(&mut self.access_keys.by_cluster, cluster, key, present);
         }
         if let Some(uid) = annotation(&access.metadata, names::LIVE_IN) {
-            set_member(&mut self.live_access, uid.to_owned(), key, present);
+            set_member(&mut self.access_keys.live, uid.to_owned(), key, present);
             if let Some(cluster) = annotation(&access.metadata, names::LIVE_IN_NAME).and_then(ObjectKey::parse)
                 && self.clusters.contains_key(&cluster)
             {
-                self.dirty_clusters.insert(cluster);
+                self.dirty.clusters.insert(cluster);
             }
         }
     }
@@ -264,8 +271,9 @@ impl RequestIndex {
     pub(super) fn update_waiting(&mut self, key: &ObjectKey) {
         let group_before = self.waiting.group_at_limit(key);
         let request = self.requests.get(key);
-        let unbound = request
-            .filter(|request| request.metadata.uid.as_ref().is_some_and(|uid| !self.tenancies.contains_key(uid)));
+        let unbound = request.filter(|request| {
+            request.metadata.uid.as_ref().is_some_and(|uid| !self.tenants.by_request.contains_key(uid))
+        });
         let next = match unbound {
             Some(request) => {
                 let alone = needs_own_group(request)
@@ -276,18 +284,18 @@ impl RequestIndex {
             }
             None => self.waiting.remove(key),
         };
-        self.dirty_requests.extend(next);
+        self.dirty.requests.extend(next);
         if self.waiting.group_at_limit(key) != group_before {
             // A spare may have to give way, or a Purpose may create the spare that it held back.
             self.enqueue_displaceable_spares();
-            self.dirty_purposes.extend(self.warm.iter().cloned());
+            self.dirty.purposes.extend(self.warm_pool.purposes.iter().cloned());
         }
     }
 
     /// Enqueues all spares if a request waits for the capacity that they might use.
     fn enqueue_displaceable_spares(&mut self) {
         if self.waiting.first_at_limit().next().is_some() {
-            self.dirty_clusters.extend(self.all_spares.iter().cloned());
+            self.dirty.clusters.extend(self.warm_pool.all.iter().cloned());
         }
     }
 
@@ -302,33 +310,35 @@ impl RequestIndex {
 
     /// Enqueues all waiting requests, and the Purposes that publish offers, or want or still have spares.
     pub(super) fn enqueue_waiting(&mut self) {
-        self.all_waiting_dirty = true;
-        self.dirty_purposes.extend(self.purposes.keys().cloned());
+        self.dirty.all_waiting = true;
+        self.dirty.purposes.extend(self.purposes.keys().cloned());
         self.enqueue_displaceable_spares();
-        self.dirty_purposes.extend(self.warm.iter().chain(self.unused_spares.keys()).cloned());
+        self.dirty.purposes.extend(self.warm_pool.purposes.iter().chain(self.warm_pool.unused.keys()).cloned());
     }
 
     /// Enqueues what a change of a ClusterSnapshot affects, given the Purposes that name it.
     pub(in crate::requests) fn enqueue_copies(&mut self, purposes: &[String]) {
-        self.dirty_clusters.extend(purposes.iter().filter_map(|name| self.unused_spares.get(name)).flatten().cloned());
+        self.dirty
+            .clusters
+            .extend(purposes.iter().filter_map(|name| self.warm_pool.unused.get(name)).flatten().cloned());
         self.enqueue_waiting();
     }
 
     /// Enqueues the requests of unfilled copies, because they report whether their snapshot's data still exists.
     pub(in crate::requests) fn enqueue_unfilled(&mut self) {
-        for cluster in self.by_provider.values().flatten().filter_map(|key| self.clusters.get(key)) {
+        for cluster in self.cluster_keys.by_provider.values().flatten().filter_map(|key| self.clusters.get(key)) {
             if Filling::is_unfinished(cluster) {
-                self.dirty_requests.extend(cluster.spec.tenants.iter().map(tenant_key));
+                self.dirty.requests.extend(cluster.spec.tenants.iter().map(tenant_key));
             }
         }
     }
 
     /// Enqueues the requests that wait for any of these Purposes, and the Purposes that want spares.
     pub(super) fn enqueue_waiting_for(&mut self, purposes: Vec<String>) {
-        self.dirty_purposes.extend(purposes.iter().cloned());
-        self.dirty_waiting_for.extend(purposes);
+        self.dirty.purposes.extend(purposes.iter().cloned());
+        self.dirty.waiting_for.extend(purposes);
         self.enqueue_displaceable_spares();
-        self.dirty_purposes.extend(self.warm.iter().cloned());
+        self.dirty.purposes.extend(self.warm_pool.purposes.iter().cloned());
     }
 
     pub(crate) fn reindex(&mut self, keys: BTreeSet<ObjectKey>) {
@@ -337,11 +347,11 @@ impl RequestIndex {
             for tenant in self.clusters.get(key).into_iter().flat_map(|cluster| &cluster.spec.tenants) {
                 let request = tenant_key(tenant);
                 if self.requests.contains_key(&request) {
-                    self.dirty_requests.insert(request);
+                    self.dirty.requests.insert(request);
                 }
             }
         }
-        self.dirty_clusters.extend(keys);
+        self.dirty.clusters.extend(keys);
     }
 }
 

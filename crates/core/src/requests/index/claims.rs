@@ -29,7 +29,7 @@ impl RequestIndex {
 
     /// Returns the Clusters of a Purpose on which API groups are claimed.
     pub fn clusters_with_claims(&self, purpose: &str) -> impl Iterator<Item = &ObjectKey> {
-        let clusters = self.by_purpose.get(purpose).into_iter().flatten();
+        let clusters = self.cluster_keys.by_purpose.get(purpose).into_iter().flatten();
         clusters.filter(|key| self.parsed_claims.contains_key(key))
     }
 

@@ -37,11 +37,11 @@ impl RequestIndex {
     /// Moves a Cluster to its current class, or removes it if it was deleted. Returns whether the class changed.
     pub(super) fn update_class(&mut self, key: &ObjectKey) -> bool {
         let class = self.clusters.get(key).map(|cluster| self.classify(cluster));
-        if self.class_of.get(key) == class.as_ref() {
+        if self.classes.of_cluster.get(key) == class.as_ref() {
             return false;
         }
-        if let Some((origin, old_class)) = self.class_of.remove(key)
-            && let Some(groups) = self.classes.get_mut(&origin)
+        if let Some((origin, old_class)) = self.classes.of_cluster.remove(key)
+            && let Some(groups) = self.classes.by_origin.get_mut(&origin)
             && let Some(members) = groups.get_mut(&old_class)
         {
             members.remove(key.to_string().as_str());
@@ -49,13 +49,13 @@ impl RequestIndex {
                 groups.remove(&old_class);
             }
             if groups.is_empty() {
-                self.classes.remove(&origin);
+                self.classes.by_origin.remove(&origin);
             }
         }
         if let Some((origin, class)) = class {
-            let groups = self.classes.entry(origin.clone()).or_default();
+            let groups = self.classes.by_origin.entry(origin.clone()).or_default();
             groups.entry(class.clone()).or_default().insert(key.to_string().into(), key.clone());
-            self.class_of.insert(key.clone(), (origin, class));
+            self.classes.of_cluster.insert(key.clone(), (origin, class));
         }
         true
     }
@@ -220,7 +220,7 @@ mod tests {
             candidates.push((profile.len(), "p", String::new(), profile));
             for key in index.clusters.keys() {
                 let cluster = index.clusters.get(key).expect("exists");
-                prop_assert_eq!(index.slots.get(key).cloned(), index.slot_of(cluster));
+                prop_assert_eq!(index.open.slots.get(key).cloned(), index.slot_of(cluster));
                 let mut unmet = unmet(&index, cluster, now);
                 unmet.sort_by_key(|(reason, detail)| (reason.as_str(), *detail));
                 candidates.push((unmet.len(), &cluster.spec.cluster_provider_ref.profile, key.to_string(), unmet));

@@ -41,9 +41,9 @@ impl RequestIndex {
         self.index(&key, &change);
         self.record_deletion(&change);
         if !change.only_tenants {
-            self.dirty_access.extend(self.access_to_cluster.get(&key).into_iter().flatten().cloned());
+            self.dirty.access.extend(self.access_keys.by_cluster.get(&key).into_iter().flatten().cloned());
             for uid in change.both().filter_map(|cluster| cluster.metadata.uid.as_ref()) {
-                self.dirty_access.extend(self.live_access.get(uid).into_iter().flatten().cloned());
+                self.dirty.access.extend(self.access_keys.live.get(uid).into_iter().flatten().cloned());
             }
         }
         // Changes to messages alone do not affect the scheduling indexes.
@@ -57,13 +57,13 @@ impl RequestIndex {
         match new {
             Some(new) => {
                 self.clusters.insert(key.clone(), new);
-                self.dirty_clusters.insert(key.clone());
+                self.dirty.clusters.insert(key.clone());
             }
-            None => _ = self.dirty_clusters.remove(&key),
+            None => _ = self.dirty.clusters.remove(&key),
         }
         for purpose in spares {
-            self.dirty_clusters.extend(self.unused_spares.get(&purpose).into_iter().flatten().cloned());
-            self.dirty_purposes.insert(purpose);
+            self.dirty.clusters.extend(self.warm_pool.unused.get(&purpose).into_iter().flatten().cloned());
+            self.dirty.purposes.insert(purpose);
         }
         if (needs_reindex && self.reindex_cluster(&key)) || eligibility_changed {
             // Requests for other Purposes can neither join this Cluster nor create one in its place.
@@ -73,9 +73,9 @@ impl RequestIndex {
         }
         for request in affected {
             self.update_waiting(&request);
-            self.dirty_access.extend(self.access_to_request.get(&request).into_iter().flatten().cloned());
+            self.dirty.access.extend(self.access_keys.by_request.get(&request).into_iter().flatten().cloned());
             if self.requests.contains_key(&request) {
-                self.dirty_requests.insert(request);
+                self.dirty.requests.insert(request);
             }
         }
     }
@@ -85,7 +85,7 @@ impl RequestIndex {
     pub(crate) fn assume(&mut self, key: &ObjectKey, tenant: Tenant) -> usize {
         let Some(cluster) = self.clusters.get_mut(key).map(Arc::make_mut) else { return 0 };
         let before = cluster.spec.tenants.len();
-        self.tenancies.set_member(tenant.request_uid.clone(), key, true);
+        self.tenants.by_request.set_member(tenant.request_uid.clone(), key, true);
         cluster.spec.tenants.push(tenant);
         let profile = profile_key(cluster);
         self.count_tenants(profile, 1, true);
@@ -100,7 +100,7 @@ impl RequestIndex {
         let assumed = cluster.spec.tenants.split_off(before);
         self.count_tenants(profile, assumed.len(), false);
         for tenant in assumed {
-            self.tenancies.set_member(tenant.request_uid, key, false);
+            self.tenants.by_request.set_member(tenant.request_uid, key, false);
         }
         self.reindex_cluster(key);
     }
@@ -108,9 +108,9 @@ impl RequestIndex {
     /// Adds a Cluster to the counts that limits and strategies read, or removes it from them. Enqueues nothing.
     pub(crate) fn count_planned(&mut self, cluster: &PlannedCluster, present: bool) {
         for purpose in &cluster.purposes {
-            set_member(&mut self.by_purpose, purpose.clone(), &cluster.key, present);
+            set_member(&mut self.cluster_keys.by_purpose, purpose.clone(), &cluster.key, present);
         }
-        set_member(&mut self.by_profile, cluster.profile.clone(), &cluster.key, present);
+        set_member(&mut self.cluster_keys.by_profile, cluster.profile.clone(), &cluster.key, present);
         self.count_tenants(cluster.profile.clone(), 1, present);
     }
 
@@ -119,48 +119,53 @@ impl RequestIndex {
             let Some(cluster) = cluster else { continue };
             if !change.only_tenants {
                 for purpose in &cluster.spec.purposes {
-                    set_member(&mut self.by_purpose, purpose.clone(), key, present);
+                    set_member(&mut self.cluster_keys.by_purpose, purpose.clone(), key, present);
                 }
                 for purpose in cluster.spec.purposes.iter().filter(|_| cluster.spec.deletion_policy.is_none()) {
-                    set_member(&mut self.manually_created, purpose.clone(), key, present);
+                    set_member(&mut self.cluster_keys.manually_created, purpose.clone(), key, present);
                 }
-                set_member(&mut self.by_provider, cluster.spec.cluster_provider_ref.name.clone(), key, present);
-                set_member(&mut self.by_profile, profile_key(cluster), key, present);
+                set_member(
+                    &mut self.cluster_keys.by_provider,
+                    cluster.spec.cluster_provider_ref.name.clone(),
+                    key,
+                    present,
+                );
+                set_member(&mut self.cluster_keys.by_profile, profile_key(cluster), key, present);
                 if let Some(host) = Move::known_origin(cluster) {
                     set_member(&mut self.links.leaving, host, key, present);
                 }
                 if let Some(host) = Move::known_destination(cluster) {
                     set_member(&mut self.links.arriving, host, key, present);
                 }
-                self.dirty_purposes.extend(cluster.spec.purposes.iter().cloned());
+                self.dirty.purposes.extend(cluster.spec.purposes.iter().cloned());
             }
             self.count_tenants(profile_key(cluster), tenants.iter().filter(|tenant| !tenant.released).count(), present);
             if let Some(purpose) = counted_for(cluster) {
-                set_member(&mut self.unused_spares, purpose.clone(), key, present);
+                set_member(&mut self.warm_pool.unused, purpose.clone(), key, present);
             }
             match present && stores_landscape(cluster) {
                 true => self.links.stores.insert(key.clone()),
                 false => self.links.stores.remove(key),
             };
             match (is_spare(cluster), present) {
-                (true, true) => _ = self.all_spares.insert(key.clone()),
-                (true, false) => _ = self.all_spares.remove(key),
+                (true, true) => _ = self.warm_pool.all.insert(key.clone()),
+                (true, false) => _ = self.warm_pool.all.remove(key),
                 (false, _) => {}
             }
             for tenant in tenants.iter().filter(|tenant| !tenant.released) {
-                self.tenancies.set_member(tenant.request_uid.clone(), key, present);
+                self.tenants.by_request.set_member(tenant.request_uid.clone(), key, present);
                 let orphan = present && !self.is_claimed(&tenant_key(tenant), &tenant.request_uid);
-                set_member(&mut self.orphans, key.clone(), &tenant.request_uid, orphan);
+                set_member(&mut self.tenants.orphans, key.clone(), &tenant.request_uid, orphan);
             }
         }
     }
 
     /// Updates the tenant count of a profile.
     fn count_tenants(&mut self, key: (String, String), count: usize, present: bool) {
-        let total = self.tenants_of_profile.entry(key.clone()).or_default();
+        let total = self.tenants.count_by_profile.entry(key.clone()).or_default();
         *total = if present { total.saturating_add(count) } else { total.saturating_sub(count) };
         if *total == 0 {
-            self.tenants_of_profile.remove(&key);
+            self.tenants.count_by_profile.remove(&key);
         }
     }
 
@@ -172,7 +177,7 @@ impl RequestIndex {
 
     /// Updates the orphan index after a request or Grant was created or deleted.
     pub(super) fn claim_changed(&mut self, request: &ObjectKey, uid: &str) {
-        let Some(clusters) = self.tenancies.get(uid).cloned() else { return };
+        let Some(clusters) = self.tenants.by_request.get(uid).cloned() else { return };
         for cluster in clusters {
             // A tenant record with this UID may name a different request.
             let tenant = self.clusters.get(&cluster).and_then(|cluster| tenant_of(cluster, uid));
@@ -180,8 +185,8 @@ impl RequestIndex {
                 continue;
             }
             let orphan = !self.is_claimed(request, uid);
-            set_member(&mut self.orphans, cluster.clone(), &uid.to_owned(), orphan);
-            self.dirty_clusters.insert(cluster);
+            set_member(&mut self.tenants.orphans, cluster.clone(), &uid.to_owned(), orphan);
+            self.dirty.clusters.insert(cluster);
         }
     }
 

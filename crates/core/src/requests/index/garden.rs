@@ -191,15 +191,15 @@ impl RequestIndex {
         if !std::mem::take(&mut garden.is_dirty) || !(had_bindings || garden.had_bindings) {
             return;
         }
-        for key in Vec::from_iter(self.by_provider.values().flatten().cloned()) {
-            let indexed = self.class_of.get(&key).map(|(_, class)| &class.reservations);
+        for key in Vec::from_iter(self.cluster_keys.by_provider.values().flatten().cloned()) {
+            let indexed = self.classes.of_cluster.get(&key).map(|(_, class)| &class.reservations);
             if indexed != self.cluster(&key).map(|cluster| self.cluster_reservations(cluster)).as_ref() {
                 self.reindex_cluster(&key);
             }
             self.enqueue_relocated(&key);
         }
         // A spare may no longer suit its Purpose.
-        self.dirty_clusters.extend(self.unused_spares.values().flatten().cloned());
+        self.dirty.clusters.extend(self.warm_pool.unused.values().flatten().cloned());
         self.enqueue_waiting();
     }
 

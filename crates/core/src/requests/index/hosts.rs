@@ -34,7 +34,7 @@ impl RequestIndex {
     pub fn set_host_state(&mut self, name: &str, host: Option<&HostConfig>) {
         let is_closed_to_others = host.is_some_and(is_closed_to_others);
         if !is_closed_to_others && self.hosts.get(name).is_some_and(|before| before.is_closed_to_others) {
-            self.dirty_access.extend(self.access.keys().cloned());
+            self.dirty.access.extend(self.access.keys().cloned());
         }
         let Some(host) = host else { return drop(self.hosts.remove(name)) };
         let provider = host.spec.provider_ref.clone();
@@ -99,16 +99,16 @@ impl RequestIndex {
     pub fn cluster_with_name(&self, host: &str, name: &str) -> Option<&ObjectKey> {
         let wildcards = name.match_indices('.').map(|(dot, _)| format!("*{}", &name[dot..]));
         let patterns = [name.to_owned()].into_iter().chain(wildcards);
-        let mut keys = patterns.filter_map(|pattern| self.by_host_name.get(&pattern)).flatten();
+        let mut keys = patterns.filter_map(|pattern| self.cluster_keys.by_host_name.get(&pattern)).flatten();
         keys.find(|key| self.cluster(key).is_some_and(|cluster| cluster.spec.cluster_provider_ref.profile == host))
     }
 
     pub(super) fn index_host_names(&mut self, key: &ObjectKey, old: Option<&Cluster>, new: Option<&Cluster>) {
         for name in old.into_iter().flat_map(published_names) {
-            set_member(&mut self.by_host_name, name.to_owned(), key, false);
+            set_member(&mut self.cluster_keys.by_host_name, name.to_owned(), key, false);
         }
         for name in new.into_iter().flat_map(published_names) {
-            set_member(&mut self.by_host_name, name.to_owned(), key, true);
+            set_member(&mut self.cluster_keys.by_host_name, name.to_owned(), key, true);
         }
     }
 }

@@ -21,11 +21,13 @@ impl<K: Debug + Hash + Ord, V: Debug> Debug for KeyMap<K, V> {
     }
 }
 
-impl<K: Hash + Ord, V> KeyMap<K, V> {
-    pub(super) fn new() -> Self {
+impl<K, V> Default for KeyMap<K, V> {
+    fn default() -> Self {
         KeyMap { entries: HashMap::new() }
     }
+}
 
+impl<K: Hash + Ord, V> KeyMap<K, V> {
     pub(crate) fn get<Q: Hash + Eq + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
@@ -96,7 +98,7 @@ mod tests {
     proptest! {
         #[test]
         fn behaves_like_btree_map(steps in prop::collection::vec((0u8..12, any::<Option<u16>>()), 0..200)) {
-            let (mut map, mut model) = (KeyMap::new(), BTreeMap::new());
+            let (mut map, mut model) = (KeyMap::default(), BTreeMap::new());
             for (key, value) in steps {
                 let before = match value {
                     Some(value) => model.insert(key, value),
@@ -114,7 +116,7 @@ mod tests {
 
         #[test]
         fn set_member_behaves_like_btree_map(steps in prop::collection::vec((0u8..6, 0u8..4, any::<bool>()), 0..200)) {
-            let (mut map, mut model) = (KeyMap::new(), BTreeMap::new());
+            let (mut map, mut model) = (KeyMap::default(), BTreeMap::new());
             for (key, member, present) in steps {
                 map.set_member(key, &member, present);
                 super::super::set_member(&mut model, key, &member, present);

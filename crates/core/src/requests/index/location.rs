@@ -154,7 +154,8 @@ impl RequestIndex {
         let mut level = vec![ObjectKey::of(&cluster.metadata)];
         for _ in 0..MAX_HOST_DEPTH {
             let hosts = self.garden.configs.hosts.iter().filter(|(_, (_, key))| level.contains(key));
-            let hosted = hosts.filter_map(|(name, (owner, _))| self.by_profile.get(&(owner.clone(), name.clone())));
+            let hosted =
+                hosts.filter_map(|(name, (owner, _))| self.cluster_keys.by_profile.get(&(owner.clone(), name.clone())));
             level = hosted.flatten().cloned().collect();
             all.extend(level.iter().filter_map(|key| self.cluster(key)));
         }

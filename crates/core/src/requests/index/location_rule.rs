@@ -115,7 +115,7 @@ impl RequestIndex {
 
     /// Returns whether the namespace can use the location of any Cluster of a class.
     pub(crate) fn allows_any(&self, origin: &Origin, class: &ClusterClass, namespace: &str) -> bool {
-        let members = self.classes.get(origin).and_then(|classes| classes.get(class)).into_iter().flatten();
+        let members = self.classes.by_origin.get(origin).and_then(|classes| classes.get(class)).into_iter().flatten();
         let clusters = members.filter_map(|(_, key)| self.cluster(key)).enumerate();
         // Only Shoots differ in their location.
         let mut distinct = clusters.take_while(|(index, cluster)| *index == 0 || self.has_shoot(cluster));
@@ -204,16 +204,16 @@ impl RequestIndex {
             reported.map(|it| &it.message) != desired.as_ref().map(|it| &it.message)
         };
         if differs(cluster.status.as_ref().map(|it| &it.conditions), self.cluster_out_of_policy(&cluster)) {
-            self.dirty_clusters.insert(key.clone());
+            self.dirty.clusters.insert(key.clone());
         }
-        self.dirty_access.extend(self.access_to_cluster.get(key).into_iter().flatten().cloned());
+        self.dirty.access.extend(self.access_keys.by_cluster.get(key).into_iter().flatten().cloned());
         for tenant in cluster.spec.tenants.iter().filter(|tenant| !tenant.released).map(tenant_key) {
-            let access = self.access_to_request.get(&tenant).into_iter().flatten();
-            self.dirty_access.extend(access.filter(|access| access.namespace != tenant.namespace).cloned());
+            let access = self.access_keys.by_request.get(&tenant).into_iter().flatten();
+            self.dirty.access.extend(access.filter(|access| access.namespace != tenant.namespace).cloned());
             let Some(request) = self.request(&tenant) else { continue };
             let desired = self.out_of_policy(&cluster, &tenant.namespace);
             if differs(request.status.as_ref().map(|it| &it.conditions), desired) {
-                self.dirty_requests.insert(tenant);
+                self.dirty.requests.insert(tenant);
             }
         }
     }

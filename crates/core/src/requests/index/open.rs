@@ -50,21 +50,21 @@ impl RequestIndex {
         let class_changed = self.update_class(key);
         self.garden.is_dirty |= class_changed && self.locates_host(key);
         let slot = self.clusters.get(key).and_then(|cluster| self.slot_of(cluster));
-        if self.slots.get(key) == slot.as_ref() {
+        if self.open.slots.get(key) == slot.as_ref() {
             return class_changed;
         }
-        let old_slot = self.slots.remove(key);
+        let old_slot = self.open.slots.remove(key);
         for (slot, present) in [(&old_slot, false), (&slot, true)] {
             match slot {
                 Some(Slot::Shared { shape, tenants }) => {
-                    set_member(&mut self.shared, shape.clone(), &(*tenants, key.clone()), present);
+                    set_member(&mut self.open.shared, shape.clone(), &(*tenants, key.clone()), present);
                 }
-                Some(Slot::Spare { purposes }) => set_member(&mut self.spares, purposes.clone(), key, present),
+                Some(Slot::Spare { purposes }) => set_member(&mut self.open.dedicated, purposes.clone(), key, present),
                 None => {}
             }
         }
         if let Some(slot) = slot.clone() {
-            self.slots.insert(key.clone(), slot);
+            self.open.slots.insert(key.clone(), slot);
         }
         class_changed || old_slot.map(Slot::without_tenant_count) != slot.map(Slot::without_tenant_count)
     }

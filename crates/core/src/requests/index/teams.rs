@@ -52,7 +52,7 @@ impl RequestIndex {
             let is_affected = |(key, subject): &(&ObjectKey, &AccessSubject)| {
                 Some(&key.namespace) == namespace.as_ref() || team_of_invited(&subject.name) == Some(name)
             };
-            self.dirty_access.extend(self.teams.holders.iter().filter(is_affected).map(|(key, _)| key.clone()));
+            self.dirty.access.extend(self.teams.holders.iter().filter(is_affected).map(|(key, _)| key.clone()));
         }
         self.teams.by_name.extend(new.map(|entry| (name.to_owned(), entry)));
     }
@@ -87,7 +87,7 @@ impl RequestIndex {
             key.namespace == SYSTEM_NAMESPACE || namespaces_of(access).any(|namespace| namespace == key.namespace)
         };
         let affected = self.teams.holders.keys().filter(|held| self.access.get(held).is_some_and(|it| applies_to(it)));
-        self.dirty_access.extend(affected.cloned());
+        self.dirty.access.extend(affected.cloned());
     }
 
     /// Returns the UserBlock that keeps a user out of a namespace.
@@ -125,7 +125,7 @@ impl RequestIndex {
 
     /// Returns the virtual Clusters, each with the namespace whose request has it, or had it last.
     pub fn virtual_clusters(&self) -> impl Iterator<Item = (&ObjectKey, &Cluster, &str)> {
-        self.by_provider.values().flatten().filter_map(|key| {
+        self.cluster_keys.by_provider.values().flatten().filter_map(|key| {
             let cluster = self.cluster(key).filter(|cluster| has_finalizer(&cluster.metadata, VIRTUAL_FINALIZER))?;
             Some((key, cluster, cluster.spec.tenants.last()?.namespace.as_str()))
         })

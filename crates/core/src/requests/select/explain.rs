@@ -291,8 +291,9 @@ impl RequestIndex {
         mismatch: Vec<Unmet>,
     ) -> Findings {
         let is_requester = audience != Audience::Administrator;
-        let mut candidates =
-            Candidates::with_capacity(self.profiles.len() + self.classes.values().map(BTreeMap::len).sum::<usize>());
+        let mut candidates = Candidates::with_capacity(
+            self.profiles.len() + self.classes.by_origin.values().map(BTreeMap::len).sum::<usize>(),
+        );
         for (provider, name, profile) in self.candidate_profiles(search.requirements) {
             let mut unmet = self.unmet_by_profile(provider, name, profile, search.requirements, search.from);
             unmet.extend(full.map(|purpose| (FindingReason::MaxClustersReached, purpose.to_owned())));
@@ -302,7 +303,7 @@ impl RequestIndex {
                 candidates.add_profile(provider, name, unmet.len(), UnmetSource::Known(unmet));
             }
         }
-        for (origin, groups) in &self.classes {
+        for (origin, groups) in &self.classes.by_origin {
             let Origin { provider, profile, .. } = origin;
             let mut unreserved = None;
             for (class, members) in groups {

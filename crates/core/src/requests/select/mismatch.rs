@@ -32,7 +32,7 @@ impl RequestIndex {
     /// Returns the version and the unmet requirements of the Purpose's nearest Cluster, or `None` if waiting can help.
     fn nearest_mismatch(&self, purpose: &str, count: usize, search: &Search<'_>) -> Option<(&str, Vec<Unmet>)> {
         let mut mismatches = Vec::new();
-        for (origin, classes) in &self.classes {
+        for (origin, classes) in &self.classes.by_origin {
             for class in classes.keys().filter(|class| self.is_counted(class, purpose)) {
                 let is_spare = class.never_used && class.manual_namespace.is_none();
                 // Dedicated Clusters come and go with their requests.

@@ -164,7 +164,7 @@ impl RequestIndex {
 
     fn existing_sources(&self, purpose: &str, requirements: &Aggregated, from: &str) -> Vec<Source<'_>> {
         let is_restricted = self.is_restricted(from);
-        let sources = self.classes.iter().filter_map(|(origin, classes)| {
+        let sources = self.classes.by_origin.iter().filter_map(|(origin, classes)| {
             let profile = self.profile_named(&origin.provider, &origin.profile)?;
             let is_open = |class: &ClusterClass| {
                 class.unschedulable.is_none()
