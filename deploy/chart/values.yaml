@@ -97,7 +97,7 @@ console:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 2Gi}
 
-# On a new platform, /metrics needs the token of a user who may get that path.
+# /metrics needs the token of a user who may get that path.
 metrics:
   # ServiceAccounts that get this permission, such as {namespace: monitoring, name: prometheus-k8s}.
   readers: []

@@ -1,4 +1,4 @@
-//! Internal: size limits for the warnings in one admission response.
+//! Size limits for the warnings in one admission response.
 
 use allotment_machinery::text::truncate_with;
 

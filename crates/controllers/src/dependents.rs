@@ -1,4 +1,4 @@
-//! Internal: gives admission and the controllers of other areas the dependents of an object.
+//! Gives admission and the controllers of other areas the dependents of an object.
 
 use std::collections::BTreeSet;
 use std::convert::identity;

@@ -1,4 +1,4 @@
-//! Internal: the identity that a certificate request asks for.
+//! The identity that a certificate request asks for.
 
 use std::net::IpAddr;
 

@@ -1,7 +1,6 @@
 //! The servers behind `allot up`, `allot controllers` and `allot apiserver`.
 //!
-//! This crate connects `allotment-landscape` to stores, TLS listeners and local programs. It takes plain options. The
-//! compatibility promise does not cover it.
+//! This crate connects `allotment-landscape` to stores, TLS listeners and local programs. It takes plain options.
 
 pub mod bootstrap;
 mod certificates;

@@ -1,7 +1,7 @@
 //! What its programs use of the local machine.
 //!
 //! This crate has the exit codes, the terminal, private files, the data directory, and the handle to a platform that
-//! runs in the background. The compatibility promise does not cover it.
+//! runs in the background.
 
 pub mod color;
 pub mod daemon;

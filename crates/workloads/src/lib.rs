@@ -1,7 +1,7 @@
 //! The decisions of the workload controllers, such as those for Deployments and Jobs.
 //!
 //! Each [`Controller`] is a pure function from stored objects to a [`Plan`]. The API server runs them for the tenants
-//! that run Pods. This crate performs no I/O and reads no clock. The compatibility promise does not cover it.
+//! that run Pods. This crate performs no I/O and reads no clock.
 
 pub mod autoscaler;
 mod claims;

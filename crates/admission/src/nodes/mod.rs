@@ -1,5 +1,4 @@
-//! Internal: admission rules for NodePools, and for the fields that lead to one. The compatibility promises do not
-//! cover this module.
+//! Admission rules for NodePools, and for the fields that lead to one.
 
 mod pool;
 mod requests;

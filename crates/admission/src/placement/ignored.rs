@@ -1,4 +1,4 @@
-//! Internal: warns about Gardener's settings that the scheduler or the seed agent ignores.
+//! Warns about Gardener's settings that the scheduler or the seed agent ignores.
 //!
 //! The operator of an externally managed Seed may implement any field, so only the scheduler's gaps are reported there.
 

@@ -1,4 +1,4 @@
-//! Internal: the rules for a Seed's machines, and for the worker pools of Shoots and their templates.
+//! The rules for a Seed's machines, and for the worker pools of Shoots and their templates.
 
 use allotment_api::catalog::{Shoot, ShootSpec, Worker};
 use allotment_api::controlplanes::RuntimeKind;

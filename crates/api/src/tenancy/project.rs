@@ -74,7 +74,7 @@ pub struct ProjectSpec {
     #[schemars(length(min = 1, max = 253))]
     pub default_purpose: Option<String>,
     /// Time after a person's last sign-in at which their tokens in the team's clusters are suspended, as a Go duration.
-    /// With strict defaults, it defaults to `24h`. It does not apply to invited users.
+    /// It defaults to `24h`. It does not apply to invited users.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub sign_in_timeout: Option<String>,

@@ -1,4 +1,4 @@
-//! Internal: keeps two instances of one platform from changing the same outside system.
+//! Keeps two instances of one platform from changing the same outside system.
 //!
 //! Hosts, imported clusters and Seeds record their holder, and a [`Fence`] checks that record for every write. Clusters of
 //! kind and Shoots in another garden get a record at a takeover. A restored instance leaves them and all other systems

@@ -1,4 +1,4 @@
-//! Internal: the controller for NodePools. The compatibility promises do not cover this module.
+//! The controller for NodePools.
 
 mod add_ons;
 mod certificates;

@@ -21,7 +21,7 @@ use crate::lifetimes;
 use crate::metadata::whole_seconds;
 use crate::requests::RequestIndex;
 
-/// The timeout of a team that sets none, on a platform with strict defaults.
+/// The timeout of a team that sets none.
 const DEFAULT_SIGN_IN_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 /// A sign-in is recorded at most this often within the timeout, because each record is a write.
 const RECORDS_PER_TIMEOUT: u32 = 24;

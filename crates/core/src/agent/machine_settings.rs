@@ -1,4 +1,4 @@
-//! Internal: gives a worker pool's machine type, image and volume to its NodePool, and reports whether they apply.
+//! Gives a worker pool's machine type, image and volume to its NodePool, and reports whether they apply.
 
 use allotment_api::catalog::{Amount, Worker};
 use allotment_api::nodes::{MachineSettings, NodePool, PoolTemplate, SourceKind};

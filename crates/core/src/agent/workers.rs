@@ -1,4 +1,4 @@
-//! Internal: decides which NodePools a Shoot's worker pools become, and what the Shoot reports about them.
+//! Decides which NodePools a Shoot's worker pools become, and what the Shoot reports about them.
 
 use allotment_api::catalog::{Shoot, ShootSpec, Worker};
 use allotment_api::controlplanes::RuntimeKind;

@@ -1,4 +1,4 @@
-//! Internal: the settings of a component that a runtime ignores on every machine.
+//! The settings of a component that a runtime ignores on every machine.
 
 use allotment_api::controlplanes::{ComponentKind, ComponentSpec, RuntimeKind};
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! Internal: the deletion of a control plane with the policy `Orphan` (docs/adr/control-planes.md#orphan-deletion).
+//! The deletion of a control plane with the policy `Orphan` (docs/adr/control-planes.md#orphan-deletion).
 
 use allotment_api::controlplanes::{Component, ComponentKind, NestedControlPlane, names};
 use allotment_machinery::metadata::FINALIZER_ORPHAN;

@@ -1,4 +1,4 @@
-//! Internal: the answer to "what depends on this?" (docs/adr/scheduling.md#dependents).
+//! The answer to "what depends on this?" (docs/adr/scheduling.md#dependents).
 //!
 //! Hosts, Seeds and the Cluster that stores the landscape hold the data of others. Each needs a chain of objects, and
 //! whatever it holds depends on every object in that chain. Only the platform and operators can write the links.

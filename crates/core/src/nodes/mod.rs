@@ -1,4 +1,4 @@
-//! Internal: the decisions about worker nodes. The compatibility promises do not cover this module.
+//! The decisions about worker nodes.
 
 mod add_ons;
 pub mod addresses;

@@ -1,4 +1,4 @@
-//! Internal: the decisions of the provider `nested` about the NodePool of a Cluster.
+//! The decisions of the provider `nested` about the NodePool of a Cluster.
 
 use allotment_api::nodes::names::{POOL_PROVISIONED, REQUESTED_NODES};
 use allotment_api::nodes::{NodePool, NodePoolSpec, PoolTemplate};

@@ -1,4 +1,4 @@
-//! Internal: decides when an external provider is hung (docs/adr/providers.md#hung-providers).
+//! Decides when an external provider is hung (docs/adr/providers.md#hung-providers).
 
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 

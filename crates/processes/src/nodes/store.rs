@@ -87,7 +87,7 @@ impl Reader {
         if machine.root().join(BOOTING).exists() {
             return Ok(Reader::Booting);
         }
-        // After a rollback, the file is older than the machine's start.
+        // The file says nothing about a machine that was started after it was written.
         let marker = if_exists(fs::metadata(machine.root().join(READS_CATALOG)))?;
         let is_current = marker.is_some_and(|marker| marker.mtime() >= started.as_second());
         Ok(if is_current { Reader::Catalog } else { Reader::Archives })

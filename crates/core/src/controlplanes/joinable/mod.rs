@@ -1,4 +1,4 @@
-//! Internal: the decisions that make a control plane joinable. The compatibility promises do not cover this module.
+//! The decisions that make a control plane joinable.
 
 mod cluster_network;
 mod condition;

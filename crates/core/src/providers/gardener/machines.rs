@@ -1,4 +1,4 @@
-//! Internal: decides whether the Shoots of a template get nodes in the platform's own garden.
+//! Decides whether the Shoots of a template get nodes in the platform's own garden.
 
 use allotment_api::catalog::ShootSpec;
 use allotment_api::gardener::ShootTemplate;

@@ -52,7 +52,7 @@ fn a_private_machine_type_replaces_the_machines_of_one_pool() {
     assert_eq!(large[1], first[1]);
 
     garden.check_refusals(&large);
-    garden.check_rollback(&fields, &large);
+    garden.check_pause(&fields, &large);
     garden.check_new_image(&fields, &large);
 }
 
@@ -72,8 +72,8 @@ impl Garden {
         self.wait_for_copies(2);
     }
 
-    /// Checks that paused MachineDeployments keep their machines while the fields have no effect, as under release 0.4.
-    fn check_rollback(&self, fields: &Value, machines: &[Value]) {
+    /// Checks that paused MachineDeployments keep their machines while the fields have no effect.
+    fn check_pause(&self, fields: &Value, machines: &[Value]) {
         let pause = |is_paused: bool| {
             for name in self.seed.run("get machinedeployments -n shoot--blog--web -o name").lines() {
                 let patch = json!({"spec": {"paused": is_paused}});
