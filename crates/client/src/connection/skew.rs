@@ -21,8 +21,12 @@ pub(super) struct ServerVersion {
 
 /// Returns a warning if the platform is known to be older.
 pub(super) async fn find_warning(client: &Client, server: &ServerVersion) -> Option<String> {
-    let is_embedded = server.compiler == "rustc";
-    let info = if is_embedded { read_served(client).await } else { read_published(client).await };
+    let info = match server.compiler.as_str() {
+        // The server is not working, and the command's own request reports why.
+        "" => return None,
+        "rustc" => read_served(client).await,
+        _ => read_published(client).await,
+    };
 
     describe(info?.version.as_deref(), OWN_VERSION)
 }
