@@ -11,7 +11,7 @@ mod tests;
 
 use crate::failure::{Failure, quote};
 use crate::inventory::Inventory;
-use crate::transfer::format_bytes;
+use allotment_machinery::printable::format_bytes;
 use header::{BLOCK, Header, Type};
 use repairs::Repairs;
 

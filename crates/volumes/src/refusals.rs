@@ -2,10 +2,11 @@
 
 use allotment_fields::Fields as _;
 use allotment_machinery::json::Value;
+use allotment_machinery::printable::format_bytes;
 use allotment_machinery::quantity::Quantity;
 
 use crate::failure::Failure;
-use crate::transfer::{Transfer, format_bytes};
+use crate::transfer::Transfer;
 
 /// The facts about the hosts of a transfer.
 #[derive(Clone, Copy, Debug)]

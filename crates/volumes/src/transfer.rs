@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use allotment_machinery::json::Value;
+use allotment_machinery::printable::format_bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::failure::Failure;
@@ -74,18 +75,5 @@ impl Transfer {
 impl fmt::Display for Progress {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{} of {}", format_bytes(self.done), format_bytes(self.total))
-    }
-}
-
-/// Formats a size, such as `120 MiB` or `1.5 GiB`.
-pub(crate) fn format_bytes(bytes: u64) -> String {
-    const KIB: u64 = 1 << 10;
-    const MIB: u64 = 1 << 20;
-    const GIB: u64 = 1 << 30;
-    match bytes {
-        0..KIB => format!("{bytes} B"),
-        KIB..MIB => format!("{} KiB", bytes / KIB),
-        MIB..GIB => format!("{} MiB", bytes / MIB),
-        _ => format!("{:.1} GiB", bytes as f64 / GIB as f64),
     }
 }

@@ -10,6 +10,7 @@ use allotment_client::connection::{self, PlatformClient, Target};
 use allotment_core::loaded_images::{ImageName, LOADED_IMAGES, hash_of};
 use allotment_core::nodes::image_catalog::{Entry, ImageCatalog};
 use allotment_core::nodes::image_users::{ImageUser, find_users};
+use allotment_machinery::printable::format_bytes;
 use allotment_processes::nodes::{ExclusiveImageStore, ImageStore};
 use allotment_system::exit::Outcome;
 use allotment_views::format;
@@ -79,7 +80,7 @@ pub(super) async fn get(target: &Target, arguments: GetImages) -> Outcome {
             let cells: Vec<_> = rows.iter().map(|row| row.cells(is_wide)).collect();
             output::data(&output::table(&["NAME", "DIGEST", "SIZE", "AGE", "USED BY"], &cells))?;
             if !unused(&users).is_empty() {
-                let size = describe_size(unused_size(&catalog, &users));
+                let size = format_bytes(unused_size(&catalog, &users));
                 note(&format!("Unused images take {size}. To delete them, run {DELETE_UNUSED}."));
             }
             Ok(())
@@ -150,7 +151,7 @@ async fn delete_images(target: &Target, arguments: DeleteImages) -> Result<()> {
         note(&format!("Deleted {} ({}).", entry.image.name, short_digest(&entry.image.digest)));
     }
     if !deleted.is_empty() {
-        note(&format!("Freed {}, and the nodes' copies.", describe_size(freed)));
+        note(&format!("Freed {}, and the nodes' copies.", format_bytes(freed)));
     }
     if arguments.unused {
         report_remaining(&users, deleted.len());
@@ -227,7 +228,7 @@ pub(super) async fn warn_of_unused(platform: &PlatformClient, nodes: &Nodes) {
     if size >= UNUSED_WARNING_BYTES {
         note(&format!(
             "warning: images that no cluster has loaded or runs take {}; run {DELETE_UNUSED}",
-            describe_size(size)
+            format_bytes(size)
         ));
     }
 }
@@ -258,11 +259,6 @@ fn unused_size(catalog: &ImageCatalog, users: &Users) -> u64 {
     let mut remaining = catalog.clone();
     remaining.remove(&unused(users));
     catalog.size() - remaining.size()
-}
-
-/// Adds the unit that a number of bytes lacks in a table.
-fn describe_size(bytes: u64) -> String {
-    format!("{}B", format::size(bytes))
 }
 
 fn short_digest(digest: &str) -> String {
