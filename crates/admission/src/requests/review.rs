@@ -1,8 +1,11 @@
 //! Entry points for mutating and validating the kinds of the requests area.
 
 use allotment_api::names;
+use allotment_api::requests::AccessRequest;
+use allotment_core::access::people::is_named_as_share;
 use allotment_core::requests::RequestIndex;
 use allotment_fields::Fields as _;
+use serde::Deserialize as _;
 use serde_json::Value;
 
 use super::report::Report;
@@ -81,7 +84,21 @@ pub fn mutate(config: &Config, request: &Request<'_>) -> Result<Option<Value>, D
     }
     let mut object = request.object.clone();
     super::requested_by::requested_by(request, platform, &mut object)?;
+    if request.operation == Operation::Create {
+        default_shared_file(&mut object);
+    }
     Ok((object != *request.object).then_some(object))
+}
+
+/// Marks an AccessRequest that is named like a shared file, unless its author has decided. Without the mark, another
+/// person would get the freedoms of an owner's host.
+fn default_shared_file(object: &mut Value) {
+    let is_decided = object.entry("metadata.annotations", names::SHARED_FILE).is_some();
+    let is_named_so = AccessRequest::deserialize(&*object).is_ok_and(|access| is_named_as_share(&access));
+
+    if is_named_so && !is_decided {
+        object["metadata"]["annotations"][names::SHARED_FILE] = Value::from("true");
+    }
 }
 
 /// Runs [`mutate`] and validates the result. Call it after schema validation, which reports type errors by field.

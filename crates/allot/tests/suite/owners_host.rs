@@ -175,6 +175,20 @@ async fn owner_works_as_in_kind_until_a_colleague_gets_access() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn access_named_after_a_person_opens_the_host_without_the_annotation() {
+    let laptop = Laptop::new().await;
+    laptop.create_cluster("dev").await;
+    let rules = json!([{"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}]);
+    let spec = json!({"requestRef": {"name": "dev"}, "permissions": [{"rules": rules}]});
+    let access = Api::<allotment_api::requests::AccessRequest>::default_namespaced(laptop.admin.clone());
+
+    create(&access, json!({"metadata": {"name": "dev.bob"}, "spec": spec})).await;
+
+    laptop.wait_for_freedoms("ServesTenants").await;
+    wait_for_event(&laptop.admin, "because AccessRequest default/dev.bob gives another person access").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn manifests_open_the_host_and_only_the_owner_widens_it() {
     let laptop = Laptop::new().await;
     let policies = Api::<AccessPolicy>::default_namespaced(laptop.admin.clone());

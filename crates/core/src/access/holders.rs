@@ -40,7 +40,7 @@ pub fn holder_of(request: &AccessRequest) -> Option<AccessSubject> {
 }
 
 /// Returns whether the name ends with `.xDIGEST-token`. Only the name marks the tokens that version 0.4 has stored.
-pub fn is_own_token(request: &AccessRequest) -> bool {
+pub(super) fn is_own_token(request: &AccessRequest) -> bool {
     let name = request.metadata.name.as_deref().unwrap_or_default();
     let Some((_, digest)) = name.strip_suffix(OWN_TOKEN_SUFFIX).and_then(|rest| rest.rsplit_once(".x")) else {
         return false;

@@ -33,6 +33,7 @@ pub mod reserved_rules;
 mod revocation;
 mod role_refs;
 mod secret_reader;
+mod shared_files;
 mod sign_ins;
 pub mod standby;
 mod status;
@@ -61,8 +62,9 @@ pub use renewal::OPENMCP_USER;
 /// The rules for the access of people.
 pub mod people {
     pub use super::blocks::describe_block;
-    pub use super::holders::{OWN_TOKEN_SUFFIX, holder_of, is_own_token, namespaces_of};
+    pub use super::holders::{OWN_TOKEN_SUFFIX, holder_of, namespaces_of};
     pub use super::other_people::OtherAccess;
     pub use super::secret_reader::secret_reader_rbac;
+    pub use super::shared_files::is_named_as_share;
     pub use super::sign_ins::{Visitor, account_users, decide_sign_in, has_signed_in, known_groups};
 }

@@ -12,6 +12,7 @@ use allotment_api::requests::{AccessRequest, ObjectRef};
 
 use super::authorize::{Refused, annotation, bound_cluster};
 use super::holders::is_own;
+use super::shared_files::is_shared_file;
 use crate::metadata;
 use crate::requests::{RequestIndex, may_use_local_nodes};
 use crate::write::ObjectKey;
@@ -131,10 +132,6 @@ fn is_from_owner(access: &AccessRequest) -> bool {
     // The AccessRequests of releases without local nodes have no mark.
     let mut groups = access.spec.requested_by.iter().flat_map(|author| &author.groups);
     may_use_local_nodes(&access.metadata) || groups.any(|group| group == ADMINISTRATORS)
-}
-
-fn is_shared_file(access: &AccessRequest) -> bool {
-    annotation(access, names::SHARED_FILE).is_some()
 }
 
 /// Returns whether the access does not work, and will not until its inputs change.

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use allotment_admission::{Denial, Request, RequiredStages, is_provider_restricted, mutate, required_stages, review};
+use allotment_api::names::SHARED_FILE;
 use allotment_api::names::{GROUP, is_platform_group, provider_of_user};
 use allotment_api::requests::{AccessRequest, Purpose};
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
@@ -138,7 +139,7 @@ impl InProcessAdmission for RequestsAdmission {
         }
         let mutated = self.run(request, |request| mutate(&self.context.config, request))?;
         if let Some(mutated) = mutated.flatten() {
-            copy_requested_by(request.object, &mutated)?;
+            copy_mutations(request.object, &mutated)?;
         }
         Ok(Vec::new())
     }
@@ -272,8 +273,12 @@ fn convert(value: &json::Value, max_depth: usize) -> Option<serde_json::Value> {
     })
 }
 
-/// Copies only `spec.requestedBy` back, so that numbers elsewhere keep their original text.
-fn copy_requested_by(object: &mut json::Value, mutated: &serde_json::Value) -> Result<(), ApiError> {
+/// Copies back only the fields that admission sets, so that numbers elsewhere keep their original text.
+fn copy_mutations(object: &mut json::Value, mutated: &serde_json::Value) -> Result<(), ApiError> {
+    if let Some(mark) = mutated.entry("metadata.annotations", SHARED_FILE) {
+        object.set_entry("metadata.annotations", SHARED_FILE, mark);
+    }
+
     let Some(spec) = object.get_mut("spec").and_then(json::Value::as_object_mut) else { return Ok(()) };
     spec.insert(REQUESTED_BY, to_json(mutated.field("spec").field(REQUESTED_BY))?);
     Ok(())

@@ -334,6 +334,22 @@ fn requested_by_is_set_on_create_and_immutable() {
 }
 
 #[test]
+fn access_named_after_a_person_is_marked_as_shared_unless_its_author_decides() {
+    let mark = "allotment.dev/shared-file";
+    for (name, sent, expected) in
+        [("dev.bob", None, Some("true")), ("dev.ci", Some("false"), Some("false")), ("dev-ci", None, None)]
+    {
+        let mut write = Write::create("AccessRequest", json!({"requestRef": {"name": "dev"}}));
+        write.new["metadata"]["name"] = json!(name);
+        if let Some(value) = sent {
+            write.new["metadata"]["annotations"][mark] = json!(value);
+        }
+        let stored = write.review(None).unwrap().object.unwrap();
+        assert_eq!(stored["metadata"]["annotations"][mark].as_str(), expected, "{name}");
+    }
+}
+
+#[test]
 fn warns_about_likely_mistakes() {
     let snapshot = snapshot();
     let warnings = |write: Write<'_>| write.review(Some(&snapshot)).expect("admitted").warnings;
