@@ -197,7 +197,7 @@ spec:
                     x-kubernetes-int-or-string: true
                 type: object
               signInTimeout:
-                description: Time after a person's last sign-in at which their tokens in the team's clusters are suspended, as a Go duration. With strict defaults, it defaults to `24h`. It does not apply to invited users.
+                description: Time after a person's last sign-in at which their tokens in the team's clusters are suspended, as a Go duration. It defaults to `24h`. It does not apply to invited users.
                 maxLength: 64
                 nullable: true
                 type: string
