@@ -46,7 +46,8 @@ impl Hosts {
 
     /// Makes each transfer wait in the middle of its file, until the result is dropped.
     pub(super) fn stall(&self) -> [Stall; 2] {
-        [&self.old, &self.new].map(|host| host.node.storage().stall_after(ROWS_BYTES / 2))
+        // The new host gets only what the old one has sent before it stalls.
+        [self.old.node.storage().stall_after(ROWS_BYTES / 2), self.new.node.storage().stall_after(ROWS_BYTES / 4)]
     }
 
     /// Waits until the claim of a cluster's database is bound, and returns its volume.
