@@ -30,6 +30,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const LIFETIME: i64 = 7 * 24 * 60 * 60;
 /// Issuer of service account tokens.
 const ISSUER: &str = "https://kubernetes.default.svc";
+/// It exists once the controllers run.
+const DEFAULT_ACCOUNT: &str = "/api/v1/namespaces/default/serviceaccounts/default";
 /// The controllers that are useful without nodes.
 const CONTROLLERS: &str = "namespace-controller,garbage-collector-controller,serviceaccount-controller,\
                            serviceaccount-token-controller,root-ca-certificate-publisher-controller,\
@@ -77,6 +79,33 @@ impl Kubernetes {
     /// # Errors
     /// Fails if a program is missing, exits or is not ready in time. The error includes the end of the log.
     pub async fn start(options: &Options) -> Result<Kubernetes> {
+        let mut kubernetes = Kubernetes::start_server(options, options.programs.join("kube-apiserver"), &[]).await?;
+        if options.controllers {
+            let additional: &[&str] = if options.quotas { &["resourcequota-controller"] } else { &[] };
+            kubernetes.start_controllers(&options.programs, additional).await?;
+        }
+        Ok(kubernetes)
+    }
+
+    /// Works like [`Self::start`], with `allot apiserver` and `allot controller-manager`, which start in milliseconds.
+    pub async fn start_substitutes(options: &Options, allot: &Path) -> Result<Kubernetes> {
+        let server = ["apiserver", "--built-in-controllers", "--root-ca-file=ca.crt"];
+        let mut kubernetes = Kubernetes::start_server(options, allot.to_owned(), &server).await?;
+
+        // Each process logs to a file with its program's name.
+        let controller_manager = options.dir.join("controller-manager");
+        std::os::unix::fs::symlink(allot, &controller_manager)?;
+        let [port] = ports::unused()?;
+        let flags = ["controller-manager", "--kubeconfig=controllers.kubeconfig", &format!("--secure-port={port}")];
+        let process = Process::start(&controller_manager, &flags.map(str::to_owned), &[], &options.dir)?;
+        kubernetes.controller_manager = Some(process);
+
+        kubernetes.wait_for_status(DEFAULT_ACCOUNT, 200).await?;
+        Ok(kubernetes)
+    }
+
+    /// Starts etcd, and then `program` with the `leading` arguments and kube-apiserver's flags.
+    async fn start_server(options: &Options, program: PathBuf, leading: &[&str]) -> Result<Kubernetes> {
         let dir = &options.dir;
         let _ = std::fs::remove_dir_all(dir);
         std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
@@ -88,9 +117,9 @@ impl Kubernetes {
         starting.wait_for_port(etcd_port).await?;
 
         let files = Files::write(dir, port)?;
-        let mut flags = apiserver_flags(dir, etcd_port, port);
+        let mut flags: Vec<String> = leading.iter().copied().map(str::to_owned).collect();
+        flags.extend(apiserver_flags(dir, etcd_port, port));
         flags.extend_from_slice(&options.flags);
-        let program = options.programs.join("kube-apiserver");
         let apiserver = Some(Process::start(&program, &flags, variables, dir)?);
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         let target = Target { name: "kube-apiserver", address, tls: Some(files.tls), token: files.token };
@@ -107,10 +136,6 @@ impl Kubernetes {
             dir: dir.clone(),
         };
         kubernetes.wait_for_status("/readyz", 200).await?;
-        if options.controllers {
-            let additional: &[&str] = if options.quotas { &["resourcequota-controller"] } else { &[] };
-            kubernetes.start_controllers(&options.programs, additional).await?;
-        }
         Ok(kubernetes)
     }
 
@@ -130,7 +155,7 @@ impl Kubernetes {
         let mut flags = controller_flags(additional);
         flags.extend(more.iter().map(|flag| (*flag).to_owned()));
         self.controller_manager = Some(Process::start(&program, &flags, self.variables, &self.dir)?);
-        self.wait_for_status("/api/v1/namespaces/default/serviceaccounts/default", 200).await
+        self.wait_for_status(DEFAULT_ACCOUNT, 200).await
     }
 
     /// Returns the address and admin credentials.

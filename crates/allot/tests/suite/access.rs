@@ -11,8 +11,8 @@ use kube::config::Kubeconfig;
 use serde_json::json;
 
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, external_in_soak, is_external, run,
-    wait_for, wait_for_deletion,
+    Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, is_external, kube_apiserver_in_soak,
+    run, wait_for, wait_for_deletion,
 };
 use crate::requests::is_ready;
 
@@ -83,7 +83,7 @@ async fn kubeconfig_has_only_requested_permissions_until_revoked() {
 
 #[tokio::test]
 async fn token_is_valid_only_in_its_own_cluster() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -117,7 +117,7 @@ async fn token_is_valid_only_in_its_own_cluster() {
 
 #[tokio::test]
 async fn removed_permissions_are_revoked() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -135,7 +135,7 @@ async fn removed_permissions_are_revoked() {
 
 #[tokio::test]
 async fn tokens_are_renewed_before_expiry() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start_with(&env, &["--access-token-lifetime", "5s"]).await;
     let admin = client(&env.kubeconfig()).await;
@@ -158,7 +158,7 @@ async fn tokens_are_renewed_before_expiry() {
 
 #[tokio::test]
 async fn exec_plugin_fetches_current_token() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -176,7 +176,7 @@ async fn exec_plugin_fetches_current_token() {
 
 #[tokio::test]
 async fn access_wait_reports_progress_and_times_out() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let output = run(&env, &["access", "missing", "-n", "default", "--wait", "--timeout", "2s"]);
@@ -217,7 +217,7 @@ fn unreachable_server_gives_one_line_error() {
 
 #[tokio::test]
 async fn deleted_service_account_is_recreated_with_new_token() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -254,7 +254,7 @@ async fn deleted_service_account_is_recreated_with_new_token() {
 
 #[tokio::test]
 async fn unrelated_secret_with_same_name_is_preserved() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

@@ -6,7 +6,7 @@ use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Api, Client};
 use serde_json::{Value, json};
 
-use crate::harness::{Server, TestEnv, client, create, create_namespace, external_in_soak, wait_for};
+use crate::harness::{Server, TestEnv, client, create, create_namespace, kube_apiserver_in_soak, wait_for};
 use crate::requests::is_ready;
 
 const BASE: &str = "/apis/cluster.openmcp.cloud/v1alpha1";
@@ -188,7 +188,7 @@ async fn rejects_invalid_and_platform_only_writes() {
 
 #[tokio::test]
 async fn warnings_report_dry_run_decisions_and_unknown_traits() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -210,7 +210,7 @@ async fn warnings_report_dry_run_decisions_and_unknown_traits() {
 
 #[tokio::test]
 async fn requested_by_is_set_by_admission_and_immutable() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

@@ -13,7 +13,8 @@ use crate::existing::{SHARED, apply_example, grant_access, kubernetes};
 use crate::garden::Verb::{Create, Delete, Get, List, Merge};
 use crate::garden::{User, manifest};
 use crate::harness::{
-    Server, TestEnv, client, client_from, create_namespace, embedded_only, eventually, external_in_soak, impersonate,
+    Server, TestEnv, client, client_from, create_namespace, embedded_only, eventually, impersonate,
+    kube_apiserver_in_soak,
 };
 
 const GROUP: &str = "own.example.com";
@@ -160,7 +161,7 @@ impl Fixture {
 
 #[tokio::test]
 async fn logical_cluster_confines_the_owner_of_a_group_and_its_neighbors() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let fixture = Fixture::new(&env, "onboarding").await;
@@ -211,7 +212,7 @@ fn is_blocked(crd: &Value) -> bool {
 
 #[tokio::test]
 async fn group_of_a_deleted_owner_keeps_its_data_until_an_operator_hands_it_over() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let fixture = Fixture::new(&env, "onboarding").await;

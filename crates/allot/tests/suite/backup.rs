@@ -23,7 +23,7 @@ use crate::data_dir::content;
 use crate::etcd::EtcdCluster;
 use crate::harness::{
     Server, TestEnv, allot, client, client_from, client_with_token, code, create, embedded_only, eventually,
-    external_in_soak, impersonate, retry_forbidden, wait_for,
+    impersonate, kube_apiserver_in_soak, retry_forbidden, wait_for,
 };
 
 const PASSWORD: &str = "correct horse battery staple";
@@ -224,7 +224,7 @@ async fn backup_is_not_held_in_memory() {
 
 #[tokio::test]
 async fn cluster_that_the_store_lacks_is_not_ready_and_can_be_deleted() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let server = Server::start(&env).await;
     Workload::create(&env).await;

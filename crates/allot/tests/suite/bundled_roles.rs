@@ -5,11 +5,11 @@ use kube::Api;
 use kube::api::{Patch, PatchParams};
 use serde_json::json;
 
-use crate::harness::{Server, TestEnv, client, create, external_in_soak};
+use crate::harness::{Server, TestEnv, client, create, kube_apiserver_in_soak};
 
 #[tokio::test]
 async fn replacing_the_rules_is_rejected_with_the_correct_ones() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let (roles, params) = (Api::<ClusterRole>::all(client(&env.kubeconfig()).await), PatchParams::default());

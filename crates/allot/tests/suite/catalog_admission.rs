@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 use crate::admission::send;
 use crate::harness::{
-    LEADER_MESSAGE, Server, TIMEOUT, TestEnv, allot, client, create, create_namespace, external_in_soak, external_only,
-    impersonate, wait_for, wait_for_deletion,
+    LEADER_MESSAGE, Server, TIMEOUT, TestEnv, allot, client, create, create_namespace, external_only, impersonate,
+    kube_apiserver_in_soak, wait_for, wait_for_deletion,
 };
 
 const PROFILES: &str = "/apis/core.gardener.cloud/v1beta1/cloudprofiles";
@@ -195,7 +195,7 @@ async fn enforces_permissions_validation_and_deletion_protection() {
 
 #[tokio::test]
 async fn shoot_accepts_both_profile_reference_fields() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -217,7 +217,7 @@ async fn shoot_accepts_both_profile_reference_fields() {
 
 #[tokio::test]
 async fn managers_of_the_two_profile_reference_fields_conflict() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

@@ -11,7 +11,7 @@ use kube::{Api, Client};
 use serde_json::{Value, json};
 
 use crate::admission::send;
-use crate::harness::{Server, TestEnv, client, create, create_namespace, external_in_soak, wait_for};
+use crate::harness::{Server, TestEnv, client, create, create_namespace, kube_apiserver_in_soak, wait_for};
 
 /// Returns the date `seconds` from now.
 fn from_now(seconds: u64) -> String {
@@ -75,7 +75,7 @@ fn removed(profile: &PrivateCloudProfile) -> usize {
 
 #[tokio::test]
 async fn reapplies_private_profile_after_some_versions_expire() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let (admin, private, _server, _env) = setup().await;
     // The parent's dates pass first, so the private profile's later dates take effect.
     let soon = from_now(5);
@@ -109,7 +109,7 @@ async fn reapplies_private_profile_after_some_versions_expire() {
 
 #[tokio::test]
 async fn removed_versions_have_no_field_manager() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let (admin, private, _server, _env) = setup().await;
     let soon = from_now(5);
     create(&Api::<CloudProfile>::all(admin), central(&from_now(2))).await;
@@ -154,7 +154,7 @@ async fn removed_versions_have_no_field_manager() {
 
 #[tokio::test]
 async fn reapplies_private_profile_after_all_versions_expire() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let (admin, private, _server, _env) = setup().await;
     let soon = from_now(5);
     create(&Api::<CloudProfile>::all(admin), central(&from_now(2))).await;
@@ -197,7 +197,7 @@ async fn assert_reapplies(admin: &Client, name: &str, spec: Value, remaining: &[
 
 #[tokio::test]
 async fn reapplies_cloud_profile_after_versions_expire() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let (admin, _, _server, _env) = setup().await;
     let dated = |version: &str| {
         let mut version = image(version);
@@ -218,7 +218,7 @@ async fn reapplies_cloud_profile_after_versions_expire() {
 
 #[tokio::test]
 async fn rejects_duplicate_and_missing_list_keys() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let (admin, _, _server, _env) = setup().await;
     create(&Api::<CloudProfile>::all(admin.clone()), central("2098-01-01T00:00:00Z")).await;
     let path = "/apis/core.gardener.cloud/v1beta1/namespaces/team/privatecloudprofiles";
@@ -252,7 +252,7 @@ async fn rejects_duplicate_and_missing_list_keys() {
 
 #[tokio::test]
 async fn enforces_schema_size_limits() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let (admin, _, _server, _env) = setup().await;
     let path = "/apis/core.gardener.cloud/v1beta1/cloudprofiles";
     let assert_rejected = |field: &'static str, value: Value, expect: &'static str| {

@@ -10,7 +10,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use crate::create_cluster::check_command;
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, allot, client, client_from, create, embedded_only, eventually, external_in_soak,
+    Server, TIMEOUT, TestEnv, allot, client, client_from, create, embedded_only, eventually, kube_apiserver_in_soak,
 };
 
 /// Loads the script, and completes the line in `$1` as Bash does for the Tab key.
@@ -26,7 +26,7 @@ fn complete(mut allot: Command, line: &str) -> String {
 
 #[tokio::test]
 async fn commands_follow_a_cluster_through_its_life() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let with_kubeconfig = |path: std::path::PathBuf| {

@@ -5,12 +5,12 @@ use kube::Api;
 use kube::api::{ListParams, PostParams};
 use serde_json::Value;
 
-use crate::harness::{allot, client_from, code, external_in_soak};
+use crate::harness::{allot, client_from, code, kube_apiserver_in_soak};
 use crate::teams::Fixture;
 
 #[tokio::test]
 async fn teammate_connects_without_creating_a_cluster() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let jane = fixture.member("jane", "--team shop");
     let omar = fixture.member("omar", "--team shop");
@@ -38,7 +38,7 @@ async fn teammate_connects_without_creating_a_cluster() {
 
 #[tokio::test]
 async fn replacing_the_kubeconfig_of_another_cluster_warns() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let write = |line: &str| {
         let mut command = allot(&fixture.env);

@@ -19,8 +19,8 @@ use crate::access::is_granted;
 use crate::existing;
 use crate::external_providers::ExampleProvider;
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, client, client_from, client_with_token, code, create, create_namespace, external_in_soak,
-    retry_forbidden, wait_for, wait_for_deletion,
+    Server, TIMEOUT, TestEnv, client, client_from, client_with_token, code, create, create_namespace,
+    kube_apiserver_in_soak, retry_forbidden, wait_for, wait_for_deletion,
 };
 use crate::requests::is_ready;
 
@@ -47,7 +47,7 @@ enum SecondCluster {
 
 #[tokio::test]
 async fn local_provider_conforms() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -61,7 +61,7 @@ async fn local_provider_conforms() {
 #[tokio::test]
 #[ignore = "needs python3"]
 async fn example_external_provider_conforms() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let example = ExampleProvider::start(&env).await;
     let capabilities = Capabilities {
@@ -75,7 +75,7 @@ async fn example_external_provider_conforms() {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn existing_provider_conforms() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let (_server, kubernetes) = tokio::join!(Server::start(&env), existing::kubernetes(&env));
     let admin = client(&env.kubeconfig()).await;
@@ -101,7 +101,7 @@ async fn existing_provider_conforms() {
 #[tokio::test]
 #[ignore = "needs kube-apiserver and python3"]
 async fn kind_provider_conforms() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let kind = FakeKind::install(&env);
     let _server = Server::start(&env).await;

@@ -18,7 +18,7 @@ use serde_json::json;
 use crate::existing::EXAMPLE;
 use crate::harness::{
     Server, TIMEOUT, TestEnv, allot, client, client_from, client_with_token, code, create, create_namespace,
-    embedded_only, external_in_soak, retry_forbidden, wait_for,
+    embedded_only, kube_apiserver_in_soak, retry_forbidden, wait_for,
 };
 
 /// Runs a command line, checks its exit code and that it prints `expect`, and returns its stdout.
@@ -48,7 +48,7 @@ async fn can_list(client: &Client) -> [u16; 3] {
 
 #[tokio::test]
 async fn administrator_creates_changes_and_deletes_clusters() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -217,7 +217,7 @@ async fn rejected_ttl_keeps_the_access() {
 
 #[tokio::test]
 async fn changing_the_ttl_keeps_issued_tokens() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

@@ -6,7 +6,7 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::Value;
 
 use crate::access::setup_access;
-use crate::harness::{Server, TestEnv, client, external_in_soak, is_external};
+use crate::harness::{Server, TestEnv, client, is_external, kube_apiserver_in_soak};
 
 /// "PRIVATE KEY" as plain text, and in base64 at each of its three alignments.
 const KEYS: [&str; 4] = ["PRIVATE KEY", "UFJJVkFURSBLRV", "BSSVZBVEUgS0VZ", "QUklWQVRFIEtFW"];
@@ -37,7 +37,7 @@ async fn all_objects(admin: &Client) -> Vec<(String, String, String, String)> {
 
 #[tokio::test]
 async fn admin_credentials_stay_in_one_namespace() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let server = Server::start_with(&env, &["--access-token-lifetime", "10m"]).await;
     let admin = client(&env.kubeconfig()).await;

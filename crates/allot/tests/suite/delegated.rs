@@ -18,8 +18,8 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, external_in_soak, is_external, run,
-    wait_for, wait_for_deletion,
+    Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, is_external, kube_apiserver_in_soak,
+    run, wait_for, wait_for_deletion,
 };
 
 const FINALIZER: &str = "access.cluster.openmcp.cloud/far";
@@ -257,7 +257,7 @@ fn is_granted(request: &AccessRequest) -> bool {
 
 #[tokio::test]
 async fn provider_issues_approved_access_with_minimal_permissions() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let (_server, provider) = FakeProvider::start(&env).await;
     provider.request_access("a", "Token").await;
@@ -337,7 +337,7 @@ async fn provider_issues_approved_access_with_minimal_permissions() {
 
 #[tokio::test]
 async fn provided_access_must_match_the_requested_type() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let (_server, provider) = FakeProvider::start(&env).await;
     provider.request_access("b", "OIDC").await;
@@ -358,7 +358,7 @@ async fn provided_access_must_match_the_requested_type() {
 
 #[tokio::test]
 async fn dead_provider_does_not_block_deletion() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let (_server, provider) = FakeProvider::start(&env).await;
     provider.request_access("a", "Token").await;

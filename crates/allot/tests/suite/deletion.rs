@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::access::setup_access;
 use crate::harness::{
-    Server, TestEnv, client, client_from, code, create, external_in_soak, wait_for, wait_for_deletion,
+    Server, TestEnv, client, client_from, code, create, kube_apiserver_in_soak, wait_for, wait_for_deletion,
 };
 
 /// Returns the API and name of the Cluster assigned to a request.
@@ -27,7 +27,7 @@ fn is_blocked(cluster: &Cluster) -> bool {
 
 #[tokio::test]
 async fn terminating_cluster_serves_tenants_across_restart() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -54,7 +54,7 @@ async fn terminating_cluster_serves_tenants_across_restart() {
 
 #[tokio::test]
 async fn restart_removes_a_record_without_cluster_or_data() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -107,7 +107,7 @@ fn force() -> Patch<serde_json::Value> {
 
 #[tokio::test]
 async fn force_delete_is_immediate_and_emits_events() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

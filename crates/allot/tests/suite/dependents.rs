@@ -17,7 +17,8 @@ use crate::create_cluster::check_command;
 use crate::garden::Verb::{Create, Delete, Get, List, Merge};
 use crate::garden::{User, manifest};
 use crate::harness::{
-    Server, TestEnv, allot, client, client_from, code, create_namespace, eventually, external_in_soak, external_only,
+    Server, TestEnv, allot, client, client_from, code, create_namespace, eventually, external_only,
+    kube_apiserver_in_soak,
 };
 use crate::permissions::restricted_kubeconfig;
 use crate::webhook_callers::{delete_webhooks, wait_for_signed_objects};
@@ -95,7 +96,7 @@ impl Fixture {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn only_an_administrator_can_force_a_deletion_beneath_a_host() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let Fixture { admin, cluster, backing, _node } = Fixture::on_shoot(&env).await;
@@ -152,7 +153,7 @@ async fn only_an_administrator_can_force_a_deletion_beneath_a_host() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn project_cannot_destroy_the_clusters_of_other_teams() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     Garden::create(&env).await.add_provider().await;
@@ -194,7 +195,7 @@ async fn project_cannot_destroy_the_clusters_of_other_teams() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn control_plane_of_a_host_outlasts_its_lifetime() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let Fixture { admin, cluster, backing, _node } = Fixture::on_control_plane(&env).await;
@@ -218,7 +219,7 @@ async fn control_plane_of_a_host_outlasts_its_lifetime() {
 #[ignore = "needs kube-apiserver"]
 async fn finalizers_hold_the_deletions_that_bypassed_admission() {
     external_only!("embedded mode has no webhooks");
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     for is_shoot in [true, false] {
         let env = TestEnv::new();
         let server = Server::start(&env).await;

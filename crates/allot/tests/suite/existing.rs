@@ -17,8 +17,8 @@ use serde_json::{Value, json};
 
 use crate::access::is_granted;
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, external_in_soak, retry_forbidden,
-    wait_for, wait_for_deletion,
+    Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, kube_apiserver_in_soak,
+    retry_forbidden, wait_for, wait_for_deletion,
 };
 use crate::requests::is_ready;
 
@@ -172,7 +172,7 @@ async fn assert_prefix_enforced(target: &Client, kubeconfig: &str, prefix: &str)
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn imported_cluster_lifecycle() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let (server, mut kubernetes) = tokio::join!(Server::start(&env), kubernetes(&env));
     let admin = client(&env.kubeconfig()).await;

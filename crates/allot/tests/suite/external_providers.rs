@@ -24,8 +24,8 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, allot, client, create, create_namespace, embedded_only, eventually, external_in_soak,
-    external_only, is_external, running_pid, signal, try_signal, wait_for, wait_for_deletion,
+    Server, TIMEOUT, TestEnv, allot, client, create, create_namespace, embedded_only, eventually, external_only,
+    is_external, kube_apiserver_in_soak, running_pid, signal, try_signal, wait_for, wait_for_deletion,
 };
 use crate::requests::is_ready;
 
@@ -180,7 +180,7 @@ async fn run_like_deployment(env: &TestEnv, admin: &Client) -> Child {
 
 #[tokio::test]
 async fn rejects_disallowed_packages_with_a_hint() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -351,7 +351,7 @@ async fn provider_stops_with_the_server_and_recovers() {
 #[tokio::test]
 #[ignore = "needs python3"]
 async fn provider_is_not_ready_without_heartbeat() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let example = ExampleProvider::start(&env).await;
     let leases = Api::<Lease>::namespaced(example.admin.clone(), "allot-system");

@@ -21,7 +21,7 @@ use serde_json::json;
 use crate::access::setup_access;
 use crate::harness::{
     LEADER_MESSAGE, SHORT_LEASE, STANDBY_MESSAGE, Server, TIMEOUT, TestEnv, allot, client, client_from, code, create,
-    external_in_soak, external_only, signal, until, until_within, wait_for,
+    external_only, kube_apiserver_in_soak, signal, until, until_within, wait_for,
 };
 use crate::requests::is_ready;
 
@@ -86,7 +86,7 @@ async fn reverts_webhook_changes_and_emits_event() {
 #[ignore = "needs kube-apiserver"]
 async fn recreates_deleted_webhooks_and_emits_event() {
     external_only!("tests `allot controllers`");
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let server = Server::replica(&env, "first", &[]).await;
     server.wait_for_log(LEADER_MESSAGE).await;
@@ -189,7 +189,7 @@ async fn run_to_exit(command: std::process::Command) -> (Option<i32>, String) {
 #[ignore = "needs kube-apiserver"]
 async fn foreign_replacement_crd_is_reported_and_preserved() {
     external_only!("tests `allot controllers`");
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     // Use a long Lease, so that the replica stays leader while it is paused.
     let server = Server::replica(&env, "first", &["--lease-duration", "2m"]).await;
@@ -287,7 +287,7 @@ async fn serves_clusters_during_api_server_outage() {
 #[ignore = "needs kube-apiserver"]
 async fn lock_error_identifies_hung_replica() {
     external_only!("tests `allot controllers`");
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let first = Server::replica(&env, "first", &[]).await;
     first.wait_for_log(LEADER_MESSAGE).await;
@@ -310,7 +310,7 @@ async fn lock_error_identifies_hung_replica() {
 #[ignore = "needs kube-apiserver"]
 async fn replica_with_wrong_data_dir_never_takes_the_lease() {
     external_only!("tests `allot controllers`");
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let server = Server::replica(&env, "first", &[]).await;
     server.wait_for_log(LEADER_MESSAGE).await;

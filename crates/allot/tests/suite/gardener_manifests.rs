@@ -8,7 +8,7 @@ use kube::core::ApiResource;
 use kube::{Api, Client, Resource};
 use serde_json::{Value, json};
 
-use crate::harness::{Server, TestEnv, client, create_namespace, external_in_soak};
+use crate::harness::{Server, TestEnv, client, create_namespace, kube_apiserver_in_soak};
 
 /// Applies an object with strict field validation, as kubectl does.
 async fn apply<K: Resource<DynamicType = ()>>(admin: &Client, mut object: Value) -> Result<Value, kube::Error> {
@@ -24,7 +24,7 @@ async fn apply<K: Resource<DynamicType = ()>>(admin: &Client, mut object: Value)
 
 #[tokio::test]
 async fn exported_objects_are_accepted_without_their_status() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

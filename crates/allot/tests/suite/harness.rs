@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use allotment_machinery::yaml;
@@ -60,17 +61,20 @@ macro_rules! external_only {
     };
 }
 
-/// Declares that other tests already cover what this one needs from the platform's API server. `verify` then leaves its
-/// external mode to the soak run, because kube-apiserver costs ten times as much as a typical test.
-macro_rules! external_in_soak {
+/// Whether `allot apiserver` takes the place of kube-apiserver. The runner gives each test its own process.
+pub(crate) static USES_SUBSTITUTE: AtomicBool = AtomicBool::new(false);
+
+/// Declares that other tests already cover what this one needs from kube-apiserver, which costs ten times as much as a
+/// typical test. In external mode, `verify` then runs it on `allot apiserver`, and the soak run on kube-apiserver.
+macro_rules! kube_apiserver_in_soak {
     () => {
         if std::env::var_os("ALLOTMENT_BESIDE").is_some_and(|selection| selection == "short") {
-            return allotment_skip::skip("it belongs to the soak run in external mode: `cargo xtask external`");
+            $crate::harness::USES_SUBSTITUTE.store(true, std::sync::atomic::Ordering::SeqCst);
         }
     };
 }
 
-pub(crate) use {embedded_only, external_in_soak, external_only};
+pub(crate) use {embedded_only, external_only, kube_apiserver_in_soak};
 
 /// The resources of one test, which outlive server restarts.
 pub(crate) struct TestEnv {
@@ -118,7 +122,13 @@ impl TestEnv {
                 durable: false,
                 flags: self.kubernetes_flags.clone(),
             };
-            let kubernetes = Kubernetes::start(&options).await.expect("Kubernetes starts");
+            let started = if USES_SUBSTITUTE.load(Ordering::SeqCst) {
+                Kubernetes::start_substitutes(&options, Path::new(env!("CARGO_BIN_EXE_allot"))).await
+            } else {
+                Kubernetes::start(&options).await
+            };
+            let kubernetes = started.expect("Kubernetes starts");
+
             std::fs::copy(kubernetes.kubeconfig(), self.kubeconfig()).expect("a kubeconfig");
             self.install_rbac().await;
             kubernetes

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use crate::create_cluster::check_command;
 use crate::harness::{
-    Server, TestEnv, allot, client, client_from, code, create, eventually, external_in_soak, wait_for,
+    Server, TestEnv, allot, client, client_from, code, create, eventually, kube_apiserver_in_soak, wait_for,
 };
 
 const TENANT_PODS: &str = "virtual.allotment.dev/namespace=default";
@@ -89,7 +89,7 @@ fn template(restart_policy: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn full_tainted_or_empty_host_keeps_serving_its_clusters() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let mut fixture = Fixture::new().await;
     let nodes = Api::<Node>::all(fixture.host.clone());
     // Admission has tainted the new Node as not ready.
@@ -138,7 +138,7 @@ async fn full_tainted_or_empty_host_keeps_serving_its_clusters() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn probe_fails_only_after_a_second_failed_pull() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     patch(&fixture.hosts, "lab", json!({"spec": {"quota": {"pods": 9}}})).await;
     let waiting = json!({"containerStatuses": [{"name": "main", "image": "busybox", "imageID": "", "ready": false,
@@ -162,7 +162,7 @@ async fn probe_fails_only_after_a_second_failed_pull() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_creates_count_and_counted_pods_of_a_job_make_room() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let jobs = Api::<Job>::default_namespaced(fixture.dev.clone());
     create(&jobs, json!({"metadata": {"name": "work"}, "spec": {"completions": 5, "template": template("Never")}}))
@@ -182,7 +182,7 @@ async fn concurrent_creates_count_and_counted_pods_of_a_job_make_room() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_write_publishes_a_route_without_its_protection() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let annotate = |key: &str| json!({"metadata": {"annotations": {key: "true"}}});
     let services = Api::<Service>::default_namespaced(fixture.dev.clone());
@@ -225,7 +225,7 @@ async fn no_write_publishes_a_route_without_its_protection() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn listener_for_pods_has_the_configured_address_and_a_certificate_for_the_service() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let address = format!("127.0.0.1:{}", allotment_testkit::ports::unused::<1>().expect("a port")[0]);
     assert_eq!(patch(&fixture.hosts, "lab", json!({"spec": {"listenAddress": address}})).await, 200);

@@ -4,7 +4,7 @@ use allotment_testkit::neighbor::{Load, SERVER_LIMITS, Scenario, Size};
 use allotment_testkit::simulated_node::SimulatedNode;
 
 use crate::create_cluster::check_command;
-use crate::harness::{Server, TestEnv, allot, client_from, embedded_only, external_in_soak, is_external};
+use crate::harness::{Server, TestEnv, allot, client_from, embedded_only, is_external, kube_apiserver_in_soak};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn server_serves_everyone_else() {
@@ -22,7 +22,7 @@ async fn server_serves_everyone_else_for_many_seeds() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_copies_stay_within_their_owners_share() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     check_with_host(Load::Copies, Size::Short).await;
 }
 

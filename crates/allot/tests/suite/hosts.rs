@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use crate::create_cluster::check_command;
 use crate::harness::{
-    Server, TestEnv, allot, client, client_from, code, create, create_namespace, external_in_soak, external_only,
+    Server, TestEnv, allot, client, client_from, code, create, create_namespace, external_only, kube_apiserver_in_soak,
     retry_forbidden, wait_for,
 };
 use crate::permissions::restricted_kubeconfig;
@@ -162,7 +162,7 @@ async fn add_stores_only_the_narrow_credential_and_remove_deletes_it() {
 
 #[tokio::test]
 async fn host_with_clusters_can_be_changed_but_not_replaced_or_removed() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     for name in ["one", "two"] {
         fixture.check(&format!("create cluster {name} --write-kubeconfig {name}"), 0, "Created");
@@ -234,7 +234,7 @@ async fn host_with_clusters_can_be_changed_but_not_replaced_or_removed() {
 
 #[tokio::test]
 async fn unisolated_host_denies_tenants_on_every_path() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     create_namespace(&fixture.admin, "team").await;
     let rules = json!([{"apiGroups": ["cluster.openmcp.cloud"], "resources": ["*"], "verbs": ["*"]}]);

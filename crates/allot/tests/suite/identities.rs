@@ -13,7 +13,7 @@ use crate::create_cluster::check_command;
 use crate::existing::apply_example;
 use crate::harness::{
     Server, TestEnv, allot, client, client_from, client_with_token, code, create, embedded_only, eventually,
-    external_in_soak, wait_for, wait_for_deletion,
+    kube_apiserver_in_soak, wait_for, wait_for_deletion,
 };
 
 #[track_caller]
@@ -35,7 +35,7 @@ async fn token(client: &Client, namespace: &str, name: &str) -> kube::Result<Str
 
 #[tokio::test]
 async fn revoked_editor_keeps_no_token() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -58,7 +58,7 @@ async fn revoked_editor_keeps_no_token() {
 
 #[tokio::test]
 async fn lowered_role_ends_the_tokens_of_the_higher_one() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let kubeconfig = check(&env, "create cluster dev --static --write-kubeconfig -", 0, "");

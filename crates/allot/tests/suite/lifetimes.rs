@@ -16,7 +16,7 @@ use crate::create_cluster::check_command;
 use crate::garden::Verb::{Create, Get, Merge};
 use crate::garden::{Garden, builtin};
 use crate::harness::{
-    Server, TestEnv, allot, client, client_from, code, external_in_soak, run, signal, wait_for, wait_for_deletion,
+    Server, TestEnv, allot, client, client_from, code, kube_apiserver_in_soak, run, signal, wait_for, wait_for_deletion,
 };
 
 fn object(kind: &str, name: &str, spec: Value) -> Value {
@@ -52,7 +52,7 @@ async fn list_status(kubeconfig: &str) -> u16 {
 
 #[tokio::test]
 async fn preview_cluster_is_limited_registered_and_deleted_with_its_access() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::new(&env).await;
@@ -156,7 +156,7 @@ fn start_run(env: &TestEnv, lifetime: &str) -> (Child, String, PathBuf) {
 
 #[tokio::test]
 async fn run_returns_the_exit_code_and_leaves_no_cluster() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let requests = Api::<ClusterRequest>::default_namespaced(client(&env.kubeconfig()).await);

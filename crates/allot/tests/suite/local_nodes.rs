@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::garden::Verb::{Create, Get, Merge};
 use crate::garden::{Garden, User, builtin};
-use crate::harness::{Server, TestEnv, eventually, external_in_soak, external_only, run};
+use crate::harness::{Server, TestEnv, eventually, external_only, kube_apiserver_in_soak, run};
 use crate::webhook_callers::{delete_webhooks, wait_for_signed_objects};
 
 const DENIED: &[&str] = &[LOCAL_NODES_VERB];
@@ -57,7 +57,7 @@ async fn wait_for(garden: &Garden, object: &Value, verdict: &str, text: &str) ->
 
 #[tokio::test]
 async fn every_path_to_a_cluster_needs_the_verb() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::new(&env).await;
@@ -106,7 +106,7 @@ async fn every_path_to_a_cluster_needs_the_verb() {
 
 #[tokio::test]
 async fn mounts_need_the_verb_and_a_cluster_that_can_have_them() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::new(&env).await;
@@ -139,7 +139,7 @@ async fn mounts_need_the_verb_and_a_cluster_that_can_have_them() {
 
 #[tokio::test]
 async fn local_pools_need_the_verb_and_are_limited() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::new(&env).await;

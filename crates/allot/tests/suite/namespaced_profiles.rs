@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::admission::send;
 use crate::garden::Verb::{Apply, Create, Delete, Get, List, Merge, MergeStatus};
 use crate::garden::{Garden, builtin, manifest, shoot};
-use crate::harness::{Server, TestEnv, allot, external_in_soak};
+use crate::harness::{Server, TestEnv, allot, kube_apiserver_in_soak};
 
 const KIND: &str = "NamespacedCloudProfile";
 const PAST: &str = "2020-01-01T00:00:00Z";
@@ -35,7 +35,7 @@ fn check(env: &TestEnv, line: &str, expect: &[&str]) {
 
 #[tokio::test]
 async fn project_member_uses_a_profile_next_to_a_private_one_of_the_same_name() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::new(&env).await;
@@ -157,7 +157,7 @@ async fn project_member_uses_a_profile_next_to_a_private_one_of_the_same_name() 
 
 #[tokio::test]
 async fn gardener_example_applies_unchanged() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let Some(directory) = allotment_skip::shared_data::find("gardener") else { return };
     let read = |name: &str| -> Value {
         let text = std::fs::read_to_string(directory.join(name)).expect(name);

@@ -10,7 +10,8 @@ use serde_json::json;
 use crate::create_cluster::check_command;
 use crate::garden::{Garden, Verb};
 use crate::harness::{
-    Server, TestEnv, allot, client, client_from, code, create, eventually, external_in_soak, retry_forbidden, wait_for,
+    Server, TestEnv, allot, client, client_from, code, create, eventually, kube_apiserver_in_soak, retry_forbidden,
+    wait_for,
 };
 
 /// Runs a command as the owner of project `blog`.
@@ -22,7 +23,7 @@ fn check(env: &TestEnv, line: &str, code: i32, expect: &str) -> String {
 
 #[tokio::test]
 async fn project_member_discovers_and_requests_clusters() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::new(&env).await;

@@ -14,8 +14,8 @@ use serde_json::{Value, json};
 use crate::access::is_granted;
 use crate::existing::{apply_example, count_access_objects, kubernetes_with};
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, client, client_from, client_with_token, code, create, create_namespace, external_in_soak,
-    run, wait_for, wait_for_deletion,
+    Server, TIMEOUT, TestEnv, client, client_from, client_with_token, code, create, create_namespace,
+    kube_apiserver_in_soak, run, wait_for, wait_for_deletion,
 };
 use crate::requests::is_ready;
 
@@ -72,7 +72,7 @@ fn access_request(name: &str) -> Value {
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn oidc_user_has_requested_permissions_until_revoked() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let issuer = Issuer::start(CLIENT_ID).await.expect("an issuer");
     let flags = issuer.apiserver_flags(&env.path().join("issuer.crt"), CLUSTER_PREFIX).expect("a CA");

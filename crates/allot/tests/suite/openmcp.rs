@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::create_cluster::check_command;
 use crate::harness::{
     Server, TestEnv, allot, client, client_from, client_with_token, code, create, create_namespace, eventually,
-    external_in_soak, is_external,
+    is_external, kube_apiserver_in_soak,
 };
 
 const GROUP: &str = "clusters.openmcp.cloud";
@@ -145,7 +145,7 @@ async fn native_requests(admin: &Client) -> Vec<DynamicObject> {
 
 #[tokio::test]
 async fn cluster_gets_a_kubeconfig_that_is_renewed_and_revoked() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let server = Server::start_with(&env, &[MAPPINGS[0], "--openmcp-token-lifetime=5s"]).await;
     let admin = install(&env).await;
@@ -203,7 +203,7 @@ async fn wait_for_expiration_after(admin: &Client, time: i64) -> i64 {
 
 #[tokio::test]
 async fn provider_has_the_limits_of_a_tenant() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start_with(&env, &MAPPINGS).await;
     let admin = install(&env).await;
@@ -265,7 +265,7 @@ pub(crate) async fn start_with_issuer(env: &mut TestEnv, issuer: &Issuer, mappin
 
 #[tokio::test(flavor = "multi_thread")]
 async fn oidc_kubeconfig_works_only_for_its_subjects() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let mut env = TestEnv::new();
     let issuer = Issuer::start("allot").await.expect("an issuer");
     let _server = start_with_issuer(&mut env, &issuer, &MAPPINGS).await;

@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
 use serde_json::{Value, json};
 
-use crate::harness::{Server, TestEnv, client, client_from, embedded_only, eventually, external_in_soak};
+use crate::harness::{Server, TestEnv, client, client_from, embedded_only, eventually, kube_apiserver_in_soak};
 use crate::openmcp::{read, wait_for_code};
 
 const PAGE: &str = include_str!("../../../../docs/tasks/provide-clusters-to-openmcp.md");
@@ -91,7 +91,7 @@ fn page_shows_the_tested_settings() {
 
 #[tokio::test]
 async fn teams_get_separate_control_planes_and_delete_them() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let landscape = Landscape::start(&env).await;
     let controller = &landscape.controller;

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::create_cluster::check_command;
 use crate::harness::{
     Server, TestEnv, allot, client, client_from, client_with_token, code, create, create_namespace, eventually,
-    external_in_soak,
+    kube_apiserver_in_soak,
 };
 use crate::openmcp::{self, allow_provider, api, hand_over, start_with_issuer};
 
@@ -136,7 +136,7 @@ async fn wait_for_code(cluster: &Client, namespace: &str, expected: u16) {
 
 #[tokio::test]
 async fn label_of_the_namespace_selects_the_team() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start_with(&env, &MAPPINGS).await;
     let admin = install(&env).await;
@@ -184,7 +184,7 @@ async fn label_of_the_namespace_selects_the_team() {
 
 #[tokio::test]
 async fn token_follows_its_named_roles_until_the_ceiling_is_lowered() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start_with(&env, &MAPPINGS).await;
     let admin = install(&env).await;
@@ -231,7 +231,7 @@ async fn token_follows_its_named_roles_until_the_ceiling_is_lowered() {
 
 #[tokio::test]
 async fn malformed_role_reference_names_the_field() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let requests = api(&client(&env.kubeconfig()).await, NATIVE, "AccessRequest", "default");
@@ -252,7 +252,7 @@ async fn malformed_role_reference_names_the_field() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn person_follows_a_named_role() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let mut env = TestEnv::new();
     let issuer = Issuer::start("allot").await.expect("an issuer");
     let _server = start_with_issuer(&mut env, &issuer, &MAPPINGS).await;

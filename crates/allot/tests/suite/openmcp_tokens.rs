@@ -15,8 +15,8 @@ use crate::access::is_granted;
 use crate::create_cluster::check_command;
 use crate::existing;
 use crate::harness::{
-    Server, TestEnv, allot, client, client_from, code, create, embedded_only, eventually, external_in_soak,
-    impersonate, retry_forbidden, wait_for,
+    Server, TestEnv, allot, client, client_from, code, create, embedded_only, eventually, impersonate,
+    kube_apiserver_in_soak, retry_forbidden, wait_for,
 };
 use crate::openmcp::{
     MAPPINGS, Objects, SOURCE, TARGET, allow_provider, cluster_spec, entry, install, read, role, wait_for_code,
@@ -66,7 +66,7 @@ async fn wait_for_warning(admin: &Client, reason: &str) -> String {
 
 #[tokio::test]
 async fn only_openmcp_gets_long_tokens_and_all_of_them_end_with_the_access() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let server = Server::start_with(&env, &MAPPINGS).await;
     let admin = install(&env).await;
@@ -134,7 +134,7 @@ async fn token_of_tenants_copy(env: &TestEnv, admin: &Client, native: &AccessReq
 
 #[tokio::test]
 async fn warning_follows_a_regular_renewal() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start_with(&env, &[MAPPINGS[0], "--openmcp-token-lifetime=6s"]).await;
     let admin = install(&env).await;
@@ -145,7 +145,7 @@ async fn warning_follows_a_regular_renewal() {
 
 #[tokio::test]
 async fn edited_request_ends_at_its_ttl_without_the_operator() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start_with(&env, &MAPPINGS).await;
     let admin = install(&env).await;
@@ -163,7 +163,7 @@ async fn edited_request_ends_at_its_ttl_without_the_operator() {
 
 #[tokio::test]
 async fn logical_control_plane_issues_long_tokens_and_replaces_them_after_a_rotation() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let server = Server::start_with(&env, &MAPPINGS).await;
     let admin = install(&env).await;

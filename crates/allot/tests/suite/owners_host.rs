@@ -14,8 +14,8 @@ use kube::{Api, Client};
 use serde_json::{Value, json};
 
 use crate::harness::{
-    client, client_from, code, create, create_namespace, eventually, external_in_soak, impersonate, retry_forbidden,
-    wait_for,
+    client, client_from, code, create, create_namespace, eventually, impersonate, kube_apiserver_in_soak,
+    retry_forbidden, wait_for,
 };
 use crate::teams::Fixture;
 
@@ -125,7 +125,7 @@ async fn reject_pod(cluster: &Client, spec: Value) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn owner_works_as_in_kind_until_a_colleague_gets_access() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let laptop = Laptop::new().await;
     let platform = &laptop.platform;
     let dev = laptop.create_cluster("dev").await;
@@ -220,7 +220,7 @@ async fn manifests_open_the_host_and_only_the_owner_widens_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tenant_is_refused_every_freedom() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let laptop = Laptop::new().await;
     let jane = laptop.platform.member("jane", "--team shop");
     laptop.platform.operate("get hosts", "serves tenants, with none of the owner's freedoms");

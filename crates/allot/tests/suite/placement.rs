@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::commands::check;
 use crate::garden::Verb::{Apply, Create, Delete, Get, List, Merge, MergeStatus};
 use crate::garden::{Garden, User, binding, builtin, manifest, shoot};
-use crate::harness::{Server, TIMEOUT, TestEnv, allot, client, external_in_soak, is_external, run};
+use crate::harness::{Server, TIMEOUT, TestEnv, allot, client, is_external, kube_apiserver_in_soak, run};
 
 const PROTECTED: &str = "seed.gardener.cloud/protected";
 
@@ -24,7 +24,7 @@ struct Scenario<'a> {
 
 #[tokio::test]
 async fn shoots_follow_bindings_taints_and_capacity() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let server = Server::start(&env).await;
     let garden = Garden::new(&env).await;

@@ -20,8 +20,8 @@ use kube::{Api, Client};
 use serde_json::{Value, json};
 
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, client, code, create, create_namespace, external_in_soak, external_only, impersonate,
-    retry_forbidden, wait_for, wait_for_deletion,
+    Server, TIMEOUT, TestEnv, client, code, create, create_namespace, external_only, impersonate,
+    kube_apiserver_in_soak, retry_forbidden, wait_for, wait_for_deletion,
 };
 
 /// One user for each class of caller that the policy distinguishes.
@@ -401,7 +401,7 @@ async fn kube_apiserver_enforces_the_same_prefix_policy() {
 
 #[tokio::test]
 async fn policy_gives_tenants_no_node_ports() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

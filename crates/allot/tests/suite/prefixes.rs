@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 use crate::access::is_granted;
 use crate::garden::{User, Verb};
 use crate::harness::{
-    Server, TestEnv, client, client_from, code, create, create_namespace, external_in_soak, wait_for, wait_for_deletion,
+    Server, TestEnv, client, client_from, code, create, create_namespace, kube_apiserver_in_soak, wait_for,
+    wait_for_deletion,
 };
 use crate::policy::check_rbac_cases;
 use crate::requests::is_ready;
@@ -68,7 +69,7 @@ fn crd(plural: &str) -> CustomResourceDefinition {
 
 #[tokio::test]
 async fn tenant_cannot_write_outside_its_prefix() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -116,7 +117,7 @@ async fn tenant_cannot_write_outside_its_prefix() {
 
 #[tokio::test]
 async fn tenant_cannot_bind_cluster_roles_to_unconfined_subjects() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -139,7 +140,7 @@ async fn tenant_cannot_bind_cluster_roles_to_unconfined_subjects() {
 
 #[tokio::test]
 async fn released_prefix_is_quarantined_until_unused() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -184,7 +185,7 @@ async fn released_prefix_is_quarantined_until_unused() {
 
 #[tokio::test]
 async fn reserved_prefixes_are_never_assigned() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -216,7 +217,7 @@ async fn reserved_prefixes_are_never_assigned() {
 
 #[tokio::test]
 async fn prefix_of_existing_names_gives_no_access() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -256,7 +257,7 @@ async fn prefix_of_existing_names_gives_no_access() {
 
 #[tokio::test]
 async fn prefix_of_bound_accounts_gives_no_access_unless_a_tenant_bound_them() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

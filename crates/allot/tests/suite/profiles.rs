@@ -14,7 +14,7 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::harness::{
-    Server, TestEnv, client, create, create_namespace, external_in_soak, wait_for, wait_for_deletion,
+    Server, TestEnv, client, create, create_namespace, kube_apiserver_in_soak, wait_for, wait_for_deletion,
 };
 
 /// Returns the date `seconds` from now.
@@ -120,7 +120,7 @@ fn conditions(profile: &CloudProfile) -> Vec<Condition> {
 
 #[tokio::test]
 async fn rendering_tracks_the_parent_and_rebuilds_status() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::start().await;
     let private = fixture.private("one");
     create(&private, private_profile("own", "big")).await;
@@ -147,7 +147,7 @@ async fn rendering_tracks_the_parent_and_rebuilds_status() {
 
 #[tokio::test]
 async fn deletion_waits_only_for_shoots_in_the_same_namespace() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::start().await;
     for namespace in ["one", "two"] {
         create(&fixture.private(namespace), private_profile("own", "big")).await;
@@ -177,7 +177,7 @@ async fn deletion_waits_only_for_shoots_in_the_same_namespace() {
 
 #[tokio::test]
 async fn expired_version_is_removed_unless_in_use() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::start().await;
     let private = fixture.private("one");
     let soon = from_now(4);
@@ -209,7 +209,7 @@ async fn expired_version_is_removed_unless_in_use() {
 
 #[tokio::test]
 async fn cloud_profile_version_removal_is_opt_in() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::start().await;
     create(&fixture.private("one"), private_profile("own", "big")).await;
     let versions = json!([{"version": "1.30.1"}, {"version": "1.29.1", "expirationDate": from_now(2)}]);
@@ -231,7 +231,7 @@ async fn cloud_profile_version_removal_is_opt_in() {
 
 #[tokio::test]
 async fn parent_status_counts_invalid_children() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::start().await;
     let versions = json!([{"version": "1.30.1"}, {"version": "1.29.1", "expirationDate": from_now(3600)}]);
     fixture.change_parent(json!({"spec": {"kubernetes": {"versions": versions}}})).await;

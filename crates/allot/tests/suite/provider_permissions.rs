@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 
 use crate::external_providers::{ExampleProvider, create_provider, kubeconfig_for, provider_dir, token};
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, embedded_only, external_in_soak,
-    is_external, retry_forbidden, wait_for,
+    Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, embedded_only, is_external,
+    kube_apiserver_in_soak, retry_forbidden, wait_for,
 };
 use crate::requests::is_ready;
 
@@ -188,7 +188,7 @@ fn crd(group: &str, kind: &str) -> Value {
 
 #[tokio::test]
 async fn provider_is_limited_to_labelled_secrets_and_its_api_group() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let (server, package) = if is_external() {
         (Server::start(&env).await, "registry.example.com/idle-cluster-provider:v1")

@@ -9,7 +9,8 @@ use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, client, code, create_namespace, external_in_soak, retry_forbidden, run, wait_for_deletion,
+    Server, TIMEOUT, TestEnv, client, code, create_namespace, kube_apiserver_in_soak, retry_forbidden, run,
+    wait_for_deletion,
 };
 use crate::prefixes::{grant_rule, request_shared};
 
@@ -33,7 +34,7 @@ pub(crate) async fn fill(maps: &Api<ConfigMap>) -> String {
 
 #[tokio::test]
 async fn full_tenant_blocks_neither_its_neighbor_nor_revocation() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     assert_eq!(run(&env, &["up", "--tenant-max-bytes", "0"]).status.code(), Some(64));
     let _server = Server::start_with(&env, &["--tenant-max-bytes", "50k", "--tenant-max-objects", "12"]).await;

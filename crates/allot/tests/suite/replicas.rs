@@ -15,7 +15,7 @@ use serde_json::json;
 use crate::access::setup_access;
 use crate::harness::{
     LEADER_MESSAGE, SHORT_LEASE, STANDBY_MESSAGE, Server, TIMEOUT, TestEnv, allot, client, client_from, code, create,
-    create_namespace, external_in_soak, external_only, wait_for,
+    create_namespace, external_only, kube_apiserver_in_soak, wait_for,
 };
 use crate::requests::is_ready;
 
@@ -84,7 +84,7 @@ async fn failover_grants_each_request_once() {
 #[ignore = "needs kube-apiserver"]
 async fn graceful_shutdown_releases_the_lease() {
     external_only!("tests `allot controllers`");
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     // The test would time out if it had to wait for this Lease to expire.
     let flags = ["--lease-duration", "10m"];
@@ -104,7 +104,7 @@ async fn graceful_shutdown_releases_the_lease() {
 #[ignore = "needs kube-apiserver"]
 async fn paused_leader_steps_down_after_resuming() {
     external_only!("tests `allot controllers`");
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let first = Server::replica(&env, "first", &SHORT_LEASE).await;
     let second = Server::replica(&env, "second", &[]).await;
@@ -156,7 +156,7 @@ async fn webhook_outage_blocks_only_allotment_kinds() {
 #[ignore = "needs kube-apiserver"]
 async fn webhook_rules_cover_only_allotment_groups() {
     external_only!("tests `allot controllers`");
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::replica(&env, "first", &[]).await;
     let admin = client(&env.kubeconfig()).await;
@@ -244,7 +244,7 @@ async fn data_dir_is_bound_to_one_api_server() {
 #[ignore = "needs kube-apiserver"]
 async fn leader_that_cannot_listen_releases_the_lease() {
     external_only!("tests `allot controllers`");
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     env.kubernetes().await;
     let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");

@@ -9,7 +9,7 @@ use kube::{Api, ResourceExt};
 use serde_json::json;
 
 use crate::harness::{
-    Server, TestEnv, client, code, create, create_namespace, external_in_soak, run, wait_for, wait_for_deletion,
+    Server, TestEnv, client, code, create, create_namespace, kube_apiserver_in_soak, run, wait_for, wait_for_deletion,
 };
 
 /// Returns the sample request from the API's design proposal.
@@ -32,7 +32,7 @@ pub(crate) fn is_ready(request: &ClusterRequest) -> bool {
 
 #[tokio::test]
 async fn sample_request_is_granted_and_released() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -64,7 +64,7 @@ async fn sample_request_is_granted_and_released() {
 
 #[tokio::test]
 async fn cluster_serves_the_api_of_its_version_before_and_after_an_upgrade() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let kubeconfig = env.path().join("old.kubeconfig");
@@ -86,7 +86,7 @@ async fn cluster_serves_the_api_of_its_version_before_and_after_an_upgrade() {
 
 #[tokio::test]
 async fn idle_cluster_and_its_keys_are_deleted_after_grace_period() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -117,7 +117,7 @@ async fn idle_cluster_and_its_keys_are_deleted_after_grace_period() {
 
 #[tokio::test]
 async fn commands_use_documented_exit_codes() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let check = |arguments: &[&str], expect: i32, message: &str| {
@@ -159,7 +159,7 @@ async fn commands_use_documented_exit_codes() {
 
 #[tokio::test]
 async fn request_takes_a_spare_and_it_is_replaced() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

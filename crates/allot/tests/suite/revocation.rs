@@ -16,7 +16,7 @@ use crate::create_cluster::check_command;
 use crate::existing::{SHARED, apply_example, grant_access, kubernetes, request_cluster};
 use crate::harness::{
     Server, TIMEOUT, TestEnv, allot, client, client_from, client_with_token, code, create, create_namespace,
-    embedded_only, external_in_soak, impersonate, is_external, retry_forbidden, run, until, wait_for,
+    embedded_only, impersonate, is_external, kube_apiserver_in_soak, retry_forbidden, run, until, wait_for,
     wait_for_deletion,
 };
 
@@ -46,7 +46,7 @@ async fn bind(client: &Client, namespace: &str, subjects: Value) {
 
 #[tokio::test]
 async fn revocation_ends_watches_and_is_recorded() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let (server, admin) = start(&env).await;
     let access = Api::<AccessRequest>::namespaced(admin.clone(), "team");
@@ -125,7 +125,7 @@ async fn strip_finalizers(env: &TestEnv) -> String {
 
 #[tokio::test]
 async fn logical_cluster_without_a_cluster_stops_serving_and_can_be_reattached_or_deleted() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let (server, admin) = start(&env).await;
     let check = |line: &str, code, expect: &str| {
@@ -187,7 +187,7 @@ async fn logical_cluster_without_a_cluster_stops_serving_and_can_be_reattached_o
 
 #[tokio::test]
 async fn lost_cluster_is_reported_and_refuses_its_clients_after_a_restart() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let (server, admin) = start(&env).await;
     request_cluster(&admin, "r", json!({"purposes": ["mcp"]})).await;
@@ -286,7 +286,7 @@ async fn check_release_of_dedicated_cluster(admin: &Client) {
 
 #[tokio::test]
 async fn service_accounts_of_a_released_tenant_stop_working() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let (_server, admin) = start(&env).await;
     check_release(&admin, "workload", 401).await;
@@ -307,7 +307,7 @@ async fn released_prefix_is_revoked_on_an_imported_cluster() {
 
 #[tokio::test]
 async fn shared_purposes_confine_everyone_but_administrators() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let (_server, admin) = start(&env).await;
     bind(&admin, "team", json!([{"kind": "User", "name": "jane"}])).await;
@@ -367,7 +367,7 @@ fn every_shared_example_purpose_has_a_ceiling() {
 
 #[tokio::test]
 async fn migration_adds_limits_once_and_a_ceiling_only_to_unedited_default_purposes() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let (server, admin) = start(&env).await;
     let markers = Api::<k8s_openapi::api::core::v1::ConfigMap>::namespaced(admin.clone(), "allot-system");

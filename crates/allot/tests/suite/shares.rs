@@ -17,8 +17,8 @@ use crate::agent::fixture::Garden;
 use crate::commands::check;
 use crate::existing::request_cluster;
 use crate::harness::{
-    Server, TestEnv, client, client_from, code, create, create_namespace, embedded_only, eventually, external_in_soak,
-    impersonate, is_external, retry_forbidden, run, wait_for,
+    Server, TestEnv, client, client_from, code, create, create_namespace, embedded_only, eventually, impersonate,
+    is_external, kube_apiserver_in_soak, retry_forbidden, run, wait_for,
 };
 use crate::permissions::restricted_kubeconfig;
 use crate::prefixes::{grant_rule, request_shared};
@@ -40,7 +40,7 @@ async fn create_group(user: &Client, name: &str) -> String {
 
 #[tokio::test]
 async fn more_project_groups_give_no_more_storage() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let flags: &[&str] = if is_external() { &[] } else { &["--platform-max-bytes", "100k"] };
     let _server = Server::start_with(&env, flags).await;
@@ -76,7 +76,7 @@ async fn more_project_groups_give_no_more_storage() {
 
 #[tokio::test]
 async fn identities_of_a_tenant_share_its_watches() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     const NAMESPACES: &str = "/api/v1/namespaces";
     let env = TestEnv::new();
     assert_eq!(run(&env, &["up", "--memory-limit", "1Mi"]).status.code(), Some(64));
@@ -154,7 +154,7 @@ async fn own_usage(client: &Client) -> Value {
 
 #[tokio::test]
 async fn team_sees_and_deletes_what_it_has_released() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

@@ -11,8 +11,8 @@ use crate::create_cluster::check_command;
 use crate::garden::Verb::{Create, Delete, Get, List, Merge, MergeStatus};
 use crate::garden::{User, builtin};
 use crate::harness::{
-    Server, TestEnv, allot, client, client_from, client_with_token, code, embedded_only, eventually, external_in_soak,
-    impersonate,
+    Server, TestEnv, allot, client, client_from, client_with_token, code, embedded_only, eventually, impersonate,
+    kube_apiserver_in_soak,
 };
 use crate::permissions::restricted_kubeconfig;
 
@@ -50,7 +50,7 @@ pub(crate) async fn use_by_default(admin: &Client, namespace: &str) {
 
 #[tokio::test]
 async fn team_copies_a_snapshot_that_outlives_its_source() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let server = Server::start(&env).await;
     let admin = User(client(&env.kubeconfig()).await);

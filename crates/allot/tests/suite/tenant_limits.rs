@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::garden::Verb::{Create, Delete, Merge};
 use crate::garden::{Garden, User, binding, builtin};
-use crate::harness::{Server, TestEnv, external_in_soak, run};
+use crate::harness::{Server, TestEnv, kube_apiserver_in_soak, run};
 
 fn request(key: &str, spec: Value) -> Value {
     let (namespace, name) = key.split_once('/').expect("a namespace");
@@ -28,7 +28,7 @@ async fn wait_for_reason(garden: &Garden, request: &Value, reason: &str) -> Valu
 
 #[tokio::test]
 async fn default_purposes_limit_tenants_but_not_operators() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::new(&env).await;
@@ -84,7 +84,7 @@ async fn default_purposes_limit_tenants_but_not_operators() {
 
 #[tokio::test]
 async fn shipped_example_keeps_other_projects_off_the_reserved_seed() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let (example, garden) = (crate::agent::fixture::Garden::create(&env).await, Garden::new(&env).await);

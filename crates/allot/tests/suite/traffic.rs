@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use crate::create_cluster::check_command;
 use crate::harness::{
-    Server, TestEnv, allot, client, client_from, create, create_namespace, eventually, external_in_soak,
+    Server, TestEnv, allot, client, client_from, create, create_namespace, eventually, kube_apiserver_in_soak,
 };
 use crate::permissions::restricted_kubeconfig;
 
@@ -168,7 +168,7 @@ async fn install_version(client: &Client, group: &str, name: &str, kind: &str, p
 
 #[tokio::test(flavor = "multi_thread")]
 async fn objects_stay_inactive_until_the_operator_has_seen_what_becomes_public() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     fixture.add_new_host("", "found IngressClass public; pass --domain DOMAIN");
     fixture.run("host-name shop", 1, "--domain DOMAIN");
@@ -230,7 +230,7 @@ async fn objects_stay_inactive_until_the_operator_has_seen_what_becomes_public()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_cluster_holds_a_name_and_a_copy_never_takes_it() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let mut fixture = Fixture::new().await;
     fixture.add_new_host("--domain apps.test --team-domain team=shop.test", "the platform listens on");
     fixture.add_host("--domain=", 1, "also removes the domains of all teams");
@@ -277,7 +277,7 @@ async fn one_cluster_holds_a_name_and_a_copy_never_takes_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn route_attaches_to_the_hosts_gateway_unless_a_policy_protects_it() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let (fixture, group) = (Fixture::new().await, "gateway.networking.k8s.io");
     install(&fixture.host, group, "Gateway", "gateways").await;
     install(&fixture.host, group, "HTTPRoute", "httproutes").await;

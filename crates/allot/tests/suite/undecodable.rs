@@ -10,8 +10,8 @@ use kube::{Api, Client, Resource};
 use serde_json::{Value, json};
 
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, allot, client, create, create_namespace, external_in_soak, impersonate, is_external,
-    retry_forbidden, wait_for, wait_for_deletion,
+    Server, TIMEOUT, TestEnv, allot, client, create, create_namespace, impersonate, is_external,
+    kube_apiserver_in_soak, retry_forbidden, wait_for, wait_for_deletion,
 };
 
 /// Returns a client for the controllers' identity, which is exempt from catalog admission.
@@ -110,7 +110,7 @@ fn run(env: &TestEnv, arguments: &[&str]) -> (String, String) {
 
 #[tokio::test]
 async fn undecodable_objects_do_not_affect_others() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;

@@ -6,11 +6,11 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::Api;
 
 use crate::access::setup_access;
-use crate::harness::{Server, TestEnv, allot, client, client_from, code, external_in_soak, is_external};
+use crate::harness::{Server, TestEnv, allot, client, client_from, code, is_external, kube_apiserver_in_soak};
 
 #[tokio::test]
 async fn restarts_after_fs_group_and_reports_other_modes() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let chmod = |mode: &str| {
         assert!(Command::new("chmod").args(["-R", mode]).arg(env.data()).status().expect("chmod runs").success());

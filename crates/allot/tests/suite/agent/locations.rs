@@ -8,7 +8,7 @@ use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
 use super::fixture::{Garden, apply, condition, migrate, wait_until_on};
-use crate::harness::{Server, TestEnv, eventually, external_in_soak, run, wait_for};
+use crate::harness::{Server, TestEnv, eventually, kube_apiserver_in_soak, run, wait_for};
 
 fn lock(seed: &str) -> Value {
     json!({"apiVersion": "core.gardener.cloud/v1beta1", "kind": "SeedBinding",
@@ -29,7 +29,7 @@ async fn add_ledger_viewer(env: &TestEnv, garden: &Garden) -> String {
 
 #[tokio::test]
 async fn locked_project_gets_and_keeps_only_its_seed() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::create(&env).await;
@@ -94,7 +94,7 @@ async fn locked_project_gets_and_keeps_only_its_seed() {
 
 #[tokio::test]
 async fn only_a_locked_binding_blocks_the_migration_of_a_shared_shoot() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::create(&env).await;

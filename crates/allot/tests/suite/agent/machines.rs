@@ -8,7 +8,9 @@ use serde_json::{Value, json};
 use super::fixture::{Garden, apply, condition};
 use super::workers::{assert_denied, connect_to_seed, patch, shoot, worker};
 use crate::commands::{check, patch_for_warnings};
-use crate::harness::{Server, TestEnv, eventually, external_in_soak, impersonate, retry_forbidden, run, wait_for};
+use crate::harness::{
+    Server, TestEnv, eventually, impersonate, kube_apiserver_in_soak, retry_forbidden, run, wait_for,
+};
 
 const SEED: &str = "/apis/core.gardener.cloud/v1beta1/seeds/vault";
 const SHOOT: &str = "/apis/core.gardener.cloud/v1beta1/namespaces/garden-blog/shoots/web";
@@ -16,7 +18,7 @@ const CONDITION: &str = "MachineSettingsApplied";
 
 #[tokio::test]
 async fn a_private_machine_type_reaches_the_node_pool_once_the_seed_has_fields() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::create(&env).await;

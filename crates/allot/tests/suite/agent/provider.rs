@@ -13,13 +13,13 @@ use super::fixture::{Garden, apply, condition, example, migrate, secret_text, st
 use crate::access::is_granted;
 use crate::backup::takeover::restore_beside;
 use crate::harness::{
-    Server, TestEnv, allot, client, client_from, create, embedded_only, eventually, external_in_soak, wait_for,
+    Server, TestEnv, allot, client, client_from, create, embedded_only, eventually, kube_apiserver_in_soak, wait_for,
     wait_for_deletion,
 };
 
 #[tokio::test]
 async fn cluster_follows_its_shoot_in_the_own_garden() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::create(&env).await;

@@ -18,7 +18,7 @@ use super::fixture::{Garden, apply, condition, example, migrate, request_kubecon
 use crate::access::is_granted;
 use crate::commands::post_for_warnings;
 use crate::harness::{
-    Server, TestEnv, client_from, code, create, eventually, external_in_soak, impersonate, is_external,
+    Server, TestEnv, client_from, code, create, eventually, impersonate, is_external, kube_apiserver_in_soak,
     retry_forbidden, wait_for, wait_for_deletion,
 };
 
@@ -26,7 +26,7 @@ const SHOOTS: &str = "/apis/core.gardener.cloud/v1beta1/namespaces/garden-blog/s
 
 #[tokio::test]
 async fn worker_pools_become_node_pools_once_the_seed_has_machines() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::create(&env).await;
@@ -68,7 +68,7 @@ async fn worker_pools_become_node_pools_once_the_seed_has_machines() {
 
 #[tokio::test]
 async fn local_machines_need_the_verb() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::create(&env).await;

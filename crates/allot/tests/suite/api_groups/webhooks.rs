@@ -13,7 +13,7 @@ use super::{Fixture, GROUP, OWNED, crd, custom, label, object};
 use crate::existing::{SHARED, apply_example, kubernetes_with};
 use crate::garden::Verb::{Apply, Create, Delete, Get, List, Merge};
 use crate::garden::{User, builtin};
-use crate::harness::{Server, TestEnv, client, embedded_only, eventually, external_in_soak, until};
+use crate::harness::{Server, TestEnv, client, embedded_only, eventually, kube_apiserver_in_soak, until};
 
 const FLAGS: [&str; 2] = ["--allow-webhook-address", "127.0.0.1/32"];
 const ADMISSION: &str = "admissionregistration.k8s.io";
@@ -307,7 +307,7 @@ impl Tenants {
 
 #[tokio::test]
 async fn logical_cluster_confines_the_webhooks_of_a_groups_owner() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start_with(&env, &FLAGS).await;
     let tenants = Tenants::new(Fixture::new(&env, "onboarding").await).await;

@@ -20,8 +20,8 @@ use super::{Workload, check};
 use crate::existing::apply_example;
 use crate::external_providers::{create_provider, provider_dir};
 use crate::harness::{
-    Server, TestEnv, allot, client, client_from, code, create, embedded_only, eventually, external_in_soak,
-    impersonate, wait_for,
+    Server, TestEnv, allot, client, client_from, code, create, embedded_only, eventually, impersonate,
+    kube_apiserver_in_soak, wait_for,
 };
 
 const RESTORED: Option<&str> = Some("was restored from a backup");
@@ -206,7 +206,7 @@ async fn wait_for_kept(env: &TestEnv, matches: impl Fn(&str) -> bool) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn every_restore_needs_its_own_takeover() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let server = Server::start(&env).await;
     let _target = Target::add_to(&env).await;

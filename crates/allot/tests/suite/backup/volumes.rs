@@ -16,7 +16,8 @@ use super::check;
 use crate::garden::Garden;
 use crate::garden::Verb::{Create, Delete, Merge};
 use crate::harness::{
-    Server, TestEnv, allot, client_from, code, create, eventually, external_in_soak, is_external, wait_for_deletion,
+    Server, TestEnv, allot, client_from, code, create, eventually, is_external, kube_apiserver_in_soak,
+    wait_for_deletion,
 };
 
 fn object(kind: &str, name: &str, spec: Value) -> Value {
@@ -25,7 +26,7 @@ fn object(kind: &str, name: &str, spec: Value) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn restored_deadline_ends_all_access_and_keeps_the_volume() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let (env, host_env) = (TestEnv::new(), TestEnv::new());
     let mut up = allot(&host_env);
     up.arg("up").arg("--kubeconfig").arg(host_env.kubeconfig());

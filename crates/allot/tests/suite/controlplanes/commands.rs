@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 use super::lifecycle::create_example;
 use crate::commands::check;
 use crate::harness::{
-    Server, TestEnv, client, client_from, create, create_namespace, embedded_only, external_in_soak, run, wait_for,
+    Server, TestEnv, client, client_from, create, create_namespace, embedded_only, kube_apiserver_in_soak, run,
+    wait_for,
 };
 
 /// Runs `allot`, checks its exit code and messages, and returns its stdout.
@@ -32,7 +33,7 @@ async fn wait_for_reason(planes: &Api<NestedControlPlane>, name: &str, reason: &
 
 #[tokio::test]
 async fn commands_describe_a_control_plane() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start_with(&env, &["--controlplane-runtime", "logical"]).await;
     let admin = client(&env.kubeconfig()).await;

@@ -15,7 +15,7 @@ use tokio::process::{Child, Command};
 use super::lifecycle::{create_example, use_example};
 use crate::commands::check;
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, allot, client, create, embedded_only, external_in_soak, wait_for, wait_for_deletion,
+    Server, TIMEOUT, TestEnv, allot, client, create, embedded_only, kube_apiserver_in_soak, wait_for, wait_for_deletion,
 };
 
 const CONTROLLER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/control-planes/external-etcd.sh");
@@ -24,7 +24,7 @@ const OPERATOR_GROUP: &str = "etcd.improbable.io";
 #[tokio::test]
 #[ignore = "needs kubectl and the Kubernetes programs"]
 async fn annotation_hands_etcd_to_an_operator() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     run_with_operator("*", "etcd-operator").await;
 }
 

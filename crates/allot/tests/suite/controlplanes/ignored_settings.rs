@@ -6,13 +6,13 @@ use serde_json::{Value, json};
 use super::commands::allot;
 use super::lifecycle::{create_example, use_example};
 use crate::commands::{patch_for_warnings, post_for_warnings};
-use crate::harness::{Server, TestEnv, client, external_in_soak};
+use crate::harness::{Server, TestEnv, client, kube_apiserver_in_soak};
 
 const REPLICAS: &str = "the logical runtime does not apply spec.replicas: it runs one instance";
 
 #[tokio::test]
 async fn logical_control_plane_claims_no_etcd_and_warns_about_ignored_settings() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start_with(&env, &["--controlplane-runtime", "logical"]).await;
     let admin = client(&env.kubeconfig()).await;

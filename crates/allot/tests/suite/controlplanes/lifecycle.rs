@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 
 use crate::access::setup_access;
 use crate::harness::{
-    Server, TestEnv, client, client_from, code, create, create_namespace, embedded_only, external_in_soak,
-    external_only, impersonate, wait_for, wait_for_deletion,
+    Server, TestEnv, client, client_from, code, create, create_namespace, embedded_only, external_only, impersonate,
+    kube_apiserver_in_soak, wait_for, wait_for_deletion,
 };
 
 const EXAMPLE: &str = include_str!("../../../../../examples/control-planes/demo.yaml");
@@ -43,7 +43,7 @@ pub(super) async fn use_example(client: &Client, namespace: &str) -> NestedContr
 
 #[tokio::test]
 async fn example_becomes_ready_and_is_deleted_with_its_namespace() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start_with(&env, &["--controlplane-runtime", "logical"]).await;
     let admin = client(&env.kubeconfig()).await;
@@ -82,7 +82,7 @@ async fn upstream_samples_become_ready_unchanged() {
 #[ignore = "needs kube-apiserver"]
 async fn controllers_start_without_the_permissions_for_control_planes() {
     external_only!("embedded controllers have all permissions");
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     env.kubernetes().await;
     let admin = client(&env.kubeconfig()).await;

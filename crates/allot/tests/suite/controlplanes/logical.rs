@@ -24,7 +24,7 @@ use crate::agent::fixture::{Garden, secret_text};
 use crate::create_cluster::check_command;
 use crate::harness::{
     Server, TIMEOUT, TestEnv, allot, client, client_from, client_with_token, client_without_retries, code, create,
-    create_namespace, embedded_only, external_in_soak, retry_forbidden, until, wait_for, wait_for_deletion,
+    create_namespace, embedded_only, kube_apiserver_in_soak, retry_forbidden, until, wait_for, wait_for_deletion,
 };
 use crate::quotas::{add, fill};
 
@@ -133,7 +133,7 @@ async fn token(client: &Client) -> String {
 
 #[tokio::test]
 async fn handing_over_a_component_stops_its_workload_and_keeps_the_data() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let plane = Plane::create(&client(&env.kubeconfig()).await, "a").await;
@@ -154,7 +154,7 @@ async fn handing_over_a_component_stops_its_workload_and_keeps_the_data() {
 
 #[tokio::test]
 async fn full_flooded_or_deleted_control_plane_leaves_its_neighbor_intact() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let admin = client(&env.kubeconfig()).await;
@@ -393,7 +393,7 @@ async fn deleted_control_planes_leave_nothing_behind() {
 
 #[tokio::test]
 async fn control_plane_is_served_after_an_orphan_deletion_and_a_restart() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let server = Server::start(&env).await;
     let plane = Plane::create(&client(&env.kubeconfig()).await, "a").await;

@@ -13,7 +13,7 @@ use super::commands::allot;
 use super::process::fixture::shell;
 use super::process::substitutes::serve_a_requested_cluster;
 use crate::harness::{
-    Server, TestEnv, client, client_from, create, embedded_only, external_in_soak, is_external, run, wait_for,
+    Server, TestEnv, client, client_from, create, embedded_only, is_external, kube_apiserver_in_soak, run, wait_for,
 };
 use crate::quotas::fill;
 use crate::requests::is_ready;
@@ -28,7 +28,7 @@ fn succeed(env: &TestEnv, arguments: &[&str]) -> String {
 #[tokio::test]
 #[ignore = "needs kube-apiserver and kubectl"]
 async fn substitutes_and_then_installed_programs_serve_a_cluster() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start_with(&env, if is_external() { &["--controlplane-runtime=process"] } else { &[] }).await;
     let admin = client(&env.kubeconfig()).await;
@@ -86,7 +86,7 @@ async fn purpose_limits_a_logical_control_plane() {
 
 #[tokio::test]
 async fn exported_channels_drive_versions_and_admission() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let dir = env.path().join("channels");
     let path = dir.to_str().expect("UTF-8");

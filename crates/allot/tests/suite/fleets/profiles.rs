@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use super::fixture::{FleetFixture, TEAM, patch_release};
 use crate::create_cluster::check_command;
-use crate::harness::{Server, TestEnv, allot, client, code, embedded_only, external_in_soak, wait_for};
+use crate::harness::{Server, TestEnv, allot, client, code, embedded_only, kube_apiserver_in_soak, wait_for};
 
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/fleet/payload");
 
@@ -36,7 +36,7 @@ async fn operators(cluster: &Client) -> Vec<String> {
 
 #[tokio::test]
 async fn hosted_profile_omits_control_plane_operators_and_selects_workers() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let server = Server::start(&env).await;
     let platform = FleetFixture::connect(&env).await;

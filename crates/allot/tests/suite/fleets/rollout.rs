@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::fixture::{FleetFixture, TEAM};
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, client, create, create_namespace, external_in_soak, is_external, wait_for,
+    Server, TIMEOUT, TestEnv, client, create, create_namespace, is_external, kube_apiserver_in_soak, wait_for,
 };
 
 const FLEET: &str = "fleet";
@@ -142,7 +142,7 @@ async fn failure_stops_the_rollout_but_not_the_tenants(platform: &FleetFixture<'
 
 #[tokio::test]
 async fn rolls_out_in_waves_and_stops_at_a_failure() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let server = Server::start(&env).await;
     let platform = FleetFixture::connect(&env).await;

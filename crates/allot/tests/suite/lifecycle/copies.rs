@@ -11,7 +11,7 @@ use serde_json::json;
 use super::host::Host;
 use super::{add_purpose, admin, request, run_database, values, wait_for_event, wait_for_phase};
 use crate::garden::Verb;
-use crate::harness::{allot, client, create, external_in_soak, signal, until};
+use crate::harness::{allot, client, create, kube_apiserver_in_soak, signal, until};
 use crate::teams::Fixture;
 
 const CLAIM: &str = "data-db-0";
@@ -39,7 +39,7 @@ async fn assert_seeded(host: &Host, copy: &Client) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BusyBox"]
 async fn copy_is_filled_once_and_before_its_pods_start() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let mut fixture = Fixture::new().await;
     let host = Host::with_volumes(&fixture, "lab").await;
     let admin = admin(&fixture).await;

@@ -6,12 +6,12 @@ use serde_json::json;
 use super::host::Host;
 use super::{admin, cluster_of, request, run_database, until, wait_for_phase};
 use crate::garden::Verb;
-use crate::harness::external_in_soak;
+use crate::harness::kube_apiserver_in_soak;
 use crate::teams::Fixture;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn damaged_record_is_reported_and_the_cluster_can_be_repaired_or_deleted() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let host = Host::add(&fixture, "lab").await;
     let admin = admin(&fixture).await;

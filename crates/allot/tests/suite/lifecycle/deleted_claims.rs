@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 use super::host::Host;
 use super::{admin, pod_spec, request, run_database, run_pod, values, wait_for_event, wait_for_phase};
 use crate::harness::{
-    client_without_retries, create, create_namespace, eventually, external_in_soak, until, wait_for, wait_for_deletion,
+    client_without_retries, create, create_namespace, eventually, kube_apiserver_in_soak, until, wait_for,
+    wait_for_deletion,
 };
 use crate::teams::Fixture;
 
@@ -47,7 +48,7 @@ async fn wait_for_volumes(host: &Host, count: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn deleted_claims_outlast_sleeps_and_crashes_but_not_their_pods() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let mut fixture = Fixture::new().await;
     let host = Host::add(&fixture, "lab").await;
     let admin = admin(&fixture).await;
@@ -116,7 +117,7 @@ async fn deleted_claims_outlast_sleeps_and_crashes_but_not_their_pods() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BusyBox"]
 async fn snapshot_move_and_drain_copy_a_deleted_claim() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let old = Host::with_volumes(&fixture, "old").await;
     let jane = fixture.member("jane", "--team shop");
@@ -158,7 +159,7 @@ async fn snapshot_move_and_drain_copy_a_deleted_claim() {
 /// A stop fails the Job, whose time to live then deletes the Pod that holds the claim.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_stop_fails_a_job_that_holds_a_deleted_claim() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let host = Host::add(&fixture, "lab").await;
     let jane = fixture.member("jane", "--team shop");
@@ -193,7 +194,7 @@ async fn no_stop_fails_a_job_that_holds_a_deleted_claim() {
 /// Release 0.5 deletes the host's claim at once, and leaves its data to the protection of the host's Pod.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_pod_stops_while_only_it_keeps_the_host_from_erasing_a_volume() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let mut fixture = Fixture::new().await;
     let old = Host::add(&fixture, "old").await;
     let admin = admin(&fixture).await;

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::host::Host;
 use super::{add_purpose, admin, cluster_of, pod_spec, request, run_database, run_pod, until, wait_for_phase};
 use crate::garden::{User, Verb, builtin, manifest};
-use crate::harness::{code, create, external_in_soak};
+use crate::harness::{code, create, kube_apiserver_in_soak};
 use crate::teams::Fixture;
 
 fn undelete_request(name: &str) -> Value {
@@ -49,7 +49,7 @@ async fn replace_team(fixture: &Fixture, admin: &User) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn deleted_cluster_stops_at_once_and_comes_back_with_its_volume() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let mut fixture = Fixture::new().await;
     let host = Host::add(&fixture, "lab").await;
     let before = fixture.member("jane", "--team shop").cluster("dev --pods --static").await;
@@ -86,7 +86,7 @@ async fn deleted_cluster_stops_at_once_and_comes_back_with_its_volume() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn undelete_obeys_the_quota_and_the_lifetime_and_serves_no_later_team() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let admin = admin(&fixture).await;
     add_purpose(&admin, "short", json!({"maxLifetime": "1h", "namespace": "allot-clusters"})).await;
@@ -120,7 +120,7 @@ async fn undelete_obeys_the_quota_and_the_lifetime_and_serves_no_later_team() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cluster_retained_elsewhere_blocks_the_command_and_keeps_its_purposes_and_lifetime() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let admin = admin(&fixture).await;
     add_purpose(&admin, "keep", json!({"deletionPolicy": "Retain", "namespace": "allot-clusters"})).await;
@@ -143,7 +143,7 @@ async fn cluster_retained_elsewhere_blocks_the_command_and_keeps_its_purposes_an
 
 #[tokio::test(flavor = "multi_thread")]
 async fn retained_cluster_blocks_the_command_and_survives_the_deletion_of_its_team() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let (host, admin) = (Host::add(&fixture, "lab").await, admin(&fixture).await);
     add_purpose(&admin, "keep", json!({"deletionPolicy": "Retain"})).await;

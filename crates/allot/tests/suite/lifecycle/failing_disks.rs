@@ -4,7 +4,7 @@ use allotment_testkit::simulated_node::Storage;
 
 use super::host::Host;
 use super::{run_database, wait_for_phase};
-use crate::harness::external_in_soak;
+use crate::harness::kube_apiserver_in_soak;
 use crate::teams::Fixture;
 
 const CLAIM: &str = "data-db-0";
@@ -13,7 +13,7 @@ const FAILURE: &str = "claim default/data-db-0: the storage of the new volume ha
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BusyBox"]
 async fn no_transfer_succeeds_onto_a_disk_that_loses_writes() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     if !Storage::can_fail_writes() {
         return allotment_skip::skip("the machine lacks loop devices or mkfs.ext4");
     }

@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 use super::host::Host;
 use super::{admin, cluster_of, pod_spec, run_pod, until, values, wait_for_event, wait_for_phase};
 use crate::garden::Verb;
-use crate::harness::external_in_soak;
+use crate::harness::kube_apiserver_in_soak;
 use crate::teams::Fixture;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn loaded_image_survives_a_sleep_an_undelete_and_a_copy() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let mut fixture = Fixture::new().await;
     let host = Host::add(&fixture, "lab").await;
     let admin = admin(&fixture).await;

@@ -6,14 +6,14 @@ use serde_json::json;
 use super::host::Host;
 use super::{admin, request};
 use crate::garden::{Verb, binding};
-use crate::harness::external_in_soak;
+use crate::harness::kube_apiserver_in_soak;
 use crate::teams::Fixture;
 
 const LOCATION: &str = "example.com/location";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn virtual_cluster_needs_its_host_and_the_platform_in_the_region() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let (_host, admin) = (Host::add(&fixture, "lab").await, admin(&fixture).await);
     let platform = json!({"apiVersion": API_VERSION, "kind": "ClusterProvider", "metadata": {"name": "local"}});

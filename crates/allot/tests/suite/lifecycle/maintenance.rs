@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{until, values, wait_for_event};
 use crate::garden::{Garden, Verb, manifest, shoot};
-use crate::harness::{Server, TestEnv, external_in_soak};
+use crate::harness::{Server, TestEnv, kube_apiserver_in_soak};
 
 fn in_hours(hours: i64) -> Timestamp {
     Timestamp::now() + SignedDuration::from_hours(hours)
@@ -25,7 +25,7 @@ fn window(begin: i64, end: i64) -> Value {
 
 #[tokio::test]
 async fn expired_shoot_is_upgraded_in_its_window_once_an_administrator_allows_it() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::new(&env).await;
@@ -83,7 +83,7 @@ fn operation(value: Value) -> Verb {
 
 #[tokio::test]
 async fn expired_image_is_updated_in_the_window_or_on_request() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::new(&env).await;
@@ -141,7 +141,7 @@ async fn expired_image_is_updated_in_the_window_or_on_request() {
 
 #[tokio::test]
 async fn imported_shoot_gets_neither_defaults_nor_its_old_operation() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::new(&env).await;

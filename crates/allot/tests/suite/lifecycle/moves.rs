@@ -14,12 +14,12 @@ use super::{
     admin, cluster_of, pod_spec, request, run_database, run_pod, until, values, wait_for_event, wait_for_phase,
 };
 use crate::garden::Verb;
-use crate::harness::{allot, code, create, external_in_soak};
+use crate::harness::{allot, code, create, kube_apiserver_in_soak};
 use crate::teams::Fixture;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn drained_cluster_starts_on_the_new_host_only_after_it_has_stopped() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let mut fixture = Fixture::new().await;
     let (old, admin) = (Host::add(&fixture, "old").await, admin(&fixture).await);
     let dev = fixture.member("jane", "--team shop").cluster("dev --pods").await;
@@ -84,7 +84,7 @@ async fn drained_cluster_starts_on_the_new_host_only_after_it_has_stopped() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lost_host_loses_its_pods_and_keeps_its_volumes_when_it_returns() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let (old, admin) = (Host::add(&fixture, "old").await, admin(&fixture).await);
     let jane = fixture.member("jane", "--team shop");
@@ -117,7 +117,7 @@ async fn lost_host_loses_its_pods_and_keeps_its_volumes_when_it_returns() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn scheduler_and_drain_follow_capacity_cordons_and_limits() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let (hosts, admin) = ([Host::add(&fixture, "a").await, Host::add(&fixture, "b").await], admin(&fixture).await);
     let jane = fixture.member("jane", "--team shop");
@@ -157,7 +157,7 @@ async fn scheduler_and_drain_follow_capacity_cordons_and_limits() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn host_with_rootless_nodes_serves_only_administrators() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let (host, admin) = (Host::add(&fixture, "laptop").await, admin(&fixture).await);
     let nodes = Api::<Node>::all(host.client.clone());

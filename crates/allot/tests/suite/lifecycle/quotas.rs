@@ -9,12 +9,12 @@ use serde_json::json;
 use super::host::{Host, config};
 use super::{admin, pod_spec, request, run_pod, values, wait_for_event, wait_for_phase};
 use crate::garden::{User, Verb, builtin};
-use crate::harness::{create, external_in_soak};
+use crate::harness::{create, kube_apiserver_in_soak};
 use crate::teams::Fixture;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn copy_waits_for_room_and_default_requests_count() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let host = Host::add(&fixture, "lab").await;
     // A container without a request gets 10m on the host.
@@ -45,7 +45,7 @@ async fn copy_waits_for_room_and_default_requests_count() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn overhead_of_the_hosts_runtime_class_counts() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let host = Host::add(&fixture, "lab").await;
     let admin = admin(&fixture).await;
@@ -72,7 +72,7 @@ async fn overhead_of_the_hosts_runtime_class_counts() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn request_that_the_teams_quota_rejects_takes_no_room_of_its_purpose() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let admin = admin(&fixture).await;
     let metadata = json!({"name": "single", "annotations": {"allotment.dev/max-requests-per-namespace": "1"}});
@@ -88,7 +88,7 @@ async fn request_that_the_teams_quota_rejects_takes_no_room_of_its_purpose() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn binding_cannot_change_what_a_pod_counts_for() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let _host = Host::add(&fixture, "lab").await;
     let jane = fixture.member("jane", "--team shop");

@@ -13,12 +13,12 @@ use serde_json::json;
 use super::host::Host;
 use super::{add_purpose, admin, cluster_of, pod_spec, request, run_database, run_pod, until, values, wait_for_phase};
 use crate::garden::Verb;
-use crate::harness::{create, external_in_soak};
+use crate::harness::{create, kube_apiserver_in_soak};
 use crate::teams::Fixture;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requested_sleep_keeps_objects_and_volumes_across_crashes() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let mut fixture = Fixture::new().await;
     let (host, admin) = (Host::add(&fixture, "lab").await, admin(&fixture).await);
     let dev = fixture.member("jane", "--team shop").cluster("dev --pods").await;
@@ -70,7 +70,7 @@ async fn requested_sleep_keeps_objects_and_volumes_across_crashes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn idle_cluster_waits_for_jobs_and_wakes_only_for_a_write() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let (host, admin) = (Host::add(&fixture, "lab").await, admin(&fixture).await);
     fixture.operate("create host lab --node-ports 1", "is ready");
@@ -119,7 +119,7 @@ async fn idle_cluster_waits_for_jobs_and_wakes_only_for_a_write() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn member_creates_a_cluster_asleep_and_commands_keep_its_settings() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let host = Host::add(&fixture, "lab").await;
     let admin = admin(&fixture).await;
@@ -164,7 +164,7 @@ async fn member_creates_a_cluster_asleep_and_commands_keep_its_settings() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn sleeping_cluster_frees_its_quota_and_can_be_copied_upgraded_and_deleted() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let host = Host::add(&fixture, "lab").await;
     fixture.operate("quota team shop --cpu 1", "cpu=1");

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::host::Host;
 use super::{admin, pod_spec, request, run_database, run_pod, values, wait_for_phase};
 use crate::garden::{User, Verb, binding};
-use crate::harness::{allot, client, external_in_soak, signal, until};
+use crate::harness::{allot, client, kube_apiserver_in_soak, signal, until};
 use crate::teams::Fixture;
 
 const TAKE: &str = "create snapshot golden --cluster dev --with-volumes";
@@ -37,7 +37,7 @@ async fn wait_for_versions(host: &Host, count: usize) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BusyBox"]
 async fn data_survives_a_crash_and_outlives_its_source() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let mut fixture = Fixture::new().await;
     let host = Host::with_volumes(&fixture, "lab").await;
     let admin = admin(&fixture).await;
@@ -104,7 +104,7 @@ async fn data_survives_a_crash_and_outlives_its_source() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BusyBox"]
 async fn cancelled_or_failed_version_lets_the_pods_return_and_keeps_the_earlier_data() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let host = Host::with_volumes(&fixture, "lab").await;
     let admin = admin(&fixture).await;

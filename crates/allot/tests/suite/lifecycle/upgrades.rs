@@ -7,12 +7,12 @@ use serde_json::json;
 
 use super::{admin, cluster_of, request, until};
 use crate::garden::{User, Verb};
-use crate::harness::{client, create, external_in_soak};
+use crate::harness::{client, create, kube_apiserver_in_soak};
 use crate::teams::Fixture;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn owner_upgrades_one_minor_version_at_a_time() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let (jane, admin) = (fixture.member("jane", "--team shop"), admin(&fixture).await);
     let dev = jane.cluster("dev --version 1.33").await;
@@ -59,7 +59,7 @@ async fn owner_upgrades_one_minor_version_at_a_time() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_an_operator_upgrades_a_shared_cluster() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let garden = crate::garden::Garden::new(&fixture.env).await;
     let purpose = json!({"apiVersion": allotment_api::names::API_VERSION, "kind": "Purpose", "metadata": {"name": "common"},

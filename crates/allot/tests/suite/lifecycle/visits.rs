@@ -19,12 +19,12 @@ use self::preview::{Backend, Preview, REWRITE, SSL_REDIRECT, add_host, http_rout
 use super::host::Host;
 use super::until;
 use crate::garden::Verb;
-use crate::harness::external_in_soak;
+use crate::harness::kube_apiserver_in_soak;
 use crate::teams::Fixture;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn copy_starts_asleep_and_a_visit_starts_only_its_new_version() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let host = add_host(&fixture, "lab").await;
     let listener = Listener::of(&fixture, "lab").await;

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::host::{Host, config};
 use super::{admin, cluster_of, pod_spec, request, run_database, run_pod, until, values, wait_for_phase};
 use crate::garden::{User, Verb};
-use crate::harness::{allot, client_from, create, external_in_soak, signal};
+use crate::harness::{allot, client_from, create, kube_apiserver_in_soak, signal};
 use crate::teams::Fixture;
 
 const CLAIM: &str = "data-db-0";
@@ -70,7 +70,7 @@ async fn create_claim(cluster: &Client, name: &str) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BusyBox"]
 async fn tenant_moves_a_cluster_with_its_data_and_back() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let setup = Setup::new(&fixture).await;
     let Setup { admin, old, new, dev } = &setup;
@@ -201,7 +201,7 @@ async fn drain_moves_the_data_of_a_snapshot_within_its_teams_rules() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root, BusyBox and kubectl"]
 async fn guides_move_a_cluster_and_drain_its_host() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let _old = Host::with_volumes(&fixture, "old").await;
     let dev = client_from(&fixture.operate("create cluster dev --pods --write-kubeconfig -", "")).await;

@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt as _;
 
 use super::*;
-use crate::harness::external_in_soak;
+use crate::harness::kube_apiserver_in_soak;
 
 async fn create_service(cluster: &Client, name: &str, ports: Value) -> kube::Result<Value> {
     let spec = json!({"type": "NodePort", "selector": {"a": "b"}, "ports": ports});
@@ -22,7 +22,7 @@ async fn wait_for_names(cluster: &Client, is_expected: impl Fn(&str) -> bool + C
 
 #[tokio::test(flavor = "multi_thread")]
 async fn fixed_port_and_local_names_last_until_the_host_serves_tenants() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let laptop = Laptop::new().await;
     let dev = laptop.create_cluster("dev").await;
     let ports = json!([{"name": "a", "port": 80, "nodePort": 30080}, {"name": "b", "port": 81}]);

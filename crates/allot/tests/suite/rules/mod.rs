@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use self::cell::{Attempt, Cell};
 use self::platform::{BLOG, LEDGER, RuleFixture};
-use crate::harness::external_in_soak;
+use crate::harness::kube_apiserver_in_soak;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Rule {
@@ -195,61 +195,61 @@ async fn check_row_with_volumes(rule: Rule) {
 
 #[tokio::test]
 async fn reservation_holds_on_every_way() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     check_row(Rule::Reservation).await;
 }
 
 #[tokio::test]
 async fn lock_holds_on_every_way() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     check_row(Rule::Lock).await;
 }
 
 #[tokio::test]
 async fn verb_for_local_nodes_holds_on_every_way() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     check_row(Rule::LocalNodes).await;
 }
 
 #[tokio::test]
 async fn lifetime_holds_on_every_way() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     check_row(Rule::Lifetime).await;
 }
 
 #[tokio::test]
 async fn ceiling_holds_on_every_way() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     check_row(Rule::Ceiling).await;
 }
 
 #[tokio::test]
 async fn request_limit_holds_on_every_way() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     check_row(Rule::RequestLimit).await;
 }
 
 #[tokio::test]
 async fn cluster_limit_holds_on_every_way() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     check_row(Rule::ClusterLimit).await;
 }
 
 #[tokio::test]
 async fn team_quota_holds_on_every_way() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     check_row(Rule::TeamQuota).await;
 }
 
 #[tokio::test]
 async fn permission_for_api_groups_holds_on_every_way() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     check_row(Rule::PermittedGroup).await;
 }
 
 #[tokio::test]
 async fn ownership_of_an_api_group_holds_on_every_way() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     check_row(Rule::OwnedGroup).await;
 }
 

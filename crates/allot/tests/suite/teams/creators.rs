@@ -8,7 +8,7 @@ use kube::api::{ApiResource, DynamicObject};
 use serde_json::{Value, json};
 
 use super::{Fixture, Person, job_access, read, wait_for_rejection};
-use crate::harness::{client, create, external_in_soak};
+use crate::harness::{client, create, kube_apiserver_in_soak};
 
 fn kubectl_create(person: &Person<'_>, object: &Value) -> (bool, String) {
     std::fs::write(person.home.join("object.json"), object.to_string()).expect("a file");
@@ -22,7 +22,7 @@ fn object(kind: &str, name: &str, spec: Value) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs kubectl"]
 async fn creator_manages_their_own_clusters_and_reaches_no_teammates() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let (jane, job) = (fixture.member("jane", "--team shop"), fixture.member("job", "--team shop --role creator"));
     let of_jane = jane.cluster("dev --static").await;
@@ -94,7 +94,7 @@ async fn creator_manages_their_own_clusters_and_reaches_no_teammates() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn plain_request_gets_the_snapshot_and_lifetime_of_the_teams_default_purpose() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let operator = client(&fixture.env.kubeconfig()).await;
     let [owner, job] = ["owner", "creator"].map(|role| fixture.member(role, &format!("--team shop --role {role}")));

@@ -9,11 +9,13 @@ use serde_json::{Value, json};
 
 use super::{Fixture, Person, arguments_of, name_in, read, wait_for_rejection};
 use crate::create_cluster::check_command;
-use crate::harness::{Server, allot, client, client_from, code, embedded_only, external_in_soak, wait_for_deletion};
+use crate::harness::{
+    Server, allot, client, client_from, code, embedded_only, kube_apiserver_in_soak, wait_for_deletion,
+};
 
 #[tokio::test]
 async fn invited_member_logs_in_and_creates_a_cluster() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let mut fixture = Fixture::new().await;
     let jane = fixture.member("jane", "--team shop");
     jane.can("whoami", "User:        invited:shop:jane\nGroups:      system:authenticated\nTeams:       shop");
@@ -48,7 +50,7 @@ async fn invited_member_logs_in_and_creates_a_cluster() {
 
 #[tokio::test]
 async fn expired_used_and_foreign_invitations_get_nothing() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let invite = |flags: &str| fixture.operate(&format!("invite {flags} --team shop"), "Invited");
     let (expired, used, replaced) = (invite("late --ttl 1s"), invite("jane"), invite("omar"));
@@ -70,7 +72,7 @@ async fn expired_used_and_foreign_invitations_get_nothing() {
 
 #[tokio::test]
 async fn member_gains_no_other_identity_or_right() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     fixture.operate("create team blog", "Created");
     let [owner, manager, admin] =
@@ -103,7 +105,7 @@ async fn member_gains_no_other_identity_or_right() {
 
 #[tokio::test]
 async fn removed_member_does_not_return_through_an_invitation_or_an_old_manifest() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let manager = fixture.member("manager", "--team shop --role uam");
     let [unused, used] =

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{Fixture, arguments_of, name_in, read, wait_for_rejection};
 use crate::create_cluster::check_command;
-use crate::harness::{TestEnv, client_from, embedded_only, external_in_soak, is_external};
+use crate::harness::{TestEnv, client_from, embedded_only, is_external, kube_apiserver_in_soak};
 use crate::login::Issuer;
 
 fn entry(issuer: &Issuer, prefix: &str) -> Value {
@@ -32,7 +32,7 @@ pub(super) async fn start_trusting(mut env: TestEnv, people: &Issuer, others: &[
 #[tokio::test]
 #[ignore = "needs Node.js"]
 async fn people_and_jobs_log_in_at_their_issuers() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let (env, elsewhere) = (TestEnv::new(), TestEnv::new());
     let (people, jobs) = (Issuer::start(&env), Issuer::start(&elsewhere));
     let mut of_jobs = entry(&jobs, "ci:");

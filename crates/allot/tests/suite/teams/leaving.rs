@@ -16,7 +16,8 @@ use allotment_api::tenancy::Project;
 use super::issuers::start_trusting;
 use super::{Fixture, Person, arguments_of, job_access, read};
 use crate::harness::{
-    TestEnv, client, client_from, client_with_token, code, create, eventually, external_in_soak, is_external, wait_for,
+    TestEnv, client, client_from, client_with_token, code, create, eventually, is_external, kube_apiserver_in_soak,
+    wait_for,
 };
 use crate::login::Issuer;
 
@@ -106,7 +107,7 @@ struct Case<'a> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Node.js"]
 async fn every_credential_ends_with_every_way_of_leaving() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let issuer = Issuer::start(&env);
     let fixture = start_trusting(env, &issuer, &[]).await;

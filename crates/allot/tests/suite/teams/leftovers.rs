@@ -6,12 +6,12 @@ use kube::Api;
 use serde_json::json;
 
 use super::{Fixture, job_access, read, wait_for_rejection};
-use crate::harness::{client, client_from, create, external_in_soak};
+use crate::harness::{client, client_from, create, kube_apiserver_in_soak};
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs kubectl"]
 async fn printed_commands_replace_what_a_removed_owner_has_set_up() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let [boss, jane] = ["boss", "jane"].map(|name| fixture.member(name, "--team shop --role owner"));
     fixture.member("viewer", "--team shop --role viewer");
@@ -51,7 +51,7 @@ async fn printed_commands_replace_what_a_removed_owner_has_set_up() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cascade_ends_policies_and_account_members_but_not_a_teammates_access() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let [boss, jane] = ["boss", "jane"].map(|name| fixture.member(name, "--team shop --role owner"));
     let of_jane = jane.cluster("dev --static").await;
@@ -74,7 +74,7 @@ async fn cascade_ends_policies_and_account_members_but_not_a_teammates_access() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn guest_is_blocked_until_the_team_adds_them_and_only_operators_block_everywhere() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     fixture.operate("create team blog", "Created");
     let (jane, guest) = (fixture.member("jane", "--team shop --role owner"), fixture.member("guest", "--team blog"));
@@ -107,7 +107,7 @@ async fn guest_is_blocked_until_the_team_adds_them_and_only_operators_block_ever
 
 #[tokio::test(flavor = "multi_thread")]
 async fn second_removal_cascades_also_to_a_deleted_cluster_and_a_dry_run_refuses_like_the_first() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let (owner, manager) =
         (fixture.member("boss", "--team shop --role owner"), fixture.member("hr", "--team shop --role uam"));

@@ -7,7 +7,9 @@ use kube::{Api, Client};
 use serde_json::Value;
 
 use super::{Fixture, name_in, read, wait_for_rejection};
-use crate::harness::{TIMEOUT, TestEnv, client, client_from, client_with_token, code, eventually, external_in_soak};
+use crate::harness::{
+    TIMEOUT, TestEnv, client, client_from, client_with_token, code, eventually, kube_apiserver_in_soak,
+};
 
 async fn write(cluster: &Client, name: &str) -> u16 {
     let mut object = ConfigMap::default();
@@ -17,7 +19,7 @@ async fn write(cluster: &Client, name: &str) -> u16 {
 
 #[tokio::test]
 async fn teammates_have_their_own_names_and_roles_until_they_are_removed() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let log = env.path().join("audit.log");
     let fixture = Fixture::start(env, &[&format!("--audit-log-path={}", log.display())]).await;
@@ -59,7 +61,7 @@ async fn teammates_have_their_own_names_and_roles_until_they_are_removed() {
 
 #[tokio::test]
 async fn cluster_is_shared_with_another_team_without_a_file() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     fixture.operate("create team blog", "Created");
     let (jane, guest) = (fixture.member("jane", "--team shop"), fixture.member("guest", "--team blog"));
@@ -89,7 +91,7 @@ async fn cluster_is_shared_with_another_team_without_a_file() {
 
 #[tokio::test]
 async fn sharing_neither_lowers_an_admin_nor_leaves_a_token() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let [jane, omar] = ["jane", "omar"].map(|name| fixture.member(name, "--team shop"));
     let (viewer, own) = (fixture.member("viewer", "--team shop --role viewer"), jane.cluster("dev").await);

@@ -8,7 +8,7 @@ use kube::{Api, Client};
 use serde_json::{Value, json};
 
 use super::Fixture;
-use crate::harness::{client, create, eventually, external_in_soak, is_external};
+use crate::harness::{client, create, eventually, is_external, kube_apiserver_in_soak};
 
 fn pod(cpu: &str) -> Value {
     let container = json!({"name": "main", "image": "app", "resources": {"requests": {"cpu": cpu}}});
@@ -26,7 +26,7 @@ async fn count_pods(cluster: &Client) -> usize {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn team_quota_covers_all_clusters_under_concurrent_creates() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let _node = fixture.add_host("lab").await;
     fixture.operate("quota team shop --cpu 1 --storage 3Gi", "has the quota cpu=1, storage=3Gi");
@@ -74,7 +74,7 @@ async fn team_quota_covers_all_clusters_under_concurrent_creates() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn operator_limits_one_cluster_and_the_number_of_clusters() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let _node = fixture.add_host("lab").await;
     let jane = fixture.member("jane", "--team shop");

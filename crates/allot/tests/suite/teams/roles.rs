@@ -4,11 +4,11 @@ use serde_json::json;
 
 use super::Fixture;
 use crate::garden::{User, Verb, manifest};
-use crate::harness::{client, external_in_soak};
+use crate::harness::{client, kube_apiserver_in_soak};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn demotion_applies_and_a_grant_needs_the_exact_name() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let admin = User(client(&fixture.env.kubeconfig()).await);
     let project = manifest("Project", "blog", json!({}));
@@ -30,7 +30,7 @@ async fn demotion_applies_and_a_grant_needs_the_exact_name() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn block_of_an_only_owner_can_be_repeated() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     fixture.operate("create team blog --owner boss", "Created");
     for _ in 0..2 {
@@ -40,7 +40,7 @@ async fn block_of_an_only_owner_can_be_repeated() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn namesakes_and_access_from_an_earlier_membership_are_reported() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let jane = fixture.member("jane", "--team shop");
     fixture.member("carl", "--team shop --role viewer");
@@ -61,7 +61,7 @@ async fn namesakes_and_access_from_an_earlier_membership_are_reported() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn name_with_a_line_break_is_rejected() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     fixture.operate_until("team add shop --user guest\necho", 1, "must not contain control characters").await;
     let jane = fixture.member("jane", "--team shop");

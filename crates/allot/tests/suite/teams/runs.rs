@@ -8,11 +8,11 @@ use kube::Api;
 use serde_json::json;
 
 use super::Fixture;
-use crate::harness::{create, external_in_soak};
+use crate::harness::{create, kube_apiserver_in_soak};
 
 #[tokio::test]
 async fn failed_run_leaves_evidence_and_the_next_waits_for_room() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let ci = fixture.member("ci", "--team shop");
     let source = ci.cluster("source").await;
@@ -37,7 +37,7 @@ async fn failed_run_leaves_evidence_and_the_next_waits_for_room() {
 
 #[tokio::test]
 async fn snapshot_is_replaced_in_one_step() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let ci = fixture.member("ci", "--team shop");
     let source = Api::<ConfigMap>::default_namespaced(ci.cluster("source").await);
@@ -56,7 +56,7 @@ async fn snapshot_is_replaced_in_one_step() {
 /// Kills the platform at growing delays after each command has started.
 #[tokio::test]
 async fn replacement_and_personal_access_finish_after_a_crash() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let mut fixture = Fixture::new().await;
     let source = Api::<ConfigMap>::default_namespaced(fixture.member("ci", "--team shop").cluster("source").await);
     fixture.person("ci").can("create snapshot golden --cluster source", "");

@@ -9,11 +9,11 @@ mod validation;
 use serde_json::{Value, json};
 
 use crate::garden::{Garden, Verb};
-use crate::harness::{Server, TestEnv, external_in_soak};
+use crate::harness::{Server, TestEnv, kube_apiserver_in_soak};
 
 #[tokio::test]
 async fn groups_reserve_seeds_and_roles_limit_their_members() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let server = Server::start(&env).await;
     let garden = Garden::new(&env).await;

@@ -7,11 +7,11 @@ use serde_json::{Value, json};
 use super::{set, set_metadata};
 use crate::garden::Verb::{Create, Delete, Get, Merge};
 use crate::garden::{Garden, binding, builtin, manifest, shoot, team};
-use crate::harness::{Server, TestEnv, external_in_soak};
+use crate::harness::{Server, TestEnv, kube_apiserver_in_soak};
 
 #[tokio::test]
 async fn customers_stay_within_their_limits() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let garden = Garden::new(&env).await;

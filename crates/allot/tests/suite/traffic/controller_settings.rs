@@ -34,7 +34,7 @@ fn assert_contains(text: &str, expected: &str) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs kubectl"]
 async fn annotations_and_patterns_reach_the_host_only_while_it_allows_them() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     fixture.add_new_host("--domain apps.test", "IngressClass public");
     let shop = fixture.create_shop().await;
@@ -89,7 +89,7 @@ async fn annotations_and_patterns_reach_the_host_only_while_it_allows_them() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs kubectl"]
 async fn annotation_of_another_controller_gets_a_warning() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let class = json!({"metadata": {"name": "traefik"}, "spec": {"controller": "traefik.io/ingress-controller"}});
     send(&fixture.host, "POST", &format!("{NETWORKING}/ingressclasses"), class).await.expect("the class is valid");

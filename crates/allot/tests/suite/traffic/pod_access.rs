@@ -6,7 +6,7 @@ const POLICIES: &str = "/apis/networking.k8s.io/v1/networkpolicies";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn administrator_connects_pods_with_load_balancers_and_controllers() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     fixture.add_new_host("--domain apps.test --node-ports 2", "is ready");
     let shop = fixture.create_cluster("shop --pods").await;

@@ -15,7 +15,7 @@ fn route(kind: &str, version: &str, name: &str, gateway: &str) -> String {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs kubectl"]
 async fn grpc_route_is_published_with_a_current_role_and_other_kinds_say_why_not() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     install(&fixture.host, GROUP, "HTTPRoute", "httproutes").await;
     install(&fixture.host, GROUP, "GRPCRoute", "grpcroutes").await;

@@ -55,7 +55,7 @@ spec: {schedulerName: user-scheduler, containers: [{name: notebook, image: noteb
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs kubectl and Helm"]
 async fn saved_manifests_apply_repeatedly_with_every_client() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let class = json!({"metadata": {"name": "standard"}, "provisioner": "example.com/disk"});
     send(&fixture.host, "POST", "/apis/storage.k8s.io/v1/storageclasses", class).await.expect("the class is valid");

@@ -5,13 +5,13 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::fixture::{Cluster, INVENTORY, VERSION, column, config_map, config_map_path, crd, manifest, payload};
-use crate::harness::{Server, TestEnv, external_in_soak};
+use crate::harness::{Server, TestEnv, kube_apiserver_in_soak};
 
 const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/openshift-cluster-version/leases/version";
 
 #[tokio::test]
 async fn update_keeps_the_selection_and_warns() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let cluster = Cluster::connect(&env, env.kubeconfig()).await;

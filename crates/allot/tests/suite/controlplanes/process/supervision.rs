@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::fixture::{Plane, Writer, assets, has_reason, patched, scripted_assets, start};
 use crate::harness::{
-    TIMEOUT, TestEnv, control_plane_pids, embedded_only, external_in_soak, run, signal, wait_for_deletion,
+    TIMEOUT, TestEnv, control_plane_pids, embedded_only, kube_apiserver_in_soak, run, signal, wait_for_deletion,
 };
 
 fn restarts(status: &CommonStatus) -> i32 {
@@ -75,7 +75,7 @@ async fn kills_and_shutdown_lose_no_write() {
 #[tokio::test]
 #[ignore = "needs etcd"]
 async fn restarted_server_adopts_and_supervises_its_processes() {
-    external_in_soak!();
+    kube_apiserver_in_soak!();
     // A strict probe shortens the test, but would restart a healthy etcd on a busy machine.
     check_adoption(2, json!({"livenessProbe": {"periodSeconds": 1, "failureThreshold": 3}})).await;
 }
