@@ -6,6 +6,7 @@ pub(crate) mod add_ons;
 
 use std::ffi::OsString;
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -20,7 +21,7 @@ use crate::run::{executable, output, root, run, target_dir};
 const SCRIPTS: &str = "tests/node";
 /// Records a local host for the compatibility tests, in a node's sandbox.
 const RECORDER: &str = "crates/allot/tests/compat/recorder/record_local_host.sh";
-/// How long the logs of an empty sandbox are kept.
+/// How long the logs of a sandbox are kept.
 const MAX_LOG_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Replaces this process with a sandbox that runs `command`.
@@ -43,20 +44,12 @@ pub(crate) fn shellcheck() -> Result<PathBuf> {
 
 /// Installs the programs, and returns a command that runs its arguments in a new cluster.
 pub(crate) fn command() -> Result<Command> {
-    sandbox("init.sh", &target_dir().join("node-logs"))
+    sandbox("init.sh")
 }
 
-/// Like [`command`], without a cluster. Several of these sandboxes can run at once.
+/// Like [`command`], without a cluster.
 pub(crate) fn empty_command() -> Result<Command> {
-    let logs = target_dir().join("sandbox-logs");
-    for entry in fs::read_dir(&logs).into_iter().flatten().flatten() {
-        let age = entry.metadata().and_then(|it| it.modified()).ok().and_then(|time| time.elapsed().ok());
-        if age.is_some_and(|age| age > MAX_LOG_AGE) {
-            // Another sandbox may be removing it too.
-            let _ = fs::remove_dir_all(entry.path());
-        }
-    }
-    sandbox("init-empty.sh", &logs.join(std::process::id().to_string()))
+    sandbox("init-empty.sh")
 }
 
 /// Installs the add-ons in `list`, and gives them to a sandbox.
@@ -66,12 +59,10 @@ pub(crate) fn with_add_ons(mut sandbox: Command, list: &str) -> Result<Command> 
     Ok(sandbox)
 }
 
-fn sandbox(init: &str, logs: &Path) -> Result<Command> {
+fn sandbox(init: &str) -> Result<Command> {
     check_machine().context("this machine cannot run the test node")?;
-    if logs.exists() {
-        fs::remove_dir_all(logs).with_context(|| format!("cannot remove {}", logs.display()))?;
-    }
-    fs::create_dir_all(logs).with_context(|| format!("cannot create {}", logs.display()))?;
+    let logs = create_log_dir(&target_dir().join("node-logs"))?;
+
     let mut command = Command::new(root().join(SCRIPTS).join("run.sh"));
     command.arg(init).env("NODE_LOGS", logs.canonicalize()?);
     command.env("NODE_ASSETS", assets::node::install()?.canonicalize()?);
@@ -81,6 +72,23 @@ fn sandbox(init: &str, logs: &Path) -> Result<Command> {
     add_ons::install(&std::env::var_os(add_ons::VARIABLE).unwrap_or_default())?;
     command.env("NODE_XTASK", executable()?).envs(assets::install()?.helm_variables());
     Ok(command)
+}
+
+/// Returns a new directory below `parent`. A kubelet cannot start Pods without its directory, so none is ever reused.
+fn create_log_dir(parent: &Path) -> Result<PathBuf> {
+    fs::create_dir_all(parent).with_context(|| format!("cannot create {}", parent.display()))?;
+    for entry in fs::read_dir(parent)?.flatten() {
+        let age = entry.metadata().and_then(|it| it.modified()).ok().and_then(|time| time.elapsed().ok());
+        if age.is_some_and(|age| age > MAX_LOG_AGE) {
+            // Another sandbox may be removing it too.
+            let _ = fs::remove_dir_all(entry.path());
+        }
+    }
+
+    // It is the sandbox's /var/log, which its ordinary users must be able to enter.
+    let permissions = fs::Permissions::from_mode(0o755);
+    let dir = tempfile::Builder::new().prefix("").permissions(permissions).tempdir_in(parent);
+    Ok(dir.with_context(|| format!("cannot create a directory in {}", parent.display()))?.keep())
 }
 
 /// Fails with the first requirement that this machine does not meet.
@@ -104,4 +112,21 @@ pub(crate) fn check_privileges() -> Result<()> {
         .map_err(|_| anyhow!("cannot create Linux namespaces; run as root, outside an unprivileged container"))?;
     ensure!(is_installed("ip"), "ip is not on PATH; install iproute2");
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn second_sandbox_keeps_the_logs_of_the_first() {
+        let parent = tempfile::tempdir().unwrap();
+        let first = create_log_dir(parent.path()).unwrap();
+        fs::write(first.join("kubelet.log"), "").unwrap();
+
+        let second = create_log_dir(parent.path()).unwrap();
+
+        assert!(first.join("kubelet.log").exists());
+        assert_eq!(fs::read_dir(second).unwrap().count(), 0);
+    }
 }

@@ -53,7 +53,9 @@ pub(crate) fn run(mut plan: Plan) -> Result<bool> {
     let mut report = Report::new(plan.jobs.len(), plan.skipped);
     pool::run(plan.jobs, &logs, |finished| {
         times.record(&finished);
-        report.record(&finished);
+        let verdict = report.record(&finished);
+        let has_postponed = !verdict.postponed.is_empty();
+        Ok(has_postponed.then(|| finished.job.narrowed_to(verdict.postponed)))
     })?;
     times.add_to(&times_file)?;
     info(&format!("the time of each job is in {}", times_file.display()));

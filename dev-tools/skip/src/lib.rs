@@ -11,6 +11,8 @@ use std::io::Write as _;
 pub const SKIPPED: &str = "[skipped] ";
 /// Starts a line of the form `[other mode] TEST: REASON`.
 pub const OTHER_MODE: &str = "[other mode] ";
+/// Starts a line of the form `[postponed] TEST: REASON`.
+pub const POSTPONED: &str = "[postponed] ";
 
 /// Reports that the current test is skipped. Call it on the test's own thread, which has the test's name.
 pub fn skip(reason: &str) {
@@ -20,6 +22,11 @@ pub fn skip(reason: &str) {
 /// Reports that the current end-to-end test belongs to the other mode, and runs there.
 pub fn other_mode(reason: &str) {
     report(OTHER_MODE, reason);
+}
+
+/// Reports that the current test cannot run in this process. The runner then starts it in a new one.
+pub fn postpone(reason: &str) {
+    report(POSTPONED, reason);
 }
 
 fn report(marker: &str, reason: &str) {

@@ -1,5 +1,6 @@
 //! A command that the pool schedules, and its process.
 
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -108,6 +109,18 @@ impl Job {
         }
     }
 
+    /// Returns a job that runs only `tests`, which are some of this job's, in a new process.
+    pub(super) fn narrowed_to(&self, tests: Vec<String>) -> Job {
+        let is_dropped =
+            |argument: &OsStr| self.tests.iter().any(|test| argument == test.as_str() && !tests.contains(test));
+        let mut command = Command::new(self.command.get_program());
+        command.args(self.command.get_args().filter(|argument| !is_dropped(argument)));
+        copy_environment(&self.command, &mut command);
+
+        let name = format!("{}, from {} on", self.name, tests[0]);
+        Job { name, command, suite: self.suite.clone(), tests, requirements: self.requirements.clone(), ..*self }
+    }
+
     /// Starts the command with its output in `log`. `offset` is the time since the start of the run.
     pub(super) fn start(self, log: PathBuf, offset: Duration, user: Option<&OrdinaryUser>) -> Result<Running> {
         let output = File::create(&log).with_context(|| format!("cannot create {}", log.display()))?;
@@ -126,18 +139,23 @@ impl Job {
 
         // Collecting garbage less often saves a third of the CPU time of a kubectl command.
         shell.envs([("GOGC", "800"), ("GOMEMLIMIT", "1GiB")]);
-        for (name, value) in self.command.get_envs() {
-            match value {
-                Some(value) => shell.env(name, value),
-                None => shell.env_remove(name),
-            };
-        }
+        copy_environment(&self.command, &mut shell);
 
-        shell.current_dir(dir);
         shell.process_group(0).stdin(Stdio::piped()).stdout(output.try_clone()?).stderr(output);
         let child = shell.spawn().with_context(|| format!("cannot start {}", self.name))?;
         Ok(Running { job: self, child, log, offset, started: Instant::now(), _home: home })
     }
+}
+
+/// Copies the variables and the working directory.
+fn copy_environment(from: &Command, to: &mut Command) {
+    for (name, value) in from.get_envs() {
+        match value {
+            Some(value) => to.env(name, value),
+            None => to.env_remove(name),
+        };
+    }
+    to.current_dir(from.get_current_dir().unwrap_or(Path::new(".")));
 }
 
 pub(super) struct Running {
@@ -202,6 +220,20 @@ fn parse_times(text: &str) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn narrowed_job_keeps_everything_but_the_other_tests() {
+        let mut command = Command::new("node");
+        command.args(["--exact", "a", "b", "c"]).env("NODE_HELM", "3");
+        let tests = ["a", "b", "c"].map(str::to_owned).to_vec();
+        let job = Job { tests, ..Job::new("a and 2 more", Weight::Heavy, command) }.lock("node");
+
+        let rest = job.narrowed_to(job.tests[1..].to_vec());
+
+        assert_eq!(Vec::from_iter(rest.command.get_args()), ["--exact", "b", "c"]);
+        assert!(rest.command.get_envs().eq(job.command.get_envs()));
+        assert_eq!(rest.lock, Some("node"));
+    }
 
     #[test]
     fn adds_up_cpu_times() {

@@ -21,19 +21,27 @@ const IDLE_THRESHOLD: f64 = 0.3;
 const ADJUST_INTERVAL: Duration = Duration::from_millis(500);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Runs all jobs with their output in `logs`, and passes each result to `on_finish`.
-pub(super) fn run(mut queue: Vec<Job>, logs: &Path, mut on_finish: impl FnMut(Finished)) -> Result<()> {
+/// Runs all jobs with their output in `logs`, and passes each result to `on_finish`, which can add a job.
+pub(super) fn run(
+    mut queue: Vec<Job>,
+    logs: &Path,
+    mut on_finish: impl FnMut(Finished) -> Result<Option<Job>>,
+) -> Result<()> {
     let user = OrdinaryUser::for_jobs(&queue);
     let (started, mut limit) = (Instant::now(), Limit::new());
     let mut running: Vec<Running> = Vec::new();
+    let mut count = 0;
     while !queue.is_empty() || !running.is_empty() {
         while let Some(index) = next(&queue, &running.iter().map(|it| &it.job).collect::<Vec<_>>(), limit.weight) {
-            let log = logs.join(format!("{}.log", queue.len()));
+            count += 1;
+            let log = logs.join(format!("{count}.log"));
             running.push(queue.remove(index).start(log, started.elapsed(), user.as_ref())?);
         }
         std::thread::sleep(POLL_INTERVAL);
         for job in running.extract_if(.., Running::is_over) {
-            on_finish(job.finish()?);
+            if let Some(added) = on_finish(job.finish()?)? {
+                queue.insert(0, added);
+            }
         }
         limit.adjust();
     }
@@ -149,7 +157,11 @@ mod tests {
         let hung = Job { timeout: Duration::from_millis(100), ..job(Weight::Normal, "sleep 600") };
         let jobs = vec![job(Weight::Normal, "echo a; echo b >&2"), job(Weight::Normal, "exit 3"), hung];
         let (logs, mut results) = (tempfile::tempdir().expect("a directory"), Vec::new());
-        run(jobs, logs.path(), |it| results.push((it.job.name, it.failure, it.output))).expect("the jobs start");
+        let record = |it: Finished| {
+            results.push((it.job.name, it.failure, it.output));
+            Ok(None)
+        };
+        run(jobs, logs.path(), record).expect("the jobs start");
         results.sort();
         assert_eq!((&results[0].1, results[0].2.as_str()), (&None, "a\nb\n"));
         assert_eq!(results[1].1.as_deref(), Some("failed with exit status: 3"));

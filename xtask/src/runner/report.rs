@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use allotment_skip::{OTHER_MODE, SKIPPED};
+use allotment_skip::{OTHER_MODE, POSTPONED, SKIPPED};
 
 use super::job::Finished;
 
@@ -20,6 +20,16 @@ enum Outcome {
     Failed,
     Skipped(String),
     OtherMode,
+    Postponed,
+}
+
+/// What follows from the outcomes of a job's tests.
+#[derive(Debug, Default)]
+pub(super) struct Verdict {
+    /// Whether no test failed, was skipped or was postponed.
+    pub(super) is_complete: bool,
+    /// The tests that need a new process.
+    pub(super) postponed: Vec<String>,
 }
 
 #[derive(Default)]
@@ -42,14 +52,21 @@ impl Report {
 
     /// Counts the tests of a job, and prints its output if one failed.
     #[expect(clippy::print_stderr, reason = "tasks report progress on stderr")]
-    pub(super) fn record(&mut self, finished: &Finished) {
+    pub(super) fn record(&mut self, finished: &Finished) -> Verdict {
         let Finished { job, output, wall, .. } = finished;
         let failure = finished.failure.as_deref().unwrap_or("did not run the tests that it lists");
         let failed_before = self.failed.len();
+        let mut verdict = Verdict { is_complete: true, postponed: Vec::new() };
         for (test, outcome) in outcomes(&job.tests, finished.failure.is_none(), output) {
+            verdict.is_complete &= matches!(outcome, Outcome::Passed | Outcome::OtherMode);
+            if outcome == Outcome::Postponed {
+                verdict.postponed.extend(test.map(str::to_owned));
+            }
             let test = test.map_or_else(|| job.name.clone(), |test| format!("{} {test}", job.suite));
             self.count(test, outcome, || format!("the job `{}` {failure}; see {}", job.name, finished.log.display()));
         }
+
+        self.jobs += usize::from(!verdict.postponed.is_empty());
         self.finished_jobs += 1;
         let progress = format!("[{}/{}] {}", self.finished_jobs, self.jobs, job.name);
         if self.failed.len() > failed_before {
@@ -59,11 +76,13 @@ impl Report {
         } else if *wall >= SLOW_JOB {
             eprintln!("    {progress}: {wall:.0?}");
         }
+        verdict
     }
 
     fn count(&mut self, test: String, outcome: Outcome, failure: impl FnOnce() -> String) {
         match outcome {
             Outcome::OtherMode => return *self.deferred.entry(test).or_default() += 1,
+            Outcome::Postponed => return,
             Outcome::Passed => self.passed += 1,
             Outcome::Failed => self.failed.push((test.clone(), failure())),
             Outcome::Skipped(reason) => self.skipped.push((test.clone(), reason)),
@@ -121,8 +140,14 @@ fn outcomes<'a>(tests: &'a [String], succeeded: bool, output: &str) -> Vec<(Opti
         let report = reports.find(|(name, _)| Some(*name) == test || !tests.iter().any(|test| test == name));
         report.map(|(_, reason)| reason.to_owned())
     };
+    // The first test has a new process already, so postponing it again would never end.
+    let is_postponed = |test: Option<&str>| {
+        let is_first = test == tests.first().map(String::as_str);
+        !is_first && test.is_some_and(|test| output.contains(&format!("{POSTPONED}{test}: ")))
+    };
     let outcome = |test, has_failed| match reason(SKIPPED, test) {
         _ if has_failed => Outcome::Failed,
+        _ if is_postponed(test) => Outcome::Postponed,
         Some(reason) => Outcome::Skipped(reason),
         None if reason(OTHER_MODE, test).is_some() => Outcome::OtherMode,
         None => Outcome::Passed,
@@ -142,7 +167,7 @@ fn outcomes<'a>(tests: &'a [String], succeeded: bool, output: &str) -> Vec<(Opti
 
 #[cfg(test)]
 mod tests {
-    use super::Outcome::{Failed, OtherMode, Passed, Skipped};
+    use super::Outcome::{Failed, OtherMode, Passed, Postponed, Skipped};
     use super::*;
 
     #[test]
@@ -160,6 +185,8 @@ mod tests {
         check(true, &format!("[other mode] m::a: why{ok}"), [OtherMode, Passed]);
         check(false, "\nfailures:\n    m::b\n\ntest result: FAILED. 1 passed; 1 failed;", [Passed, Failed]);
         check(true, "test result: ok. 1 passed; 0 failed; 1 ignored", [Failed, Failed]);
+        let first_failed = "\nfailures:\n    m::a\n\ntest result: FAILED. 1 passed; 1 failed;";
+        check(false, &format!("[postponed] m::b: why{first_failed}"), [Failed, Postponed]);
         check(true, "", [Failed, Failed]);
         check(false, ok, [Failed, Failed]);
     }

@@ -4,6 +4,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Once;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 pub(crate) use allotment_testkit::platform::Process;
 use allotment_testutil::polling::poll_blocking;
@@ -35,6 +36,10 @@ impl Kubectl {
     pub(crate) fn host() -> Option<Self> {
         if std::env::var_os("ALLOTMENT_NODE").is_none() {
             allotment_skip::skip("it runs only under `cargo xtask node --test`");
+            return None;
+        }
+        if has_earlier_test_failed() {
+            allotment_skip::postpone("a failed test has left its Pods on this node");
             return None;
         }
         Some(Kubectl::at("default"))
@@ -97,6 +102,21 @@ impl Kubectl {
             panic!("kubectl {arguments}: timed out with {result}\n{state}");
         }
     }
+}
+
+/// Returns whether a test has panicked since the first call. Each test of a shared node starts with such a call.
+fn has_earlier_test_failed() -> bool {
+    static HAS_PANICKED: AtomicBool = AtomicBool::new(false);
+    static HOOK: Once = Once::new();
+
+    HOOK.call_once(|| {
+        let print = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |panic| {
+            HAS_PANICKED.store(true, Ordering::SeqCst);
+            print(panic);
+        }));
+    });
+    HAS_PANICKED.load(Ordering::SeqCst)
 }
 
 /// Returns whether the test node has this add-on.
