@@ -22,6 +22,10 @@ jobs:
   verify:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3, 4]
     env:
       ALLOTMENT_CHROMIUM: /usr/bin/google-chrome
     steps:
@@ -39,7 +43,7 @@ jobs:
       - uses: Swatinem/rust-cache@6323deb102c322ba6fcbdcafc7e3dddab59af2b6 # v2.9.2
         with:
           shared-key: tests
-          save-if: ${{ github.ref == 'refs/heads/main' }}
+          save-if: ${{ github.ref == 'refs/heads/main' && matrix.shard == 1 }}
       - name: Restore Go's caches
         id: go
         uses: actions/cache/restore@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
@@ -56,9 +60,9 @@ jobs:
           path: target/assets
           key: assets-verify-ubuntu-24.04-${{ hashFiles('tests/**/go.sum', 'xtask/src/assets.rs', 'xtask/src/assets/**', 'xtask/src/node/**') }}
       # The job `node` runs the tests on a real kubelet, which need root.
-      - run: cargo xtask verify --without root
+      - run: cargo xtask verify --without root --shard ${{ matrix.shard }}/${{ strategy.job-total }}
       - name: Save Go's caches
-        if: github.ref == 'refs/heads/main' && steps.go.outputs.cache-hit != 'true'
+        if: github.ref == 'refs/heads/main' && matrix.shard == 1 && steps.go.outputs.cache-hit != 'true'
         uses: actions/cache/save@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: |
@@ -66,7 +70,7 @@ jobs:
             ~/go/pkg/mod
           key: ${{ steps.go.outputs.cache-primary-key }}
       - name: Save the test programs
-        if: github.ref == 'refs/heads/main' && steps.assets.outputs.cache-hit != 'true'
+        if: github.ref == 'refs/heads/main' && matrix.shard == 1 && steps.assets.outputs.cache-hit != 'true'
         uses: actions/cache/save@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: target/assets

@@ -8,6 +8,7 @@ mod ordinary_user;
 mod pool;
 mod report;
 mod run_dir;
+mod shard;
 mod times;
 
 use std::fs;
@@ -18,6 +19,7 @@ use anyhow::{Context as _, Result, ensure};
 pub(crate) use self::job::{Job, Weight};
 use self::report::Report;
 pub(crate) use self::run_dir::run_dir;
+pub(crate) use self::shard::Shard;
 use self::times::Times;
 use crate::run::{info, root, target_dir};
 

@@ -8,7 +8,7 @@ use clap::ValueEnum as _;
 use crate::node::add_ons;
 use crate::requirements::{Machine, Requirement, print_forecast};
 use crate::run::{cargo, concurrently, root, run, step};
-use crate::runner::{self, Job, Plan, Weight};
+use crate::runner::{self, Job, Plan, Shard, Weight};
 use crate::rust_tests::{self, Mode, Test};
 use crate::soak::{self, Part};
 use crate::{artifacts, assets, checks, edges, envtest, faults, pins, tidy};
@@ -24,6 +24,9 @@ pub(crate) struct Options {
     /// Skip the tests that need this, and do not install it. CI accepts these skips
     #[arg(long, value_name = "REQUIREMENT", value_delimiter = ',')]
     without: Vec<Requirement>,
+    /// Run one of several equal parts of the tests, such as 2/4
+    #[arg(long, value_name = "NUMBER/COUNT", conflicts_with_all = ["soak", "release"])]
+    shard: Option<Shard>,
     /// Also run the soak tests, or run only the named parts of them
     #[arg(long, value_name = "PART", num_args = 0..)]
     soak: Option<Vec<Part>>,
@@ -64,7 +67,11 @@ pub(crate) fn verify(options: &Options) -> Result<bool> {
         let tests: Vec<&Test> = tests.iter().filter(|test| parts.is_empty() || test.soak_part().is_none()).collect();
         plan = regular_plan(&tests, |_| true)?;
         rust_tests::shorten_external_mode(&mut plan);
-        if machine.meets(Requirement::Kubelet) {
+        if let Some(shard) = options.shard {
+            shard.narrow(&mut plan);
+        }
+        let needs_laptop = plan.jobs.iter().any(|job| add_ons::of_job(job) == add_ons::LAPTOP);
+        if needs_laptop && machine.meets(Requirement::Kubelet) {
             install_laptop_beside_tests(&mut plan)?;
         }
     }
