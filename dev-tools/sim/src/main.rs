@@ -2,6 +2,7 @@
 
 use std::panic::catch_unwind;
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
 
 use allotment_sim::{
     Bug, Case, LifecycleBug, Outcome, Script, Sweep, SyncerBug, simulate, simulate_catalog, simulate_chain,
@@ -33,6 +34,15 @@ enum Command {
         /// Do not search for the shortest script of the first failing seed of the life cycle
         #[arg(long)]
         no_shorten: bool,
+    },
+    /// Run one seed after another for some time, and stop at the first that fails
+    Search {
+        scenario: Scenario,
+        #[arg(long, default_value = "1")]
+        first: u64,
+        /// The time after which no further seed starts
+        #[arg(long)]
+        seconds: u64,
     },
     /// Print the trace and the violations of a short script of the life cycle
     Case {
@@ -69,6 +79,7 @@ fn main() -> ExitCode {
         Command::Check { scenario, first, last, step, no_shorten } => {
             check(scenario, (first..=last).step_by(step.get()).collect(), !no_shorten)
         }
+        Command::Search { scenario, first, seconds } => search(scenario, first, Duration::from_secs(seconds)),
         Command::Case { name, bug } => case(&name, bug.as_deref()),
         Command::Sweep { name, step } => sweep(&name, step.get()),
     };
@@ -108,13 +119,32 @@ fn print_shortest(script: Script) {
     eprintln!("the shortest failing script that was found is {shortest}\n{}", run(&shortest).err().unwrap_or_default());
 }
 
+/// Runs a seed, and prints its violations.
+fn passes(scenario: Scenario, seed: u64) -> bool {
+    let result = catch_unwind(|| verdict(&scenario.run(seed, None)?));
+    let result = result.unwrap_or_else(|_| Err("the simulation panicked".to_owned()));
+    result.inspect_err(|message| eprintln!("seed {seed}: {message}")).is_ok()
+}
+
+fn search(scenario: Scenario, first: u64, budget: Duration) -> Result<(), String> {
+    let started = Instant::now();
+    let mut seed = first;
+    loop {
+        if !passes(scenario, seed) {
+            return Err(format!(
+                "seed {seed} failed; reproduce it with the command `trace`, or shorten it with `check`"
+            ));
+        }
+        if started.elapsed() >= budget {
+            println!("the invariants hold for the seeds {first} to {seed}");
+            return Ok(());
+        }
+        seed += 1;
+    }
+}
+
 fn check(scenario: Scenario, seeds: Vec<u64>, shortens: bool) -> Result<(), String> {
-    let fails = |seed: &u64| {
-        let result = catch_unwind(|| verdict(&scenario.run(*seed, None)?));
-        let result = result.unwrap_or_else(|_| Err("the simulation panicked".to_owned()));
-        result.inspect_err(|message| eprintln!("seed {seed}: {message}")).is_err()
-    };
-    let failed: Vec<u64> = seeds.iter().copied().filter(fails).collect();
+    let failed: Vec<u64> = seeds.iter().copied().filter(|seed| !passes(scenario, *seed)).collect();
     if seeds.is_empty() {
         return Err("the range has no seeds; the first must not exceed the last".to_owned());
     }
