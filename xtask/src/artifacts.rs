@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
@@ -22,7 +22,7 @@ const PROGRAMS: [&str; 4] = ["--bin=allot", "--bin=live", "--example=client_cert
 /// Together, these packages enable the features of a workspace build. They have no library and no integration tests.
 pub(crate) const ALL_FEATURES: [&str; 2] = ["--package=allotment-bench", "--package=xtask"];
 /// Names the file with Cargo's messages in an xtask that another one has started.
-const PARENT_BUILD: &str = "ALLOTMENT_XTASK_BUILD";
+pub(crate) const PARENT_BUILD: &str = "ALLOTMENT_XTASK_BUILD";
 
 static BUILT: OnceLock<Vec<Artifact>> = OnceLock::new();
 
@@ -53,6 +53,15 @@ impl Artifact {
         self.manifest_path.with_file_name("")
     }
 
+    pub(crate) fn is_test(&self) -> bool {
+        self.profile.test
+    }
+
+    /// Returns the root file of the executable's sources.
+    pub(crate) fn source(&self) -> &Path {
+        &self.target.src_path
+    }
+
     /// Returns a name such as `store` for unit tests, or `allot/suite` for integration tests.
     pub(crate) fn label(&self) -> String {
         let package = self.package_dir().file_name().unwrap_or_default().to_string_lossy().into_owned();
@@ -78,9 +87,21 @@ pub(crate) fn release_programs() -> Result<PathBuf> {
     Ok(std::path::absolute(target_dir())?.join("release"))
 }
 
-/// Returns every test executable.
-pub(crate) fn tests() -> Result<Vec<&'static Artifact>> {
-    Ok(build()?.iter().filter(|artifact| artifact.profile.test).collect())
+/// Returns the programs of the test build that belong to `package_dir`, or all of them.
+pub(crate) fn programs_of(package_dir: Option<&Path>) -> Vec<PathBuf> {
+    let programs = BUILT.get().into_iter().flatten().filter(|artifact| !artifact.profile.test);
+    let own = programs.filter(|artifact| package_dir.is_none_or(|dir| artifact.package_dir() == dir));
+    // A job that runs xtask names it in its command, and the others must survive its changes.
+    own.filter(|artifact| artifact.target.name != "xtask").map(|artifact| artifact.executable.clone()).collect()
+}
+
+/// Builds the simulation, and the tests that depend on the size of stack frames, with the release profile.
+pub(crate) fn optimized() -> Result<&'static [Artifact]> {
+    static OPTIMIZED: OnceLock<Vec<Artifact>> = OnceLock::new();
+    let packages = ["sim", "machinery", "cel", "apiserver"].map(|name| format!("--package=allotment-{name}"));
+    let tests = ["suite", "hostile", "cel", "api"].map(|name| format!("--test={name}"));
+
+    parse_once(&OPTIMIZED, || compile(cargo().args(["test", "--no-run", "--release"]).args(packages).args(tests)))
 }
 
 /// Returns a command that runs xtask on the build of this process.

@@ -81,7 +81,7 @@ struct Binaries {
 
 /// Runs the selected benchmarks one after another. A failure does not stop the others.
 pub(crate) fn run_all(arguments: &Bench) -> Result<()> {
-    // In a soak run, `trial_jobs` has made the build, and another job can hold Cargo's lock.
+    // In a release run, `trial_jobs` has made the build, and another job can hold Cargo's lock.
     let programs =
         if artifacts::is_prebuilt() { absolute(target_dir())?.join("release") } else { artifacts::release_programs()? };
     let bench = programs.join("allotment-bench");
@@ -106,6 +106,7 @@ pub(crate) fn trial_jobs() -> Result<Vec<Job>> {
         let name = benchmark.name.as_str();
         let mut job = task(&format!("benchmark {name}"), Weight::Core, &["bench", name])?;
         job.command.env(PERCENT, "1");
+        job.inputs.programs = vec![programs.join("allotment-bench"), programs.join("kubeload")];
         // The comparisons use this build too, because each earlier release would need a release build of its own.
         for (variable, _) in RELEASES {
             job.command.env(variable, programs.join("allot"));
@@ -146,7 +147,7 @@ fn select(bench: &Path, names: &[String]) -> Result<Vec<Benchmark>> {
 fn run_each(benchmarks: &[Benchmark], run_one: impl Fn(&Benchmark) -> Result<()>) -> Result<()> {
     all(benchmarks.iter().map(|benchmark| {
         if let Some(reason) = benchmark.missing_input() {
-            // The report of a soak run reads this line.
+            // The report of a release run reads this line.
             info(&format!("{SKIPPED}{}: {reason}", benchmark.name));
             return Ok(());
         }

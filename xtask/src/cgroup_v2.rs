@@ -35,8 +35,7 @@ pub(crate) fn check(options: &Options) -> Result<()> {
     let debian = assets_dir()?.join("qemu");
     let packages: Vec<_> = PACKAGES.split(' ').chain(DEBIAN_PACKAGES.iter().copied()).collect();
     ensure_installed(&debian, &packages, unpack_debian_root)?;
-    let tests =
-        artifacts::tests()?.into_iter().find(|it| it.label() == "allot/node").context("no node tests were built")?;
+    let tests = artifacts::build()?.iter().find(|it| it.label() == "allot/node").context("no node tests were built")?;
     let binary = match &options.binary {
         Some(binary) => std::path::absolute(binary)?,
         None => server::build()?,

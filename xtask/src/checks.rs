@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 
-use crate::artifacts::xtask;
+use crate::artifacts::{programs_of, xtask};
 use crate::go_suite::GoSuite;
 use crate::node::add_ons;
 use crate::npm::{OIDC, Package};
@@ -94,31 +94,32 @@ pub(crate) fn regular() -> Result<Vec<Job>> {
     Ok(jobs)
 }
 
-/// Returns the checks that `verify --release` adds.
-pub(crate) fn release() -> Result<Vec<Job>> {
+/// Returns a job that builds the documentation of all crates.
+pub(crate) fn rustdoc() -> Job {
     // This also checks that the libraries compile without the features that only tests enable.
     let mut rustdoc =
         cargo_job("rustdoc", &["doc", "--quiet", "--locked", "--workspace", "--no-deps", "--document-private-items"]);
     rustdoc.command.env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links");
-    Ok(vec![rustdoc, compiling_task("package", &["package"])?])
+    rustdoc
 }
 
 /// Returns a job that runs an xtask task.
 pub(crate) fn task(name: &str, weight: Weight, arguments: &[&str]) -> Result<Job> {
-    let job = Job::new(name, weight, xtask(arguments)?);
+    let mut job = Job::new(name, weight, xtask(arguments)?);
+    job.inputs.programs = programs_of(None);
     Ok(if weight == Weight::Background { in_background(job) } else { job.timeout_minutes(20) })
 }
 
 /// Returns a job that runs an xtask task, which holds Cargo's lock.
 pub(crate) fn compiling_task(name: &str, arguments: &[&str]) -> Result<Job> {
-    Ok(task(name, Weight::Background, arguments)?.lock("cargo").keep_user())
+    Ok(task(name, Weight::Background, arguments)?.lock("cargo").compiling())
 }
 
 /// Returns a job that runs Cargo at low priority.
 pub(crate) fn cargo_job(name: &str, arguments: &[&str]) -> Job {
     let mut command = cargo();
     command.args(arguments);
-    in_background(Job::new(name, Weight::Background, command)).lock("cargo").keep_user()
+    in_background(Job::new(name, Weight::Background, command)).lock("cargo").compiling()
 }
 
 /// A job at low priority may get no CPU time until all others have finished.

@@ -12,7 +12,7 @@ use crate::server::{Server, build};
 
 /// The clients that a script runs with.
 enum ClientSet {
-    /// Every version in a soak run. Otherwise, the oldest and the newest.
+    /// Every version in a release run. Otherwise, the oldest and the newest.
     EveryKubectl,
     OldestAndNewestKubectl,
     NewestKubectl,

@@ -20,9 +20,15 @@ use self::suite::{Selection, Suite};
 use crate::checks::task;
 use crate::requirements::Requirement;
 use crate::run::{all, executable, info, output, root, run, step, target_dir};
-use crate::runner::{Job, Weight};
+use crate::runner::{Inputs, Job, Shard, Weight};
 use crate::server::{self, Server};
 use crate::{artifacts, assets, markers, node};
+
+/// The number of jobs for each target in a soak run, and the start of their names.
+const SHARDS: usize = 3;
+const SHARD_JOBS: &str = "conformance tests";
+/// The test node runs no part of Allotment, so its results last until these files change.
+const HOST_INPUTS: &[&[&str]] = &[&["tests/conformance", "tests/kube", "tests/node"]];
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -38,6 +44,9 @@ pub(crate) struct Options {
     /// Run against these targets, and keep the results of the others
     #[arg(long, value_delimiter = ',')]
     only: Vec<Target>,
+    /// Only record the outcomes of one of several equal parts of the tests, such as 2/3
+    #[arg(long, value_name = "NUMBER/COUNT")]
+    shard: Option<Shard>,
     /// Test this allot binary instead of a debug build
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
@@ -88,8 +97,12 @@ pub(crate) fn check(options: &Options) -> Result<()> {
     }
     let filters = if options.short { suite::read_list("short.txt")? } else { options.filters.clone() };
     let selection = suite.select(&filters)?;
+    let tests_of = |target| match options.shard {
+        Some(shard) => shard.select(selection.tests(target)).cloned().collect(),
+        None => selection.tests(target).to_vec(),
+    };
     if let Some(target) = options.in_node {
-        return run_in_node(&suite, selection.tests(target), &Results::open(&dir, target)?, target, options);
+        return run_in_node(&suite, &tests_of(target), &Results::open(&dir, target)?, target, options);
     }
 
     let targets: &[Target] = match &options.only[..] {
@@ -98,7 +111,7 @@ pub(crate) fn check(options: &Options) -> Result<()> {
         only => only,
     };
     for &target in targets {
-        let (results, tests) = (Results::open(&dir, target)?, selection.tests(target));
+        let (results, tests) = (Results::open(&dir, target)?, &tests_of(target));
         if !options.resume {
             results.forget(tests)?;
         }
@@ -113,6 +126,9 @@ pub(crate) fn check(options: &Options) -> Result<()> {
         step(&format!("conformance tests: {}", target.name()), || run(&mut command))?;
     }
 
+    if options.shard.is_some() {
+        return Ok(());
+    }
     if filters.is_empty() {
         publish(&selection, &dir)?;
     }
@@ -136,10 +152,24 @@ pub(crate) fn install() -> Result<()> {
     images::ensure(&dir, &source, &Suite::at(&dir).images()?)
 }
 
-/// Returns a job that runs all conformance tests.
-pub(crate) fn job() -> Result<Job> {
-    let job = task("conformance", Weight::Core, &["conformance"])?;
-    Ok(job.lock("node").needs(&[Requirement::Conformance]))
+/// Returns jobs that each run a part of the tests on one target, and a last one that judges their results.
+pub(crate) fn jobs() -> Result<Vec<Job>> {
+    let mut jobs = Vec::new();
+    for target in [Target::Virtual, Target::Nodes, Target::Host] {
+        for number in 1..=SHARDS {
+            let shard = format!("{number}/{SHARDS}");
+            let name = format!("{SHARD_JOBS} {shard}: {}", target.name());
+            let mut job = task(&name, Weight::Core, &["conformance", "--only", target.name(), "--shard", &shard])?;
+            if target == Target::Host {
+                job.inputs = Inputs { programs: Vec::new(), files: HOST_INPUTS };
+            }
+            jobs.push(job);
+        }
+    }
+
+    let verdict = task("conformance results", Weight::Normal, &["conformance", "--resume"])?;
+    jobs.push(Job { after: Some(SHARD_JOBS), ..verdict });
+    Ok(jobs.into_iter().map(|job| job.lock("node").needs(&[Requirement::Conformance])).collect())
 }
 
 fn publish(selection: &Selection, dir: &Path) -> Result<()> {

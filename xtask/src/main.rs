@@ -27,6 +27,7 @@ mod other_machines;
 mod pins;
 mod python;
 mod release;
+mod release_run;
 mod requirements;
 mod run;
 mod runner;

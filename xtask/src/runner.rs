@@ -2,9 +2,11 @@
 //!
 //! Most tests wait for timers and other processes, so one pool runs them all to keep the cores busy.
 
+mod inputs;
 mod job;
 mod mount_namespace;
 mod ordinary_user;
+mod passes;
 mod pool;
 mod report;
 mod run_dir;
@@ -16,7 +18,9 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, ensure};
 
+pub(crate) use self::inputs::Inputs;
 pub(crate) use self::job::{Job, Weight};
+use self::passes::Passes;
 use self::report::Report;
 pub(crate) use self::run_dir::run_dir;
 pub(crate) use self::shard::Shard;
@@ -34,6 +38,19 @@ pub(crate) struct Plan {
     pub(crate) skipped: Vec<(String, String)>,
     /// Whether a skip fails the run unless [`EXPECTED_SKIPS`] lists it.
     pub(crate) rejects_skips: bool,
+    pub(crate) memory: Memory,
+}
+
+/// What a run does with the passes of earlier runs.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(crate) enum Memory {
+    /// Runs every job, and records nothing.
+    #[default]
+    Off,
+    /// Leaves out the jobs that have passed with the same inputs, and records new passes.
+    Resume,
+    /// Runs every job, and records new passes.
+    Repeat,
 }
 
 /// Runs the plan and prints the report. Returns whether nothing failed.
@@ -44,6 +61,15 @@ pub(crate) fn run(mut plan: Plan) -> Result<bool> {
         fs::remove_dir_all(&logs).with_context(|| format!("cannot remove {}", logs.display()))?;
     }
     fs::create_dir(&logs).with_context(|| format!("cannot create {}", logs.display()))?;
+
+    let mut passes = Passes::read(results_dir()?.join("passes.tsv"));
+    if plan.memory != Memory::Off {
+        let total = plan.jobs.len();
+        plan.jobs = passes.select(plan.jobs, &root(), plan.memory == Memory::Repeat)?;
+        let left = plan.jobs.len();
+        info(&format!("{} jobs have passed with the same inputs before, and {left} are left", total - left));
+    }
+
     let times_file = results_dir()?.join("times.tsv");
     let (earlier, mut times) = (Times::read(&times_file), Times::default());
     // Long jobs start first, so that none of them runs alone at the end.
@@ -56,11 +82,18 @@ pub(crate) fn run(mut plan: Plan) -> Result<bool> {
     pool::run(plan.jobs, &logs, |finished| {
         times.record(&finished);
         let verdict = report.record(&finished);
+        if verdict.is_complete {
+            passes.record(&finished.job)?;
+        }
+
         let has_postponed = !verdict.postponed.is_empty();
         Ok(has_postponed.then(|| finished.job.narrowed_to(verdict.postponed)))
     })?;
     times.add_to(&times_file)?;
     info(&format!("the time of each job is in {}", times_file.display()));
+    for job in passes.left() {
+        info(&format!("left for the next run: {job}"));
+    }
     if plan.rejects_skips {
         report.reject_skips(&fs::read_to_string(root().join(EXPECTED_SKIPS))?);
     }

@@ -4,6 +4,8 @@
 //! its needs in the reason of its `#[ignore]` attribute.
 
 use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
@@ -18,6 +20,8 @@ use crate::runner::{Job, Plan, Weight};
 const END_TO_END: &str = "allot/suite";
 /// Ends the name of a job in external mode.
 pub(crate) const EXTERNAL: &str = " (external)";
+/// The executable with the tests of the simulation.
+const SIMULATION: &str = "sim/suite";
 /// The executable that runs inside the test node.
 const NODE: &str = "allot/node";
 /// The module of [`NODE`] whose tests get an empty sandbox each.
@@ -25,7 +29,7 @@ const WORKERS: &str = "workers::";
 /// With this text in the reason of its `#[ignore]` attribute, such a test gets a test node instead.
 const FULL_NODE: &str = "full test node";
 /// Executables whose tests are slow enough to get a process each.
-const UNBATCHED: [&str; 3] = [END_TO_END, "allot/compat", "sim/suite"];
+const UNBATCHED: [&str; 3] = [END_TO_END, "allot/compat", SIMULATION];
 /// Prefixes of tests that have deadlines of a few seconds in real time, or less.
 const TIMING_SENSITIVE: [&str; 3] = ["apiserver/connections ", "apiserver/api hostile::", "kubeload/"];
 /// Prefixes of tests that run Cargo and read the crates in its cache, some of which only their owner can read.
@@ -49,9 +53,28 @@ impl Test {
         format!("{} {}", self.suite, self.name)
     }
 
-    /// Returns `PART` if the test is ignored with a reason that starts with `soak(PART)`.
-    pub(crate) fn soak_part(&self) -> Option<&str> {
-        Some(self.ignored.as_ref()?.strip_prefix("soak(")?.split_once(')')?.0)
+    /// Returns the part of a long run to which the test belongs.
+    pub(crate) fn part(&self) -> Option<Marker<'_>> {
+        Marker::parse(self.ignored.as_ref()?)
+    }
+
+    pub(crate) fn is_simulation(&self) -> bool {
+        self.suite == SIMULATION
+    }
+
+    pub(crate) fn is_end_to_end(&self) -> bool {
+        self.suite == END_TO_END
+    }
+
+    /// Returns whether the test's file, or that of a module around it, contains `text`.
+    pub(crate) fn source_has(&self, text: &str) -> bool {
+        let files = module_files(self.executable.source(), &self.name);
+        files.iter().any(|file| fs::read_to_string(file).is_ok_and(|source| source.contains(text)))
+    }
+
+    /// Returns the path of the test's module.
+    fn module(&self) -> &str {
+        self.name.rsplit_once("::").unwrap_or_default().0
     }
 
     pub(crate) fn needs_node(&self) -> bool {
@@ -81,10 +104,42 @@ impl Test {
     }
 }
 
+/// The start of an `#[ignore]` reason that reserves a test for a long run, such as `soak(slow)` or `release(upgrade)`.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Marker<'a> {
+    pub(crate) run: &'a str,
+    pub(crate) part: &'a str,
+}
+
+impl<'a> Marker<'a> {
+    fn parse(reason: &'a str) -> Option<Self> {
+        let (run, rest) = reason.split_once('(')?;
+        let (part, _) = rest.split_once(')')?;
+        ["soak", "release"].contains(&run).then_some(Marker { run, part })
+    }
+}
+
+/// Returns the possible files of the modules around a test. `root` counts only for its own tests.
+fn module_files(root: &Path, test: &str) -> Vec<PathBuf> {
+    let Some((modules, _)) = test.rsplit_once("::") else { return vec![root.to_owned()] };
+    let mut dir = root.with_file_name("");
+    let mut files = Vec::new();
+    for module in modules.split("::") {
+        dir.push(module);
+        files.extend([dir.with_extension("rs"), dir.join("mod.rs")]);
+    }
+
+    // The module is written inside the root file.
+    if !files.iter().any(|file| file.is_file()) {
+        files.push(root.to_owned());
+    }
+    files
+}
+
 /// Lists the tests of every executable. Omits the generators of fixtures, which only borrow the test harness.
-pub(crate) fn list() -> Result<Vec<Test>> {
+pub(crate) fn list(built: &'static [Artifact]) -> Result<Vec<Test>> {
     let mut tests = Vec::new();
-    for executable in artifacts::tests()? {
+    for executable in built.iter().filter(|artifact| artifact.is_test()) {
         let run = |arguments: &[&str]| output(Command::new(&executable.executable).args(arguments));
         let names = |list: &str| -> Vec<String> {
             list.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect()
@@ -113,7 +168,7 @@ pub(crate) fn list() -> Result<Vec<Test>> {
 fn requirements(suite: &str, ignored: Option<&str>) -> Result<Vec<Requirement>> {
     match ignored {
         _ if suite == NODE => Ok(vec![Kubelet]),
-        Some(reason) if reason.starts_with("soak(") => Ok(soak_requirements(reason)),
+        Some(reason) if Marker::parse(reason).is_some() => Ok(soak_requirements(reason)),
         Some(reason) => Requirement::named_in(reason),
         None => Ok(Vec::new()),
     }
@@ -162,6 +217,7 @@ fn job(tests: &[&Test], mode: Mode) -> Job {
     let mut command = Command::new(&first.executable.executable);
     command.env_remove("ALLOTMENT_BESIDE");
     let mut job = harness_job(tests, command);
+    job.inputs.programs = artifacts::programs_of(Some(&first.executable.package_dir()));
     if mode == Mode::External {
         job.name += EXTERNAL;
         job.requirements.push(Kubernetes);
@@ -176,18 +232,28 @@ fn job(tests: &[&Test], mode: Mode) -> Job {
         job.weight = Weight::Heavy;
     }
     // Without recorded times, a longer timeout also makes a job start earlier.
-    let is_long = first.suite == "sim/suite" || (first.ignored.is_some() && mode == Mode::Embedded);
+    let is_long = first.is_simulation() || (first.ignored.is_some() && mode == Mode::Embedded);
     if is_long { job.timeout_minutes(15) } else { job }
 }
 
+/// Which of the tests with the same add-ons share a node.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Sharing {
+    /// All of them, which saves the time to start nodes.
+    All,
+    /// Those of one module, which keeps the jobs of long tests short.
+    Module,
+}
+
 /// Returns the jobs that run `tests` in new sandboxes, with an optional setting.
-pub(crate) fn node_jobs(tests: &[&Test], variable: Option<(&str, &str)>) -> Result<Vec<Job>> {
+pub(crate) fn node_jobs(tests: &[&Test], sharing: Sharing, variable: Option<(&str, &str)>) -> Result<Vec<Job>> {
     let mut jobs = Vec::new();
     let (workers, others): (Vec<&Test>, Vec<&Test>) = tests.iter().partition(|test| test.name.starts_with(WORKERS));
     // Tests with the same add-ons share a node and one release of the chart, and some tests replace it.
-    let mut by_add_ons = BTreeMap::<Option<&str>, Vec<&Test>>::new();
+    let mut by_add_ons = BTreeMap::<_, Vec<&Test>>::new();
     for test in others {
-        by_add_ons.entry(test.add_ons()).or_default().push(test);
+        let module = if sharing == Sharing::Module { test.module() } else { "" };
+        by_add_ons.entry((test.add_ons(), module)).or_default().push(test);
     }
     for tests in workers.chunks(1).chain(by_add_ons.values().map(Vec::as_slice)) {
         let is_empty = tests[0].needs_empty_sandbox();
@@ -197,10 +263,8 @@ pub(crate) fn node_jobs(tests: &[&Test], variable: Option<(&str, &str)>) -> Resu
         command.env(add_ons::VARIABLE, tests[0].add_ons().unwrap_or_default());
         let mut job = Job { weight: Weight::Heavy, ..harness_job(tests, command) };
         job.name.extend(variable.map(|(name, value)| format!(" with {name}={value}")));
-        // In a soak run, the tests without add-ons take most of an hour on two cores.
-        let has_soak_tests = tests.iter().any(|test| test.soak_part().is_some());
-        let node_minutes = if has_soak_tests { 120 } else { 60 };
-        jobs.push(if is_empty { job.timeout_minutes(15) } else { job.timeout_minutes(node_minutes).lock("node") });
+        job.inputs.programs = artifacts::programs_of(None);
+        jobs.push(if is_empty { job.timeout_minutes(15) } else { job.timeout_minutes(60).lock("node") });
     }
     Ok(jobs)
 }
@@ -222,6 +286,16 @@ fn harness_job(tests: &[&Test], mut command: Command) -> Job {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn finds_the_files_around_a_test() {
+        let root = crate::run::root().join("xtask/src/main.rs");
+        let existing = |test| Vec::from_iter(module_files(&root, test).into_iter().filter(|file| file.is_file()));
+
+        assert_eq!(existing("runner::job::tests::a"), ["runner.rs", "runner/job.rs"].map(|it| root.with_file_name(it)));
+        assert_eq!(existing("a"), [root.as_path()]);
+        assert_eq!(existing("tests::a"), [root.as_path()]);
+    }
 
     #[test]
     fn soak_test_needs_root_only_if_its_reason_names_it() {

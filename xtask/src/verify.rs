@@ -3,20 +3,20 @@
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use clap::ValueEnum as _;
+use clap::ValueEnum;
 
 use crate::node::add_ons;
 use crate::requirements::{Machine, Requirement, print_forecast};
 use crate::run::{cargo, concurrently, root, run, step};
-use crate::runner::{self, Job, Plan, Shard, Weight};
-use crate::rust_tests::{self, Mode, Test};
-use crate::soak::{self, Part};
-use crate::{artifacts, assets, checks, edges, envtest, faults, pins, tidy};
+use crate::runner::{self, Job, Memory, Plan, Shard, Weight};
+use crate::rust_tests::{self, Marker, Mode, Sharing, Test};
+use crate::{artifacts, assets, checks, edges, envtest, faults, pins, release_run, soak, tidy};
 
 /// The job that installs the add-on `laptop`.
 const LAPTOP_PROGRAMS: &str = "laptop programs";
 
 #[derive(clap::Args)]
+#[command(group = clap::ArgGroup::new("long").multiple(true))]
 pub(crate) struct Options {
     /// Run only the checks that need just Rust: format, tidy, edges, lints, unit and in-process tests
     #[arg(long, conflicts_with_all = ["soak", "release", "without"])]
@@ -27,64 +27,86 @@ pub(crate) struct Options {
     /// Run one of several equal parts of the tests, such as 2/4
     #[arg(long, value_name = "NUMBER/COUNT", conflicts_with_all = ["soak", "release"])]
     shard: Option<Shard>,
-    /// Also run the soak tests, or run only the named parts of them
-    #[arg(long, value_name = "PART", num_args = 0..)]
-    soak: Option<Vec<Part>>,
-    /// Run only the soak jobs whose name contains this text; repeatable
-    #[arg(long, value_name = "FILTER", requires = "soak")]
+    /// Run the long tests instead, or the named parts of them. Jobs that have passed with the same inputs are left out
+    #[arg(long, value_name = "PART", num_args = 0.., group = "long")]
+    soak: Option<Vec<soak::Part>>,
+    /// Like --soak, for the checks that depend on pins, packaging and outside programs
+    #[arg(long, value_name = "PART", num_args = 0.., group = "long")]
+    release: Option<Vec<release_run::Part>>,
+    /// Run only the long jobs whose name contains this text; repeatable
+    #[arg(long, value_name = "FILTER", requires = "long")]
     only: Vec<String>,
-    /// Also run rustdoc, and install from the packages
-    #[arg(long)]
-    release: bool,
+    /// Also run the long jobs that have passed, with new seeds
+    #[arg(long, requires = "long")]
+    again: bool,
 }
 
 /// Runs the checks that `options` select. Returns whether all of them passed.
 pub(crate) fn verify(options: &Options) -> Result<bool> {
-    let (has_regular_tests, parts) = match options.soak.as_deref() {
-        None => (true, &[][..]),
-        Some([]) => (true, Part::value_variants()),
-        Some(parts) => (false, parts),
-    };
     let mut machine = if options.quick { Machine::quick() } else { Machine::inspect(&options.without) };
-    if has_regular_tests {
-        print_forecast(&machine, options.release || !parts.is_empty());
-        step("format", || run(cargo().args(["fmt", "--all", "--check"])))?;
-        step("tidy", tidy::check)?;
-        step("edges", edges::check)?;
-        step("pins", pins::check)?;
-        let install = || install_regular_programs(&mut machine);
-        concurrently(|| step("test programs", install), || step("build", || artifacts::build().map(drop)))?;
-    }
-    let tests = build(&[])?;
-    if parts.contains(&Part::Slow) && machine.meets(Requirement::Kubernetes) {
-        step("Kubernetes 1.35, Cluster API and Flux", assets::build_for_soak)?;
-    }
-    if parts.contains(&Part::Node) && machine.meets(Requirement::Kubelet) {
-        step("cert-manager and Cluster API", assets::build_for_node_soak)?;
-    }
-    let mut plan = Plan::default();
-    if has_regular_tests {
-        let tests: Vec<&Test> = tests.iter().filter(|test| parts.is_empty() || test.soak_part().is_none()).collect();
-        plan = regular_plan(&tests, |_| true)?;
-        rust_tests::shorten_external_mode(&mut plan);
-        if let Some(shard) = options.shard {
-            shard.narrow(&mut plan);
-        }
-        let needs_laptop = plan.jobs.iter().any(|job| add_ons::of_job(job) == add_ons::LAPTOP);
-        if needs_laptop && machine.meets(Requirement::Kubelet) {
-            install_laptop_beside_tests(&mut plan)?;
-        }
-    }
-    let is_selected = |job: &Job| options.only.is_empty() || options.only.iter().any(|text| job.name.contains(text));
-    for part in parts {
-        let jobs = soak::jobs(*part, &tests)?;
-        plan.jobs.extend(jobs.into_iter().filter(is_selected));
-    }
-    if options.release {
-        plan.jobs.extend(checks::release()?);
-    }
+    let is_long = options.soak.is_some() || options.release.is_some();
+    let mut plan = if is_long { plan_long_run(options, &machine)? } else { plan_regular_run(options, &mut machine)? };
+
     plan.rejects_skips = !options.quick && std::env::var_os("CI").is_some_and(|value| value == "true");
     run_plan(plan, machine)
+}
+
+/// Runs the checks that take seconds, builds and installs everything, and plans the tests.
+fn plan_regular_run(options: &Options, machine: &mut Machine) -> Result<Plan> {
+    print_forecast(machine);
+    step("format", || run(cargo().args(["fmt", "--all", "--check"])))?;
+    step("tidy", tidy::check)?;
+    step("edges", edges::check)?;
+    step("pins", pins::check)?;
+
+    let install = || install_regular_programs(machine);
+    concurrently(|| step("test programs", install), || step("build", || artifacts::build().map(drop)))?;
+
+    let mut plan = regular_plan(&Vec::from_iter(&build(&[])?), |_| true)?;
+    rust_tests::shorten_external_mode(&mut plan);
+    if let Some(shard) = options.shard {
+        shard.narrow(&mut plan);
+    }
+
+    let needs_laptop = plan.jobs.iter().any(|job| add_ons::of_job(job) == add_ons::LAPTOP);
+    if needs_laptop && machine.meets(Requirement::Kubelet) {
+        install_laptop_beside_tests(&mut plan)?;
+    }
+    Ok(plan)
+}
+
+fn plan_long_run(options: &Options, machine: &Machine) -> Result<Plan> {
+    let tests = build(&[])?;
+    let soak_parts = selected_parts(options.soak.as_deref());
+    if soak_parts.contains(&soak::Part::Slow) && machine.meets(Requirement::Kubernetes) {
+        step("Kubernetes 1.35, Cluster API and Flux", assets::build_for_soak)?;
+    }
+    if soak_parts.contains(&soak::Part::Node) && machine.meets(Requirement::Kubelet) {
+        step("cert-manager and Cluster API", assets::build_for_node_soak)?;
+    }
+
+    let mut jobs = Vec::new();
+    for part in soak_parts {
+        jobs.extend(soak::jobs(*part, &tests)?);
+    }
+    for part in selected_parts(options.release.as_deref()) {
+        jobs.extend(release_run::jobs(*part, &tests)?);
+    }
+    if !options.only.is_empty() {
+        jobs.retain(|job| options.only.iter().any(|text| job.name.contains(text)));
+    }
+
+    let memory = if options.again { Memory::Repeat } else { Memory::Resume };
+    Ok(Plan { jobs, memory, ..Plan::default() })
+}
+
+/// A flag without values selects every part.
+fn selected_parts<P: ValueEnum>(values: Option<&[P]>) -> &[P] {
+    match values {
+        None => &[],
+        Some([]) => P::value_variants(),
+        Some(parts) => parts,
+    }
 }
 
 /// Runs the tests and checks of `verify` whose names contain one of `filters`. Returns whether all of them passed.
@@ -144,10 +166,21 @@ fn install_laptop_beside_tests(plan: &mut Plan) -> Result<()> {
 
 /// Builds and lists the tests.
 fn build(filters: &[String]) -> Result<Vec<Test>> {
-    artifacts::build_for(filters)?;
-    let tests = rust_tests::list()?;
-    soak::check_parts(&tests)?;
+    let tests = rust_tests::list(artifacts::build_for(filters)?)?;
+    tests.iter().try_for_each(check_marker)?;
     Ok(tests)
+}
+
+/// Fails if a test names a part that would never run it.
+fn check_marker(test: &Test) -> Result<()> {
+    let Some(Marker { run, part }) = test.part() else { return Ok(()) };
+    let id = test.id();
+
+    let known: &[&str] = if run == "soak" { &soak::TEST_PARTS } else { &release_run::TEST_PARTS };
+    ensure!(known.contains(&part), "{id} must name one of the {run} parts {known:?}");
+    ensure!(test.needs_node() == (part == "node"), "{id}: the soak part `node` is for the node's tests");
+    ensure!(test.is_simulation() == (part == "simulation"), "{id}: the soak part `simulation` is for sim/suite");
+    Ok(())
 }
 
 /// Plans `tests` and the selected checks.
@@ -156,15 +189,15 @@ fn regular_plan(tests: &[&Test], is_selected: impl Fn(&str) -> bool) -> Result<P
     plan.jobs.retain(|job| is_selected(&job.name));
     let (mut on_node, mut others) = (Vec::new(), Vec::new());
     for test in tests.iter().copied() {
-        if let Some(part) = test.soak_part() {
-            plan.skipped.push((test.id(), format!("it belongs to the soak run: `cargo xtask verify --soak {part}`")));
+        if let Some(Marker { run, part }) = test.part() {
+            plan.skipped.push((test.id(), format!("it belongs to the {run} run: `cargo xtask verify --{run} {part}`")));
         } else if test.needs_node() {
             on_node.push(test);
         } else {
             others.push(test);
         }
     }
-    plan.jobs.extend(rust_tests::node_jobs(&on_node, None)?);
+    plan.jobs.extend(rust_tests::node_jobs(&on_node, Sharing::All, None)?);
     plan.jobs.extend(rust_tests::jobs(&others, &[Mode::Embedded, Mode::External]));
     Ok(plan)
 }

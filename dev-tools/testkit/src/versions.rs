@@ -38,7 +38,7 @@ const ALWAYS_MISSING: &[&str] = &[
 ];
 
 #[tokio::test]
-#[ignore = "soak(versions): needs kube-apiserver in several versions"]
+#[ignore = "release(versions): needs kube-apiserver in several versions"]
 async fn discovery_and_openapi_match_each_kube_apiserver() -> Result<()> {
     let Some(earlier) = std::env::var_os("ALLOTMENT_EARLIER_KUBERNETES") else {
         allotment_skip::skip("the packaged Kubernetes releases need micromamba on x86-64 Linux");

@@ -22,8 +22,8 @@ struct Cost {
     gigabytes: f64,
 }
 
-/// Prints the forecast for the regular tests. `has_more` says that the run also has soak or release checks.
-pub(crate) fn print_forecast(machine: &Machine, has_more: bool) {
+/// Prints the forecast for the regular tests.
+pub(crate) fn print_forecast(machine: &Machine) {
     let met: Vec<Requirement> = Requirement::regular().filter(|it| machine.meets(*it)).collect();
     let missing: Vec<Requirement> = met.iter().copied().filter(|it| !seems_installed(*it)).collect();
     let print_list = |heading: &str, lines: Vec<String>| {
@@ -58,9 +58,6 @@ pub(crate) fn print_forecast(machine: &Machine, has_more: bool) {
     info(&format!(
         "This takes about {minutes:.0} minutes on {cores} cores, and {gigabytes:.0} GB of the {free:.0} GB that are free."
     ));
-    if has_more {
-        info("The soak and release checks install more programs, and can take hours.");
-    }
 }
 
 /// Looks for the last file that the installation writes. The installation itself also compares versions.

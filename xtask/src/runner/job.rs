@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result};
 use tempfile::TempDir;
 
+use super::inputs::Inputs;
 use super::ordinary_user::OrdinaryUser;
 use crate::requirements::Requirement;
 
@@ -54,11 +55,15 @@ pub(crate) struct Job {
     pub(crate) timeout: Duration,
     /// A resource that only one job can use at a time.
     pub(crate) lock: Option<&'static str>,
-    /// The name of a job that must have ended before this one starts, if the run has it.
+    /// The start of the names of the jobs that must have ended before this one starts.
     pub(crate) after: Option<&'static str>,
     pub(crate) requirements: Vec<Requirement>,
     /// Whether the job runs as the runner's user, although it needs no privileges.
     pub(crate) keeps_user: bool,
+    /// A change of these voids a recorded pass.
+    pub(crate) inputs: Inputs,
+    /// The flag that gives a random search its first seed.
+    pub(crate) first_seed_flag: Option<&'static str>,
 }
 
 impl Job {
@@ -75,6 +80,8 @@ impl Job {
             after: None,
             requirements,
             keeps_user: false,
+            inputs: Inputs::default(),
+            first_seed_flag: None,
         }
     }
 
@@ -94,6 +101,12 @@ impl Job {
     /// Marks a job that builds, lints or installs. The target directory and the caches belong to the runner's user.
     pub(crate) fn keep_user(self) -> Self {
         Job { keeps_user: true, ..self }
+    }
+
+    /// Marks a job that compiles the workspace, and so depends on all its sources.
+    pub(crate) fn compiling(mut self) -> Self {
+        self.inputs.files = Inputs::CHECKOUT;
+        self.keep_user()
     }
 
     /// Returns whether the job runs as an ordinary user even if the runner is root.
@@ -118,7 +131,16 @@ impl Job {
         copy_environment(&self.command, &mut command);
 
         let name = format!("{}, from {} on", self.name, tests[0]);
-        Job { name, command, suite: self.suite.clone(), tests, requirements: self.requirements.clone(), ..*self }
+        let suite = self.suite.clone();
+        Job {
+            name,
+            command,
+            suite,
+            tests,
+            requirements: self.requirements.clone(),
+            inputs: self.inputs.clone(),
+            ..*self
+        }
     }
 
     /// Starts the command with its output in `log`. `offset` is the time since the start of the run.

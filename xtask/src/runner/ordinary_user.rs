@@ -180,6 +180,7 @@ mod tests {
         pool::run(jobs, logs.path(), |finished| {
             assert_eq!(finished.failure, None, "{}", finished.output);
             outputs.insert(finished.job.name, finished.output.trim().to_owned());
+            Ok(None)
         })
         .unwrap();
         outputs

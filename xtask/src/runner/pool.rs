@@ -62,7 +62,7 @@ fn waits_for_another(job: &Job, queue: &[Job], running: &[&Job]) -> bool {
     }
     let Some(name) = job.after else { return false };
     let mut unfinished = running.iter().copied().chain(queue);
-    unfinished.any(|other| other.name == name)
+    unfinished.any(|other| other.name.starts_with(name))
 }
 
 struct Limit {

@@ -82,7 +82,7 @@ async fn new_replica_serves_but_does_not_lead_beside_an_old_one() {
 }
 
 #[tokio::test]
-#[ignore = "soak(upgrade): needs the last release's binary and etcd"]
+#[ignore = "release(upgrade): needs the last release's binary and etcd"]
 async fn rolling_upgrade_keeps_serving_and_loses_no_write() {
     let fixture = Fixture::new(LAST_RELEASE).switch_to(previous()).await;
     let etcd = Etcd::load(&fixture.json_lines("etcd.jsonl")).await;
@@ -114,7 +114,7 @@ async fn rolling_upgrade_keeps_serving_and_loses_no_write() {
 }
 
 #[tokio::test]
-#[ignore = "soak(upgrade): needs the last release's binary"]
+#[ignore = "release(upgrade): needs the last release's binary"]
 async fn last_release_refuses_upgraded_directories() {
     for (dir, flags) in [("data", ""), ("encrypted", " --encryption-key-file store.keys")] {
         let fixture = Fixture::new(LAST_RELEASE).start(&format!("--data-dir {dir}{flags}")).await;
@@ -133,7 +133,7 @@ async fn last_release_refuses_upgraded_directories() {
 }
 
 #[tokio::test]
-#[ignore = "soak(upgrade): needs the last release's binary"]
+#[ignore = "release(upgrade): needs the last release's binary"]
 async fn backup_from_before_the_upgrade_is_the_way_back() {
     let fixture = Fixture::new(LAST_RELEASE).switch_to(previous()).await.start("--data-dir data").await;
     // The container of the last release's chart has no `/tmp`, and can write only beside its data directory.
@@ -156,7 +156,7 @@ async fn backup_from_before_the_upgrade_is_the_way_back() {
 }
 
 #[tokio::test]
-#[ignore = "soak(upgrade): needs the last release's binary"]
+#[ignore = "release(upgrade): needs the last release's binary"]
 async fn this_build_warns_of_a_platform_of_the_last_release() {
     let warns = |fixture: &Fixture| {
         let mut command = isolated(ALLOT, &fixture.path(""));

@@ -244,10 +244,21 @@ async fn landscape_moves_despite_kills_and_a_rollback() {
 }
 
 #[tokio::test]
-#[ignore = "soak(bootstrap): starts a kube-apiserver for each write"]
-async fn every_write_can_be_the_last_of_a_run() {
+#[ignore = "soak(slow): starts a kube-apiserver for each write"]
+async fn every_odd_write_can_be_the_last_of_a_run() {
     embedded_only!("it starts its own kube-apiserver");
-    for write in 1.. {
+    kill_after_every_other_write(1).await;
+}
+
+#[tokio::test]
+#[ignore = "soak(slow): starts a kube-apiserver for each write"]
+async fn every_even_write_can_be_the_last_of_a_run() {
+    embedded_only!("it starts its own kube-apiserver");
+    kill_after_every_other_write(2).await;
+}
+
+async fn kill_after_every_other_write(first: usize) {
+    for write in (first..).step_by(2) {
         let fixture = Fixture::new().await;
         let first = fixture.bootstrap(&["--kill-after", &write.to_string()]);
         if first.status.success() {

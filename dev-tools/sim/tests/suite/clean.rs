@@ -33,7 +33,7 @@ fn request_invariants_hold_under_faults() {
 }
 
 #[test]
-#[ignore = "soak(slow): repeats the scenarios for more seeds"]
+#[ignore = "soak(simulation): repeats the scenarios for more seeds"]
 fn seeds_that_once_found_a_bug_pass() {
     check_seeds(REGRESSION_SEEDS.into_iter(), |seed| simulate(seed, None));
     // In seed 611, the provider `gardener` withdrew its profiles after a restart.
@@ -61,7 +61,7 @@ fn syncer_invariants_hold_under_faults() {
 }
 
 #[test]
-#[ignore = "soak(slow): runs a slow scenario twice"]
+#[ignore = "soak(simulation): runs a slow scenario twice"]
 fn seed_determines_trace_of_the_syncer() {
     let (first, second) = (simulate_virtual(2, None).trace, simulate_virtual(2, None).trace);
     assert_eq!(first.difference(&second), None);

@@ -64,7 +64,7 @@ fn finds_injected_bugs_near_recorded_seeds() {
 }
 
 #[test]
-#[ignore = "soak(bugs): searches many seeds"]
+#[ignore = "soak(simulation): searches many seeds"]
 #[expect(clippy::print_stderr, reason = "prints the seeds to record")]
 fn looks_for_every_bug_within_a_thousand_seeds() {
     let found = |(bug, _, invariant): &(Bug, u64, &str)| (1..=MAX_SEED).find(|seed| is_found(*bug, *seed, invariant));
@@ -80,7 +80,7 @@ fn looks_for_every_bug_within_a_thousand_seeds() {
 }
 
 #[test]
-#[ignore = "soak(bugs): searches many seeds"]
+#[ignore = "soak(simulation): searches many seeds"]
 fn lost_update_of_a_seed_exceeds_its_capacity() {
     let mut violations = (1..=SEED_WINDOW).flat_map(|seed| simulate_placement(seed, Some(Bug::LostUpdate)).violations);
     assert!(violations.any(|violation| violation.ends_with("which is full")));

@@ -49,55 +49,55 @@ fn invariants_hold_in_random_scripts() {
 }
 
 #[test]
-#[ignore = "soak(slow): crashes after every write"]
+#[ignore = "soak(simulation): crashes after every write"]
 fn snapshot_survives_every_crash() {
     check_sweep(Sweep::Snapshot);
 }
 
 #[test]
-#[ignore = "soak(slow): crashes after every write"]
+#[ignore = "soak(simulation): crashes after every write"]
 fn replacement_of_a_snapshot_survives_every_crash() {
     check_sweep(Sweep::Replacement);
 }
 
 #[test]
-#[ignore = "soak(slow): crashes after every write"]
+#[ignore = "soak(simulation): crashes after every write"]
 fn deletion_of_a_snapshot_survives_every_crash() {
     check_sweep(Sweep::SnapshotDeletion);
 }
 
 #[test]
-#[ignore = "soak(slow): crashes after every write"]
+#[ignore = "soak(simulation): crashes after every write"]
 fn copy_survives_every_crash() {
     check_sweep(Sweep::Copy);
 }
 
 #[test]
-#[ignore = "soak(slow): crashes after every write"]
+#[ignore = "soak(simulation): crashes after every write"]
 fn move_survives_every_crash() {
     check_sweep(Sweep::Move);
 }
 
 #[test]
-#[ignore = "soak(slow): crashes after every write"]
+#[ignore = "soak(simulation): crashes after every write"]
 fn cancellation_survives_every_crash() {
     check_sweep(Sweep::Cancellation);
 }
 
 #[test]
-#[ignore = "soak(slow): crashes after every write"]
+#[ignore = "soak(simulation): crashes after every write"]
 fn drain_survives_every_crash() {
     check_sweep(Sweep::Drain);
 }
 
 #[test]
-#[ignore = "soak(slow): crashes after every write"]
+#[ignore = "soak(simulation): crashes after every write"]
 fn import_survives_every_crash() {
     check_sweep(Sweep::Import);
 }
 
 #[test]
-#[ignore = "soak(slow): crashes after every write"]
+#[ignore = "soak(simulation): crashes after every write"]
 fn preview_wakes_and_sleeps_despite_every_crash() {
     check_sweep(Sweep::Visit);
 }
