@@ -129,7 +129,8 @@ pub(crate) fn check(options: &Options) -> Result<()> {
     if options.shard.is_some() {
         return Ok(());
     }
-    if filters.is_empty() {
+    // The pages are inputs of the other jobs of a soak run, so such a run must not change them.
+    if filters.is_empty() && !artifacts::is_prebuilt() {
         publish(&selection, &dir)?;
     }
     let outcomes = |target| Results::open(&dir, target)?.read();

@@ -68,6 +68,9 @@ pub(crate) fn run(mut plan: Plan) -> Result<bool> {
         plan.jobs = passes.select(plan.jobs, &root(), plan.memory == Memory::Repeat)?;
         let left = plan.jobs.len();
         info(&format!("{} jobs have passed with the same inputs before, and {left} are left", total - left));
+        if !plan.skipped.is_empty() {
+            info(&format!("{} more tests are left that this machine cannot run", plan.skipped.len()));
+        }
     }
 
     let times_file = results_dir()?.join("times.tsv");
@@ -78,7 +81,8 @@ pub(crate) fn run(mut plan: Plan) -> Result<bool> {
         std::cmp::Reverse((job.weight == Weight::Background, wall, job.timeout, job.weight))
     });
 
-    let mut report = Report::new(plan.jobs.len(), plan.skipped);
+    let expected_skips = fs::read_to_string(root().join(EXPECTED_SKIPS))?;
+    let mut report = Report::new(plan.jobs.len(), plan.skipped, expected_skips);
     pool::run(plan.jobs, &logs, |finished| {
         times.record(&finished);
         let verdict = report.record(&finished);
@@ -95,7 +99,7 @@ pub(crate) fn run(mut plan: Plan) -> Result<bool> {
         info(&format!("left for the next run: {job}"));
     }
     if plan.rejects_skips {
-        report.reject_skips(&fs::read_to_string(root().join(EXPECTED_SKIPS))?);
+        report.reject_skips();
     }
     Ok(report.print())
 }

@@ -114,7 +114,9 @@ pub(crate) fn test(filters: &[String], quick: bool) -> Result<bool> {
     let is_selected = |name: &str| filters.iter().any(|filter| name.contains(filter));
     let tests = build(filters)?;
     let tests: Vec<&Test> = tests.iter().filter(|test| is_selected(&test.id())).collect();
-    run_plan(regular_plan(&tests, is_selected)?, if quick { Machine::quick() } else { Machine::inspect(&[]) })
+    let mut plan = regular_plan(&tests, is_selected)?;
+    rust_tests::shorten_external_mode(&mut plan);
+    run_plan(plan, if quick { Machine::quick() } else { Machine::inspect(&[]) })
 }
 
 /// Runs the tests and guides of external mode. Returns whether all of them passed.

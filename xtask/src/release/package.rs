@@ -1,7 +1,7 @@
 //! `cargo xtask package`: packages the crates, installs `allot` from the packages and runs its demo.
 //!
 //! Cargo verifies a package by unpacking and compiling it. It resolves features for each package separately, and so compiles
-//! the dependencies many times. Only a release run does that. Other runs verify all packages in one build, which reuses the
+//! the dependencies many times. Only a release run does that. Without `--soak`, the task verifies all packages in one build, which reuses the
 //! dependencies of the workspace's debug build.
 
 use std::fmt::Write as _;

@@ -1,7 +1,7 @@
 //! Computes a digest of everything on which a job's result depends.
 
 use std::collections::BTreeMap;
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -14,6 +14,12 @@ use crate::run::output;
 
 /// The number of files that one command hashes, which keeps its arguments within the system's limit.
 const MAX_FILES_PER_COMMAND: usize = 500;
+
+/// The list of the build differs after every run of Cargo, the search path between two shells, and the last is set only
+/// while xtask runs.
+const IGNORED_VARIABLES: [&str; 3] = [PARENT_BUILD, "PATH", "ALLOTMENT_XTASK_SUPERVISED"];
+/// The starts of the caller's variables that can make a test do less, such as by naming one seed.
+const TEST_VARIABLES: [&str; 4] = ["ALLOT", "NODE_", "PROPTEST_", "OPERATORS"];
 
 /// The files that a job reads, besides those that its arguments and variables name.
 #[derive(Clone)]
@@ -44,28 +50,34 @@ impl Default for Inputs {
 /// Computes digests, and reads each file only once.
 pub(super) struct Digests {
     checkout: PathBuf,
+    inherited: BTreeMap<OsString, OsString>,
     of_files: BTreeMap<PathBuf, String>,
     of_patterns: BTreeMap<&'static [&'static str], u64>,
 }
 
 impl Digests {
     pub(super) fn new(checkout: PathBuf) -> Self {
-        Digests { checkout, of_files: BTreeMap::new(), of_patterns: BTreeMap::new() }
+        let is_for_tests = |name: &OsStr| TEST_VARIABLES.iter().any(|start| name.to_string_lossy().starts_with(start));
+        let inherited = std::env::vars_os().filter(|(name, _)| is_for_tests(name)).collect();
+        Digests { checkout, inherited, of_files: BTreeMap::new(), of_patterns: BTreeMap::new() }
     }
 
     pub(super) fn of_job(&mut self, job: &Job) -> Result<String> {
         let mut words: Vec<&OsStr> = vec![job.command.get_program()];
         words.extend(job.command.get_args());
-        // The list of the build differs after every run of Cargo.
-        for (name, value) in job.command.get_envs().filter(|(name, _)| *name != PARENT_BUILD) {
-            words.extend([name, value.unwrap_or_default()]);
+        let variables = self.inherited.iter().map(|(name, value)| (name.as_os_str(), Some(value.as_os_str())));
+        for (name, value) in variables.chain(job.command.get_envs()) {
+            if !IGNORED_VARIABLES.iter().any(|ignored| name == *ignored) {
+                words.extend([name, value.unwrap_or_default()]);
+            }
         }
 
         let mut hasher = DefaultHasher::new();
         words.hash(&mut hasher);
 
         let named = words.iter().map(Path::new).filter(|path| path.is_absolute()).map(Path::to_owned);
-        self.of_contents(named.chain(job.inputs.programs.clone()).collect())?.hash(&mut hasher);
+        let files = named.chain(job.inputs.programs.clone()).collect();
+        self.of_contents(files)?.hash(&mut hasher);
         for patterns in job.inputs.files {
             self.of_matches(patterns)?.hash(&mut hasher);
         }

@@ -40,7 +40,10 @@ impl Passes {
         for mut job in jobs {
             let digest = digests.of_job(&job)?;
             let earlier = self.recorded.get(&job.name).map_or(&[][..], Vec::as_slice);
-            if earlier.contains(&digest) && !repeats {
+            // Such a job reads the results of those before it, which no digest covers.
+            let follows_a_selected =
+                job.after.is_some_and(|name| selected.iter().any(|it: &Job| it.name.starts_with(name)));
+            if earlier.contains(&digest) && !repeats && !follows_a_selected {
                 continue;
             }
 
@@ -88,7 +91,8 @@ mod tests {
             let fixture = Fixture(tempfile::tempdir().unwrap());
             output(Command::new("git").arg("init").arg(fixture.0.path())).unwrap();
             fixture.write(".gitignore", "target");
-            for file in ["target/test", "target/allot", "target/release", "tests/a.sh", "src/a.rs", "docs/dev/a.md"] {
+            for file in ["target/test", "target/allot", "target/release", "tests/a.sh", "src/a.rs", "docs/dev/open.md"]
+            {
                 fixture.write(file, "first");
             }
             assert!(fixture.run(fixture.job(), true).is_some());
@@ -136,7 +140,7 @@ mod tests {
             ("tests/new.yaml", true),
             ("xtask/src/assets/go.rs", true),
             ("src/a.rs", false),
-            ("docs/dev/a.md", false),
+            ("docs/dev/open.md", false),
         ] {
             fixture.write(file, "second");
             assert_eq!(fixture.run(fixture.job(), true).is_some(), is_input, "{file}");
@@ -157,6 +161,18 @@ mod tests {
 
         assert!(fixture.run(with_argument, true).is_some());
         assert!(fixture.run(with_variable, true).is_some());
+    }
+
+    #[test]
+    fn job_runs_again_with_one_that_it_follows() {
+        let fixture = Fixture::new();
+        let first = Job::new("first", Weight::Normal, Command::new("true"));
+        let second = Job { after: Some("first"), ..fixture.job() };
+
+        let mut passes = Passes::read(fixture.path("target/passes.tsv"));
+        passes.select(vec![first, second], fixture.0.path(), false).unwrap();
+
+        assert_eq!(passes.left(), ["first", "job"]);
     }
 
     #[test]

@@ -26,7 +26,7 @@ enum Outcome {
 /// What follows from the outcomes of a job's tests.
 #[derive(Debug, Default)]
 pub(super) struct Verdict {
-    /// Whether no test failed, was skipped or was postponed.
+    /// Whether every test has passed, or has an expected skip.
     pub(super) is_complete: bool,
     /// The tests that need a new process.
     pub(super) postponed: Vec<String>,
@@ -40,14 +40,16 @@ pub(super) struct Report {
     /// Tests, with the reasons.
     failed: Vec<(String, String)>,
     skipped: Vec<(String, String)>,
+    /// The starts of the reasons for which a test may be skipped, on a line each.
+    expected_skips: String,
     /// How often each test left its work to the other mode, and the tests that did not.
     deferred: BTreeMap<String, usize>,
     attempted: BTreeSet<String>,
 }
 
 impl Report {
-    pub(super) fn new(jobs: usize, skipped: Vec<(String, String)>) -> Self {
-        Report { jobs, skipped, ..Report::default() }
+    pub(super) fn new(jobs: usize, skipped: Vec<(String, String)>, expected_skips: String) -> Self {
+        Report { jobs, skipped, expected_skips, ..Report::default() }
     }
 
     /// Counts the tests of a job, and prints its output if one failed.
@@ -58,7 +60,11 @@ impl Report {
         let failed_before = self.failed.len();
         let mut verdict = Verdict { is_complete: true, postponed: Vec::new() };
         for (test, outcome) in outcomes(&job.tests, finished.failure.is_none(), output) {
-            verdict.is_complete &= matches!(outcome, Outcome::Passed | Outcome::OtherMode);
+            verdict.is_complete &= match &outcome {
+                Outcome::Passed | Outcome::OtherMode => true,
+                Outcome::Skipped(reason) => is_expected(reason, &self.expected_skips),
+                Outcome::Failed | Outcome::Postponed => false,
+            };
             if outcome == Outcome::Postponed {
                 verdict.postponed.extend(test.map(str::to_owned));
             }
@@ -101,11 +107,10 @@ impl Report {
         }
     }
 
-    /// Turns a skip into a failure unless its reason starts with a line of `expected`.
-    pub(super) fn reject_skips(&mut self, expected: &str) {
+    /// Turns each unexpected skip into a failure.
+    pub(super) fn reject_skips(&mut self) {
         self.settle_modes();
-        let expected: Vec<&str> = expected.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
-        let unexpected = self.skipped.extract_if(.., |(_, reason)| !expected.iter().any(|it| reason.starts_with(it)));
+        let unexpected = self.skipped.extract_if(.., |(_, reason)| !is_expected(reason, &self.expected_skips));
         self.failed.extend(unexpected.map(|(test, reason)| (test, format!("CI does not expect this skip: {reason}"))));
     }
 
@@ -130,6 +135,11 @@ impl Report {
         eprintln!("{} passed, {} failed, {} skipped", self.passed, self.failed.len(), self.skipped.len());
         self.failed.is_empty()
     }
+}
+
+fn is_expected(reason: &str, expected_skips: &str) -> bool {
+    let mut starts = expected_skips.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+    starts.any(|start| reason.starts_with(start))
 }
 
 /// Returns the outcome of each of `tests`, or one unnamed outcome for a job without Rust tests.
@@ -200,7 +210,7 @@ mod tests {
 
     #[test]
     fn ci_rejects_unlisted_skips_and_tests_that_never_ran() {
-        let mut report = Report::default();
+        let mut report = Report::new(0, Vec::new(), "# comment\n\nno data\n".to_owned());
         for (test, outcome) in [
             ("listed", Skipped("no data in /a".to_owned())),
             ("unlisted", Skipped("no etcd".to_owned())),
@@ -211,7 +221,7 @@ mod tests {
         ] {
             report.count(test.to_owned(), outcome, String::new);
         }
-        report.reject_skips("# comment\n\nno data\n");
+        report.reject_skips();
         let failed: Vec<&str> = report.failed.iter().map(|(test, _)| test.as_str()).collect();
         assert_eq!((report.passed, failed, report.skipped.len()), (1, vec!["neither mode", "unlisted"], 1));
     }
