@@ -118,6 +118,11 @@ pub fn size(bytes: u64) -> String {
     format!("{}{}", number.trim_end_matches(".0"), ["", "Ki", "Mi", "Gi", "Ti"][power as usize])
 }
 
+/// Formats bytes like [`size`], for a text in which a small number would have no unit.
+pub fn amount(bytes: u64) -> String {
+    if bytes < 1024 { format!("{bytes} B") } else { size(bytes) }
+}
+
 /// Formats an age in a single unit, such as `90s` or `4d`.
 pub fn age(since: Option<Timestamp>, now: Timestamp) -> String {
     let Some(since) = since else { return "-".to_owned() };

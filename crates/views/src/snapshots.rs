@@ -5,7 +5,6 @@ use allotment_api::requests::{ClusterSnapshot, SnapshotContent, SnapshotVolumes}
 use allotment_core::conditions;
 use allotment_core::snapshots::volume_progress;
 use allotment_core::snapshots::volumes::{DataIndex, pending_id};
-use allotment_machinery::printable::format_bytes;
 use k8s_openapi::jiff::Timestamp;
 use serde::Serialize;
 
@@ -104,7 +103,7 @@ pub fn table(snapshots: &[SnapshotSummary], with_namespace: bool, wide: bool, no
         let mut cells = Vec::from_iter(with_namespace.then(|| snapshot.namespace.clone()));
         cells.extend(snapshot.cells(now));
         if with_volumes {
-            let describe = |it: &SnapshotVolumes| format!("{} on {}", format_bytes(it.bytes.unsigned_abs()), it.host);
+            let describe = |it: &SnapshotVolumes| format!("{} on {}", format::amount(it.bytes.unsigned_abs()), it.host);
             cells.push(snapshot.volumes().map_or_else(|| "-".to_owned(), describe));
         }
         cells.extend(wide.then(|| snapshot.message.clone()));
@@ -116,7 +115,7 @@ pub fn table(snapshots: &[SnapshotSummary], with_namespace: bool, wide: bool, no
 /// Describes the data of a snapshot's volumes.
 pub fn describe_volumes(volumes: &SnapshotVolumes) -> String {
     let claims = if volumes.claims == 1 { "1 claim".to_owned() } else { format!("{} claims", volumes.claims) };
-    let size = format_bytes(volumes.bytes.unsigned_abs());
+    let size = format::amount(volumes.bytes.unsigned_abs());
     let reserved = format::size(volumes.reserved_bytes.unsigned_abs());
     format!("{size} from {claims}, in {reserved} of storage on host {}", volumes.host)
 }
