@@ -22,7 +22,7 @@ use crate::{catalog, requests};
 ///
 /// # Examples
 /// ```
-/// use crate::ControllersBuilder;
+/// use allotment_controllers::ControllersBuilder;
 /// use allotment_framework::{Env, Tasks};
 ///
 /// async fn run_catalog_only(tasks: &Tasks, client: &kube::Client, env: &Env) {

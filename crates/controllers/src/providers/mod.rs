@@ -101,11 +101,11 @@ pub struct ProbeOutcome {
 /// ```
 /// use std::sync::Arc;
 ///
-/// use crate::providers::{
+/// use allotment_controllers::providers::{
 ///     AdminAccess, ClusterContext, Config, Health, OfferedProfile, OfferedVersion, Offers, Provider, ProviderError,
 ///     ProviderRegistry, Removal,
 /// };
-/// use crate::runtimes::logical::LogicalRuntime;
+/// use allotment_controllers::runtimes::logical::LogicalRuntime;
 ///
 /// #[derive(Debug)]
 /// struct Sandbox(LogicalRuntime);

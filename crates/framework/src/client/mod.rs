@@ -12,7 +12,7 @@
 //!
 //! # Examples
 //! ```
-//! use crate::client::{ClientConfig, Kubeconfig};
+//! use allotment_framework::client::{ClientConfig, Kubeconfig};
 //!
 //! let kubeconfig = Kubeconfig::parse(
 //!     b"current-context: a
