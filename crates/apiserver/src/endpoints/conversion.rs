@@ -293,7 +293,7 @@ async fn call(cx: &Context, resource: &RegisteredResource, objects: &[Map], to: 
         Box::pin(webhook::wake(cx, kind, &webhook.target)).await?;
     }
     let uid = cx.server.entropy().uid();
-    let review = || webhook.review(&uid, objects, to);
+    let review = || webhook.review(&uid, objects, to).to_vec();
     let review = webhook::call(cx, kind, &webhook.target, review, CALL_TIMEOUT).await;
     let review = review.map_err(|error| match error {
         CallError::Aborted(error) => error,

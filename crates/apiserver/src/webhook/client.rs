@@ -50,7 +50,7 @@ pub(crate) async fn call(
     cx: &Context,
     kind: &Kind,
     target: &Target,
-    review: impl FnOnce() -> Value,
+    review: impl FnOnce() -> Vec<u8>,
     timeout: Duration,
 ) -> Result<Value, CallError> {
     let limits = cx.tenant.webhook_calls().limits(cx, kind);
@@ -59,7 +59,7 @@ pub(crate) async fn call(
     let permit = tokio::time::timeout(timeout, limits.calls.acquire()).await;
     let _permit = permit.map_err(|_| CallError::Aborted(overloaded()))?;
     let call = Call { cx, limits: &limits, target, url: format!("{}?timeout={}s", target.url, timeout.as_secs()) };
-    let body = Bytes::from(review().to_vec());
+    let body = Bytes::from(review());
     // A shutdown closes the connection, which must not count as a failure of the webhook.
     tokio::select! {
         biased;

@@ -2,8 +2,7 @@
 
 use allotment_fields::Fields as _;
 use allotment_machinery::gotext::go_quote;
-use allotment_machinery::json;
-use allotment_machinery::json::{Map, Value};
+use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::patch::json::JsonPatch;
 use allotment_machinery::status_reason;
 use base64::Engine as _;
@@ -19,13 +18,19 @@ const V1: &str = "admission.k8s.io/v1";
 /// The verified `response` of a review.
 pub(super) struct Response(Map);
 
-/// Builds the review that is sent to a webhook.
-pub(super) fn request(api_version: &str, uid: &str, view: &View<'_>) -> Value {
+/// Encodes the review that is sent to a webhook.
+///
+/// As with kube-apiserver, the request starts with its UID, so that a webhook can find it without decoding the objects.
+pub(super) fn request(api_version: &str, uid: &str, view: &View<'_>) -> Vec<u8> {
     let mut request = view.attributes.as_object().cloned().unwrap_or_default();
-    request.insert("uid", uid);
+    request.remove("uid");
     request.insert("object", Value::clone(&view.object));
     request.insert("oldObject", Value::clone(&view.old));
-    json!({"apiVersion": api_version, "kind": "AdmissionReview", "request": request})
+
+    // A map sorts its keys, so this replaces its opening brace.
+    let start = format!(r#"{{"kind":"AdmissionReview","apiVersion":"{api_version}","request":{{"uid":"{uid}","#);
+    let fields = Value::Object(request).to_vec();
+    [start.as_bytes(), &fields[1..], b"}"].concat()
 }
 
 impl Response {
