@@ -65,11 +65,15 @@ macro_rules! external_only {
 pub(crate) static USES_SUBSTITUTE: AtomicBool = AtomicBool::new(false);
 
 /// Declares that other tests already cover what this one needs from kube-apiserver, which costs ten times as much as a
-/// typical test. In external mode, `verify` then runs it on `allot apiserver`, and the soak run on kube-apiserver.
+/// typical test. `verify` then leaves out its external mode, which can also run on `allot apiserver`.
 macro_rules! kube_apiserver_in_soak {
     () => {
-        if std::env::var_os("ALLOTMENT_BESIDE").is_some_and(|selection| selection == "short") {
-            $crate::harness::USES_SUBSTITUTE.store(true, std::sync::atomic::Ordering::SeqCst);
+        match std::env::var("ALLOTMENT_BESIDE").as_deref() {
+            Ok("short") => {
+                return allotment_skip::skip("it belongs to the soak run in external mode: `cargo xtask external`");
+            }
+            Ok("substitute") => $crate::harness::USES_SUBSTITUTE.store(true, std::sync::atomic::Ordering::SeqCst),
+            _ => {}
         }
     };
 }
