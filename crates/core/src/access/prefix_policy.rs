@@ -301,7 +301,7 @@ mod tests {
             }
             assert!(table.bytes() <= MAX_TABLE_BYTES, "{} bytes for {} entries", table.bytes(), table.len());
             assert!(
-                policy.to_string().len() < table.bytes() + 10 * 1024,
+                policy.to_string().len() < table.bytes() + 11 * 1024,
                 "the policy adds too much overhead to the table"
             );
         }

@@ -21,7 +21,7 @@
 //! )?;
 //! let config = ClientConfig::new(&kubeconfig.context(None)?)?;
 //! assert_eq!((config.server().as_str(), config.namespace()), ("https://127.0.0.1:6443", "web"));
-//! # Ok::<(), crate::client::ConfigError>(())
+//! # Ok::<(), allotment_framework::client::ConfigError>(())
 //! ```
 
 mod config;

@@ -138,10 +138,11 @@ async fn the_estimate_is_close_to_the_size_in_etcd() {
     let server = Server::start(&[]).await;
     let store = open_with(&server, |_| ()).await;
     let size_in_use = async || {
-        // The second of these commits makes etcd count the pages that the first has freed.
+        // etcd counts a freed page as used until two more commits, which it makes every 100 ms while it has writes.
         let link = store.engine.link().await.unwrap();
-        for _ in 0..2 {
+        for _ in 0..5 {
             _ = link.client.call(CompactionRequest { revision: 1, physical: true }).await;
+            tokio::time::sleep(std::time::Duration::from_millis(120)).await;
         }
         call(&store, StatusRequest {}).await.db_size_in_use.unsigned_abs()
     };

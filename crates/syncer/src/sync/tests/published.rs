@@ -42,6 +42,8 @@ async fn protected_object_is_not_published_and_a_published_one_is_withdrawn() {
         let reasons: Vec<_> = events.map(|event| (event.text("involvedObject.name"), event.text("reason"))).collect();
         assert_eq!(reasons, [("new", "FailedSync"), ("old", "FailedSync")]);
         patch("new", json!({"metadata": {"annotations": (Value::Null)}})).await;
-        assert!(is_published("new").await);
+        assert!(copy("new").await.is_some());
+        // Admission activates the copy of a Service, and this fixture has none.
+        assert!(kind == Kind::Service || is_published("new").await);
     }
 }

@@ -142,8 +142,8 @@ mod tests {
     fn expressions_validate_and_map_claims_within_the_prefix() {
         let issuers = parse_issuers(&format!(
             r#"{PEOPLE}, {{{CI}, claimValidationRules: [{{expression: "claims.ref == 'main'", message: only main}}],
-            claimMappings: {{username: {{expression: "true ? 'ci:' + claims.sub : claims.sub"}},
-                groups: {{expression: "['ci:jobs', string(claims.sub)]"}}}},
+            claimMappings: {{username: {{expression: "'ci:' + claims.sub"}},
+                groups: {{expression: "['ci:jobs']"}}}},
             userValidationRules: [{{expression: "user.username != 'ci:root'"}}]}}"#
         ));
         let (config, extras) = &issuers.unwrap()[1];
