@@ -28,7 +28,7 @@ use syn::{
 ///
 /// struct Formal(&'static str);
 ///
-/// #[crate::async_impl]
+/// #[allotment_macros::async_impl]
 /// impl Greeter for Formal {
 ///     async fn greet(&self, name: &str, title: Option<&str>) -> String {
 ///         format!("{}, {} {name}", self.0, title.unwrap_or("dear"))

@@ -300,10 +300,15 @@ mod tests {
                 assert!(expression.len() < 100_000, "{}: {}", variable["name"], expression.len());
             }
             assert!(table.bytes() <= MAX_TABLE_BYTES, "{} bytes for {} entries", table.bytes(), table.len());
-            assert!(
-                policy.to_string().len() < table.bytes() + 11 * 1024,
-                "the policy adds too much overhead to the table"
-            );
+
+            // The rule for node ports adds a validation, and lengthens each of the others.
+            for (allows_node_ports, max_overhead) in [(true, 10 * 1024), (false, 16 * 1024)] {
+                let mut table = table.clone();
+                table.allows_node_ports = allows_node_ports;
+                let [policy, _] = Policy { table: &table, stamp: "s", holder: "h" }.objects();
+                let overhead = policy.to_string().len().saturating_sub(table.bytes());
+                assert!(overhead < max_overhead, "the policy adds {overhead} bytes to the table");
+            }
         }
     }
 
