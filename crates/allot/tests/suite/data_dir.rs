@@ -104,9 +104,8 @@ async fn rejects_directory_from_newer_version() {
     Server::start(&env).await.interrupt().await;
     let format = env.data().join("store").join("FORMAT");
     let text = std::fs::read_to_string(&format).expect("the format marker");
-    let newer = text.replace('2', "999");
-    assert_ne!(text, newer, "the store format is no longer 2; update this test");
-    std::fs::write(&format, newer).expect("the write succeeds");
+    assert!(text.starts_with("allotment-store "), "{text}");
+    std::fs::write(&format, "allotment-store 999\n").expect("the write succeeds");
     let before = content(&env.data());
     let (code, message) = run_up(&env, &env.data(), "127.0.0.1:0");
     assert_eq!(code, Some(12), "{message}");
