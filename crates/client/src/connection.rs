@@ -77,11 +77,7 @@ impl PlatformClient {
     pub fn connect(target: &Target) -> LocalBoxFuture<'_, anyhow::Result<Self>> {
         Box::pin(async move {
             let platform = PlatformClient::open(&discovery::follow(target), warning_printer())?;
-            let server = platform.check_reachable().await?;
-
-            if let Some(warning) = skew::find_warning(&platform.client, &server).await {
-                SKEW_WARNING.call_once(|| terminal::note(&format!("warning: {warning}")));
-            }
+            platform.check_release().await?;
             Ok(platform)
         })
     }
@@ -93,6 +89,15 @@ impl PlatformClient {
             platform.check_reachable().await?;
             Ok(platform)
         })
+    }
+
+    /// Fails if the platform is unreachable, and prints a warning if it runs an earlier release.
+    async fn check_release(&self) -> anyhow::Result<()> {
+        let server = self.check_reachable().await?;
+        if let Some(warning) = skew::find_warning(&self.client, &server).await {
+            SKEW_WARNING.call_once(|| terminal::note(&format!("warning: {warning}")));
+        }
+        Ok(())
     }
 
     async fn check_reachable(&self) -> anyhow::Result<ServerVersion> {

@@ -158,19 +158,22 @@ impl Discovered {
     /// Connects to the platform. Fails if it is local and not running.
     pub fn connect(self) -> LocalBoxFuture<'static, anyhow::Result<PlatformClient>> {
         Box::pin(async move {
-            match self {
-                Discovered::Configured(platform) => Ok(*platform),
+            let platform = match self {
+                Discovered::Configured(platform) => *platform,
                 Discovered::Local(daemon) if !daemon.kubeconfig().exists() && daemon.address().is_none() => {
                     bail!("no platform found; run `allot create cluster NAME` to start one, or pass --kubeconfig")
                 }
                 Discovered::Local(daemon) if !daemon.is_in_use() => {
                     bail!("the local platform is stopped; start it with `{}`", daemon::start_command(&daemon))
                 }
-                Discovered::Local(daemon) => PlatformClient::open(
-                    &Target { kubeconfig: Some(daemon.kubeconfig()), context: None },
-                    warning_printer(),
-                ),
-            }
+                Discovered::Local(daemon) => {
+                    let target = Target { kubeconfig: Some(daemon.kubeconfig()), context: None };
+                    PlatformClient::open(&target, warning_printer())?
+                }
+            };
+
+            platform.check_release().await?;
+            Ok(platform)
         })
     }
 }
