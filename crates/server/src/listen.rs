@@ -2,7 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use allotment_store::{Embedded, Options};
+use allotment_store::{Embedded, OpenError, Options};
 use allotment_system::data_dir::DataDir;
 use allotment_system::exit::{Code, Failure};
 use allotment_system::net::{Listener, bind};
@@ -20,10 +20,9 @@ pub(crate) enum PortConflict {
     Fail,
 }
 
-/// Opens the store and binds the address.
+/// Binds the address and opens the store.
 ///
-/// An existing directory is locked first, so that a second server reports the lock rather than the address. A new
-/// directory is created last, so that a bind error leaves nothing behind.
+/// The store comes last, so that a bind error neither creates a directory nor raises its format.
 pub(crate) async fn claim(
     dir: &DataDir,
     requested: Option<SocketAddr>,
@@ -36,9 +35,22 @@ pub(crate) async fn claim(
         let store = open(dir).await?;
         return Ok((listener, store));
     }
-    let previous = dir.address()?;
-    let store = open(dir).await?;
-    Ok((rebind(requested, previous, on_conflict).await?, store))
+
+    match rebind(requested, dir.address()?, on_conflict).await {
+        Ok(listener) => Ok((listener, open(dir).await?)),
+        Err(failure) => {
+            // If a server of this directory has the address, another port would not help.
+            check_unlocked(dir).await?;
+            Err(failure)
+        }
+    }
+}
+
+async fn check_unlocked(dir: &DataDir) -> Result<(), Failure> {
+    match allotment_store::check_with(&dir.store(), dir.keyring().cloned()).await {
+        Err(error @ OpenError::Locked { .. }) => Err(store_failure(error)),
+        Ok(_) | Err(_) => Ok(()),
+    }
 }
 
 /// Binds the requested or the previous address.

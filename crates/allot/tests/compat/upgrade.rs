@@ -62,6 +62,19 @@ impl Replica {
     }
 }
 
+#[test]
+fn start_on_an_occupied_port_keeps_the_earlier_format() {
+    let fixture = Fixture::new(LAST_RELEASE);
+    let occupant = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let format = || fs::read_to_string(fixture.path("data/store/FORMAT")).expect("the format");
+    let before = format();
+
+    let output = fixture.run(&format!("up --data-dir data --listen {}", occupant.local_addr().expect("an address")));
+
+    assert!(String::from_utf8_lossy(&output.stderr).contains("is already in use"), "{output:?}");
+    assert_eq!(format(), before);
+}
+
 #[tokio::test]
 #[ignore = "needs etcd"]
 async fn new_replica_serves_but_does_not_lead_beside_an_old_one() {

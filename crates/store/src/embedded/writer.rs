@@ -76,9 +76,10 @@ pub(super) async fn open(files: Arc<dyn Files>, options: Options) -> Result<(Ope
     let path = files.path(&recovered.log);
     let prepared = prepare_log(&*files, &recovered, new).await;
     let (log, len) = prepared.map_err(|source| OpenError::Io { action: "recover", path, source })?;
-    if format.is_some_and(|format| format < format_version(&*files)) {
+    if let Some(earlier) = format.filter(|format| *format < format_version(&*files)) {
         let upgraded = write_format(&*files).await;
         upgraded.map_err(|source| OpenError::Io { action: "write", path: files.path(FORMAT), source })?;
+        tracing::info!(earlier, "raised the store's format, so earlier releases now refuse it");
     }
     let Recovered { state, log: name, snapshot_len, is_stale, report, .. } = recovered;
     let templates = state.templates.keys().cloned().collect();
