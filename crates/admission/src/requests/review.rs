@@ -93,11 +93,12 @@ pub fn mutate(config: &Config, request: &Request<'_>) -> Result<Option<Value>, D
 /// Marks an AccessRequest that is named like a shared file, unless its author has decided. Without the mark, another
 /// person would get the freedoms of an owner's host.
 fn default_shared_file(object: &mut Value) {
-    let is_decided = object.entry("metadata.annotations", names::SHARED_FILE).is_some();
-    let is_named_so = AccessRequest::deserialize(&*object).is_ok_and(|access| is_named_as_share(&access));
+    if object.entry("metadata.annotations", names::SHARED_FILE).is_some() {
+        return;
+    }
 
-    if is_named_so && !is_decided {
-        object["metadata"]["annotations"][names::SHARED_FILE] = Value::from("true");
+    if AccessRequest::deserialize(&*object).is_ok_and(|access| is_named_as_share(&access)) {
+        object.set_entry("metadata.annotations", names::SHARED_FILE, "true");
     }
 }
 

@@ -189,6 +189,21 @@ async fn access_named_after_a_person_opens_the_host_without_the_annotation() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn sharing_opens_the_host_although_the_access_was_for_a_program() {
+    let laptop = Laptop::new().await;
+    laptop.create_cluster("dev").await;
+    let access = Api::<AccessRequest>::default_namespaced(laptop.admin.clone());
+    let metadata = json!({"name": "dev.bob", "annotations": {"allotment.dev/shared-file": "false"}});
+    create(&access, json!({"metadata": metadata, "spec": {"requestRef": {"name": "dev"}}})).await;
+    wait_for(&access, "dev.bob", |it| it.status.as_ref().is_some_and(|status| status.reason == "Success")).await;
+    laptop.platform.operate("get hosts", "OwnerOnly");
+
+    laptop.platform.operate("share cluster dev --with bob --role view", "Shared");
+
+    laptop.wait_for_freedoms("ServesTenants").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn manifests_open_the_host_and_only_the_owner_widens_it() {
     let laptop = Laptop::new().await;
     let policies = Api::<AccessPolicy>::default_namespaced(laptop.admin.clone());

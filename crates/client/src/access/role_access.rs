@@ -253,7 +253,8 @@ impl RoleAccess<'_> {
             patch["metadata"]["annotations"][REQUESTED_TTL] = json!(requested);
             patch["spec"]["ttl"] = json!(total);
         }
-        if self.is_shared_file && !existing.annotations().contains_key(SHARED_FILE) {
+        let is_marked = existing.annotations().get(SHARED_FILE).is_some_and(|value| value == "true");
+        if self.is_shared_file && !is_marked {
             patch["metadata"]["annotations"][SHARED_FILE] = json!("true");
         }
         if patch == json!({}) {
