@@ -61,7 +61,7 @@ pub(crate) enum Task {
     Package {
         /// Also let Cargo verify each package separately, and install from a git URL
         #[arg(long)]
-        soak: bool,
+        thorough: bool,
     },
     /// Check the licenses and sources of the dependencies with cargo-deny
     Deny,
@@ -81,7 +81,7 @@ impl Task {
             Task::Checksums { dir } => checksums::write(&dir.unwrap_or_else(dist::default_dir)),
             Task::CheckTag { tag } => tag::check(&tag),
             Task::ReleaseNotes { base_url } => notes::print(&base_url),
-            Task::Package { soak } => package::check(soak),
+            Task::Package { thorough } => package::check(thorough),
             Task::Deny => lints::deny(),
             Task::Actionlint => lints::actionlint(),
         }

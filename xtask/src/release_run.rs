@@ -42,7 +42,7 @@ pub(crate) fn jobs(part: Part, tests: &[Test]) -> Result<Vec<Job>> {
         Part::Versions => version_jobs(tests)?,
         Part::Keycloak => vec![task("keycloak", Weight::Core, &["keycloak"])?.needs(&[Browser]).keep_user()],
         Part::Benchmarks => bench::trial_jobs()?,
-        Part::Packages => vec![checks::rustdoc(), compiling_task("package", &["package", "--soak"])?],
+        Part::Packages => vec![checks::rustdoc(), compiling_task("package", &["package", "--thorough"])?],
         Part::CgroupV2 => vec![task("cgroup-v2", Weight::Core, &["cgroup-v2"])?.lock("node").needs(&[Kubelet])],
         Part::OtherMachines => {
             let job = task("other machines", Weight::Core, &["other-machines"])?;

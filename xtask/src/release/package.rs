@@ -1,7 +1,7 @@
 //! `cargo xtask package`: packages the crates, installs `allot` from the packages and runs its demo.
 //!
 //! Cargo verifies a package by unpacking and compiling it. It resolves features for each package separately, and so compiles
-//! the dependencies many times. Only a release run does that. Without `--soak`, the task verifies all packages in one build, which reuses the
+//! the dependencies many times. Only a release run does that. Without `--thorough`, the task verifies all packages in one build, which reuses the
 //! dependencies of the workspace's debug build.
 
 use std::fmt::Write as _;
@@ -68,12 +68,12 @@ pub(super) fn members() -> Result<Vec<Member>> {
 
 /// Installs `allot` from the packages and runs it.
 ///
-/// With `soak`, also verifies each one separately, and installs the last commit from a git URL.
-pub(crate) fn check(soak: bool) -> Result<()> {
+/// With `thorough`, also verifies each one separately, and installs the last commit from a git URL.
+pub(crate) fn check(thorough: bool) -> Result<()> {
     let members = members()?;
     let dir = tempfile::Builder::new().prefix("allot-package-").tempdir()?;
     let dir = dir.path();
-    step("package", || package(&members, dir, soak))?;
+    step("package", || package(&members, dir, thorough))?;
     step("install from the packages", || {
         unpack(&members, dir)?;
         let allot = dir.join(format!("allot-{VERSION}"));
@@ -81,7 +81,7 @@ pub(crate) fn check(soak: bool) -> Result<()> {
         output(cargo().current_dir(&allot).args(["tree", "--depth=0"]))?;
         install_and_run(dir, cargo().arg("install").arg("--path").arg(&allot))
     })?;
-    if soak {
+    if thorough {
         let url = format!("file://{}", root().display());
         let arguments = ["install", "--git", &url, "allot"];
         step("install from git", || install_and_run(dir, cargo().args(arguments)))?;
