@@ -126,12 +126,7 @@ enum Task {
         arguments: Vec<std::ffi::OsString>,
     },
     /// Run the end-to-end tests and guides in external mode, with `allot controllers` and kube-apiserver
-    #[command(alias = "beside")]
-    External {
-        /// Use `allot apiserver` for the tests that `verify` does not run on kube-apiserver
-        #[arg(long)]
-        substitute: bool,
-    },
+    External,
     /// Start a Kubernetes cluster with a real kubelet, and run a command in it or keep it up
     Node {
         /// Run the tests that need a kubelet
@@ -214,7 +209,7 @@ fn main() -> Result<ExitCode> {
         Task::Envtest { reference } => envtest::check(reference),
         Task::Faults { soak } => faults::check(soak),
         Task::Live { arguments } => live::run_live(arguments),
-        Task::External { substitute } => return verify::external(substitute).map(exit_code),
+        Task::External => return verify::external().map(exit_code),
         Task::Node { test: true, .. } => return verify::test(&["allot/node ".to_owned()], false).map(exit_code),
         Task::Node { command, empty: true, .. } => node::exec(node::empty_command()?, &command),
         Task::Node { command, .. } => node::exec(node::command()?, &command),

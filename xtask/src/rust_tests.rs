@@ -204,7 +204,8 @@ pub(crate) fn jobs(tests: &[&Test], modes: &[Mode]) -> Vec<Job> {
     jobs
 }
 
-/// Leaves out the tests that are marked with `kube_apiserver_in_soak!`, and the guides that also run in embedded mode.
+/// Gives `allot apiserver` to the tests that are marked with `kube_apiserver_in_soak!`, and leaves out the guides that
+/// also run in embedded mode.
 pub(crate) fn shorten_external_mode(plan: &mut Plan) {
     for job in plan.jobs.iter_mut().filter(|job| job.name.ends_with(EXTERNAL)) {
         job.command.env("ALLOTMENT_BESIDE", "short");

@@ -79,7 +79,7 @@ impl Kubernetes {
     /// # Errors
     /// Fails if a program is missing, exits or is not ready in time. The error includes the end of the log.
     pub async fn start(options: &Options) -> Result<Kubernetes> {
-        let mut kubernetes = Kubernetes::start_server(options, options.programs.join("kube-apiserver"), &[]).await?;
+        let mut kubernetes = Kubernetes::start_server(options, Programs::Upstream).await?;
         if options.controllers {
             let additional: &[&str] = if options.quotas { &["resourcequota-controller"] } else { &[] };
             kubernetes.start_controllers(&options.programs, additional).await?;
@@ -87,14 +87,11 @@ impl Kubernetes {
         Ok(kubernetes)
     }
 
-    /// Works like [`Self::start`], with `allot apiserver` and `allot controller-manager`, which start in milliseconds.
+    /// Works like [`Self::start`], with `allot apiserver` and `allot controller-manager`. The objects are in memory.
     pub async fn start_substitutes(options: &Options, allot: &Path) -> Result<Kubernetes> {
-        let server = ["apiserver", "--built-in-controllers", "--root-ca-file=ca.crt"];
-        let mut kubernetes = Kubernetes::start_server(options, allot.to_owned(), &server).await?;
+        let mut kubernetes = Kubernetes::start_server(options, Programs::Substitutes(allot)).await?;
 
-        // Each process logs to a file with its program's name.
-        let controller_manager = options.dir.join("controller-manager");
-        std::os::unix::fs::symlink(allot, &controller_manager)?;
+        let controller_manager = link_as(allot, "controller-manager", &options.dir)?;
         let [port] = ports::unused()?;
         let flags = ["controller-manager", "--kubeconfig=controllers.kubeconfig", &format!("--secure-port={port}")];
         let process = Process::start(&controller_manager, &flags.map(str::to_owned), &[], &options.dir)?;
@@ -104,20 +101,22 @@ impl Kubernetes {
         Ok(kubernetes)
     }
 
-    /// Starts etcd, and then `program` with the `leading` arguments and kube-apiserver's flags.
-    async fn start_server(options: &Options, program: PathBuf, leading: &[&str]) -> Result<Kubernetes> {
+    /// Starts etcd, and then the API server.
+    async fn start_server(options: &Options, programs: Programs<'_>) -> Result<Kubernetes> {
         let dir = &options.dir;
         let _ = std::fs::remove_dir_all(dir);
         std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
         let [etcd_port, peer_port, port] = ports::unused()?;
         let variables = if options.durable { &[] } else { LAZY_GC };
-        let etcd =
-            Process::start(&options.programs.join("etcd"), &etcd_flags(options, etcd_port, peer_port), variables, dir)?;
+
+        let (program, mut flags) = programs.etcd(options)?;
+        flags.extend(etcd_flags(options, etcd_port, peer_port));
+        let etcd = Process::start(&program, &flags, variables, dir)?;
         let mut starting = Starting { etcd, dir: dir.clone() };
         starting.wait_for_port(etcd_port).await?;
 
         let files = Files::write(dir, port)?;
-        let mut flags: Vec<String> = leading.iter().copied().map(str::to_owned).collect();
+        let (program, mut flags) = programs.apiserver(options);
         flags.extend(apiserver_flags(dir, etcd_port, port));
         flags.extend_from_slice(&options.flags);
         let apiserver = Some(Process::start(&program, &flags, variables, dir)?);
@@ -235,6 +234,45 @@ impl Drop for Kubernetes {
         self.controller_manager = None;
         let _ = std::fs::remove_dir_all(&self.dir);
     }
+}
+
+/// The makers of a control plane's programs.
+#[derive(Clone, Copy)]
+enum Programs<'a> {
+    Upstream,
+    /// The subcommands of this `allot`.
+    Substitutes(&'a Path),
+}
+
+impl Programs<'_> {
+    /// Returns the executable of etcd, and the arguments that precede etcd's flags.
+    fn etcd(self, options: &Options) -> Result<(PathBuf, Vec<String>)> {
+        match self {
+            Programs::Upstream => Ok((options.programs.join("etcd"), Vec::new())),
+            Programs::Substitutes(allot) => {
+                let program = link_as(allot, "etcd-stand-in", &options.dir)?;
+                Ok((program, vec!["etcd-stand-in".to_owned()]))
+            }
+        }
+    }
+
+    /// Returns the executable of the API server, and the arguments that precede kube-apiserver's flags.
+    fn apiserver(self, options: &Options) -> (PathBuf, Vec<String>) {
+        match self {
+            Programs::Upstream => (options.programs.join("kube-apiserver"), Vec::new()),
+            Programs::Substitutes(allot) => {
+                let arguments = ["apiserver", "--built-in-controllers", "--root-ca-file=ca.crt"];
+                (allot.to_owned(), arguments.map(str::to_owned).to_vec())
+            }
+        }
+    }
+}
+
+/// Gives `program` another name in `dir`, because each process logs to a file with its program's name.
+fn link_as(program: &Path, name: &str, dir: &Path) -> Result<PathBuf> {
+    let link = dir.join(name);
+    std::os::unix::fs::symlink(program, &link).with_context(|| format!("cannot create {}", link.display()))?;
+    Ok(link)
 }
 
 /// The control plane before kube-apiserver has started.

@@ -97,7 +97,7 @@ fn installation(requirement: Requirement) -> Cost {
 
 fn test_core_minutes(requirement: Requirement) -> f64 {
     match requirement {
-        Requirement::Kubernetes => 20.0,
+        Requirement::Kubernetes => 30.0,
         Requirement::Kubelet => 8.0,
         Requirement::Clients => 5.0,
         Requirement::Browser => 2.0,

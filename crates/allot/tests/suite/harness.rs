@@ -62,19 +62,18 @@ macro_rules! external_only {
 }
 
 /// Whether `allot apiserver` takes the place of kube-apiserver. The runner gives each test its own process.
-pub(crate) static USES_SUBSTITUTE: AtomicBool = AtomicBool::new(false);
+static USES_SUBSTITUTE: AtomicBool = AtomicBool::new(false);
+
+pub(crate) fn permit_substitute() {
+    let is_short_run = std::env::var_os("ALLOTMENT_BESIDE").is_some_and(|value| value == "short");
+    USES_SUBSTITUTE.store(is_short_run, Ordering::SeqCst);
+}
 
 /// Declares that other tests already cover what this one needs from kube-apiserver, which costs ten times as much as a
-/// typical test. `verify` then leaves out its external mode, which can also run on `allot apiserver`.
+/// typical test. In `verify`, its external mode then uses `allot apiserver`.
 macro_rules! kube_apiserver_in_soak {
     () => {
-        match std::env::var("ALLOTMENT_BESIDE").as_deref() {
-            Ok("short") => {
-                return allotment_skip::skip("it belongs to the soak run in external mode: `cargo xtask external`");
-            }
-            Ok("substitute") => $crate::harness::USES_SUBSTITUTE.store(true, std::sync::atomic::Ordering::SeqCst),
-            _ => {}
-        }
+        $crate::harness::permit_substitute()
     };
 }
 

@@ -3,11 +3,10 @@
 use serde_json::{Value, json};
 
 use super::{Fixture, arguments_of};
-use crate::harness::{TestEnv, eventually, kube_apiserver_in_soak};
+use crate::harness::{TestEnv, eventually};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn sign_ins_refusals_exchanges_and_role_changes_are_logged_by_name() {
-    kube_apiserver_in_soak!();
     let mut env = TestEnv::new();
     let [log, external_log, policy] = ["audit.log", "external.log", "policy.json"].map(|name| env.path().join(name));
     // An external API server writes the events of Projects to its own log.
