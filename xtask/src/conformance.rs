@@ -111,7 +111,8 @@ pub(crate) fn check(options: &Options) -> Result<()> {
         only => only,
     };
     for &target in targets {
-        let (results, tests) = (Results::open(&dir, target)?, &tests_of(target));
+        let results = Results::open(&dir, target)?;
+        let tests = &tests_of(target);
         if !options.resume {
             results.forget(tests)?;
         }
@@ -153,7 +154,7 @@ pub(crate) fn install() -> Result<()> {
     images::ensure(&dir, &source, &Suite::at(&dir).images()?)
 }
 
-/// Returns jobs that each run a part of the tests on one target, and a last one that judges their results.
+/// Returns a job for each shard of each target, and a last one that checks their results.
 pub(crate) fn jobs() -> Result<Vec<Job>> {
     let mut jobs = Vec::new();
     for target in [Target::Virtual, Target::Nodes, Target::Host] {

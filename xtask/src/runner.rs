@@ -41,7 +41,7 @@ pub(crate) struct Plan {
     pub(crate) memory: Memory,
 }
 
-/// What a run does with the passes of earlier runs.
+/// Controls whether a run reads and writes the record of passed jobs.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(crate) enum Memory {
     /// Runs every job, and records nothing.
@@ -65,7 +65,7 @@ pub(crate) fn run(mut plan: Plan) -> Result<bool> {
     let mut passes = Passes::read(results_dir()?.join("passes.tsv"));
     if plan.memory != Memory::Off {
         let total = plan.jobs.len();
-        plan.jobs = passes.select(plan.jobs, &root(), plan.memory == Memory::Repeat)?;
+        plan.jobs = passes.select(plan.jobs, &root(), plan.memory)?;
         let left = plan.jobs.len();
         info(&format!("{} jobs have passed with the same inputs before, and {left} are left", total - left));
         if !plan.skipped.is_empty() {

@@ -24,7 +24,7 @@ use crate::run::{executable, info};
 /// Tells the reaper the ID of its parent.
 const REAPER: &str = "ALLOTMENT_XTASK_REAPER";
 /// Set for the task and everything that it starts.
-const SUPERVISED: &str = "ALLOTMENT_XTASK_SUPERVISED";
+pub(crate) const SUPERVISED: &str = "ALLOTMENT_XTASK_SUPERVISED";
 /// The time between SIGTERM and SIGKILL, in which a sandbox removes its cgroups.
 const TERMINATION_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

@@ -11,13 +11,14 @@ use anyhow::Result;
 use super::Job;
 use crate::artifacts::PARENT_BUILD;
 use crate::run::output;
+use crate::supervisor::SUPERVISED;
 
 /// The number of files that one command hashes, which keeps its arguments within the system's limit.
 const MAX_FILES_PER_COMMAND: usize = 500;
 
 /// The list of the build differs after every run of Cargo, the search path between two shells, and the last is set only
 /// while xtask runs.
-const IGNORED_VARIABLES: [&str; 3] = [PARENT_BUILD, "PATH", "ALLOTMENT_XTASK_SUPERVISED"];
+const IGNORED_VARIABLES: [&str; 3] = [PARENT_BUILD, "PATH", SUPERVISED];
 /// The starts of the caller's variables that can make a test do less, such as by naming one seed.
 const TEST_VARIABLES: [&str; 4] = ["ALLOT", "NODE_", "PROPTEST_", "OPERATORS"];
 

@@ -109,6 +109,11 @@ impl Job {
         self.keep_user()
     }
 
+    /// Returns whether `other` must have ended before this job starts.
+    pub(super) fn follows(&self, other: &Job) -> bool {
+        self.after.is_some_and(|start| other.name.starts_with(start))
+    }
+
     /// Returns whether the job runs as an ordinary user even if the runner is root.
     pub(super) fn is_unprivileged(&self) -> bool {
         !self.keeps_user && !Requirement::closure(&self.requirements).contains(&Requirement::Root)

@@ -5,10 +5,10 @@ use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 
-use super::Job;
 use super::inputs::Digests;
+use super::{Job, Memory};
 
 /// The distance between the first seeds of two runs. No job checks as many seeds within its budget.
 const SEEDS_PER_RUN: usize = 100_000;
@@ -33,17 +33,16 @@ impl Passes {
         Passes { file, recorded, left: BTreeMap::new() }
     }
 
-    /// Returns the jobs that must run. With `repeats`, those are all.
-    pub(super) fn select(&mut self, jobs: Vec<Job>, checkout: &Path, repeats: bool) -> Result<Vec<Job>> {
+    /// Returns the jobs that must run. With [`Memory::Repeat`], those are all.
+    pub(super) fn select(&mut self, jobs: Vec<Job>, checkout: &Path, memory: Memory) -> Result<Vec<Job>> {
         let mut digests = Digests::new(checkout.to_owned());
         let mut selected = Vec::new();
         for mut job in jobs {
             let digest = digests.of_job(&job)?;
             let earlier = self.recorded.get(&job.name).map_or(&[][..], Vec::as_slice);
             // Such a job reads the results of those before it, which no digest covers.
-            let follows_a_selected =
-                job.after.is_some_and(|name| selected.iter().any(|it: &Job| it.name.starts_with(name)));
-            if earlier.contains(&digest) && !repeats && !follows_a_selected {
+            let follows_a_selected = selected.iter().any(|other| job.follows(other));
+            if memory == Memory::Resume && earlier.contains(&digest) && !follows_a_selected {
                 continue;
             }
 
@@ -51,7 +50,8 @@ impl Passes {
             if let Some(flag) = job.first_seed_flag {
                 job.command.arg(format!("{flag}={}", earlier.len() * SEEDS_PER_RUN + 1));
             }
-            self.left.insert(job.name.clone(), digest);
+            let namesake = self.left.insert(job.name.clone(), digest);
+            ensure!(namesake.is_none(), "two jobs are named `{}`, so one would pass for both", job.name);
             selected.push(job);
         }
         Ok(selected)
@@ -118,7 +118,7 @@ mod tests {
         /// Returns the job's last argument, unless it is left out.
         fn run(&self, job: Job, succeeds: bool) -> Option<String> {
             let mut passes = Passes::read(self.path("target/passes.tsv"));
-            let job = passes.select(vec![job], self.0.path(), false).unwrap().pop()?;
+            let job = passes.select(vec![job], self.0.path(), Memory::Resume).unwrap().pop()?;
             if succeeds {
                 passes.record(&job).unwrap();
             }
@@ -170,7 +170,7 @@ mod tests {
         let second = Job { after: Some("first"), ..fixture.job() };
 
         let mut passes = Passes::read(fixture.path("target/passes.tsv"));
-        passes.select(vec![first, second], fixture.0.path(), false).unwrap();
+        passes.select(vec![first, second], fixture.0.path(), Memory::Resume).unwrap();
 
         assert_eq!(passes.left(), ["first", "job"]);
     }

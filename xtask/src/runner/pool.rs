@@ -60,9 +60,8 @@ fn waits_for_another(job: &Job, queue: &[Job], running: &[&Job]) -> bool {
     if job.lock.is_some() && running.iter().any(|other| other.lock == job.lock) {
         return true;
     }
-    let Some(name) = job.after else { return false };
     let mut unfinished = running.iter().copied().chain(queue);
-    unfinished.any(|other| other.name.starts_with(name))
+    job.after.is_some() && unfinished.any(|other| job.follows(other))
 }
 
 struct Limit {

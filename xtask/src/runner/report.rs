@@ -23,7 +23,7 @@ enum Outcome {
     Postponed,
 }
 
-/// What follows from the outcomes of a job's tests.
+/// The result of a job, for the runner.
 #[derive(Debug, Default)]
 pub(super) struct Verdict {
     /// Whether every test has passed, or has an expected skip.
@@ -151,12 +151,11 @@ fn outcomes<'a>(tests: &'a [String], succeeded: bool, output: &str) -> Vec<(Opti
         report.map(|(_, reason)| reason.to_owned())
     };
     // The first test has a new process already, so postponing it again would never end.
-    let is_postponed = |test: Option<&str>| {
-        let is_first = test == tests.first().map(String::as_str);
-        !is_first && test.is_some_and(|test| output.contains(&format!("{POSTPONED}{test}: ")))
-    };
+    let is_postponed = |test: Option<&str>| test.is_some_and(|test| output.contains(&format!("{POSTPONED}{test}: ")));
     let outcome = |test, has_failed| match reason(SKIPPED, test) {
         _ if has_failed => Outcome::Failed,
+        // The first test already had a new process, so another one would not help.
+        _ if is_postponed(test) && test == tests.first().map(String::as_str) => Outcome::Failed,
         _ if is_postponed(test) => Outcome::Postponed,
         Some(reason) => Outcome::Skipped(reason),
         None if reason(OTHER_MODE, test).is_some() => Outcome::OtherMode,
