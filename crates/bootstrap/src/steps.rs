@@ -39,7 +39,7 @@ const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of objects that an error lists.
 const MAX_LISTED: usize = 10;
 
-/// What the operator chose, apart from the files.
+/// The options of a bootstrap, other than its manifests.
 #[derive(Debug)]
 pub struct Settings {
     /// The image of the controllers. Without one, they run as a process.

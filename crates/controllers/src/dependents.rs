@@ -63,7 +63,8 @@ impl Controllers {
     /// Fails if it cannot confirm that they exist. The caller may have just deleted them.
     pub async fn dependents(&self, client: &Client, subject: &Item) -> kube::Result<BTreeSet<Item>> {
         let Some(cache) = self.cache::<State>() else { return Ok(BTreeSet::new()) };
-        let (refresher, cached) = (Refresher { cache, client }, cache.read().index.dependents(subject));
+        let refresher = Refresher { cache, client };
+        let cached = cache.read().index.dependents(subject);
         for item in cached.iter().take(MAX_CONFIRMED) {
             match item {
                 Item::Cluster(key) => refresher.refresh_object(key, identity::<Cluster>).await?,
