@@ -19,9 +19,7 @@ use super::host::Host;
 use super::{admin, pod_spec, run_database, values, wait_for_phase};
 use crate::create_cluster::check_command;
 use crate::garden::Verb;
-use crate::harness::{
-    TestEnv, allot, create, eventually, isolated, kube_apiserver_in_soak, signal, until, until_within,
-};
+use crate::harness::{TestEnv, allot, create, eventually, isolated, signal, until, until_within};
 use crate::teams::{Fixture, Person};
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
@@ -67,7 +65,6 @@ async fn count_data_namespaces(host: &Client) -> usize {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn team_hands_a_logical_cluster_to_another_team() {
-    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let log = env.path().join("audit.log");
     let fixture = Fixture::start(env, &[&format!("--audit-log-path={}", log.display())]).await;
@@ -153,7 +150,6 @@ async fn check_unfinished_uploads(fixture: &Fixture, file: &[u8]) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root and BusyBox"]
 async fn nightly_backup_restores_a_database_on_another_host() {
-    kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let old = Host::with_volumes(&fixture, "old").await;
     let jane = fixture.member("jane", "--team shop");
