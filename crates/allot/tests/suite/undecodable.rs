@@ -130,6 +130,8 @@ async fn undecodable_objects_do_not_affect_others() {
     retry_forbidden(|| exempt_api.create(&params, &invalid)).await;
     let spec = json!({"cloudProfile": {"kind": "CloudProfile", "name": "central"}, "region": 5});
     create_invalid_shoot(&admin, &dynamic_api::<Shoot>(&exempt, "two"), &object::<Shoot>("odd", spec)).await;
+    // This Event follows a change of the status, so a stop between the two would lose it.
+    let profile_event = wait_for_event(&admin, "one", "PrivateCloudProfile").await;
     server.interrupt().await;
 
     let server = Server::start(&env).await;
@@ -145,7 +147,7 @@ async fn undecodable_objects_do_not_affect_others() {
     let stored = Api::<Stored<CachedProfile>>::namespaced(admin.clone(), "one");
     let message = "the spec cannot be read: spec.parent: invalid type: integer `5`";
     wait_for(&stored, "odd", |profile| has_condition(conditions(profile), "Rendered", "Unreadable", message)).await;
-    assert!(wait_for_event(&admin, "one", "PrivateCloudProfile").await.contains(message));
+    assert!(profile_event.contains(message));
     let message = "the Shoot cannot be decoded: spec.region: invalid type: integer `5`, expected a string";
     assert!(wait_for_event(&admin, "two", "Shoot").await.contains(message));
     let log = server.log();
