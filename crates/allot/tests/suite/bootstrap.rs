@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use crate::access::is_granted;
 use crate::harness::{
     LEADER_MESSAGE, Server, TestEnv, allot, client, client_from, code, create, embedded_only, eventually,
-    external_only, retry_forbidden, wait_for, wait_for_deletion,
+    external_only, retry_forbidden, use_substitute, wait_for, wait_for_deletion,
 };
 use crate::requests::is_ready;
 
@@ -244,21 +244,35 @@ async fn landscape_moves_despite_kills_and_a_rollback() {
 }
 
 #[tokio::test]
-#[ignore = "soak(slow): starts a kube-apiserver for each write"]
-async fn every_odd_write_can_be_the_last_of_a_run() {
-    embedded_only!("it starts its own kube-apiserver");
-    kill_after_every_other_write(1).await;
+#[ignore = "soak(slow): starts an API server for each write"]
+async fn every_fourth_write_from_the_first_can_be_the_last_of_a_run() {
+    kill_after_every_fourth_write(1).await;
 }
 
 #[tokio::test]
-#[ignore = "soak(slow): starts a kube-apiserver for each write"]
-async fn every_even_write_can_be_the_last_of_a_run() {
-    embedded_only!("it starts its own kube-apiserver");
-    kill_after_every_other_write(2).await;
+#[ignore = "soak(slow): starts an API server for each write"]
+async fn every_fourth_write_from_the_second_can_be_the_last_of_a_run() {
+    kill_after_every_fourth_write(2).await;
 }
 
-async fn kill_after_every_other_write(first: usize) {
-    for write in (first..).step_by(2) {
+#[tokio::test]
+#[ignore = "soak(slow): starts an API server for each write"]
+async fn every_fourth_write_from_the_third_can_be_the_last_of_a_run() {
+    kill_after_every_fourth_write(3).await;
+}
+
+#[tokio::test]
+#[ignore = "soak(slow): starts an API server for each write"]
+async fn every_fourth_write_from_the_fourth_can_be_the_last_of_a_run() {
+    kill_after_every_fourth_write(4).await;
+}
+
+async fn kill_after_every_fourth_write(first: usize) {
+    embedded_only!("it starts its own API server");
+    // With a kube-apiserver for each write, the job would exceed its time. Another test kills runs on that server.
+    use_substitute();
+
+    for write in (first..).step_by(4) {
         let fixture = Fixture::new().await;
         let first = fixture.bootstrap(&["--kill-after", &write.to_string()]);
         if first.status.success() {

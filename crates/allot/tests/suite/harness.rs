@@ -64,16 +64,17 @@ macro_rules! external_only {
 /// Whether `allot apiserver` takes the place of kube-apiserver. The runner gives each test its own process.
 static USES_SUBSTITUTE: AtomicBool = AtomicBool::new(false);
 
-pub(crate) fn permit_substitute() {
-    let is_short_run = std::env::var_os("ALLOTMENT_BESIDE").is_some_and(|value| value == "short");
-    USES_SUBSTITUTE.store(is_short_run, Ordering::SeqCst);
+pub(crate) fn use_substitute() {
+    USES_SUBSTITUTE.store(true, Ordering::SeqCst);
 }
 
 /// Declares that other tests already cover what this one needs from kube-apiserver, which costs ten times as much as a
 /// typical test. In `verify`, its external mode then uses `allot apiserver`.
 macro_rules! kube_apiserver_in_soak {
     () => {
-        $crate::harness::permit_substitute()
+        if std::env::var_os("ALLOTMENT_BESIDE").is_some_and(|value| value == "short") {
+            $crate::harness::use_substitute();
+        }
     };
 }
 
