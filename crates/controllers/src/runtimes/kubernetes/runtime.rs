@@ -105,9 +105,12 @@ impl Runtime for KubernetesRuntime {
         objects.apply(&config.render(plane)).await?;
         let overridden = config.configure(plane, set.spec.get_or_insert_default());
         apply_stateful_set(&objects, &set).await?;
-        // Newer state could be ready, and the API server must not start while etcd could still bootstrap again.
-        if config.bootstrapped || observed.stateful_set.is_none() {
-            observed = objects.observe(kind);
+
+        // The API server must not start while etcd could still bootstrap again. So a readiness that is newer than
+        // the ConfigMap waits for the next reconcile.
+        let applied = objects.observe(kind);
+        if config.bootstrapped || !applied.is_ready() {
+            observed = applied;
         }
         let mut state = observed.state(plane, kind);
         state.not_applied.extend(overridden);
